@@ -37,7 +37,7 @@ func objects() []signal {
 			alerts: []alert{{
 				name: "LeaderAwaitsRemoteTier", severity: critical, pending: "2m", when: "> 0", runbooks: []string{"runbooks/lost-records.md"},
 				summary: "A partition serves nothing, because its new leader cannot go on behind its remote segments.",
-				action:  "`chancery diagnose` names it, and the failure of the object store.",
+				action:  "`chancery diagnose` names it, and the failure of tiering or of the object store.",
 			}}},
 		{title: "Replicas with unconfirmed segments", unit: "short",
 			query: "sum by (CLUSTER) (chancery_storage_unconfirmed_replicas)",

@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -72,6 +74,48 @@ func TestEmptyReplicaIsNotElected(t *testing.T) {
 			readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
 		})
 	}
+}
+
+// Tiering is down throughout. The timeout is first too long for a crash to wait for it, and then too short to protect a lost log.
+func TestOnlyALostLogWaitsForTiering(t *testing.T) {
+	slots.Parallel(t)
+	properties := map[string]string{
+		"log.recovery.tiering.timeout.ms": "3600000", "min.insync.replicas": "1",
+		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": filepath.Join(t.TempDir(), "store"),
+	}
+	maps.Copy(properties, tieringOn)
+	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Tiering: 1, Properties: properties})
+	adm := kadm.NewClient(newClient(t, o.Bootstrap))
+	createTopics(t.Context(), t, adm, 1, 2, map[string]*string{"remote.storage.enable": new("true")}, "orders")
+	fill(t, o.Bootstrap, "orders", 0, 0, 10)
+	o.Kill("tiering-1")
+	crash := func(loseLogs bool) {
+		for _, node := range []string{"storage-1", "storage-2"} {
+			o.Kill(node)
+			if loseLogs {
+				if err := os.RemoveAll(o.replicaDir(node, "orders")); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		o.Restart("storage-1")
+		o.Restart("storage-2")
+	}
+	crash(false)
+	fill(t, o.Bootstrap, "orders", 0, 10, 20)
+	awaitInSync(t, adm, "orders")
+
+	o.run("gateway-1", "chancery configs set cluster log.recovery.tiering.timeout.ms=0 -b gateway:9092")
+	crash(true)
+	var command string
+	wait.For(t, "the finding's command", func() bool {
+		got, _ := o.try("gateway-1", "chancery diagnose --topic orders -b gateway:9092")
+		command = regexp.MustCompile(`chancery configs set cluster log.accepted.losses\+=orders:0:9\d+-\d+`).FindString(got)
+		return command != ""
+	})
+	o.run("gateway-1", command+" -b gateway:9092")
+	fill(t, o.Bootstrap, "orders", 0, 0, 5)
+	readFrom(t, o.Bootstrap, "orders", 0, 0, 5)
 }
 
 // An operator elects the empty replica, and then the one with the records returns.

@@ -50,6 +50,8 @@ type change struct {
 	mayEmptyISR bool
 	// noticeServed allows a fit leader to be replaced. Otherwise it stays for now, and awaitsNotice is set.
 	noticeServed, awaitsNotice bool
+	// vouched is set by an election out of sync; see vouchesForLeader.
+	vouched bool
 }
 
 // newChange starts an empty change for a partition.
@@ -192,6 +194,7 @@ func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 	r.Leader = leader
 	if unclean {
 		r.ISR = []int32{leader}
+		c.vouched = c.vouchesForLeader()
 		if !c.was.RecoveringUnclean {
 			r.LeaderRecoveryState = metarecord.Recovering
 		}
@@ -233,13 +236,16 @@ func (c *change) setELR(r *metarecord.PartitionChangeRecord) {
 	}
 }
 
-// setLastKnownELR records the last leader when the partition becomes leaderless, and clears it once there is a leader.
+// setLastKnownELR records the last leader when the partition becomes leaderless, and clears it once there is a leader. A
+// leader for which the election vouches is listed until it has recovered.
 func (c *change) setLastKnownELR(r *metarecord.PartitionChangeRecord) {
 	switch {
 	case !c.elrEnabled:
 	case r.Leader == metarecord.NoLeader && len(c.was.LastKnownELR) == 0:
 		r.LastKnownELR = []int32{c.was.Leader}
-	case r.Leader >= 0 && len(c.was.LastKnownELR) > 0:
+	case c.vouched:
+		r.LastKnownELR = []int32{r.Leader}
+	case len(c.was.LastKnownELR) > 0 && (r.Leader >= 0 || c.was.RecoveringUnclean && !c.recovering):
 		r.LastKnownELR = []int32{}
 	case len(c.lastKnown) < len(c.was.LastKnownELR):
 		r.LastKnownELR = listed(c.lastKnown)

@@ -118,6 +118,8 @@ type survey struct {
 	best candidate
 	// trusted is set if a replica can lead that had every record before a crash.
 	trusted bool
+	// intact is set if such a replica still has records, and lost if any replica has lost its log.
+	intact, lost bool
 	// The others are set if some replica is in service but has not reported its log, is on a node that is starting, is both
 	// starting and trusted, or cannot lead for any reason.
 	unreported, starting, startingTrusted, absent bool
@@ -146,6 +148,8 @@ func (c *change) survey() survey {
 		case trusted:
 			next.contents = unknownTrustedLog
 		}
+		s.intact = s.intact || trusted && next.contents >= someRecords
+		s.lost = s.lost || next.contents == lostLog
 		s.trusted, s.unreported = s.trusted || trusted, s.unreported || expected && !reported
 		if s.best.node == metadata.NoLeader || next.beats(s.best) || lastLeader && !s.best.beats(next) {
 			s.best = next
@@ -178,6 +182,17 @@ func (c *change) electOutOfSync() int32 {
 		return metadata.NoLeader
 	}
 	return s.best.node
+}
+
+// vouchesForLeader reports whether a tiered partition's election out of sync chooses a log that is as complete as an only replica's
+// after a crash: it was compared with one that had every record, or with all. The leader then hardly waits for tiering.
+// A last leader proves nothing if it was itself still recovering. The node of an only replica needs no word.
+func (c *change) vouchesForLeader() bool {
+	if len(c.replicas) == 1 || !c.m.topicConfig(c.m.image.Topic(c.topicID).Name).RemoteStorageEnable {
+		return false
+	}
+	s := c.survey()
+	return s.intact && !c.was.RecoveringUnclean || !s.absent && !s.unreported && !s.lost
 }
 
 // logOf returns a node's report on a partition, if it was made while the partition had no leader. expected means that the node

@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -59,6 +61,54 @@ func (w *world) comeBack(c comeback) {
 		}},
 	}))
 	w.beatWith(c)
+}
+
+// In each case nodes 3, 2 and 1 fail in this order, and the topic allows unclean elections.
+func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
+	wiped := comeback{node: 1, newDir: true}
+	full := func(node int32) comeback { return comeback{node: node, end: 100} }
+	for name, c := range map[string]struct {
+		minISR string
+		back   []comeback
+		// again crashes the leader once more before it has recovered.
+		again, plain, want bool
+	}{
+		"all return":                         {minISR: "2", back: []comeback{full(1), full(2), full(3)}, want: true},
+		"the last leader has not waited":     {minISR: "1", back: []comeback{full(1)}, want: true},
+		"an eligible replica and a new disk": {minISR: "2", back: []comeback{wiped, full(2)}, want: true},
+		"a stale replica":                    {minISR: "1", back: []comeback{full(3)}},
+		"a stale replica that crashes again": {minISR: "1", back: []comeback{full(3)}, again: true},
+		"a stale replica and a new disk":     {minISR: "1", back: []comeback{wiped, full(2), full(3)}},
+		"the last leader has nothing left":   {minISR: "1", back: []comeback{{node: 1}}},
+		"the topic is not tiered":            {minISR: "1", back: []comeback{full(1)}, plain: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, map[string]string{"min.insync.replicas": c.minISR, "unclean.leader.election.enable": "true"})
+			w.up(1, 2, 3)
+			w.mustCreate(assigned("a", []int32{1, 2, 3}))
+			w.apply(Decision{Records: []metarecord.Record{&metarecord.ConfigRecord{
+				ResourceType: int8(metadata.ResourceTopic), ResourceName: "a", Name: remoteStorageEnable, Value: new(strconv.FormatBool(!c.plain)),
+			}}})
+			w.silence(3)
+			w.silence(2)
+			w.silence(1)
+			for _, node := range c.back {
+				w.comeBack(node)
+			}
+			if c.again {
+				w.silence(3)
+				w.comeBack(full(3))
+			}
+			p := w.partition("a", 0)
+			if !p.RecoveringUnclean || p.Leader == metadata.NoLeader || slices.Contains(p.LastKnownELR, p.Leader) != c.want {
+				t.Fatalf("got %+v, want a recovering leader, vouched for: %t", p, c.want)
+			}
+			w.alterISR("a", 0, nil, p.Leader)
+			if p = w.partition("a", 0); p.RecoveringUnclean || len(p.LastKnownELR) > 0 {
+				t.Errorf("after the recovery: got %+v, want no trace of it", p)
+			}
+		})
+	}
 }
 
 // In each case nodes 3, 2 and 1 fail in this order, so that 1 is the last leader, and some return.

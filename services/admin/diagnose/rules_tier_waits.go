@@ -12,7 +12,7 @@ import (
 
 // checkTierWaits finds the new leaders and the local deletions that wait for the remote tier.
 func checkTierWaits(f *facts, c *findings) {
-	var entries []string
+	var entries, unknown []string
 	outlook := diskOutlook(f)
 	for _, w := range f.tierWaits {
 		waited, reason := durationText(w.Seconds), plain(cmp.Or(w.Reason, "no reason is known"))
@@ -24,6 +24,14 @@ func checkTierWaits(f *facts, c *findings) {
 				Next:  "Remove the failure that the proof names; the segments then go by themselves." + outlook,
 			}, "replica", "%s:%d: node %d has kept offsets %s for %s: %s",
 				tenantname.Name(w.Topic), w.Partition, w.Node, w.Offsets.String(), waited, reason).about(w.Topic)
+		case w.Offsets.End == 0 && w.LogLost:
+			c.partition(Finding{
+				Severity: Critical, Check: "lost-log-awaits-tiering", Summary: "whose leader has lost its log and waits for tiering", Runbook: "lost-records",
+				Cause: "The history may be intact in the object store, and only tiering can say where it ends.",
+				Next: "Start a tiering instance, and the nodes of __remote_log_metadata. Only if you cannot wait for that, give the history up; " +
+					"the first new record then makes it unreadable for good.",
+			}, w.TopicPartition, "node %d has waited for %s: %s", w.Node, waited, reason)
+			unknown = append(unknown, configdef.LossOfUnknown(kafka.TopicPartition(w.TopicPartition), w.LeaderEpoch).String())
 		case w.Offsets.End == 0:
 			c.partition(Finding{
 				Severity: Critical, Check: "leader-awaits-tiering", Summary: "whose new leader waits for tiering", Runbook: "lost-records",
@@ -48,6 +56,7 @@ func checkTierWaits(f *facts, c *findings) {
 		}
 	}
 	c.offerToAccept("leader-awaits-store", entries)
+	c.offerToAccept("lost-log-awaits-tiering", unknown)
 }
 
 // offerToAccept gives a finding one command that names all its losses, also those that the proof leaves out.

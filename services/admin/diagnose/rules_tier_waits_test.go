@@ -15,6 +15,9 @@ func TestFindingsAboutWaitsForTheRemoteTier(t *testing.T) {
 		"critical leader-awaits-index []":   {tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, Offsets: offsets, Reason: report.RebuildingIndex}}},
 		"info remote-left-behind []":        {tiers: []report.TierState{{TopicPartition: name, LeftBehind: offsets}}},
 		"critical leader-awaits-tiering []": {tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true}}},
+		"critical lost-log-awaits-tiering [chancery configs set cluster log.accepted.losses+=t:0:9000000000000000007-9000000000000000007]": {
+			tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, LogLost: true, LeaderEpoch: 7}},
+		},
 		"critical leader-awaits-store [chancery configs set cluster log.accepted.losses+=t:0:4-8]": {
 			tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, Offsets: offsets}},
 		},

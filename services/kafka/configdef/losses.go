@@ -17,6 +17,17 @@ type Loss struct {
 // LossOfAll is the entry for a partition whose last copy is gone, and with it the knowledge of its offsets.
 func LossOfAll(p kafka.TopicPartition) Loss { return Loss{TopicPartition: p} }
 
+// beyondAllOffsets is an offset that no log reaches.
+const beyondAllOffsets = 9_000_000_000_000_000_000
+
+// LossOfUnknown is the entry for whatever the remote tier may have of a lost log, while tiering cannot say. It names one leader epoch
+// and no real offset, so an entry that is never removed gives up neither damaged records nor the history after the next lost disk.
+// It has the form of a range because release 1.0 refuses any other.
+func LossOfUnknown(p kafka.TopicPartition, leaderEpoch int32) Loss {
+	offset := beyondAllOffsets + int64(leaderEpoch)
+	return Loss{TopicPartition: p, FirstOffset: offset, LastOffset: offset}
+}
+
 // String returns the entry, such as "orders:3:1200-1499".
 func (l Loss) String() string {
 	return fmt.Sprintf("%s:%d:%d-%d", l.Topic, l.Partition, l.FirstOffset, l.LastOffset)

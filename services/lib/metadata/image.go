@@ -88,7 +88,7 @@ type Partition struct {
 	AddingReplicas   []int32
 	RemovingReplicas []int32
 	// ELR are replicas out of the ISR that still have every acknowledged record; LastKnownELR are those that lost that
-	// standing by an unclean shutdown (KIP-966).
+	// standing by an unclean shutdown (KIP-966). A recovering leader is among those if no more complete log can be expected.
 	ELR          []int32
 	LastKnownELR []int32
 	// Directories is the log directory of each replica, by index of Replicas (KIP-858).

@@ -11,6 +11,8 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
@@ -47,10 +49,24 @@ func (h history) intactTo(t *testing.T, end int64) *tieringv1.FindEndResponse {
 // electUnclean makes the first of some replicas the leader.
 func (h history) electUnclean(replicas ...int32) {
 	h.elect(h.id, metadata.NoLeader, 1)
+	h.commit(h.uncleanElection(replicas...))
+	synctest.Wait()
+}
+
+func (h history) uncleanElection(replicas ...int32) *metarecord.PartitionChangeRecord {
 	change := metarecord.NewPartitionChange(h.id, 0)
 	change.Replicas, change.Leader, change.ISR, change.LeaderRecoveryState = replicas, replicas[0], replicas[:1], metarecord.Recovering
-	h.commit(change)
-	synctest.Wait()
+	return change
+}
+
+// electLost leaves the partition to node 2, with a log that replaces a lost one.
+func (h history) electLost(t *testing.T) {
+	h.stop(1)
+	h.electUnclean(1, 2)
+	if err := h.logOf(2).Losses().MarkLost(); err != nil {
+		t.Fatal(err)
+	}
+	h.electUnclean(2)
 }
 
 func (h history) accept(losses string) {
@@ -116,31 +132,63 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 			h.answer(partly)
 			h.wantNext(t, 2, 7)
 		},
-		"waits a minute for tiering": func(t *testing.T, h history) {
+		"waits a minute for tiering if it has kept its log, even an empty one": func(t *testing.T, h history) {
 			h.electUnclean(2)
 			pass(58 * time.Second)
 			h.wantNext(t, 2, waits)
 			pass(4 * time.Second)
 			h.wantNext(t, 2, 0)
 		},
-		"waits for tiering as long as it is an archive": func(t *testing.T, h history) {
+		"waits for tiering without a limit if it has lost its log, also after a restart": func(t *testing.T, h history) {
+			intact := h.intactTo(t, remoteEnd)
+			h.electLost(t)
+			pass(3 * time.Minute)
+			h.stop(2)
+			h.start(2)
+			pass(3 * time.Minute)
+			h.wantNext(t, 2, waits)
+			h.answer(intact)
+			h.wantNext(t, 2, remoteEnd+1)
+		},
+		"gives up a lost log's history only for the election that the operator names": func(t *testing.T, h history) {
+			h.electLost(t)
+			pass(3 * time.Second)
+			got := h.node(2).Replicas().RecoveringLeaders()
+			if len(got) != 1 || !got[0].LogLost {
+				t.Fatalf("got the report %+v, want the wait of a lost log", got)
+			}
+			name := kafka.TopicPartition(got[0].TopicPartition)
+			h.accept("a:0:0-0,a:0:0-99," + configdef.LossOfUnknown(name, got[0].LeaderEpoch-1).String())
+			pass(3 * time.Second)
+			h.wantNext(t, 2, waits)
+			h.accept(configdef.LossOfUnknown(name, got[0].LeaderEpoch).String())
+			pass(3 * time.Second)
+			h.wantNext(t, 2, 0)
+		},
+		"waits for tiering as a mirror that has lost its log, also in a promotion": func(t *testing.T, h history) {
 			archive := &mirrored{cluster: h.cluster, topic: h.id}
 			archive.enter(mirror.Paused, mirror.Partition{})
-			h.stop(1)
+			h.electLost(t)
+			for _, state := range []mirror.State{mirror.Paused, mirror.Promoting} {
+				archive.enter(state, mirror.Partition{})
+				pass(3 * time.Minute)
+				if got := h.node(2).Replicas().RecoveringLeaders(); len(got) != 1 {
+					t.Fatalf("%s: got the report %+v, want a wait", state, got)
+				}
+			}
+		},
+		"asks once if the election vouches for it, and waits a minute if it may be stale": func(t *testing.T, h history) {
 			h.electUnclean(1, 2)
-			if err := h.logOf(2).Losses().MarkLost(); err != nil {
-				t.Fatal(err)
-			}
-			h.electUnclean(2)
-			pass(3 * time.Minute)
-			if got := h.node(2).Replicas().RecoveringLeaders(); len(got) != 1 {
-				t.Fatalf("got the report %+v, want a wait", got)
-			}
-			archive.enter(mirror.Promoting, mirror.Partition{})
-			pass(3 * time.Second)
-			if got := h.node(2).Replicas().RecoveringLeaders(); len(got) != 0 {
-				t.Errorf("in a promotion: got the report %+v, want no wait", got)
-			}
+			pass(58 * time.Second)
+			h.wantNext(t, 1, waits)
+			pass(4 * time.Second)
+			h.wantNext(t, 1, 10)
+			h.elect(h.id, metadata.NoLeader, 1)
+			change := h.uncleanElection(1, 2)
+			change.LastKnownELR = []int32{1}
+			h.commit(change)
+			synctest.Wait()
+			h.wantNext(t, 1, 11)
 		},
 		"asks once after the crash of an only replica, and not after a clean election": func(t *testing.T, h history) {
 			h.electUnclean(1)

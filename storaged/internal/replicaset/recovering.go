@@ -10,10 +10,8 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -44,6 +42,8 @@ type recoveryWait struct {
 	// awaited are the listed offsets that it cannot go on behind yet; zero until tiering has answered.
 	awaited report.OffsetRange
 	reason  string
+	// offered is the entry of log.accepted.losses that the log has last named.
+	offered configdef.Loss
 }
 
 func (c *recoveries) init() { c.waiting = map[*replica.Replica]recoveryWait{} }
@@ -110,6 +110,12 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 	case err == nil && !listed, !r.Tiered():
 	case listed && s.isGivenUp(r, at, req, w.awaited.End):
 		s.o.Logger.Warn("leaving remote records behind, as log.accepted.losses allows", "partition", r.String(), "offsets", w.awaited.String())
+	case !listed && r.Log().Losses().Lost():
+		// It would begin at offset 0, and its first record would make the whole remote history unreadable.
+		if !s.givesUpUnknown(r, recovery, w) {
+			s.pauseRecovery()
+			return
+		}
 	case !listed && time.Since(w.since) >= s.recoveryTimeout(r, recovery):
 		s.o.Logger.Warn("leading without an answer from tiering; any later remote records are left behind", "partition", r.String(), "error", err)
 	default:
@@ -117,13 +123,32 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 			s.o.Logger.Error("a new leader waits for its remote records; see docs/runbooks/lost-records.md",
 				"partition", r.String(), "offsets", w.awaited.String(), "reason", w.reason)
 		}
-		_ = lifecycle.Sleep(s.ctx, backoff.Jitter(recoveryPause)) // The end of the set ends the wait.
+		s.pauseRecovery()
 		return
 	}
 	select {
 	case <-r.EndRecovery(recovery, at, resp.GetStableOffset()):
 	case <-s.ctx.Done():
 	}
+}
+
+func (s *Set) pauseRecovery() {
+	_ = lifecycle.Sleep(s.ctx, backoff.Jitter(recoveryPause)) // The end of the set ends the wait.
+}
+
+// givesUpUnknown reports whether the operator lets a lost log lead without tiering's answer, and logs either outcome once.
+func (s *Set) givesUpUnknown(r *replica.Replica, recovery *replica.Recovery, w *recoveryWait) bool {
+	loss := configdef.LossOfUnknown(r.Name(), recovery.LeaderEpoch)
+	if slices.Contains(s.Config().AcceptedLosses(), loss) {
+		s.o.Logger.Warn("leaving any remote records behind, as log.accepted.losses allows", "partition", r.String(), "entry", loss.String())
+		return true
+	}
+	if w.offered != loss {
+		w.offered = loss
+		s.o.Logger.Error("a new leader has lost its log, and waits for tiering; see docs/runbooks/lost-records.md",
+			"partition", r.String(), "reason", w.reason, "entry_to_give_up", loss.String())
+	}
+	return false
 }
 
 // take notes an answer for a log with an end, and returns the state in which that could go on; nil for the one that it has.
@@ -170,16 +195,12 @@ func (s *Set) isGivenUp(r *replica.Replica, at *log.LocalStart, req *tieringv1.F
 	})
 }
 
-// recoveryTimeout is how long a leader waits for tiering's first answer.
+// recoveryTimeout is how long a leader that has kept its log waits for tiering's first answer.
 func (s *Set) recoveryTimeout(r *replica.Replica, recovery *replica.Recovery) time.Duration {
-	image := s.Newest()
-	mirror := image.Mirrors().Topic(r.Key().TopicID)
-	switch {
-	case mirror.RefusesClients() && !mirror.FollowsStart(image.Config(metadata.ResourceTopic, r.Name().Topic)):
-		// An archive would begin again at its source's start, which deletes the older segments. No producer waits for it.
-		return saturate.Forever
-	case len(recovery.Replicas) == 1 && !r.Log().Losses().Lost() && r.View().LogEnd > 0:
-		// Every crash of an only replica leads to an unclean election, although its log is hardly ever behind the uploads.
+	// A crash of all replicas leads to an unclean election, although the best of their logs is hardly ever behind the uploads.
+	// The controller says that it has chosen such a log by listing the leader as last known to be eligible.
+	onlyCrashed := len(recovery.Replicas) == 1 || slices.Contains(recovery.LastKnownELR, s.o.ID)
+	if onlyCrashed && r.View().LogEnd > 0 {
 		return 0
 	}
 	return s.Config().Duration("log.recovery.tiering.timeout.ms")
@@ -191,9 +212,11 @@ func (s *Set) RecoveringLeaders() (waits []report.TierWait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for r, w := range c.waiting {
-		if waited := time.Since(w.since); waited >= recoveryPause && r.Recovery() != nil {
+		recovery := r.Recovery()
+		if waited := time.Since(w.since); waited >= recoveryPause && recovery != nil {
 			waits = append(waits, report.TierWait{
 				TopicPartition: report.TopicPartition(r.Name()), Node: s.o.ID, Recovering: true,
+				LogLost: r.Log().Losses().Lost(), LeaderEpoch: recovery.LeaderEpoch,
 				Offsets: w.awaited, Seconds: waited.Seconds(), Reason: w.reason,
 			})
 		}

@@ -21,7 +21,7 @@ import (
 )
 
 // FindEnd is part of the Tiering service. It needs the store only if the shard lists later segments. A failure of the store is then a
-// part of the answer, because the caller takes an error for tiering being down, and soon stops waiting.
+// part of the answer, because the caller takes an error for tiering being down, and may stop waiting.
 func (s *Service) FindEnd(ctx context.Context, req *tieringv1.FindEndRequest) (*tieringv1.FindEndResponse, error) {
 	id, ok := uuid.FromBytes(req.GetTopicId())
 	if !ok {
