@@ -108,12 +108,15 @@ func TestOnlyALostLogWaitsForTiering(t *testing.T) {
 	o.run("gateway-1", "chancery configs set cluster log.recovery.tiering.timeout.ms=0 -b gateway:9092")
 	crash(true)
 	var command string
-	wait.For(t, "the finding's command", func() bool {
+	wait.Until(t, "the finding's command", func() error {
 		got, _ := o.try("gateway-1", "chancery diagnose --topic orders -b gateway:9092")
-		command = regexp.MustCompile(`chancery configs set cluster log.accepted.losses\+=orders:0:9\d+-\d+`).FindString(got)
-		return command != ""
+		command = regexp.MustCompile(`chancery configs set .*log.accepted.losses\+=orders:0:9\d+-\d+`).FindString(got)
+		if command == "" {
+			return fmt.Errorf("diagnose says %s", got)
+		}
+		return nil
 	})
-	o.run("gateway-1", command+" -b gateway:9092")
+	o.run("gateway-1", command)
 	fill(t, o.Bootstrap, "orders", 0, 0, 5)
 	readFrom(t, o.Bootstrap, "orders", 0, 0, 5)
 }

@@ -179,6 +179,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	m.sessions.Hear(s, m.now)
 	s.WantsShutdown = req.WantShutdown
 	s.Applied = max(s.Applied, req.CurrentMetadataOffset)
+	m.unopened.hear(m.image, b.ID, req.CurrentMetadataOffset)
 	s.FullDirs = heartbeat.FullDirs(req)
 	m.noteDisks(b.ID, s, heartbeat.DisksOf(req))
 	m.notices.heed(heartbeat.Heeded(req))

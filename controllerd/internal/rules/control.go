@@ -80,6 +80,7 @@ type Manager struct {
 	epoch int32
 
 	sessions   *sessions.Table
+	unopened   unopened
 	outages    map[kafka.TopicIDPartition]outage
 	balancing  balancing
 	handOvers  handOvers
@@ -143,6 +144,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.addressing = addressing{membersChanged: true}
 	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
 	m.handOvers = handOvers{}
+	m.unopened = unopened{}
 	m.minISRChanged = image.Offset()
 	m.notices, m.removals = resumeNotices(image, now), nil
 	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, m.settings.Node.Duration("broker.heartbeat.interval.ms"))
@@ -178,6 +180,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 			m.balancing.countHeld(p.New, 1)
 		}
 		m.removals.note(change)
+		m.unopened.note(m.image, change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())
 	}
 	m.shardsChanged = m.shardsChanged || metadata.RestoreStage(delta.Base()) != metadata.RestoreStage(m.image)

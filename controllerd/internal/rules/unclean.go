@@ -184,12 +184,18 @@ func (c *change) electOutOfSync() int32 {
 	return s.best.node
 }
 
-// vouchesForLeader reports whether a tiered partition's election out of sync chooses a log that is as complete as an only replica's
-// after a crash: it was compared with one that had every record, or with all. The leader then hardly waits for tiering.
-// A last leader proves nothing if it was itself still recovering. The node of an only replica needs no word.
+// vouchesForLeader reports whether a tiered partition's election out of sync can expect no more complete log than the one that it
+// chooses: that was compared with one that had every record, or with all, or the partition has never had a record.
+// A last leader proves nothing if it was itself still recovering.
 func (c *change) vouchesForLeader() bool {
-	if len(c.replicas) == 1 || !c.m.topicConfig(c.m.image.Topic(c.topicID).Name).RemoteStorageEnable {
+	if !c.m.topicConfig(c.m.image.Topic(c.topicID).Name).RemoteStorageEnable {
 		return false
+	}
+	if _, isNew := c.m.unopened[c.key()]; isNew {
+		return true
+	}
+	if len(c.replicas) == 1 {
+		return false // Its node needs no word.
 	}
 	s := c.survey()
 	return s.intact && !c.was.RecoveringUnclean || !s.absent && !s.unreported && !s.lost

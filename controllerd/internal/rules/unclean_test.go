@@ -67,11 +67,14 @@ func (w *world) comeBack(c comeback) {
 func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 	wiped := comeback{node: 1, newDir: true}
 	full := func(node int32) comeback { return comeback{node: node, end: 100} }
+	allWiped := []comeback{wiped, {node: 2, emptied: true}, {node: 3, emptied: true}}
 	for name, c := range map[string]struct {
 		minISR string
 		back   []comeback
 		// again crashes the leader once more before it has recovered.
 		again, plain, want bool
+		// unheard is set if no node has heard of the topic before it failed.
+		unheard bool
 	}{
 		"all return":                         {minISR: "2", back: []comeback{full(1), full(2), full(3)}, want: true},
 		"the last leader has not waited":     {minISR: "1", back: []comeback{full(1)}, want: true},
@@ -80,6 +83,8 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 		"a stale replica that crashes again": {minISR: "1", back: []comeback{full(3)}, again: true},
 		"a stale replica and a new disk":     {minISR: "1", back: []comeback{wiped, full(2), full(3)}},
 		"the last leader has nothing left":   {minISR: "1", back: []comeback{{node: 1}}},
+		"all disks are new":                  {minISR: "1", back: allWiped},
+		"the topic is new":                   {minISR: "1", back: allWiped, unheard: true, want: true},
 		"the topic is not tiered":            {minISR: "1", back: []comeback{full(1)}, plain: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -89,9 +94,14 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 			w.apply(Decision{Records: []metarecord.Record{&metarecord.ConfigRecord{
 				ResourceType: int8(metadata.ResourceTopic), ResourceName: "a", Name: remoteStorageEnable, Value: new(strconv.FormatBool(!c.plain)),
 			}}})
-			w.silence(3)
-			w.silence(2)
-			w.silence(1)
+			if c.unheard {
+				w.advance(time.Minute)
+				w.fence()
+			} else {
+				w.silence(3)
+				w.silence(2)
+				w.silence(1)
+			}
 			for _, node := range c.back {
 				w.comeBack(node)
 			}

@@ -150,6 +150,16 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 			h.answer(intact)
 			h.wantNext(t, 2, remoteEnd+1)
 		},
+		"waits a minute for tiering if its log is missing because the partition is new": func(t *testing.T, h history) {
+			h.electLost(t)
+			change := metarecord.NewPartitionChange(h.id, 0)
+			change.LastKnownELR = []int32{2}
+			h.commit(change)
+			pass(58 * time.Second)
+			h.wantNext(t, 2, waits)
+			pass(4 * time.Second)
+			h.wantNext(t, 2, 0)
+		},
 		"gives up a lost log's history only for the election that the operator names": func(t *testing.T, h history) {
 			h.electLost(t)
 			pass(3 * time.Second)
