@@ -457,7 +457,7 @@ groups:
           severity: critical
         annotations:
           summary: "A partition serves nothing, because its new leader cannot go on behind its remote segments."
-          description: "`chancery diagnose` names it, and the failure of the object store."
+          description: "`chancery diagnose` names it, and the failure of tiering or of the object store."
           runbook: "docs/runbooks/lost-records.md"
       - alert: ChancerySegmentsUnconfirmed
         expr: "(sum by (namespace, job) (chancery_storage_unconfirmed_replicas)) > 0"
