@@ -17,10 +17,11 @@ import (
 )
 
 func TestABatchNeedsTheRightToWrite(t *testing.T) {
-	z, err := authorizer.New(map[string]string{"authorizer.class.name": authorizer.StandardAuthorizer}, slog.New(slog.DiscardHandler))
+	acls, err := authorizer.NewOfCluster(map[string]string{"authorizer.class.name": authorizer.StandardAuthorizer}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
+	z := acls.In(metadata.Empty("id"))
 	alice := authorizer.Client{Client: audit.Client{Principal: "User:alice", Host: "/10.0.0.1"}, On: api.Broker}
 	orders := acl.Pattern{Type: acl.Topic, Name: "orders", PatternType: acl.Literal}
 	for granted, want := range map[acl.Operation]errcode.Code{acl.Write: errcode.None, acl.Read: errcode.TopicAuthorizationFailed} {

@@ -12,10 +12,11 @@ import (
 )
 
 func TestARestoreNamesOnlyVisibleGroups(t *testing.T) {
-	z, err := authorizer.New(map[string]string{"authorizer.class.name": authorizer.StandardAuthorizer}, slog.New(slog.DiscardHandler))
+	acls, err := authorizer.NewOfCluster(map[string]string{"authorizer.class.name": authorizer.StandardAuthorizer}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
+	z := acls.In(metadata.Empty("id"))
 	alice := Viewer{Access: z.Begin(metadata.Empty("c"), api.Lookup(kmsg.Metadata), authorizer.Client{})}
 	for _, c := range []struct {
 		viewer     Viewer

@@ -34,16 +34,7 @@ type Authorizer struct {
 	denials     *atomic.Int64
 }
 
-// New reads the settings from static properties. It returns nil if authorizer.class.name is not set.
-func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error) {
-	z, isOn, err := parse(properties, logger)
-	if !isOn {
-		return nil, err
-	}
-	return z, nil
-}
-
-// parse also reads the settings of a file without an authorizer, which may get the cluster's. Such a file is never refused.
+// parse reads the settings from static properties, also those of a file without an authorizer, which may get the cluster's. Such a file is never refused.
 func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, isOn bool, _ error) {
 	node := configdef.NewNode(properties)
 	class := node.String("authorizer.class.name")

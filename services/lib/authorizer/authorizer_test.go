@@ -41,7 +41,7 @@ func newFixture(t testing.TB, settings map[string]string, records ...metarecord.
 	f := &fixture{image: d.Image()}
 	properties := map[string]string{"authorizer.class.name": StandardAuthorizer, "super.users": "User:admin; User:CN=ops,O=x;"}
 	maps.Copy(properties, settings)
-	if f.Authorizer, err = New(properties, slog.New(slog.NewJSONHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelError}))); err != nil {
+	if f.Authorizer, _, err = parse(properties, slog.New(slog.NewJSONHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelError}))); err != nil {
 		t.Fatal(err)
 	}
 	return f
@@ -67,7 +67,7 @@ func TestInvalidSettingsAreRejected(t *testing.T) {
 	for key, value := range map[string]string{"authorizer.class.name": "com.example.Mine", "super.users": "admin", "allow.everyone.if.no.acl.found": "yes"} {
 		properties := map[string]string{"authorizer.class.name": StandardAuthorizer}
 		properties[key] = value
-		if _, err := New(properties, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), key) {
+		if _, err := NewOfCluster(properties, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), key) {
 			t.Errorf("%s=%s: got %v, want an error that names the key", key, value, err)
 		}
 	}
