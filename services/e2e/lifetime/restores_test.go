@@ -165,9 +165,23 @@ func (l *life) restoreTopic(t *topic, _ int) {
 	l.liftProtection(t)
 	s.awaitPoint()
 	s.mustRun("topics", "delete", s.stored(t))
-	s.mustRun("topics", "restore", s.stored(t), "--execute")
+	s.restoreTopic(s.stored(t))
 	delete(t.readers, queue) // Queues begin again.
 	t.id, t.shrunk = l.nextID(), true
+}
+
+// restoreTopic names the topic's old limits, which lets the restored records expire as the model expects.
+func (s *site) restoreTopic(args ...string) {
+	var preview struct{ Configs map[string]string }
+	args = slices.Concat([]string{"topics", "restore"}, args)
+	r := s.run(slices.Concat(args, []string{"-o", "json"})...)
+	_ = json.Unmarshal([]byte(r.out), &preview) // If the preview has failed, the restore says why.
+	for _, key := range []string{"retention.ms", "retention.bytes"} {
+		if value, isSet := preview.Configs[key]; isSet {
+			args = append(args, "-c", key+"="+value)
+		}
+	}
+	s.mustRun(append(args, "--execute")...)
 }
 
 // restoreCopy restores a topic under another name, reads that, and purges it.
@@ -183,8 +197,7 @@ func (l *life) restoreCopyAt(t *topic, at string) {
 	s := l.primary
 	copied := *t
 	copied.name = "copy"
-	s.mustRun("topics", "restore", s.stored(t), "--at", at, "--as", s.stored(&copied), "--execute",
-		"-c", "deletion.protection.enable=false")
+	s.restoreTopic(s.stored(t), "--at", at, "--as", s.stored(&copied), "-c", "deletion.protection.enable=false")
 	for number, p := range t.partitions {
 		read := scan{s, zones[number%len(zones)], &copied, s.describe(&copied).TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()
 		t.allowRemovals()
