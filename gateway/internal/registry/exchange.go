@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -48,6 +49,9 @@ func (x *exchange) decide() (resp rules.Response, at position) {
 			x.ReadOnly = err.Error()
 		}
 		x.Breaks = breaks(image, r)
+		if x.log.prefix != "" {
+			x.Spread = rand.Int64N
+		}
 		x.NowMs = x.log.deps.Now().UnixMilli()
 		resp = r.Handle(&x.Request)
 		at = r.position

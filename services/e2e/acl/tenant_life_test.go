@@ -153,7 +153,7 @@ func TestATenantIsSuspendedScrapedAndDeleted(t *testing.T) {
 	}}.Run(wait.Context(t), t)
 
 	file := filepath.Join(t.TempDir(), "tenants.yaml")
-	for _, step := range [][2]string{{", suspended: read-only", "is suspended"}, {"", "is suspended"}, {", suspended: false", `"id":1`}} {
+	for _, step := range [][2]string{{", suspended: read-only", "is suspended"}, {"", "is suspended"}, {", suspended: false", `"version":1`}} {
 		pki.Write(t, file, []byte("tenants:\n  globex: {super.users: 'User:admin'"+step[0]+"}\n"))
 		p.run("apply --execute --prune -f " + file)
 		p.has(p.run("apply --prune -f "+file), "matches")

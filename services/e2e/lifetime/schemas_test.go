@@ -112,6 +112,11 @@ func (l *life) checkID(s *site, n int, id int32) bool {
 // approve gives a topic its subject. The first one creates the registry's topic, which is then compacted as often as the others.
 func (l *life) approve(name string) {
 	first := len(l.schemas) == 0
+	if first && l.primary.prefix != "" { // A tenant's new ids begin at a random place, and valuePrefix is fixed.
+		l.primary.callRegistry(0, "PUT /mode?force=true", `{"mode":"IMPORT"}`)
+		l.primary.callRegistry(0, "POST /subjects/"+name+"-value/versions", fmt.Sprintf(`{"id":1,"schema":%q}`, valueSchema))
+		l.primary.callRegistry(0, "PUT /mode", `{"mode":"READWRITE"}`)
+	}
 	if l.addSchema(0, name+"-value", valueSchema); first {
 		l.primary.mustRun("configs", "set", "topic", l.primary.prefix+schemasTopic,
 			"segment.ms=400", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms="+millis(deleteRetention))

@@ -149,8 +149,8 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	c.Run("policies set cleanup.policy --allow delete")
 	c.Run("policies set confluent.value.schema.validation --allow true --tenant acme")
 
-	acme.want("POST /subjects/orders-value/versions", avro("of_acme"), `"id":1`)
-	globex.want("POST /subjects/orders-value/versions", avro("of_globex"), `"id":1`)
+	acme.importAs(1, "orders-value", "of_acme")
+	globex.importAs(1, "orders-value", "of_globex")
 	acme.want("GET /schemas/ids/1", "", "of_acme")
 	globex.want("GET /schemas/ids/1", "", "of_globex")
 	operator.want("GET /schemas/ids/1", "", "40403")
@@ -183,7 +183,7 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	c.Run(`produce @acme/orders --value-schema orders-value '{"of_acme":7}'`)
 	c.Run(`produce @acme/orders --value-schema @acme/orders-value '{"of_acme":8}'`)
 	c.shows("chancery consume @acme/orders -o value", `{"of_acme":7} {"of_acme":8}`)
-	c.shows("chancery schemas show @acme/orders-value@1; chancery schemas list '@globex/*'", "of_acme", "orders-value 2 2")
+	c.shows("chancery schemas show @acme/orders-value@1; chancery schemas list '@globex/*'", "of_acme", fmt.Sprint("orders-value 2 ", second))
 	c.shows("chancery schemas compare @acme/orders-value orders-value", "subjects of one tenant")
 	const check = `echo '["R"]' | chancery schemas check @acme/list - --format avro --reference R=`
 	c.shows(check+"@acme/orders-value@1", "list compatible")

@@ -89,6 +89,14 @@ func (a api) register(subject, name string) int32 {
 	return id
 }
 
+// importAs gives a schema an id of the caller's choice, such as the 1 that each tenant of release 1.0 has.
+func (a api) importAs(id int32, subject, name string) {
+	a.t.Helper()
+	a.want("PUT /mode?force=true", `{"mode":"IMPORT"}`, "IMPORT")
+	a.want("POST /subjects/"+subject+"/versions", fmt.Sprintf(`{"id":%d,%s`, id, avro(name)[1:]), fmt.Sprint(`"id":`, id))
+	a.want("DELETE /mode", "", "IMPORT")
+}
+
 // avro returns a request with a record of one number. Schemas of any two names are compatible.
 func avro(name string) string {
 	return fmt.Sprintf(`{"schema":%q}`, fmt.Sprintf(`{"type":"record","name":"R","fields":[{"name":%q,"type":"long","default":0}]}`, name))

@@ -39,7 +39,9 @@ type Request struct {
 	// ReadOnly, if set, says why nothing can be changed.
 	ReadOnly string
 	// Breaks names the events after which ids may be in use that the topic does not have, such as a failover.
-	Breaks             []string
+	Breaks []string
+	// Spread returns a random number below n. It is nil for the operator's registry, which counts from 1.
+	Spread             func(n int64) int64
 	NowMs              int64
 	ClusterID, Release string
 

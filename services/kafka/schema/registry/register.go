@@ -17,6 +17,8 @@ const (
 	minSkip    = 1_000_000
 	skipSpread = 10_000_000
 	skipStepMs = 10
+	// spreadMark notes that a tenant's ids have skipped to their random place.
+	spreadMark = markPrefix + "spread"
 	// maxMessages bounds the incompatibilities in a response.
 	maxMessages = 50
 )
@@ -201,6 +203,14 @@ func (c *call) admittedEntry(d *draft) (*entry, error) {
 			id += minSkip + c.NowMs/skipStepMs%skipSpread
 			c.put(k, mark{ID: int32(id)})
 		}
+	}
+	// Records cross between tenants, and an id that another registry lacks fails to decode, instead of decoding wrongly. At least half
+	// of the remaining ids are left for later schemas and breaks.
+	if k := (key{Type: markKey, Subject: spreadMark}); c.Spread != nil && c.records[k].bytes == 0 {
+		room := max(0, math.MaxInt32-id) / 2
+		least := min(minSkip, room/2)
+		id += least + c.Spread(room-least+1)
+		c.put(k, mark{ID: int32(id)})
 	}
 	if id > math.MaxInt32 {
 		return nil, NotPermitted.Errorf("The registry has no ids left: its highest is %d.", c.highestID)

@@ -217,6 +217,9 @@ func TestNoIDNamesTwoSchemas(t *testing.T) {
 		for step := range 200 {
 			with.NowMs += 60_000
 			r.with = with
+			if seed%2 == 1 && step > 20 && random.IntN(3) > 0 { // A tenant's gateways are upgraded, but not all of them.
+				r.with.Spread = random.Int64N
+			}
 			subject := fmt.Sprint("s", random.IntN(4))
 			switch n := random.IntN(20); {
 			case n < 10:
