@@ -196,6 +196,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if g.registry, err = g.newRegistry(shared); err != nil {
 		return nil, err
 	}
+	g.reports.Schemas = g.registry
 	if g.console, err = g.newConsole(); err != nil {
 		return nil, err
 	}

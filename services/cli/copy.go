@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/replay"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
@@ -62,11 +63,12 @@ func remedy(t replay.Trouble) string {
 
 type copyFlags struct {
 	replayFlags
-	request        replay.Request
-	from, registry string
-	to             connect.Context
-	toContext      string
-	deadLetters    bool
+	request           replay.Request
+	from, registry    string
+	to                connect.Context
+	toContext         string
+	deadLetters       bool
+	acceptsCollisions bool
 }
 
 func topicsCopy(f *pflag.FlagSet) command {
@@ -75,13 +77,14 @@ func topicsCopy(f *pflag.FlagSet) command {
 	positionFlag(f, &c.request.Query.To, "to", "stop before this `POSITION` (default end)")
 	f.StringVar(&c.request.Filter, "filter", "", "only records for which a CEL `EXPRESSION` is true, as in 'chancery consume'")
 	f.StringVar(&c.request.Grep, "grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
-	f.StringVar(&c.registry, "schema-registry", "", "the `URL` of a schema registry, for the filter")
+	f.StringVar(&c.registry, "schema-registry", "", "the `URL` of the source's schema registry")
 	f.BoolVar(&c.deadLetters, "dead-letters", false, "send dead letters back to where they came from")
 	f.StringVar(&c.toContext, "to-context", "", "write to the cluster of the context `NAME`")
 	f.StringVar(&c.to.BootstrapServers, "to-bootstrap-server", "", "write to the cluster at `HOST:PORT,...`")
 	f.StringVar(&c.to.CommandConfig, "to-command-config", "", "the client properties `FILE` for that cluster")
 	f.BoolVar(&c.request.Create, "create", false, "create a missing target with the source's partitions, replicas, cleanup and retention")
 	c.add(f)
+	acceptCollisionsFlag(f, &c.acceptsCollisions)
 	f.BoolVar(&c.request.Again, "again", false, "copy from the beginning, even what an earlier run has copied")
 	return command{
 		use: "copy SOURCE[:PARTITIONS] [TARGET]", short: "Copy records to another topic or cluster, after a preview", long: copyHelp,
@@ -177,18 +180,15 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	c.request.Topic = topic
-	if source := c.request.Query.Topic; c.request.Query.Registry.IsShared(source) {
-		s.say("warning: %q is a shared topic, so any schema ids in the copies are its owner's, and mean other schemas in your registry", source)
-	}
 	if s.execute {
 		if err := target.confirm(ctx); err != nil {
 			return err
 		}
 	}
 	c.request.Source, c.request.Target = s.client, target.client
-	plan, copied, err := c.planAndCopy(ctx, s)
+	plan, copied, err := c.planAndCopy(ctx, s, target)
 	if errors.Is(err, replay.ErrMoved) { // A run that crashed may have committed just before.
-		plan, copied, err = c.planAndCopy(ctx, s)
+		plan, copied, err = c.planAndCopy(ctx, s, target)
 	}
 	if unreachable, _ := target.reach.failures(); err != nil && unreachable != nil && target != s {
 		return fmt.Errorf("the target cluster: %w", unreachable)
@@ -206,12 +206,15 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 }
 
 // planAndCopy returns no plan if it could not make one.
-func (c *copyFlags) planAndCopy(ctx context.Context, s *session) (_ *replay.Plan, copied int64, err error) {
+func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session) (_ *replay.Plan, copied int64, err error) {
 	bar := s.progress()
 	plan, err := replay.NewPlan(ctx, c.request, func(p browse.Progress) {
 		bar.update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("checking: %s read, %d matched", size(p.Bytes), p.Matched))
 	})
 	if bar.clear(); err != nil {
+		return nil, 0, err
+	}
+	if err := s.heedPreviewed(c.checkSchemas(ctx, s, target, plan)); err != nil {
 		return nil, 0, err
 	}
 	if !s.execute || len(plan.Problems) > 0 {
@@ -223,6 +226,26 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s *session) (_ *replay.Plan
 		bar.update(time.Now(), total-copied, fmt.Sprintf("%d of %s copied", copied, count(total, "record")))
 	})
 	return plan, copied, err
+}
+
+func (c *copyFlags) checkSchemas(ctx context.Context, s, target *session, plan *replay.Plan) kafkaadmin.Objection {
+	from := browse.Place{Registry: c.request.Query.Registry, Topic: c.request.Query.Topic}
+	to := browse.Place{Registry: from.Registry, Topic: c.request.Topic}
+	if c.acceptsCollisions || c.deadLetters || target == s && from.SharesRegistry(to.Topic) {
+		return kafkaadmin.Objection{}
+	}
+	if target != s {
+		var err error
+		to.Registry, err = target.registry(ctx, "")
+		if err != nil {
+			return kafkaadmin.Objection{Warning: fmt.Errorf("schema ids were not compared with the target's registry: %w", err)}
+		}
+	}
+	o := replay.CheckSchemaIDs(ctx, &plan.SchemaIDs, from, to)
+	if o.Refusal != nil {
+		o.Refusal = fmt.Errorf("%w, and accept the risk with --%s", o.Refusal, tenant.AcceptCollisionsKey)
+	}
+	return o
 }
 
 func plannedRecords(plan *replay.Plan) int64 {

@@ -100,8 +100,9 @@ func staleness(g report.StaleGroup) string {
 type linkFlags struct {
 	settings map[string][]string
 	// configs has an empty value for the removal of a key.
-	configs   map[string]string
-	unchecked bool
+	configs           map[string]string
+	unchecked         bool
+	acceptsCollisions bool
 }
 
 func (l *linkFlags) add(f *pflag.FlagSet) {
@@ -129,6 +130,7 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	setting("replication-factor", "r", "`N` replicas for new mirrors (default: the source's, as far as the nodes allow)")
 	pairsFlag(f, l.configs, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's")
 	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
+	acceptCollisionsFlag(f, &l.acceptsCollisions)
 }
 
 func (l *linkFlags) change(link *mirror.Link) (err error) {
@@ -174,6 +176,11 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 		matchesShared := slices.ContainsFunc(out.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedShared })
 		if len(out.Topics) == 0 && !matchesShared {
 			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
+		}
+	}
+	if !l.unchecked && !l.acceptsCollisions {
+		if err := s.heedObjections(s.admin.CheckLinkSchemas(ctx, link)); err != nil {
+			return err
 		}
 	}
 	var found error

@@ -35,14 +35,19 @@ type restoredTopic struct {
 // localBytes returns what all replicas will keep on their disks.
 func (t *restoredTopic) localBytes() int64 { return t.Space.LocalBytes * int64(t.Replicas) }
 
+// restoreRisks are those that the user has accepted.
+type restoreRisks struct{ noRoom, schemaCollisions bool }
+
 func topicsRestore(f *pflag.FlagSet) command {
 	var at time.Time
 	overrides := map[string]string{}
+	var risks restoreRisks
 	timeFlag(f, &at, "at", "restore the topic as it was at a `TIME`, such as -2h or 2026-03-01T14:30 (default: as it was last)")
 	as := f.String("as", "", "give the topic the `NAME` instead of its old one")
 	pairsFlag(f, overrides, "config", "c", "change a topic config, as `KEY=VALUE`")
 	partial := f.Bool("partial", false, "skip the records whose objects are missing or damaged")
-	force := f.Bool("force", false, "start even if the disks or the tenant's limits have no room; the restore then waits for room")
+	f.BoolVar(&risks.noRoom, "force", false, "start even if the disks or the tenant's limits have no room; the restore then waits for room")
+	acceptCollisionsFlag(f, &risks.schemaCollisions)
 	noWait := f.Bool("no-wait", false, "return once the restore has started")
 	return command{
 		use: "restore TOPIC", short: "Bring a topic back from a recovery point, after a preview", previews: true, risky: true, unbounded: true,
@@ -54,7 +59,7 @@ func topicsRestore(f *pflag.FlagSet) command {
 				return usagef("--as is empty")
 			}
 			out := restoredTopic{Executed: s.execute, Topic: cmp.Or(*as, args[0])}
-			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, at, overrides, *force)
+			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, at, overrides, risks)
 			if err == nil && s.execute && !*noWait {
 				out.Notes, err = s.followRestore(ctx, out.Topic)
 			}
@@ -95,7 +100,9 @@ func (s *session) restoreOf(ctx context.Context, name string) (report.Restorable
 }
 
 // beginRestore fills the preview in, and with --execute creates the topic unless an earlier run has done so.
-func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mirror.Restore, at time.Time, overrides map[string]string, force bool) error {
+func (s *session) beginRestore(
+	ctx context.Context, out *restoredTopic, from mirror.Restore, at time.Time, overrides map[string]string, accepted restoreRisks,
+) error {
 	plain := map[string]string{}
 	for key, value := range overrides {
 		var err error
@@ -141,13 +148,17 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	} else if out.Damage != "" {
 		s.say("warning: %s", tenantname.Message(out.Damage))
 	}
-	if err := s.heedPreviewed(kafkaadmin.CheckExpiry(out.TopicPreview, plain)); err != nil {
-		return err
-	}
 	from.Point = out.Point
 	ctx, cancel := s.step(ctx)
 	defer cancel()
-	if lack := s.lackOfRoom(ctx, out); lack != "" && !force {
+	objections := []kafkaadmin.Objection{kafkaadmin.CheckExpiry(out.TopicPreview, plain)}
+	if !accepted.schemaCollisions {
+		objections = append(objections, s.admin.CheckRestoreSchemas(ctx, from.Topic, out.Topic))
+	}
+	if err := s.heedPreviewed(objections...); err != nil {
+		return err
+	}
+	if lack := s.lackOfRoom(ctx, out); lack != "" && !accepted.noRoom {
 		return explained{errors.New(lack), "Make room, lower the topic's retention with -c, or add --force to let the restore wait for room."}
 	} else if lack != "" {
 		s.say("warning: %s", lack)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"net/url"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -14,30 +13,33 @@ import (
 
 func tenantsShare(f *pflag.FlagSet) command {
 	as := f.String("as", "", "the reader's `NAME` for the topic (default: the owner's)")
-	return shareCommand(f, tenant.Share, as, "shared", command{
+	var accepts bool
+	acceptCollisionsFlag(f, &accepts)
+	return shareCommand(f, tenant.Share, as, &accepts, "shared", command{
 		use: "share TOPIC", short: "Let another tenant read a topic, without a copy",
 		long: "The reader uses its own groups, ACLs and quotas, and cannot change the topic.\n" +
-			"It finds the topic's schemas at its schema registry's URL followed by /shared/NAME.",
+			"It finds the topic's schemas at its schema registry's URL followed by /shared/NAME. The command fails if one of\n" +
+			"the topic's schema ids means another schema in the reader's own registry.",
 		examples: []string{"tenants share @acme/orders --with globex", "tenants share @acme/orders --with globex --as acme.orders"},
 	})
 }
 
 func tenantsUnshare(f *pflag.FlagSet) command {
-	return shareCommand(f, tenant.Unshare, new(""), "unshared", command{
+	return shareCommand(f, tenant.Unshare, new(""), new(false), "unshared", command{
 		use: "unshare TOPIC", short: "Stop sharing a topic with a tenant",
 		long:     "For the reader, the topic is then deleted: its consumer groups lose their offsets in it.",
 		examples: []string{"tenants unshare @acme/orders --with globex"},
 	})
 }
 
-func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, status string, spec command) command {
+func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, accepts *bool, status string, spec command) command {
 	reader := f.String("with", "", "the `TENANT` that reads the topic")
 	spec.risky, spec.adminPort = true, true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		if *reader == "" {
 			return usagef("name the tenant that reads the topic with --with")
 		}
-		_, err := s.changeTenant(ctx, *reader, action, url.Values{tenant.SharedTopicKey: {args[0]}, tenant.SharedAsKey: {*as}})
+		_, err := s.changeTenant(ctx, *reader, action, tenant.ShareConfigs(args[0], *as, *accepts))
 		if err != nil && !s.port.used() {
 			return explained{err, s.suggestSharedTopic(ctx, args[0])}
 		}

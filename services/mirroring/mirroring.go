@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/mirroring/internal/copier"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
+	"chancery.example/chancery.git/services/mirroring/internal/schemas"
 	"chancery.example/chancery.git/services/mirroring/internal/syncer"
 )
 
@@ -65,6 +66,7 @@ type Server struct {
 	deps   Deps
 	member *controllerclient.Member
 	parts  []part
+	node   *configdef.Node
 	// stopParts is set by Start.
 	stopParts func()
 }
@@ -80,7 +82,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		ID: config.NodeID, Node: configdef.NewNodeOf(configdef.Mirroring, config.Properties), Metadata: deps.Metadata, Controller: deps.Controller,
 		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Tiering: deps.Tiering, Usage: deps.Usage, Clock: deps.Clock, Logger: deps.Logger,
 	}
-	s := &Server{deps: deps}
+	s := &Server{deps: deps, node: cluster.Node}
 	s.parts = append(s.parts, syncer.New(cluster), copier.New(cluster))
 	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_MIRRORING, deps.Metadata.Image, deps.Logger)
 	return s, nil
@@ -90,6 +92,7 @@ func New(config Config, deps Deps) (*Server, error) {
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	sources := new(reportrpc.Sources)
 	s.deps.CrossZone.Provide(sources)
+	schemas.Provide(sources, s.node.String("mirroring.credentials.dir"))
 	for _, p := range s.parts {
 		p.Provide(sources)
 	}

@@ -46,7 +46,7 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if r.FormValue("keep-time") != "" {
 			sent.Timestamp = found.Timestamp
 		}
-		if err := r.checkFit(form, target, sent); err != nil {
+		if err := r.checkFit(form, target, sent, r.schemaMisfits(t.Name, sent)...); err != nil {
 			return nil, err
 		}
 		err = r.produce(sent, true)
@@ -56,6 +56,21 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		}
 		return r.done(err, next, "Resent to %s, partition %d at offset %d.", r.shown(sent.Topic), sent.Partition, sent.Offset)
 	})
+}
+
+// schemaMisfits has an entry if a record's schema ids mean other schemas in the registry of the topic that it is sent to, or may do so.
+func (r *request) schemaMisfits(source string, sent *kgo.Record) []replay.Misfit {
+	from := browse.Place{Registry: r.registry(source), Topic: source}
+	if from.SharesRegistry(sent.Topic) {
+		return nil
+	}
+	var ids browse.SchemaIDs
+	ids.Add(sent)
+	o := replay.CheckSchemaIDs(r.Context(), &ids, from, browse.Place{Registry: r.registry(sent.Topic), Topic: sent.Topic})
+	if err := cmp.Or(o.Refusal, o.Warning); err != nil {
+		return []replay.Misfit{{Kind: replay.OtherSchema, Reason: tenantname.Message(err.Error()).Show(r.tenants)}}
+	}
+	return nil
 }
 
 // place picks the partition that has the other records of a key. The target's own keys show best how its producers hash them.

@@ -64,7 +64,7 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 }
 
 // checkFit refuses a record that does not fit its topic. If it may still do what was meant, the form offers to send it anyway.
-func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Record) error {
+func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Record, known ...replay.Misfit) error {
 	if trouble := topic.Check(record, r.now); trouble != "" {
 		return badInput("Nothing was sent. The record %s.", topic.Explain(trouble))
 	}
@@ -74,7 +74,7 @@ func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Re
 	}
 	fit := replay.NewFit(r.Context(), r.admin, r.registry(record.Topic), topic)
 	fit.Blind = r.console.records != recordsAll // The answer would tell which keys the topic has.
-	misfits := slices.Concat(fit.CheckSchemas(record), fit.CheckKey(r.Context(), record))
+	misfits := slices.Concat(known, fit.CheckSchemas(record), fit.CheckKey(r.Context(), record))
 	misses := slices.ContainsFunc(misfits, func(m replay.Misfit) bool { return m.Kind == replay.Missed })
 	if len(misfits) == 0 || anyway && !misses {
 		return nil

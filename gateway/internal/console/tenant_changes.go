@@ -135,7 +135,7 @@ func shareTopic(r *request, owner report.Tenant) (*page, error) {
 		field := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 		ownersName := strings.TrimPrefix(field("topic"), tenant.LoginName(owner.Name, ""))
 		s := report.Share{Owner: owner.Name, Topic: ownersName, Reader: field("reader"), As: field("as")}
-		err := r.changeTenant(s.Reader, tenant.Share, url.Values{tenant.SharedTopicKey: {s.Source()}, tenant.SharedAsKey: {s.As}})
+		err := r.changeTenant(s.Reader, tenant.Share, tenant.ShareConfigs(s.Source(), s.As, r.PostForm.Has(tenant.AcceptCollisionsKey)))
 		return r.done(err, tenantPath(owner.Name), "Shared %s with tenant %s.", s.Source(), s.Reader)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -120,6 +121,17 @@ func (h *Handlers) ChangeOwnResource(ctx context.Context, q *kmsg.IncrementalAlt
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()
 	resp := &kmsg.IncrementalAlterConfigsResponse{Version: q.Version}
+	if len(q.Resources) == 1 && h.Reports != nil {
+		q = new(*q) // The audit log gets the request as it came.
+		q.Resources = slices.Clone(q.Resources)
+		change := &q.Resources[0]
+		if err := reports.CheckShare(ctx, h.Reports, change); err != nil {
+			resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{
+				ResourceType: change.ResourceType, ResourceName: change.ResourceName, ErrorCode: int16(errcode.Of(err)), ErrorMessage: new(errcode.Text(err)),
+			}}
+			return resp, nil
+		}
+	}
 	reply, err := h.Controller.Handle(ctx, &commonv1.Envelope{
 		ApiKey: int32(q.Key()), ApiVersion: int32(q.Version), Body: q.AppendTo(nil), MetadataOffset: h.Image().Offset(), Trusted: true,
 	})

@@ -82,7 +82,8 @@ func (l *log) fetch(ctx context.Context, at position, each func(offset int64, r 
 	result, err := node.Fetch(ctx, &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxBytes: fetchBytes, MetadataOffset: image.Offset(),
 		Partitions: []storage.FetchPartition{{
-			TopicID: at.topicID, CurrentLeaderEpoch: at.epoch, FetchOffset: at.next, LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: fetchBytes,
+			TopicID: at.topicID, Partition: at.partition, CurrentLeaderEpoch: at.epoch, FetchOffset: at.next, LastFetchedEpoch: -1,
+			LogStartOffset: -1, MaxBytes: fetchBytes,
 		}},
 	})
 	defer result.Release()

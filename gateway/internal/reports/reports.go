@@ -82,6 +82,7 @@ func table() []row {
 		serve(report.Restorable, restorable),
 		serve(report.RestorePreview, restorePreview),
 		serve(report.SchemaRegistry, schemaRegistry),
+		serve(report.SchemaCollisions, schemaCollisions),
 	}
 }
 

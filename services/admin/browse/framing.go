@@ -37,6 +37,16 @@ func (p Part) isIDHeader(h kgo.RecordHeader) bool {
 	return p == KeyPart && h.Key == schema.KeyHeader || p == ValuePart && h.Key == schema.ValueHeader
 }
 
+// idHeader returns the value of the last such header that has one.
+func (p Part) idHeader(r *kgo.Record) (value []byte) {
+	for _, h := range r.Headers {
+		if p.isIDHeader(h) && len(h.Value) > 0 {
+			value = h.Value
+		}
+	}
+	return value
+}
+
 // codec converts between JSON and the bytes that follow a schema's id.
 type codec interface {
 	format() Format
@@ -53,13 +63,7 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	if r == nil || b == nil {
 		return Decode(b)
 	}
-	var header []byte
-	for _, h := range record.Headers {
-		if part.isIDHeader(h) && len(h.Value) > 0 {
-			header = h.Value
-		}
-	}
-	named, payload, err := schema.Unframe(b, header)
+	named, payload, err := schema.Unframe(b, part.idHeader(record))
 	if err != nil {
 		return Decode(b)
 	}

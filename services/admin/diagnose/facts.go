@@ -68,6 +68,8 @@ type facts struct {
 	transactions  []transaction
 	mirrors       []kafkaadmin.Mirror
 	mirrorLinks   []report.MirrorLink
+	// schemaCollisions are known only to the operator.
+	schemaCollisions []report.SchemaCollision
 	// groups have partitions only if they are suspect.
 	groups []report.GroupLag
 }

@@ -105,6 +105,7 @@ func (g *gatherer) timedOut(what string) {
 
 // newReports are those that some releases do not have.
 var newReports = []string{
+	string(report.SchemaCollisions),
 	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
 	string(report.LiteralNames), string(report.Processes), string(report.TierWaits), string(report.UnsupportedClients),
 }
@@ -199,6 +200,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 	g.gatherMirrors(ctx)
 	if len(g.services) > 0 && !g.narrowed() { // Only an operator sees the services.
+		g.schemaCollisions = rows(ctx, g, report.SchemaCollisions, q)
 		g.stores = rows(ctx, g, report.Stores, q)
 		g.literalNames = rows(ctx, g, report.LiteralNames, q)
 		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // linkDefaults has the settings of a link beside its configs. In a plan and an export, their values are written as files have them.
@@ -20,7 +21,8 @@ var linkDefaults = kafkaadmin.LinkSettings(kafkaadmin.NewLink(""))
 
 func (p *parser) link(r *resource, e entry) {
 	mistakes := len(p.errs)
-	o := p.object(e.value, r.String(), append(sortedKeys(linkDefaults), configsKey)...)
+	o := p.object(e.value, r.String(), append(sortedKeys(linkDefaults), configsKey, tenant.AcceptCollisionsKey)...)
+	r.acceptsCollisions = o.choice(tenant.AcceptCollisionsKey, "true", "false") == "true"
 	o.need("source", "topics")
 	p.configs(r, o.at(configsKey))
 	r.link = new(kafkaadmin.NewLink(r.name))
@@ -101,8 +103,17 @@ func (r run) link(ctx context.Context, c *Change) error {
 	}
 	action := map[bool]mirror.Action{true: mirror.CreateLink, false: mirror.AlterLink}[c.Action == Create]
 	dials := slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == "source" || s.Key == "credentials" })
-	if err := r.Admin.ChangeLink(ctx, action, link, r.checkOnly); err != nil || !r.checkOnly || !dials {
+	if err := r.Admin.ChangeLink(ctx, action, link, r.checkOnly); err != nil || !r.checkOnly {
 		return err
+	}
+	selects := slices.ContainsFunc(c.Settings, func(s Setting) bool { return strings.HasSuffix(s.Key, "topics") })
+	if (dials || selects) && !c.resource.acceptsCollisions {
+		if err := r.Admin.CheckLinkSchemas(ctx, link).Refusal; err != nil {
+			return err
+		}
+	}
+	if !dials {
+		return nil
 	}
 	round, err := r.Admin.CheckLink(ctx, link)
 	for _, t := range round.Topics {

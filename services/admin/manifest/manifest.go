@@ -39,10 +39,11 @@ const (
 	ACL           Kind = "acl"
 )
 
-// Kinds lists the kinds in the order in which they are created. A group may name a topic. Policies follow the topics, which
-// were checked without them, and ACLs come last because they may take rights from whoever applies them.
+// Kinds lists the kinds in the order in which they are created. A group may name a topic, and a share is checked against the
+// schemas. Policies follow the topics, which were checked without them, and ACLs come last because they may take rights from whoever
+// applies them.
 func Kinds() []Kind {
-	return []Kind{Tenant, Cluster, Node, Topic, Share, Schema, Group, ClientMetrics, User, Quota, Link, Policy, ACL}
+	return []Kind{Tenant, Cluster, Node, Topic, Schema, Share, Group, ClientMetrics, User, Quota, Link, Policy, ACL}
 }
 
 // Section returns the key under which files list resources of the kind.
@@ -125,6 +126,8 @@ type resource struct {
 	password *Secret
 	rule     topicpolicy.Rule
 	link     *mirror.Link
+	// acceptsCollisions is for a share or a link. It is no setting, since the cluster does not keep it.
+	acceptsCollisions bool
 	// schema is a subject's latest version. A declared one has its text once schemaFile is read.
 	schema     browse.Version
 	schemaFile string

@@ -16,7 +16,8 @@ import (
 type share struct{ reader, topic string }
 
 func (p *parser) share(r *resource, e entry) {
-	o := p.object(e.value, r.String(), tenant.SharedTopicKey)
+	o := p.object(e.value, r.String(), tenant.SharedTopicKey, tenant.AcceptCollisionsKey)
+	r.acceptsCollisions = o.choice(tenant.AcceptCollisionsKey, "true", "false") == "true"
 	o.need(tenant.SharedTopicKey)
 	topic := o.text(tenant.SharedTopicKey)
 	reader, as, _ := strings.Cut(r.name, "/")
@@ -74,7 +75,7 @@ func (r run) share(ctx context.Context, c *Change) error {
 	case r.checkOnly && r.createsTopic(ctx, topic):
 		return r.checkReader(ctx, reader)
 	}
-	request, err := tenant.Request(reader, action.DryRun(r.checkOnly), map[string][]string{tenant.SharedTopicKey: {topic}, tenant.SharedAsKey: {as}})
+	request, err := tenant.Request(reader, action.DryRun(r.checkOnly), tenant.ShareConfigs(topic, as, c.resource.acceptsCollisions))
 	if err == nil {
 		_, err = r.Admin.ChangeTenant(ctx, request)
 	}

@@ -45,6 +45,8 @@ type Mismatch int8
 const (
 	// Unencoded is a key or a value without the schema that its topic has.
 	Unencoded Mismatch = iota
+	// OtherSchema is a copy whose schema id means another schema in its topic's registry.
+	OtherSchema
 	// Misplaced is a key that belongs in another partition.
 	Misplaced
 	// Missed is a tombstone that leaves its key in a partition where it was found. It must not be sent.

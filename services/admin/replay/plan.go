@@ -68,6 +68,8 @@ type Plan struct {
 	CopiedBefore int64 `json:"copied_before,omitempty"`
 	// Problems keep the copy from running.
 	Problems []*Problem `json:"problems"`
+	// SchemaIDs are those of the records to copy.
+	SchemaIDs browse.SchemaIDs `json:"-"`
 
 	request      Request
 	sourceWidth  int
@@ -334,6 +336,7 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 				census.Add(r.Key, r.Partition, p.sourceWidth)
 				out.Partition = 0
 			}
+			p.SchemaIDs.Add(out)
 			trouble = p.check(out, d, r.Attrs.CompressionType() != 0, now)
 			if targets[d.Topic] == nil {
 				targets[d.Topic] = &Target{Topic: d.Topic, Partitions: d.Partitions, Unchecked: d.Unchecked}

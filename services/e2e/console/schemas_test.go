@@ -50,3 +50,25 @@ func TestTheOperatorUsesTheRegistryOfATopicsTenant(t *testing.T) {
 	v.post(topic+"/send", "value", `{"loaves":12}`, "value-format", "schema").want(200)
 	v.get(topic+"/records").want(200, "loaves", "!minutes")
 }
+
+func TestFormsRefuseRecordsWhoseIDsMeanOtherSchemas(t *testing.T) {
+	slots.Parallel(t)
+	address := testkit.FreeAddress(t)
+	c := start(t, properties{"schema.registry.listeners": address})
+	for name, text := range map[string]string{"acme": `"int"`, "globex": `"string"`} {
+		testkit.CreateTenant(t, c.Admin, name)
+		client, err := sr.NewClient(sr.URLs("http://" + address + "/tenants/" + name))
+		check(t, err)
+		check(t, client.SetMode(t.Context(), sr.ModeImport)[0].Err)
+		_, err = client.RegisterSchema(t.Context(), "orders-value", sr.Schema{Schema: text}, 1, 1)
+		check(t, err)
+	}
+	testkit.NewShell(t, c.Bootstrap).MustRun("chancery topics create @acme/orders @globex/copy && chancery produce @acme/orders --value-schema 1 7")
+	v := visit(t, c.url, nil)
+	const collides = "the schema id 1, which means another schema"
+	v.post("/tenants/acme/share", "topic", "orders", "reader", "globex").want(422, collides, "/shared/orders")
+	v.post("/tenants/acme/share", "topic", "orders", "reader", "globex", "accept-schema-collisions", "on").want(200, "Shared @acme/orders")
+	resend := v.get("/topics?q=acme/orders").attribute("<th><a href") + "/records/0/0/resend"
+	v.post(resend, "to", "@globex/copy").want(409, collides, "Send anyway")
+	v.post(resend, "to", "@globex/copy", "anyway", "").want(200, "Resent to @globex/copy")
+}

@@ -12,15 +12,21 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-func TestARestoreOfTheTopicNeedsAlterAndSkipsIDs(t *testing.T) {
-	slots.Parallel(t)
+func withRecoveryPoints(t *testing.T) map[string]string {
 	key := filepath.Join(t.TempDir(), "key")
 	must(t, os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))), 0o600))
-	c := start(t, map[string]string{
+	return map[string]string{
 		"remote.log.storage.system.enable": "true", "recovery.points.enable": "true", "recovery.points.interval.ms": "1000",
-		"recovery.points.key.file": key, "allow.everyone.if.no.acl.found": "true",
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-	})
+		"recovery.points.key.file": key,
+	}
+}
+
+func TestARestoreOfTheTopicNeedsAlterAndSkipsIDs(t *testing.T) {
+	slots.Parallel(t)
+	properties := withRecoveryPoints(t)
+	properties["allow.everyone.if.no.acl.found"] = "true"
+	properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	c := start(t, properties)
 	c.register("s", "before")
 	wait.Until(t, "a recovery point with the topic", func() error {
 		if out := c.Shell().Run("chancery topics restore _schemas --as preview"); strings.Contains(out, "[exit status") {

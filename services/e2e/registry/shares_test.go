@@ -38,8 +38,8 @@ shares:
   globex/incoming: {topic: "@acme/orders"}
 `), 0o600))
 	c.Run("apply --execute -f " + file)
-	acme.register("orders-value", "of_acme")
-	globex.register("own-value", "of_globex")
+	acme.importAs(1, "orders-value", "of_acme")
+	globex.importAs(1, "own-value", "of_globex")
 	c.Run(`produce @acme/orders --value-schema orders-value '{"of_acme":7}'`)
 
 	c.shows("chancery export", "globex/incoming:", `"@acme/orders"`)
@@ -62,13 +62,13 @@ shares:
 	}
 	must(t, connect(t, kafka[2]).ProduceSync(t.Context(), letter).FirstErr())
 	c.shows("chancery consume letters -o value -b "+kafka[2], `{"of_acme":7}`)
-	c.shows("chancery topics copy incoming letters -b "+kafka[2], "its owner's")
+	c.shows("chancery topics copy incoming letters -b "+kafka[2], "the schema id 1, which means another schema", "/shared/incoming")
 	c.shows("chancery tenants delete acme --delete-topics --dry-run", "it is shared with 1 tenant")
 
 	c.Run("tenants unshare @acme/orders --with globex --dry-run")
 	globex.want("GET /shared/incoming/subjects", "", "orders-value")
 	c.Run("tenants unshare @acme/orders --with globex")
 	globex.want("GET /shared/incoming/schemas/ids/1", "", "No topic is shared")
-	c.Run("tenants share @acme/orders --with globex")
+	c.Run("tenants share @acme/orders --with globex --accept-schema-collisions")
 	globex.want("GET /shared/orders/schemas/ids/1", "", "of_acme")
 }

@@ -4,11 +4,13 @@ package schema
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -66,6 +68,7 @@ type Schema struct {
 	format             Format
 	text, normalized   string
 	key, normalizedKey string
+	imports            []Import
 	parsed             parsed
 }
 
@@ -77,7 +80,7 @@ type parsed interface {
 
 // Parse checks the limits before anything else, so that a refusal is quick.
 func Parse(source Source) (s *Schema, err error) {
-	s = &Schema{format: cmp.Or(source.Format, Avro)}
+	s = &Schema{format: cmp.Or(source.Format, Avro), imports: source.Imports}
 	if err := checkLimits(source); err != nil {
 		return nil, err
 	}
@@ -131,6 +134,16 @@ func (s *Schema) Normalized() string { return s.normalized }
 
 // Key is equal for two texts that tools make of the same schema. It covers neither the format nor the imports.
 func (s *Schema) Key() string { return s.key }
+
+// Meaning is a short digest that is equal for one schema in two registries. It covers the format and the imports, whose layout may differ.
+func (s *Schema) Meaning() string {
+	parts := []string{string(s.format), s.key}
+	for _, i := range s.imports {
+		parts = append(parts, i.Name+" "+strings.Join(strings.Fields(i.Text), ""))
+	}
+	slices.Sort(parts[2:])
+	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
+}
 
 // NormalizedKey is like Key, but also equal for texts that differ only in what normalizing sorts.
 func (s *Schema) NormalizedKey() string { return cmp.Or(s.normalizedKey, s.key) }

@@ -193,7 +193,7 @@ func hideSecret(kind kmsg.ConfigResourceType, name string, value *string) {
 	unknownToKafka := numbers["ResourceType"][int64(kind)] != ""
 	plain := kind == kmsg.ConfigResourceTypeBrokerLogger || unknownToKafka
 	if metadata.ResourceType(kind) == metadata.ResourceTenant {
-		plain = slices.Contains(append(tenant.Keys(), tenant.ActionKey, tenant.SharedTopicKey, tenant.SharedAsKey), name)
+		plain = slices.Contains(append(tenant.Keys(), tenant.ActionKey, tenant.SharedTopicKey, tenant.SharedAsKey, tenant.AcceptCollisionsKey), name)
 	}
 	if def := configdef.Lookup(configdef.Resource(kind), name); value != nil && !plain && (def == nil || def.Sensitive()) {
 		*value = Hidden

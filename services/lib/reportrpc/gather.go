@@ -36,7 +36,8 @@ type Gatherer struct {
 	// Reaches, if set, spares reports the wait for a member that is known not to answer.
 	Reaches func(metadata.Member) bool
 	// Usage already has the tenants' totals over the cluster.
-	Usage *tenantusage.Meter
+	Usage   *tenantusage.Meter
+	Schemas SchemaRegistries
 	// WrongClocks, if set, returns the clocks that disagree with the cluster.
 	WrongClocks func() []report.Disagreement
 }

@@ -1,0 +1,13 @@
+package diagnose
+
+func checkSchemaCollisions(f *facts, c *findings) {
+	for _, x := range f.schemaCollisions {
+		finding := Finding{
+			Severity: Warning, Check: "schema-collision", Summary: "whose schema ids mean other schemas for the readers",
+			Cause:   "The records come from another registry. A deserializer with the readers' usual URL gets other fields and values, without an error.",
+			Next:    "Make sure that the topic's consumers use the registry that has its schemas.",
+			Runbook: "docs/tasks/schemas.md#records-from-another-registry",
+		}
+		c.add(finding, "topic", "%s", f.said(x.String()+"; "+x.Remedy())).about(x.Topic)
+	}
+}

@@ -1,0 +1,88 @@
+package registry
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// The id 1 means another schema in each registry, and the id 2 the same one.
+func TestNothingBringsRecordsUnderAnotherSchemaUnasked(t *testing.T) {
+	slots.Parallel(t)
+	c := start(t, withRecoveryPoints(t))
+	shell := c.Shell()
+	shell.Env = append(shell.Env, "SELF="+c.All.Bootstrap, "ADMIN="+c.All.Admin)
+	shell.MustRun(`set -e; for t in acme globex empty; do chancery tenants create $t; done
+		chancery topics create orders harmless @acme/orders @acme/by-record @acme/harmless @acme/later @globex/copy`)
+	acme, globex := api{t: t, url: c.url + "/tenants/acme"}, api{t: t, url: c.url + "/tenants/globex"}
+	for name, registry := range map[string]api{"operator": c.api, "acme": acme, "globex": globex} {
+		registry.importAs(1, "orders-value", name)
+		registry.importAs(2, "harmless-value", "common")
+	}
+	ids := []int32{c.register("later-value", "a"), acme.register("later-value", "a"), globex.register("x", "b")}
+	if ids[0] != 3 || min(ids[1], ids[2]) < 1_000_000 || ids[1] == ids[2] {
+		t.Errorf("got the new ids %v, want 3 for the operator, and one at a random place for each tenant", ids)
+	}
+	shell.MustRun(`set -e; for t in orders @acme/orders @acme/by-record; do chancery produce $t --value-schema 1 '{}'; done
+		chancery produce @acme/harmless --value-schema 2 '{}'`)
+	wait.Until(t, "a recovery point with the topics", func() error {
+		if out := shell.Run("chancery topics restore @acme/harmless --as preview -o json"); !strings.Contains(out, `"end": 1`) {
+			return fmt.Errorf("got %s", out)
+		}
+		return nil
+	})
+
+	const collides = "the schema id 1, which means another schema"
+	apply := func(file string) string { return "echo \"" + file + "\" | chancery apply -f - --execute" }
+	for _, row := range []struct {
+		command string
+		// remedy is in the refusal, and empty if the command succeeds.
+		remedy string
+	}{
+		{"chancery tenants share @acme/orders --with globex --as feed", "/shared/feed"},
+		{"chancery tenants share @acme/orders --with globex --dry-run", "--accept-schema-collisions"},
+		{"chancery tenants share @acme/orders --with globex --admin $ADMIN", "/shared/orders"},
+		{"chancery tenants share orders --with globex", "/shared/orders"},
+		{"chancery tenants share @acme/by-record --with globex", "/shared/by-record"},
+		{apply("shares: {globex/feed: {topic: '@acme/orders'}}"), "accept-schema-collisions: true"},
+		{"chancery topics restore @acme/orders --as @globex/back --execute", "the registry of @acme/orders"},
+		{"chancery topics restore @acme/orders --as back --dry-run", "the operator's registry"},
+		{"chancery links create in --source $SELF --topics orders --tenant globex", "the registry of the link's source"},
+		{apply("links: {in: {source: '$SELF', topics: orders, tenant: globex}}"), "accept-schema-collisions: true"},
+		{"chancery topics copy @acme/orders @globex/copy --execute", "--accept-schema-collisions"},
+
+		{"chancery tenants share @acme/harmless --with globex --as same", ""},
+		{"chancery tenants share @acme/later --with globex", ""},
+		{"chancery tenants share @acme/orders --with empty", ""},
+		{"chancery topics restore @acme/harmless --as @globex/restored --execute", ""},
+		{"chancery topics copy @acme/harmless @globex/copy --execute", ""},
+		{"chancery links create in --source $SELF --topics harmless --tenant globex", ""},
+		{"chancery links alter in --topics 'harmless|orders'", "the registry of the link's source"},
+
+		{apply("shares: {globex/feed: {topic: '@acme/orders', accept-schema-collisions: true}}"), ""},
+		{"chancery tenants share @acme/orders --with globex --as feed", ""},
+		{"chancery tenants share @acme/by-record --with globex --accept-schema-collisions --admin $ADMIN", ""},
+		{"chancery topics restore @acme/orders --as @globex/back --execute --accept-schema-collisions", ""},
+		{"chancery topics copy @acme/orders @globex/copy --execute --accept-schema-collisions", ""},
+		{"chancery links alter in --topics 'harmless|orders' --accept-schema-collisions", ""},
+	} {
+		out := shell.Run(row.command)
+		refused := row.remedy != ""
+		if strings.Contains(out, "[exit status") != refused || strings.Contains(out, collides) != refused || !strings.Contains(out, row.remedy) {
+			t.Errorf("%s: got %s\nwant refused=%v, with %q", row.command, out, refused, row.remedy)
+		}
+	}
+	wait.Until(t, "diagnose to name the collisions", func() error {
+		out := shell.Run("chancery diagnose")
+		for _, want := range []string{"4 topics whose schema ids", "/shared/feed", "/shared/by-record", "topic @globex/back has", "topic @globex/orders has"} {
+			if !strings.Contains(out, want) {
+				return fmt.Errorf("got %s, want %s", out, want)
+			}
+		}
+		return nil
+	})
+	shell.MustRun("chancery links alter in --rate 1MB")
+}
