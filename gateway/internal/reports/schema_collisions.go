@@ -66,7 +66,8 @@ func CheckShare(ctx context.Context, from *reportrpc.Gatherer, change *kmsg.Incr
 	}
 	c := &collisions{from: from, image: from.Image()}
 	stored, _ := tenantname.ForOperator(c.image.Tenants()).Resolve(tenantname.Topic, asked[tenant.SharedTopicKey]) // It is then no topic's name.
-	topic, reader := c.image.TopicByName(stored), c.image.Tenants().Named(change.ResourceName)
+	topic := c.image.TopicByName(stored)
+	reader := c.image.Tenants().Named(change.ResourceName)
 	if topic == nil || reader == nil || c.image.SharedWith(reader.Prefix).Topic(topic.ID) != nil {
 		return nil
 	}
@@ -112,7 +113,8 @@ func (c *collisions) ofProposedRestore(ctx context.Context, r request) error {
 		return errcode.TopicAuthorizationFailed.Errorf("This report needs Read permission on one topic, and is not for tenants.")
 	}
 	row := report.SchemaCollision{Topic: r.query.Restore.Topic, RestoredFrom: r.query.Topics[0]}
-	owner, reader := tenant.PrefixOf(row.RestoredFrom), tenant.PrefixOf(row.Topic)
+	owner := tenant.PrefixOf(row.RestoredFrom)
+	reader := tenant.PrefixOf(row.Topic)
 	c.compare(ctx, row, reader)
 	registry := c.registryOf(reader)
 	if owner == "" || c.image.Tenants().Get(owner) != nil || registry == nil {
@@ -174,7 +176,8 @@ func (c *collisions) isMirrorOf(link *mirror.Link, t *metadata.Topic) bool {
 
 // compare completes a row whose records come from another registry of this cluster.
 func (c *collisions) compare(ctx context.Context, row report.SchemaCollision, reader tenant.Prefix) {
-	origin, holder := cmp.Or(row.RestoredFrom, row.Topic), row.Topic
+	origin := cmp.Or(row.RestoredFrom, row.Topic)
+	holder := row.Topic
 	owner := tenant.PrefixOf(origin)
 	if owner == reader || c.registryOf(owner) == nil || c.registryOf(reader) == nil {
 		return

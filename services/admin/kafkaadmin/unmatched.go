@@ -73,7 +73,8 @@ func (c NameCheck) ACL(r ACL) Objection {
 
 // Quota checks an entity's user and client id.
 func (c NameCheck) Quota(e QuotaEntity) Objection {
-	user, id := deref(e[tenantname.UserPart]), deref(e[tenantname.ClientIDPart])
+	user := deref(e[tenantname.UserPart])
+	id := deref(e[tenantname.ClientIDPart])
 	var o Objection
 	if !isTenantsDefault(user) {
 		o = c.user(user)
@@ -104,7 +105,8 @@ func isTenantsDefault(name string) bool {
 }
 
 func (c NameCheck) user(name string) Objection {
-	alike, own := c.users[skeleton(name)], withoutTenant(name)
+	alike := c.users[skeleton(name)]
+	own := withoutTenant(name)
 	if own == "" || slices.Contains(alike, name) {
 		return Objection{}
 	}
