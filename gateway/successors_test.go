@@ -127,6 +127,10 @@ func TestAHandOverAlsoMovesClientsThatComeBack(t *testing.T) {
 	g := startTwoListeners(t)
 	g.cluster.AddGateway(2, "", listening("COMMON"))
 	first := g.connect(t, "COMMON")
+	g.clock.advance(time.Nanosecond)
+	for range 2 { // They are closed later, and so leave the first one seconds to come back.
+		g.connect(t, "COMMON")
+	}
 	var stopping sync.WaitGroup
 	defer stopping.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)

@@ -17,8 +17,8 @@ import (
 )
 
 // lag names a shared topic as its reader's group does, like the coordinators' metrics.
-func lag(ctx context.Context, r request) (report.Result[report.GroupLag], error) {
-	return r.revealLag(gatherLag(ctx, r)), nil
+func lag(ctx context.Context, r request) report.Result[report.GroupLag] {
+	return r.revealLag(gatherLag(ctx, r))
 }
 
 func gatherLag(ctx context.Context, r request) report.Result[report.GroupLag] {
@@ -65,7 +65,7 @@ func ServeLag(from *reportrpc.Gatherer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		group, params := r.PathValue("group"), r.URL.Query()
 		q := report.Query{Groups: []string{group}, Topics: params["topic"], Partitions: params.Get("partitions") == "true", WholeTopics: true}
-		result, _ := lag(r.Context(), request{from: from, query: q}) // It refuses nobody.
+		result := lag(r.Context(), request{from: from, query: q})
 		switch found := len(result.Rows) > 0; {
 		case !found && len(result.Missing) > 0:
 			http.Error(w, strings.Join(result.Missing, "; "), http.StatusServiceUnavailable)

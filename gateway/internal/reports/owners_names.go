@@ -14,7 +14,7 @@ import (
 // clientsLag is the lag in the names that the client can look up.
 func clientsLag(ctx context.Context, r request) (report.Result[report.GroupLag], error) {
 	if r.Tenant != "" {
-		return lag(ctx, r)
+		return lag(ctx, r), nil
 	}
 	image := r.from.Image()
 	if !r.query.WholeTopics { // It would count a topic once for each of its names.

@@ -51,7 +51,7 @@ func takeSurvey(ctx context.Context, from *reportrpc.Gatherer) *survey {
 	var remote []report.PartitionLoad
 	ask := []func(){
 		func() { traffic = reportrpc.Gather(ctx, from, mtls.Gateway, tenantTraffic, report.Query{}) },
-		func() { groups, _ = lag(ctx, request{from: from}) }, // It refuses nobody.
+		func() { groups = lag(ctx, request{from: from}) },
 		func() { loads, remote = gatherTraffic(ctx, request{from: from}, report.HotPartitions) },
 	}
 	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })

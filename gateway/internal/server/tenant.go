@@ -35,8 +35,13 @@ func (c *conn) joinTenant() error {
 		}
 	}
 	if err == nil {
+		c.info.Tally = tally
 		c.counted.Store(true)
-	} else if refuseAt := time.Now().Add(tenantRefusalDelay); !c.info.Local && !c.takeReserve(refuseAt) {
+		return nil
+	}
+	refuseAt := time.Now().Add(tenantRefusalDelay)
+	admitted := c.info.Local || c.takeReserve(refuseAt)
+	if !admitted {
 		_ = lifecycle.Sleep(c.waits, time.Until(refuseAt)) // A drain only closes it sooner.
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -85,6 +86,12 @@ chancery quotas set --user shop producer_byte_rate=1MiB -b $ACME`)
 	worker.put(t, "printer", `{"connector.class": "Connect$Printer", "topics": "orders,lines"}`)
 	worker.awaitLine(t, `^read a`)
 	streams.awaitLine(t, `^state RUNNING`)
+	tenant := admin(t, c.tenant)
+	wait.For(t, "an offset of the streams group", func() bool {
+		offsets, _ := tenant.FetchOffsets(t.Context(), "streams")
+		_, committed := offsets.Lookup("lines", 0)
+		return committed
+	})
 	return c
 }
 
