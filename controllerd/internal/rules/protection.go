@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -58,11 +59,24 @@ func (m *Manager) checkRequestKeepsRecords(topic string, before, after map[strin
 		return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and this request replaces all its configs without %s. "+
 			"Include it as true to keep the protection, or as false to lift it.", topic, configdef.DeletionProtection)
 	}
-	change := configChange{m.node(), m.node(), before, after}
-	if keys := change.shortened(); len(keys) > 0 {
-		return protected(topic, change.describe(keys[0]))
+	for _, node := range m.distinctNodes() {
+		change := configChange{node, node, before, after}
+		if keys := change.shortened(); len(keys) > 0 {
+			return protected(topic, change.describe(keys[0]))
+		}
 	}
 	return nil
+}
+
+// distinctNodes returns the cluster's defaults, and those of each storage node that has dynamic configs of its own.
+func (m *Manager) distinctNodes() []*configdef.Node {
+	nodes := []*configdef.Node{m.node()}
+	for _, b := range m.image.Brokers() {
+		if len(m.image.Config(metadata.ResourceBroker, strconv.Itoa(int(b.ID)))) > 0 {
+			nodes = append(nodes, metadata.BrokerConfigs(m.image, m.settings.Node, b.ID))
+		}
+	}
+	return nodes
 }
 
 // checkDefaultsKeepRecords refuses a change of the cluster's or a node's defaults by which a protected topic would lose records.

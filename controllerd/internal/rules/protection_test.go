@@ -124,6 +124,27 @@ func TestAProtectedTopicLosesNothingByARequest(t *testing.T) {
 	}
 }
 
+func TestAProtectedTopicLosesNothingOnANodeWithDefaultsOfItsOwn(t *testing.T) {
+	for _, test := range []struct {
+		configs, ofNode, change string
+		want                    errcode.Code
+	}{
+		{"", "log.retention.ms=9000", "retention.ms=7000", errcode.PolicyViolation},
+		{"retention.ms 3000", "log.retention.ms=7", "-retention.ms", errcode.PolicyViolation},
+		{"retention.bytes -1", "log.retention.bytes=7", "-retention.bytes", errcode.PolicyViolation},
+		{"cleanup.policy delete", "log.cleanup.policy=compact", "-cleanup.policy", errcode.PolicyViolation},
+		{"", "log.retention.ms=9000", "retention.ms=9000", errcode.None},
+	} {
+		w := newWorld(t, map[string]string{"log.retention.ms": "5000"})
+		w.up(1)
+		w.alter(changing(kmsg.ConfigResourceTypeBroker, "1", test.ofNode))
+		w.mustCreate(newTopic("t", 1, 1, append(strings.Fields(test.configs), protection, "true")...))
+		if got := w.outcomeFor("", changing(kmsg.ConfigResourceTypeTopic, "t", test.change)); got != test.want {
+			t.Errorf("%+v: got %s", test, got.Name())
+		}
+	}
+}
+
 func TestAProtectedMirrorFollowsItsSource(t *testing.T) {
 	w := linked(t, nil)
 	w.mustMirror(following("t", 1, protection, "true", "retention.ms", "9000"), following("t", 1, protection, "true", "retention.ms", "7"))
