@@ -53,6 +53,8 @@ type Config struct {
 	EtcdTLS                    tlsconfig.Settings
 	// SingleProcess is set when all services of the cluster run in this process.
 	SingleProcess bool
+	// DefaultListener is set when nobody has written that process's listeners.
+	DefaultListener bool
 
 	// ElectionTimeout is how long a voter waits for a silent leader before it stands for election; 0 means 500 ms, and 50 ms
 	// for a quorum of one. HeartbeatInterval is a tenth of it.

@@ -109,7 +109,7 @@ func New(c Config, d Deps) (*Server, error) {
 	node := configdef.NewNode(c.Properties)
 	settings := rules.Settings{
 		Node: node, SessionTimeout: c.SessionTimeout, ControllerID: c.NodeID,
-		SingleProcess: c.SingleProcess, Refused: s.tenantLimits.Refused,
+		SingleProcess: c.SingleProcess, DefaultListener: c.DefaultListener, Refused: s.tenantLimits.Refused,
 	}
 	var err, usersErr error
 	if settings.BootstrapUsers, usersErr = bootstrapUsers(node, c.Users); usersErr != nil && !errors.Is(usersErr, errNoUsers) {

@@ -27,6 +27,7 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 		KeystoreLocation: n.String("controller.etcd.ssl.keystore.location"), TruststoreLocation: n.String("controller.etcd.ssl.truststore.location"),
 	}
 	c.SingleProcess = p.inOneProcess()
+	c.DefaultListener = p.hasDefaultListener()
 	c.SessionTimeout = n.Duration("broker.session.timeout.ms")
 	c.Properties = p.settings.Map()
 	c.Users = p.users

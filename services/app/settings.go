@@ -46,6 +46,7 @@ type AllFlags struct {
 // The origins of the settings that `chancery all` fills in.
 const (
 	dataFlag   = "--data"
+	listenFlag = "--kafka-listen"
 	allDefault = "default of chancery all"
 )
 
@@ -99,15 +100,14 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 
 // completeListeners lets --kafka-listen replace open listeners, or move one that is secured.
 func completeListeners(s *config.Settings, f AllFlags) error {
-	const flag = "--kafka-listen"
 	n, where := s.Node(), s.Where("listeners")
 	if where == "" && f.ContainerRoot != "" && !f.KafkaListenGiven {
 		s.Set("listeners", "PLAINTEXT://:9092", allDefault)
 		s.SetDefault("advertised.listeners", "PLAINTEXT://localhost:9092", allDefault)
 	}
-	s.SetDefault("listeners", "PLAINTEXT://"+f.KafkaListen, flag)
+	s.SetDefault("listeners", "PLAINTEXT://"+f.KafkaListen, listenFlag)
 	if where == "--set" && f.KafkaListenGiven {
-		s.Ignored[flag] = "--set listeners overrides it"
+		s.Ignored[listenFlag] = "--set listeners overrides it"
 	}
 	if where == "" || where == "--set" || !f.KafkaListenGiven {
 		return nil
@@ -116,12 +116,12 @@ func completeListeners(s *config.Settings, f AllFlags) error {
 	ofClients := slices.DeleteFunc(n.List("listeners"), func(l string) bool { return slices.Contains(ofControllers, listenerName(l)) })
 	name := "PLAINTEXT"
 	if secured := anySecured(n, ofClients); secured && len(ofClients) > 1 {
-		return fmt.Errorf("%s cannot replace several listeners (%s) of which one is secured; leave the flag out", flag, where)
+		return fmt.Errorf("%s cannot replace several listeners (%s) of which one is secured; leave the flag out", listenFlag, where)
 	} else if secured {
 		name = listenerName(ofClients[0])
 	}
-	s.Set("listeners", name+"://"+f.KafkaListen, flag)
-	s.Ignored[where] = flag + " changes listeners to " + name + "://" + f.KafkaListen
+	s.Set("listeners", name+"://"+f.KafkaListen, listenFlag+" over "+where)
+	s.Ignored[where] = listenFlag + " changes listeners to " + name + "://" + f.KafkaListen
 	return nil
 }
 

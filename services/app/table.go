@@ -44,6 +44,7 @@ func components() []component {
 		{name: "grpc", build: buildServers},
 		{name: "controllerd", needs: []string{"admin", "grpc"}, build: buildController},
 		{name: "metadata", needs: []string{"admin"}, build: buildMetadata},
+		{name: "listeners", needs: []string{"metadata"}, build: buildLoginCheck},
 		{name: "clock", needs: []string{"metadata"}, build: buildTimekeeper},
 		{name: "tenant usage", needs: []string{"metadata", "clock"}, build: buildTenantUsage},
 		{name: "clients", needs: []string{"metadata", "tenant usage"}, build: buildClients},

@@ -49,7 +49,9 @@ type Settings struct {
 	Takeover map[string]configdef.TakeoverTopic
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
-	Refused       tenantlimit.Refused
+	// DefaultListener is set when nobody has written that process's listeners.
+	DefaultListener bool
+	Refused         tenantlimit.Refused
 }
 
 // Decision is the outcome of a request. Its records are appended to the log and applied; the reply is sent once they and all

@@ -45,7 +45,11 @@ func (m *Manager) SettingsAreDue(now time.Time) bool {
 func (m *Manager) DecideSettings() Decision {
 	m.membership.due = time.Time{}
 	if m.settings.SingleProcess {
-		records, changes := clustersettings.Read(m.image).DecideAlone(m.settings.Node, m.moment())
+		cluster := clustersettings.Read(m.image)
+		if m.settings.DefaultListener && cluster.EndsLogins(m.settings.Node) {
+			return Decision{} // The process refuses this start. The former file stays, so that it refuses the next one too.
+		}
+		records, changes := cluster.DecideAlone(m.settings.Node, m.moment())
 		return Decision{Records: m.adoptSettings(records, changes), Atomic: true}
 	}
 	if m.now.Before(m.membership.steadyAt) {

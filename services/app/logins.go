@@ -1,0 +1,37 @@
+package app
+
+import (
+	"context"
+	"fmt"
+
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+)
+
+// hasDefaultListener reports whether `chancery all` has filled its listener in. Its flag names only an address, and no protocol.
+func (p *parts) hasDefaultListener() bool {
+	where := p.settings.Where("listeners")
+	return where == listenFlag || where == allDefault
+}
+
+// loginCheck keeps `chancery all` from opening a cluster only because the line for its listeners is missing.
+type loginCheck struct {
+	closer
+	p *parts
+}
+
+func buildLoginCheck(p *parts) (lifecycle.Service, error) {
+	if !p.hasDefaultListener() {
+		return nil, nil
+	}
+	return loginCheck{func() error { return nil }, p}, nil
+}
+
+// Start fails if the listener would open the cluster.
+func (c loginCheck) Start(context.Context) error {
+	if !clustersettings.Read(c.p.image()).EndsLogins(c.p.node) {
+		return nil
+	}
+	return fmt.Errorf("this cluster has had only listeners with logins or for tenants, and the default one would open it to everybody. "+
+		"Start it with its --config, or end the logins by starting it once with --set listeners=%s", c.p.node.Static("listeners"))
+}
