@@ -26,11 +26,18 @@ func renameClassic(image metadata.Reader, g *kmsg.DescribeGroupsResponseGroup) {
 		}
 		return metadata.OwnersName(image, stored)
 	}
+	// A member keeps its partitions of a deleted or unshared topic until it notices. One such tenant would fail a script for all groups.
+	renameExisting := func(name string) string {
+		if t := image.TopicByName(rename(name)); t != nil {
+			return t.Name
+		}
+		return ""
+	}
 	members := slices.Clone(g.Members) // A group that is named twice in a request has one list.
 	for i := range members {
 		m := &members[i]
 		m.ProtocolMetadata = consumerprotocol.RenameSubscription(m.ProtocolMetadata, rename)
-		m.MemberAssignment = consumerprotocol.RenameAssignment(m.MemberAssignment, rename)
+		m.MemberAssignment = consumerprotocol.RenameAssignment(m.MemberAssignment, renameExisting)
 	}
 	g.Members = members
 }

@@ -5,6 +5,7 @@
 package consumerprotocol
 
 import (
+	"encoding/binary"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -27,7 +28,7 @@ func RenameSubscription(subscription []byte, rename func(string) string) []byte 
 	return c.finish(subscription)
 }
 
-// RenameAssignment renames the topics of a member's partitions.
+// RenameAssignment renames the topics of a member's partitions, and leaves out those that are renamed to the empty string.
 func RenameAssignment(assignment []byte, rename func(string) string) []byte {
 	c := copier{in: kbin.Reader{Src: assignment}, rename: rename}
 	c.version()
@@ -55,26 +56,36 @@ func (c *copier) length() int32 {
 	return n
 }
 
-func (c *copier) topic() {
+// topic returns the new name.
+func (c *copier) topic() string {
 	name := c.in.String()
 	if !c.in.Ok() {
-		return
+		return ""
 	}
 	name = c.rename(name)
 	c.tooLong = c.tooLong || len(name) > math.MaxInt16
 	c.out = kbin.AppendString(c.out, name)
+	return name
 }
 
 func (c *copier) partitions() {
 	const partitionBytes = 4
-	for range c.length() {
-		c.topic()
+	lengthAt := len(c.out)
+	kept := c.length()
+	for range kept {
+		topicAt := len(c.out)
+		name := c.topic()
 		if !c.in.Ok() {
 			return
 		}
 		n := c.length()
 		c.out = append(c.out, c.in.Span(partitionBytes*int(max(n, 0)))...)
+		if name == "" {
+			c.out = c.out[:topicAt]
+			kept--
+		}
 	}
+	binary.BigEndian.PutUint32(c.out[lengthAt:], uint32(kept))
 }
 
 func (c *copier) finish(original []byte) []byte {

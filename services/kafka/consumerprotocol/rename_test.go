@@ -3,6 +3,7 @@ package consumerprotocol
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +33,27 @@ func TestOnlyTopicsChange(t *testing.T) {
 		}
 		if got := RenameAssignment(assignment, prefixed); !bytes.Equal(got, wantAssignment) {
 			t.Errorf("version %d: got the assignment %q, want %q", version, got, wantAssignment)
+		}
+	}
+}
+
+func TestAnAssignmentLosesTheTopicsWithoutAName(t *testing.T) {
+	assign := func(topics ...string) []byte {
+		a := kmsg.ConsumerMemberAssignment{UserData: []byte("data")}
+		for _, topic := range topics {
+			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: topic, Partitions: []int32{1, 2}})
+		}
+		return a.AppendTo(nil)
+	}
+	for _, kept := range [][]string{nil, {"a"}, {"b"}, {"a", "c"}} {
+		got := RenameAssignment(assign("a", "b", "c"), func(name string) string {
+			if slices.Contains(kept, name) {
+				return name
+			}
+			return ""
+		})
+		if want := assign(kept...); !bytes.Equal(got, want) {
+			t.Errorf("got the assignment %q, want %q", got, want)
 		}
 	}
 }
