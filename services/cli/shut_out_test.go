@@ -16,7 +16,7 @@ import (
 )
 
 // startTwoWaysIn returns a shell of the operator, and the address of tenant acme, whose anonymous clients are super users. The shell
-// has that address in $ACME, and in $SHARED that of a listener with logins.
+// has that address in $ACME, its own in $OPEN, and in $SHARED that of a listener with logins.
 func startTwoWaysIn(t *testing.T) (*testkit.All, *testkit.Shell, string) {
 	open, acme, shared := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
@@ -27,7 +27,7 @@ func startTwoWaysIn(t *testing.T) (*testkit.All, *testkit.Shell, string) {
 	})
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	shell := testkit.NewShell(t, open)
-	shell.Env = append(shell.Env, "ACME="+acme, "SHARED="+shared)
+	shell.Env = append(shell.Env, "OPEN="+open, "ACME="+acme, "SHARED="+shared)
 	shell.MustRun(`set -e
 chancery tenants create acme listeners=ACME 'super.users=User:ANONYMOUS;User:admin'
 echo secret > password
@@ -89,17 +89,32 @@ func TestASuperUserFindsWhatHasUsedUpTheConnections(t *testing.T) {
 	if answers(t, acme, "leaky", &kmsg.MetadataRequest{}) {
 		t.Error("a super user's application is admitted beyond the limit")
 	}
-	for _, login := range []string{"-b $ACME", "-b $SHARED --command-config admin -X client.id=mine"} {
+	for _, login := range []string{"-b $ACME", "-b $ACME -X client.id=mine", "-b $SHARED --command-config admin -X client.id=mine"} {
 		wantOutput(t, shell, "chancery clients list --by connections "+login, `^CLIENT .*\nleaky +User:ANONYMOUS +127.0.0.1 +3 `)
 	}
 	wantOutput(t, shell, "chancery topics list -b $SHARED --command-config shop", `login has succeeded.*\s+.*max.connections`)
 	posers := 0
-	for posers < 100 && answers(t, acme, "chancery-cli", &kmsg.MetadataRequest{}) {
+	greeting := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "chancery-cli", ClientSoftwareVersion: "1"}
+	for posers < 100 && answers(t, acme, "poser", greeting) {
 		posers++
 	}
 	if posers == 0 || posers > 16 {
 		t.Errorf("got %d connections beyond the limit, want up to 16", posers)
 	}
+}
+
+// Java's clients number their ids, so each one that leaks is a client of its own with few connections.
+func TestClientsOfOneApplicationAreListedTogether(t *testing.T) {
+	t.Parallel()
+	_, shell, acme := startTwoWaysIn(t)
+	operator := strings.TrimSpace(shell.Run("echo $OPEN"))
+	for range 2 {
+		answers(t, operator, "busy", &kmsg.MetadataRequest{})
+	}
+	for i := range 20 {
+		answers(t, acme, fmt.Sprint("producer-", i), &kmsg.MetadataRequest{})
+	}
+	wantOutput(t, shell, "chancery clients list --by connections -n 0", `^CLIENT .*\nproducer-\d+ +User:@acme/ANONYMOUS `)
 }
 
 func TestATenantLearnsWhyItsListenerLacksAnAPI(t *testing.T) {

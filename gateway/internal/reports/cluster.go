@@ -33,12 +33,26 @@ func clients(ctx context.Context, r request) (out report.Result[report.Client], 
 	})
 	out.Rows = keep(out.Rows, func(c *report.Client) bool { return r.revealClient(&c.Identity) })
 	slices.SortFunc(out.Rows, func(a, b report.Client) int {
-		if r.query.By == report.ByConnections && a.Connections != b.Connections {
-			return cmp.Compare(b.Connections, a.Connections)
-		}
 		return cmp.Or(r.query.By.Compare(a.Traffic, b.Traffic), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host))
 	})
+	if r.query.By == report.ByConnections {
+		sortByConnections(out.Rows)
+	}
 	return out, nil
+}
+
+// sortByConnections keeps the clients of one user and host together, and begins with those that have the most in sum. An application
+// that leaks clients often gives each an id of its own.
+func sortByConnections(clients []report.Client) {
+	holder := func(c report.Client) [2]string { return [2]string{c.Principal, c.Host} }
+	held := map[[2]string]int{}
+	for _, c := range clients {
+		held[holder(c)] += c.Connections
+	}
+	slices.SortStableFunc(clients, func(a, b report.Client) int {
+		return cmp.Or(cmp.Compare(held[holder(b)], held[holder(a)]), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),
+			cmp.Compare(b.Connections, a.Connections))
+	})
 }
 
 // unsupportedClients refuses nobody, so that an application's own user can learn why it is shut out.

@@ -38,6 +38,8 @@ const (
 	firstFlexibleProduce = 9
 	// produceHeadSize is how much of its body is read ahead, for acks, the timeout and the first partition.
 	produceHeadSize = 256
+	// firstWithSoftware is the version from which ApiVersions begins with the name of the client's software.
+	firstWithSoftware = 3
 )
 
 // errFrameSize is a frame whose size cannot be that of a request.
@@ -162,6 +164,21 @@ func (r *frameReader) peek(previous *string) (head, error) {
 		h.readProduce(b[h.Size:], version >= firstFlexibleProduce)
 	}
 	return h, err
+}
+
+// peekSoftware returns the name that the next request gives the client's software, if any, without consuming the request.
+func (r *frameReader) peekSoftware() string {
+	next, err := r.peek(nil)
+	if err != nil || next.Key != apiVersionsKey || next.Version < firstWithSoftware || next.size > largeFrame {
+		return ""
+	}
+	end := sizeLength + int(next.size)
+	if r.fill(end) != nil {
+		return ""
+	}
+	in := wire.NewReader((*r.chunk)[r.from+sizeLength+next.Size : r.from+end])
+	in.SkipTags(true)
+	return string(in.String(true))
 }
 
 // readProduce reads what follows the client id.

@@ -72,8 +72,7 @@ func (c *conn) isOfCommands(deadline time.Time) bool {
 	}
 	timeout := time.AfterFunc(time.Until(deadline), c.drain)
 	defer timeout.Stop()
-	first, err := c.reader.peek(nil)
-	return err == nil && first.ClientID != nil && *first.ClientID == report.CommandsSoftware
+	return c.reader.peekSoftware() == report.CommandsSoftware
 }
 
 func (c *conn) leaveReserve() {
