@@ -52,11 +52,12 @@ func CheckExpiry(p report.TopicPreview, given map[string]string) (o Objection) {
 		return Objection{Warning: errors.New("the cluster cannot tell before its upgrade whether the topic's retention deletes restored records at once")}
 	}
 	for _, key := range sortedKeys(p.Expiring) {
-		loss := fmt.Errorf("the oldest records are already beyond %s=%s, so they would be deleted once they are restored", key, units.Readable(key, p.Expiring[key]))
+		limit := key + "=" + units.Readable(key, p.Expiring[key])
+		loss := fmt.Errorf("the oldest records are already beyond %s, so they would be deleted once they are restored", limit)
 		if _, chosen := given[key]; chosen {
 			o.Warning = errors.Join(o.Warning, loss)
 		} else {
-			o.Refusal = errors.Join(o.Refusal, fmt.Errorf("%w: keep them with -c %s=-1, or name the limit that you want with -c", loss, key))
+			o.Refusal = errors.Join(o.Refusal, fmt.Errorf("%w: keep them with -c %s=-1, or let them expire with -c %s", loss, key, limit))
 		}
 	}
 	return o

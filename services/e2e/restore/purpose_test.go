@@ -32,6 +32,17 @@ func TestARestoreSaysWhichRecordsWouldBeMissing(t *testing.T) {
 		fill(topic, 1, map[bool]time.Duration{true: month}[topic != "large"], 0)
 	}
 	fill("large", 600_000, 0, 0, 0)
+	// A segment expires with its newest record. Each point adds a piece.
+	const day = 24 * time.Hour
+	s.create("steady", 1)
+	s.create("one-piece", 1)
+	s.create("full", 1, "segment.bytes=1048576")
+	fill("one-piece", 1, 9*day, 8*day, 6*day, 0)
+	fill("full", 600_000, 8*day, 6*day)
+	for _, age := range []time.Duration{9 * day, 8 * day, 6 * day} {
+		fill("steady", 1, age)
+		s.awaitPoint()
+	}
 	s.create("remote", 1, slices.Concat(tiered, []string{"retention.ms=-1"})...)
 	fill("remote", 1, month, 0)
 	s.awaitRemote("remote")
@@ -47,11 +58,18 @@ func TestARestoreSaysWhichRecordsWouldBeMissing(t *testing.T) {
 	}{
 		{"own --execute", true, loss + "retention.ms=1d"},
 		{"own --dry-run", true, "-c retention.ms=-1"},
+		{"own --dry-run", true, "let them expire with -c retention.ms=1d"},
 		{"own", false, "warning: " + loss},
 		{"own --dry-run -c retention.ms=1d", false, "warning: " + loss},
 		{"own --dry-run -c retention.bytes=-1", true, loss},
 		{"own --dry-run -c retention.ms=-1", false, ""},
 		{"inherited --dry-run", true, loss + "retention.ms=7d"},
+		{"steady --dry-run", false, ""},
+		{"steady --dry-run -c segment.ms=2d", true, loss},
+		{"one-piece --dry-run", false, ""},
+		{"one-piece --dry-run -c segment.ms=2d", true, loss},
+		{"full --dry-run", true, loss},
+		{"full --dry-run -c segment.bytes=2097152", false, ""},
 		{"trimmed --dry-run", false, ""},
 		{"table --dry-run", false, ""},
 		{"table --dry-run -c cleanup.policy=delete", true, loss},

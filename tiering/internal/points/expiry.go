@@ -25,10 +25,10 @@ func (r *reader) expiring(ctx context.Context, t *Topic, config *configdef.Topic
 	logs.SetLimit(logsAtOnce)
 	for number := range t.Logs {
 		logs.Go(func() error {
-			oldestMs, laterBytes, err := r.front(ctx, partition{t.Name, t.ID, int32(number)}, &t.Logs[number], int64(config.SegmentBytes))
+			expired, laterBytes, err := r.front(ctx, partition{t.Name, t.ID, int32(number)}, &t.Logs[number], config, now)
 			mu.Lock()
 			defer mu.Unlock()
-			if config.RetentionMs >= 0 && oldestMs >= 0 && now.UnixMilli()-oldestMs > config.RetentionMs {
+			if expired {
 				limits[mirror.RetentionMs] = strconv.FormatInt(config.RetentionMs, 10)
 			}
 			if config.RetentionBytes >= 0 && laterBytes >= config.RetentionBytes {
@@ -40,12 +40,14 @@ func (r *reader) expiring(ctx context.Context, t *Topic, config *configdef.Topic
 	return limits, logs.Wait()
 }
 
-// front returns the newest timestamp of a log's first remote segment or else of its first batch, and the bytes behind its first
-// segment. They are negative if there is none.
-func (r *reader) front(ctx context.Context, of partition, l *Log, segmentBytes int64) (timestampMs, laterBytes int64, _ error) {
+// front reports whether the first segment of a restored log has only records beyond retention.ms, and returns the bytes behind it.
+func (r *reader) front(ctx context.Context, of partition, l *Log, config *configdef.Topic, now time.Time) (expired bool, laterBytes int64, _ error) {
+	isExpired := func(timestampMs int64) bool {
+		return config.RetentionMs >= 0 && timestampMs >= 0 && now.UnixMilli()-timestampMs > config.RetentionMs
+	}
 	remote, err := r.remotePart(ctx, of, l)
 	if err != nil {
-		return -1, -1, err
+		return false, 0, err
 	}
 	laterBytes = bytesOf(l.Pieces)
 	hasRemote := false
@@ -53,42 +55,103 @@ func (r *reader) front(ctx context.Context, of partition, l *Log, segmentBytes i
 		if hasRemote {
 			laterBytes += int64(s.SizeBytes)
 		} else {
-			timestampMs = s.MaxTimestampMs
+			expired = isExpired(s.MaxTimestampMs)
 		}
 		hasRemote = true
 	})
 	if hasRemote || err != nil {
-		return timestampMs, laterBytes, err
+		return expired, laterBytes, err
 	}
-	timestampMs, err = r.firstTimestamp(ctx, l)
+	first := firstSegment{
+		reader: r, log: l, isExpired: isExpired,
+		maxBytes: int64(config.SegmentBytes), maxMs: max(0, config.SegmentMs-config.SegmentJitterMs),
+	}
+	if config.RemoteStorageEnable {
+		first.maxBytes = min(first.maxBytes, minPacedBytes)
+	}
+	expired, err = first.expires(ctx)
 	if isDamage(err) { // The preview's check of the point names it.
 		err = nil
 	}
-	return timestampMs, laterBytes - segmentBytes, err
+	return expired, laterBytes - first.maxBytes, err
 }
 
-// firstTimestamp reads a whole piece only if that begins with deleted records. When a piece was stored does not tell: producers set timestamps.
-func (r *reader) firstTimestamp(ctx context.Context, l *Log) (int64, error) {
-	for _, p := range l.Pieces {
-		if p.Next <= l.Start || p.Bytes < recordbatch.HeaderSize {
-			continue
-		}
-		data, err := r.bucket.get(ctx, p.Key, p.Position, recordbatch.HeaderSize)
-		if err != nil || len(data) < recordbatch.HeaderSize {
-			return -1, err
-		}
-		if h := recordbatch.Header(data); h.LastOffset() >= l.Start {
-			return h.MaxTimestamp(), nil
-		}
-		data, err = r.bucket.Read(ctx, p)
-		if err != nil {
-			return -1, err
-		}
-		for batches := recordbatch.Iterate(data); batches.Next(); {
-			if h := batches.Header(); h.LastOffset() >= l.Start {
-				return h.MaxTimestamp(), nil
-			}
+// firstSegment is the one that a restore would make of a log's pieces. It expires only with its newest record, so a topic that is older
+// than its retention always has some records beyond that. When a piece was stored does not tell its age: producers set timestamps.
+type firstSegment struct {
+	*reader
+	log *Log
+	// maxBytes and maxMs are the size and the span of timestamps at which the segment is closed at the earliest.
+	maxBytes, maxMs int64
+	isExpired       func(timestampMs int64) bool
+}
+
+// expires looks for a batch that keeps the segment. It reads the headers of a few pieces, and one whole piece if they do not tell.
+func (s firstSegment) expires(ctx context.Context) (bool, error) {
+	var pieces []Piece
+	var size int64
+	for _, p := range s.log.Pieces {
+		if p.Next > s.log.Start && p.Bytes >= recordbatch.HeaderSize && size < s.maxBytes {
+			pieces = append(pieces, p)
+			size += p.Bytes
 		}
 	}
-	return -1, nil
+	if len(pieces) == 0 {
+		return false, nil
+	}
+	oldest, err := s.head(ctx, pieces[0])
+	if err != nil || oldest == nil || !s.isExpired(oldest.MaxTimestamp()) {
+		return false, err
+	}
+	keeps := func(h recordbatch.Header, position int64) bool {
+		return !s.isExpired(h.MaxTimestamp()) && h.MaxTimestamp()-oldest.MaxTimestamp() <= s.maxMs && position+int64(h.Size()) <= s.maxBytes
+	}
+	lastExpired := 0
+	for end := len(pieces); end-lastExpired > 1; {
+		middle := (lastExpired + end) / 2
+		h, err := s.head(ctx, pieces[middle])
+		switch {
+		case err != nil || h == nil || keeps(h, bytesOf(pieces[:middle])):
+			return false, err
+		case s.isExpired(h.MaxTimestamp()):
+			lastExpired = middle
+		default:
+			end = middle
+		}
+	}
+	data, err := s.bucket.Read(ctx, pieces[lastExpired])
+	if err != nil {
+		return false, err
+	}
+	position := bytesOf(pieces[:lastExpired])
+	for batches := recordbatch.Iterate(data); batches.Next(); {
+		h := batches.Header()
+		if h.LastOffset() >= s.log.Start && keeps(h, position) {
+			return false, nil
+		}
+		position += int64(h.Size())
+	}
+	return true, nil
+}
+
+// head returns the header of a piece's first batch that is in the log, or nil. It reads the whole piece only if that begins with
+// deleted records.
+func (s firstSegment) head(ctx context.Context, p Piece) (recordbatch.Header, error) {
+	data, err := s.bucket.get(ctx, p.Key, p.Position, recordbatch.HeaderSize)
+	if err != nil || len(data) < recordbatch.HeaderSize {
+		return nil, err
+	}
+	if h := recordbatch.Header(data); h.LastOffset() >= s.log.Start {
+		return h, nil
+	}
+	data, err = s.bucket.Read(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	for batches := recordbatch.Iterate(data); batches.Next(); {
+		if h := batches.Header(); h.LastOffset() >= s.log.Start {
+			return h, nil
+		}
+	}
+	return nil, nil
 }
