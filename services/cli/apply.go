@@ -90,7 +90,7 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		err = a.heed(s, target.Guard(ctx, m, changes), spared)
 	}
 	if err == nil {
-		err = target.Check(ctx, changes, readSecret)
+		err = target.Check(ctx, changes, readSecret, s.warn)
 	}
 	if err == nil && !a.check {
 		err = s.heed(target.Foresee(ctx, changes))

@@ -213,7 +213,7 @@ func (c *collisions) note(row report.SchemaCollision, reader tenant.Prefix, err 
 		row.Reader = t.Name
 	}
 	if err != nil {
-		c.out.Missing = append(c.out.Missing, "schema ids were not compared, because "+errcode.Text(err))
+		c.out.Missing = append(c.out.Missing, "schema ids were not compared, because "+err.Error())
 	} else if len(row.IDs) > 0 {
 		c.out.Rows = append(c.out.Rows, row)
 	}

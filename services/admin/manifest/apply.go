@@ -29,6 +29,8 @@ type run struct {
 	checkOnly  bool
 	// created has what the plan creates, while it is only checked.
 	created map[id]bool
+	// warn gets what could not be checked.
+	warn func(error)
 }
 
 // singly has the kinds of which a request changes only one resource.
@@ -37,8 +39,8 @@ var singly = map[Kind]func(run, context.Context, *Change) error{
 }
 
 // Check has the cluster validate a plan as far as it can without changing anything. With a nil readSecret, secrets are left out,
-// so that a preview needs none.
-func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecret) error {
+// so that a preview needs none. A check that could not be made goes to warn.
+func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecret, warn func(error)) error {
 	// The cluster cannot validate these kinds, so it would refuse them only after the changes before them were made.
 	ofOperator := func(c Change) bool {
 		return c.Status == Planned && (c.Kind == Tenant || c.Kind == Policy || c.Kind == Share)
@@ -46,7 +48,7 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 	if i := slices.IndexFunc(changes, ofOperator); i >= 0 && t.isTenant(ctx) {
 		return changes[i].resource.at.errorf("%s: only the cluster's operator can change it, and this user belongs to a tenant", changes[i].resource)
 	}
-	r := run{Target: t, readSecret: readSecret, checkOnly: true, created: map[id]bool{}}
+	r := run{Target: t, readSecret: readSecret, checkOnly: true, created: map[id]bool{}, warn: warn}
 	for _, c := range changes {
 		r.created[c.resource.id] = r.created[c.resource.id] || c.Action == Create
 	}

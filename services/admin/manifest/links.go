@@ -108,8 +108,12 @@ func (r run) link(ctx context.Context, c *Change) error {
 	}
 	selects := slices.ContainsFunc(c.Settings, func(s Setting) bool { return strings.HasSuffix(s.Key, "topics") })
 	if (dials || selects) && !c.resource.acceptsCollisions {
-		if err := r.Admin.CheckLinkSchemas(ctx, link).Refusal; err != nil {
-			return err
+		objection := r.Admin.CheckLinkSchemas(ctx, link)
+		if objection.Refusal != nil {
+			return objection.Refusal
+		}
+		if objection.Warning != nil {
+			r.warn(c.resource.at.errorf("%s: %w", c.resource, objection.Warning))
 		}
 	}
 	if !dials {

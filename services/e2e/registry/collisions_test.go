@@ -85,4 +85,24 @@ func TestNothingBringsRecordsUnderAnotherSchemaUnasked(t *testing.T) {
 		return nil
 	})
 	shell.MustRun("chancery links alter in --rate 1MB")
+
+	const unknown = "warning: schema ids were not compared, because "
+	shell.MustRun("chancery tenants delete acme --delete-topics")
+	stored := strings.TrimSpace(shell.MustRun("chancery recovery list -o name | grep -- '^_t.*-by-record$'"))
+	c.shows("chancery topics restore "+stored+" --as lost", unknown+"the registry of topic "+stored+" was deleted with its tenant")
+}
+
+func TestALinkSaysWhyItsIDsWereNotCompared(t *testing.T) {
+	slots.Parallel(t)
+	source := start(t, map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
+	})
+	source.register("orders-value", "theirs")
+	source.Run("topics create orders")
+	source.Run("acls add --deny --principal 'User:*' --operation all --topic _schemas")
+	c := start(t, nil)
+	c.register("invoices-value", "ours")
+	const why = "schema ids were not compared, because the source's topic _schemas cannot be read: TOPIC_AUTHORIZATION_FAILED"
+	c.shows("chancery links create in --topics orders --dry-run --source "+source.All.Bootstrap, why)
+	c.shows("echo \"links: {in: {source: '"+source.All.Bootstrap+"', topics: orders}}\" | chancery apply -f -", why)
 }

@@ -41,7 +41,7 @@ func Provide(sources *reportrpc.Sources, dir string) {
 		var err error
 		out.Rows, err = ofTopics(ctx, dir, q.ProposedLink)
 		if err != nil {
-			out.Missing = []string{"the source's topic " + configdef.SchemaTopic + " cannot be read: " + errcode.Text(err)}
+			out.Missing = []string{"the source's topic " + configdef.SchemaTopic + " cannot be read: " + err.Error()}
 		}
 		return out
 	})
