@@ -190,7 +190,8 @@ func aclsAdd(f *pflag.FlagSet) command {
 				}
 				rules = append(rules, cross([]kafkaadmin.ACL{r}, operations, setOperation)...)
 			}
-			if err := s.heedObjections(mapped(rules, s.admin.NameCheck(ctx).ACL)...); err != nil {
+			names := s.admin.NameCheck(ctx)
+			if err := s.heedObjections(mapped(rules, func(r kafkaadmin.ACL) kafkaadmin.Objection { return names.ACL(r, rules...) })...); err != nil {
 				return err
 			}
 			if s.dryRun {

@@ -161,7 +161,7 @@ func editACL(r *request) (*page, error) {
 		if err != nil {
 			return nil, err
 		}
-		objection := r.admin.NameCheck(r.Context()).ACL(rules[0])
+		objection := r.admin.NameCheck(r.Context()).ACL(rules[0], rules...)
 		if objection.Refusal != nil {
 			return nil, badInput("%v.", objection.Refusal)
 		}

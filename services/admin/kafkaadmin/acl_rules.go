@@ -3,6 +3,7 @@ package kafkaadmin
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -64,7 +65,7 @@ func (r ACL) WithinTenant() ACL { return aclOf(tenantname.WithinTenant(r.Binding
 // checkMatchable finds the rules that brokers accept, but that are unlikely ever to apply.
 func (r ACL) checkMatchable() error {
 	kind, _, _ := strings.Cut(r.Principal, ":")
-	address, _, _ := strings.Cut(r.Host, "/")
+	_, notARange := netip.ParsePrefix(r.Host)
 	switch {
 	case kind != "User" && strings.EqualFold(kind, "User"):
 		return fmt.Errorf(`principal %q matches no user: the type is spelled "User"`, r.Principal)
@@ -74,8 +75,8 @@ func (r ACL) checkMatchable() error {
 		return fmt.Errorf("principal %q matches nobody: expected a name after the colon", r.Principal)
 	case r.Principal == "Group:*":
 		return fmt.Errorf("the * in %q is no wildcard: expected a group's name, or User:* for everybody", r.Principal)
-	case r.Host != "" && r.Host != "*" && net.ParseIP(address) == nil:
-		return fmt.Errorf("host %q matches no client: expected an IP address", r.Host)
+	case r.Host != "" && r.Host != "*" && net.ParseIP(r.Host) == nil && notARange != nil:
+		return fmt.Errorf("host %q matches no client: expected an IP address, or a range such as 10.0.0.0/8", r.Host)
 	case strings.Contains(r.ResourceName, "*") && (r.ResourceName != "*" || r.Pattern == kmsg.ACLResourcePatternTypePrefixed):
 		return fmt.Errorf("the * in %q is no wildcard: expected '*' alone as a literal name, or a prefix without it", r.ResourceName)
 	case r.ResourceType == kmsg.ACLResourceTypeTopic && strings.ContainsAny(r.ResourceName, ", "):

@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
@@ -51,14 +52,17 @@ func skeleton(name string) string {
 	return strings.Join(words, "")
 }
 
-// ACL checks a rule. An ALLOW for an odd name gets only a warning: if it matches nobody, the client's errors show that.
-func (c NameCheck) ACL(r ACL) Objection {
-	if err := r.checkMatchable(); err != nil {
+// ACL checks a rule that is added along with others. An ALLOW for an odd name gets only a warning: if it matches nobody, the client's
+// errors show that.
+func (c NameCheck) ACL(r ACL, along ...ACL) Objection {
+	if err := cmp.Or(r.checkMatchable(), checkOperation(r, along)); err != nil {
 		return Objection{Refusal: err}
 	}
 	kind, name, _ := strings.Cut(r.Principal, ":")
 	var o Objection
 	switch {
+	case kind+":" != userType && kind+":" != principal.GroupPrefix:
+		o.Refusal = fmt.Errorf("no client has a principal of the type %q: expected User:NAME or Group:NAME, also for a name with a colon", kind)
 	case withoutTenant(name) == acl.Wildcard:
 	case kind+":" == userType:
 		o = c.user(name)
@@ -71,6 +75,35 @@ func (c NameCheck) ACL(r ACL) Objection {
 	return Objection{Warning: cmp.Or(o.Refusal, o.Warning)}
 }
 
+// neededOperations has those that some request needs on a kind of resource, as bit sets.
+func neededOperations(kind acl.ResourceType) (operations int32, known bool) {
+	operations, known = map[acl.ResourceType]int32{
+		acl.Topic: acl.TopicOperations, acl.Group: acl.GroupOperations, acl.Cluster: acl.ClusterOperations | 1<<acl.Delete,
+		acl.TransactionalID: 1<<acl.Write | 1<<acl.Describe | 1<<acl.TwoPhaseCommit,
+	}[kind]
+	return operations | 1<<acl.All, known
+}
+
+// checkOperation refuses a denial of an operation that no request needs on its resource. One passes if another of the rules differs only
+// in its operation and does stop something, since a list of operations may be meant for several kinds of resource.
+func checkOperation(r ACL, rules []ACL) error {
+	needed, known := neededOperations(r.ResourceType)
+	stops := func(other ACL) bool {
+		isNeeded := grants(needed, other.Operation)
+		other.Operation = r.Operation
+		return isNeeded && other == r
+	}
+	if !known || r.Permission != acl.Deny || stops(r) || slices.ContainsFunc(rules, stops) {
+		return nil
+	}
+	names := lists.Filter(OperationNames(), func(name string) bool {
+		op, err := kmsg.ParseACLOperation(name)
+		return err == nil && grants(needed, op)
+	})
+	const text = "this denial would stop nobody: no request needs %s on %s %q: expected another resource, or one of %s"
+	return fmt.Errorf(text, r.Operation, r.ResourceType, r.ResourceName, strings.Join(names, ", "))
+}
+
 // Quota checks an entity's user and client id.
 func (c NameCheck) Quota(e QuotaEntity) Objection {
 	user := deref(e[tenantname.UserPart])
@@ -78,6 +111,9 @@ func (c NameCheck) Quota(e QuotaEntity) Objection {
 	var o Objection
 	if !isTenantsDefault(user) {
 		o = c.user(user)
+	}
+	if strings.HasPrefix(withoutTenant(user), principal.GroupPrefix) && !slices.Contains(c.users[skeleton(user)], user) {
+		o.Refusal = fmt.Errorf("%q does not mean a group's members, since only ACLs name groups: name each user", withoutTenant(user))
 	}
 	if o.Refusal == nil && !isTenantsDefault(id) {
 		o.Refusal = checkLiteral("client id", withoutTenant(id))

@@ -33,6 +33,7 @@ func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
 		"User:shop":            {"refused", "refused", "warned"},
 		"@acme/User:shop":      {"refused", "refused", "warned"},
 		"_t0abcde-User:shop":   {"refused", "refused", "warned"},
+		"Group:ops":            {"refused", "accepted", "accepted"},
 		"shop*":                {"refused", "refused", "warned"},
 		"_t0abcde-shop*":       {"refused", "refused", "warned"},
 		"alice,bob":            {"refused", "refused", "warned"},
@@ -51,9 +52,41 @@ func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
 			t.Errorf("client id %q: got %s, want %s", id, got, want)
 		}
 	}
-	for principal, want := range map[string]string{"Group:ops": "accepted", "Group:ops*": "refused", "Group:*": "refused", "User:": "refused", "user:a": "refused"} {
+	for host, want := range map[string]string{"::1": "accepted", "10.0.0.0/8": "accepted", "10.0.0.0/33": "refused", "10.0.0.0/255.0.0.0": "refused"} {
+		if got := verdict(names.ACL(ACL{Principal: "User:a", Host: host})); got != want {
+			t.Errorf("host %q: got %s, want %s", host, got, want)
+		}
+	}
+	for principal, want := range map[string]string{
+		"Group:ops": "accepted", "Group:ops*": "refused", "Group:*": "refused", "User:": "refused", "user:a": "refused",
+		"Users:a": "refused", "Role:*": "refused", "system:serviceaccount:shop": "refused", "User:system:serviceaccount:shop": "accepted",
+	} {
 		if got := rule(principal, kmsg.ACLPermissionTypeDeny); got != want {
 			t.Errorf("a denial for %q: got %s, want %s", principal, got, want)
+		}
+	}
+}
+
+func TestADenialNeedsAnOperationOfItsResource(t *testing.T) {
+	deny := func(op kmsg.ACLOperation, group string) ACL {
+		return ACL{Principal: "User:a", Permission: kmsg.ACLPermissionTypeDeny, Operation: op, ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: group}
+	}
+	write := deny(kmsg.ACLOperationWrite, "g")
+	grant := write
+	grant.Permission = kmsg.ACLPermissionTypeAllow
+	for name, row := range map[string]struct {
+		rules   []ACL
+		refused bool
+	}{
+		"alone":                   {[]ACL{write}, true},
+		"beside one that stops":   {[]ACL{write, deny(kmsg.ACLOperationRead, "g")}, false},
+		"beside another group's":  {[]ACL{write, deny(kmsg.ACLOperationRead, "h")}, true},
+		"beside another idle one": {[]ACL{write, deny(kmsg.ACLOperationCreate, "g")}, true},
+		"all":                     {[]ACL{deny(kmsg.ACLOperationAll, "g")}, false},
+		"a grant":                 {[]ACL{grant}, false},
+	} {
+		if got := (NameCheck{}).ACL(row.rules[0], row.rules...).Refusal; (got != nil) != row.refused {
+			t.Errorf("%s: got %v, want refused=%v", name, got, row.refused)
 		}
 	}
 }

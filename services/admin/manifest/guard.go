@@ -90,12 +90,13 @@ func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (a
 		return nil
 	}
 	names := t.Admin.NameCheck(ctx, lists.Map(m.declared.of(User), (*resource).owner)...)
+	declared := lists.Map(m.declared.of(ACL), func(r *resource) kafkaadmin.ACL { return r.acl })
 	seen := map[string]bool{}
 	for _, c := range set {
 		r := c.resource
 		objection := names.Quota(r.entity)
 		if c.Kind == ACL {
-			objection = names.ACL(r.acl)
+			objection = names.ACL(r.acl, declared...)
 		}
 		text := fmt.Sprint(objection.Refusal, objection.Warning)
 		switch {
