@@ -10,7 +10,6 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -54,7 +53,7 @@ func (w *world) startStorageWith(line string) {
 	}
 	w.up(1)
 	key, _, _ := strings.Cut(line, "=")
-	incarnation := uuid.UUID(w.m.image.Broker(1).IncarnationID)
+	incarnation := w.m.image.Broker(1).IncarnationID
 	d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
 		Kind: controllerv1.ServiceKind(metadata.Storage), Id: 1, IncarnationId: incarnation[:],
 		File: []byte(`{"lines": {"` + configdef.SettingName(key) + `": "` + line + `"}}`),

@@ -14,7 +14,7 @@ func TestNothingBringsRecordsUnderAnotherSchemaUnasked(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, withRecoveryPoints(t))
 	shell := c.Shell()
-	shell.Env = append(shell.Env, "SELF="+c.All.Bootstrap, "ADMIN="+c.All.Admin)
+	shell.Env = append(shell.Env, "SELF="+c.Bootstrap, "ADMIN="+c.Admin)
 	shell.MustRun(`set -e; for t in acme globex empty; do chancery tenants create $t; done
 		chancery topics create orders harmless @acme/orders @acme/by-record @acme/harmless @acme/later @globex/copy`)
 	acme, globex := api{t: t, url: c.url + "/tenants/acme"}, api{t: t, url: c.url + "/tenants/globex"}
