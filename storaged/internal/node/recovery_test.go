@@ -69,6 +69,21 @@ func (h history) electLost(t *testing.T) {
 	h.electUnclean(2)
 }
 
+// electAdded moves the partition from a dead node to node 2, and elects that with the replicas that are still being added.
+func (h history) electAdded(adding []int32) {
+	h.stop(1)
+	h.elect(h.id, metadata.NoLeader, 1)
+	change := metarecord.NewPartitionChange(h.id, 0)
+	change.Replicas = []int32{2, 1}
+	change.AddingReplicas = []int32{2}
+	h.commit(change)
+	synctest.Wait()
+	change = h.uncleanElection(2, 1)
+	change.AddingReplicas = adding
+	h.commit(change)
+	synctest.Wait()
+}
+
 func (h history) accept(losses string) {
 	h.commit(&metarecord.ConfigRecord{ResourceType: 4, Name: "log.accepted.losses", Value: &losses})
 }
@@ -149,6 +164,33 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 			h.wantNext(t, 2, waits)
 			h.answer(intact)
 			h.wantNext(t, 2, remoteEnd+1)
+		},
+		"waits for tiering without a limit if a move has added it, also once that is complete": func(t *testing.T, h history) {
+			intact := h.intactTo(t, remoteEnd)
+			h.electAdded([]int32{2})
+			change := metarecord.NewPartitionChange(h.id, 0)
+			change.Replicas = []int32{2}
+			change.AddingReplicas = []int32{}
+			h.commit(change)
+			h.stop(2)
+			h.start(2)
+			pass(3 * time.Minute)
+			h.wantNext(t, 2, waits)
+			h.answer(intact)
+			h.wantNext(t, 2, remoteEnd+1)
+		},
+		"waits for tiering without a limit if it hears of its election and of its move's end at once": func(t *testing.T, h history) {
+			h.electAdded([]int32{})
+			pass(3 * time.Minute)
+			h.wantNext(t, 2, waits)
+		},
+		"lets the move that has added it end if there is no history": func(t *testing.T, h history) {
+			h.answer(&tieringv1.FindEndResponse{})
+			h.electAdded([]int32{2})
+			pass(3 * time.Second)
+			if recovering := h.partition(h.id).RecoveringUnclean; recovering || !h.logOf(2).Losses().LostAll() {
+				t.Errorf("want the loss to be reported, and the recovery to end; it goes on: %v", recovering)
+			}
 		},
 		"waits a minute for tiering if its log is missing because the partition is new": func(t *testing.T, h history) {
 			h.electLost(t)

@@ -24,6 +24,24 @@ type Recovery struct {
 // Recovery returns nil unless the replica waits to lead.
 func (r *Replica) Recovery() *Recovery { return r.recovery.Load() }
 
+// noteAdded marks the log as lost if a replica is elected that a move was still adding, since it never had the history either. The
+// registration before counts too, because the election lets the move end. An earlier mark would make a loss of each empty partition's move.
+func (r *Replica) noteAdded(self int32, reg *metadata.Partition) {
+	wasAdded := r.added
+	r.added = slices.Contains(reg.AddingReplicas, self)
+	elected := reg.Leader == self && reg.RecoveringUnclean && r.machine.Role() != partition.Leading
+	if !wasAdded && !r.added || !elected || !r.usable() || !r.Tiered() || IsVouchedFor(reg) {
+		return
+	}
+	if err := r.Log().Losses().MarkLost(); err != nil {
+		r.fail(err)
+	}
+}
+
+// IsVouchedFor reports whether the controller expects no more complete log than a recovering leader's. It says so by listing the leader
+// as last known to be eligible.
+func IsVouchedFor(reg *metadata.Partition) bool { return slices.Contains(reg.LastKnownELR, reg.Leader) }
+
 // mustRecover decides about a registration that names this replica the leader.
 func (r *Replica) mustRecover(reg *metadata.Partition, state *mirror.Topic) bool {
 	stillLeads := r.machine.Role() == partition.Leading && reg.LeaderEpoch <= r.machine.LeaderEpoch()+1
@@ -67,7 +85,8 @@ func (r *Replica) EndRecovery(recovery *Recovery, at *log.LocalStart, stable int
 		}
 		r.takeRole(r.env.Machine.Self, recovery.Partition, recovery.mirror)
 		// A partition that has lost everything stays in the recovery state until that is accepted, which keeps its strays.
-		if continues || !r.Log().Losses().LostAll() {
+		// A move would then never end.
+		if continues || !r.Log().Losses().LostAll() || len(recovery.AddingReplicas) > 0 {
 			r.apply(r.machine.ReportRecovered())
 		}
 	})

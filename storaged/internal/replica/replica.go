@@ -63,6 +63,8 @@ type Replica struct {
 	changed atomic.Bool
 	// recovery is set while the replica is elected, but does not lead yet.
 	recovery atomic.Pointer[Recovery]
+	// added is set if a move was adding the replica in the last registration. Loop only.
+	added bool
 
 	// scratch is set, under the mailbox's mutex, while the loop runs.
 	*scratch
@@ -168,6 +170,7 @@ func (r *Replica) LogValue() slog.Value { return slog.StringValue(r.String()) }
 func (r *Replica) Apply(self int32, reg *metadata.Partition, state *mirror.Topic, done func()) {
 	r.post(event{do: func() {
 		defer done()
+		r.noteAdded(self, reg)
 		switch {
 		case r.closed || r.failed:
 		case reg.Leader == self && r.mustRecover(reg, state):

@@ -110,7 +110,7 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 	case err == nil && !listed, !r.Tiered():
 	case listed && s.isGivenUp(r, at, req, w.awaited.End):
 		s.o.Logger.Warn("leaving remote records behind, as log.accepted.losses allows", "partition", r.String(), "offsets", w.awaited.String())
-	case !listed && s.hasLostLog(r, recovery):
+	case !listed && hasLostLog(r, recovery):
 		// It would begin at offset 0, and its first record would make the whole remote history unreadable.
 		if !s.givesUpUnknown(r, recovery, w) {
 			s.pauseRecovery()
@@ -195,22 +195,16 @@ func (s *Set) isGivenUp(r *replica.Replica, at *log.LocalStart, req *tieringv1.F
 	})
 }
 
-// isVouchedFor reports whether the controller expects no more complete log than this node's. It says so by listing the leader as last
-// known to be eligible.
-func (s *Set) isVouchedFor(recovery *replica.Recovery) bool {
-	return slices.Contains(recovery.LastKnownELR, s.o.ID)
-}
-
 // hasLostLog is false for the empty log of a partition that was created while this node was dead, which has the same marker.
-func (s *Set) hasLostLog(r *replica.Replica, recovery *replica.Recovery) bool {
-	isNew := s.isVouchedFor(recovery) && r.View().LogEnd == 0
+func hasLostLog(r *replica.Replica, recovery *replica.Recovery) bool {
+	isNew := replica.IsVouchedFor(recovery.Partition) && r.View().LogEnd == 0
 	return r.Log().Losses().Lost() && !isNew
 }
 
 // recoveryTimeout is how long a leader that has kept its log waits for tiering's first answer.
 func (s *Set) recoveryTimeout(r *replica.Replica, recovery *replica.Recovery) time.Duration {
 	// A crash of all replicas leads to an unclean election, although the best of their logs is hardly ever behind the uploads.
-	onlyCrashed := len(recovery.Replicas) == 1 || s.isVouchedFor(recovery)
+	onlyCrashed := len(recovery.Replicas) == 1 || replica.IsVouchedFor(recovery.Partition)
 	if onlyCrashed && r.View().LogEnd > 0 {
 		return 0
 	}
@@ -227,7 +221,7 @@ func (s *Set) RecoveringLeaders() (waits []report.TierWait) {
 		if waited := time.Since(w.since); waited >= recoveryPause && recovery != nil {
 			waits = append(waits, report.TierWait{
 				TopicPartition: report.TopicPartition(r.Name()), Node: s.o.ID, Recovering: true,
-				LogLost: s.hasLostLog(r, recovery), LeaderEpoch: recovery.LeaderEpoch,
+				LogLost: hasLostLog(r, recovery), LeaderEpoch: recovery.LeaderEpoch,
 				Offsets: w.awaited, Seconds: waited.Seconds(), Reason: w.reason,
 			})
 		}
