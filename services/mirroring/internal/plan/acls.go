@@ -138,7 +138,7 @@ func (p *aclPlanner) planAllow(k knownACL) {
 			return
 		}
 	case p.source.TookOver:
-		p.Skipped[name] = onlyHere
+		p.Skipped[name] = p.onlyHere()
 	}
 	if k.here && !k.there {
 		p.stranded = append(p.stranded, k.Binding)
@@ -191,7 +191,7 @@ func (p *aclPlanner) planDeny(k knownACL) {
 		p.Skipped[name] = unfit
 	case entry == "":
 		if p.source.TookOver && unfit == "" {
-			p.Skipped[name] = onlyHere
+			p.Skipped[name] = p.onlyHere()
 		}
 	case slices.ContainsFunc(p.stranded, limited):
 		p.Skipped[name] = "the source has deleted it, but it limits an ALLOW that only this cluster has"

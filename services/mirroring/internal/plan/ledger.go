@@ -13,9 +13,6 @@ import (
 // maxKeyBytes is the longest key that mirror.Remember takes.
 const maxKeyBytes = 4000
 
-// onlyHere is the reason for what a source that has taken over from this cluster lacks.
-const onlyHere = "only this cluster has it; delete it unless it is to apply here again"
-
 // Access is what the decisions about ACLs, quotas and the configs of groups need.
 type Access struct {
 	Image   metadata.Reader
@@ -100,6 +97,14 @@ func (l Ledger) unfollow(key, name, local string) bool {
 // noteMissing lists a setting that the source was to take from here, and lacks. It stays, because the source may have refused it.
 func (l Ledger) noteMissing(key, name, local string) {
 	if local != "" && l.created[key] == "" {
-		l.Skipped[name] = onlyHere
+		l.Skipped[name] = l.onlyHere()
 	}
+}
+
+// onlyHere is the reason for what a source that has taken over from this cluster lacks. In a primary it still applies.
+func (l Ledger) onlyHere() string {
+	if l.primary {
+		return "only this cluster has it, and keeps it while it is the primary"
+	}
+	return "only this cluster has it; delete it unless it is to apply here again"
 }

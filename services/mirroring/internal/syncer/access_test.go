@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -205,6 +206,7 @@ func TestATrialChangesNothingInThePrimaryUntilTheRolesAreSwapped(t *testing.T) {
 					listed := map[string]int{}
 					for _, k := range w.report().Skipped {
 						listed[k.Kind]++
+						w.want(when+": advice to delete "+k.Name, strings.Contains(k.Reason, "delete it"), false)
 					}
 					got := []int{listed[report.SkippedQuota], listed[report.SkippedGroupConfig], listed[report.SkippedACL]}
 					w.want(when+": the differences in quotas, configs and ACLs", got, []int{3, 2, len(acls) + 2})
