@@ -125,33 +125,55 @@ func (l *life) mayDestroyACopy() bool {
 }
 
 // loseDisk restarts a node with an empty disk. That ruins the topics whose only replica was there, which diagnose must report
-// at once, before another action moves the empty replica.
+// at once, before another action moves the empty replica. For an odd number, tiering is away meanwhile.
 func (l *life) loseDisk(t *topic, n int) {
 	s := l.primary
 	single := slices.DeleteFunc(l.allTopics(), func(t *topic) bool { return !t.has(oneReplica) })
 	if l.skips(l.has(mirrored) && (len(single) > 0 || l.link != nil && l.link.has(defaultReplicas)) || !l.mayDestroyACopy()) {
 		return
 	}
+	withoutTiering := n%2 == 1
 	s.mustRun("balancer", "pause")
 	s.awaitInSync()
 	node := s.replica(t, n)
 	ruined := slices.DeleteFunc(single, func(t *topic) bool {
 		return !slices.ContainsFunc(s.describe(t).Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == node })
 	})
+	if withoutTiering {
+		s.mustRun("configs", "set", "cluster", tieringTimeout+"=0")
+		l.faulted = true
+		l.tieringAway(t, n)
+	}
 	s.Kill(nodeName(node))
 	l.must("lose a disk", os.RemoveAll(s.disk(node)))
 	s.Restart(nodeName(node))
+	if withoutTiering {
+		for _, t := range ruined {
+			if t.tieredAt[s.name] {
+				s.awaitFinding(t, "lost-log-awaits-tiering")
+			}
+		}
+		s.heal()
+		s.mustRun("configs", "delete", "cluster", tieringTimeout)
+	}
 	for _, t := range ruined {
 		t.ruined = true
-		l.await(ruleReport, "diagnose to report the lost replica of "+t.name, func() error {
-			r := s.run("diagnose", "--topic", s.stored(t), "-o", "json")
-			if !strings.Contains(r.out, `"records-lost"`) {
-				return fmt.Errorf("it says %s", r.out)
-			}
-			return r.want(exitFound)
-		})
+		s.awaitFinding(t, "records-lost")
 	}
 	s.mustRun("balancer", "resume")
+}
+
+// tieringTimeout must not end the wait of a lost log.
+const tieringTimeout = "log.recovery.tiering.timeout.ms"
+
+func (s *site) awaitFinding(t *topic, check string) {
+	s.l.await(ruleReport, "diagnose to report "+check+" for "+t.name, func() error {
+		r := s.run("diagnose", "--topic", s.stored(t), "-o", "json")
+		if !strings.Contains(r.out, `"`+check+`"`) {
+			return fmt.Errorf("it says %s", r.out)
+		}
+		return r.want(exitFound)
+	})
 }
 
 // damaging empties a file of one replica, or flips one of its bits, while its node is stopped.
