@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -12,7 +13,8 @@ import (
 
 // checkTierWaits finds the new leaders and the local deletions that wait for the remote tier.
 func checkTierWaits(f *facts, c *findings) {
-	var entries, unknown []string
+	var entries []string
+	var lost []report.TierWait
 	outlook := diskOutlook(f)
 	for _, w := range f.tierWaits {
 		waited, reason := durationText(w.Seconds), plain(cmp.Or(w.Reason, "no reason is known"))
@@ -31,7 +33,7 @@ func checkTierWaits(f *facts, c *findings) {
 				Next: "Start a tiering instance, and the nodes of __remote_log_metadata. Only if you cannot wait for that, give the history up; " +
 					"the first new record then makes it unreadable for good.",
 			}, w.TopicPartition, "node %d has waited for %s: %s", w.Node, waited, reason)
-			unknown = append(unknown, configdef.LossOfUnknown(kafka.TopicPartition(w.TopicPartition), w.LeaderEpoch).String())
+			lost = append(lost, w)
 		case w.Offsets.End == 0:
 			c.partition(Finding{
 				Severity: Critical, Check: "leader-awaits-tiering", Summary: "whose new leader waits for tiering", Runbook: "lost-records",
@@ -56,7 +58,32 @@ func checkTierWaits(f *facts, c *findings) {
 		}
 	}
 	c.offerToAccept("leader-awaits-store", entries)
+	unknown := lostLogEntries(lost, func(w report.TierWait) string { return w.Topic })
+	if len(unknown) > maxTopicEntries && !f.narrowed() {
+		unknown = lostLogEntries(lost, func(report.TierWait) string { return "" })
+	}
 	c.offerToAccept("lost-log-awaits-tiering", unknown)
+}
+
+// maxTopicEntries is how many entries for single topics a command has, before it names whole nodes.
+const maxTopicEntries = 10
+
+// lostLogEntries returns one entry for the waits of each node and topic.
+func lostLogEntries(waits []report.TierWait, topicOf func(report.TierWait) string) (entries []string) {
+	spans := map[kafka.TopicPartition]configdef.Loss{}
+	for _, w := range waits {
+		loss := configdef.LossOfUnknown(topicOf(w), w.Node, w.BeganMs, w.BeganMs)
+		if others, has := spans[loss.TopicPartition]; has {
+			loss.FirstOffset = min(loss.FirstOffset, others.FirstOffset)
+			loss.LastOffset = max(loss.LastOffset, others.LastOffset)
+		}
+		spans[loss.TopicPartition] = loss
+	}
+	for _, loss := range spans {
+		entries = append(entries, loss.String())
+	}
+	slices.Sort(entries)
+	return entries
 }
 
 // offerToAccept gives a finding one command that names all its losses, also those that the proof leaves out.

@@ -17,15 +17,21 @@ type Loss struct {
 // LossOfAll is the entry for a partition whose last copy is gone, and with it the knowledge of its offsets.
 func LossOfAll(p kafka.TopicPartition) Loss { return Loss{TopicPartition: p} }
 
-// beyondAllOffsets is an offset that no log reaches.
-const beyondAllOffsets = 9_000_000_000_000_000_000
+// LossOfUnknown is the entry for whatever the remote tier may have of a node's lost logs, while tiering cannot say. It names the waits
+// that began between two times of that node's clock, so an entry that is never removed gives up nothing after the next lost disk.
+// The empty topic stands for all, since a config's value has no room for thousands of entries.
+// It has the form of a range because release 1.0 refuses any other, and the slashes keep it from naming a partition.
+func LossOfUnknown(topic string, node int32, firstMs, lastMs int64) Loss {
+	name := "lost-logs/node"
+	if topic != "" {
+		name = "lost-logs/" + topic + "/node"
+	}
+	return Loss{TopicPartition: kafka.TopicPartition{Topic: name, Partition: node}, FirstOffset: firstMs, LastOffset: lastMs}
+}
 
-// LossOfUnknown is the entry for whatever the remote tier may have of a lost log, while tiering cannot say. It names one leader epoch
-// and no real offset, so an entry that is never removed gives up neither damaged records nor the history after the next lost disk.
-// It has the form of a range because release 1.0 refuses any other.
-func LossOfUnknown(p kafka.TopicPartition, leaderEpoch int32) Loss {
-	offset := beyondAllOffsets + int64(leaderEpoch)
-	return Loss{TopicPartition: p, FirstOffset: offset, LastOffset: offset}
+// Covers reports whether an entry gives up all that another one does.
+func (l Loss) Covers(other Loss) bool {
+	return l.TopicPartition == other.TopicPartition && l.FirstOffset <= other.FirstOffset && other.LastOffset <= l.LastOffset
 }
 
 // String returns the entry, such as "orders:3:1200-1499".

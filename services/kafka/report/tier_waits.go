@@ -12,9 +12,9 @@ type TierWait struct {
 	Node int32 `json:"node"`
 	// Recovering means that it was elected out of sync, and serves nothing yet. Otherwise it keeps segments past local retention.
 	Recovering bool `json:"recovering,omitempty"`
-	// LogLost means that no timeout ends the wait, because the replica has lost its log. LeaderEpoch is that of its election.
-	LogLost     bool  `json:"log_lost,omitempty"`
-	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+	// LogLost means that no timeout ends the wait, because the replica has lost its log. BeganMs is by the node's clock.
+	LogLost bool  `json:"log_lost,omitempty"`
+	BeganMs int64 `json:"began_ms,omitempty"`
 	// Offsets are those that the store has yet to answer for. They are zero while tiering has not answered a recovering leader.
 	Offsets OffsetRange `json:"offsets,omitzero"`
 	Seconds float64     `json:"seconds"`

@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,7 +12,6 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -202,18 +202,24 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 			pass(4 * time.Second)
 			h.wantNext(t, 2, 0)
 		},
-		"gives up a lost log's history only for the election that the operator names": func(t *testing.T, h history) {
+		"gives up a lost log's history only for the wait that the operator names": func(t *testing.T, h history) {
 			h.electLost(t)
 			pass(3 * time.Second)
 			got := h.node(2).Replicas().RecoveringLeaders()
 			if len(got) != 1 || !got[0].LogLost {
 				t.Fatalf("got the report %+v, want the wait of a lost log", got)
 			}
-			name := kafka.TopicPartition(got[0].TopicPartition)
-			h.accept("a:0:0-0,a:0:0-99," + configdef.LossOfUnknown(name, got[0].LeaderEpoch-1).String())
+			began := got[0].BeganMs
+			h.accept(fmt.Sprintf("a:0:0-0,a:0:0-%[1]d,a:2:0-%[1]d,lost-logs/b/node:2:0-%[1]d,lost-logs/node:1:0-%[1]d,lost-logs/node:2:0-%d", began, began-1))
 			pass(3 * time.Second)
 			h.wantNext(t, 2, waits)
-			h.accept(configdef.LossOfUnknown(name, got[0].LeaderEpoch).String())
+			h.accept(configdef.LossOfUnknown("a", 2, began, began).String())
+			pass(3 * time.Second)
+			h.wantNext(t, 2, 0)
+		},
+		"gives up a lost log's history with all others of its node": func(t *testing.T, h history) {
+			h.electLost(t)
+			h.accept(configdef.LossOfUnknown("", 2, 0, time.Now().UnixMilli()).String())
 			pass(3 * time.Second)
 			h.wantNext(t, 2, 0)
 		},

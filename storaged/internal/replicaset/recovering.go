@@ -42,8 +42,8 @@ type recoveryWait struct {
 	// awaited are the listed offsets that it cannot go on behind yet; zero until tiering has answered.
 	awaited report.OffsetRange
 	reason  string
-	// offered is the entry of log.accepted.losses that the log has last named.
-	offered configdef.Loss
+	// offered is set once the log has named the entry of log.accepted.losses that ends the wait.
+	offered bool
 }
 
 func (c *recoveries) init() { c.waiting = map[*replica.Replica]recoveryWait{} }
@@ -112,7 +112,7 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 		s.o.Logger.Warn("leaving remote records behind, as log.accepted.losses allows", "partition", r.String(), "offsets", w.awaited.String())
 	case !listed && hasLostLog(r, recovery):
 		// It would begin at offset 0, and its first record would make the whole remote history unreadable.
-		if !s.givesUpUnknown(r, recovery, w) {
+		if !s.givesUpUnknown(r, w) {
 			s.pauseRecovery()
 			return
 		}
@@ -137,14 +137,15 @@ func (s *Set) pauseRecovery() {
 }
 
 // givesUpUnknown reports whether the operator lets a lost log lead without tiering's answer, and logs either outcome once.
-func (s *Set) givesUpUnknown(r *replica.Replica, recovery *replica.Recovery, w *recoveryWait) bool {
-	loss := configdef.LossOfUnknown(r.Name(), recovery.LeaderEpoch)
-	if slices.Contains(s.Config().AcceptedLosses(), loss) {
-		s.o.Logger.Warn("leaving any remote records behind, as log.accepted.losses allows", "partition", r.String(), "entry", loss.String())
+func (s *Set) givesUpUnknown(r *replica.Replica, w *recoveryWait) bool {
+	began := w.since.UnixMilli()
+	loss := configdef.LossOfUnknown(r.Topic(), s.o.ID, began, began)
+	if s.isAccepted(loss) || s.isAccepted(configdef.LossOfUnknown("", s.o.ID, began, began)) {
+		s.o.Logger.Warn("leaving any remote records behind, as log.accepted.losses allows", "partition", r.String())
 		return true
 	}
-	if w.offered != loss {
-		w.offered = loss
+	if !w.offered {
+		w.offered = true
 		s.o.Logger.Error("a new leader has lost its log, and waits for tiering; see docs/runbooks/lost-records.md",
 			"partition", r.String(), "reason", w.reason, "entry_to_give_up", loss.String())
 	}
@@ -190,9 +191,11 @@ func (s *Set) isGivenUp(r *replica.Replica, at *log.LocalStart, req *tieringv1.F
 	if at != nil {
 		from = at.LocalStart
 	}
-	return slices.ContainsFunc(s.Config().AcceptedLosses(), func(l configdef.Loss) bool {
-		return l.TopicPartition == r.Name() && l.FirstOffset <= from && end-1 <= l.LastOffset
-	})
+	return s.isAccepted(configdef.Loss{TopicPartition: r.Name(), FirstOffset: from, LastOffset: end - 1})
+}
+
+func (s *Set) isAccepted(loss configdef.Loss) bool {
+	return slices.ContainsFunc(s.Config().AcceptedLosses(), func(l configdef.Loss) bool { return l.Covers(loss) })
 }
 
 // hasLostLog is false for the empty log of a partition that was created while this node was dead, which has the same marker.
@@ -221,7 +224,7 @@ func (s *Set) RecoveringLeaders() (waits []report.TierWait) {
 		if waited := time.Since(w.since); waited >= recoveryPause && recovery != nil {
 			waits = append(waits, report.TierWait{
 				TopicPartition: report.TopicPartition(r.Name()), Node: s.o.ID, Recovering: true,
-				LogLost: hasLostLog(r, recovery), LeaderEpoch: recovery.LeaderEpoch,
+				LogLost: hasLostLog(r, recovery), BeganMs: w.since.UnixMilli(),
 				Offsets: w.awaited, Seconds: waited.Seconds(), Reason: w.reason,
 			})
 		}
