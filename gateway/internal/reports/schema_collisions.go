@@ -26,6 +26,8 @@ import (
 type collisions struct {
 	from  *reportrpc.Gatherer
 	image metadata.Reader
+	// topics, unless empty, are the only ones that are compared.
+	topics []string
 
 	mu  sync.Mutex
 	out report.Result[report.SchemaCollision]
@@ -89,6 +91,7 @@ func (c *collisions) ofAll(ctx context.Context, r request) error {
 	if err := r.needOperator(); err != nil {
 		return err
 	}
+	c.topics = r.query.Topics
 	var links sync.WaitGroup
 	for _, link := range c.image.Mirrors().Links() {
 		links.Go(func() { c.ofLink(ctx, link) })
@@ -144,15 +147,19 @@ func (c *collisions) ofProposedLink(ctx context.Context, r request) error {
 }
 
 func (c *collisions) ofLink(ctx context.Context, link *mirror.Link) {
-	isMirror := func(local *metadata.Topic) bool { return c.isMirrorOf(link, local) }
+	isMirror := func(local *metadata.Topic) bool { return c.isMirrorOf(link, local) && c.covers(local.Name) }
 	copies := false
-	for _, state := range c.image.Mirrors().Topics() {
-		copies = copies || state.Link == link.Name && state.IsMirror()
+	for id := range c.image.Mirrors().Topics() {
+		copies = copies || isMirror(c.image.Topic(id))
 	}
 	if copies && c.hasOwnRegistry(link) {
 		source, _ := reportrpc.AskOne(ctx, c.from, mtls.Mirroring, report.SourceSchemas, report.Query{ProposedLink: link})
 		c.compareSource(ctx, link, source, isMirror)
 	}
+}
+
+func (c *collisions) covers(topic string) bool {
+	return len(c.topics) == 0 || slices.Contains(c.topics, topic)
 }
 
 // registryOf returns the topic of a registry, or nil if that has no schemas.
@@ -179,7 +186,7 @@ func (c *collisions) compare(ctx context.Context, row report.SchemaCollision, re
 	origin := cmp.Or(row.RestoredFrom, row.Topic)
 	holder := row.Topic
 	owner := tenant.PrefixOf(origin)
-	if owner == reader || c.registryOf(owner) == nil || c.registryOf(reader) == nil {
+	if owner == reader || !c.covers(row.Topic) || c.registryOf(owner) == nil || c.registryOf(reader) == nil {
 		return
 	}
 	if c.image.TopicByName(holder) == nil {

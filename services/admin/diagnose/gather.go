@@ -199,8 +199,10 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.truncations = rows(ctx, g, report.Truncations, q)
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 	g.gatherMirrors(ctx)
-	if len(g.services) > 0 && !g.narrowed() { // Only an operator sees the services.
+	if len(g.services) > 0 && (!g.narrowed() || len(g.scope) > 0) { // Only an operator sees the services.
 		g.schemaCollisions = rows(ctx, g, report.SchemaCollisions, q)
+	}
+	if len(g.services) > 0 && !g.narrowed() {
 		g.stores = rows(ctx, g, report.Stores, q)
 		g.literalNames = rows(ctx, g, report.LiteralNames, q)
 		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)

@@ -84,6 +84,9 @@ func TestNothingBringsRecordsUnderAnotherSchemaUnasked(t *testing.T) {
 		}
 		return nil
 	})
+	// Nothing ends an accepted collision, so it must not fail every run.
+	c.shows("chancery diagnose", "INFO 4 topics whose schema ids")
+	c.shows("chancery diagnose --topic @globex/back", "WARNING 1 topic whose schema ids")
 	shell.MustRun("chancery links alter in --rate 1MB")
 
 	const unknown = "warning: schema ids were not compared, because "
