@@ -82,6 +82,9 @@ func (m *Manager) distinctNodes() []*configdef.Node {
 // checkDefaultsKeepRecords refuses a change of the cluster's or a node's defaults by which a protected topic would lose records.
 // altered has the new configs of the topics that the same request changes.
 func (m *Manager) checkDefaultsKeepRecords(was, is *configdef.Node, altered map[string]map[string]string) error {
+	if !mayKeepLess(was, is) {
+		return nil
+	}
 	var first string
 	losing := 0
 	for _, topic := range m.image.ConfigResources(metadata.ResourceTopic) {
@@ -107,6 +110,14 @@ func (m *Manager) checkDefaultsKeepRecords(was, is *configdef.Node, altered map[
 	}
 	return errcode.PolicyViolation.Errorf("%s through this default. Give each protected topic that inherits it a value of its own first, "+
 		"or set its %s to false. There are %d of them.", first, configdef.DeletionProtection, losing)
+}
+
+// mayKeepLess reports whether new defaults could take records from any topic. Most cannot, which spares a look at each protected one.
+func mayKeepLess(before, after *configdef.Node) bool {
+	was, _ := before.Topic(nil)
+	is, _ := after.Topic(nil)
+	return is.CleanupDelete != was.CleanupDelete || is.CleanupCompact != was.CleanupCompact || is.MinCompactionLagMs < was.MinCompactionLagMs ||
+		configdef.KeepsLess(is.RetentionMs, was.RetentionMs) || configdef.KeepsLess(is.RetentionBytes, was.RetentionBytes)
 }
 
 // keepingProtected returns a topic's own configs under new defaults. Nobody can refuse an edited file, so a protected topic that would

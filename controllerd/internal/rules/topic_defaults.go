@@ -171,13 +171,17 @@ func (m *Manager) followLimits(records []metarecord.Record) (following []metarec
 			altered[c.ResourceName] = true
 		}
 	}
+	endangers := mayKeepLess(m.node(), node)
 	for t := range m.image.Topics() {
 		if altered[t.Name] {
 			continue
 		}
 		before := m.configsOf(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.Name})
-		own := m.keepingProtected(t.Name, before, node)
-		following = append(following, replacingRecords(metadata.ResourceTopic, t.Name, before.Resource, own)...)
+		own := before.Resource
+		if endangers {
+			own = m.keepingProtected(t.Name, before, node)
+			following = append(following, replacingRecords(metadata.ResourceTopic, t.Name, before.Resource, own)...)
+		}
 		if len(before.TopicDefaults) > 0 {
 			layers, marks := node.FitDefaults(own, before.asked())
 			following = append(following, defaultRecords(t.Name, t.ID, before, markedConfigs{layers, marks})...)
