@@ -115,7 +115,8 @@ func connectAdvice(err error, protocol string) string {
 		return "Set ssl.keystore.location to your key and certificate."
 	case errors.As(err, new(afterGreeting)) && strings.HasPrefix(protocol, "SASL_") && !errors.Is(err, os.ErrDeadlineExceeded):
 		return "The login has succeeded, and the broker has then hung up. The user's tenant may be at its max.connections: its super user " +
-			"can still run 'chancery clients list --by connections'. A listener that is only for tenants also hangs up on other users."
+			"can still run 'chancery clients list --by connections'. A listener that is only for tenants also hangs up on other users, " +
+			"and every listener on a user who was removed from a tenant's principals. The gateway's log has the reason."
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, os.ErrDeadlineExceeded),
 		errors.Is(err, kerr.IllegalSaslState), errors.As(err, new(tls.RecordHeaderError)), strings.Contains(err.Error(), "tls alert"):
 		return fmt.Sprintf("Is this a Kafka listener with security.protocol=%s? Pass TLS and authentication settings with "+
