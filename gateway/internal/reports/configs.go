@@ -70,6 +70,9 @@ func firstWithConnectionLimits(image metadata.Reader) string {
 }
 
 func settings(_ context.Context, r request) (out report.Result[report.Setting], _ error) {
+	if r.query.ACLDefault {
+		return aclDefault(r)
+	}
 	if r.Tenant != "" {
 		return out, r.needOperator()
 	}
@@ -77,6 +80,19 @@ func settings(_ context.Context, r request) (out report.Result[report.Setting], 
 		return out, err
 	}
 	out.Rows = clustersettings.Read(r.from.Image()).Values(r.from.Node)
+	return out, nil
+}
+
+// aclDefault leaves out where the value comes from, because that names the operator's processes.
+func aclDefault(r request) (out report.Result[report.Setting], _ error) {
+	if err := r.needCluster(acl.Describe); err != nil {
+		return out, err
+	}
+	for _, s := range clustersettings.Read(r.from.Image()).Values(r.from.Node) {
+		if s.Name == report.AllowEveryone {
+			out.Rows = append(out.Rows, report.Setting{Name: s.Name, Value: s.Value, Default: s.Default})
+		}
+	}
 	return out, nil
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // CheckOpening refuses to delete the last permission on a resource while allow.everyone.if.no.acl.found is true, because everybody
-// would get all permissions on it. A user who may not see that setting gets no refusal. Added are the rules that come with the deletion.
+// would get all permissions on it. Added are the rules that come with the deletion.
 func (a *Admin) CheckOpening(ctx context.Context, deleted, added []ACL) error {
 	if !slices.ContainsFunc(deleted, func(r ACL) bool { return r.Permission == acl.Allow }) || !a.allowsEveryone(ctx) {
 		return nil
@@ -39,8 +39,8 @@ func (a *Admin) CheckOpening(ctx context.Context, deleted, added []ACL) error {
 }
 
 func (a *Admin) allowsEveryone(ctx context.Context) bool {
-	settings, _ := report.Settings.Get(ctx, a.client, report.Query{}) // Kafka has no such report, and refuses nothing either.
-	return slices.ContainsFunc(settings.Rows, func(s report.Setting) bool { return s.Name == "allow.everyone.if.no.acl.found" && s.Value == "true" })
+	settings, _ := report.Settings.Get(ctx, a.client, report.Query{ACLDefault: true}) // Kafka has no such report, and refuses nothing either.
+	return slices.ContainsFunc(settings.Rows, func(s report.Setting) bool { return s.Name == report.AllowEveryone && s.Value == "true" })
 }
 
 // isOnMissingTopic lets the rules of a deleted topic be cleaned up.

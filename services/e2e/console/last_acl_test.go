@@ -29,3 +29,23 @@ echo '{manages: {acls: [alice]}, acls: [{principal: alice, topic: other, operati
 		t.Errorf("with --force: got %s, want the deletion", got)
 	}
 }
+
+func TestATenantsLastPermissionOpensNothingByAccident(t *testing.T) {
+	slots.Parallel(t)
+	ofOperator := testkit.FreeAddress(t)
+	ofTenant := testkit.FreeAddress(t)
+	start(t, testkit.CommandProperties(), properties{
+		"allow.everyone.if.no.acl.found": "true", "listeners": "PLAINTEXT://" + ofOperator + ",ACME://" + ofTenant,
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT", "tenant.listener.names": "ACME",
+	})
+	testkit.NewShell(t, ofOperator).MustRun("chancery tenants create acme listeners=ACME super.users=User:ANONYMOUS")
+	shell := testkit.NewShell(t, ofTenant)
+	shell.MustRun("chancery topics create orders && chancery acls add --principal alice --principal bob --operation read --topic orders")
+	shell.MustRun("chancery acls delete --principal bob --execute")
+	if got := shell.Run("chancery acls delete --principal alice --execute 2>&1"); !strings.Contains(got, "would have no ACL left") {
+		t.Errorf("got %s, want a refusal", got)
+	}
+	if got := shell.MustRun("chancery configs get cluster"); strings.Contains(got, "authorizer") {
+		t.Errorf("got %s, want none of the operator's settings", got)
+	}
+}

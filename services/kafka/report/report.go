@@ -45,6 +45,8 @@ type Query struct {
 	History bool `json:"history,omitempty"`
 	// InUse leaves out the limits of which a tenant uses nothing.
 	InUse bool `json:"in_use,omitempty"`
+	// ACLDefault asks only for the setting AllowEveryone, which everybody who may list ACLs may know, since it gives them their meaning.
+	ACLDefault bool `json:"acl_default,omitempty"`
 	// WholeTopics counts the partitions in which a group has no position yet, from their start.
 	WholeTopics bool      `json:"whole_topics,omitempty"`
 	By          Order     `json:"by,omitempty"`

@@ -11,7 +11,7 @@ const (
 	Stores Kind[Store] = "stores"
 	// IgnoredConfigs lists the dynamic broker configs that are stored, and have no effect.
 	IgnoredConfigs Kind[IgnoredConfig] = "ignored-configs"
-	// Settings has the value in force of each cluster-wide setting. It needs DescribeConfigs instead.
+	// Settings has the value in force of each cluster-wide setting. It needs DescribeConfigs instead, except for Query.ACLDefault.
 	Settings Kind[Setting] = "settings"
 	// Disagreements lists where the processes' files or clocks differ. Without DescribeConfigs, it hides the files' values.
 	Disagreements Kind[Disagreement] = "disagreements"
@@ -56,6 +56,9 @@ type Setting struct {
 	Service string   `json:"service"`
 	Files   []string `json:"files,omitempty"`
 }
+
+// AllowEveryone is the setting that decides about resources without ACLs.
+const AllowEveryone = "allow.everyone.if.no.acl.found"
 
 // The values of Setting.Source.
 const (
