@@ -110,7 +110,7 @@ func TestOnlyALostLogWaitsForTiering(t *testing.T) {
 	var command string
 	wait.Until(t, "the finding's command", func() error {
 		got, _ := o.try("gateway-1", "chancery diagnose --topic orders -b gateway:9092")
-		command = regexp.MustCompile(`chancery configs set .*log.accepted.losses\+=orders:0:9\d+-\d+`).FindString(got)
+		command = regexp.MustCompile(`chancery configs set .*log.accepted.losses\+=lost-logs/orders/node:\d:\d+-\d+`).FindString(got)
 		if command == "" {
 			return fmt.Errorf("diagnose says %s", got)
 		}
