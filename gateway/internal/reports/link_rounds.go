@@ -113,7 +113,7 @@ func revocations(_ context.Context, r request) (report.Result[report.Revoked], e
 	oldest := map[string]*mirror.Topic{}
 	for _, state := range image.Mirrors().Topics() {
 		tookOver[state.Link] = tookOver[state.Link] || !state.IsReadOnly()
-		if first := oldest[state.Link]; state.IsReadOnly() && (first == nil || state.BeganMs < first.BeganMs) {
+		if first := oldest[state.Link]; state.IsReadOnly() && !state.SourceIsDeleted() && (first == nil || state.BeganMs < first.BeganMs) {
 			oldest[state.Link] = &mirror.Topic{Link: state.Link, State: state.State, BeganMs: state.BeganMs}
 		}
 	}

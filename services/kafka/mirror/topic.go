@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -95,6 +96,11 @@ func (t *Topic) IsMirror() bool {
 // IsReadOnly reports whether the topic's mirror has begun and has not ended.
 func (t *Topic) IsReadOnly() bool { return t.IsMirror() || t != nil && t.State == Sealed }
 
+// SourceIsDeleted reports whether a partition has stopped because the source no longer has the topic.
+func (t *Topic) SourceIsDeleted() bool {
+	return t != nil && slices.ContainsFunc(slices.Collect(maps.Values(t.Partitions)), Partition.SourceIsDeleted)
+}
+
 // Overrides reports whether a config is set here and does not follow the source. local has the topic's own configs.
 func (t *Topic) Overrides(key string, local map[string]string) bool {
 	value, set := local[key]
@@ -143,6 +149,9 @@ type Partition struct {
 	SourceEndOffset *int64 `json:"source_end_offset,omitempty"`
 	End             *End   `json:"end,omitempty"`
 }
+
+// SourceIsDeleted reports whether the partition has stopped because its source no longer has the topic.
+func (p Partition) SourceIsDeleted() bool { return p.Stop != nil && p.Stop.Reason == Deleted }
 
 // Reason is why a partition cannot go on.
 type Reason string

@@ -36,7 +36,7 @@ type Revoked struct {
 	// Taken has the rest of the link's ledger, without a tenant's prefix: the rights that this cluster still has from the source, and
 	// the values that the source has given to quotas and groups.
 	Taken map[string]string `json:"taken,omitempty"`
-	// OldestMirror has the link, the state and the beginning of the link's oldest mirror that has not ended, also if the client may
-	// not describe its topic. Release 1.0 leaves it out.
+	// OldestMirror has the link, the state and the beginning of the link's oldest mirror that has not ended and whose source is not
+	// deleted, also if the client may not describe its topic. Release 1.0 leaves it out.
 	OldestMirror *mirror.Topic `json:"oldest_mirror,omitempty"`
 }

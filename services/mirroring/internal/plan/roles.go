@@ -37,10 +37,11 @@ func RolesOf(own Mirrors, selects func(topic string) bool, theirs []report.Mirro
 }
 
 // endedWithItsLink reports whether all mirrors have ended that a link had when one of them did. A later one does not count: it is of
-// a topic that only the old primary had.
+// a topic that only the old primary had. Nor does the copy of a deleted topic, which cannot be promoted.
 func endedWithItsLink(ended report.Mirror, all []report.Mirror) bool {
 	return !slices.ContainsFunc(all, func(t report.Mirror) bool {
-		return t.Link == ended.Link && t.IsReadOnly() && t.BeganMs <= ended.SinceMs
+		isOfDeleted := slices.ContainsFunc(t.Copies, report.Copy.SourceIsDeleted)
+		return t.Link == ended.Link && t.IsReadOnly() && !isOfDeleted && t.BeganMs <= ended.SinceMs
 	})
 }
 
@@ -52,7 +53,7 @@ func (all Mirrors) cameFirst(theirs []report.Mirror) bool {
 			first = &m
 		}
 	}
-	if first == nil {
+	if live := all.Running().Where(func(m Mirror) bool { return !m.SourceIsDeleted() }); len(live) == 0 {
 		return false
 	}
 	endedBefore := all.Where(func(m Mirror) bool { return !m.IsMirror() && m.SinceMs < first.BeganMs })

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// In a story, "W+a" makes the topic a a mirror in the west, and "W-a" ends that mirror. "E" is for the east.
+// In a story, "W+a" makes the topic a a mirror in the west, and "W-a" ends that mirror. With "W!a" its source is deleted. "E" is for the east.
 func TestWhichOfTwoLinksFollows(t *testing.T) {
 	const standby = "W+a W+b "
 	const drill = standby + "W-a W-b E+a E+b E-a E-b W+a W+b "
@@ -24,6 +24,8 @@ func TestWhichOfTwoLinksFollows(t *testing.T) {
 		"a failover with one reversal":        {standby + "W-a W-b E+a", "abx", "E"},
 		"a trial that becomes a failover":     {standby + "W-a E+a W-b", "abx", "E"},
 		"a topic of the old primary's own":    {standby + "W-a W-b W+x E+a", "abx", "E"},
+		"a switch beside a deleted topic":     {standby + "W!b W-a E+a", "abx", "E"},
+		"a trial beside a deleted topic":      {standby + "W+x W!x W-a E+a", "abx", "W"},
 		"a drill":                             {drill, "abx", "W"},
 		"the standby's topic after a drill":   {drill + "E+x", "abx", "W"},
 		"a reversed trial after a drill":      {drill + "W-a E+a", "abx", "W"},
@@ -39,13 +41,17 @@ func TestWhichOfTwoLinksFollows(t *testing.T) {
 				state.State = mirror.FailedOver
 				state.BeganMs = sides[step[0]][step[2:]].BeganMs
 			}
+			if step[1] == '!' {
+				state = *sides[step[0]][step[2:]].Topic
+				state.Partitions = map[int32]mirror.Partition{0: {Stop: &mirror.Stop{Reason: mirror.Deleted}}}
+			}
 			sides[step[0]][step[2:]] = Mirror{Topic: &state}
 		}
 		got := ""
 		for _, pair := range []string{"EW", "WE"} {
 			var theirs []report.Mirror
 			for topic, m := range sides[pair[1]] {
-				theirs = append(theirs, report.Mirror{Name: topic, Topic: *m.Topic})
+				theirs = append(theirs, report.Mirror{Name: topic, Topic: *m.Topic, Copies: []report.Copy{{Partition: m.Partitions[0]}}})
 			}
 			selects := func(topic string) bool { return strings.Contains(c.selected, topic) }
 			if own := sides[pair[0]]; !own.Over() && !RolesOf(own, selects, theirs).Primary {
