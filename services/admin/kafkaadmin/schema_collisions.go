@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -16,12 +17,22 @@ func (a *Admin) CheckLinkSchemas(ctx context.Context, link mirror.Link) Objectio
 	return a.checkSchemas(ctx, report.Query{ProposedLink: &link})
 }
 
-// CheckRestoreSchemas refuses to restore a topic under a registry in which its schema ids mean other schemas.
+// CheckRestoreSchemas refuses to restore a topic under a registry in which its schema ids mean other schemas. If they cannot be compared,
+// as for a deleted tenant, it is enough that the topic's former registry had schemas.
 func (a *Admin) CheckRestoreSchemas(ctx context.Context, old, name string) Objection {
 	if tenant.PrefixOf(old) == tenant.PrefixOf(name) {
 		return Objection{}
 	}
-	return a.checkSchemas(ctx, report.Query{Topics: []string{old}, Restore: &report.ProposedRestore{Topic: name}})
+	o := a.checkSchemas(ctx, report.Query{Topics: []string{old}, Restore: &report.ProposedRestore{Topic: name}})
+	if o.Refusal != nil || o.Warning == nil {
+		return o
+	}
+	registries, err := a.Restorable(ctx, tenant.PrefixOf(old).Add(configdef.SchemaTopic))
+	if err == nil && len(registries) == 0 {
+		return o
+	}
+	const text = "%w, so its records could be decoded wrongly: restore its %s and then the topic into a new tenant, or accept the risk with --%s"
+	return Objection{Refusal: fmt.Errorf(text, o.Warning, configdef.SchemaTopic, tenant.AcceptCollisionsKey)}
 }
 
 func (a *Admin) checkSchemas(ctx context.Context, q report.Query) Objection {

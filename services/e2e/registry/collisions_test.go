@@ -89,10 +89,13 @@ func TestNothingBringsRecordsUnderAnotherSchemaUnasked(t *testing.T) {
 	c.shows("chancery diagnose --topic @globex/back", "WARNING 1 topic whose schema ids")
 	shell.MustRun("chancery links alter in --rate 1MB")
 
-	const unknown = "warning: schema ids were not compared, because "
 	shell.MustRun("chancery tenants delete acme --delete-topics")
 	stored := strings.TrimSpace(shell.MustRun("chancery recovery list -o name | grep -- '^_t.*-by-record$'"))
-	c.shows("chancery topics restore "+stored+" --as lost", unknown+"the registry of topic "+stored+" was deleted with its tenant")
+	restore := "chancery topics restore " + stored + " --as lost --execute"
+	if out := shell.Run(restore); !strings.Contains(out, "was deleted with its tenant") || !strings.Contains(out, "[exit status 1]") {
+		t.Errorf("got %s, want a refusal, because the ids cannot be compared", out)
+	}
+	shell.MustRun(restore + " --accept-schema-collisions")
 }
 
 func TestALinkSaysWhyItsIDsWereNotCompared(t *testing.T) {
