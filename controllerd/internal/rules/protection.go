@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -176,7 +177,7 @@ func (c configChange) losing(topic string) []string {
 }
 
 func (c configChange) describe(key string) string {
-	from := units.Readable(key, valueText(c.was.Layers(c.before), key))
+	from := cmp.Or(units.Readable(key, valueText(c.was.Layers(c.before), key)), "none")
 	to := units.Readable(key, valueText(c.is.Layers(c.after), key))
 	return fmt.Sprintf("it would keep fewer records with %s=%s in place of %s", key, to, from)
 }
