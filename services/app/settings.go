@@ -189,6 +189,11 @@ func checkSettings(t Target, s *config.Settings) error {
 // checkDirs creates a target's directories, and says which cannot be used.
 func checkDirs(t Target, s *config.Settings) error {
 	node := s.Node()
+	if t == All && s.Where("log.dirs") == dataFlag {
+		if err := checkDefaultLogDir(node); err != nil {
+			return err
+		}
+	}
 	if t == All || t == Storaged {
 		if err := checkLogDirs(node.List("log.dirs"), s.Where("log.dirs")); err != nil {
 			return err
@@ -196,6 +201,11 @@ func checkDirs(t Target, s *config.Settings) error {
 	}
 	if t == All || t == Controllerd {
 		if err := checkDir(node.String("metadata.log.dir")); err != nil {
+			return unusableDir("metadata.log.dir", s.Where("metadata.log.dir"), err)
+		}
+	}
+	if t == All {
+		if err := markLogDirs(s); err != nil {
 			return unusableDir("metadata.log.dir", s.Where("metadata.log.dir"), err)
 		}
 	}

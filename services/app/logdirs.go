@@ -1,0 +1,72 @@
+package app
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// logDirsMark is a file in the metadata directory of `chancery all` with the log.dirs of the last start, if somebody wrote them. Without
+// it, the default directory would pass for a new disk, and records that it took would vanish when the line returns.
+const logDirsMark = "written-log-dirs"
+
+// portableLogDirs names the directories in the data directory relative to it, so that it can be moved as a whole.
+func portableLogDirs(node *configdef.Node) (string, error) {
+	metadata, err := filepath.Abs(node.String("metadata.log.dir"))
+	if err != nil {
+		return "", err
+	}
+	var dirs []string
+	for _, dir := range node.List("log.dirs") {
+		if dir, err = filepath.Abs(dir); err != nil {
+			return "", err
+		}
+		if inside, err := filepath.Rel(filepath.Dir(metadata), dir); err == nil && filepath.IsLocal(inside) {
+			dir = inside
+		}
+		dirs = append(dirs, dir)
+	}
+	return strings.Join(dirs, ","), nil
+}
+
+// markLogDirs brings the mark up to date.
+func markLogDirs(s *config.Settings) error {
+	mark := filepath.Join(s.Node().String("metadata.log.dir"), logDirsMark)
+	if s.Where("log.dirs") == dataFlag {
+		return os.RemoveAll(mark)
+	}
+	current, err := portableLogDirs(s.Node())
+	if last, _ := os.ReadFile(mark); err != nil || string(last) == current {
+		return err
+	}
+	return vfs.WriteFileAtomically(vfs.OS{}, mark, []byte(current), true)
+}
+
+// checkDefaultLogDir refuses a start that would leave the marked directories for the default one.
+func checkDefaultLogDir(node *configdef.Node) error {
+	metadata := node.String("metadata.log.dir")
+	if clusterOf(metadata) == "" || !exists(metadata, logDirsMark) {
+		return nil
+	}
+	last, err := os.ReadFile(filepath.Join(metadata, logDirsMark))
+	if err != nil {
+		return err
+	}
+	if current, err := portableLogDirs(node); err != nil || string(last) == current {
+		return err
+	}
+	dirs := strings.Split(string(last), ",")
+	for i, dir := range dirs {
+		if !filepath.IsAbs(dir) {
+			dirs[i] = filepath.Join(metadata, "..", dir)
+		}
+	}
+	return fmt.Errorf("this cluster has its records in %[1]s, and would begin without them in the default %[2]s. "+
+		"Start it with its --config and without --data, or with --set log.dirs=%[1]s. "+
+		"If the records were moved there or are lost, start it once with --set log.dirs=%[2]s", strings.Join(dirs, ","), node.Static("log.dirs"))
+}
