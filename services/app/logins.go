@@ -3,18 +3,19 @@ package app
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
-// hasDefaultListener reports whether `chancery all` has filled its listener in. Its flag names only an address, and no protocol.
+// hasDefaultListener reports whether nobody has written the listeners. The flag of `chancery all` names only an address, and no protocol.
 func (p *parts) hasDefaultListener() bool {
 	where := p.settings.Where("listeners")
-	return where == listenFlag || where == allDefault
+	return where == "" || where == listenFlag || where == allDefault
 }
 
-// loginCheck keeps `chancery all` from opening a cluster only because the line for its listeners is missing.
+// loginCheck keeps a gateway from opening a cluster only because the line for its listeners is missing.
 type loginCheck struct {
 	closer
 	p *parts
@@ -31,6 +32,11 @@ func buildLoginCheck(p *parts) (lifecycle.Service, error) {
 func (c loginCheck) Start(context.Context) error {
 	if !clustersettings.Read(c.p.image()).EndsLogins(c.p.node) {
 		return nil
+	}
+	if c.p.target == Gateway {
+		return fmt.Errorf("listeners is not set, and the default would open the cluster to everybody, whose gateways have only listeners "+
+			"with logins or for tenants. Copy their lines for listeners and logins, or write listeners=%s to admit clients without a login",
+			strings.Join(c.p.node.List("listeners"), ","))
 	}
 	return fmt.Errorf("this cluster has had only listeners with logins or for tenants, and the default one would open it to everybody. "+
 		"Start it with its --config, or end the logins by starting it once with --set listeners=%s", c.p.node.Static("listeners"))

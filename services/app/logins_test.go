@@ -2,11 +2,13 @@ package app_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // startAll starts and stops `chancery all` with a file of some lines.
@@ -51,5 +53,45 @@ func TestAMissingLineEndsNoLogins(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// startService returns once a service is ready. It runs until the test ends.
+func startService(t *testing.T, target app.Target, lines ...string) error {
+	t.Helper()
+	settings, err := config.Load("", append([]string{"admin.listeners="}, lines...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ready, ended := make(chan struct{}), make(chan error, 1)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	go func() { ended <- app.Run(ctx, options(target, settings), func(*app.Process) { close(ready) }) }()
+	select {
+	case err := <-ended:
+		cancel()
+		return errors.Join(errors.New("not started"), err)
+	case <-ready:
+		t.Cleanup(func() {
+			cancel()
+			<-ended
+		})
+		return nil
+	}
+}
+
+func TestAnAddedGatewayEndsNoLogins(t *testing.T) {
+	address := testkit.FreeAddress(t)
+	if err := startService(t, app.Controllerd, "node.id=1", "grpc.listeners="+address, "metadata.log.dir="+t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	bootstrap := "controller.quorum.bootstrap.servers=" + address
+	if err := startService(t, app.Gateway, bootstrap, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-512"); err != nil {
+		t.Fatal(err)
+	}
+	if err := startService(t, app.Gateway, bootstrap); err == nil || !strings.Contains(err.Error(), "listeners=PLAINTEXT://:9092") {
+		t.Errorf("without listeners: got %v, want a refusal with its remedy", err)
+	}
+	if err := startService(t, app.Gateway, bootstrap, "listeners=PLAINTEXT://127.0.0.1:0"); err != nil {
+		t.Errorf("with a written listener: %v", err)
 	}
 }

@@ -54,7 +54,7 @@ func components() []component {
 		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildTiering},
 		{name: "mirroring", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildMirroring},
 		{name: "restore from the bucket", needs: []string{"metadata"}, build: buildRestoreWait},
-		{name: "gateway", needs: []string{"clients", "tenant usage", "links", "restore from the bucket"}, build: buildGateway},
+		{name: "gateway", needs: []string{"listeners", "clients", "tenant usage", "links", "restore from the bucket"}, build: buildGateway},
 	}
 }
 

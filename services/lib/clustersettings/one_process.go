@@ -1,8 +1,6 @@
 package clustersettings
 
 import (
-	"slices"
-
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -30,13 +28,6 @@ func (c *Cluster) DecideAlone(own *configdef.Node, at Moment) ([]metarecord.Reco
 		records = append(records, record(filesResource, wholeKey, &text))
 	}
 	return append(records, c.forgetSeparateServices()...), changes
-}
-
-// EndsLogins reports whether a file would give everybody the operator's rights in a cluster of one process that has admitted nobody to
-// them without a login. With an authorizer it would not, because that closes such a listener.
-func (c *Cluster) EndsLogins(own *configdef.Node) bool {
-	hadOnlyLogins := slices.ContainsFunc(c.processes, func(p process) bool { return p.isWhole && len(p.OpenListeners) == 0 })
-	return hadOnlyLogins && !c.hasAuthorizer() && len(openListeners(own)) > 0
 }
 
 // forgetSeparateServices removes what a restore may have brought along, and one process would not keep up to date.

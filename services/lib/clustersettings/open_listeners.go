@@ -72,6 +72,23 @@ func ClosedListeners(image metadata.Reader, own *configdef.Node) (names []string
 	return names
 }
 
+// EndsLogins reports whether a file would give everybody the operator's rights in a cluster that is known to admit nobody to them
+// without a login. With an authorizer it would not, because that closes such a listener.
+func (c *Cluster) EndsLogins(own *configdef.Node) bool {
+	if c.hasAuthorizer() || len(openListeners(own)) == 0 {
+		return false
+	}
+	gateways := c.processes.of(configdef.Gateway)
+	switch {
+	case len(gateways) == 0:
+		return false
+	case gateways[0].isWhole:
+		return len(gateways[0].OpenListeners) == 0
+	}
+	mayBeOpen := func(p process) bool { return p.File == nil || p.OpenListeners == nil || len(p.OpenListeners) > 0 }
+	return own.String(authorizerClass) == "" && !slices.ContainsFunc(gateways, mayBeOpen)
+}
+
 func (c *Cluster) decideOpenListeners(steady bool) []metarecord.Record {
 	gateways := c.processes.of(configdef.Gateway).declared()
 	secured := gateways.where(process.hasAuthorizer)

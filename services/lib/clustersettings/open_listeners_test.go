@@ -88,3 +88,27 @@ func TestAGatewayOfAnOlderReleaseClosesNoListener(t *testing.T) {
 	w.start("gateway3")
 	w.closes("gateway3")
 }
+
+func TestWhichGatewaysShowThatADefaultListenerEndsLogins(t *testing.T) {
+	const plain, sasl = "listeners=PLAINTEXT://:9092", "listeners=SASL_SSL://:9093"
+	for name, c := range map[string]struct {
+		gateways [][]string
+		own      map[string]string
+		want     bool
+	}{
+		"no gateway":             {nil, nil, false},
+		"logins and tenants":     {[][]string{{sasl}, {plain, "tenant.listener.names=PLAINTEXT"}}, nil, true},
+		"one is open":            {[][]string{{sasl}, {plain}}, nil, false},
+		"an authorizer":          {[][]string{{sasl, withACLs}}, nil, false},
+		"its own authorizer":     {[][]string{{sasl}}, map[string]string{authorizerClass: "StandardAuthorizer"}, false},
+		"its own is for tenants": {[][]string{{sasl}}, map[string]string{"tenant.listener.names": "PLAINTEXT"}, false},
+	} {
+		w := founded(t)
+		for i, lines := range c.gateways {
+			w.start([]string{"gateway1", "gateway2"}[i], lines...)
+		}
+		if got := Read(w.image).EndsLogins(configdef.NewNode(c.own)); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
