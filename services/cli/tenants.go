@@ -89,6 +89,12 @@ func (s *session) printTenant(all []report.Tenant, err error, name string) error
 			header, cells = header+" "+key, append(cells, units.Readable(key, value))
 		}
 	}
+	if len(t.FormerPrincipals) > 0 {
+		header, cells = header+" former.principals", append(cells, strings.Join(t.FormerPrincipals, ";"))
+	}
+	if len(t.FormerListeners) > 0 {
+		header, cells = header+" former.listeners", append(cells, strings.Join(t.FormerListeners, ","))
+	}
 	return s.print(t, fields(header, cells))
 }
 

@@ -104,6 +104,10 @@ func TestWhatAdmitsAClientAgain(t *testing.T) {
 		{"delete acme, create acme listeners=ACME", "ACME", "", "User:alice", ""},
 		{"delete acme, release acme listeners=acme", "ACME", "globex.test", "User:ANONYMOUS", "globex"},
 		{"alter acme principals=, alter acme principals=User:alice", "ACME", "", "User:alice", "acme"},
+		{"alter globex closed=true", "GLOBEX", "", "User:dave", ""},
+		{"alter globex closed=true, open globex", "GLOBEX", "", "User:dave", "globex"},
+		{"alter acme closed=true", "ACME", "", "User:alice", "acme"},
+		{"create beta listeners=BETA closed=true", "BETA", "", "User:dave", ""},
 		{"alter acme principals=, open acme", "ACME", "", "User:dave", "acme"},
 		{"alter acme principals=, release acme principals=User:alice;User:bob", "ACME", "", "User:dave", ""},
 	} {
@@ -125,6 +129,9 @@ func TestRefusedChangesOfClaims(t *testing.T) {
 		"release initech":                     "principals or listeners",
 		"open acme":                           "first remove them",
 		"alter acme principals=User:bob":      "too old",
+		"alter globex closed=true":            "too old",
+		"alter globex closed=":                "tenants open",
+		"alter globex closed=false":           "tenants open",
 		"delete acme":                         "too old",
 	} {
 		if err := w.tryTenants(command); err == nil || !strings.Contains(err.Error(), want) {

@@ -78,9 +78,14 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	if err := naming.ResolveTenant(m.image, name, changes); err != nil {
 		return nil, err
 	}
+	closed, isClosing := changes[tenant.ClosedKey]
 	configs := map[string]string{}
 	maps.Copy(configs, m.image.Config(metadata.ResourceTenant, name))
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		if key == tenant.ClosedKey {
+			configs[key] = closed // It is only checked.
+			continue
+		}
 		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
 		delete(configs, key)
 		if value := changes[key]; value != "" && (key != tenant.SuspendedKey || value != tenant.NotSuspended) {
@@ -101,6 +106,12 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	claims, err := m.changeClaims(m.image.Tenants().Named(name), t)
 	if err != nil {
 		return nil, err
+	}
+	if isClosing {
+		if err := metadata.RequireAll(m.image, metadata.HeedsFormerClaims, "keep a tenant closed", metadata.Gateway); err != nil {
+			return nil, err
+		}
+		claims = append(claims, pastRecord(t.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
 	resumed, err := m.changeSuspension(t)
 	return slices.Concat(records, claims, resumed), err

@@ -140,6 +140,9 @@ func (r *resource) format(w *bytes.Buffer) {
 	default:
 		fmt.Fprintf(w, "  %s:\n", scalar(r.name))
 	}
+	if r.comment != "" {
+		fmt.Fprintf(w, "%s# %s\n", indent, r.comment)
+	}
 	for _, key := range keys {
 		text := "{}  # a secret; to set it, write {env: NAME} or {file: PATH}"
 		if v := r.settings[key]; v.secret == nil {

@@ -137,6 +137,8 @@ type resource struct {
 	rank int
 	// undeletable says why the cluster would refuse to delete it.
 	undeletable string
+	// comment is what an export must say, because a file cannot declare it.
+	comment string
 	// original is the resource as its file has it, if this one has resolved names.
 	original *resource
 	// awaits names a tenant that the plan creates. Until then its prefix is unknown, and the resource keeps the name from its file.

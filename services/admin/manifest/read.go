@@ -150,6 +150,12 @@ func (t Target) listAccess(ctx context.Context, found resources, kind Kind, s se
 					r.settings[key] = value{text: text}
 				}
 			}
+			if row.Configs["principals"] != "" {
+				r.settings[tenant.ClosedKey] = value{text: "true", implied: true}
+			}
+			if lost := slices.Concat(row.FormerPrincipals, row.FormerListeners); len(lost) > 0 {
+				r.comment = "A cluster that is built from this file does not keep out this tenant's former principals and listeners: " + list(lost)
+			}
 			if row.Topics > 0 {
 				r.undeletable = fmt.Sprintf("it has topics; 'chancery tenants delete %s --delete-topics' deletes them too", row.Name)
 			}

@@ -91,3 +91,12 @@ func TestManyTenants(t *testing.T) {
 		t.Logf("%-24s %4d ms %4d KB", path, time.Since(began).Milliseconds(), size/1000)
 	}
 }
+
+func TestATenantsPageShowsWhatItHasLost(t *testing.T) {
+	slots.Parallel(t)
+	c := start(t)
+	adminPort := visit(t, "http://"+c.Admin, nil)
+	adminPort.post("/tenants/beta/create?listeners=OLD&principals=User:alice").want(200)
+	adminPort.post("/tenants/beta/alter?listeners=&principals=").want(200)
+	visit(t, c.url, nil).get("/tenants?name=beta").want(200, "closed=true", "Former principals", "User:alice", "Former listeners", "OLD")
+}

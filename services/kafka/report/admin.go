@@ -20,6 +20,8 @@ type AdminTenant struct {
 	Name               string
 	Topics, Partitions int
 	Configs            map[string]string
+	FormerPrincipals   []string `json:",omitempty"`
+	FormerListeners    []string `json:",omitempty"`
 }
 
 // AdminThrottle is a Throttle with the admin port's field names.

@@ -39,6 +39,9 @@ type Tenant struct {
 	Topics     int               `json:"topics"`
 	Partitions int               `json:"partitions"`
 	Configs    map[string]string `json:"configs"`
+	// FormerPrincipals and FormerListeners are those that the tenant has lost, and that are not released. Only the operator is told.
+	FormerPrincipals []string `json:"former_principals,omitempty"`
+	FormerListeners  []string `json:"former_listeners,omitempty"`
 }
 
 // Usage is how much of one limit a tenant uses.

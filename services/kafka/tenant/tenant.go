@@ -47,6 +47,9 @@ const (
 // SuperUsersKey lists the users and groups to which the tenant's ACLs do not apply.
 const SuperUsersKey = "super.users"
 
+// ClosedKey gives a tenant the state of one whose last principal was removed. It is not among the stored configs, and only Open ends it.
+const ClosedKey = "closed"
+
 // ProducersRegisterKey lets WRITE on a topic register its schemas. Gateways have a setting of the same name.
 const ProducersRegisterKey = "schema.registry.producers.register"
 
@@ -117,7 +120,7 @@ func Keys() []string {
 		limits = append(limits, l.Key())
 	}
 	slices.Sort(limits)
-	return append([]string{"listeners", "server.names", "principals", SuperUsersKey, ProducersRegisterKey, SuspendedKey,
+	return append([]string{"listeners", "server.names", "principals", ClosedKey, SuperUsersKey, ProducersRegisterKey, SuspendedKey,
 		RetentionMsKey, RetentionBytesKey, TieredKey, LocalRetentionMsKey, LocalRetentionBytesKey}, limits...)
 }
 
@@ -172,6 +175,10 @@ func (t *Tenant) set(key, value string) (err error) {
 		t.Principals, err = list(value, ";", isUser, "principals without a tenant's prefix, such as User:alice;User:bob")
 		if slices.Contains(t.Principals, principal.Anonymous) {
 			return errors.New("expected authenticated principals; select anonymous clients by listener or server name")
+		}
+	case ClosedKey:
+		if value != "true" {
+			return errors.New("expected true; to admit anyone on the tenant's listeners, run 'chancery tenants open'")
 		}
 	case SuperUsersKey:
 		t.SuperUsers, err = list(value, ";", isUserOrGroup, "principals without a tenant's prefix, such as User:admin;Group:ops")

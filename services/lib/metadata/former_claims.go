@@ -14,9 +14,14 @@ import (
 const (
 	// FormerClaims is the resource of type ResourcePast that has, by principal or by a listener's name, the name of the tenant that last had it.
 	FormerClaims = "former-claims"
-	// HadPrincipalsKey is set in PastOf a tenant whose last principal was removed.
+	// HadPrincipalsKey is set in PastOf a tenant whose last principal was removed, or that was given tenant.ClosedKey.
 	HadPrincipalsKey = "had-principals"
 )
+
+// HadPrincipals reports whether a tenant admits only its own users and its principals, even if it has none.
+func HadPrincipals(image Reader, t *tenant.Tenant) bool {
+	return image.Config(ResourcePast, PastOf(t.Prefix))[HadPrincipalsKey] != ""
+}
 
 // ChooseTenant is tenant.Set.Choose, except that it refuses the clients whom only the end of a claim would admit.
 func ChooseTenant(image Reader, listener, serverName, user string) (*tenant.Tenant, error) {
@@ -31,7 +36,7 @@ func ChooseTenant(image Reader, listener, serverName, user string) (*tenant.Tena
 	if t == nil {
 		return nil, nil
 	}
-	if image.Config(ResourcePast, PastOf(t.Prefix))[HadPrincipalsKey] != "" {
+	if HadPrincipals(image, t) {
 		return nil, fmt.Errorf("%q is not in the principals of tenant %s, whose last one was removed; add it, or admit all with 'chancery tenants open'",
 			user, t.Name)
 	}

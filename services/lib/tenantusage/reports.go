@@ -2,7 +2,9 @@ package tenantusage
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -27,6 +29,10 @@ func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err 
 func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 	tenants, err := selected(image, q)
 	rows := make([]report.Tenant, len(tenants))
+	lost := map[string][]string{}
+	for claim, name := range image.Config(metadata.ResourcePast, metadata.FormerClaims) {
+		lost[name] = append(lost[name], claim)
+	}
 	for i, t := range tenants {
 		used := image.TenantUsage(t.Prefix)
 		rows[i] = report.Tenant{
@@ -34,6 +40,19 @@ func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 		}
 		if q.Tenant != "" {
 			rows[i].Configs = t.PublicConfigs()
+			continue
+		}
+		if len(t.Principals) == 0 && metadata.HadPrincipals(image, t) {
+			rows[i].Configs = maps.Clone(rows[i].Configs)
+			rows[i].Configs[tenant.ClosedKey] = "true"
+		}
+		slices.Sort(lost[t.Name])
+		for _, claim := range lost[t.Name] {
+			if strings.Contains(claim, ":") {
+				rows[i].FormerPrincipals = append(rows[i].FormerPrincipals, claim)
+			} else {
+				rows[i].FormerListeners = append(rows[i].FormerListeners, claim)
+			}
 		}
 	}
 	return rows, err
