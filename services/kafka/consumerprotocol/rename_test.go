@@ -72,3 +72,23 @@ func TestWhatCannotBeRenamedStays(t *testing.T) {
 		}
 	}
 }
+
+// Members choose these bytes, so any of them must be renamed or left alone.
+func FuzzRename(f *testing.F) {
+	for version := range int16(4) {
+		subscription, assignment := encode(version, "orders")
+		f.Add(subscription)
+		f.Add(assignment)
+	}
+	unprefixed := func(name string) string { return strings.TrimPrefix(name, "p-") }
+	f.Fuzz(func(t *testing.T, data []byte) {
+		renamed := RenameSubscription(data, prefixed)
+		if again := RenameSubscription(RenameSubscription(renamed, unprefixed), prefixed); !bytes.Equal(again, renamed) {
+			t.Errorf("got the subscription %q after the way back, want %q", again, renamed)
+		}
+		renamed = RenameAssignment(data, prefixed)
+		if again := RenameAssignment(renamed, func(name string) string { return name }); !bytes.Equal(again, renamed) {
+			t.Errorf("got the assignment %q with the same names, want %q", again, renamed)
+		}
+	})
+}

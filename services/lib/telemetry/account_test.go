@@ -39,3 +39,13 @@ func TestTheAccountOfACaller(t *testing.T) {
 		})
 	}
 }
+
+func FuzzKernelAddress(f *testing.F) {
+	f.Add("0100007F:25AC")
+	f.Add("0000000000000000FFFF00000100007F:25AC")
+	f.Fuzz(func(t *testing.T, text string) {
+		if got := kernelAddress(text); got.Addr().Is4In6() {
+			t.Errorf("%q: got %s, want it unmapped, like the addresses that it is compared with", text, got)
+		}
+	})
+}
