@@ -15,15 +15,15 @@ func TestAClosedTenantIsShownAndRebuiltClosed(t *testing.T) {
 	start := func() *testkit.Cluster {
 		return testkit.Connect(t, []string{testkit.StartAll(t, testkit.AllOptions{}).Bootstrap})
 	}
-	shows := func(c *testkit.Cluster, command, pattern string) string {
+	shows := func(c *testkit.Cluster, command, pattern string) {
 		t.Helper()
 		got := c.Run(command)
 		if !regexp.MustCompile("(?is)" + pattern).MatchString(got) {
 			t.Errorf("%s: got\n%s\nwant %s", command, got, pattern)
 		}
-		return got
 	}
-	c, rebuilt := start(), start()
+	c := start()
+	rebuilt := start()
 	c.Run("tenants create beta listeners=OLD principals=User:alice")
 	c.Run("tenants alter beta listeners=BETA principals=")
 	shows(c, "tenants describe beta", `closed\W+true.*former.principals\W+User:alice.*former.listeners\W+OLD`)

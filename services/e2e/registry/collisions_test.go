@@ -109,6 +109,6 @@ func TestALinkSaysWhyItsIDsWereNotCompared(t *testing.T) {
 	c := start(t, nil)
 	c.register("invoices-value", "ours")
 	const why = "schema ids were not compared, because the source's topic _schemas cannot be read: TOPIC_AUTHORIZATION_FAILED"
-	c.shows("chancery links create in --topics orders --dry-run --source "+source.All.Bootstrap, why)
-	c.shows("echo \"links: {in: {source: '"+source.All.Bootstrap+"', topics: orders}}\" | chancery apply -f -", why)
+	c.shows("chancery links create in --topics orders --dry-run --source "+source.Bootstrap, why)
+	c.shows("echo \"links: {in: {source: '"+source.Bootstrap+"', topics: orders}}\" | chancery apply -f -", why)
 }
