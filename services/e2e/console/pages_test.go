@@ -56,10 +56,10 @@ func TestLifeOfATopic(t *testing.T) {
 	v.post("/settings/edit?kind=cluster&key=log.retention.ms", "value", "10800000").want(200, "of retention.ms. In milliseconds. 10800000 3 h")
 	wantDefaults(t, v, "1", "delete", "3h", "no limit", "off", "the retention time")
 	const protection = "/settings/edit?kind=topic&name=t&key=deletion.protection.enable"
-	v.get("/topics/t/settings").want(200, "or its records. false default Edit")
+	v.get("/topics/t/settings").want(200, "shorten its retention. false default Edit")
 	v.get(protection).want(200, "The default is false")
-	v.post(protection, "value", "true").want(200, "or its records. true", "!or its records. false")
-	v.post(protection, "unset", "").want(200, "or its records. false")
+	v.post(protection, "value", "true").want(200, "shorten its retention. true", "!shorten its retention. false")
+	v.post(protection, "unset", "").want(200, "shorten its retention. false")
 	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "value", "1 MiB").want(200, "user default producer_byte_rate 1 MiB/s")
 	v.post("/topics/t/send", "value", "counted").want(200)
 	v.get("/quotas").want(200, "In use", "ANONYMOUS", "of 1 MiB/s")
