@@ -75,6 +75,8 @@ linters:
         pure-formats:
           files:
             - "**/services/kafka/**/*.go"
+            - "**/services/schema/**/*.go"
+            - "**/services/extensions/**/*.go"
             - "!$test"
           deny:
             - pkg: os
@@ -140,5 +142,5 @@ linters:
       - path: services/kafka/configdef/(node|resolve|topic_value)\.go
         linters: [forbidigo]
         text: panic
-      - path: services/lib/metadata/image\.go
+      - path: services/cluster/metadata/image\.go
         linters: [interfacebloat]

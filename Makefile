@@ -155,7 +155,7 @@ lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION) ## the linters on all Go c
 
 lint-js: $(TOOLS)/js ## the linter on all JavaScript, and the type check on the console's; needs Node.js
 	$</node_modules/.bin/oxlint --deny-warnings -D correctness -D suspicious $$(git ls-files '*.js' | grep -v third_party)
-	$</node_modules/.bin/tsc -p gateway/internal/console
+	$</node_modules/.bin/tsc -p services/console
 
 $(TOOLS)/js: $(call version,js,$(JS_PACKAGES))
 	$(UNINSTALL) && npm install --prefix $@ --ignore-scripts $(JS_PACKAGES) && $(INSTALLED)

@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/access/tlsconfig"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/backup"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/clustertime"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // Voter is a controller that takes part in the quorum.

@@ -13,12 +13,12 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
 )
 
 // candidate is a controller without a log that waits to be admitted to an existing quorum.

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // lockFile locks other processes, including Apache Kafka, out of a directory.

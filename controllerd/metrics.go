@@ -3,11 +3,11 @@ package controllerd
 import (
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clustersettings"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // collect reports the controller's metrics, under Kafka's names.

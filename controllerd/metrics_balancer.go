@@ -3,8 +3,8 @@ package controllerd
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // stalledAfter is how long a move must have made no progress to count as stalled.

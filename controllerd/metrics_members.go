@@ -3,8 +3,8 @@ package controllerd
 import (
 	"strconv"
 
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // collectMembers reports what alerts need to notice a missing process. Only the active controller's view is current.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 func TestMetrics(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 

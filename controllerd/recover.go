@@ -13,11 +13,11 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/kraftlog"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // backupFile in metadata.log.dir is the metadata that an empty log starts with. It is deleted when the restore is complete.

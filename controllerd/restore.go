@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
 )
 
 // restoredFile in metadata.log.dir marks a restore from a backup that is not completed yet. An operator creates it, or the

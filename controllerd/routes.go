@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/access/adminport"
 )
 
 // A controller's routes on the admin port.
@@ -19,9 +19,9 @@ const (
 )
 
 // OfferRoutes adds the controller's routes to the admin port.
-func (s *Server) OfferRoutes(admin *telemetry.Admin) {
+func (s *Server) OfferRoutes(admin *adminport.Server) {
 	route := func(pattern string, call func(context.Context, url.Values) (any, error)) {
-		admin.Handle(pattern, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+		admin.Handle(pattern, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
 			ctx, cancel := context.WithTimeout(r.Context(), RouteTimeout)
 			defer cancel()
 			result, err := call(ctx, r.URL.Query())

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/scram"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 // errNoUsers only matters when the cluster is created. Afterwards the file may be emptied or deleted.

@@ -12,9 +12,9 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestATenantCommitsBesideAFloodOnItsShard(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/txn"
-	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func (s *Server) standsStill(topic string, now time.Time) bool {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/laghistory"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // lagHistory is in a coordinator's memory because gateways keep no state, and a coordinator has its groups' offsets at hand.

@@ -7,9 +7,9 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/sharestore"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/lib/statemachine/shards"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 func (s *Server) collect(to *telemetry.Scrape) {

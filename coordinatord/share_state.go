@@ -11,15 +11,15 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/sharestore"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/statemachine"
+	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/sharestate"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/statemachine"
-	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
 
 type shareStateShards = shards.Set[sharestore.Command, *sharestore.Record, sharestore.Reply]

@@ -11,14 +11,14 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/sharestateclient"
 )
 
 // shareOwners routes calls to instances, and counts those for several shards.

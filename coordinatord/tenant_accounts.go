@@ -1,10 +1,10 @@
 package coordinatord
 
 import (
+	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/statemachine/shards"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // leastInternalBytes is what a tenant may keep in internal topics however low its max.local.bytes is, so that it can consume.

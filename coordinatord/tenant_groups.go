@@ -6,7 +6,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // tenantGroups counts the groups of tenants for max.groups. A group counts once while its shard, or any request that may create

@@ -12,12 +12,12 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/statemachine"
+	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/statemachine"
-	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
 
 // tellPause is the backoff between attempts to submit a command.

@@ -13,10 +13,10 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // nextBlock is where the controllers' next block of producer ids begins.

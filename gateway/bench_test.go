@@ -15,9 +15,9 @@ import (
 
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // discard is a storage node that takes every append at once and returns the same records to every fetch.

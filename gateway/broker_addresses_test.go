@@ -13,8 +13,8 @@ import (
 	"chancery.example/chancery.git/gateway/internal/fake"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 

@@ -2,27 +2,52 @@ package gateway
 
 import (
 	"context"
+	"net/http"
 
-	"chancery.example/chancery.git/gateway/internal/console"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
-func (g *Gateway) newConsole() (*console.Console, error) {
-	return console.New(g.settings.node, console.Deps{
-		Listeners: g.listeners.Locals(), ClusterID: func() string { return g.deps.Image().ClusterID() },
-		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now, Registry: g.registry.Transport, Container: g.config.Container,
+// Console is the web console. It is a client of its gateway, which starts it once the listeners serve, and stops it last.
+type Console interface {
+	Start() error
+	Stop(context.Context)
+	URLs() []string
+}
+
+// ConsoleHost is what a gateway lends to its console.
+type ConsoleHost struct {
+	Settings *configdef.Node
+	// Listeners open connections to the gateway within the process, with the logins and rights of any other client.
+	Listeners []*listener.Local
+	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
+	Registry func(kafka *listener.Local, origin listener.Origin, user string, groups principal.Groups) http.RoundTripper
+	// TenantMetrics serves /metrics at the addresses of listeners for tenants.
+	TenantMetrics func(*listener.Local, listener.Origin, http.ResponseWriter, *http.Request)
+	// Reports exchanges reports with the other gateways.
+	Reports *reportrpc.Gatherer
+}
+
+func (g *Gateway) newConsole() (Console, error) {
+	if g.deps.NewConsole == nil {
+		return noConsole{}, nil
+	}
+	return g.deps.NewConsole(ConsoleHost{
+		Settings:      g.settings.node,
+		Listeners:     g.listeners.Locals(),
+		Registry:      g.registry.Transport,
 		TenantMetrics: g.scrapes.Serve,
-		Audit:         audit.New(g.settings.node, g.deps.Logger),
-		TenantOf:      func(p tenant.Prefix) *tenant.Tenant { return g.deps.Image().Tenants().Get(p) },
-		GatherSignOuts: func(ctx context.Context) []console.SignOut {
-			return reportrpc.Gather(ctx, g.reports, mtls.Gateway, console.SignOuts, report.Query{}).Rows
-		},
+		Reports:       g.reports,
 	})
 }
 
 // ConsoleURLs returns where the web console listens; nothing before Start.
 func (g *Gateway) ConsoleURLs() []string { return g.console.URLs() }
+
+type noConsole struct{}
+
+func (noConsole) Start() error         { return nil }
+func (noConsole) Stop(context.Context) {}
+func (noConsole) URLs() []string       { return nil }

@@ -3,7 +3,7 @@ package gateway
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // Collect lets tests read the metrics.

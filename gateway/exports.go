@@ -6,8 +6,8 @@ import (
 	"chancery.example/chancery.git/gateway/internal/clientmetrics"
 	"chancery.example/chancery.git/gateway/internal/otlp"
 	"chancery.example/chancery.git/gateway/internal/trace"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // exports is what a gateway sends to an OpenTelemetry collector. The parts that are turned off are nil.

@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
 )
 
 // zonedCluster has the nodes 1, 2 and 3 in the zones a, b and c, and a topic "t" on all of them that node 1 leads.

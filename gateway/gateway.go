@@ -23,7 +23,6 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/gateway/internal/console"
 	"chancery.example/chancery.git/gateway/internal/fetch"
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/handler"
@@ -39,23 +38,24 @@ import (
 	"chancery.example/chancery.git/gateway/internal/topicusage"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/processload"
+	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/crosszone"
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/pacer"
-	"chancery.example/chancery.git/services/lib/processload"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/fairqueue"
+	"chancery.example/chancery.git/services/quota/pacer"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // The services that the gateway's handlers call.
@@ -101,6 +101,8 @@ type Deps struct {
 	Usage *tenantusage.Meter
 	// NewMember creates the gateway's registration, normally with controllerclient.NewMember. Nil leaves it unregistered.
 	NewMember func(controllerclient.MemberConfig) Member
+	// NewConsole creates the web console. Nil leaves the gateway without one.
+	NewConsole func(ConsoleHost) (Console, error)
 	// Buffers lends the buffers of produce requests; a *transport.Pool is one.
 	Buffers mem.BufferPool
 	// Metrics registers the gateway's metrics; it may be nil.
@@ -128,7 +130,7 @@ type Gateway struct {
 	turns     *fairqueue.Set
 	listeners *listener.Server
 	server    *server.Server
-	console   *console.Console
+	console   Console
 	registry  *registry.Registry
 	scrapes   *reports.Scrapes
 	member    Member
@@ -223,7 +225,6 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)
 	reportrpc.Provide(&g.reports.Own, report.TenantListeners, g.tenantListeners)
 	reportrpc.Provide(&g.reports.Own, report.SharedAddresses, g.sharedAddresses)
-	reportrpc.Provide(&g.reports.Own, console.SignOuts, g.console.SignOuts)
 	return g, nil
 }
 
@@ -243,14 +244,14 @@ func (g *Gateway) askGateways(ctx context.Context) map[int32]report.Gateway {
 }
 
 // Offer adds the gateway's routes to an admin port.
-func (g *Gateway) Offer(admin *telemetry.Admin) {
+func (g *Gateway) Offer(admin *adminport.Server) {
 	reports.Routes{From: g.reports, Quotas: g.quotas, ChangeTenant: g.handlers.ChangeOwnResource}.Offer(admin)
-	admin.Handle(reports.LagRoute, telemetry.Observe, reports.ServeLag(g.reports))
-	admin.Handle("POST /connections/spread", telemetry.Operate, func(w http.ResponseWriter, _ *http.Request) {
+	admin.Handle(reports.LagRoute, adminport.Observe, reports.ServeLag(g.reports))
+	admin.Handle("POST /connections/spread", adminport.Operate, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, "closing %d connections within %s\n", g.server.Spread(), server.SpreadTime)
 	})
-	admin.Handle("GET /console", telemetry.Probe, redirectTo("console", "console.listeners", g.ConsoleURLs))
-	admin.Handle("GET /schema-registry", telemetry.Probe, redirectTo("schema registry", "schema.registry.listeners", g.RegistryURLs))
+	admin.Handle("GET /console", adminport.Probe, redirectTo("console", "console.listeners", g.ConsoleURLs))
+	admin.Handle("GET /schema-registry", adminport.Probe, redirectTo("schema registry", "schema.registry.listeners", g.RegistryURLs))
 }
 
 // Start opens the listeners and then registers the gateway. Ready reports when the registration has been accepted.
@@ -338,7 +339,7 @@ func (g *Gateway) Warning() error { return g.listeners.Warning() }
 // Ready is nil while the gateway is registered, has metadata and the keys to check OAuth tokens, and has neither withdrawn nor begun to stop.
 func (g *Gateway) Ready() error {
 	if g.stopping.Load() {
-		return telemetry.ErrStopping
+		return adminport.ErrStopping
 	}
 	if g.deps.Image().Offset() < 0 {
 		return errors.New("no metadata yet")

@@ -13,10 +13,10 @@ import (
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/gateway/internal/load"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 

@@ -3,7 +3,7 @@ package gateway
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // sharedAddresses is this gateway's part of report.SharedAddresses.

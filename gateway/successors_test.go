@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 

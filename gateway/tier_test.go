@@ -12,11 +12,11 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fake"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
 )
 
 // coldCluster has three partitions of two nodes, of which everything before offset 10 is remote.

@@ -1,6 +1,6 @@
 package gateway
 
-import "chancery.example/chancery.git/services/lib/telemetry"
+import "chancery.example/chancery.git/services/base/telemetry"
 
 func (g *Gateway) collectTurns(to *telemetry.Scrape) {
 	for r, histogram := range g.turns.Histograms() {

@@ -3,7 +3,7 @@ package storaged
 import (
 	"errors"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/storaged/internal/scrub"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // outOfSyncGrace keeps a short drop from an ISR from making a node unready.

@@ -3,7 +3,7 @@ package storaged
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 func TestSeriesOfLogsAreBounded(t *testing.T) {

@@ -3,7 +3,7 @@ package storaged
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/storaged/internal/catchup"
 	"chancery.example/chancery.git/storaged/internal/cleaner"
 	"chancery.example/chancery.git/storaged/internal/node"

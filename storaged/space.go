@@ -1,7 +1,7 @@
 package storaged
 
 import (
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // Full describes the log directories that are short of space; nil if there are none.

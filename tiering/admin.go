@@ -5,43 +5,43 @@ import (
 	"net/http"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/fsck"
 )
 
 // Offer registers the routes that the command line uses on an admin port.
-func (s *Server) Offer(a *telemetry.Admin) {
-	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) Offer(a *adminport.Server) {
+	a.Handle("GET "+tieringclient.StatusPath, adminport.Observe, func(w http.ResponseWriter, _ *http.Request) {
 		respond(w, s.status.Partitions(), nil)
 	})
-	a.Handle("GET "+tieringclient.CheckPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("GET "+tieringclient.CheckPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		s.check(w, r, tieringclient.CheckOptions{})
 	})
-	a.Handle("POST "+tieringclient.CheckPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("POST "+tieringclient.CheckPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		s.check(w, r, tieringclient.CheckOptions{
 			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true",
 			ForgetDamaged: q.Get("forget-damaged") == "true", ForgetOrphans: q.Get("forget-orphans") == "true",
 		})
 	})
-	a.Handle("GET "+tieringclient.TakeOverPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("GET "+tieringclient.TakeOverPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.ownership.PreviewTakeOver(r.Context())
 		respond(w, report, err)
 	})
-	a.Handle("POST "+tieringclient.TakeOverPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("POST "+tieringclient.TakeOverPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.ownership.TakeOver(r.Context())
 		respond(w, report, err)
 	})
-	a.Handle("GET "+tieringclient.UnblockPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("GET "+tieringclient.UnblockPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.ownership.PreviewUnblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
-	a.Handle("POST "+tieringclient.UnblockPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("POST "+tieringclient.UnblockPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.ownership.Unblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
-	a.Handle("POST "+tieringclient.ConvertPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("POST "+tieringclient.ConvertPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.shards.Convert(r.Context())
 		respond(w, report, err)
 	})

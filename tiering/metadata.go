@@ -3,7 +3,7 @@ package tiering
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/tiering/internal/instance"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // TestMetricsOfWork: what was copied and read is in the metrics, by topic.

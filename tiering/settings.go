@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/spelling"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
-	"chancery.example/chancery.git/services/kafka/spelling"
-	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )

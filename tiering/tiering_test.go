@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/tiering"
 )
 

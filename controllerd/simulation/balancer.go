@@ -5,7 +5,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // ReportLoad gives the balancer a node's figures.

@@ -16,10 +16,10 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/balancer"
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Options configure a controller.

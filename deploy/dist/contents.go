@@ -140,7 +140,7 @@ func (r release) moduleLicenses(source string, info *buildinfo.BuildInfo) ([]byt
 // collectLicenses returns Chancery's license and those of the broker's modules, scripts and fonts.
 func (r release) collectLicenses(broker binary) ([]file, error) {
 	texts := slices.Clone(broker.licenses)
-	embedded, err := readFiles(r.source, "gateway/internal/console/static/third_party/*.LICENSE")
+	embedded, err := readFiles(r.source, "services/console/static/third_party/*.LICENSE")
 	if err != nil {
 		return nil, err
 	}

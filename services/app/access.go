@@ -14,8 +14,8 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
+	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/lib/mtls"
 )
 
 // callers says which services may call each gRPC method under mutual TLS. A method without a row is refused. A standby

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // allSettings are those of a process that runs everything in a directory, on free ports.

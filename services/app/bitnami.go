@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode"
 
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 const bitnamiDefault = "default of Bitnami's image"

@@ -27,7 +27,7 @@ var composedNames = []*regexp.Regexp{
 func serverStrings(t *testing.T) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}
-	folders := slices.Concat(services, shared, []string{"services/app", "services/planner", "services/cli/servers"})
+	folders := slices.Concat(services, shared, []string{"services/app", "services/console", "services/cli/servers"})
 	for _, s := range sources(t) {
 		if s.test || !within(s.dir, folders) || onlyMentions.MatchString(s.file) {
 			continue
@@ -69,10 +69,13 @@ func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
 
 func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || !within(s.dir, services) || within(s.dir, simulations) {
+		if s.test || !within(s.dir, append([]string{"services/console"}, services...)) || within(s.dir, simulations) {
 			continue
 		}
 		service, _, _ := strings.Cut(strings.TrimPrefix(s.dir, "services/"), "/")
+		if service == "console" {
+			service = "gateway"
+		}
 		for node := range ast.Preorder(s.ast) {
 			call, ok := node.(*ast.CallExpr)
 			if !ok || len(call.Args) != 1 {

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/controllerd"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/access/tlsconfig"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // controllerConfig builds a controller's config from the settings.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 // The folders of the directory in which `chancery all` keeps what no setting gives a place.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 func TestAllFindsItsMetadata(t *testing.T) {

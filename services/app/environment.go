@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 // environmentMark is a file in the metadata directory of a cluster that applies Kafka's variables. Releases up to 0.6 did not read

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // TestKafkaVariables has the forms of public compose files. A want is key=value, or a text of the warnings or of the error.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // TestExamples loads every example of a properties file: all keys are known, all values good, and nothing is missing that

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 const (

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // loadIdentity loads the process's certificate; nil if none is configured.

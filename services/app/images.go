@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 const jaasKey = "java.security.auth.login.config"

@@ -22,77 +22,53 @@ const root = "../.."
 // services are the folders that hold a service each.
 var services = []string{"gateway", "storaged", "controllerd", "coordinatord", "tiering", "services/mirroring"}
 
-// top are the folders above the services: what puts them together, and what tests them whole.
-var top = []string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "docs", "deploy/monitoring"}
+// formats are what a client of any Kafka may use.
+var formats = []string{"services/base", "services/kafka", "services/schema", "services/extensions", "services/planner"}
 
-// simulations are what the simulator, and nobody else, sees of the insides of services.
-var simulations = []string{"storaged/simulation", "controllerd/simulation"}
+// shared are the folders that every service may import.
+var shared = slices.Concat(formats, []string{"proto", "services/cluster", "services/quota", "services/access", "services/rpc"})
 
-// layer is what a package may import of ours.
-type layer struct {
-	// in are the folders that the layer is about; the first layer that has a package decides about it.
+// order is the picture of ARCHITECTURE.md, from the bottom up. A folder imports only those before it.
+var order = slices.Concat(shared, []string{".", "docs", "services/admin", "services/console"}, services,
+	[]string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "deploy"})
+
+// limit keeps some folders from importing all that stands before them.
+type limit struct {
 	in  []string
 	may []string
 	why string
 }
 
-// shared are the folders that every service may import.
-var shared = []string{"services/lib", "services/kafka", "proto"}
-
-// leaves are parts of testkit that know nothing of a cluster, so that tests of shared packages may use them, too.
-var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki", "services/testkit/wait", "services/testkit/need", "services/testkit/fakeregistry",
-	"services/testkit/golden", "services/testkit/fetchmodel"}
-
-// layers is the picture of ARCHITECTURE.md: arrows run from cmd to app to services to shared packages to proto.
-var layers = []layer{
-	{[]string{"proto"}, []string{"proto"}, "contracts know nobody"},
-	{[]string{"."}, nil, "the root only embeds the changelog"},
-	{[]string{"deploy/dist"}, nil, "packaging sees only the binary"},
-	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
-	{[]string{"services/planner"}, []string{"services/kafka"}, "the planner also plans for Apache Kafka"},
-	{[]string{"services/admin/kafkaadmin"}, []string{"services/admin", "services/kafka", "services/planner"}, "it works against any Kafka"},
-	{[]string{"controllerd/internal/balancer"}, append([]string{"controllerd", "services/planner"}, shared...), "no service imports another"},
+// limits are tried in this order, and the first that has a package decides.
+var limits = []limit{
+	{[]string{"proto", "deploy/dist"}, nil, "contracts and packaging know nothing of the code"},
+	{[]string{"services/admin"}, formats, "clients of Kafka's protocol work against any Kafka"},
+	{services, shared, "no service imports another, or a client of Kafka's protocol"},
+	{[]string{"services/cli/servers", "services/cli/recovery"}, order, ""},
+	{[]string{"services/cli"}, append([]string{"services/admin", "docs"}, shared...), "commands for a running cluster see it from outside"},
 	{[]string{"services/cmd"}, []string{"services/cli"}, "main is thin"},
-	{[]string{"services/admin"}, []string{"services/kafka"}, "clients of Kafka's protocol work against any Kafka"},
-	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report",
-		"services/kafka/configdef", "services/lib/tlsconfig", "services/lib/oauth"},
-		"tests generated from the API table, or compared with Kafka's authorizer and stores, see nothing else inside"},
-	{[]string{"services/e2e/mirrors"}, []string{"services/testkit", "services/kafka"}, "links are tested through their commands and reports"},
-	{[]string{"services/e2e/registry"}, []string{"services/testkit", "services/kafka"}, "validation is tested with batches that no client builds"},
-	{[]string{"services/e2e/restore", "services/e2e/rehearsal"}, []string{"services/testkit", "services/kafka"}, "recovery points are tested through their commands and reports"},
-	{[]string{"services/e2e/lifetime"}, []string{"services/testkit", "services/kafka/report", "services/kafka/balance"}, "a life reads the reports that any client can ask for"},
-	{[]string{"services/e2e/wide"}, []string{"services/testkit", "services/kafka"}, "wide requests are generated from the API table"},
-	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},
-	{[]string{"services/e2e/console"}, []string{"services/e2e", "services/testkit", "services/admin/browse"}, "exports are read as the commands read them"},
-	{[]string{"services/e2e/bench"}, []string{"services/e2e", "services/testkit", "services/admin/load", "services/cli/playground", "services/lib/mtls",
-		"services/lib/transport", "services/lib/vfs"},
-		"the benchmark logs in to playgrounds, slows a disk, and gives its yardsticks the same certificates and buffers"},
-	{[]string{"services/e2e"}, []string{"services/e2e", "services/testkit", "services/admin/load"}, "tests with real clients see a cluster from outside"},
-	{[]string{"docs"}, []string{"docs", "services/kafka", "services/testkit"}, "the manual is checked against the tables and the binary"},
-	{[]string{"deploy/monitoring"}, []string{"services/testkit"}, "alerts see a cluster from outside"},
-	{leaves, leaves, "servers for tests, and their ports, know nothing of ours"},
-	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "proto/controller", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
-		"the simulator plays services and has none"},
-	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/cli/playground", "services/kafka/configdef", "services/lib/config", "services/lib/vfs"},
-		"test clusters are put together by app"},
-	{[]string{"services/cli/playground"}, []string{"services/lib/mtls", "services/kafka/configdef"}, "a playground knows its children as an operator does"},
-	{[]string{"services/cli/servers", "services/cli/recovery"}, slices.Concat([]string{"services/cli", "services/app"}, shared, services),
-		"commands that run or repair a service use what it exports"},
-	{[]string{"services/cli"}, append([]string{"services/admin", "services/testkit", "docs"}, shared...), "commands for a running cluster see it from outside"},
-	{[]string{"services/app"}, slices.Concat(shared, services), "app is wiring only"},
-	{[]string{"gateway/internal/console"}, append([]string{"gateway", "services/admin", "docs"}, shared...), "the console is a client of its gateway"},
-	{[]string{"gateway"}, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"storaged"}, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"controllerd"}, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"coordinatord"}, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"tiering"}, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"services/mirroring"}, shared, "no service imports another, or the commands' clients"},
-	{[]string{"services/lib"}, []string{"services/kafka", "proto"}, "libraries do not know who uses them"},
+	{leaves, leaves, "the tests of every package may use these"},
+	{[]string{"services/testkit/sim"}, slices.Concat(shared, simulations), "the simulator plays services and has none"},
+	{[]string{"services/e2e", "deploy"}, slices.Concat(formats, testClients), "tests with real clients see a cluster from outside"},
 }
+
+// testClients start clusters and talk to them, or give a yardstick the product's certificates and buffers.
+var testClients = []string{"services/testkit", "services/admin", "services/cli/playground", "services/access/mtls", "services/access/oauth",
+	"services/access/tlsconfig", "services/rpc/transport"}
+
+// simulations are what the simulator, and nobody else, sees of the insides of services.
+var simulations = []string{"storaged/simulation", "controllerd/simulation"}
+
+// leaves are the parts of testkit that know nothing of a cluster.
+var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki", "services/testkit/wait", "services/testkit/need",
+	"services/testkit/fakeregistry", "services/testkit/golden", "services/testkit/fetchmodel"}
+
+// testedWithClusters are the folders before testkit whose own tests start whole clusters.
+var testedWithClusters = []string{"docs", "services/app", "services/cli"}
 
 // external are packages of others that only some folders may import.
 var external = map[string][]string{
-	"google.golang.org/grpc/experimental": {"services/lib/transport", "services/e2e/bench"},
+	"google.golang.org/grpc/experimental": {"services/rpc/transport", "services/e2e/bench"},
 	"go.etcd.io/":                         {"controllerd"},
 	"github.com/spf13/":                   {"services/cmd", "services/cli"},
 }
@@ -109,7 +85,14 @@ var pure = []string{
 	"controllerd/internal/tenantlimit",
 	"controllerd/internal/mutationquota",
 	"controllerd/internal/reachability",
+	"services/base/certchain",
+	"services/base/pattern",
+	"services/base/saturate",
+	"services/base/spelling",
+	"services/base/units",
 	"services/kafka",
+	"services/schema",
+	"services/extensions",
 	"services/planner",
 	"services/cli/clusterdir/plan",
 	"storaged/internal/partition",
@@ -201,7 +184,7 @@ func TestLayers(t *testing.T) {
 				checkExternal(t, s, spec, imported)
 				continue
 			}
-			if s.test && (within(ours, leaves) || s.dir == "services/app" && within(ours, []string{"services/cli/playground", "services/testkit"})) {
+			if s.test && (within(ours, leaves) || within(s.dir, testedWithClusters) && within(ours, testClients)) {
 				continue
 			}
 			if reason := forbidden(s.dir, ours); reason != "" {
@@ -213,30 +196,38 @@ func TestLayers(t *testing.T) {
 
 func TestLayersKnowEveryFolder(t *testing.T) {
 	for _, s := range sources(t) {
-		if !slices.ContainsFunc(layers, func(l layer) bool { return within(s.dir, l.in) }) {
+		if rank(s.dir) < 0 {
 			t.Errorf("%s is in no layer", s.file)
 		}
 	}
 }
 
+// rank is the place of a package's folder in the order, or -1.
+func rank(dir string) int {
+	return slices.IndexFunc(order, func(folder string) bool { return within(dir, []string{folder}) })
+}
+
 // forbidden says why a package may not import another one of ours; empty when it may.
 func forbidden(from, to string) string {
-	for _, l := range layers {
+	if within(to, simulations) && !within(from, append([]string{"services/testkit/sim"}, simulations...)) {
+		return "only the simulator looks into services"
+	}
+	if rank(to) == rank(from) && !within(from, leaves) {
+		return ""
+	}
+	if rank(to) > rank(from) {
+		return "a folder imports only those before it"
+	}
+	for _, l := range limits {
 		if !within(from, l.in) {
 			continue
 		}
-		if !within(to, l.may) && !within(to, l.in) {
-			return l.why
+		if within(to, l.may) {
+			return ""
 		}
-		if within(to, simulations) && !within(from, append([]string{"services/testkit/sim"}, simulations...)) {
-			return "only the simulator looks into services"
-		}
-		if within(to, top) && !within(from, top) && to != "docs" { // Only the manual's tests stand above app.
-			return "only tests with real clients and main stand above app"
-		}
-		return ""
+		return l.why
 	}
-	return "no layer"
+	return ""
 }
 
 func checkExternal(t *testing.T, s source, spec *ast.ImportSpec, imported string) {
@@ -286,21 +277,26 @@ func TestLayersForbid(t *testing.T) {
 		from, to string
 		ok       bool
 	}{
-		{"gateway/internal/server", "services/lib/transport", true},
+		{"gateway/internal/server", "services/rpc/transport", true},
 		{"gateway", "storaged", false},
-		{"services/lib/metadata", "services/planner", false},
-		{"services/admin/browse", "services/lib/metadata", false},
+		{"services/planner", "services/cluster/metadata", false},
+		{"services/base/telemetry", "services/access/audit", false},
+		{"services/kafka/acl", "services/extensions/mirror", false},
+		{"gateway", "services/console", false},
+		{"services/console", "gateway", false},
+		{"services/testkit/wait", "services/testkit", false},
+		{"services/admin/browse", "services/cluster/metadata", false},
 		{"services/admin/browse", "services/admin/kafkaadmin", true},
-		{"gateway/internal/console", "services/admin/browse", true},
+		{"services/console", "services/admin/browse", true},
 		{"gateway/internal/handler", "services/admin/kafkaadmin", false},
-		{"services/lib/metadata", "services/admin/kafkaadmin", false},
+		{"services/cluster/metadata", "services/admin/kafkaadmin", false},
 		{"services/app", "services/cli", false},
 		{"services/cli", "storaged", false},
-		{"services/lib/metadata", "gateway", false},
-		{"services/kafka/recordbatch", "services/lib/storage", false},
+		{"services/cluster/metadata", "gateway", false},
+		{"services/kafka/recordbatch", "services/cluster/storage", false},
 		{"services/kafka/recordbatch", "services/kafka/errcode", true},
-		{"services/lib/storage", "services/kafka/errcode", true},
-		{"services/lib/transport", "services/app", false},
+		{"services/cluster/storage", "services/kafka/errcode", true},
+		{"services/rpc/transport", "services/app", false},
 		{"gateway", "services/testkit", false},
 		{"services/app", "controllerd", true},
 		{"services/cmd/chancery", "gateway", false},

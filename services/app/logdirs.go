@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // logDirsMark is a file in the metadata directory of `chancery all` with the log.dirs of the last start, if somebody wrote them. Without

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/clustersettings"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 )
 
 // hasDefaultListener reports whether nobody has written the listeners. The flag of `chancery all` names only an address, and no protocol.

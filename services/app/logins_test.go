@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/testkit"
 )
 

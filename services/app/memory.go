@@ -3,7 +3,7 @@ package app
 import (
 	"strconv"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // FitMemory lowers the defaults of the large buffers where they would not fit into a memory limit, and raises those of the data path

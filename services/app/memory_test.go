@@ -3,7 +3,7 @@ package app
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 func TestBuffersFitTheMemoryLimit(t *testing.T) {

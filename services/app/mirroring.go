@@ -1,7 +1,7 @@
 package app
 
 import (
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/mirroring"
 )
 

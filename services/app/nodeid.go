@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 const (

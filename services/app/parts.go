@@ -13,25 +13,26 @@ import (
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/fdbudget"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/clustertime"
+	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/processload"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
-	"chancery.example/chancery.git/services/lib/clients/storageclient"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/clustertime"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/crosszone"
-	"chancery.example/chancery.git/services/lib/fdbudget"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/peerwatch"
-	"chancery.example/chancery.git/services/lib/processload"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tenantusage"
-	"chancery.example/chancery.git/services/lib/transport"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/coordinatorclient"
+	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/peerwatch"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
+	"chancery.example/chancery.git/services/rpc/storageclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
 )
@@ -74,7 +75,7 @@ type parts struct {
 
 	// ownCPU is nil if the services share one process.
 	ownCPU *processload.Meter
-	admin  *telemetry.Admin
+	admin  *adminport.Server
 	// grpcAddress is where other services reach this process; registrars are the servers behind it.
 	grpcAddress  string
 	registrars   []grpc.ServiceRegistrar

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/mtls/mtlstest"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/access/mtls/mtlstest"
 )
 
 func TestACLsNeedTLSBetweenServicesBeyondLoopback(t *testing.T) {

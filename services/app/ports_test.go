@@ -20,12 +20,12 @@ import (
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/access/mtls/certs"
+	"chancery.example/chancery.git/services/access/mtls/mtlstest"
 	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/mtls/certs"
-	"chancery.example/chancery.git/services/lib/mtls/mtlstest"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/services/testkit"
 )
 

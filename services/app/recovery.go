@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/backup"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/recovery"
-	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering"
 )
 

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/transport"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/tiering"
 )
 

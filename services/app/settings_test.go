@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // TestStoreSettings: what is wrong with the settings of the object store is told before anything starts, with where it stands and what would

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // setup describes this process as it runs now, since certificates are renewed without a restart.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // Target is what a process runs: one service, or all of them.

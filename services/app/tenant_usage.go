@@ -1,8 +1,8 @@
 package app
 
 import (
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // buildTenantUsage creates the meter that the services of a process share.

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/units"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/tiering"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 func TestIgnoredPluginsAreWarnedOf(t *testing.T) {

@@ -12,25 +12,25 @@ import (
 	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/fdbudget"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/processload"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
-	"chancery.example/chancery.git/services/lib/clients/instances"
-	"chancery.example/chancery.git/services/lib/clients/storageclient"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/crosszone"
-	"chancery.example/chancery.git/services/lib/fdbudget"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/peerwatch"
-	"chancery.example/chancery.git/services/lib/processload"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/storagerpc"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/coordinatorclient"
+	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/instances"
+	"chancery.example/chancery.git/services/rpc/peerwatch"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
+	"chancery.example/chancery.git/services/rpc/storageclient"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
+	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
 )
@@ -48,13 +48,13 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
+	p.admin = adminport.New(adminport.Config{
 		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, Logger: p.logger,
 		HideNames: hasAuthorizer(p.node), HasACLs: p.mayHaveACLs,
 		Wrap:  func(l net.Listener) net.Listener { return proxies.Optional(p.fds.Listener(l, fdbudget.Admin)) },
 		Audit: audit.New(p.node, p.logger),
 	})
-	p.admin.Handle("GET /readyz/replicas", telemetry.Probe, p.readyzReplicas)
+	p.admin.Handle("GET /readyz/replicas", adminport.Probe, p.readyzReplicas)
 	return p.admin, nil
 }
 
@@ -390,7 +390,8 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		NewMember: func(c controllerclient.MemberConfig) gateway.Member {
 			return controllerclient.NewMember(p.controllers, c)
 		},
-		Listen: p.fds.ListenFunc(fdbudget.Client), MaxSockets: p.fds.Available(fdbudget.Client),
+		NewConsole: p.newConsole,
+		Listen:     p.fds.ListenFunc(fdbudget.Client), MaxSockets: p.fds.Available(fdbudget.Client),
 		Buffers: p.buffers,
 		Metrics: p.metrics,
 		Logger:  p.logger,

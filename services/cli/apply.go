@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/manifest"
-	"chancery.example/chancery.git/services/kafka/tenantname"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 const applyHelp = `It shows a plan, which the cluster has checked. Nothing is removed without --prune, and then only settings of declared

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // decoderFlags choose how keys and values are shown.

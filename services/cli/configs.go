@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/spelling"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/spelling"
-	"chancery.example/chancery.git/services/kafka/tenantname"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 const resourceHelp = `A RESOURCE is one of:

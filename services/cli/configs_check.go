@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/spelling"
 	"chancery.example/chancery.git/services/kafka/configcheck"
-	"chancery.example/chancery.git/services/kafka/spelling"
 )
 
 func configsCheck(f *pflag.FlagSet) command {

@@ -13,11 +13,11 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/replay"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const copyHelp = `It reads all records first, and writes nothing if one would be refused or deleted at once. Records keep their partitions if both

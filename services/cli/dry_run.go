@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/manifest"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // DryRunNote ends the output of a dry run that has found nothing wrong.

@@ -17,8 +17,8 @@ import (
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/servers"
-	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/cluster/backup"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )

@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/spelling"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/spelling"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // habitualCommands has our commands for those of Kafka's scripts, rpk and kafkactl.

@@ -12,7 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 

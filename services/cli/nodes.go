@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // processesTimeout keeps two columns from holding up a list, as they would while no broker is live.

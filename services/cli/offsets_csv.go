@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const offsetsForms = "expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, or a header with those titles"

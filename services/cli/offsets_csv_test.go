@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 func resolveAcme(_ tenantname.Kind, written string) (string, error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // tasks is the order of the root command's help. The last task takes the commands that no other one names.

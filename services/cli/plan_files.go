@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // newStatePath returns an unused name in the user's state directory, which it creates.

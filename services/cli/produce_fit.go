@@ -8,7 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/replay"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // fitter places the records of produce by --partitioner, and warns of those that do not fit their topic, once for each kind of mistake.

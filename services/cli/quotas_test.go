@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestQuotaTotals(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // The values of --input, beside formatJSON and formatRaw.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // reportRows returns a report's rows, and warns of the parts of the cluster that they leave out.

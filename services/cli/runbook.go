@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/docs"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/spelling"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/spelling"
 )
 
 func runbookCommand(*pflag.FlagSet) command {

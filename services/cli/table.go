@@ -16,7 +16,7 @@ import (
 	"golang.org/x/text/width"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // row holds the values of a table's line; cell formats them. A name that may be a tenant's has a type of package tenantname.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 )
 
 const billColumns = "day tenant prefix bytes_in bytes_out cold_read_bytes requests stored_local_bytes stored_remote_bytes"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 const tenantUsageHeader = "TENANT TOPICS PARTITIONS CONNECTIONS PRODUCE FETCH LOCAL REMOTE NEAREST-LIMIT USE"

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 const tokenHeader = "TOKEN OWNER RENEWERS EXPIRES | ENDS ISSUED"

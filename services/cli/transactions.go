@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/shell"
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/base/shell"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 func transactionID(t kafkaadmin.Transaction) string { return t.ID }

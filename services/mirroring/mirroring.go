@@ -15,20 +15,20 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/clustertime"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/clustertime"
-	"chancery.example/chancery.git/services/lib/crosszone"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/mirroring/internal/copier"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/schemas"
 	"chancery.example/chancery.git/services/mirroring/internal/syncer"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // Config identifies this instance and holds its settings.

@@ -5,7 +5,7 @@ package planner
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 

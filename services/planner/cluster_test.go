@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 

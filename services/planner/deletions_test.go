@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 func TestWhatKeepsTheReplicaOfAFailedDirectoryAssigned(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // This file has the stages that even out. They change the working state freely, and add only the net result to the plan, so a step

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 func TestThreeNodesBecomeFour(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // Measure is something of which each node should have its share.

@@ -1,6 +1,6 @@
 package planner
 
-import "chancery.example/chancery.git/services/kafka/balance"
+import "chancery.example/chancery.git/services/extensions/balance"
 
 // obstacles collects obstacles, and joins those that have the same goal and text.
 type obstacles struct {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // planner is the working state of one plan: the cluster as it will be after the moves planned so far.

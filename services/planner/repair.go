@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // This file has the goals that need no statistics: rebuilding, draining, replication factors and racks.

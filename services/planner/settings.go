@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 

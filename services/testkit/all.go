@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
 

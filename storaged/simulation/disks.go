@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/scrub"
 	"chancery.example/chancery.git/storaged/internal/stall"

@@ -8,15 +8,15 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/services/base/vfs/memfs"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
 	"chancery.example/chancery.git/storaged/simulation"
 )
 

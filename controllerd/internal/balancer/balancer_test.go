@@ -14,10 +14,10 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/balancer"
 	"chancery.example/chancery.git/controllerd/internal/rules"
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // forSeeds runs a test for some seeds, or for a tenth of CHANCERY_SIM_SEEDS.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 // withFailedDisk has three nodes, of which the third has lost the disk with all its replicas of a topic, and has another.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/planner"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Metrics holds a controller's metrics.

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // compactEvery drops the history that heartbeats and truncation leave behind. Compaction affects every user of an etcd, so one

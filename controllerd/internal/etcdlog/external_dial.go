@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"chancery.example/chancery.git/services/lib/tlsconfig"
+	"chancery.example/chancery.git/services/access/tlsconfig"
 )
 
 // dial returns the client for the log and, if there is a user, the one through which that client logs in again. Its own logins

@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 const (

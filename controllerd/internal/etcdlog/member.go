@@ -23,10 +23,10 @@ import (
 	"go.uber.org/zap"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const (

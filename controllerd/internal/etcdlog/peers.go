@@ -18,7 +18,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/etcdhttp"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
 
-	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/access/mtls"
 )
 
 // peerReadTimeout is etcd's own limit for one request of a peer, which may carry a whole snapshot.

@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 func TestReserve(t *testing.T) {

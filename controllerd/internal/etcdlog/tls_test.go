@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/mtls/mtlstest"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/access/mtls/mtlstest"
+	"chancery.example/chancery.git/services/access/tlsconfig"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // ringBytes is how much of the log is kept in memory; a follower that is further behind gets a snapshot.

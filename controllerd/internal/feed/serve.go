@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // heartbeatInterval is how often followers get a heartbeat.

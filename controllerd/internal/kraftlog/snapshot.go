@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // snapshotBatchBytes is the target size of a snapshot's batches.

@@ -12,14 +12,14 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/server"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/naming"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/principal"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/naming"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/delegation"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/naming"
 )
 
 // errLoading closes the connection, so that the client tries again or elsewhere; it would take a denial as final.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // avoidFirst orders the kinds by what it costs to do without a member. Clients do not notice a shard's move. A gateway's clients

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/lib/backoff"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/base/backoff"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 const (

@@ -3,10 +3,10 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // CreateACLs adds the valid ACLs of a request together. Creating an existing ACL succeeds without a record.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // goneAddressTime is how long an address stays on record after it has lost its last gateway. It covers a gateway's orderly stop, and

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func (w *world) decideAddresses() {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // This file replaces a leader whose ISR cannot reach min.insync.replicas because of broken paths. The change is the one that would

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/controllerd/internal/sessions"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // diskSettleTime is how long a directory must have hung, or answered again, before the controller acts on it. Nodes whose disks hang

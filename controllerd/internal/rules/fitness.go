@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // This file moves leaderships away from replicas that are in service but cannot do a leader's work, and back afterwards. Such a

@@ -3,8 +3,8 @@ package rules
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // isFull reports whether a node's replica of a partition is in a log directory that refuses produce.

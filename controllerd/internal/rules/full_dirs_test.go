@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/heartbeat"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 

@@ -3,9 +3,9 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ownChanges decide on our own resources. The balancer's changes are planned first, off the event loop, and come as ChangeBalancer.

@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/kafka/saturate"
-	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 // newGrants begins the check of a request against its tenants' limits.

@@ -1,7 +1,7 @@
 package rules
 
 import (
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // A replica that leaves an ISR below the minimum is an eligible leader, because the leader then commits nothing. That holds only if

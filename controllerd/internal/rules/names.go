@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // unified returns what names have in common that collide in metrics, and whether a name can collide at all.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // placer spreads the replicas of new partitions over racks and nodes, as Kafka does: replicas are assigned round-robin

@@ -1,8 +1,8 @@
 package rules
 
 import (
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // A producer that gets an id which is in a log already has its records dropped as duplicates, and logs come from other clusters by

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/units"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // This file keeps changes of configs from taking the records of a protected topic. Its ordinary retention and compaction go on.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 // AlterClientQuotas sets and removes quotas; each entity succeeds or fails as a whole. resolved holds the valid names of ip entities.

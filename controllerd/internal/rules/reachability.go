@@ -5,9 +5,9 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/reachability"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // resetPaths takes over the paths that the last controller knew.

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // network is a world whose members send heartbeats and report their broken paths. They are named by a letter and their id.

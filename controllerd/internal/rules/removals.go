@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // A node that starts cannot tell from an image whether a replica on its disk was taken from it, or whether the metadata has lost it.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestRemovalsAreOnRecordUntilTheirNodeHasSeenThem(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/scram"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestWhatEndsAPasswordAndItsTokens(t *testing.T) {

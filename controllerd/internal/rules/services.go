@@ -7,12 +7,12 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/controllerd/internal/shards"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clustersettings"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // forgottenAfter is the number of session timeouts after which a fenced service is unregistered: most never return under the same

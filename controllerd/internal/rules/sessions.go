@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/controllerd/internal/sessions"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // Sessions returns the members' sessions, for what the controller learns about them outside of requests.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // reasonToStay returns why a storage node should not shut down yet, or "" if it is its turn. The text is shown to anonymous

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 )
 
 func TestShutdownWaitsForItsTurn(t *testing.T) {

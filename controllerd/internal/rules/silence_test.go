@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 func TestWhoIsFencedAfterSilence(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func formerClaimRecord(claim string, tenantName *string) metarecord.Record {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // tryTenants runs commands such as "alter acme principals=", and returns the first error.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // A mirror must not take an id that a topic of this cluster has had, because leftovers on disks and in the object store go by id.

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // This file chooses a leader when no replica is known to have every acknowledged record (KIP-966's unclean recovery). Nodes report

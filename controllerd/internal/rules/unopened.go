@@ -3,8 +3,8 @@ package rules
 import (
 	"maps"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // unopened has the new partitions of which no leader has heard yet, with the offsets of their creation. A node that was dead at that

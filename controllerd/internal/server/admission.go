@@ -7,9 +7,9 @@ import (
 	"time"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 
 	"chancery.example/chancery.git/controllerd/internal/controller"
 	"chancery.example/chancery.git/controllerd/internal/rules"

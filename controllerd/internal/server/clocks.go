@@ -7,8 +7,8 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/lib/clustertime"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/clustertime"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // CompareClocks exchanges a process's time for the cluster's.

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
 // Storage nodes open partitions in the order of the metadata log, which takes far longer than deciding them. So a tenant's backlog of

@@ -9,8 +9,8 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestNewPartitionsWaitOnlyForTheirOwnTenant(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/quotashare"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/quota/clientquota"
+	"chancery.example/chancery.git/services/quota/quotashare"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 )

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 

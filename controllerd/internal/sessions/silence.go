@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 const (

@@ -5,7 +5,7 @@ package sessions
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // Table has a session for each registration.

@@ -4,10 +4,10 @@
 package tenantlimit
 
 import (
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ordinaryConfigBytes is the size up to which a config of an existing resource can always be set, with its resource's name and its

@@ -7,11 +7,11 @@ import (
 	"regexp/syntax"
 	"slices"
 
+	"chancery.example/chancery.git/services/base/pattern"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/pattern"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // CheckRegex validates a subscription's regular expression.

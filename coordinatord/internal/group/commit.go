@@ -5,10 +5,10 @@ import (
 	"unicode/utf8"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // Upper bounds of the bytes that a record and a batch need apart from strings.

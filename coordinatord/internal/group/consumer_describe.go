@@ -8,8 +8,8 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // The types of members, as ConsumerGroupDescribe shows them.

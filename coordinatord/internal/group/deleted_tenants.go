@@ -3,7 +3,7 @@ package group
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // removeDeletedTenants deletes the groups of deleted tenants with their offsets. It comes back until none is left, because members have

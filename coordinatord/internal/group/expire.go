@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // expire deletes expired offsets, and empty groups that have none left.

@@ -7,10 +7,10 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 var _ statemachine.Machine[Command, *Record, Reply] = (*Machine)(nil)

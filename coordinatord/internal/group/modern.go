@@ -6,9 +6,9 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/sharegroup"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // anyGroup is a group of any of the four types.

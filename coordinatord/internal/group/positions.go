@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/report"
 )
 
 const maxAwaited = 5

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // This file fences the members that a group had in a recovery point. Such a member may have outlived the lost cluster, with a

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/recovery"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // restore loads the log in a cluster that is restored a minute after its last record.

@@ -9,11 +9,11 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/streams"
+	"chancery.example/chancery.git/services/base/backoff"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/lib/backoff"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // DescribeStreamsGroups is answered with []kmsg.StreamsGroupDescribeResponseGroup in the order of IDs.

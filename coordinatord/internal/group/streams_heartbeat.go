@@ -11,9 +11,9 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/streams"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // streamsGroup is a streams group (KIP-1071). Its own fields are soft state.

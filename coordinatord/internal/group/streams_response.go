@@ -9,7 +9,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/streams"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // streamsHeartbeatV1 adds topology descriptions and the status for missing client tags.

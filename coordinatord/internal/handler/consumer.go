@@ -11,10 +11,10 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/principal"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // heartbeatOwnID is the first version of ConsumerGroupHeartbeat whose clients generate their member ids.

@@ -11,11 +11,11 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // cluster plays one shard, whose records are durable at once, and the metadata.

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/base/pattern"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/pattern"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

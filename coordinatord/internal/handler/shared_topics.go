@@ -1,8 +1,8 @@
 package handler
 
 import (
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // A group keeps its offsets in a shared topic under its own tenant's name for it. The operator's clients know only the owner's name.

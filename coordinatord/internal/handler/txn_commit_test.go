@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/clients/transactionclient"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/transactionclient"
 )
 
 // vouching makes the coordinators of transactions answer a question, and counts them.

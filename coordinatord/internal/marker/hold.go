@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // While no commit has only some of its markers, the ends of all logs are a cut that has each transaction whole or open. A hold

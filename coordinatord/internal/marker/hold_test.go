@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestAHoldLeavesNoCommitHalfMarked(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Partitions tracks a group's share state by topic id. A partition is listed before its state is created and until its state

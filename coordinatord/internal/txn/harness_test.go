@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/statemachine/machinetest"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/statemachine/machinetest"
 )
 
 const none = recordbatch.NoProducerID

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/budget"
+	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 var _ statemachine.Machine[Command, *Record, Reply] = (*Machine)(nil)

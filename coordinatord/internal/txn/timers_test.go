@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clustertime"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 )
 
 func TestATimeoutIgnoresJumpsOfTheDate(t *testing.T) {

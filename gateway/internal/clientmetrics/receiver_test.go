@@ -16,10 +16,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"chancery.example/chancery.git/gateway/internal/otlp"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 type image struct {

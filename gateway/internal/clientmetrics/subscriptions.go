@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/base/pattern"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/pattern"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // longestIntervalMs is the default of interval.ms. As in Kafka, a subscription can only shorten it.

@@ -3,9 +3,9 @@ package fake
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 type positions map[kafka.TopicIDPartition]storage.FetchPartition

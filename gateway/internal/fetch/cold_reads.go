@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // coldReadLifetime is how long a read is kept after the last fetch that asked for it.

@@ -7,7 +7,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
 )
 
 func TestKeptColdReadsAreCharged(t *testing.T) {

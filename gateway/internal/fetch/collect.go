@@ -6,8 +6,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/tail"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // A fetch waits only at the gateway's tails (package tail). What they cannot answer is read from the nodes without a wait.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 const (

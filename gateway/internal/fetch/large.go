@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // The readers of one large batch share one copy of it. Each of them asks the node, which answers as ever, but sends only the batch's

@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // This file decides how long a fetch waits and how large its response is. Nodes, tails and the remote tier are each asked for a part

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // After records were dropped for lack of memory, the connection's next fetch waits for room, and spends it on the partition that lacked

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/load"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // noteRead tells the monitor how long a node has taken to deliver many records.

@@ -7,8 +7,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/quotashare"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/quotashare"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // maxWeight bounds the memory of all sessions, in partitions with short names.

@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/access/authorizer"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/lib/authorizer"
 )
 
 // authorizer is nil while authorization is off.

@@ -8,9 +8,9 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/trace"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ListGroups (16): the groups of the nodes that the client means. Version 4 filters by state, 5 by type; the coordinators do that.

@@ -7,10 +7,10 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fetch"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // ListOffsets (2): offsets by timestamp or special position, from the leaders.

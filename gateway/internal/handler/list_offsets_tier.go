@@ -9,8 +9,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/trace"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // maxTimestamp asks ListOffsets for the record with the largest timestamp.

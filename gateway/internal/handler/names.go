@@ -2,7 +2,7 @@ package handler
 
 import (
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/lib/naming"
+	"chancery.example/chancery.git/services/access/naming"
 )
 
 // resolveNames replaces names such as @acme/shop with those that the client could have written in their place. If one cannot be

@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/gateway/internal/trace"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // callNode sends a Kafka request to one storage node and reads its response into resp. It may be called concurrently for one r.

@@ -7,8 +7,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/access/audit"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/audit"
 )
 
 // Serve runs a batch: requests of one connection, API, version and client id. Only a Batched API gets more than one.

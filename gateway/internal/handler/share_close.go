@@ -6,7 +6,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/base/workers"
 )
 
 // releaseShareSession releases the locks of a session if it is closed.

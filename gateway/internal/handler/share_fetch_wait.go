@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // A ShareFetch from several nodes waits with fetches that acquire nothing, so that no lock runs down meanwhile.

@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/namespace"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 var errTenantDeleted = errors.New("the client's tenant was deleted")

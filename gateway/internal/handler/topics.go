@@ -3,8 +3,8 @@ package handler
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func directoryOnline(b *metadata.Broker, dir uuid.UUID) bool {

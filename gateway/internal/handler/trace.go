@@ -6,7 +6,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/trace"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // DescribeForTrace says what a request was and who sent it. Later requests may be running, so it reads only what the login fixed.

@@ -6,11 +6,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/base/pattern"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
-	"chancery.example/chancery.git/services/kafka/pattern"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Requests of transactional producers that their coordinator answers: AddPartitionsToTxn (24); AddOffsetsToTxn (25); EndTxn

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // addressedNodes returns the nodes that a request about "this broker" means.

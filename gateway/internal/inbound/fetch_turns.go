@@ -3,9 +3,9 @@ package inbound
 import (
 	"context"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
 // FetchInTurn reads from a node when it is the tenant's turn, which may lower the request's limit. It is not for long polls.

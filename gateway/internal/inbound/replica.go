@@ -3,7 +3,7 @@ package inbound
 import (
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // debuggingReplicaID is the replica id of tools that compare replicas, such as kafka-replica-verification.sh.

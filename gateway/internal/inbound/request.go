@@ -17,13 +17,13 @@ import (
 	"chancery.example/chancery.git/gateway/internal/topicusage"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // UnknownNode is the node of a connection whose client has not said which node it means.

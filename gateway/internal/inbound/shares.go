@@ -3,11 +3,11 @@ package inbound
 import (
 	"context"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/crosszone"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/crosszone"
 )
 
 // Topics returns the image in which a request looks up its topics. Only an API that reads or describes finds shared topics there.

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 const (

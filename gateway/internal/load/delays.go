@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Delays is what gateways ask each other for report.Saturations.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestACrowdedHostIsNamedAsTheCause(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/topictraffic"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/topictraffic"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // windowSlots are the intervals of report.RateWindow, and the current one.

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Each of these may use 1/n of the gateway's memory.

@@ -18,8 +18,8 @@ import (
 	metricspb "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
 	"google.golang.org/protobuf/proto"
 
+	"chancery.example/chancery.git/services/access/tlsconfig"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
 	"chancery.example/chancery.git/services/testkit/pki"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
+	"chancery.example/chancery.git/services/access/tlsconfig"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
 // transport reaches the collector, through the environment's proxy if there is one, with the certificates that are on disk now.

@@ -2,10 +2,10 @@ package produce
 
 import (
 	"chancery.example/chancery.git/gateway/internal/topicusage"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // overQuota is, unlike THROTTLING_QUOTA_EXCEEDED, an error that every producer retries.

@@ -7,13 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestABatchNeedsTheRightToWrite(t *testing.T) {

@@ -3,9 +3,9 @@ package produce
 import (
 	"math"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // gap is a batch that went back to the client with a retriable error. The batches that the client had sent behind it get the same

@@ -3,8 +3,8 @@ package produce
 import (
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // A produce request waits here for a mirror that is ending, because a producer that is refused backs off for longer than a promotion

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/load"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // sampledAppend returns the callback of an append. For a sample of the appends it first tells the monitor their stages.

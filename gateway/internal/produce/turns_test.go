@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
 // patientNode leaves it to the test to answer appends.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/schema"
-	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/schema"
+	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
 // The newest records show the ids of a topic whose subjects are not named after it. These bound how many are read.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/listener"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/listener"
 )
 
 // auto is the value of schema.registry.listeners that never prevents a start. It leaves port 8081 to a registry of the user's own.

@@ -10,13 +10,13 @@ import (
 	"net/http"
 	"time"
 
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/base/backoff"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/mirror"
-	rules "chancery.example/chancery.git/services/kafka/schema/registry"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/backoff"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
+	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
 // staleAfter is how long a request waits for the topic before it makes do with what the gateway has found earlier.

@@ -13,17 +13,17 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/principal"
-	"chancery.example/chancery.git/services/kafka/schema"
-	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/quota/clientquota"
+	"chancery.example/chancery.git/services/schema"
+	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
-	rules "chancery.example/chancery.git/services/kafka/schema/registry"
-	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/access/listener"
+	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
 // identify returns who the Kafka listener would take a client for that came with the request's credentials.

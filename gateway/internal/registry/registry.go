@@ -1,6 +1,6 @@
 // Package registry serves the schema registry over HTTP, and validates produced records against it.
 //
-// It owns the HTTP listeners and a copy of each tenant's topic _schemas that is in use. The rules are in services/kafka/schema/registry.
+// It owns the HTTP listeners and a copy of each tenant's topic _schemas that is in use. The rules are in services/schema/registry.
 // It must never keep anything that is not in that topic, or write to it without the condition that it has read all before.
 package registry
 
@@ -16,14 +16,14 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 const (

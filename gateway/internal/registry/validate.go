@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/schema"
-	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/schema"
+	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
 const (

@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clustersettings"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func ignoredConfigs(_ context.Context, r request) (out report.Result[report.IgnoredConfig], _ error) {

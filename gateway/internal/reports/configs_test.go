@@ -3,8 +3,8 @@ package reports
 import (
 	"testing"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestWhatANodeIgnoresIsReported(t *testing.T) {

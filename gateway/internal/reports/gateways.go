@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/load"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // explainTimeout is what the second step of saturations gets if a silent gateway has used up the first. Clients wait for five seconds.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/gateway/internal/load"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

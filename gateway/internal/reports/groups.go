@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // needOneGroup guards the reports that would be too large for all groups.

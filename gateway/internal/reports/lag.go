@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // lag names a shared topic as its reader's group does, like the coordinators' metrics.

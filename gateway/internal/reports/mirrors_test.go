@@ -3,8 +3,8 @@ package reports
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestWithoutAnAuthorizerOnlyALocalClientUsesCredentials(t *testing.T) {

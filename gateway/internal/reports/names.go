@@ -4,11 +4,11 @@ import (
 	"context"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/naming"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/naming"
 )
 
 func tenantDirectory(_ context.Context, r request) (out report.Result[report.Directory], _ error) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Coordinators know a shared topic by its reader's name. Clients outside tenants ask and are answered by the owner's.

@@ -5,12 +5,12 @@ import (
 	"context"
 	"slices"
 
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 type partitionRow[T any] interface {

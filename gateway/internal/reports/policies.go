@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/topicpolicy"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // policy is the rules of a tenant, or of the cluster if the name is empty.

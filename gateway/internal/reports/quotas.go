@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/clientquota"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 func throttles(ctx context.Context, r request) (out report.Result[report.Throttle], _ error) {

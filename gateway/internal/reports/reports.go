@@ -9,10 +9,10 @@ import (
 	"encoding/json"
 	"errors"
 
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // table lists the reports, with the rights that they need as a whole. Those that depend on the query or on a row are checked there.

@@ -10,13 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/topicpolicy"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/quota/clientquota"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // Routes adapts the reports on tenants and throttles, and changes to tenants, to the admin port. That port checks the caller's
@@ -28,16 +28,16 @@ type Routes struct {
 }
 
 // Offer adds the routes.
-func (a Routes) Offer(admin *telemetry.Admin) {
-	admin.Handle("GET "+report.TenantsPath, telemetry.Observe, asJSON(a.tenants))
-	admin.Handle("GET "+report.UsagePath, telemetry.Observe, asJSON(rowsOf(a.From, tenantUsage)))
-	admin.Handle("GET "+report.BillPath, telemetry.Observe, asJSON(rowsOf(a.From, bill)))
-	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", telemetry.Operate, a.serveChange)
-	admin.Handle("GET "+report.RulesPath, telemetry.Observe, asJSON(rowsOf(a.From, topicRules)))
-	admin.Handle("GET "+report.ViolationsPath, telemetry.Inspect, asJSON(rowsOf(a.From, violations)))
-	admin.Handle("POST "+report.RulesPath, telemetry.Operate, asJSON(a.changeRule))
-	admin.Handle("GET "+report.ThrottlesPath, telemetry.Observe, asJSON(a.throttles))
-	admin.Handle("GET "+report.HistoryPath, telemetry.Inspect, asJSON(a.history))
+func (a Routes) Offer(admin *adminport.Server) {
+	admin.Handle("GET "+report.TenantsPath, adminport.Observe, asJSON(a.tenants))
+	admin.Handle("GET "+report.UsagePath, adminport.Observe, asJSON(rowsOf(a.From, tenantUsage)))
+	admin.Handle("GET "+report.BillPath, adminport.Observe, asJSON(rowsOf(a.From, bill)))
+	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", adminport.Operate, a.serveChange)
+	admin.Handle("GET "+report.RulesPath, adminport.Observe, asJSON(rowsOf(a.From, topicRules)))
+	admin.Handle("GET "+report.ViolationsPath, adminport.Inspect, asJSON(rowsOf(a.From, violations)))
+	admin.Handle("POST "+report.RulesPath, adminport.Operate, asJSON(a.changeRule))
+	admin.Handle("GET "+report.ThrottlesPath, adminport.Observe, asJSON(a.throttles))
+	admin.Handle("GET "+report.HistoryPath, adminport.Inspect, asJSON(a.history))
 }
 
 func asJSON[T any](answer func(*http.Request) (T, error)) http.HandlerFunc {
@@ -81,7 +81,7 @@ func (a Routes) tenants(r *http.Request) ([]report.AdminTenant, error) {
 
 func (a Routes) serveChange(w http.ResponseWriter, r *http.Request) {
 	if _, dryRun := tenant.ParseAction(r.PathValue("action")); dryRun {
-		telemetry.MarkDryRun(w)
+		adminport.MarkDryRun(w)
 	}
 	asJSON(a.change)(w, r)
 }

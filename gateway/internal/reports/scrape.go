@@ -9,16 +9,16 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/access/audit"
+	"chancery.example/chancery.git/services/access/authorizer"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/audit"
-	"chancery.example/chancery.git/services/lib/authorizer"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 const (

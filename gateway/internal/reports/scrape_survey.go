@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/tenantusage"
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // surveyAge is how long all tenants' scrapes share one survey. With reportrpc.Timeout it is below 15 s, so that a scraper with that

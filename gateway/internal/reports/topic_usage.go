@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 func topicUsages(ctx context.Context, r request) (out report.Result[report.TopicUsage], _ error) {

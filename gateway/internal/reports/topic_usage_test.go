@@ -3,8 +3,8 @@ package reports
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestUsageIsKnownOnlyAsLongAsEveryGatewayKnowsIt(t *testing.T) {

@@ -5,12 +5,12 @@ import (
 	"context"
 	"slices"
 
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 func crossZone(ctx context.Context, r request) (report.Result[report.ZoneFlow], error) {

@@ -6,7 +6,7 @@ package routing
 import (
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // Client identifies a client. The same client gets the same addresses from every gateway.

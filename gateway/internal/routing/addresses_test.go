@@ -7,8 +7,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func endpoint(host string, port uint16) metarecord.Endpoint {

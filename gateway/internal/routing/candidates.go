@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // candidate is a gateway to which a client may be sent.

@@ -3,7 +3,7 @@ package routing
 import (
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // Coordinator names a client's coordinator, given the leader of the key's partition. That is normally the leader itself.

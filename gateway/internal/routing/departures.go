@@ -1,6 +1,6 @@
 package routing
 
-import "chancery.example/chancery.git/services/lib/metadata"
+import "chancery.example/chancery.git/services/cluster/metadata"
 
 // Departures records which gone addresses a connection has been notified of. The zero value is a new connection.
 //

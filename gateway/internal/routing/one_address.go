@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // This file has the workarounds for storage nodes that share a listener's address: folding, rotation and merged answers. None of them

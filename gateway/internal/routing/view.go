@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // View is the cluster as one client is shown it.

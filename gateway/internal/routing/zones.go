@@ -3,7 +3,7 @@ package routing
 import (
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // ReadReplica returns the in-sync replica in a gateway's zone that the gateway should read from; false if there is none that it can

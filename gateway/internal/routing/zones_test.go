@@ -6,9 +6,9 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // threeZones has the nodes 1 to 6, in the zones a, b, c, a, b, c.

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Port says which storage node the clients of an endpoint mean.

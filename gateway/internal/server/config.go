@@ -12,9 +12,9 @@ import (
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/topicusage"
 	"chancery.example/chancery.git/gateway/internal/trace"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
 // Config is the settings of a server.

@@ -14,8 +14,8 @@ import (
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
 const (

@@ -1,8 +1,8 @@
 package server
 
 import (
-	"chancery.example/chancery.git/services/lib/fairqueue"
-	"chancery.example/chancery.git/services/lib/processload"
+	"chancery.example/chancery.git/services/cluster/processload"
+	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
 // divideCPU runs until the server has stopped.

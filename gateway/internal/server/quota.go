@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 // bind updates the connection's account for the latest client id and quotas.

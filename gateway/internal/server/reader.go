@@ -14,8 +14,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/lib/socket"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/base/socket"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // pieces is a connection that gives its bytes in pieces of given sizes.

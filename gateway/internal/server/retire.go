@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // A gateway closes healthy connections to spread them over new gateways, and before it stops. This file chooses a moment at which the

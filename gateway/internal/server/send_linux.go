@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery.example/chancery.git/services/lib/socket"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/base/socket"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // canSendfile means that this system sends regions of files without copying them.

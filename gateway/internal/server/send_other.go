@@ -2,7 +2,7 @@
 
 package server
 
-import "chancery.example/chancery.git/services/lib/storage"
+import "chancery.example/chancery.git/services/cluster/storage"
 
 // canSendfile means that this system does not send regions of files by itself here: they are copied.
 const canSendfile = false

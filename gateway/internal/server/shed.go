@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestTheClosesOfEachClientAreFarApart(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/spread"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // countsPerAge is how often the other gateways are asked for their connections within connection.max.age.ms.

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // A gateway closes a healthy connection only if the client has another gateway to go to.

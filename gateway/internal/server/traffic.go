@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/traffic"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 // Traffic returns the meters of the connections.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // A client that sends a version which the gateway does not serve sees only a closed connection, as with Kafka. So the gateway tells the

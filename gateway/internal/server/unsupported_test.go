@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func named(id string) report.UnsupportedClient {

@@ -5,9 +5,9 @@ import (
 	"syscall"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/socket"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/base/socket"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 const (

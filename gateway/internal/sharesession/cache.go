@@ -17,8 +17,8 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/quotashare"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/quotashare"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // The epochs that open and close a session.

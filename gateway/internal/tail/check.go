@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // A fetch that gets no records needs a confirmation before it ends. To end a poll for that costs three messages for each tenant and

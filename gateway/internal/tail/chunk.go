@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // copyBytes is the size up to which records are copied, so that they pin neither a file nor a larger buffer.

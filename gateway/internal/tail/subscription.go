@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/crosszone"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/rpc/crosszone"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 	"sort"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/quotashare"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/quota/quotashare"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 const (

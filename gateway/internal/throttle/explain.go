@@ -7,10 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 // Throttles is this gateway's part of report.Throttles. The query's User is a stored name; the rows have the tenant's names.

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 const (

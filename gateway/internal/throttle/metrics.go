@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // maxSeries bounds the limiters with metrics of their own, since clients choose the labels.

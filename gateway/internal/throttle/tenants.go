@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // tenantLimits returns the rate limits of a tenant, which may be nil.

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func tenantConfig(key, value string) metarecord.Record {

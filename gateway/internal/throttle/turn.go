@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/quotashare"
+	"chancery.example/chancery.git/services/quota/quotashare"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 const roundTrip = 5 * time.Millisecond

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
 // Every topic has room for assuredClients, whatever the clients of other topics do. It may have up to maxClients while the gateway has

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // sweepInterval is how late a topic may be found, which only shortens its known period.

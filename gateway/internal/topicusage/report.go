@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Report is the gateway's part of report.TopicUsages. It has ages and no times, so the gateways' clocks need not agree.

@@ -12,7 +12,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/otlp"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // Request is a request whose response has been written.

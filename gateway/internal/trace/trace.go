@@ -10,7 +10,7 @@ import (
 	"time"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // maxCalls bounds the trace of a request that fans out widely or is retried for long.

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Reason is why a trace is kept.

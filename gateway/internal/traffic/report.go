@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/quota/clientquota"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // topClients is how many clients each metric names.

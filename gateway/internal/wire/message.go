@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // lengthSize is the size of the length in front of each frame.

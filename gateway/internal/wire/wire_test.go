@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 func FuzzHeader(f *testing.F) {

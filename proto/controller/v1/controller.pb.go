@@ -2127,7 +2127,7 @@ type DeclareSettingsRequest struct {
 	Id    int32                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	// That of the member's registration; any other is refused with STALE_BROKER_EPOCH.
 	IncarnationId []byte `protobuf:"bytes,3,opt,name=incarnation_id,json=incarnationId,proto3" json:"incarnation_id,omitempty"`
-	// The JSON of a File in services/lib/clustersettings, as the metadata stores it.
+	// The JSON of a File in services/cluster/clustersettings, as the metadata stores it.
 	File          []byte `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2313,7 +2313,7 @@ type CompareClocksResponse struct {
 	Confirmed bool `protobuf:"varint,2,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	// For how much longer nothing is deleted by age, because the time has jumped ahead.
 	PauseMs int64 `protobuf:"varint,3,opt,name=pause_ms,json=pauseMs,proto3" json:"pause_ms,omitempty"`
-	// The clocks that are off, as a JSON array of Disagreement in services/kafka/report.
+	// The clocks that are off, as a JSON array of Disagreement in services/extensions/report.
 	Disagreements []byte `protobuf:"bytes,4,opt,name=disagreements,proto3" json:"disagreements,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

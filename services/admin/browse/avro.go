@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/avro"
 
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // avroCodec leaves the binary format to the library, and converts between its values and JSON.

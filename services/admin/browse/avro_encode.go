@@ -17,8 +17,8 @@ import (
 
 	"github.com/twmb/avro"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // stepsPerByte and minSteps bound the work for one value: unions within unions make the branches to try grow exponentially.

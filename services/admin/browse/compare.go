@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // Comparison is what has changed from one version to another. Its JSON is a contract.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // Span is the offsets of a partition from Next up to, but not including, End.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // Decoder reads keys or values in a way that the user chose. The zero value tells the format by the bytes' look and by the

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/schema"
 )
 
 func testProtos(t testing.TB) *Protos {

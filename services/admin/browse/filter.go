@@ -13,8 +13,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // FilterFields lists what a filter expression can use, for help texts.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // ImportStep is one change of an import. Its JSON is a contract.

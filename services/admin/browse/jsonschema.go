@@ -7,7 +7,7 @@ import (
 	"errors"
 	"unicode/utf8"
 
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // jsonCodec fetches the references only for encoding, since JSON can be read without its schema.

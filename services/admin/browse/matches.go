@@ -8,7 +8,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
 
-	"chancery.example/chancery.git/services/kafka/pattern"
+	"chancery.example/chancery.git/services/base/pattern"
 )
 
 // contextName is the variable through which a match gets the scan's context. No expression can name it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/kafka/pattern"
+	"chancery.example/chancery.git/services/base/pattern"
 )
 
 func TestMatchesHasABoundedCost(t *testing.T) {

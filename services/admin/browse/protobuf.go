@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // protobufCodec is a registered .proto file with its imports.

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // The limits of CompileProtos, for all files together.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"chancery.example/chancery.git/services/kafka/schema"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/schema"
 )
 
 const (

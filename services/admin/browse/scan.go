@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // Query selects records of a topic.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/balance"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 type topicPartition = report.TopicPartition

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // maxListed bounds each list in a finding.

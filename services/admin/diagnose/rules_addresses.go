@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 const addressesPage = "docs/reference/addresses.md"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestSharedAddresses(t *testing.T) {

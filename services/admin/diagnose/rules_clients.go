@@ -1,7 +1,7 @@
 package diagnose
 
 import (
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // checkClientVersions finds clients whose connections are closed for the version of a request. Nothing says which topic or group they

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestDiskFindings(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // checkObjects passes on what tiering's continuous check of the object store has found, and where that check is overdue.

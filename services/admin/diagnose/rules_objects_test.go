@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestFaultsOfObjectsAreExplained(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // lastingOverload is when a saturated resource becomes a problem. Until then it may be a batch job, or a consumer that catches up.

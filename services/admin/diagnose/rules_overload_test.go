@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestOverloadSaysWhatToScale(t *testing.T) {

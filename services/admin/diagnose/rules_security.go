@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 const (

@@ -3,7 +3,7 @@ package diagnose
 import (
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // checkStores finds an object store that will fail its first topic, or is not the one that its settings name.

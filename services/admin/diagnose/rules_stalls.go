@@ -3,7 +3,7 @@ package diagnose
 import (
 	"fmt"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // stalledMoveSeconds is longer than a move usually waits for an upload, and shorter than the balancer's patience.

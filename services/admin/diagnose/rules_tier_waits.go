@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // checkTierWaits finds the new leaders and the local deletions that wait for the remote tier.

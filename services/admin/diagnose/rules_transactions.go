@@ -3,7 +3,7 @@ package diagnose
 import (
 	"fmt"
 
-	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 // abortGraceSeconds is how long a coordinator may take to abort a transaction that has timed out.

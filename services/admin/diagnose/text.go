@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"chancery.example/chancery.git/services/admin/shell"
+	"chancery.example/chancery.git/services/base/shell"
 )
 
 func counted(n int64, noun string) string {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/balance"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Balancer returns the balancer's report with at most limit planned moves, or report.MaxMoves for 0. The preview may be nil. The

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/balance"
+	"chancery.example/chancery.git/services/extensions/balance"
 )
 
 func TestReached(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 )
 
 // ClusterConfig is a value that holds for a whole cluster. Its Source is that of a report.Setting.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync"
 
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // ErrNoDirectory means that a cluster before release 0.9 does not tell this user which tenants it has.

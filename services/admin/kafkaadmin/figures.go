@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"math"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/units"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Demand says what a rule wants of its subject, with units, such as "at most 30d".

@@ -3,7 +3,7 @@ package kafkaadmin
 import (
 	"math"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // Loss says which records of a topic a change destroys. Admin.Cost measures it.

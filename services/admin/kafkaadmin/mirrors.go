@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Mirror is a topic that is or was a mirror, or is fenced, with the totals of its partitions. The figures of lag are nil unless

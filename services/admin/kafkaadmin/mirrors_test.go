@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestSummarizeMirror(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // CopyPrefix begins the names of the groups in which copies keep their progress.

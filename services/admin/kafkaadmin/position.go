@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/units"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/units"
 )
 
 // PositionForms describes what ParsePosition reads, for help texts.

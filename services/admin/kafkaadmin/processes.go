@@ -3,7 +3,7 @@ package kafkaadmin
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Processes adds to the lists of nodes what Kafka's protocol does not say.

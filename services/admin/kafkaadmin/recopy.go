@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // A replica is copied again by two reassignments: one takes it from its node, and one gives it back. The controller thus never counts

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/recovery"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/units"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/recovery"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Restorable returns the topics of the recovery points that have one of some names, or all. It waits while it may lack any.

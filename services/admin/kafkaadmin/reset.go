@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

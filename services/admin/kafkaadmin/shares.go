@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // SharedTopics returns those of the client's topics that belong to others. Brokers that cannot share topics have none.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // Token is a delegation token. Its ID and Password are the user name and password of a SCRAM login.

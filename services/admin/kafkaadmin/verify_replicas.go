@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Replicas get settleTries times settlePause to reach the same offsets.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // pretended is a replica whose records are like "a=1 . a=", one for each offset. A dot is none, and "a=" is a tombstone.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
 func parse(texts ...string) (*Manifest, error) {

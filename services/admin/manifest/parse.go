@@ -11,10 +11,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 // File is one file, in UTF-8.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/topicpolicy"
-	"chancery.example/chancery.git/services/kafka/units"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/topicpolicy"
 )
 
 // ruleKey is a policy's only setting, because a rule is replaced as a whole. Its value is the rule as files have it.

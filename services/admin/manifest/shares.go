@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // A share is named READER/NAME, after the reader's name for the topic. Its only setting is the topic, as in @acme/orders.

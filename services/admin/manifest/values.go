@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 func configResource(kind Kind) configdef.Resource {

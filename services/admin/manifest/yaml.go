@@ -13,8 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/spelling"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/spelling"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 
-	"chancery.example/chancery.git/services/kafka/certchain"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/certchain"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

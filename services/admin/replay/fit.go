@@ -13,7 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // These bound what a Fit reads. The newest records show how producers place keys. Only a tombstone is worth a search of the topic.

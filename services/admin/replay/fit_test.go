@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/schema"
 )
 
 func TestATombstoneThatIsKnownToMissIsRefused(t *testing.T) {

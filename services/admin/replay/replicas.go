@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/extensions/mirror"
 )
 
 // Replication is how safely a topic keeps its records. A zero is not known, or is left to the cluster.

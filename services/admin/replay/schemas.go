@@ -6,8 +6,8 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/schema"
 )
 
 // CheckSchemaIDs refuses to copy records to a topic in whose registry their ids mean other schemas.

@@ -12,7 +12,7 @@ import (
 	"net/url"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/access/mtls"
 )
 
 // Client calls the admin ports of one kind of process.

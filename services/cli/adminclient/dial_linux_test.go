@@ -8,7 +8,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 func TestAPortAtAnyAddressOfThisHostCanBeOperated(t *testing.T) {
@@ -22,10 +23,10 @@ func TestAPortAtAnyAddressOfThisHostCanBeOperated(t *testing.T) {
 			continue // A link-local or tentative address cannot be bound.
 		}
 		t.Run(ip.String(), func(t *testing.T) {
-			config := telemetry.AdminConfig{Address: netip.AddrPortFrom(ip, 0).String(), Logger: slog.New(slog.DiscardHandler)}
+			config := adminport.Config{Address: netip.AddrPortFrom(ip, 0).String(), Logger: slog.New(slog.DiscardHandler)}
 			config.Metrics, _ = telemetry.NewMetrics()
-			port := telemetry.NewAdmin(config)
-			port.Handle("POST /join", telemetry.Operate, func(http.ResponseWriter, *http.Request) {})
+			port := adminport.New(config)
+			port.Handle("POST /join", adminport.Operate, func(http.ResponseWriter, *http.Request) {})
 			if err := port.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/adminclient"
 )
 

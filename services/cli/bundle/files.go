@@ -13,9 +13,9 @@ import (
 	"regexp"
 	"strings"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 // maxLogBytes is how much of the end of each log is kept.

@@ -17,9 +17,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/mtls/certs"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // Options are the request, and where its outcome goes.

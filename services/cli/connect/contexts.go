@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // Context is a named way to reach a cluster.

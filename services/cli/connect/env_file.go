@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/clientconfig"
+	"chancery.example/chancery.git/services/access/clientconfig"
 )
 
 // forKafka matches what other tools put before the keys of their Kafka connection. An application's file has keys for other

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 func exists(path string) bool {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/spelling"
-	"chancery.example/chancery.git/services/lib/clientconfig"
+	"chancery.example/chancery.git/services/access/clientconfig"
+	"chancery.example/chancery.git/services/base/spelling"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Properties are a client's settings by Kafka's names.

@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/clientconfig"
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/lib/clientconfig"
 )
 
 // Registry returns the schema registry at address, or else the one of the properties; nil if there is none.

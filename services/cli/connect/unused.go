@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/clientconfig"
+	"chancery.example/chancery.git/services/access/clientconfig"
 )
 
 // ownKeys are the properties that commands read, beside those for TLS and authentication.

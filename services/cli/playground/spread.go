@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/access/mtls"
 )
 
 const spreadTimeout = 10 * time.Second

@@ -12,8 +12,8 @@ import (
 
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/services/cli"
-	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/backup"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
 )

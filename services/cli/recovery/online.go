@@ -14,7 +14,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/services/cli/adminclient"
-	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/cluster/backup"
 )
 
 // Controller is the admin port of a running controller.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/cli"
-	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
 // CertsCommand returns the command that creates a cluster's certificates.

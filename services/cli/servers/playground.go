@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/playground"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 func playgroundCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/recovery"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // recoveryCommands returns a service's subcommands for backups and disaster recovery.

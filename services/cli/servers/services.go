@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
+	"chancery.example/chancery.git/services/base/heaptuning"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
-	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/heaptuning"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // service is a subcommand that runs one service.

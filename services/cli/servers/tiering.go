@@ -16,8 +16,8 @@ import (
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/tieringadmin"
-	"chancery.example/chancery.git/services/kafka/tenantname"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // askingInstances makes a command ask the admin ports of tiering instances.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"net/http"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // Convert lets the instances' cluster keep the metadata of old segments in the store. One instance is enough to ask.

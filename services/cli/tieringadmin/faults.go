@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // printChecks prints what the continuous check has found, and what it could not check.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"net/http"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 func previewTakeOver(ctx context.Context, of Instances) ([]tieringclient.TakeOverReport, error) {

@@ -21,7 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/adminclient"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // Instances are the admin ports of tiering instances, as host:port, and whether their answers are printed as JSON.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // instance answers as a tiering instance does.

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // UnblockOptions say how far Unblock goes. Without Execute it changes nothing.

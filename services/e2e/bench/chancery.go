@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/cli/playground"
-	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 

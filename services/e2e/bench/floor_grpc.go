@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/rpc/transport"
 )
 
 // The gRPC floor is the least that a gateway and a node can do for this program's fetches. The node reads a prepared response from a file

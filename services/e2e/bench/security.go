@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/cli/playground"
-	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
 // user is who the load is in a secure cluster.

@@ -21,9 +21,9 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"chancery.example/chancery.git/services/access/oauth"
+	"chancery.example/chancery.git/services/access/tlsconfig"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/oauth"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
 )

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/pattern"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/pattern"
 )
 
 // CheckTopic validates the configs of a topic on this node. Existing are those that it had before, nil for

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/spelling"
+	"chancery.example/chancery.git/services/base/spelling"
 )
 
 // Resource is the kind of thing that a config belongs to, with Kafka's numbers.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 var resources = []Resource{TopicResource, BrokerResource, GroupResource, ClientMetricsResource}

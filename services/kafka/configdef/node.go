@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // Layers are the places where a value may be set, as maps from names to values as they were given.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 

@@ -2,7 +2,7 @@
 //
 // It owns KRaft's record schemas, so that Kafka's tools read the log, and our own records for the members that
 // Kafka does not know. It must never give a record a meaning: what it does to the cluster's state is decided by
-// services/lib/metadata.
+// services/cluster/metadata.
 //
 // A record is framed as Kafka frames it:
 //

@@ -26,7 +26,7 @@ const (
 	keeper    = "tiering/internal/keeper"
 	points    = "tiering/internal/points"
 	rules     = "controllerd/internal/rules"
-	turns     = "services/lib/fairqueue"
+	turns     = "services/quota/fairqueue"
 	acls      = "services/e2e/acl"
 )
 
@@ -289,7 +289,7 @@ func mutants() []mutant {
 		},
 		{
 			name:  "new-authorizer-is-ignored",
-			file:  "services/lib/authorizer/cluster.go",
+			file:  "services/access/authorizer/cluster.go",
 			old:   "last == nil || last.offset != image.Offset()",
 			new:   "last == nil",
 			tests: []selection{{"gateway", "UnderAnOpenConnection"}},

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/simulation"
 )
 

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 const (
-	// A node probes the others, and reports them, as services/lib/peerwatch does.
+	// A node probes the others, and reports them, as services/rpc/peerwatch does.
 	probeInterval = time.Second
 	maxUnanswered = 5
 	// maxOutage is how long a broken link may keep a partition from taking writes.

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // relay models the object store and the tiering instances in front of it. Which references a leader hands to its followers, and

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func TestDigestsAreOfWhatACommittedReaderGets(t *testing.T) {

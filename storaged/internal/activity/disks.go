@@ -3,7 +3,7 @@ package activity
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func (m *Monitor) hungDisks(context.Context, report.Query) (out report.Result[report.HungDisk]) {

@@ -1,6 +1,6 @@
 package activity
 
-import "chancery.example/chancery.git/services/kafka/report"
+import "chancery.example/chancery.git/services/extensions/report"
 
 // InstanceLoad describes the node's disks and followers. It waits for no replica, since it is asked when they are slow.
 func (m *Monitor) InstanceLoad() report.InstanceLoad {

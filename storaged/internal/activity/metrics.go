@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 const maxLateSeries = 100

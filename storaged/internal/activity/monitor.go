@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/topictraffic"
+	"chancery.example/chancery.git/services/cluster/topictraffic"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 )
 
 func (m *Monitor) refusals(_ context.Context, q report.Query) (out report.Result[report.Refusal]) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func (m *Monitor) tierWaits(_ context.Context, q report.Query) report.Result[report.TierWait] {

@@ -1,8 +1,8 @@
 package activity
 
 import (
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/topictraffic"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/topictraffic"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func (m *Monitor) truncations(_ context.Context, q report.Query) (out report.Result[report.Truncation]) {

@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // model is a log whose records are dated by their offset, ten seconds apart.

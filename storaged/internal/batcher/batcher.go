@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/backoff"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/backoff"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 var retryBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: time.Second}

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/balance"
-	"chancery.example/chancery.git/services/lib/pacer"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/quota/pacer"
 )
 
 const (

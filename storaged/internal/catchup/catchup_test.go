@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/balance"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (

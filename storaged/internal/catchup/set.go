@@ -4,10 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/balance"
-	"chancery.example/chancery.git/services/lib/pacer"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/quota/pacer"
 )
 
 // sampleInterval is the least time between two appends whose latency is measured, so that a busy node hardly pays for it.

@@ -4,7 +4,7 @@ import (
 	"io/fs"
 	"os"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // FS returns the ledger's file system, through which all changes to logs must go.

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // Interval is how often Measure should be called.

@@ -12,8 +12,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const acme tenant.Prefix = "_t4k3x9q-"

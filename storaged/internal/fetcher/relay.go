@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/services/base/backoff"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/backoff"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // round dispatches one fetch response to its partitions.

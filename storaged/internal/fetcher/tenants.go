@@ -4,8 +4,8 @@ import (
 	"maps"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // A worker has one fetch in flight, so each of its partitions waits for the records of all others. Gateways keep that wait short

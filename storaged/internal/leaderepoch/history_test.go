@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 func TestEpochsThatContradict(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 	"syscall"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/vfs/memfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func unpaced(int) error { return nil }

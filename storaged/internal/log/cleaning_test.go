@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 // dropped runs a cleaning that keeps only some batches, in the place of the first n segments.

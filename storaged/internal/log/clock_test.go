@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clustertime"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 )
 
 // The records have no timestamps, and the clock that dates their file is a year behind.

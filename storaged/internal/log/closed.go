@@ -6,8 +6,8 @@ import (
 	"io"
 	"os"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // TierSegment is a segment as tiering sees it.

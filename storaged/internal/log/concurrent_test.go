@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/fdbudget"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/fdbudget"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 // TestReadersBesideTheWriter reads in every way while the log grows, rolls, is cut and loses its oldest segments.

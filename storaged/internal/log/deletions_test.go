@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func (f *fixture) retain(now time.Time) {

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // directory is a partition's directory, and knows whether it may still be written to. It is safe for concurrent use.

@@ -6,10 +6,10 @@ import (
 	"os"
 	"path/filepath"
 
+	"chancery.example/chancery.git/services/base/saturate"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // Flush syncs the log and advances the recovery point to its end. It is safe for concurrent use; concurrent appends are not

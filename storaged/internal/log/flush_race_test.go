@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // beforeOpen does something before a file is opened.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/base/saturate"
 )
 
 func TestFileDeleteDelayForever(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
 
 	"google.golang.org/grpc/mem"
 )

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sort"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // kafkaDir is a log directory that Apache Kafka 4.4.0 has written: batches of all codecs, transactions (one still open), a

@@ -3,8 +3,8 @@ package log
 import (
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // keptBytes is the part of a segment that a checked read may return, in a borrowed buffer. It only saves reading that part a second

@@ -3,7 +3,7 @@ package log
 import (
 	"path/filepath"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 

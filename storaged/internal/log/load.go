@@ -9,8 +9,8 @@ import (
 	"os"
 	"slices"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 

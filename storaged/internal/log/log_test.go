@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // lostMarkerName is an empty file in the directory of a log that replaces a lost one. Kafka ignores it.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/vfs/memfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
 )
 
 // FuzzAppendMirrored: whatever a source sends is refused whole, or is in the log after a crash, with the same end and epochs.

@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

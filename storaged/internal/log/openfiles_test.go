@@ -8,11 +8,11 @@ import (
 	"syscall"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/fdbudget"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/fdbudget"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func budgetOf(limit int) *fdbudget.Budget { return fdbudget.New(limit, slog.New(slog.DiscardHandler)) }

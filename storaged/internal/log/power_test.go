@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/base/vfs/memfs"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
 )
 
 // TestPowerLossAfterTruncation: what a log has cut off may be back after a power loss, as its end. It must never lie between what

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs/memfs"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

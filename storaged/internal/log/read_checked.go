@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Age must be called about once a second. Reads are checked from the second call after their records were written, which spares

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // readCounter counts the reads of all its files.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // afterOpen runs a function once, just after a segment is opened.

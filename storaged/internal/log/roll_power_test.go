@@ -7,9 +7,9 @@ import (
 	"google.golang.org/grpc/mem"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs/memfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

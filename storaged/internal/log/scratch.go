@@ -4,7 +4,7 @@ import (
 	"errors"
 	"os"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // scratchName has a suffix by which both this package and Kafka remove the file after a crash.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/base/vfs/memfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/vfs"
-	"chancery.example/chancery.git/services/lib/vfs/memfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 var errPower = errors.New("no power")

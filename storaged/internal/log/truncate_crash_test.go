@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 )
 
 // failAfter lets the disk fail after some steps of an action, and reports whether those were enough.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )

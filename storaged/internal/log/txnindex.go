@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

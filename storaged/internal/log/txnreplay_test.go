@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func neverRollsByAge(o *Options) { o.Config.SegmentMs = math.MaxInt64 }

@@ -3,7 +3,7 @@ package log
 import (
 	"os"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // unflushedSuffix names an empty file that exists from a segment's roll until its flush. A roll does not wait for the disk, so a power

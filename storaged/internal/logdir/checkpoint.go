@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/stall"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // eachFlip runs a check with each bit of a file flipped in turn.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/storaged/internal/stall"
 )
 

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }

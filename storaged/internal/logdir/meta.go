@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/stall"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/vfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 

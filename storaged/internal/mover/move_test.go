@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 

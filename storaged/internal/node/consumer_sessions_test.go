@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func TestAResultSaysWhenItWasRead(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func TestAReplacedLeaderCommitsNothingAndLogsWhatIsLost(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func followerRead(topic uuid.UUID, offset int64, maxWaitMs int32) *storage.FetchRequest {

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // aheadOfFollower returns a cluster whose node 1 has acknowledged a record with acks=1 that node 2 cannot fetch.

@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/base/vfs/vfstest"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
-	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 // hangingDisk is one of two log directories of node 1.

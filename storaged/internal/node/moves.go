@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // loggedMoveFailures is how many failures of one request are logged at once. The response has them all.

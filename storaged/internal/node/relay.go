@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // A batch that arrives as a reference is held, with everything behind it in its partition, until the relay has returned its bytes.

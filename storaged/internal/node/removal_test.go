@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func TestAWaitingAppendLearnsWhyItsReplicaWasRemoved(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/storaged/internal/share"
 )
 

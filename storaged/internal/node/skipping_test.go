@@ -6,8 +6,8 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func TestEveryEmptyReplicaSkipsWhatIsConfirmed(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/storaged/internal/batcher"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )

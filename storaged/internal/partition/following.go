@@ -1,6 +1,6 @@
 package partition
 
-import "chancery.example/chancery.git/services/lib/storage"
+import "chancery.example/chancery.git/services/cluster/storage"
 
 // FollowsIn reports whether the replica is a follower in this leader epoch. Responses from other epochs are stale.
 func (p *Partition) FollowsIn(leaderEpoch int32) bool {

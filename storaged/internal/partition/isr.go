@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // inMaximalISR reports whether a replica is in the ISR or on its way into it.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // follower is what a leader knows about another replica.

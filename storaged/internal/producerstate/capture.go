@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // A large snapshot is written beside the appends that follow it, without a copy of the state. BeginSnapshot only notes the list of

@@ -1,8 +1,8 @@
 package reconcile
 
 import (
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Stray is what a node knows about a replica on its disk that is not assigned to it. That the metadata lacks the replica is no reason

@@ -13,11 +13,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
 )
 
 // fakeController answers as a script says.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // waitingAck is an append that waits for the high watermark to reach an offset.

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // AppendOp is an append request in progress: it collects the outcomes of its partitions, in whatever order they come, and

@@ -1,6 +1,6 @@
 package replica
 
-import "chancery.example/chancery.git/services/lib/clients/transactionclient"
+import "chancery.example/chancery.git/services/rpc/transactionclient"
 
 // gather batches the transaction coordinator queries of one request's partitions. Each partition reports once whether it has a
 // query. It is guarded by its AppendOp's mutex; a nil gather collects nothing.

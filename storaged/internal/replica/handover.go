@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // handover keeps a planned change of leader from losing what was acknowledged with acks=1. The loop owns all of it but heeded.

@@ -3,8 +3,8 @@ package replica
 import (
 	"sync"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // comparisons are what a mirror's leader has found out about its followers' logs.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // outcomes records how appends were answered, by a name.

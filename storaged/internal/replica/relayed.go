@@ -5,8 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // A leader remembers at most this many references for one partition, and for all. One takes about 100 bytes.

@@ -3,9 +3,9 @@ package replica
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ReportLog describes the log for the controller, and reports whether the controller needs to know: to choose a leader, to stop

@@ -3,7 +3,7 @@ package replica
 import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/rpc/transactionclient"
 )
 
 // addingVersion is the first version of Produce that adds its partitions to the transaction (KIP-890, transaction version 2).

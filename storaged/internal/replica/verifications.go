@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // verificationKept is how long a failed verification is kept for the producer's retry.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // Listener is notified when a replica changes. It must not block or call the replica.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/heartbeat"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"

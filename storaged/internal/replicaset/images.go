@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 )
 

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"sync"
 
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 

@@ -3,8 +3,8 @@ package replicaset
 import (
 	"time"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // quotas are the bounds on copying: what leaders here give to followers that are not in sync (leader.replication.throttled.rate),

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"chancery.example/chancery.git/services/kafka/recovery"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/recovery"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 )

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 // This file decides which local segments of a tiered replica may go. A segment is due when it is past local retention and tiering has

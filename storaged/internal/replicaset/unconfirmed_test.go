@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 func TestHowFarDueSegmentsMayGo(t *testing.T) {

@@ -3,7 +3,7 @@ package share
 import (
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 

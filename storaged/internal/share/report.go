@@ -3,7 +3,7 @@ package share
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Queue is this node's part of report.Queue. It loads no share-partition, because that would fix a new group's start offset.

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/mem"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Records below the local log are read from tiering one chunk at a time, and locked only once they are here. A slow object store

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/sharestate"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Range is a range of offsets with one delivery count.

@@ -6,8 +6,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/kafka/sharestate"
-	"chancery.example/chancery.git/services/lib/backoff"
 )
 
 // record is the model's view of one offset.

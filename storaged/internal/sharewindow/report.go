@@ -3,7 +3,7 @@ package sharewindow
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/sharestate"
 )
 

@@ -13,8 +13,8 @@ import (
 	"sort"
 	"time"
 
+	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/kafka/sharestate"
-	"chancery.example/chancery.git/services/lib/backoff"
 )
 
 const (

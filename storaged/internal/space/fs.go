@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // retryInterval is how often a write that waits for space is repeated.

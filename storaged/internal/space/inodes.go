@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 const (

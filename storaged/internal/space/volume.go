@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // Level is how full a volume is. Each level includes the restrictions of those before it.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // A blocked system call holds a thread, and the runtime ends a process that has 10,000. Beyond freeThreads, changes to a directory

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/base/backoff"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // marginBytes keeps write-back clear of a segment's end. On some devices, an append waits while its page is being written.

@@ -3,7 +3,7 @@ package checks
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // Collect has no series for each partition, because an emptied bucket affects them all.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 const (

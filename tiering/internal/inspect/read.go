@@ -11,8 +11,8 @@ import (
 	"hash/crc32"
 	"io"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 )

@@ -3,9 +3,9 @@ package instance
 import (
 	"testing"
 
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // The limits of the remote tier are those of the properties, until the cluster has others, or the node itself.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )
 

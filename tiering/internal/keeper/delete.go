@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/owner"
 	"chancery.example/chancery.git/tiering/internal/remotestate"

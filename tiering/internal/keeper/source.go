@@ -10,7 +10,7 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/lib/statemachine/shards"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )

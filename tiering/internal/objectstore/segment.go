@@ -3,9 +3,9 @@ package objectstore
 import (
 	"io"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // BlockBytes is the size of the blocks whose checksums a storage node sends with a segment.

@@ -1,7 +1,7 @@
 package passes
 
 import (
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // Collect reports the counters of the topics, and the use of the slots.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 )
 

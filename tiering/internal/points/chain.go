@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/coordinatorclient"
 )
 
 // logLease is how long storage nodes hold logs for a writer that has died.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 // holdingNode begins each hold, whatever its caller gets to hear.

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/backup"
 )
 
 // samplePoints returns a point, and one that differs from it in every way.

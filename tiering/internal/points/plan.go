@@ -6,8 +6,8 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // rules are what the plans for a topic's logs depend on beside the logs.

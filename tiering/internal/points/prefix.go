@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/clustersettings"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Instances have different prefixes while rsm.config.prefix is being changed. The points that the cluster reports are those of the

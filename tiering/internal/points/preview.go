@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 const (

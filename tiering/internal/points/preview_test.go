@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // interruptingMetadata has no topics, and lets something happen while it is read.

@@ -11,13 +11,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/recovery"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/recovery"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

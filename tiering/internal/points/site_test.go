@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"

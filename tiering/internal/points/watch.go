@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -4,11 +4,11 @@ import (
 	"context"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/stopwatch"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/stopwatch"
-	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 )

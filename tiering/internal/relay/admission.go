@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/base/backoff"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clustertime"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/clustertime"
+	"chancery.example/chancery.git/services/cluster/storage"
 )
 
 func TestOnlyTheOwnerDeletesOldObjects(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 type metrics struct {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // Command is a request to a shard: Write, Get, List, LastClaim, AllClaims, Removed, Rewrite or Trim.

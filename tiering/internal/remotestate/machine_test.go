@@ -9,12 +9,12 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 var here = kafka.TopicIDPartition{TopicID: uuid.UUID{1}, Partition: 2}

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // A rewrite repeats all that the shard knew at one offset, after which the log can be trimmed to that offset or to any before it.

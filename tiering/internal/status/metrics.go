@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/topictraffic"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/topictraffic"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

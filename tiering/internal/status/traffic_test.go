@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
 // Cluster is what the operator writes into ClusterFile.

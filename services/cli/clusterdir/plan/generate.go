@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"regexp"
 
-	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/mtls/certs"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/access/mtls/certs"
 )
 
 const (

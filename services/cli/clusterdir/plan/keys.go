@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/mtls/certs"
+	"chancery.example/chancery.git/services/access/mtls/certs"
 )
 
 const (

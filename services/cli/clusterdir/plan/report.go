@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/shell"
+	"chancery.example/chancery.git/services/base/shell"
+	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 func (p *planner) report() string {

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 

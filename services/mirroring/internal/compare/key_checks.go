@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/mirroring/internal/jobs"
 )

@@ -8,8 +8,8 @@ import (
 	"math"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Two logs that are compacted at different times have different records, and must still restore the same keys and values. They do if

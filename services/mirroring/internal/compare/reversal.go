@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // reversal decides what an old primary keeps of a partition, and what it copies again.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func TestReversal(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/extensions/mirror"
 )
 
 // changes are what the link's partitions ask of the controller. One request is under way at a time.

@@ -3,9 +3,9 @@ package copier
 import (
 	"context"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // topicFigures are the sums over the partitions of a topic that this instance owns.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // inspect calls look in the goroutine of each link, one after the other, and returns what it has found. It fails if the context

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
 // onlyThere is the reason for an ACL that a primary does not take from its standby.

@@ -3,10 +3,10 @@ package plan
 import (
 	"maps"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // FollowedConfigs give the data its meaning. Their effective values are copied, because the defaults of two clusters differ.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 )
 
 func TestAnArchiveInheritsNoLimit(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Described are a resource's configs at the source.

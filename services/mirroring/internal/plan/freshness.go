@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Freshness knows how old each group's offsets here are.

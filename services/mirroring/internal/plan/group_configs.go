@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // GroupConfig is one config of a group.

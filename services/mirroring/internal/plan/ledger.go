@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 )
 
 // maxKeyBytes is the longest key that mirror.Remember takes.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
 // Fence is how far the source's writes to a topic are stopped.

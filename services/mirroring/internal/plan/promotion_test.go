@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
 // still observes a fenced source that stands still, and a complete copy.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // defaultName is what a selection must match for the default user or client id.

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // This file decides which of two clusters that mirror each other is the primary. During a trial failover each has running mirrors

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // In a story, "W+a" makes the topic a a mirror in the west, and "W-a" ends that mirror. With "W!a" its source is deleted. "E" is for the east.

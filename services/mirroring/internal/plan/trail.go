@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
 // UnknownEnd stands for an end offset that could not be read. No log reaches it.

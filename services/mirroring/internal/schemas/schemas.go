@@ -14,15 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/schema"
-	"chancery.example/chancery.git/services/kafka/schema/registry"
-	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
+	"chancery.example/chancery.git/services/schema"
+	"chancery.example/chancery.git/services/schema/registry"
 )
 
 const (

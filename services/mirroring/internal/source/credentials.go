@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"chancery.example/chancery.git/services/lib/clientconfig"
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/access/clientconfig"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 // ErrReopen means that a client must be closed and opened again.

@@ -3,9 +3,9 @@ package source
 import (
 	"github.com/zeebo/xxh3"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Instances are the ids of the mirroring instances that can be given work. All that have the same image choose the same owners, and

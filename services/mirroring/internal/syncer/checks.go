@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/jobs"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 const (

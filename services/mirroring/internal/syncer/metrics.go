@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 

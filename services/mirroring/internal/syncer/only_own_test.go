@@ -3,7 +3,7 @@ package syncer
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 

@@ -5,9 +5,9 @@ import (
 	"context"
 	"maps"
 
-	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // Provide adds the reports about links.

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // Config limits a reader's resources. DefaultConfig suits most uses.

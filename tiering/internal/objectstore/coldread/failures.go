@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -3,7 +3,7 @@ package coldread
 import (
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 // metrics is what a reader counts.

@@ -1,7 +1,7 @@
 package coldread
 
 import (
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

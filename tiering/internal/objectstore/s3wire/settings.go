@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
-	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 

@@ -3,8 +3,8 @@ package segmentobject
 import (
 	"encoding/binary"
 
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/base/backoff"
 )
 
 // breakerFailures in a row say that the store is unavailable.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )

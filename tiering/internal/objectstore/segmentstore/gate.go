@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/base/ratelimit"
 )
 
 // gate bounds how many requests are in flight. A store that throttles halves the bound, and each success raises it a

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 

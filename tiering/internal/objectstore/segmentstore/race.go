@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // A read that trickles never hits the stall timeout, but may hold its readers for minutes. So it is raced: a second request asks

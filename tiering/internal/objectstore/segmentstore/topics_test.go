@@ -3,7 +3,7 @@ package segmentstore
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/base/telemetry"
 )
 
 func TestTopicsAreChargedUntilTheyAreDropped(t *testing.T) {

@@ -1,0 +1,62 @@
+package authorizer
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// onCluster fails the whole request unless the client has a right on the cluster.
+func (a *Access) onCluster(q kmsg.Request, op acl.Operation) Verdict {
+	if code := a.cluster(op); code != errcode.None {
+		return Verdict{Response: api.ErrorResponse(q, code.Errorf("%s needs %s permission on the cluster.", a.spec.Name, op))}
+	}
+	return Verdict{}
+}
+
+// describeCluster is open on gateways, where clients bootstrap with it; only administrators talk to controllers.
+func (a *Access) describeCluster(q *kmsg.DescribeClusterRequest) Verdict {
+	var v Verdict
+	if a.client.On == api.Controller {
+		v = a.onCluster(q, acl.Alter)
+	}
+	return amending(v, func(r *kmsg.DescribeClusterResponse) {
+		a.operations(&r.ClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
+	})
+}
+
+// config checks a config resource. Everything but topics and groups belongs to the cluster.
+func (a *Access) config(kind kmsg.ConfigResourceType, name string) error {
+	switch metadata.ResourceType(kind) {
+	case metadata.ResourceTopic:
+		return a.topic(name).WithMessage()
+	case metadata.ResourceGroup:
+		return a.group(name).WithMessage()
+	default:
+		return a.cluster(a.spec.Needs.Cluster).WithMessage()
+	}
+}
+
+func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Verdict {
+	return each(q, &q.Resources, describeConfigsResults, func(r kmsg.DescribeConfigsRequestResource) error {
+		return a.config(r.ResourceType, r.ResourceName)
+	})
+}
+
+func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Verdict {
+	return each(q, &q.Resources, alterConfigsResults, func(r kmsg.AlterConfigsRequestResource) error {
+		return a.config(r.ResourceType, r.ResourceName)
+	})
+}
+
+func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest) Verdict {
+	if metadata.OwnChange(q).Own().Prefixed && a.client.On != api.Controller {
+		return Verdict{} // The rights depend on each change's action, so the gateway's handler checks them.
+	}
+	return each(q, &q.Resources, incrementalAlterConfigsResults, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
+		return a.config(r.ResourceType, r.ResourceName)
+	})
+}

@@ -1,0 +1,94 @@
+package listener
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/access/oauth"
+	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/sasl"
+)
+
+// Stats are the counters of one listener.
+type Stats struct {
+	Open, Accepted, Delayed, Refused atomic.Int64
+	// Authentications counts connections that completed TLS and SASL, as far as the listener has them.
+	Authentications, FailedAuthentications     atomic.Int64
+	Reauthentications, FailedReauthentications atomic.Int64
+	ExpiredSessions                            atomic.Int64
+}
+
+// listener is the checked settings of one listener name.
+type listener struct {
+	name     string
+	stats    Stats
+	refusals ratelimit.Log
+
+	sendBufferBytes, receiveBufferBytes int
+	proxies                             Proxies
+	loginTimeout, failureDelay          time.Duration
+	maxLoginFrameBytes                  int
+
+	// tls, mechanisms and oauth are nil if the listener does not use them.
+	tls        *tlsServer
+	mechanisms []sasl.Mechanism
+	oauth      *oauth.Validator
+	// scramAccounts has the user lookup of each SCRAM mechanism.
+	scramAccounts  map[string]sasl.Accounts
+	plainPasswords map[string]string
+	groupsClaim    string
+	forTenants     bool
+}
+
+func newListener(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix, accounts *accounts) (l *listener, err error) {
+	own := node.ForListener(e.Name, "")
+	l = &listener{
+		name:               e.Name,
+		scramAccounts:      map[string]sasl.Accounts{},
+		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
+		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),
+		loginTimeout:       own.Duration("connection.authentication.timeout.ms"),
+		failureDelay:       own.Duration("connection.failed.authentication.delay.ms"),
+		maxLoginFrameBytes: own.Int("sasl.server.max.receive.size"),
+	}
+	if l.proxies, err = parseNetworks(own.List(proxySourcesKey)); err != nil {
+		return nil, fmt.Errorf("%s: %w", proxySourcesKey, err)
+	}
+	if e.Protocol == Plaintext {
+		return l, nil
+	}
+	if err := refusePlugins(own, "principal.builder.class", "ssl.engine.factory.class"); err != nil {
+		return nil, err
+	}
+	if e.Protocol != SASLPlaintext {
+		if l.tls, err = newTLSServer(own, e, prefix); err != nil {
+			return nil, err
+		}
+	}
+	if e.Protocol != SSL {
+		err = l.enableMechanisms(node, accounts)
+	}
+	return l, err
+}
+
+// socketBufferBytes ignores Kafka's default of 100 KiB: setting any size turns off the kernel's automatic tuning.
+func socketBufferBytes(node *configdef.Node, key string) int {
+	if !node.IsSet(key) {
+		return -1
+	}
+	return node.Int(key)
+}
+
+// refusePlugins fails for Java classes other than Kafka's own. Ignoring one would silently change who can log in, or as whom.
+func refusePlugins(node *configdef.Node, keys ...string) error {
+	for _, key := range keys {
+		if class := node.String(key); class != "" && !strings.HasPrefix(class, "org.apache.kafka.common.security.") {
+			return fmt.Errorf("%s: cannot load the Java class %s; remove the setting to use the built-in behavior", key, class)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package naming
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/quota/clientquota"
+)
+
+// storedACL returns a client's rule as the image has it.
+func (s *Scope) storedACL(b acl.Binding) acl.Binding {
+	b.Principal = s.prefix.AddToPrincipal(b.Principal)
+	return b
+}
+
+// resourceKey is the name of a resource in the rules of one tenant, or of the operator.
+type resourceKey struct {
+	owner tenant.Prefix
+	name  string
+}
+
+func resourceKeyOf(stored acl.Binding) resourceKey {
+	return resourceKey{tenant.PrefixOfPrincipal(stored.Principal), stored.Name}
+}
+
+// findLiteralResources returns the rules whose resources look like a tenant's.
+func findLiteralResources(image metadata.Reader) map[resourceKey][]acl.Binding {
+	all := map[resourceKey][]acl.Binding{}
+	for r := range image.ACLs() {
+		if b := acl.FromRecord(r); looksLikeTenants(b.Name) || looksLikeTenants(clientquota.User(b.Name)) {
+			all[resourceKeyOf(b)] = append(all[resourceKeyOf(b)], b)
+		}
+	}
+	return all
+}
+
+// maxComparisons bounds the time of a request with many filters for a name that many rules have.
+const maxComparisons = 1_000_000
+
+// onSameName returns the stored rules of the same owner that have the name of a rule's resource literally.
+func (x *Exchange) onSameName(b acl.Binding) []acl.Binding {
+	rules := x.literalResources()[resourceKeyOf(x.storedACL(b))]
+	x.comparisons += len(rules)
+	if x.comparisons > maxComparisons {
+		x.refuse(errcode.InvalidRequest.Errorf("The names need more than %d comparisons. Send fewer in one request.", maxComparisons))
+		return nil
+	}
+	return rules
+}
+
+// resolveResource resolves the resource of a rule whose principal is resolved.
+func (s *Scope) resolveResource(b acl.Binding) (_ acl.Binding, err error) {
+	b.Name, err = s.keeping(inUsers).Resource(b.Type, b.Name)
+	if err != nil || s.prefix != "" {
+		return b, err
+	}
+	b = tenantname.WithinTenant(b)
+	return b, tenantname.CheckACL(b)
+}
+
+// mayBeLiteral reports whether a rule is about a group or a transactional id, which can really be called @acme/app.
+func mayBeLiteral(b acl.Binding) bool {
+	return b.Type != acl.Topic && tenantname.TenantIn(b.Name) != ""
+}
+
+func (x *Exchange) createACLs(q *kmsg.CreateACLsRequest) {
+	for i := range q.Creations {
+		c := &q.Creations[i]
+		b := acl.Binding{
+			Pattern:   acl.Pattern{Type: c.ResourceType, Name: c.ResourceName, PatternType: c.ResourcePatternType},
+			Principal: c.Principal, Host: c.Host, Operation: c.Operation, Permission: c.PermissionType,
+		}
+		if x.image.ACLIndex().Contains(x.storedACL(b)) {
+			continue // A script that runs again changes nothing.
+		}
+		x.refuse(x.checkUnambiguous(inPrincipals, clientquota.User(b.Principal)))
+		var err error
+		b.Principal, err = x.keeping(inPrincipals).Principal(b.Principal)
+		x.refuse(err)
+		meant, err := x.resolveResource(b)
+		if meant == b || !mayBeLiteral(b) || !slices.ContainsFunc(x.onSameName(b), mayBeLiteral) {
+			b = meant
+			x.refuse(err)
+		}
+		c.Principal = b.Principal
+		c.ResourceName, c.ResourcePatternType = b.Name, b.PatternType
+	}
+}
+
+// resolveFilter leaves a name that cannot be resolved, since no rule has it.
+func (x *Exchange) resolveFilter(f *acl.Filter) {
+	b := acl.Binding{Principal: acl.Everyone}
+	if f.Principal != nil {
+		b.Principal, _ = x.keeping(inPrincipals).Principal(*f.Principal)
+		f.Principal = &b.Principal
+	}
+	if f.ResourceName == nil {
+		return
+	}
+	b.Pattern = acl.Pattern{Type: f.ResourceType, Name: *f.ResourceName, PatternType: f.ResourcePatternType}
+	matches := func(stored acl.Binding) bool {
+		stored.Principal = x.prefix.CutFromPrincipal(stored.Principal)
+		return f.Matches(&stored)
+	}
+	if meant, _ := x.resolveResource(b); meant != b && !slices.ContainsFunc(x.onSameName(b), matches) {
+		f.ResourceName, f.ResourcePatternType = &meant.Name, meant.PatternType
+	}
+}
+
+func (x *Exchange) deleteACLs(q *kmsg.DeleteACLsRequest) {
+	for i := range q.Filters {
+		x.resolveFilter((*acl.Filter)(&q.Filters[i]))
+	}
+}
+
+func (x *Exchange) describeACLs(q *kmsg.DescribeACLsRequest) {
+	written := q.Principal
+	f := acl.Filter{
+		ResourceType: q.ResourceType, ResourceName: q.ResourceName, ResourcePatternType: q.ResourcePatternType,
+		Principal: q.Principal, Host: q.Host, Operation: q.Operation, PermissionType: q.PermissionType,
+	}
+	x.resolveFilter(&f)
+	q.Principal = f.Principal
+	q.ResourceName, q.ResourcePatternType = f.ResourceName, f.ResourcePatternType
+	if written == nil {
+		return
+	}
+	x.restore = func(resp kmsg.Response) {
+		for _, resource := range resp.(*kmsg.DescribeACLsResponse).Resources {
+			for i := range resource.ACLs {
+				resource.ACLs[i].Principal = *written
+			}
+		}
+	}
+}

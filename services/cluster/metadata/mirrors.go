@@ -1,0 +1,93 @@
+package metadata
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// MinRandomProducerID is below the producer ids of a cluster that counts from a random base, and above those of any other.
+const MinRandomProducerID = 1 << 51
+
+// Mirrors are the links to other clusters and the states of their topics. They are immutable, and nil in a cluster without any.
+// Images share them until they change, and also each link and topic that has not changed.
+type Mirrors struct {
+	links  map[string]*mirror.Link
+	topics map[uuid.UUID]*mirror.Topic
+}
+
+// Mirrors implements Reader.
+func (i *Image) Mirrors() *Mirrors { return i.mirrors }
+
+// Link returns a link, or nil.
+func (m *Mirrors) Link(name string) *mirror.Link {
+	if m == nil {
+		return nil
+	}
+	return m.links[name]
+}
+
+// Links returns the links in the order of their names.
+func (m *Mirrors) Links() []*mirror.Link {
+	if m == nil {
+		return nil
+	}
+	return slices.SortedFunc(maps.Values(m.links), func(a, b *mirror.Link) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// Topic returns a topic's state, or nil.
+func (m *Mirrors) Topic(id uuid.UUID) *mirror.Topic {
+	if m == nil {
+		return nil
+	}
+	return m.topics[id]
+}
+
+// Topics returns the states in no order. A topic that a controller of an older release has deleted keeps its state.
+func (m *Mirrors) Topics() iter.Seq2[uuid.UUID, *mirror.Topic] {
+	if m == nil {
+		m = new(Mirrors)
+	}
+	return maps.All(m.topics)
+}
+
+// parseMirrors brings the next image's mirrors up to date.
+func (d *Delta) parseMirrors() {
+	var next *Mirrors
+	for r := range d.configs.touched {
+		if r.Type != ResourceMirror {
+			continue
+		}
+		if next == nil {
+			next = &Mirrors{links: map[string]*mirror.Link{}, topics: maps.Collect(d.base.mirrors.Topics())}
+			if d.base.mirrors != nil {
+				maps.Copy(next.links, d.base.mirrors.links)
+			}
+		}
+		configs := d.next.Config(r.Type, r.Name)
+		if name, ok := strings.CutPrefix(r.Name, mirror.LinkPrefix); ok {
+			setOrDelete(next.links, name, mirror.ParseLink(configs))
+		} else if id, err := uuid.Parse(strings.TrimPrefix(r.Name, mirror.TopicPrefix)); err == nil {
+			setOrDelete(next.topics, id, mirror.ParseTopic(configs))
+		}
+	}
+	if next == nil {
+		return
+	}
+	if len(next.links)+len(next.topics) == 0 {
+		next = nil
+	}
+	d.next.mirrors = next
+}
+
+func setOrDelete[K comparable, V any](m map[K]*V, key K, value *V) {
+	if value == nil {
+		delete(m, key)
+	} else {
+		m[key] = value
+	}
+}

@@ -1,0 +1,40 @@
+package metadata
+
+import (
+	"cmp"
+	"encoding/json"
+	"strconv"
+
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/recovery"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// RestoreStage returns how far the cluster's restore from the bucket is.
+func RestoreStage(image Reader) recovery.Stage {
+	return recovery.Stage(image.Config(ResourceRecovery, recovery.ClusterResource)[recovery.StageKey])
+}
+
+// ClusterRestore returns the restore that has made the cluster; it is zero for none.
+func ClusterRestore(image Reader) (c recovery.Cluster) {
+	_ = json.Unmarshal([]byte(image.Config(ResourceRecovery, recovery.ClusterResource)[recovery.ValueKey]), &c) // It stays zero.
+	return c
+}
+
+// ActiveLinks returns the links that may run. Those of a drill must not reach their sources.
+func ActiveLinks(image Reader) []*mirror.Link {
+	if RestoreStage(image).IsPending() {
+		return nil
+	}
+	return image.Mirrors().Links()
+}
+
+// IsPurged reports whether a topic was deleted before a purge of its name or its tenant. A deletion that is not on record is an old one,
+// or happened with the cluster's restore, if the topic is newer than the restored point.
+func IsPurged(image Reader, name string, id uuid.UUID) bool {
+	purges := image.Config(ResourceRecovery, recovery.PurgesResource)
+	purgedMs := max(purges[name], purges[string(tenant.PrefixOf(name))]) // The times have equally many digits.
+	return purgedMs != "" && image.Topic(id) == nil &&
+		cmp.Or(image.Config(ResourcePast, DeletedTopics)[id.String()], strconv.FormatInt(ClusterRestore(image).SinceMs, 10)) <= purgedMs
+}

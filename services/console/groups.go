@@ -1,0 +1,73 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+
+	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+func groups(r *request) (*page, error) {
+	result, err := report.Lag.Get(r.Context(), r.kafka, report.Query{Topics: r.Form["topic"]})
+	if err != nil {
+		return nil, err
+	}
+	type row = report.GroupLag
+	result.Rows = slices.DeleteFunc(result.Rows, func(g row) bool { return kafkaadmin.Unlisted(g.Group, r.FormValue("q")) })
+	rows := matching(r, result.Rows, func(g row) string { return g.Group + " " + g.State })
+	byName := byShownName(r, func(g row) string { return g.Group })
+	slices.SortFunc(rows, func(a, b row) int {
+		if lag := cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records)); lag != 0 {
+			return lag
+		}
+		return byName(a, b)
+	})
+	return &page{Template: "groups", Title: "Groups", Data: fields{"Result": result, "Table": paginate(r, rows, orders[row]{
+		"name":    byName,
+		"state":   by(func(g row) string { return g.State }),
+		"members": by(func(g row) int { return g.Members }),
+		"lag":     by(func(g row) int64 { return g.Records }),
+		"behind":  by(func(g row) float64 { return g.Seconds }),
+	})}}, nil
+}
+
+func group(r *request) (*page, error) {
+	name := groupName(r.PathValue("group"))
+	diagnosis := r.loadDiagnosis(sideTimeout, diagnose.Options{Groups: []string{name}})
+	history := loadReport(r, report.LagHistory, report.Query{Groups: []string{name}})
+	g, err := r.admin.Group(r.Context(), name)
+	if err != nil && g.Type == "" {
+		return nil, err
+	}
+	p := &page{Template: "group", Title: clip(r.shown(name), 300), Data: fields{"Group": g, "Err": err, "Diagnosis": diagnosis, "May": r.groupRights(name)}}
+	p.Data["Clients"] = lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID })
+	type row = kafkaadmin.GroupOffset
+	switch tab := r.FormValue("tab"); {
+	case tab == "members":
+		p.Data["Members"] = paginate(r, g.Members, nil)
+	case tab == "queue" && g.Type == kafkaadmin.ShareGroup:
+		r.addQueue(p, name)
+	default:
+		slices.SortStableFunc(g.Offsets, byShownName(r, func(o row) string { return o.Topic }))
+		p.Data["Offsets"] = paginate(r, g.Offsets, orders[row]{
+			"lag":    by(func(o row) float64 { return number(o.Lag) }),
+			"behind": by(func(o row) float64 { return number(o.LagSeconds) }),
+		})
+	}
+	r.loading.Wait()
+	p.Data["History"], p.Data["Plots"] = history, plotLag(history.Value.Rows, g, r.now)
+	return p, nil
+}
+
+func deleteGroup(r *request) (*page, error) {
+	name := groupName(r.PathValue("group"))
+	const consequence = "This deletes the group's offsets. Consumers that return start where their auto.offset.reset says."
+	cost := func() kafkaadmin.Cost { return r.admin.OffsetsCost(r.Context(), []string{name}) }
+	return r.confirmCost(confirmation{"Delete group", name, consequence, "delete", groupPath(name)}, cost, func() (*page, error) {
+		_, err := r.admin.DeleteGroups(r.Context(), name)
+		return r.done(err, "/groups", "Deleted group %s.", r.shown(name))
+	})
+}

@@ -1,0 +1,70 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+func mirrors(r *request) (*page, error) {
+	data := fields{}
+	if r.tenant == "" {
+		data["Links"] = loadReport(r, report.Links, report.Query{})
+	}
+	all, missing, err := r.admin.Mirrors(r.Context(), "")
+	if err != nil {
+		return nil, err
+	}
+	type row = *kafkaadmin.Mirror
+	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
+	slices.SortStableFunc(rows, byShownName(r, func(m row) string { return m.Name }))
+	data["Missing"], data["Count"] = missing, len(all)
+	data["Table"] = paginate(r, matching(r, rows, func(m row) string { return m.Name }), orders[row]{
+		"lag":    by(func(m row) float64 { return number(m.LagRecords) }),
+		"behind": by(func(m row) float64 { return number(m.LagSeconds) }),
+	})
+	return &page{Template: "mirrors", Title: "Mirrors", Data: data}, nil
+}
+
+func (r *request) mirror() (m *kafkaadmin.Mirror, missing []string, err error) {
+	found, missing, err := r.admin.Mirrors(r.Context(), "", r.PathValue("topic"))
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(found) == 0 {
+		return nil, nil, refuse(http.StatusNotFound, "Topic %.300q is not a mirror.", r.PathValue("topic"))
+	}
+	return &found[0], missing, nil
+}
+
+func mirrorPartitions(r *request) (*page, error) {
+	m, missing, err := r.mirror()
+	if err != nil {
+		return nil, err
+	}
+	type row = *report.Copy
+	rows := lists.Map(m.Copies, func(c report.Copy) row { return &c })
+	table := paginate(r, rows, orders[row]{"lag": by(row.LagRecords)})
+	return &page{Template: "mirror", Title: r.shown(m.Name), Data: fields{"Mirror": m, "Missing": missing, "Table": table, "May": r.topicRights(m.Name)}}, nil
+}
+
+// changeMirror serves the changes that can be taken back. Those that end a mirror belong to the commands, with their previews.
+func changeMirror(action mirror.Action, notice string) func(*request) (*page, error) {
+	return func(r *request) (*page, error) {
+		m, _, err := r.mirror()
+		if err == nil {
+			_, err = r.admin.ChangeMirrors(r.Context(), false, m.Change(action))
+		}
+		if err != nil {
+			return nil, err
+		}
+		return &page{redirect: mirrorPath(m.Name), Notice: notice}, nil
+	}
+}
+
+func mirrorPath(topic string) string { return "/mirrors/" + url.PathEscape(topic) }

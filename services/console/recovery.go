@@ -1,0 +1,108 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+func recoveryPoints(r *request) (*page, error) {
+	data := fields{}
+	result, err := report.Restorable.Get(r.Context(), r.kafka, report.Query{})
+	if err != nil && errcode.Of(err) != errcode.PolicyViolation { // That one says that points are off.
+		return nil, err
+	}
+	// Only the operator may see the state of the points.
+	if state, err := report.Recovery.Get(r.Context(), r.kafka, report.Query{}); err == nil && len(state.Rows) > 0 {
+		data["State"] = &state.Rows[0]
+		// Points refer to remote segments, which have a check of their own.
+		tiers := loadReport(r, report.Tiering, report.Query{})
+		r.loading.Wait()
+		data["Tiers"], data["Faulty"] = tiers, report.SummarizeChecks(tiers.Value.Rows).Faulty
+	}
+	type row = report.RestorableTopic
+	rows := matching(r, result.Rows, func(t row) string { return t.Topic })
+	slices.SortStableFunc(rows, byShownName(r, func(t row) string { return t.Topic }))
+	existing := lists.Filter(rows, func(t row) bool { return t.State == report.TopicExists })
+	deleted := lists.Filter(rows, func(t row) bool { return t.State != report.TopicExists })
+	slices.SortStableFunc(deleted, func(a, b row) int { return cmp.Or(cmp.Compare(b.State, a.State), b.To.Compare(a.To)) }) // Work in progress comes first.
+	rows = deleted
+	if r.FormValue("existing") != "" {
+		rows = existing
+	}
+	data["Off"], data["Result"], data["Table"] = err != nil, result, paginate(r, rows, nil)
+	data["Deleted"], data["Existing"], data["Orphans"] = len(deleted), len(existing), r.orphans(deleted...)
+	return &page{Template: "recovery", Title: "Recovery", Data: data}, nil
+}
+
+// orphans returns the ids of the deleted topics whose tenants are deleted too; none if the user may not list the tenants.
+func (r *request) orphans(topics ...report.RestorableTopic) map[string]bool {
+	ofTenants := lists.Filter(topics, func(t report.RestorableTopic) bool {
+		return t.State != report.TopicExists && tenant.PrefixOf(t.Topic) != ""
+	})
+	if r.tenant != "" || len(ofTenants) == 0 {
+		return nil
+	}
+	tenants, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{})
+	if err != nil {
+		return nil
+	}
+	exists := lists.Index(tenants.Rows, func(t report.Tenant) (tenant.Prefix, bool) { return tenant.Prefix(t.Configs[tenant.PrefixKey]), true })
+	return lists.Index(ofTenants, func(t report.RestorableTopic) (string, bool) { return t.TopicID, !exists[tenant.PrefixOf(t.Topic)] })
+}
+
+// pointTime has the milliseconds, without which the time would select the recovery point before.
+func pointTime(t time.Time) string { return t.UTC().Format(time.DateTime + ".000") }
+
+func (r *request) topicExists(name string) bool {
+	found, _ := r.admin.Topics(r.Context(), name) // The command says so too if the name is taken.
+	return len(found) > 0
+}
+
+// restoredName returns a free name for a topic that cannot have its old one.
+func (r *request) restoredName(old string) string {
+	name := old + "-restored"
+	for n := 2; r.topicExists(name); n++ {
+		name = fmt.Sprintf("%s-restored-%d", old, n)
+	}
+	return name
+}
+
+// restorableTopic selects by id too, because several deleted topics may have had one name.
+func restorableTopic(r *request) (*page, error) {
+	name := r.FormValue("name")
+	result, err := report.Restorable.Get(r.Context(), r.kafka, report.Query{Topics: []string{name}})
+	if err != nil {
+		return nil, err
+	}
+	t, found := lists.Find(result.Rows, func(t report.RestorableTopic) bool {
+		return t.TopicID == r.FormValue("id") && !t.To.IsZero() && t.State != report.TopicPurging
+	})
+	switch {
+	case !found && len(result.Missing) > 0:
+		return nil, refuse(http.StatusServiceUnavailable, "%s.", strings.Join(result.Missing, "; "))
+	case !found:
+		return nil, refuse(http.StatusNotFound, "No recovery point has this topic %.300q.", r.shown(name))
+	}
+	taken, orphan := r.topicExists(name), r.orphans(t)[t.TopicID]
+	// No topic's name needs quotes in a shell, but one may begin with a hyphen.
+	shown := r.shown(t.Topic)
+	command := "chancery topics restore --at " + t.To.UTC().Format("2006-01-02T15:04:05.000Z")
+	switch {
+	case orphan: // No new topic may have the prefix of a deleted tenant.
+		command += " --as=" + r.restoredName(tenant.PrefixOf(name).Cut(name))
+	case taken:
+		command += " --as=" + r.shown(r.restoredName(name))
+	}
+	return &page{Template: "restorable", Title: "Restore " + shown, Data: fields{
+		"Topic": t, "Taken": taken, "Orphan": orphan, "Preview": command + " -- " + shown, "Execute": command + " --execute -- " + shown,
+	}}, nil
+}

@@ -1,0 +1,121 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// builtInRegistry acts as the user, and so shares no cache with others. It returns nil if the registry is off.
+func (r *request) builtInRegistry() *browse.Registry {
+	if r.console.deps.Registry == nil {
+		return nil
+	}
+	transport := r.console.deps.Registry(r.site.kafka, r.origin, r.principal, r.groups)
+	if transport == nil {
+		return nil
+	}
+	registry, _ := browse.NewRegistry(browse.RegistryConfig{URL: "http://this-gateway", Transport: transport, BuiltIn: r.tenant == ""}) // It is valid.
+	return registry
+}
+
+// registry returns the one that has a topic's schemas. For the operator, that is the one of the topic's tenant.
+func (r *request) registry(topic string) *browse.Registry {
+	var shared report.Result[string]
+	if r.tenant != "" {
+		var err error
+		if shared, err = report.SharedTopics.Get(r.Context(), r.kafka, report.Query{}); err != nil {
+			return nil // The tenant's own schemas would decode a shared topic wrongly.
+		}
+	}
+	owner := r.tenant
+	if prefix := tenant.PrefixOf(topic); owner == "" && prefix != "" {
+		t := r.console.deps.TenantOf(prefix)
+		if t == nil {
+			return nil
+		}
+		owner = t.Name
+	}
+	if configured := r.console.registries.of(owner, r.now); configured != nil && !slices.Contains(shared.Rows, topic) {
+		return configured
+	}
+	registry := r.builtInRegistry()
+	if registry != nil {
+		registry.AddShares(shared.Rows)
+	}
+	return registry
+}
+
+// subjects lists only the built-in registry. A configured one is read with the gateway's credentials, which know nothing of the user.
+func subjects(r *request) (*page, error) {
+	p, registry := &page{Template: "subjects", Title: "Schemas", Data: fields{}}, r.builtInRegistry()
+	if registry == nil {
+		return p, nil
+	}
+	all, err := registry.Subjects(r.Context())
+	rows := matching(r, all, func(v browse.Version) string { return v.Subject + " " + string(v.Format) })
+	p.Data["Count"], p.Data["Table"] = len(all), paginate(r, rows, orders[browse.Version]{
+		"version": by(func(v browse.Version) int { return v.Version }), "id": by(func(v browse.Version) int { return v.ID }),
+	})
+	return p, err
+}
+
+func subjectPath(name string) string {
+	return "/schemas/subject?" + url.Values{"name": {name}}.Encode()
+}
+
+// subject shows a version with its differences from another, by default the one before it.
+func subject(r *request) (*page, error) {
+	ctx, name, registry := r.Context(), r.FormValue("name"), r.builtInRegistry()
+	number, numberErr := integer("The version", r.FormValue("version"), 1, math.MaxInt32)
+	from, fromErr := integer("The version to compare with", r.FormValue("from"), 1, math.MaxInt32)
+	if registry == nil || name == "" {
+		return notFound(r)
+	} else if err := errors.Join(numberErr, fromErr); err != nil {
+		return nil, err
+	}
+	shown, err := registry.Version(ctx, name, cmp.Or(int(number), browse.Latest))
+	if err != nil {
+		return nil, err
+	}
+	numbers, numbersErr := registry.Versions(ctx, name)
+	own, ownErr := registry.Level(ctx, name)
+	global, globalErr := registry.Level(ctx, "")
+	if i := slices.Index(numbers, shown.Version); from == 0 && i > 0 {
+		from = int64(numbers[i-1])
+	}
+	p := &page{Template: "subject", Title: name, Data: fields{"Schema": shown, "Versions": numbers, "Level": cmp.Or(own, global), "From": int(from)}}
+	if from != 0 && int(from) != shown.Version {
+		var other browse.Version
+		if other, err = registry.Version(ctx, name, int(from)); err == nil {
+			p.Data["Comparison"], err = registry.Compare(ctx, other, shown, nil)
+		}
+	}
+	return p, errors.Join(numbersErr, ownErr, globalErr, err)
+}
+
+// encode replaces the JSON of a key or value by the bytes for the latest schema of the topic's subject.
+func (r *request) encode(record *kgo.Record, part browse.Part) error {
+	registry := r.registry(record.Topic)
+	if registry == nil {
+		return badInput("Cannot send the %s with a schema: this gateway has no schema registry.", part)
+	}
+	if !r.topicRights(record.Topic).Write { // The errors would describe the schema.
+		return refuse(http.StatusForbidden, "You may not write to this topic.")
+	}
+	subject := tenant.PrefixOf(record.Topic).Cut(record.Topic) + "-" + string(part)
+	encoder, err := registry.Encoder(r.Context(), record.Topic, part, subject, "")
+	if err != nil {
+		return err
+	}
+	return encoder.Encode(record)
+}

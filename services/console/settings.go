@@ -1,0 +1,188 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// setting is a config with the nodes on which it has this value, if that is not all of them.
+type setting struct {
+	kafkaadmin.Config
+	Nodes []string
+	// Owner is where an edit applies.
+	Owner kafkaadmin.Resource
+}
+
+// Meaning explains the setting; it is empty for one that a plugin defines.
+func (s setting) Meaning() string {
+	resource := configdef.BrokerResource
+	if s.Owner.Kind == kafkaadmin.TopicResource {
+		resource = configdef.TopicResource
+	}
+	if d := configdef.Lookup(resource, s.Name); d != nil {
+		return d.Doc
+	}
+	return ""
+}
+
+// Unit is what the setting's number counts.
+func (s setting) Unit() units.Unit { return units.Of(s.Name) }
+
+func valueOf(text *string) string { return *cmp.Or(text, new(string)) }
+
+// settingsTable orders by source: dynamic, file, default.
+func (r *request) settingsTable(rows []setting) *table[setting] {
+	slices.SortStableFunc(rows, by(func(s setting) string {
+		return fmt.Sprint(s.Source == kafkaadmin.DefaultSource, s.Source == "file", s.Name)
+	}))
+	return paginate(r, matching(r, rows, func(s setting) string { return s.Name + " " + s.Meaning() }), nil)
+}
+
+// configsOf adds those of a topic's configs that Kafka lacks, which the cluster describes only when they are set.
+// One that inherits from a broker config stays out, because its value is not known here.
+func (r *request) configsOf(owner kafkaadmin.Resource) ([]kafkaadmin.Config, error) {
+	configs, err := r.admin.Configs(r.Context(), owner)
+	if err != nil || owner.Kind != kafkaadmin.TopicResource {
+		return configs, err
+	}
+	described := kafkaadmin.Values(configs)
+	if _, whole := described["segment.bytes"]; !whole { // The reader of a shared topic sees only a few configs, set or not.
+		return configs, nil
+	}
+	for _, d := range configdef.All(configdef.TopicResource) {
+		if _, isSet := described[d.Name]; d.Own && !isSet && len(d.Synonyms) == 0 {
+			configs = append(configs, kafkaadmin.Config{Name: d.Name, Value: &d.Default, Default: &d.Default, Source: kafkaadmin.DefaultSource})
+		}
+	}
+	return configs, nil
+}
+
+func topicSettings(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
+	owner := kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: t.Name}
+	configs, err := r.configsOf(owner)
+	rows := lists.Map(configs, func(c kafkaadmin.Config) setting { return setting{Config: c, Owner: owner} })
+	p.Data["Table"], p.Problem = r.settingsTable(rows), err
+	return p, nil
+}
+
+func clusterSettings(r *request) (*page, error) {
+	ids, err := r.admin.LiveNodes(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	configs, err := r.admin.ConfigsOf(r.Context(), kafkaadmin.NodeResource, ids)
+	if deniedOn(err) != "" {
+		return nil, err
+	}
+	rows := mergeSettings(ids, configs)
+	if r.FormValue("all") == "" {
+		rows = slices.DeleteFunc(rows, func(s setting) bool { return s.Source == kafkaadmin.DefaultSource })
+	}
+	data := fields{"Table": r.settingsTable(rows), "Err": err, "May": r.clusterRights()}
+	if result, err := report.Disagreements.Get(r.Context(), r.admin.Client(), report.Query{}); deniedOn(err) == "" {
+		data["Disagreements"], data["DisagreementsErr"] = result.Rows, err
+	}
+	return &page{Template: "settings", Title: "Settings", Data: data}, nil
+}
+
+// mergeSettings returns one row for all nodes that agree, so that those that differ stand out.
+func mergeSettings(ids []string, configs map[string][]kafkaadmin.Config) (rows []setting) {
+	index := map[[4]string]int{}
+	for _, id := range ids {
+		for _, c := range configs[id] {
+			owner := kafkaadmin.Resource{Kind: kafkaadmin.ClusterResource}
+			if c.Source == kafkaadmin.NodeResource {
+				owner = kafkaadmin.Resource{Kind: kafkaadmin.NodeResource, Name: id}
+			}
+			key := [4]string{c.Name, valueOf(c.Value), c.Source, owner.Name}
+			if _, ok := index[key]; !ok {
+				index[key], rows = len(rows), append(rows, setting{Config: c, Owner: owner})
+			}
+			row := &rows[index[key]]
+			if row.Nodes = append(row.Nodes, id); len(row.Nodes) == len(ids) {
+				row.Nodes = nil
+			}
+		}
+	}
+	return rows
+}
+
+func editSetting(r *request) (*page, error) {
+	owner, key := kafkaadmin.Resource{Kind: r.FormValue("kind"), Name: r.FormValue("name")}, r.FormValue("key")
+	subject, back := owner.Kind+" "+r.shown(owner.Name), "/settings"
+	switch owner.Kind {
+	case kafkaadmin.TopicResource:
+		back = topicPath(owner.Name) + "/settings"
+	case kafkaadmin.ClusterResource:
+		subject, owner.Name = "all nodes", ""
+	case kafkaadmin.NodeResource:
+	default:
+		return nil, badInput("The kind must be topic, node or cluster, not %.40q.", owner.Kind)
+	}
+	configs, err := r.configsOf(owner)
+	if err != nil {
+		return nil, err
+	}
+	current, _ := lists.Find(configs, func(c kafkaadmin.Config) bool { return c.Name == key })
+	current.Name = key
+	if !r.posted() {
+		r.Form.Set("value", units.Readable(key, valueOf(current.Value)))
+	}
+	form := &page{Template: "edit-setting", Title: clip(key, 200), Data: fields{
+		"Subject": subject, "Back": back, "IsSet": current.Source == owner.Kind, "Setting": setting{Config: current, Owner: owner},
+	}}
+	return r.submit(form, func() (*page, error) {
+		change, verb := kafkaadmin.ConfigChange{Name: key, Value: strings.TrimSpace(r.PostFormValue("value"))}, "Set"
+		if r.PostForm.Has("unset") {
+			change, verb = kafkaadmin.ConfigChange{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}, "Unset"
+		}
+		alteration := kafkaadmin.Alteration{Resource: owner, ConfigChange: change}
+		if ask := r.askAboutLoss(alteration, verb, back); ask != nil {
+			return ask, nil
+		}
+		warnings := r.remarks(alteration)
+		// The value may be a password, so it stays out of the log.
+		return r.done(r.admin.AlterConfigs(r.Context(), owner, false, change), back, "%s %s for %s.%s", verb, key, subject, warnings)
+	})
+}
+
+// remarks returns the sentences to append to a notice: how values were read, and which of them the cluster will not act on.
+func (r *request) remarks(alterations ...kafkaadmin.Alteration) string {
+	var text strings.Builder
+	for _, c := range alterations {
+		if reading := c.Reading(); reading != "" {
+			text.WriteString(" " + reading + ".")
+		}
+	}
+	for _, ignored := range r.admin.WithoutEffect(r.Context(), alterations) {
+		text.WriteString(" " + ignored.Show(r.tenants))
+	}
+	return text.String()
+}
+
+// askAboutLoss returns the form that confirms a setting which destroys records, or nil if it destroys none or is confirmed.
+func (r *request) askAboutLoss(change kafkaadmin.Alteration, verb, back string) *page {
+	const consequence = "With this change the cluster permanently deletes records that it has kept so far."
+	c := confirmation{verb, change.Name, consequence, "delete", back}
+	if strings.TrimSpace(r.PostFormValue("confirm")) == c.word {
+		return nil
+	}
+	cost := r.admin.ConfigCost(r.Context(), change.Resource.Kind, []string{change.Resource.Name}, change.ConfigChange)
+	if !cost.NeedsConsent() {
+		return nil
+	}
+	form := c.form(r)
+	form.Data["Cost"], form.Data["Change"] = cost, change
+	form.Data["Unset"] = change.Op == kmsg.IncrementalAlterConfigOpDelete
+	return form
+}

@@ -1,0 +1,150 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// mayChangeTenants decides whether a page offers it.
+func (r *request) mayChangeTenants() bool {
+	if r.tenant != "" {
+		return false
+	}
+	rights := r.clusterRights()
+	return rights.Alter && rights.AlterConfigs
+}
+
+// ofTenant looks up the tenant in the path, for a form that changes it.
+func ofTenant(handle func(*request, report.Tenant) (*page, error)) func(*request) (*page, error) {
+	return func(r *request) (*page, error) {
+		if !r.mayChangeTenants() {
+			return nil, refuse(http.StatusForbidden, "Only the operator can change a tenant, with Alter and AlterConfigs permission on the cluster.")
+		}
+		t, err := r.findTenant(r.PathValue("tenant"))
+		if err != nil {
+			return nil, err
+		}
+		return handle(r, t)
+	}
+}
+
+func (r *request) changeTenant(name string, action tenant.Action, configs url.Values) error {
+	if err := tenant.CheckName(name); err != nil {
+		return badInput("%v.", err)
+	}
+	change, err := tenant.Request(name, action, configs)
+	if err == nil {
+		_, err = r.admin.ChangeTenant(r.Context(), change)
+	}
+	return err
+}
+
+// limitField is one limit in the form. Was is the Value with which the form was first shown.
+type limitField struct {
+	report.Usage
+	Value, Was, Placeholder string
+}
+
+// editLimits sends only the fields that the user has edited, and so keeps what somebody else has changed meanwhile.
+func editLimits(r *request, t report.Tenant) (*page, error) {
+	usage, err := report.TenantUsage.Get(r.Context(), r.kafka, report.Query{TenantName: t.Name})
+	if err != nil {
+		return nil, err
+	}
+	fieldOf := func(u report.Usage) limitField {
+		l, _ := tenant.LimitOf(u.Key) // The report is this gateway's.
+		current := units.Readable(u.Key, t.Configs[u.Key])
+		f := limitField{Usage: u, Value: current, Was: current, Placeholder: tenant.Unlimited}
+		if n := l.Definition().Default; n > 0 {
+			f.Placeholder = units.Readable(u.Key, strconv.FormatInt(n, 10))
+		}
+		if r.PostForm.Has(u.Key) {
+			f.Value, f.Was = strings.TrimSpace(r.PostFormValue(u.Key)), r.PostFormValue("was."+u.Key)
+		}
+		return f
+	}
+	main, other := splitLimits(usage.Rows)
+	data := fields{"Name": t.Name, "Limits": lists.Map(main, fieldOf), "OtherLimits": lists.Map(other, fieldOf)}
+	return r.submit(&page{Template: "tenant-limits", Title: "Limits of " + t.Name, Data: data}, func() (*page, error) {
+		changes := url.Values{}
+		for _, f := range lists.Map(usage.Rows, fieldOf) {
+			if f.Value == f.Was {
+				continue
+			}
+			value, err := kafkaadmin.PlainTenantValue(f.Key, f.Value)
+			if err != nil {
+				return nil, badInput("Invalid limit %v.", err)
+			}
+			changes.Set(f.Key, value)
+		}
+		if len(changes) == 0 {
+			return r.done(nil, tenantPath(t.Name), "No limit was changed.")
+		}
+		err := r.changeTenant(t.Name, tenant.Alter, changes)
+		return r.done(err, tenantPath(t.Name), "Changed %s of tenant %s.", strings.Join(slices.Sorted(maps.Keys(changes)), ", "), t.Name)
+	})
+}
+
+func suspendTenant(r *request, t report.Tenant) (*page, error) {
+	if !r.posted() {
+		r.Form.Set("suspension", t.Configs[tenant.SuspendedKey])
+	}
+	form := &page{Template: "suspend-tenant", Title: "Suspend " + t.Name, Data: fields{"Name": t.Name}}
+	return r.submit(form, func() (*page, error) {
+		suspension := tenant.Suspension(r.PostFormValue("suspension"))
+		if suspension != tenant.Suspended && suspension != tenant.ReadOnly {
+			return nil, badInput("Choose what the tenant's clients may still do.")
+		}
+		if err := r.checkTyped(t.Name); err != nil {
+			return nil, err
+		}
+		err := r.changeTenant(t.Name, tenant.Alter, url.Values{tenant.SuspendedKey: {string(suspension)}})
+		return r.done(err, tenantPath(t.Name), "Suspended tenant %s.", t.Name)
+	})
+}
+
+func resumeTenant(r *request, t report.Tenant) (*page, error) {
+	err := r.changeTenant(t.Name, tenant.Alter, url.Values{tenant.SuspendedKey: {tenant.NotSuspended}})
+	return r.done(err, tenantPath(t.Name), "Resumed tenant %s.", t.Name)
+}
+
+func shareTopic(r *request, owner report.Tenant) (*page, error) {
+	all, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{})
+	if err != nil {
+		return nil, err
+	}
+	topics, _ := r.admin.Topics(r.Context()) // They are only suggestions.
+	prefix := tenant.Prefix(owner.Configs[tenant.PrefixKey])
+	form := &page{Template: "share-topic", Title: "Share a topic of " + owner.Name, Data: fields{
+		"Name":    owner.Name,
+		"Topics":  lists.Pick(topics, func(t kafkaadmin.Topic) (string, bool) { return prefix.Cut(t.Name), prefix.Owns(t.Name) }),
+		"Readers": lists.Pick(all.Rows, func(t report.Tenant) (string, bool) { return t.Name, t.Name != owner.Name }),
+	}}
+	return r.submit(form, func() (*page, error) {
+		field := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+		ownersName := strings.TrimPrefix(field("topic"), tenant.LoginName(owner.Name, ""))
+		s := report.Share{Owner: owner.Name, Topic: ownersName, Reader: field("reader"), As: field("as")}
+		err := r.changeTenant(s.Reader, tenant.Share, tenant.ShareConfigs(s.Source(), s.As, r.PostForm.Has(tenant.AcceptCollisionsKey)))
+		return r.done(err, tenantPath(owner.Name), "Shared %s with tenant %s.", s.Source(), s.Reader)
+	})
+}
+
+func unshareTopic(r *request, reader report.Tenant) (*page, error) {
+	topic, back := r.FormValue("topic"), tenantPath(cmp.Or(r.FormValue("from"), reader.Name))
+	consequence := "For tenant " + reader.Name + " the topic is then deleted, and its groups lose their offsets in it. The owner keeps the topic."
+	return r.confirm(confirmation{"Stop sharing", topic, consequence, reader.Name, back}, func() (*page, error) {
+		err := r.changeTenant(reader.Name, tenant.Unshare, url.Values{tenant.SharedTopicKey: {topic}})
+		return r.done(err, back, "Stopped sharing %s with tenant %s.", topic, reader.Name)
+	})
+}

@@ -1,0 +1,178 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+// tierStatus is the badge of a partition, or of a topic's worst partition.
+type tierStatus struct{ Tone, Text, Detail string }
+
+func (s tierStatus) severity() int {
+	return slices.Index([]string{"good", "info", "warning", "critical"}, s.Tone)
+}
+
+func tierStatusOf(s report.TierState) tierStatus {
+	why := cmp.Or(s.Failure, s.Reason)
+	switch {
+	case s.StoreUnavailable:
+		return tierStatus{"critical", "store unavailable", ""} // The cause is the same in all rows, so it stands above them.
+	case len(s.Check.Faults) > 0:
+		return tierStatus{"critical", "objects " + string(s.Check.Faults[0].Kind), s.Check.Faults[0].String()}
+	case s.UnreadableSegments > 0:
+		return tierStatus{"critical", plural(s.UnreadableSegments, "unreadable segment"), why}
+	case s.LostOffsets > 0:
+		return tierStatus{"critical", plural(s.LostOffsets, "lost offset"), why}
+	case s.Failures > 0:
+		return tierStatus{"warning", "failed " + plural(s.Failures, "time"), why}
+	case s.CannotDelete || s.NotOwner != "":
+		return tierStatus{"warning", "cannot delete", cmp.Or(s.NotOwner, why)}
+	case s.Check.Overdue:
+		return tierStatus{"warning", "check overdue", s.Check.Unchecked}
+	case s.Reason == report.UntieredReason:
+		return tierStatus{"info", "not tiered", why}
+	case s.CopyLagSegments > 0:
+		return tierStatus{"info", "waiting", why}
+	}
+	return tierStatus{"good", "up to date", why}
+}
+
+// tierRow sums up some partitions, and has the name of the first.
+type tierRow struct {
+	report.TopicPartition
+	Status                                        tierStatus
+	RemoteBytes, Segments, WaitingBytes, ToDelete int64
+	// HistorySeconds is the age of the oldest remote segment, or -1.
+	HistorySeconds float64
+	Check          report.CheckSummary
+
+	// describeTiered sets the rest. RetentionSeconds is 0 without a time limit.
+	LocalBytes       *int64
+	Retention        string
+	RetentionSeconds float64
+}
+
+func sumTiers(partitions []report.TierState, now time.Time) tierRow {
+	row := tierRow{HistorySeconds: -1, Check: report.SummarizeChecks(partitions)}
+	for _, p := range partitions {
+		row.TopicPartition = cmp.Or(row.TopicPartition, p.TopicPartition)
+		row.RemoteBytes += p.RemoteBytes
+		row.Segments += p.RemoteSegments
+		row.WaitingBytes += p.CopyLagBytes
+		row.ToDelete += p.DeleteLagSegments
+		if status := tierStatusOf(p); status.severity() > row.Status.severity() {
+			row.Status = status
+		}
+		if p.OldestMs > 0 {
+			row.HistorySeconds = max(row.HistorySeconds, 0, now.Sub(time.UnixMilli(p.OldestMs)).Seconds())
+		}
+	}
+	return row
+}
+
+func (r *request) tierTable(rows []tierRow) *table[tierRow] {
+	byName := byShownName(r, func(t tierRow) string { return t.Topic })
+	slices.SortStableFunc(rows, byName)
+	if r.FormValue("sort") == "" { // Trouble belongs on the first page.
+		harmless := tierStatus{Tone: "info"}.severity()
+		slices.SortStableFunc(rows, by(func(t tierRow) int { return -max(t.Status.severity(), harmless) }))
+	}
+	return paginate(r, rows, orders[tierRow]{
+		"name":    byName,
+		"history": by(func(t tierRow) float64 { return t.HistorySeconds }),
+		"remote":  by(func(t tierRow) int64 { return t.RemoteBytes }),
+		"waiting": by(func(t tierRow) int64 { return t.WaitingBytes }),
+		"checked": by(func(t tierRow) int64 { return -t.Check.Oldest.Unix() }),
+	})
+}
+
+func tiering(r *request) (*page, error) {
+	stores := loadReport(r, report.Stores, report.Query{History: true})
+	result, err := report.Tiering.Get(r.Context(), r.kafka, report.Query{})
+	if err != nil {
+		return nil, err
+	}
+	topicOf := func(s report.TierState) string { return s.Topic }
+	partitions := matching(r, result.Rows, topicOf)
+	var rows []tierRow
+	for _, ofOneTopic := range lists.Group(partitions, topicOf) {
+		rows = append(rows, sumTiers(ofOneTopic, r.now))
+	}
+	t := r.tierTable(rows)
+	r.describeTiered(t.Rows)
+	r.loading.Wait()
+	return &page{Template: "tiering", Title: "Tiering", Data: fields{
+		"Result": result, "Total": sumTiers(partitions, r.now), "Table": t, "Plots": plotStores(stores.Value.Rows),
+		"Locations": distinctTexts(stores.Value.Rows, func(s report.Store) string { return s.Location }),
+		"Failures":  storeFailures(stores.Value.Rows),
+	}}, nil
+}
+
+func storeFailures(stores []report.Store) []string {
+	return distinctTexts(stores, func(s report.Store) string { return cmp.Or(s.Failure, s.Full) })
+}
+
+func distinctTexts(stores []report.Store, text func(report.Store) string) []string {
+	return lists.Distinct(lists.Pick(stores, func(s report.Store) (string, bool) { return text(s), text(s) != "" }))
+}
+
+// describeTiered adds the local size and the retention to the topics of one page. Both stay unknown if the user may not see them,
+// and for a deleted topic whose segments are still in the store.
+func (r *request) describeTiered(rows []tierRow) {
+	if len(rows) == 0 {
+		return
+	}
+	names := lists.Map(rows, func(t tierRow) string { return t.Topic })
+	configs, _ := r.admin.ConfigsOf(r.Context(), kafkaadmin.TopicResource, names, "cleanup.policy", "retention.ms", "retention.bytes")
+	topics, _ := r.admin.Topics(r.Context(), names...)
+	r.admin.Measure(r.Context(), topics)
+	sizes := lists.Index(topics, func(t kafkaadmin.Topic) (string, *int64) { return t.Name, t.SizeBytes })
+	for i := range rows {
+		row := &rows[i]
+		row.LocalBytes = sizes[row.Topic]
+		own := configs[row.Topic]
+		if len(own) > 0 {
+			row.Retention = strings.Join(retention(own), ", ")
+		}
+		if ms, ok := retentionLimit(kafkaadmin.Values(own), "retention.ms"); ok {
+			row.RetentionSeconds = float64(ms) / 1000
+		}
+	}
+}
+
+func plotStores(stores []report.Store) []*plot {
+	if len(stores) == 0 {
+		return nil
+	}
+	bytes, requests := newPlot("Traffic", "bytes", "Uploads", "Remote reads"), newPlot("Requests", "/s", "All", "Failed")
+	for _, store := range stores {
+		for _, s := range store.History {
+			bytes.add(s.Time, s.UploadBytesPerSecond, s.ReadBytesPerSecond)
+			requests.add(s.Time, s.RequestsPerSecond, s.FailuresPerSecond)
+		}
+	}
+	return []*plot{bytes, requests}
+}
+
+func tieredPartitions(r *request) (*page, error) {
+	topic := r.PathValue("topic")
+	stores := loadReport(r, report.Stores, report.Query{})
+	result, err := report.Tiering.Get(r.Context(), r.kafka, report.Query{Topics: []string{topic}})
+	if err != nil {
+		return nil, err
+	}
+	if len(result.Rows) == 0 && len(result.Missing) == 0 {
+		return nil, refuse(http.StatusNotFound, "There is no tiered topic %.300q that you may see.", r.shown(topic))
+	}
+	rows := lists.Map(result.Rows, func(p report.TierState) tierRow { return sumTiers([]report.TierState{p}, r.now) })
+	r.loading.Wait()
+	data := fields{"Topic": topic, "Result": result, "Table": r.tierTable(rows), "Failures": storeFailures(stores.Value.Rows)}
+	return &page{Template: "tiered-partitions", Title: r.shown(topic), Data: data}, nil
+}

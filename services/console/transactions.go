@@ -1,0 +1,46 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+func transactions(r *request) (*page, error) {
+	open := loadReport(r, report.OpenTransactions, report.Query{Limit: 2 * topRows})
+	all, err := r.admin.Transactions(r.Context())
+	type row = kafkaadmin.Transaction
+	slices.SortStableFunc(all, byShownName(r, func(t row) string { return t.ID }))
+	slices.SortStableFunc(all, by(func(t row) int64 {
+		if !t.Open() || t.Started == nil {
+			return math.MaxInt64
+		}
+		return t.Started.UnixMilli()
+	}))
+	rows := matching(r, all, func(t row) string { return fmt.Sprint(t.ID, " ", t.State, " ", t.ProducerID) })
+	return &page{Template: "transactions", Title: "Transactions", Data: fields{"Open": open, "Err": err, "Count": len(all), "Table": paginate(r, rows, nil)}}, nil
+}
+
+func terminateTransaction(r *request) (*page, error) {
+	id := r.FormValue("id")
+	const consequence = "This aborts the open transaction and fences its producer, which fails until it is restarted."
+	return r.confirm(confirmation{"Terminate", id, consequence, "terminate", "/transactions"}, func() (*page, error) {
+		return r.done(r.admin.Terminate(r.Context(), id), "/transactions", "Terminated the transaction of %s.", r.shown(id))
+	})
+}
+
+func abortTransaction(r *request) (*page, error) {
+	tp, offset, err := r.location()
+	if err != nil {
+		return nil, err
+	}
+	subject := fmt.Sprintf("the transaction at offset %d of %s", offset, r.shown(tp.Name()))
+	const consequence = "Consumers with read_committed will skip its records and move on. This is refused if a coordinator still owns the transaction."
+	return r.confirm(confirmation{"Abort", subject, consequence, "abort", "/transactions"}, func() (*page, error) {
+		err := r.admin.AbortHanging(r.Context(), tp, offset, false)
+		return r.done(err, "/transactions", "Aborted %s.", subject)
+	})
+}

@@ -1,0 +1,78 @@
+package clientquota
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+// Verdict is the result of a dry run.
+type Verdict struct {
+	// Since is the start of the shortest history.
+	Since      time.Time `json:"since"`
+	Incomplete bool      `json:"incomplete"`
+	// Covered counts the groups of clients to which the quota would apply.
+	Covered   int         `json:"covered"`
+	Throttled []Throttled `json:"throttled"`
+}
+
+// Throttled is a group of clients that would have been over the quota.
+type Throttled struct {
+	Clients string `json:"clients"`
+	// Gateway is an id, or "all" under quota.scope=cluster.
+	Gateway  string  `json:"gateway"`
+	PeakRate float64 `json:"peak_rate"`
+	// OverSeconds is the time above the quota; LagSeconds is the furthest that the clients would have fallen behind.
+	OverSeconds float64   `json:"over_seconds"`
+	LagSeconds  float64   `json:"lag_seconds"`
+	LastOver    time.Time `json:"last_over"`
+}
+
+// Judge replays the histories of all gateways under a quota.
+func Judge(histories []report.History, quota float64) Verdict {
+	v := Verdict{Throttled: []Throttled{}}
+	series, groups := map[Throttled]map[int64]float64{}, map[string]bool{}
+	for _, h := range histories {
+		if v.Incomplete = v.Incomplete || h.Incomplete; h.Since.After(v.Since) {
+			v.Since = h.Since
+		}
+		for clients, rates := range h.Rates {
+			key := Throttled{Clients: clients, Gateway: "all"}
+			if !h.ClusterScope {
+				key.Gateway = strconv.Itoa(int(h.Gateway))
+			}
+			if groups[clients] = true; series[key] == nil {
+				series[key] = map[int64]float64{}
+			}
+			for start, rate := range rates {
+				series[key][start] += rate
+			}
+		}
+	}
+	v.Covered = len(groups)
+	for t, rates := range series {
+		if t.replay(rates, quota); t.OverSeconds > 0 {
+			v.Throttled = append(v.Throttled, t)
+		}
+	}
+	slices.SortFunc(v.Throttled, func(a, b Throttled) int {
+		return cmp.Or(cmp.Compare(b.LagSeconds, a.LagSeconds), cmp.Compare(a.Clients, b.Clients), cmp.Compare(a.Gateway, b.Gateway))
+	})
+	return v
+}
+
+func (t *Throttled) replay(rates map[int64]float64, quota float64) {
+	slot := SlotLength.Seconds()
+	var doneAt float64
+	for _, start := range slices.Sorted(maps.Keys(rates)) {
+		doneAt = max(doneAt, float64(start)) + rates[start]/quota*slot
+		t.PeakRate, t.LagSeconds = max(t.PeakRate, rates[start]), max(t.LagSeconds, doneAt-float64(start)-slot)
+		if rates[start] > quota {
+			t.OverSeconds, t.LastOver = t.OverSeconds+slot, time.Unix(start, 0)
+		}
+	}
+}

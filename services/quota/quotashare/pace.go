@@ -1,0 +1,216 @@
+package quotashare
+
+import (
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/base/ratelimit"
+)
+
+const (
+	// ReportInterval is how often each Pace should report to the Allocator, and how often a waiting flow should call Delay.
+	ReportInterval = 200 * time.Millisecond
+	// grantLifetime is how long a Grant describes the cluster.
+	grantLifetime = 3 * ReportInterval / 2
+	// slackSeconds is how much unused time a flow may catch up on.
+	slackSeconds = 0.2
+	// processCeiling is the multiple of the limit that one process may use, whatever the share.
+	processCeiling = 1.1
+	// saturation is the part of its share from which a flow counts as wanting more.
+	saturation = 0.8
+)
+
+// Flow is one connection's place in one Window or Pace. The zero value has used nothing.
+type Flow struct {
+	// finish is the virtual time at which the flow's usage is paid for.
+	finish float64
+	// due is the virtual time at which its queued request may run, prepaid what was counted for it ahead of Charge.
+	due, prepaid float64
+
+	// The rest is for Pace. stagger is a further wait in virtual time, slot the flow's place under the process ceiling.
+	stagger, slot float64
+	// unstaggered is the size of a delayed request until its stagger is set.
+	unstaggered float64
+	// catchUp widens the slack after a large request, since the next one takes a while to arrive.
+	catchUp    float64
+	unreported float64
+	// wanted is the size of its queued request, large that of its last one if that was large and took a turn.
+	wanted, large   float64
+	active, waiting bool
+}
+
+// Pace is one process's part of a limit over many. It is not safe for concurrent use.
+//
+// Every flow, in any process, may use the same share of the limit. An Allocator adjusts the share until the total is right, and it
+// stays right when flows move between processes. Amounts are kept in seconds' worth of the limit.
+type Pace struct {
+	perSecond, share, steadyShare, ceiling float64
+
+	asOf time.Time
+	// virtual advances at the share, served at the ceiling.
+	virtual, served, queued float64
+	// nextRelease is the virtual time from which another delayed flow may go on.
+	nextRelease float64
+	total       float64
+	flows       []*Flow
+	turns
+	grantedAt, scheduledAt time.Time
+
+	reportedAt                     time.Time
+	reportedVirtual, reportedTotal float64
+}
+
+// NewPace returns a Pace whose flows may each use the whole of a positive limit.
+func NewPace(now time.Time, perSecond float64) *Pace {
+	return &Pace{
+		perSecond: perSecond, share: 1, steadyShare: 1, ceiling: processCeiling, asOf: now, reportedAt: now,
+		virtual: slackSeconds, reportedVirtual: slackSeconds, served: slackSeconds,
+	}
+}
+
+func (p *Pace) advance(now time.Time) {
+	if elapsed := now.Sub(p.asOf).Seconds(); elapsed > 0 {
+		p.asOf = now
+		p.virtual += elapsed * p.share
+		p.served += elapsed * p.ceiling
+		p.backlog = min(p.backlog, max(p.backlog-elapsed*p.turnRate(), -slackSeconds*p.turnRate()))
+		p.owed = max(0, p.owed-elapsed)
+	}
+	if p.share != p.steadyShare && p.asOf.Sub(p.grantedAt) > grantLifetime {
+		p.share = p.steadyShare
+	}
+}
+
+// SetRate sets a positive limit. A higher one shortens the current delays; a lower one does not lengthen them.
+func (p *Pace) SetRate(now time.Time, perSecond float64) {
+	p.advance(now)
+	if k := p.perSecond / perSecond; k < 1 {
+		p.queued, p.nextRelease = p.served+(p.queued-p.served)*k, p.virtual+(p.nextRelease-p.virtual)*k
+		p.backlog, p.owed = p.backlog*k, p.owed*k
+		for _, f := range p.flows {
+			f.due, f.wanted, f.large = p.virtual+(f.due-p.virtual)*k, f.wanted*k, f.large*k
+			f.finish, f.slot = p.virtual+(f.finish-p.virtual)*k, p.served+(f.slot-p.served)*k
+			f.stagger, f.unstaggered, f.unreported = f.stagger*k, f.unstaggered*k, f.unreported*k
+		}
+	}
+	p.perSecond = perSecond
+}
+
+// SetShare applies a Grant, which may have arrived in the past.
+func (p *Pace) SetShare(now time.Time, share, steadyShare float64) {
+	p.advance(now)
+	p.share, p.steadyShare, p.ceiling, p.grantedAt = share, steadyShare, processCeiling, now
+}
+
+// SplitEvenly confines this process to an equal part of the limit until the next SetShare. Use it while there is no Grant, or flows
+// that start together would take the whole limit in every process.
+func (p *Pace) SplitEvenly(now time.Time, processes int) {
+	p.advance(now)
+	p.ceiling = 1 / float64(max(1, processes))
+}
+
+// Charge records that a flow has used n.
+func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
+	p.advance(now)
+	size := n / p.perSecond
+	if !f.active && p.share < 1 {
+		f.finish = max(f.finish, p.virtual-f.catchUp) // Its share has gone to the others meanwhile.
+	}
+	p.activate(f)
+	if f.large = 0; f.prepaid > 0 {
+		p.takeTurn(size - f.prepaid/p.perSecond)
+		if f.prepaid = 0; size >= LargeSeconds {
+			f.large = size
+		} else if p.scheduled() || p.share < 1 {
+			p.waived += size // The flow may be gone already, and must not take a share from the others.
+			return
+		}
+	} else {
+		p.total += size
+	}
+	if f.large == 0 {
+		p.queued = max(p.queued, p.served-max(slackSeconds*p.ceiling, f.catchUp)) + size
+		f.slot = p.queued
+	}
+	f.finish = max(f.finish, p.virtual-max(slackSeconds*p.share, f.catchUp)-f.stagger) + size
+	f.unreported += size
+	f.catchUp = min(size, p.share)
+	f.stagger, f.unstaggered = 0, 0
+	if f.large == 0 && (f.finish > p.virtual || size > slackSeconds*p.share) {
+		f.unstaggered = size
+	}
+}
+
+// Join makes a flow that has just been charged for the first time wait for the debt of all processes. It takes the place of a
+// turn where the size of a request is not known in advance.
+func (p *Pace) Join(f *Flow) {
+	if p.scheduled() {
+		f.slot = max(f.slot, p.served+(p.backlog-slackSeconds)*p.ceiling)
+	}
+}
+
+// Leave ends a flow that has joined, so that it takes no share from the others. What it has not waited for stays in the debt.
+// If that is large already, it stays with the flow, because the Allocator forgives what exceeds maxDebt.
+func (p *Pace) Leave(f *Flow) {
+	if p.backlog+f.unreported < maxDebt/2 && !f.waiting {
+		p.waived += f.unreported
+		*f = Flow{active: f.active}
+	}
+}
+
+func (p *Pace) activate(f *Flow) {
+	if !f.active {
+		f.active, p.flows = true, append(p.flows, f)
+	}
+}
+
+// Delay estimates how long a flow must still wait. It may go on only once Delay has returned 0.
+func (p *Pace) Delay(now time.Time, f *Flow) time.Duration {
+	p.advance(now)
+	if f.unstaggered > 0 && ratelimit.DelayOf((f.finish-p.virtual)/p.share) == 0 {
+		// Flows that started together would otherwise send their large requests together forever.
+		release := max(p.nextRelease, p.virtual-max(slackSeconds*p.share, f.catchUp))
+		p.nextRelease = release + f.unstaggered/float64(max(1, len(p.flows)))
+		f.stagger, f.unstaggered = max(0, release-f.finish), 0
+	}
+	lead := min(f.large/p.share/4, maxLeadSeconds)
+	return ratelimit.DelayOf(max((f.finish+f.stagger-p.virtual)/p.share-lead, (f.slot-p.served)/p.ceiling))
+}
+
+// Report returns the usage since the last call; false if there is nothing to report.
+//
+// A large request counts towards the rates bit by bit as it is paid for, which keeps them steady for any request size.
+func (p *Pace) Report(now time.Time) (Usage, bool) {
+	p.advance(now)
+	elapsed, allowed := max(p.asOf.Sub(p.reportedAt), ReportInterval/4).Seconds(), p.virtual-p.reportedVirtual
+	total := max(p.total, p.reportedTotal) // A corrected estimate must not look like a restart.
+	u, busy := Usage{Total: total, Recent: total - p.reportedTotal, Owed: p.owed}, len(p.flows) > 0
+	u.Rate, u.TurnRate = p.waived/elapsed, p.waived/elapsed
+	if p.unreported, p.waived = 0, 0; len(p.waiting) > 0 {
+		u.Next, u.NextDue = p.waiting[0].wanted, (p.waiting[0].due-p.virtual)/p.share
+	} else {
+		u.UnsaturatedRate = u.Rate
+	}
+	p.reportedAt, p.reportedVirtual, p.reportedTotal = p.asOf, p.virtual, total
+	p.flows = slices.DeleteFunc(p.flows, func(f *Flow) bool {
+		unpaid := max(0, f.finish-p.virtual)
+		paid, queuing := f.unreported-unpaid, f.waiting || f.slot > p.served || f.stagger > 0 && f.finish+f.stagger > p.virtual
+		if f.active = f.unreported > 0 || queuing; !f.active {
+			return true
+		}
+		f.unreported = unpaid
+		u.Active++
+		u.Unpaid += unpaid
+		u.Rate += paid / elapsed
+		if f.large > 0 {
+			u.TurnRate += paid / elapsed
+		}
+		if queuing || paid >= saturation*allowed {
+			u.Saturated++
+		} else {
+			u.UnsaturatedRate += paid / elapsed
+		}
+		return false
+	})
+	return u, busy
+}

@@ -1,0 +1,94 @@
+package tenantusage
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// selected returns the tenants of a query. To a tenant's client, the others do not exist.
+func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err error) {
+	for _, t := range image.Tenants().All() {
+		if q.Tenant.Owns(string(t.Prefix)) && (q.TenantName == "" || q.TenantName == t.Name) {
+			all = append(all, t)
+		}
+	}
+	if q.TenantName != "" && len(all) == 0 {
+		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", q.TenantName)
+	}
+	return all, nil
+}
+
+// Tenants returns the rows of report.Tenants.
+func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
+	tenants, err := selected(image, q)
+	rows := make([]report.Tenant, len(tenants))
+	lost := map[string][]string{}
+	for claim, name := range image.Config(metadata.ResourcePast, metadata.FormerClaims) {
+		lost[name] = append(lost[name], claim)
+	}
+	for i, t := range tenants {
+		used := image.TenantUsage(t.Prefix)
+		rows[i] = report.Tenant{
+			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: image.Config(metadata.ResourceTenant, t.Name),
+		}
+		if q.Tenant != "" {
+			rows[i].Configs = t.PublicConfigs()
+			continue
+		}
+		if len(t.Principals) == 0 && metadata.HadPrincipals(image, t) {
+			rows[i].Configs = maps.Clone(rows[i].Configs)
+			rows[i].Configs[tenant.ClosedKey] = "true"
+		}
+		slices.Sort(lost[t.Name])
+		for _, claim := range lost[t.Name] {
+			if strings.Contains(claim, ":") {
+				rows[i].FormerPrincipals = append(rows[i].FormerPrincipals, claim)
+			} else {
+				rows[i].FormerListeners = append(rows[i].FormerListeners, claim)
+			}
+		}
+	}
+	return rows, err
+}
+
+// Usage returns the rows of report.TenantUsage.
+func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, error) {
+	tenants, err := selected(image, q)
+	rows := make([]report.Usage, 0, len(tenants)*int(tenant.LimitCount))
+	for _, t := range tenants {
+		tally, inMetadata := m.Of(t.Prefix), image.TenantUsage(t.Prefix)
+		for l := range tenant.LimitCount {
+			used := tally.Used(l) + inMetadata[l]
+			if q.InUse && used == 0 {
+				continue
+			}
+			rows = append(rows, report.Usage{
+				Tenant: t.Name, Key: l.Key(), Used: used, Limit: t.Limits[l], Unit: l.Definition().Unit,
+				Default: t.Limits[l] > 0 && t.HasDefault(l),
+			})
+		}
+	}
+	return rows, err
+}
+
+// BillFor returns the rows of report.Bill.
+func BillFor(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
+	lines, err := readBill(image, q)
+	if err := cmp.Or(q.CheckDays(), err); err != nil {
+		return nil, err
+	}
+	if _, err := selected(image, q); err != nil && len(lines) == 0 {
+		return nil, errcode.ResourceNotFound.Errorf("%s, and none in the usage report", errcode.Text(err))
+	}
+	for i := range lines {
+		lines[i].Prefix = q.Tenant.Cut(lines[i].Prefix)
+	}
+	return slices.DeleteFunc(lines, func(l report.BillLine) bool { return l.Day < q.From || q.To != "" && l.Day > q.To }), nil
+}

@@ -1,0 +1,150 @@
+package reportrpc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"sync"
+	"time"
+
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+)
+
+// Timeout is how long a report waits for an instance. A source that asks others must give up on them sooner.
+const Timeout = 4 * time.Second
+
+// Gatherer is a gateway's access to the sources of the cluster, its own included.
+type Gatherer struct {
+	Client    *Client
+	GatewayID int32
+	Image     func() metadata.Reader
+	Await     func(ctx context.Context, offset int64) error
+	Own       Sources
+	// Controller is for the reports that the active controller makes.
+	Controller Controller
+	// Node has the gateway's settings, with the defaults of topics.
+	Node *configdef.Node
+	// Reaches, if set, spares reports the wait for a member that is known not to answer.
+	Reaches func(metadata.Member) bool
+	// Usage already has the tenants' totals over the cluster.
+	Usage   *tenantusage.Meter
+	Schemas SchemaRegistries
+	// WrongClocks, if set, returns the clocks that disagree with the cluster.
+	WrongClocks func() []report.Disagreement
+}
+
+// Gather asks all unfenced instances of a service at once, and concatenates their rows.
+func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[T], q report.Query) report.Result[T] {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
+	instances := live(g.Image(), from)
+	if from == mtls.Gateway && !slices.ContainsFunc(instances, func(i instance) bool { return i.id == g.GatewayID }) {
+		instances = append(instances, instance{role: from, id: g.GatewayID})
+	}
+	parts := make([]report.Result[T], len(instances))
+	var wg sync.WaitGroup
+	for i, to := range instances {
+		wg.Go(func() {
+			answer, err := g.ask(ctx, to, &reportv1.Question{Request: request, Gateway: to.id})
+			if err == nil {
+				err = json.Unmarshal(answer.GetResult(), &parts[i])
+			}
+			if err != nil {
+				parts[i] = report.Result[T]{Missing: []string{fmt.Sprintf("%s %s", to, Explain(err))}}
+			}
+		})
+	}
+	wg.Wait()
+	out := report.Result[T]{Rows: []T{}}
+	for _, p := range parts {
+		out.Rows, out.Missing, out.Omitted = append(out.Rows, p.Rows...), append(out.Missing, p.Missing...), out.Omitted+p.Omitted
+	}
+	slices.Sort(out.Missing)
+	out.Missing = slices.Compact(out.Missing)
+	return out
+}
+
+// AskOne asks one unfenced instance of a service, and the next if that one is unreachable. Found is false if there is none.
+func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[T], q report.Query) (out report.Result[T], found bool) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
+	instances := live(g.Image(), from)
+	if len(instances) > 1 { // A question that is repeated reaches the instance that is working on it.
+		first := crc32.ChecksumIEEE(request) % uint32(len(instances))
+		instances = slices.Concat(instances[first:], instances[:first])
+	}
+	instances = avoidedLast(g.Image(), instances)
+	out.Rows = []T{}
+	for _, to := range instances {
+		var part report.Result[T]
+		answer, err := g.ask(ctx, to, &reportv1.Question{Request: request})
+		if err == nil {
+			err = json.Unmarshal(answer.GetResult(), &part)
+		}
+		if err == nil {
+			return part, true
+		}
+		if out.Missing = append(out.Missing, fmt.Sprintf("%s %s", to, Explain(err))); ctx.Err() != nil {
+			break
+		}
+	}
+	return out, len(instances) > 0
+}
+
+// avoidedLast keeps an instance that cannot do its work, such as one with the wrong object store, from answering for the others.
+func avoidedLast(image metadata.Reader, instances []instance) []instance {
+	var sound, avoided []instance
+	for _, i := range instances {
+		if image.Reachability().Avoided[metadata.Member{Kind: serviceKinds[i.role], ID: i.id}] {
+			avoided = append(avoided, i)
+		} else {
+			sound = append(sound, i)
+		}
+	}
+	return append(sound, avoided...)
+}
+
+// Explain completes a sentence about an instance whose call failed. It leaves out addresses, which are not for every client.
+func Explain(err error) string {
+	switch code := errcode.Of(err); {
+	case code == errcode.UnsupportedVersion:
+		return "cannot provide this report until the cluster is upgraded"
+	case code == errcode.RequestTimedOut || errors.Is(err, context.DeadlineExceeded):
+		return report.TimedOut
+	}
+	return report.Unreachable
+}
+
+func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (*reportv1.Answer, error) {
+	forwarded := to.role == mtls.Gateway
+	if forwarded {
+		if to.id == g.GatewayID {
+			return g.Own.Get(ctx, q)
+		}
+		if to = forwarderOf(g.Image()); to == (instance{}) {
+			return nil, errcode.CoordinatorNotAvailable.Err()
+		}
+	}
+	if g.Reaches != nil && !g.Reaches(to.member()) {
+		return nil, errcode.NetworkException.Err()
+	}
+	conn, err := g.Client.channel(to)
+	if err != nil {
+		return nil, err
+	}
+	if forwarded {
+		return reportv1.NewRelayClient(conn).Forward(ctx, q)
+	}
+	return reportv1.NewReportsClient(conn).Get(ctx, q)
+}

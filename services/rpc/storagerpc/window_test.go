@@ -1,0 +1,202 @@
+package storagerpc
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/rpc/transport"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+const mib = 1 << 20
+
+// farLink is a proxy on which a round trip can take forever: once a connection has carried holdAfter bytes one way, nothing more
+// passes the other way. What then still arrives is what one round trip moves.
+type farLink struct {
+	toNode, toClient atomic.Int64
+	over             chan struct{}
+}
+
+// holdAfter is more than handshakes and requests, and less than a frame of records.
+const holdAfter = 32 << 10
+
+func (l *farLink) carry(to, from net.Conn, own, opposite, total *atomic.Int64) {
+	defer to.Close()
+	b := make([]byte, 64<<10)
+	for {
+		n, err := from.Read(b)
+		if opposite.Load() > holdAfter {
+			<-l.over
+			return
+		}
+		own.Add(int64(n))
+		total.Add(int64(n))
+		if _, failure := to.Write(b[:n]); err != nil || failure != nil {
+			return
+		}
+	}
+}
+
+// serveFar starts a node with the default window, and a client that reaches it over a farLink.
+func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
+	t.Helper()
+	f, link := &fixture{clientPool: transport.NewPool()}, &farLink{over: make(chan struct{})}
+	options := transport.Options{Pool: f.clientPool, WindowBytes: int32(configdef.NewNode(nil).Int("grpc.window.bytes"))}
+	var err error
+	if f.grpcServer, err = transport.NewServer("127.0.0.1:0", options, discard()); err != nil {
+		t.Fatal(err)
+	}
+	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Pool: f.clientPool, Logger: discard()})
+	if err := f.grpcServer.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	front, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		for client, err := front.Accept(); err == nil; client, err = front.Accept() {
+			if server, err := net.Dial("tcp", f.grpcServer.Address()); err == nil {
+				var up, down atomic.Int64
+				go link.carry(server, client, &up, &down, &link.toNode)
+				go link.carry(client, server, &down, &up, &link.toClient)
+			}
+		}
+	}()
+	config := ClientConfig{Dialer: transport.NewDialer(options, nil), Logger: discard()}
+	if f.client, err = NewClient(front.Addr().String(), config); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		close(link.over)
+		_ = f.client.Close()
+		_ = front.Close()
+		f.stopServer()
+	})
+	return f, link
+}
+
+func awaitBytes(t *testing.T, carried *atomic.Int64, want int64) {
+	t.Helper()
+	wait.Until(t, "the records of one round trip", func() error {
+		if got := carried.Load(); got < want {
+			return fmt.Errorf("got %d bytes, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// fullNode fills each partition of a fetch to its limit.
+func fullNode() *fakeNode {
+	return &fakeNode{onFetch: func(_ context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
+		res, left := &storage.FetchResult{Waited: time.Second, Interrupted: true}, req.MaxBytes
+		for _, p := range req.Partitions {
+			n := min(left, p.MaxBytes)
+			left -= n
+			records := storage.Records{Buffers: storage.Buffers{mem.SliceBuffer(make([]byte, n))}}
+			res.Partitions = append(res.Partitions, storage.FetchPartitionResult{Records: records})
+		}
+		return res, nil
+	}}
+}
+
+func fullFetch(partitions int, maxBytes, partitionBytes int) *storage.FetchRequest {
+	req := fetchOf(partitions, int32(maxBytes))
+	for i := range req.Partitions {
+		req.Partitions[i].MaxBytes = int32(partitionBytes)
+	}
+	return req
+}
+
+func TestOneRoundTripCarriesAppends(t *testing.T) {
+	for _, size := range []int{32 << 10, mib} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			f, link := serveFar(t, &fakeNode{onAppend: accept})
+			topic := uuid.Random()
+			for range 12 * mib / size {
+				f.appendTo(topic, size, 0)
+			}
+			awaitBytes(t, &link.toNode, 12*mib)
+		})
+	}
+}
+
+func TestOneRoundTripCarriesAFetch(t *testing.T) {
+	defaults := configdef.NewNode(nil)
+	for name, req := range map[string]*storage.FetchRequest{
+		"a consumer": fullFetch(12, 12*mib, mib),
+		"a follower": fullFetch(16, defaults.Int("replica.fetch.response.max.bytes"), defaults.Int("replica.fetch.max.bytes")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, link := serveFar(t, fullNode())
+			res, err := f.client.Fetch(t.Context(), req)
+			if err != nil || res.Waited != time.Second || !res.Interrupted {
+				t.Fatalf("got the error %v, or a result that does not say when it was read", err)
+			}
+			res.Release()
+			awaitBytes(t, &link.toClient, 10*mib)
+		})
+	}
+}
+
+// The backlog's connections stand still with full windows, so a fetch that queued on one of them would never be answered.
+func TestANewRecordPassesABacklog(t *testing.T) {
+	var readers sync.WaitGroup
+	t.Cleanup(readers.Wait)
+	f, link := serveFar(t, fullNode())
+	for range 16 {
+		readers.Go(func() {
+			res, _ := f.client.Fetch(t.Context(), fullFetch(1, 50*mib, 17*mib))
+			res.Release()
+		})
+	}
+	awaitBytes(t, &link.toClient, 32*mib)
+	req := fullFetch(1, 8*mib, 100)
+	req.AtEnd = true
+	res, err := f.client.Fetch(t.Context(), req)
+	if err != nil || res.Partitions[0].Records.Len() != 100 {
+		t.Fatalf("got %+v and the error %v, want the record", res, err)
+	}
+	res.Release()
+}
+
+func TestAppendStreamsShareOneBound(t *testing.T) {
+	const bound, size, count = 4 * mib, 512 << 10, 40
+	node := newHeldNode()
+	f := serveWith(t, "127.0.0.1:0", node, transport.Options{WindowBytes: 16 * mib}, bound)
+	topic := uuid.Random()
+	lanes := f.client.appends.lanes
+	// Each answer brings its stream's credit. The second stream gets half.
+	for _, first := range []int{1, size} {
+		answer := f.appendTo(topic, first, 0)
+		(<-node.taken).accept()
+		<-answer
+	}
+	for range count {
+		f.appendTo(topic, size, 0)
+	}
+	// The node takes its bound and releases nothing. Credit returns although no append is answered.
+	const want = size + bound + bound/2
+	wait.Until(t, "the stream to use its credit", func() error {
+		f.client.appends.mu.Lock()
+		defer f.client.appends.mu.Unlock()
+		if s := lanes[1].stream; s.sentBytes != want || !s.lacksCredit() {
+			return fmt.Errorf("it has sent %d bytes with a credit of %d, want %d", s.sentBytes, s.creditBytes, want)
+		}
+		return nil
+	})
+	for range count {
+		(<-node.taken).accept()
+	}
+	f.expectNoLeaks(t)
+}
