@@ -23,9 +23,12 @@ func BenchmarkCreateTopics(b *testing.B) {
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
 			req := kmsg.NewPtrCreateTopicsRequest()
-			req.Version, req.TimeoutMillis = 7, 10_000
+			req.Version = 7
+			req.TimeoutMillis = 10_000
 			topic := kmsg.NewCreateTopicsRequestTopic()
-			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = fmt.Sprintf("topic-%d", n.Add(1)), 10, 3
+			topic.Topic = fmt.Sprintf("topic-%d", n.Add(1))
+			topic.NumPartitions = 10
+			topic.ReplicationFactor = 3
 			req.Topics = append(req.Topics, topic)
 			resp, err := c.client.Request(b.Context(), req, controllerclient.Sender{})
 			if err != nil || resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode != 0 {

@@ -66,13 +66,15 @@ func damage(t *testing.T, name string, seed uint64) (how string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	random, used := rand.New(rand.NewPCG(seed, 1)), len(bytes.TrimRight(data, "\x00"))
+	random := rand.New(rand.NewPCG(seed, 1))
+	used := len(bytes.TrimRight(data, "\x00"))
 	at := random.IntN(used)
 	for data[at] == 0 {
 		at = random.IntN(used)
 	}
 	if seed%6 == 0 {
-		data, how = data[:at], fmt.Sprint("cut at ", at)
+		data = data[:at]
+		how = fmt.Sprint("cut at ", at)
 	} else {
 		data[at] ^= 1 << random.IntN(8)
 		how = fmt.Sprint("a bit flipped at ", at)

@@ -74,7 +74,8 @@ func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []meta
 	}
 	meta.clusterID = clusterID
 	var log metalog.Log
-	if err = meta.store(s.config.Dir); err == nil {
+	err = meta.store(s.config.Dir)
+	if err == nil {
 		log, err = s.openLog(meta, members)
 	}
 	if err != nil {
@@ -88,7 +89,8 @@ func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []meta
 
 // askToJoin polls the active controller until this one is admitted, and stores the cluster id meanwhile.
 func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.Member, string, error) {
-	c, stored := s.candidate.Load(), false
+	c := s.candidate.Load()
+	stored := false
 	client, err := controllerclient.New(controllerclient.Config{Targets: c.targets, Dialer: s.deps.Dialer, Logger: s.deps.Logger})
 	if err != nil {
 		return nil, "", err
@@ -114,7 +116,8 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 			return members, resp.GetClusterId(), nil
 		case !stored:
 			// The tool that adds a controller reads the directory id from this file.
-			meta.clusterID, stored = resp.GetClusterId(), true
+			meta.clusterID = resp.GetClusterId()
+			stored = true
 			if err := meta.store(s.config.Dir); err != nil {
 				s.fail(err)
 			}
@@ -127,7 +130,8 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 
 // Join makes this waiting controller a voter. With replace, it first removes a voter that has the same id.
 func (s *Server) Join(ctx context.Context, replace bool) error {
-	c, id := s.candidate.Load(), s.config.NodeID
+	c := s.candidate.Load()
+	id := s.config.NodeID
 	if c == nil {
 		return fmt.Errorf("controller %d is not waiting to join a quorum", id)
 	}

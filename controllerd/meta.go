@@ -49,7 +49,8 @@ func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 		}
 	}
 	if value, ok := values["directory.id"]; ok {
-		if m.directoryID, err = uuid.Parse(value); err != nil {
+		m.directoryID, err = uuid.Parse(value)
+		if err != nil {
 			return m, fmt.Errorf("%s: directory.id: %w%s", path, err, ifDamaged)
 		}
 	}

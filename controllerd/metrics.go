@@ -83,7 +83,8 @@ func collectCluster(to *telemetry.Scrape, image *metadata.Image) {
 
 func (s *Server) collectLog(to *telemetry.Scrape, state feed.State) {
 	var lagMs, observers int64
-	active, leader := s.Active(), int64(-1)
+	active := s.Active()
+	leader := int64(-1)
 	if !active && state.TimestampMs != 0 {
 		lagMs = max(s.deps.Clock.Now().UnixMilli()-state.TimestampMs, 0)
 	}

@@ -16,7 +16,8 @@ func (s *Server) collectBalancer(to *telemetry.Scrape) {
 	var last balance.Status
 	var took time.Duration
 	if round := b.Last.Load(); round != nil && s.Active() {
-		last, took = round.Status, round.Took
+		last = round.Status
+		took = round.Took
 	}
 	for _, mode := range []balance.Mode{balance.Off, balance.Advise, balance.Repair, balance.Full} {
 		to.Gauge("chancery_balancer_mode", "1 for the balancer's mode, on the active controller.", telemetry.OneIf(last.Mode == mode), "mode", string(mode))
@@ -24,7 +25,8 @@ func (s *Server) collectBalancer(to *telemetry.Scrape) {
 	var advised, stalled, leaving int64
 	planned := map[balance.Goal]int64{}
 	for _, t := range last.Planned {
-		planned[t.Goal], advised = int64(t.Moves), advised+int64(t.Waiting)
+		planned[t.Goal] = int64(t.Moves)
+		advised = advised + int64(t.Waiting)
 	}
 	for _, goal := range balance.Goals() {
 		to.Gauge("chancery_balancer_planned_moves", "Moves that are planned and have not started.", planned[goal], "goal", string(goal))

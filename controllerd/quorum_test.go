@@ -34,7 +34,8 @@ func (c *cluster) voters() (voters, observers map[int32]uuid.UUID) {
 func (c *cluster) awaitVoters(what string, condition func(voters, observers map[int32]uuid.UUID) bool) (voters, observers map[int32]uuid.UUID) {
 	c.t.Helper()
 	wait.Until(c.t, what, func() error {
-		if voters, observers = c.voters(); !condition(voters, observers) {
+		voters, observers = c.voters()
+		if !condition(voters, observers) {
 			return fmt.Errorf("voters %v, observers %v", voters, observers)
 		}
 		return nil
@@ -45,7 +46,10 @@ func (c *cluster) awaitVoters(what string, condition func(voters, observers map[
 func (c *cluster) addVoter(id int32, directoryID uuid.UUID) errcode.Code {
 	c.t.Helper()
 	req := kmsg.NewPtrAddRaftVoterRequest()
-	req.Version, req.VoterID, req.VoterDirectoryID, req.TimeoutMillis = 1, id, directoryID, int32(maxWait.Milliseconds())
+	req.Version = 1
+	req.VoterID = id
+	req.VoterDirectoryID = directoryID
+	req.TimeoutMillis = int32(maxWait.Milliseconds())
 	req.Listeners = []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER", Host: "localhost", Port: 1}}
 	return errcode.Code(request[*kmsg.AddRaftVoterResponse](c, req).ErrorCode)
 }
@@ -53,7 +57,8 @@ func (c *cluster) addVoter(id int32, directoryID uuid.UUID) errcode.Code {
 func (c *cluster) removeVoter(id int32, directoryID uuid.UUID) errcode.Code {
 	c.t.Helper()
 	req := kmsg.NewPtrRemoveRaftVoterRequest()
-	req.VoterID, req.VoterDirectoryID = id, directoryID
+	req.VoterID = id
+	req.VoterDirectoryID = directoryID
 	return errcode.Code(request[*kmsg.RemoveRaftVoterResponse](c, req).ErrorCode)
 }
 
@@ -72,8 +77,11 @@ func (c *cluster) join() int32 {
 	c.t.Helper()
 	config := c.configs[0]
 	config.NodeID = int32(len(c.configs) + 1)
-	config.Dir, config.Address, config.Voters = c.t.TempDir(), addressOf(config.NodeID), nil
-	config.JoinTargets, config.QuorumAddress = []string{addressOf(1), addressOf(2)}, freeAddresses(c.t, 1)[0]
+	config.Dir = c.t.TempDir()
+	config.Address = addressOf(config.NodeID)
+	config.Voters = nil
+	config.JoinTargets = []string{addressOf(1), addressOf(2)}
+	config.QuorumAddress = freeAddresses(c.t, 1)[0]
 	c.configs = append(c.configs, config)
 	c.controllers = append(c.controllers, (*controllerd.Server)(nil))
 	c.start(len(c.configs) - 1)

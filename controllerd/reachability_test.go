@@ -46,10 +46,13 @@ func (c lossyConn) Invoke(ctx context.Context, method string, args, reply any, o
 // startOnNetwork starts controllers behind gRPC servers, and gives the cluster a client whose links can be cut.
 func startOnNetwork(t *testing.T, n int, sessionTimeout time.Duration) (*cluster, *lossyDialer) {
 	t.Helper()
-	c, addresses := newCluster(t, n), freeAddresses(t, n)
+	c := newCluster(t, n)
+	addresses := freeAddresses(t, n)
 	var all sync.WaitGroup
 	for i, address := range addresses {
-		c.configs[i].Address, c.configs[i].SessionTimeout, c.configs[i].ElectionTimeout = address, sessionTimeout, 0
+		c.configs[i].Address = address
+		c.configs[i].SessionTimeout = sessionTimeout
+		c.configs[i].ElectionTimeout = 0
 		server, err := transport.NewServer(address, transport.Options{}, testLogger(t))
 		if err != nil {
 			t.Fatal(err)
@@ -76,7 +79,8 @@ func startOnNetwork(t *testing.T, n int, sessionTimeout time.Duration) (*cluster
 	})
 	dialer := &lossyDialer{Dialer: c.dialer}
 	var err error
-	if c.client, err = controllerclient.New(controllerclient.Config{Targets: addresses, Dialer: dialer, Logger: testLogger(t)}); err != nil {
+	c.client, err = controllerclient.New(controllerclient.Config{Targets: addresses, Dialer: dialer, Logger: testLogger(t)})
+	if err != nil {
 		t.Fatal(err)
 	}
 	all.Go(func() { c.client.Watch(t.Context()) })
@@ -90,7 +94,8 @@ func startOnNetwork(t *testing.T, n int, sessionTimeout time.Duration) (*cluster
 func TestCallsGoThroughAStandby(t *testing.T) {
 	t.Parallel()
 	c, dialer := startOnNetwork(t, 3, time.Hour)
-	n, active := c.startNode(1), c.configs[c.active()].Address
+	n := c.startNode(1)
+	active := c.configs[c.active()].Address
 	dialer.cut.Store(active)
 	if topic := createTopic(c, "relayed", 1, 1); topic.ErrorCode != 0 || n.beat(false).IsFenced {
 		t.Fatalf("got %+v, want a created topic and a node in service", topic)
@@ -116,7 +121,8 @@ func TestForgottenConnectionIsReplaced(t *testing.T) {
 func TestDeafControllerHandsOver(t *testing.T) {
 	t.Parallel()
 	c, dialer := startOnNetwork(t, 3, 6*time.Second)
-	n, first := c.startNode(1), c.active()
+	n := c.startNode(1)
+	first := c.active()
 	n.await("the node in service", func(i *metadata.Image) bool { return !i.Broker(1).Fenced })
 	dialer.cut.Store(c.configs[first].Address)
 	wait.For(t, "another active controller", func() bool {

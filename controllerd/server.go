@@ -112,13 +112,16 @@ func New(c Config, d Deps) (*Server, error) {
 		SingleProcess: c.SingleProcess, DefaultListener: c.DefaultListener, Refused: s.tenantLimits.Refused,
 	}
 	var err, usersErr error
-	if settings.BootstrapUsers, usersErr = bootstrapUsers(node, c.Users); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
+	settings.BootstrapUsers, usersErr = bootstrapUsers(node, c.Users)
+	if usersErr != nil && !errors.Is(usersErr, errNoUsers) {
 		return nil, usersErr
 	}
-	if settings.Takeover, err = takeoverTopics(node, c.Dir); err != nil {
+	settings.Takeover, err = takeoverTopics(node, c.Dir)
+	if err != nil {
 		return nil, err
 	}
-	if settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if d.Bucket != nil {
@@ -196,14 +199,16 @@ func (s *Server) Start(ctx context.Context) error {
 		return err
 	}
 	if s.deps.Bucket != nil && meta.clusterID == "" {
-		if s.config.ClusterID, err = s.deps.Bucket.ClusterID(ctx); err != nil {
+		s.config.ClusterID, err = s.deps.Bucket.ClusterID(ctx)
+		if err != nil {
 			return err
 		}
 	}
 	if s.config.ClusterID != "" && meta.clusterID != "" && s.config.ClusterID != meta.clusterID {
 		return fmt.Errorf("%s belongs to the cluster %s, but cluster.id is %s", s.config.Dir, meta.clusterID, s.config.ClusterID)
 	}
-	if s.lock, err = vfs.Lock(filepath.Join(s.config.Dir, lockFile)); err != nil {
+	s.lock, err = vfs.Lock(filepath.Join(s.config.Dir, lockFile))
+	if err != nil {
 		return fmt.Errorf("metadata.log.dir: %w", err)
 	}
 	if _, err := os.Stat(s.restoredPath()); err == nil {
@@ -211,7 +216,8 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	joins := s.mustJoin(ctx, &meta)
 	if !joins {
-		if s.log, err = s.openLog(meta, nil); err != nil {
+		s.log, err = s.openLog(meta, nil)
+		if err != nil {
 			return errors.Join(err, s.lock.Close())
 		}
 	}
@@ -273,7 +279,8 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 			Username: c.EtcdUsername, Password: c.EtcdPassword, TLS: c.EtcdTLS, Logger: s.deps.Logger,
 		})
 	}
-	token, voters := cmp.Or(meta.clusterID, c.ClusterID), c.Voters
+	token := cmp.Or(meta.clusterID, c.ClusterID)
+	voters := c.Voters
 	if token == "" {
 		// Without an id the voters' addresses tell one new quorum from another.
 		var list []string
@@ -285,7 +292,8 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 	}
 	joinAddress := ""
 	if len(c.JoinTargets) > 0 || join != nil {
-		joinAddress, voters = c.peerAddress(), nil
+		joinAddress = c.peerAddress()
+		voters = nil
 	}
 	return etcdlog.Start(etcdlog.Config{
 		ID: c.NodeID, Dir: filepath.Join(c.Dir, quorumDir), Token: token, ClusterID: meta.clusterID, Address: c.Address, DirectoryID: meta.directoryID,
@@ -304,7 +312,8 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 		return
 	}
 	c := s.service.Controller
-	c.ClusterID, c.Log = id, s.log
+	c.ClusterID = id
+	c.Log = s.log
 	if !s.service.ExternalLog {
 		c.Corrupt = func(err error) { s.fail(etcdlog.Damaged(s.config.Dir, err)) }
 	}

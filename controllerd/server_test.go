@@ -153,7 +153,8 @@ func (c *cluster) active() int {
 	var active int
 	wait.For(c.t, "an active controller", func() bool {
 		for i, s := range c.controllers {
-			if active = i; s != nil && s.Active() {
+			active = i
+			if s != nil && s.Active() {
 				return true
 			}
 		}
@@ -186,7 +187,8 @@ func (c *cluster) startNode(id int32) *node {
 	n := &node{c: c, id: id}
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = 4
-	req.BrokerID, req.IncarnationID = id, uuid.Random()
+	req.BrokerID = id
+	req.IncarnationID = uuid.Random()
 	for _, s := range c.controllers {
 		if s != nil {
 			req.ClusterID = s.ClusterID()
@@ -196,7 +198,9 @@ func (c *cluster) startNode(id int32) *node {
 	f := kmsg.NewBrokerRegistrationRequestFeature()
 	for name, level := range map[string]int16{"metadata.version": 33, "eligible.leader.replicas.version": 1, "group.version": 1,
 		"share.version": 2, "streams.version": 1, "transaction.version": 2} {
-		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = name, 0, level
+		f.Name = name
+		f.MinSupportedVersion = 0
+		f.MaxSupportedVersion = level
 		req.Features = append(req.Features, f)
 	}
 	resp := request[*kmsg.BrokerRegistrationResponse](c, req)
@@ -227,7 +231,9 @@ func (n *node) beat(wantShutdown bool) *kmsg.BrokerHeartbeatResponse {
 	n.c.t.Helper()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = 2
-	req.BrokerID, req.BrokerEpoch, req.WantShutdown = n.id, n.epoch, wantShutdown
+	req.BrokerID = n.id
+	req.BrokerEpoch = n.epoch
+	req.WantShutdown = wantShutdown
 	req.CurrentMetadataOffset = n.follower.Image().Offset()
 	return request[*kmsg.BrokerHeartbeatResponse](n.c, req)
 }
@@ -252,9 +258,12 @@ func (n *node) awaitWith(what string, meanwhile func(), condition func(*metadata
 func createTopic(c *cluster, name string, partitions int32, factor int16) kmsg.CreateTopicsResponseTopic {
 	c.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 7, 10_000
+	req.Version = 7
+	req.TimeoutMillis = 10_000
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, factor
+	topic.Topic = name
+	topic.NumPartitions = partitions
+	topic.ReplicationFactor = factor
 	req.Topics = append(req.Topics, topic)
 	return request[*kmsg.CreateTopicsResponse](c, req).Topics[0]
 }
@@ -314,7 +323,8 @@ func (c *cluster) awaitQuorum(what string, condition func(kmsg.DescribeQuorumRes
 func TestSilentNodeIsFenced(t *testing.T) {
 	c := newCluster(t, 1)
 	c.startAll()
-	n1, n2 := c.startNode(1), c.startNode(2)
+	n1 := c.startNode(1)
+	n2 := c.startNode(2)
 	if topic := createTopic(c, "a", 4, 2); topic.ErrorCode != 0 {
 		t.Fatalf("got %+v, want a created topic", topic)
 	}
@@ -332,7 +342,8 @@ func TestSilentNodeIsFenced(t *testing.T) {
 func TestControlledShutdown(t *testing.T) {
 	c := newCluster(t, 1)
 	c.startAll()
-	n1, n2 := c.startNode(1), c.startNode(2)
+	n1 := c.startNode(1)
+	n2 := c.startNode(2)
 	if topic := createTopic(c, "a", 4, 2); topic.ErrorCode != 0 {
 		t.Fatalf("got %+v, want a created topic", topic)
 	}

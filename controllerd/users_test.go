@@ -10,7 +10,8 @@ import (
 )
 
 func TestNoClusterIsCreatedWithoutItsUsers(t *testing.T) {
-	c, file := newCluster(t, 1), filepath.Join(t.TempDir(), "users")
+	c := newCluster(t, 1)
+	file := filepath.Join(t.TempDir(), "users")
 	c.configs[0].Properties = map[string]string{"scram.bootstrap.users.file": file}
 	write := func(text string) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -21,7 +22,8 @@ func TestNoClusterIsCreatedWithoutItsUsers(t *testing.T) {
 	for _, want := range []string{"does not exist", "has no user"} {
 		s, err := controllerd.New(c.configs[0], controllerd.Deps{Registrar: c.local.Channel("controller-1"), Dialer: c.dialer, Logger: testLogger(t)})
 		if err == nil {
-			if err = s.Start(t.Context()); err == nil {
+			err = s.Start(t.Context())
+			if err == nil {
 				c.controllers[0] = s
 			}
 		}
@@ -38,7 +40,8 @@ func TestNoClusterIsCreatedWithoutItsUsers(t *testing.T) {
 }
 
 func TestALargeFileOfUsersIsRefused(t *testing.T) {
-	c, large := newCluster(t, 1), filepath.Join(t.TempDir(), "log")
+	c := newCluster(t, 1)
+	large := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(large, make([]byte, 17<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}

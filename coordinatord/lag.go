@@ -47,7 +47,8 @@ func (s *Server) lag(ctx context.Context, q report.Query) report.Result[report.G
 	groups, complete := s.positions(ctx, image, q)
 	groups, missing := s.addShareOffsets(ctx, image, groups, q.Selects(q.Topics))
 	out := lag.Measure(ctx, s.deps.Leaders, image, groups, q, s.deps.Clock.Now)
-	if out.Missing = append(out.Missing, missing...); !complete {
+	out.Missing = append(out.Missing, missing...)
+	if !complete {
 		out.Missing = append(out.Missing, fmt.Sprintf("coordinator %d has not loaded all its groups", s.config.NodeID))
 	}
 	return out
@@ -63,7 +64,8 @@ func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.
 		number := hash.GroupPartition(id, len(topic.Partitions))
 		named[number] = append(named[number], id)
 	}
-	selectsTopic, complete := q.Selects(q.Topics), true
+	selectsTopic := q.Selects(q.Topics)
+	complete = true
 	for number, o := range s.groups.All() {
 		if len(named) > 0 && named[number] == nil {
 			continue
@@ -72,7 +74,8 @@ func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.
 			IDs: named[number], SelectsGroup: q.Tenant.Owns, SelectsTopic: selectsTopic, OnlyReaders: len(q.Topics) > 0 && !q.WholeTopics,
 		})
 		some, _ := reply.([]group.Positions)
-		groups, complete = append(groups, some...), complete && err == nil
+		groups = append(groups, some...)
+		complete = complete && err == nil
 	}
 	return groups, complete
 }

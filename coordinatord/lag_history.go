@@ -18,7 +18,8 @@ type lagHistory struct {
 
 // recordLag measures all groups once in each interval, until the server stops.
 func (s *Server) recordLag() {
-	interval, limit := s.settings.node.Duration("group.lag.history.interval.ms"), s.settings.node.Int("group.lag.history.max.series")
+	interval := s.settings.node.Duration("group.lag.history.interval.ms")
+	limit := s.settings.node.Int("group.lag.history.max.series")
 	if limit == 0 || s.deps.Leaders == nil {
 		return
 	}

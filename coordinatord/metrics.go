@@ -29,7 +29,8 @@ func (s *Server) collect(to *telemetry.Scrape) {
 func collectShards[C, R, A any](ctx context.Context, to *telemetry.Scrape, topic string, owned map[int32]*shards.Owned[C, R, A], count C) {
 	serving := int64(0)
 	for number, o := range owned {
-		shard, stats := strconv.Itoa(int(number)), o.Shard.Stats()
+		shard := strconv.Itoa(int(number))
+		stats := o.Shard.Stats()
 		if stats.LoadedRecords.Load()+stats.Records.Load()+stats.Rollbacks.Load() == 0 {
 			// In a small cluster most shards are empty, and each would add ten series.
 			serving += telemetry.OneIf(o.Shard.Serving())

@@ -279,9 +279,11 @@ func (s *Server) forgetTenants(delta *metadata.Delta, image *metadata.Image) {
 // tellImage sends the group shards a new image if topics or configs changed. A loading shard starts with the newest.
 func (s *Server) tellImage(delta *metadata.Delta, image *metadata.Image) {
 	gained, lost := delta.SharedTopics()
-	changed, created := false, len(gained)+len(lost) > 0
+	changed := false
+	created := len(gained)+len(lost) > 0
 	for c := range delta.Topics() {
-		changed, created = true, created || c.Old == nil
+		changed = true
+		created = created || c.Old == nil
 	}
 	for r := range delta.Configs() {
 		changed = changed || !r.Type.Own().Frequent
@@ -298,7 +300,8 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 		name string
 		id   uuid.UUID
 	}
-	gone, tenants := map[topic]bool{}, map[tenant.Prefix]bool{}
+	gone := map[topic]bool{}
+	tenants := map[tenant.Prefix]bool{}
 	for c := range delta.Topics() {
 		if c.New == nil {
 			tenants[tenant.PrefixOf(c.Old.Name)] = true
@@ -334,7 +337,8 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	var made *shard
 	counted := &shardGroups{all: &s.tenantGroups, done: func() <-chan struct{} { return made.Done() }}
 	accounts := s.newShardAccounts(spec, counted.done)
-	config.OnGroup, config.Budget = counted.update, budget.Book{Accounts: accounts}
+	config.OnGroup = counted.update
+	config.Budget = budget.Book{Accounts: accounts}
 	config.Background = func(owner tenant.Prefix, work func(context.Context) group.Command) {
 		s.background.Go(func() { s.matchInTurn(made, owner, work) })
 	}
@@ -391,7 +395,9 @@ func (s *Server) logOf(topic string, spec shards.Spec, bufferKey string) *statem
 func (s *Server) pruneTopics(sh *shard) {
 	image := s.image.Load()
 	unshared := func(name string, id uuid.UUID) bool {
-		reader, t, shared := tenant.PrefixOf(name), image.Topic(id), metadata.SharedAs(image, name)
+		reader := tenant.PrefixOf(name)
+		t := image.Topic(id)
+		shared := metadata.SharedAs(image, name)
 		return t != nil && !reader.Owns(t.Name) && (shared == nil || shared.ID != id)
 	}
 	sh.Tell(&group.TopicsGone{Unshared: unshared, Gone: func(name string, id uuid.UUID) bool {

@@ -101,7 +101,8 @@ func (n *fakeNode) append(req *storage.AppendRequest, p *storage.PartitionAppend
 		h.SetBaseOffset(l.end)
 		r.BaseOffset = l.end
 		l.appends++
-		l.run, l.end = append(l.run, batch...), h.NextOffset()
+		l.run = append(l.run, batch...)
+		l.end = h.NextOffset()
 	}
 	return r
 }
@@ -142,7 +143,8 @@ func (f *fakeMetadata) Image() *metadata.Image {
 func (f *fakeMetadata) Await(ctx context.Context, offset int64) error {
 	for {
 		f.mu.Lock()
-		at, moved := f.image.Offset(), f.moved
+		at := f.image.Offset()
+		moved := f.moved
 		f.mu.Unlock()
 		if at >= offset {
 			return nil
@@ -308,7 +310,8 @@ func (i *instance) handle(shard int32, req kmsg.Request, metadataOffset int64) (
 
 func commitOf(group string, offset int64) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group = 9, group
+	req.Version = 9
+	req.Group = group
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Offset = offset
 	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
@@ -327,7 +330,8 @@ func (i *instance) commit(shard int32, group string, offset int64) errcode.Code 
 func (i *instance) fetch(shard int32, group string) int64 {
 	i.c.t.Helper()
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Version, req.Group = 7, group
+	req.Version = 7
+	req.Group = group
 	req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 	r, err := i.handle(shard, req, 0)
 	if err != nil {
@@ -353,7 +357,8 @@ func (i *instance) list() (ids []string) {
 func TestShardsComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
-		one, two := c.start(1), c.start(2)
+		one := c.start(1)
+		two := c.start(2)
 		if code := one.commit(0, "g", 1); code != errcode.NotCoordinator {
 			t.Fatalf("commit: got %v, want NotCoordinator", code.Name())
 		}
@@ -391,11 +396,15 @@ func TestShardsComeAndGo(t *testing.T) {
 func TestMembersAreKeptOverAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		one, two := c.start(1), c.start(2)
+		one := c.start(1)
+		two := c.start(2)
 		c.metadata.push(t, own(0, 1, 1))
 		synctest.Wait()
 		join := kmsg.NewPtrJoinGroupRequest()
-		join.Version, join.Group, join.ProtocolType, join.SessionTimeoutMillis = 3, "g", "consumer", 10000
+		join.Version = 3
+		join.Group = "g"
+		join.ProtocolType = "consumer"
+		join.SessionTimeoutMillis = 10000
 		join.RebalanceTimeoutMillis = 30000
 		join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 		r, err := one.handle(0, join, 0)
@@ -404,7 +413,10 @@ func TestMembersAreKeptOverAMove(t *testing.T) {
 		}
 		j := r.(*kmsg.JoinGroupResponse)
 		sync := kmsg.NewPtrSyncGroupRequest()
-		sync.Version, sync.Group, sync.MemberID, sync.Generation = 3, "g", j.MemberID, j.Generation
+		sync.Version = 3
+		sync.Group = "g"
+		sync.MemberID = j.MemberID
+		sync.Generation = j.Generation
 		sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: j.MemberID, MemberAssignment: []byte("x")}}
 		if _, err := one.handle(0, sync, 0); err != nil {
 			t.Fatal(err)
@@ -427,7 +439,10 @@ func TestMembersAreKeptOverAMove(t *testing.T) {
 		}
 		synctest.Wait()
 		beat := kmsg.NewPtrHeartbeatRequest()
-		beat.Version, beat.Group, beat.MemberID, beat.Generation = 3, "g", j.MemberID, j.Generation
+		beat.Version = 3
+		beat.Group = "g"
+		beat.MemberID = j.MemberID
+		beat.Generation = j.Generation
 		r, err = two.handle(0, beat, 0)
 		if err != nil || r.(*kmsg.HeartbeatResponse).ErrorCode != 0 {
 			t.Fatalf("got %v, %v, want a heartbeat without an error", r, err)
@@ -462,7 +477,8 @@ func TestRequestWaitsForTheMetadataOfItsSender(t *testing.T) {
 func TestInstanceThatWasAwayCatchesUpBeforeItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		one, two := c.start(1), c.start(2)
+		one := c.start(1)
+		two := c.start(2)
 		c.metadata.push(t, own(0, 1, 1))
 		synctest.Wait()
 		one.commit(0, "g", 1)
@@ -476,7 +492,8 @@ func TestInstanceThatWasAwayCatchesUpBeforeItAnswers(t *testing.T) {
 		two.commit(0, "g", 2)
 		c.metadata.push(t, own(0, 1, 3))
 		fetch := kmsg.NewPtrOffsetFetchRequest()
-		fetch.Version, fetch.Group = 7, "g"
+		fetch.Version = 7
+		fetch.Group = "g"
 		fetch.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 		found := make(chan int64, 1)
 		go func() {
@@ -596,7 +613,8 @@ func TestTopicsOfAnotherIDKeepTheirOffsets(t *testing.T) {
 			synctest.Wait()
 			want := int64(-1)
 			if !seen {
-				one, want = c.start(1), 1
+				one = c.start(1)
+				want = 1
 			}
 			c.metadata.push(t, own(0, 1, 3))
 			synctest.Wait()
@@ -635,7 +653,8 @@ func TestOffsetsTopicRecreated(t *testing.T) {
 func TestStopHandsShardsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		one, two := c.start(1), c.start(2)
+		one := c.start(1)
+		two := c.start(2)
 		c.metadata.push(t, own(0, 1, 1))
 		synctest.Wait()
 		one.commit(0, "g", 7)
@@ -735,7 +754,8 @@ func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
 			}
 			req := commitOf("g", 1)
 			partitions := &req.Topics[0].Partitions
-			node, text := []int32{1}, strings.Repeat("m", 4000)
+			node := []int32{1}
+			text := strings.Repeat("m", 4000)
 			for p := int32(1); p < 375; p++ { // 1.5 MB
 				records = append(records, &metarecord.PartitionRecord{TopicID: topicID, PartitionID: p, Replicas: node, ISR: node, Leader: 1})
 				*partitions = append(*partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: &text})

@@ -86,7 +86,8 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 		if errs[i] != nil && (ctx.Err() != nil || shard >= 0 && errcode.Of(errs[i]) == errcode.NotCoordinator) {
 			return nil, errs[i] // every one of these APIs may be repeated at the next owner
 		}
-		entries[i].State, entries[i].Err = reply.State, errors.Join(errs[i], reply.Err)
+		entries[i].State = reply.State
+		entries[i].Err = errors.Join(errs[i], reply.Err)
 		if reply.Superseded {
 			superseded = append(superseded, &entries[i])
 		}
@@ -98,7 +99,8 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 }
 
 func (s *Server) doShareState(ctx context.Context, shard int32, op kmsg.Key, group string, entries []sharestate.Entry) ([]sharestore.Reply, []error) {
-	requests, commands := make([]sharestore.Request, len(entries)), make([]sharestore.Command, len(entries))
+	requests := make([]sharestore.Request, len(entries))
+	commands := make([]sharestore.Command, len(entries))
 	for i := range entries {
 		requests[i] = sharestore.Request{Op: op, Key: sharestate.Key{Group: group, TopicIDPartition: entries[i].TopicIDPartition}, State: entries[i].State}
 		commands[i] = &requests[i]

@@ -48,7 +48,9 @@ func (o *shareOwners) HandleAt(ctx context.Context, _ metadata.ShardKind, owner 
 func TestShareStateTakesOneCallForEachOwnerAndOneAppendForEachShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const shards, partitions = 4, 40
-		c, stateID, wideID := newCluster(t, 1), uuid.UUID{0: 8}, uuid.UUID{0: 9}
+		c := newCluster(t, 1)
+		stateID := uuid.UUID{0: 8}
+		wideID := uuid.UUID{0: 9}
 		records := []metarecord.Record{
 			&metarecord.TopicRecord{Name: internaltopic.ShareGroupState, TopicID: stateID}, &metarecord.TopicRecord{Name: "wide", TopicID: wideID},
 		}

@@ -25,7 +25,8 @@ func (g *tenantGroups) tally(id string) *tenantusage.Tally { return g.meter.Of(t
 func (g *tenantGroups) retain(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.references[id]++; g.references[id] == 1 {
+	g.references[id]++
+	if g.references[id] == 1 {
 		g.tally(id).Add(tenant.Groups, 1)
 	}
 }
@@ -33,7 +34,8 @@ func (g *tenantGroups) retain(id string) {
 func (g *tenantGroups) release(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.references[id]--; g.references[id] == 0 {
+	g.references[id]--
+	if g.references[id] == 0 {
 		delete(g.references, id)
 		g.tally(id).Add(tenant.Groups, -1)
 	}
@@ -136,19 +138,23 @@ func (s *Server) doWithinLimit(ctx context.Context, number int32, command group.
 
 // doEachWithinLimit is doWithinLimit for commands that follow one another. Those that are admitted share their appends.
 func (s *Server) doEachWithinLimit(ctx context.Context, number int32, commands []group.Command) ([]group.Reply, []error) {
-	replies, errs := make([]group.Reply, len(commands)), make([]error, len(commands))
+	replies := make([]group.Reply, len(commands))
+	errs := make([]error, len(commands))
 	var admitted []group.Command
 	var places []int
 	for i, command := range commands {
 		var release func()
-		if release, errs[i] = s.admitGroup(ctx, number, command); errs[i] == nil {
+		release, errs[i] = s.admitGroup(ctx, number, command)
+		if errs[i] == nil {
 			defer release()
-			admitted, places = append(admitted, command), append(places, i)
+			admitted = append(admitted, command)
+			places = append(places, i)
 		}
 	}
 	done, failed := s.groups.DoEach(ctx, number, admitted)
 	for n, i := range places {
-		replies[i], errs[i] = done[n], failed[n]
+		replies[i] = done[n]
+		errs[i] = failed[n]
 	}
 	return replies, errs
 }

@@ -34,7 +34,8 @@ func TestTenantGroups(t *testing.T) {
 		})
 		meter.Start(t.Context())
 		defer meter.Stop(t.Context())
-		groups, done := &tenantGroups{meter: meter, references: map[string]int{}, admitting: map[string]chan struct{}{}}, make(chan struct{})
+		groups := &tenantGroups{meter: meter, references: map[string]int{}, admitting: map[string]chan struct{}{}}
+		done := make(chan struct{})
 		shard := &shardGroups{all: groups, done: func() <-chan struct{} { return done }}
 		admit := func(id string, loaded func() error, want errcode.Code) {
 			if err := groups.admit(t.Context(), prefix+id, loaded); errcode.Of(err) != want {

@@ -35,7 +35,9 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	host := &transactionHost{server: s, epoch: spec.Epoch}
 	config := s.settings.transactions
 	accounts := s.newShardAccounts(spec, func() <-chan struct{} { return host.shard.Done() })
-	config.Host, config.Logger, config.Budget = host, logger, budget.Book{Accounts: accounts}
+	config.Host = host
+	config.Logger = logger
+	config.Budget = budget.Book{Accounts: accounts}
 	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
 	config.Expiration = func() time.Duration { return s.configs().Duration("transactional.id.expiration.ms") }
 	config.TimeInDoubt = s.deps.Clock.InDoubt
@@ -141,7 +143,8 @@ func (h *transactionHost) abandon(c *txn.Abandon) {
 		if !reply.NeedsID {
 			break
 		}
-		if c.NewProducerID, err = h.server.producerIDs.Next(ctx); err != nil {
+		c.NewProducerID, err = h.server.producerIDs.Next(ctx)
+		if err != nil {
 			h.server.deps.Logger.Warn("cannot allocate producer ids from the controller", slog.Any("error", err))
 			return
 		}

@@ -28,7 +28,8 @@ func (c *fakeController) Handle(_ context.Context, e *commonv1.Envelope) (*commo
 		return nil, errcode.UnsupportedVersion.Err()
 	}
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
-	resp.ProducerIDStart, resp.ProducerIDLen = nextBlock.Add(10)-10, 10
+	resp.ProducerIDStart = nextBlock.Add(10) - 10
+	resp.ProducerIDLen = 10
 	return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil)}, nil
 }
 
@@ -95,7 +96,8 @@ func askTransactions[R kmsg.Response](i *instance, req kmsg.Request) (R, error) 
 func (i *instance) initProducer(timeoutMs int32) *kmsg.InitProducerIDResponse {
 	i.c.t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionTimeoutMillis = 4, timeoutMs
+	req.Version = 4
+	req.TransactionTimeoutMillis = timeoutMs
 	id := "tx"
 	req.TransactionalID = &id
 	r, err := askTransactions[*kmsg.InitProducerIDResponse](i, req)
@@ -108,7 +110,10 @@ func (i *instance) initProducer(timeoutMs int32) *kmsg.InitProducerIDResponse {
 func (i *instance) addPartition(p *kmsg.InitProducerIDResponse) {
 	i.c.t.Helper()
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
-	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch = 3, "tx", p.ProducerID, p.ProducerEpoch
+	req.Version = 3
+	req.TransactionalID = "tx"
+	req.ProducerID = p.ProducerID
+	req.ProducerEpoch = p.ProducerEpoch
 	req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 	r, err := askTransactions[*kmsg.AddPartitionsToTxnResponse](i, req)
 	if err != nil || r.Topics[0].Partitions[0].ErrorCode != 0 {
@@ -119,7 +124,11 @@ func (i *instance) addPartition(p *kmsg.InitProducerIDResponse) {
 func (i *instance) endTransaction(p *kmsg.InitProducerIDResponse) {
 	i.c.t.Helper()
 	req := kmsg.NewPtrEndTxnRequest()
-	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = 3, "tx", p.ProducerID, p.ProducerEpoch, true
+	req.Version = 3
+	req.TransactionalID = "tx"
+	req.ProducerID = p.ProducerID
+	req.ProducerEpoch = p.ProducerEpoch
+	req.Commit = true
 	r, err := askTransactions[*kmsg.EndTxnResponse](i, req)
 	if err != nil || r.ErrorCode != 0 {
 		i.c.t.Fatalf("got %v, %v, want no error", err, r)
@@ -164,7 +173,8 @@ func TestTransactionMovesWhileItEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.withTransactions()
-		one, two := c.start(1), c.start(2)
+		one := c.start(1)
+		two := c.start(2)
 		c.metadata.push(t, ownTransactions(0, 1, 1))
 		synctest.Wait()
 		p := one.initProducer(60_000)

@@ -62,7 +62,8 @@ func changelog() Page {
 // "../tasks/lag.md#metrics". The folder may be left out, as in "docs/zones.md", which installed alerts cite.
 func Find(cited string) (Page, bool) {
 	cited, _, _ = strings.Cut(cited, "#")
-	folder, name := path.Base(path.Dir(cited)), strings.TrimSuffix(path.Base(cited), ".md")
+	folder := path.Base(path.Dir(cited))
+	name := strings.TrimSuffix(path.Base(cited), ".md")
 	if !slices.Contains([]string{".", "..", "docs"}, folder) && !slices.Contains(folders, folder) {
 		return Page{}, false
 	}

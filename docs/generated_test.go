@@ -61,7 +61,8 @@ func keyTable(heading string, r configdef.Resource, chosen func(configdef.Def) b
 }
 
 func scopeCells(s configdef.Scope) string {
-	kind, readers := string(s.Kind), s.ReadBy.String()
+	kind := string(s.Kind)
+	readers := s.ReadBy.String()
 	if s.Kind == configdef.ClusterScope {
 		kind += ", from " + s.Files.String()
 	}

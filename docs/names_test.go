@@ -16,7 +16,8 @@ import (
 // eachMention calls check with the first group of every match of a pattern in the manual.
 func eachMention(t *testing.T, pattern string, check func(page, mention string)) {
 	t.Helper()
-	re, found := regexp.MustCompile(pattern), false
+	re := regexp.MustCompile(pattern)
+	found := false
 	for page, text := range pages(t) {
 		for _, m := range re.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
 			found = true
@@ -37,7 +38,8 @@ func matchesAny(name string, known []string) bool {
 }
 
 func TestLinksResolve(t *testing.T) {
-	all, punctuation := files(t), regexp.MustCompile(`[^a-z0-9#\n _-]`)
+	all := files(t)
+	punctuation := regexp.MustCompile(`[^a-z0-9#\n _-]`)
 	eachMention(t, `\]\(([^):]+)\)`, func(page, link string) {
 		name, anchor, _ := strings.Cut(link, "#")
 		target := page
@@ -77,7 +79,8 @@ func TestSourcePathsExist(t *testing.T) {
 }
 
 func TestMetricsExist(t *testing.T) {
-	known, series := slices.Collect(maps.Keys(metrics(t))), regexp.MustCompile(`_(bucket|sum|count)$`)
+	known := slices.Collect(maps.Keys(metrics(t)))
+	series := regexp.MustCompile(`_(bucket|sum|count)$`)
 	known = append(known, "remote_bytes") // a field of the commands' JSON
 	eachMention(t, `\b((?:chancery|remote)_[a-z_*]+)[^a-z_*.]`, func(page, name string) {
 		if !matchesAny(name, known) && !matchesAny(series.ReplaceAllString(name, ""), known) {

@@ -38,7 +38,8 @@ func CausesOf(errorName string) (Page, bool) {
 	for section := range strings.SplitSeq(page.Markdown, "\n## ") {
 		heading, _, _ := strings.Cut(section, "\n")
 		if slices.Contains(strings.Split(heading, ", "), errorName) {
-			page.Title, page.Markdown = heading, "# "+section
+			page.Title = heading
+			page.Markdown = "# " + section
 			return page, true
 		}
 	}

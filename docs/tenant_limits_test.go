@@ -14,7 +14,8 @@ func TestTenantLimitsAreListedWithTheirDefaults(t *testing.T) {
 	_, section, _ := strings.Cut(read(t, "docs/tasks/tenant-limits.md"), "\n## The limits\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for l := range tenant.LimitCount {
-		d, value := l.Definition(), "none"
+		d := l.Definition()
+		value := "none"
 		switch {
 		case d.Default == 0:
 		case d.Unit.IsSize():

@@ -22,7 +22,8 @@ const maxBrokerPorts = 1000
 
 // readEndpoints reads the listeners, and adds an endpoint for each port that stands for a storage node.
 func (s *settings) readEndpoints() (err error) {
-	if s.endpoints, err = listener.Endpoints(s.node, api.Broker); err != nil {
+	s.endpoints, err = listener.Endpoints(s.node, api.Broker)
+	if err != nil {
 		return err
 	}
 	if len(s.endpoints) == 0 {
@@ -40,7 +41,8 @@ func (s *settings) readEndpoints() (err error) {
 }
 
 func (s *settings) addPort(of listener.Endpoint, bind, advertised int32, port server.Port) {
-	of.Bind.Port, of.Advertised.Port = uint16(bind), uint16(advertised)
+	of.Bind.Port = uint16(bind)
+	of.Advertised.Port = uint16(advertised)
 	s.endpoints = append(s.endpoints, of)
 	s.server.Ports = append(s.server.Ports, port)
 }
@@ -111,7 +113,8 @@ func parsePortRange(text string) (metadata.PortRange, error) {
 
 func (s *settings) readHostPrefixes() (err error) {
 	const key = "broker.host.prefixes"
-	if s.hostPrefixes, err = perListener(s, key, "b{id}-", metadata.ParseHostPrefix); err != nil {
+	s.hostPrefixes, err = perListener(s, key, "b{id}-", metadata.ParseHostPrefix)
+	if err != nil {
 		return err
 	}
 	for i, e := range s.endpoints {
@@ -157,7 +160,8 @@ func perListener[T any](s *settings, key, example string, parse func(string) (T,
 // advertise records how clients reach the open endpoints, and returns that as the gateway registers it.
 func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv1.Endpoint) {
 	for i, e := range open {
-		l, port := g.own[e.Name], int32(e.Advertised.Port)
+		l := g.own[e.Name]
+		port := int32(e.Advertised.Port)
 		switch meaning := g.settings.server.Ports[i]; {
 		case meaning.Node != inbound.UnknownNode:
 			l.NodePorts[meaning.Node] = port

@@ -17,7 +17,9 @@ import (
 func (c *client) introduce(name, version string) {
 	c.t.Helper()
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 3, name, version
+	req.Version = 3
+	req.ClientSoftwareName = name
+	req.ClientSoftwareVersion = version
 	wantCode(c.t, "ApiVersions", ask[*kmsg.ApiVersionsResponse](c, req).ErrorCode, errcode.None)
 }
 
@@ -80,15 +82,19 @@ func TestLeaderHintsStayInAFoldedView(t *testing.T) {
 func TestLogDirsToolReachesEachNode(t *testing.T) {
 	c := withLogDirs(1, 2, 3)
 	gateways := []*gateway.Gateway{serve(t, c, nil), serve(t, c, nil)}
-	conns, k := map[int32]*client{}, &client{next: -1}
+	conns := map[int32]*client{}
+	k := &client{next: -1}
 	switchTo := func(node int32) {
 		next := k.next
-		if k = conns[node]; k != nil {
+		k = conns[node]
+		if k != nil {
 			k.next = next
 			return
 		}
 		k = dial(t, gateways[len(conns)%2])
-		conns[node], k.next, k.fmt = k, next, kmsg.NewRequestFormatter(kmsg.FormatterClientID("log-dirs-tool"))
+		conns[node] = k
+		k.next = next
+		k.fmt = kmsg.NewRequestFormatter(kmsg.FormatterClientID("log-dirs-tool"))
 		k.introduce("apache-kafka-java", "4.4.0")
 	}
 	switchTo(-1)
@@ -99,7 +105,8 @@ func TestLogDirsToolReachesEachNode(t *testing.T) {
 			t.Fatalf("got brokers %+v, want one at a time", brokers)
 		}
 		id := brokers[0].NodeID
-		if switchTo(id); described[id] {
+		switchTo(id)
+		if described[id] {
 			continue
 		}
 		described[id] = true

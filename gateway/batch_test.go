@@ -93,7 +93,8 @@ func TestARetryHoldsUpOnlyLaterRequestsOfItsAppend(t *testing.T) {
 		return res
 	}
 	k := dial(t, serve(t, c, nil))
-	kept, moved := produce(9, "a", 0, batchOf(t, 1, 10, -1)), produce(9, "a", 1, batchOf(t, 5, 10, -1))
+	kept := produce(9, "a", 0, batchOf(t, 1, 10, -1))
+	moved := produce(9, "a", 1, batchOf(t, 5, 10, -1))
 	k.send(kept, moved, kept, moved)
 	wantBaseOffsets(k, 0)
 	k.silent()
@@ -112,7 +113,8 @@ func TestABatchEndsAtAMalformedRequest(t *testing.T) {
 			k := dial(t, serve(t, c, nil))
 			req := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 			good := append(k.frame(req), k.frame(req)...)
-			k.sent, k.ids = []kmsg.Request{req, req}, []int32{1, 2}
+			k.sent = []kmsg.Request{req, req}
+			k.ids = []int32{1, 2}
 			k.write(slices.Concat(good, binary.BigEndian.AppendUint32(nil, uint32(size)), k.frame(req)[4:4+size], good))
 			wantBaseOffsets(k, 0, 1)
 			k.closed()
@@ -133,7 +135,8 @@ func TestABatchHasOneClientID(t *testing.T) {
 		k.fmt = kmsg.NewRequestFormatter(kmsg.FormatterClientID(id))
 		frames = append(frames, k.frame(req)...)
 	}
-	k.sent, k.ids = []kmsg.Request{req, req}, []int32{1, 2}
+	k.sent = []kmsg.Request{req, req}
+	k.ids = []int32{1, 2}
 	k.write(frames)
 	wantBaseOffsets(k, 0)
 	wantCode(t, "the other client", partOf(k.recv().(*kmsg.ProduceResponse)).ErrorCode, errcode.InvalidTopicException)
@@ -142,7 +145,8 @@ func TestABatchHasOneClientID(t *testing.T) {
 func TestANewQuotaAppliesToTheNextBatch(t *testing.T) {
 	c := fake.NewCluster(1)
 	id := c.AddTopic("a", 1)
-	k, req := dial(t, serveAt(t, newClock().now, c, nil)), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+	k := dial(t, serveAt(t, newClock().now, c, nil))
+	req := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 	ask[*kmsg.ProduceResponse](k, req)
 	c.Apply(quota("client-id", "test", "producer_byte_rate", 1))
 	k.send(req, req, req)
@@ -156,7 +160,8 @@ func TestRequestsWithinAQuotaShareAnAppend(t *testing.T) {
 	c := fake.NewCluster(1)
 	c.AddTopic("a", 1)
 	c.Apply(quota("client-id", "test", "producer_byte_rate", 1<<20))
-	k, req := dial(t, serveAt(t, newClock().now, c, nil)), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+	k := dial(t, serveAt(t, newClock().now, c, nil))
+	req := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 	k.send(req, req, req)
 	wantBaseOffsets(k, 0, 1, 2)
 	if got := len(c.Node(1).Appends); got != 1 {

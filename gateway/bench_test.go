@@ -110,7 +110,8 @@ func BenchmarkProduce(b *testing.B) {
 			req.Topics[0].Partitions = nil
 			for p := range x.partitions {
 				part := kmsg.NewProduceRequestTopicPartition()
-				part.Partition, part.Records = int32(p), batchOf(b, 1, x.size, -1)
+				part.Partition = int32(p)
+				part.Records = batchOf(b, 1, x.size, -1)
 				req.Topics[0].Partitions = append(req.Topics[0].Partitions, part)
 			}
 			g := benchGateway(b, c, discard{})

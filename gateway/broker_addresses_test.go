@@ -64,7 +64,8 @@ func TestALookupFailsOnlyForAnAddressThatHasGone(t *testing.T) {
 	c.AddTopic("__consumer_offsets", 1)
 	c.AddTopic("__transaction_state", 1)
 	g := serve(t, c, nil)
-	librdkafka, java := dial(t, g), dial(t, g)
+	librdkafka := dial(t, g)
+	java := dial(t, g)
 	librdkafka.introduce("confluent-kafka-python", "2.11.0-rdkafka-2.11.0")
 	java.introduce("apache-kafka-java", "4.4.0")
 	const group, transaction = 0, 1

@@ -47,7 +47,10 @@ func startTroubled(t *testing.T) *troubled {
 	c.relayed = startRelayed(t, properties, func(r *relayed, deps *gateway.Deps) {
 		nodes := map[int32]storage.Node{1: overGRPC(t, leaderOfSilentFollowers{r.Node(1), c}), 2: hungNode{r.Node(2), c}}
 		deps.Storage = func(id int32) (storage.Node, error) { return nodes[id], nil }
-		deps.Relay, deps.Coordinator, deps.Now, deps.Buffers = c, c, newClock().now, transport.NewPool()
+		deps.Relay = c
+		deps.Coordinator = c
+		deps.Now = newClock().now
+		deps.Buffers = transport.NewPool()
 		deps.Tiering = c
 	})
 	for _, name := range []string{"healthy", "large", "tiered", "unreplicated", metadata.GroupShard.Topic()} {
@@ -327,7 +330,8 @@ func (c *troubled) pollWithoutReading(consumers int, req kmsg.Request) {
 func TestTheRoomThatAFetchHasWaitedForGoesToThePartitionThatLackedIt(t *testing.T) {
 	c := startTroubled(t)
 	c.AddTopic("mixed", 1, 1)
-	producer, consumer := dial(t, c.g), dial(t, c.g)
+	producer := dial(t, c.g)
+	consumer := dial(t, c.g)
 	large := batchOf(t, 1, 2*largeRecordBytes, -1)
 	ask[*kmsg.ProduceResponse](producer, produce(9, "mixed", 0, large))
 	ask[*kmsg.ProduceResponse](producer, produce(9, "mixed", 1, batchOf(t, 1, 100, -1)))
@@ -347,7 +351,8 @@ func TestTheRoomThatAFetchHasWaitedForGoesToThePartitionThatLackedIt(t *testing.
 
 func TestTheRoomThatAShareFetchHasWaitedForGoesToThePartitionThatLackedIt(t *testing.T) {
 	c := startTroubled(t)
-	consumer, id := dial(t, c.g), c.AddTopic("mixed", 1, 1)
+	consumer := dial(t, c.g)
+	id := c.AddTopic("mixed", 1, 1)
 	topics := []kmsg.ShareFetchRequestTopic{{TopicID: id, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}, {Partition: 1}}}}
 	most := 0
 	for epoch := range int32(4) {
@@ -365,7 +370,8 @@ func TestTheRoomThatAShareFetchHasWaitedForGoesToThePartitionThatLackedIt(t *tes
 
 func TestOnlyTheFirstBatchOfAShareFetchExceedsItsLimit(t *testing.T) {
 	c := startTroubled(t)
-	consumer, id := dial(t, c.g), c.AddTopic("spread", 1, 1, 2)
+	consumer := dial(t, c.g)
+	id := c.AddTopic("spread", 1, 1, 2)
 	topics := []kmsg.ShareFetchRequestTopic{{TopicID: id, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: 1}, {Partition: 2}}}}
 	for epoch, tt := range []struct{ maxBytes, want int }{{1, 5}, {9, 5}, {10, 10}} {
 		resp := ask[*kmsg.ShareFetchResponse](consumer, &kmsg.ShareFetchRequest{

@@ -90,7 +90,8 @@ func TestStrangeButLegalFrames(t *testing.T) {
 		for _, b := range c.frame(req) {
 			c.write([]byte{b})
 		}
-		c.sent, c.ids = append(c.sent, req), append(c.ids, c.next)
+		c.sent = append(c.sent, req)
+		c.ids = append(c.ids, c.next)
 		c.recv()
 	})
 	t.Run("trailing bytes", func(t *testing.T) {
@@ -100,7 +101,8 @@ func TestStrangeButLegalFrames(t *testing.T) {
 			b := append(c.frame(req), 1, 2, 3)
 			binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 			c.write(b)
-			c.sent, c.ids = append(c.sent, req), append(c.ids, c.next)
+			c.sent = append(c.sent, req)
+			c.ids = append(c.ids, c.next)
 			c.recv()
 		}
 	})
@@ -266,7 +268,8 @@ func TestIdleConnectionsAreClosedAlsoUnderALongPoll(t *testing.T) {
 	c := fake.NewCluster(1)
 	c.AddTopic("a", 1)
 	g := serve(t, c, map[string]string{"connections.max.idle.ms": "200"})
-	idle, waiting := dial(t, g), dial(t, g)
+	idle := dial(t, g)
+	waiting := dial(t, g)
 	poll := fetch(12, "a", from(0, 0))
 	poll.MaxWaitMillis = 60000
 	waiting.send(poll)
@@ -307,7 +310,8 @@ func TestAnOldConnectionStillServesItsFirstRequest(t *testing.T) {
 	c := fake.NewCluster(1)
 	now := newClock()
 	g := serveAt(t, now.now, c, map[string]string{"connection.max.age.ms": "10"})
-	unused, used := dial(t, g), dial(t, g)
+	unused := dial(t, g)
+	used := dial(t, g)
 	ask[*kmsg.ApiVersionsResponse](unused, &kmsg.ApiVersionsRequest{})
 	ask[*kmsg.MetadataResponse](used, metadataOf(12))
 	c.AddGateway(7, "", listening("PLAINTEXT"))
@@ -365,7 +369,8 @@ func TestStopResetsUnusedConnections(t *testing.T) {
 
 func TestConnectionsPerAddress(t *testing.T) {
 	g := serve(t, fake.NewCluster(1), map[string]string{"max.connections.per.ip": "2"})
-	a, b := dial(t, g), dial(t, g)
+	a := dial(t, g)
+	b := dial(t, g)
 	ask[*kmsg.MetadataResponse](a, metadataOf(1))
 	ask[*kmsg.MetadataResponse](b, metadataOf(1))
 	dial(t, g).closed()
@@ -399,7 +404,9 @@ func TestStopAnswersWhatIsInFlight(t *testing.T) {
 	c.AddTopic("a", 1)
 	h := holdAppends(c.Node(1))
 	g := start(t, c, nil)
-	idle, busy, waiting := dial(t, g), dial(t, g), dial(t, g)
+	idle := dial(t, g)
+	busy := dial(t, g)
+	waiting := dial(t, g)
 	ask[*kmsg.MetadataResponse](idle, metadataOf(1))
 	busy.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)))
 	h.await(t, 1)
@@ -457,7 +464,8 @@ func TestLargeFetchesComeFromTheFile(t *testing.T) {
 	}
 	c.Node(1).KeepInFile(f)
 	k := dial(t, serve(t, c, nil))
-	small, large := batchOf(t, 3, 100, -1), batchOf(t, 3, 400_000, -1)
+	small := batchOf(t, 3, 100, -1)
+	large := batchOf(t, 3, 400_000, -1)
 	for range 3 {
 		ask[*kmsg.ProduceResponse](k, produce(9, "a", 0, large))
 		ask[*kmsg.ProduceResponse](k, produce(9, "a", 1, small))

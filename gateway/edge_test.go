@@ -26,7 +26,10 @@ func TestFetchWithUnusualValues(t *testing.T) {
 		{"debugging consumer", func(q *kmsg.FetchRequest) { q.ReplicaID = -2 }, errcode.None},
 		{"not a replica", func(q *kmsg.FetchRequest) { q.ReplicaID = 9 }, errcode.NotLeaderOrFollower},
 		{"not a replica, with an epoch", func(q *kmsg.FetchRequest) {
-			q.Version, q.ReplicaState.ID, q.Topics[0].TopicID, q.Topics[0].Partitions[0].CurrentLeaderEpoch = 15, 9, id, 0
+			q.Version = 15
+			q.ReplicaState.ID = 9
+			q.Topics[0].TopicID = id
+			q.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
 		}, errcode.UnknownLeaderEpoch},
 	} {
 		req := fetch(12, "a", from(0, 0))
@@ -49,7 +52,8 @@ func TestATopicRecreatedUnderAFetchSession(t *testing.T) {
 	id := c.AddTopic("a", 1)
 	k := dial(t, serve(t, c, nil))
 	req := fetch(13, "", from(0, 0))
-	req.Topics[0].TopicID, req.SessionEpoch = id, 0
+	req.Topics[0].TopicID = id
+	req.SessionEpoch = 0
 	req.SessionID = ask[*kmsg.FetchResponse](k, req).SessionID
 	next := func() int16 {
 		req.SessionEpoch++

@@ -23,13 +23,15 @@ func newExports(id int32, node *configdef.Node, deps Deps) (e exports, _ error) 
 		return e, err
 	}
 	if traces != nil {
-		e.tracer, e.exporters = trace.New(node, id, deps.Now, traces.Export), append(e.exporters, traces)
+		e.tracer = trace.New(node, id, deps.Now, traces.Export)
+		e.exporters = append(e.exporters, traces)
 		deps.Metrics.EnableExemplars()
 	}
 	metrics, err := otlp.New(node, otlp.Metrics, deps.Logger)
 	export := clientmetrics.LogTo(deps.Logger)
 	if metrics != nil {
-		export, e.exporters = metrics.Export, append(e.exporters, metrics)
+		export = metrics.Export
+		e.exporters = append(e.exporters, metrics)
 	}
 	if metrics != nil || traces == nil && hasCustomReporter(node) {
 		e.clientMetrics = clientmetrics.New(clientmetrics.Config{

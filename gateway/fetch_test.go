@@ -27,7 +27,8 @@ func TestFetchInAllVersions(t *testing.T) {
 				t.Fatalf("version %d: got %+v, want one topic with two partitions", v, got)
 			}
 			// The partition that stands there twice is read once, at the later offset.
-			p, unknown := got.Topics[0].Partitions[0], got.Topics[0].Partitions[1]
+			p := got.Topics[0].Partitions[0]
+			unknown := got.Topics[0].Partitions[1]
 			if p.ErrorCode != 0 || p.HighWatermark != 2 || p.LastStableOffset != 2 || len(p.RecordBatches) != 0 || p.PreferredReadReplica != -1 {
 				t.Errorf("version %d: got %+v, want no records, and high watermark and last stable offset 2", v, p)
 			}
@@ -54,7 +55,8 @@ func TestFetchWaits(t *testing.T) {
 	c := fake.NewCluster(1, 2, 3)
 	c.AddTopic("a", 1, 2, 3)
 	g := serve(t, c, nil)
-	k, producer := dial(t, g), dial(t, g)
+	k := dial(t, g)
+	producer := dial(t, g)
 	req := fetch(12, "a", from(0, 0), from(1, 0), from(2, 0), from(3, 0))
 	req.MaxWaitMillis = 60000
 	k.send(req)
@@ -133,7 +135,8 @@ func TestFetchSessions(t *testing.T) {
 		if len(ps) == 0 {
 			r.Topics = nil
 		}
-		r.SessionID, r.SessionEpoch = opened.SessionID, epoch
+		r.SessionID = opened.SessionID
+		r.SessionEpoch = epoch
 		return r
 	}
 	told := func(what string, req *kmsg.FetchRequest, code errcode.Code, want ...int32) {
@@ -174,7 +177,10 @@ func TestAnEmptyIncrementalFetchWaits(t *testing.T) {
 	full.SessionEpoch = 0
 	opened := ask[*kmsg.FetchResponse](k, full)
 	next := fetch(12, "a")
-	next.Topics, next.SessionID, next.SessionEpoch, next.MaxWaitMillis = nil, opened.SessionID, 1, 60000
+	next.Topics = nil
+	next.SessionID = opened.SessionID
+	next.SessionEpoch = 1
+	next.MaxWaitMillis = 60000
 	k.send(next)
 	k.silent()
 	ask[*kmsg.ProduceResponse](dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1)))
@@ -210,8 +216,11 @@ func TestPreferredReadReplicas(t *testing.T) {
 func dialNode(t *testing.T, g *gateway.Gateway, id int32) *client {
 	k := dial(t, g)
 	v := kmsg.NewPtrApiVersionsRequest()
-	v.Version, v.ClientSoftwareName, v.ClientSoftwareVersion = 5, "test", "1"
-	v.ClusterID, v.NodeID = kmsg.StringPtr(fake.ClusterID), id
+	v.Version = 5
+	v.ClientSoftwareName = "test"
+	v.ClientSoftwareVersion = "1"
+	v.ClusterID = kmsg.StringPtr(fake.ClusterID)
+	v.NodeID = id
 	if got := ask[*kmsg.ApiVersionsResponse](k, v); got.ErrorCode != 0 {
 		t.Fatalf("got %+v, want success", got)
 	}
@@ -265,7 +274,8 @@ func TestAFetchWaitsAtThePreferredReplica(t *testing.T) {
 	c.Node(1).Preferred = 2
 	k := dial(t, serve(t, c, nil))
 	req := fetch(12, "a", from(0, 0))
-	req.Rack, req.MaxWaitMillis = "r2", 60000
+	req.Rack = "r2"
+	req.MaxWaitMillis = 60000
 	k.send(req)
 	k.silent()
 }

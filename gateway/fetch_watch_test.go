@@ -38,7 +38,9 @@ func TestReadersShareAFileButNotTheirRights(t *testing.T) {
 	poll := func(k *client, offset int64) kmsg.FetchResponseTopicPartition {
 		return ask[*kmsg.FetchResponse](k, fetch(12, "a", from(0, offset))).Topics[0].Partitions[0]
 	}
-	first, second, third := dial(t, g), dial(t, g), dial(t, g)
+	first := dial(t, g)
+	second := dial(t, g)
+	third := dial(t, g)
 	for _, k := range []*client{first, second, third, first, second, third} {
 		poll(k, 0)
 	}
@@ -66,9 +68,12 @@ func TestFetchSkipsIdlePartitions(t *testing.T) {
 	var id, epoch int32
 	poll := func(moved ...kmsg.FetchRequestTopicPartition) []kmsg.FetchResponseTopic {
 		req := fetch(12, "a", moved...)
-		req.SessionID, req.SessionEpoch, req.MaxWaitMillis = id, epoch, 0
+		req.SessionID = id
+		req.SessionEpoch = epoch
+		req.MaxWaitMillis = 0
 		resp := ask[*kmsg.FetchResponse](k, req)
-		id, epoch = resp.SessionID, epoch+1
+		id = resp.SessionID
+		epoch = epoch + 1
 		return resp.Topics
 	}
 	listed := func() int { return c.Node(1).TakeListed() + c.Node(2).TakeListed() }

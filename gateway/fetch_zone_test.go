@@ -104,7 +104,8 @@ func TestAGatewayReadsInItsZone(t *testing.T) {
 }
 
 func TestAGatewayTurnsToTheLeaderWhileTheTierIsSilent(t *testing.T) {
-	c, at := zonedCluster(1), newClock()
+	c := zonedCluster(1)
+	at := newClock()
 	k := dial(t, serveAt(t, at.now, c, map[string]string{"broker.rack": "b", "remote.fetch.max.wait.ms": "10"}))
 	ask[*kmsg.ProduceResponse](k, produce(9, "t", 0, batchOf(t, 2, 10, -1)))
 	c.Node(2).Copy(c.Node(1))
@@ -137,7 +138,8 @@ func TestAClientIsSentToAGatewayInItsZone(t *testing.T) {
 		{"no gateway in its zone", []string{"a", "b"}, -1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c, at := zonedCluster(1), newClock()
+			c := zonedCluster(1)
+			at := newClock()
 			for i, host := range tt.hosts {
 				c.AddGateway(int32(i+1), string(rune('a'+i)), metarecord.Endpoint{Name: "PLAINTEXT", Host: host, Port: 9092})
 			}
@@ -175,9 +177,11 @@ func TestASessionFollowsTheReplicaInItsZone(t *testing.T) {
 	var id, epoch int32
 	poll := func(moved ...kmsg.FetchRequestTopicPartition) []kmsg.FetchResponseTopic {
 		req := fetch(12, "t", moved...)
-		req.SessionID, req.SessionEpoch = id, epoch
+		req.SessionID = id
+		req.SessionEpoch = epoch
 		resp := ask[*kmsg.FetchResponse](k, req)
-		id, epoch = resp.SessionID, epoch+1
+		id = resp.SessionID
+		epoch = epoch + 1
 		return resp.Topics
 	}
 	var all []kmsg.FetchRequestTopicPartition

@@ -162,12 +162,14 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		deps.Now = time.Now
 	}
 	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]metadata.Listener), sessions: fetchsession.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(s.node, deps.Now)}
-	if g.sessions.Usage = deps.Usage; deps.Usage != nil {
+	g.sessions.Usage = deps.Usage
+	if deps.Usage != nil {
 		deps.Usage.Measure(tenant.FetchSessions, func(add func(string, int64)) { g.sessions.InUse(deps.Now(), add) })
 	}
 	g.sessions.TenantBytes = memory.TenantBytes(s.server.MaxQueuedBytes) / 2
 	g.turns = fairqueue.New(func() *tenant.Set { return deps.Image().Tenants() })
-	if g.acls, err = authorizer.NewOfCluster(config.Properties, deps.Logger); err != nil {
+	g.acls, err = authorizer.NewOfCluster(config.Properties, deps.Logger)
+	if err != nil {
 		return nil, err
 	}
 	g.listeners, err = listener.New(
@@ -176,7 +178,8 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	if g.exports, err = newExports(config.NodeID, s.node, deps); err != nil {
+	g.exports, err = newExports(config.NodeID, s.node, deps)
+	if err != nil {
 		return nil, err
 	}
 	s.handler.GatewayID = config.NodeID
@@ -195,11 +198,13 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	}
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	g.scrapes = reports.NewScrapes(g.reports, g.quotas, g.acls, shared.Audit)
-	if g.registry, err = g.newRegistry(shared); err != nil {
+	g.registry, err = g.newRegistry(shared)
+	if err != nil {
 		return nil, err
 	}
 	g.reports.Schemas = g.registry
-	if g.console, err = g.newConsole(); err != nil {
+	g.console, err = g.newConsole()
+	if err != nil {
 		return nil, err
 	}
 	producer := produce.New(shared, deps.Relay)

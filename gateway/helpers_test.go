@@ -159,8 +159,10 @@ func (c *client) recv() kmsg.Response {
 	if err != nil {
 		c.t.Fatalf("no answer: %v", err)
 	}
-	req, id := c.sent[0], c.ids[0]
-	c.sent, c.ids = c.sent[1:], c.ids[1:]
+	req := c.sent[0]
+	id := c.ids[0]
+	c.sent = c.sent[1:]
+	c.ids = c.ids[1:]
 	if got := int32(binary.BigEndian.Uint32(b)); got != id {
 		c.t.Fatalf("the answer has correlation id %d, want %d", got, id)
 	}
@@ -235,11 +237,15 @@ func batchOf(t testing.TB, n, size int, producer int64) []byte {
 // produce is a request for one partition of a topic, by name.
 func produce(version int16, topic string, partition int32, records []byte) *kmsg.ProduceRequest {
 	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = partition, records
+	p.Partition = partition
+	p.Records = records
 	x := kmsg.NewProduceRequestTopic()
-	x.Topic, x.Partitions = topic, []kmsg.ProduceRequestTopicPartition{p}
+	x.Topic = topic
+	x.Partitions = []kmsg.ProduceRequestTopicPartition{p}
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = version, -1, 5000
+	req.Version = version
+	req.Acks = -1
+	req.TimeoutMillis = 5000
 	req.Topics = []kmsg.ProduceRequestTopic{x}
 	return req
 }
@@ -247,16 +253,23 @@ func produce(version int16, topic string, partition int32, records []byte) *kmsg
 // from is where to read in a partition.
 func from(partition int32, offset int64) kmsg.FetchRequestTopicPartition {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
+	p.Partition = partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 << 20
 	return p
 }
 
 // fetch is a request without a session for partitions of a topic, by name.
 func fetch(version int16, topic string, partitions ...kmsg.FetchRequestTopicPartition) *kmsg.FetchRequest {
 	x := kmsg.NewFetchRequestTopic()
-	x.Topic, x.Partitions = topic, partitions
+	x.Topic = topic
+	x.Partitions = partitions
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MinBytes, req.MaxBytes, req.MaxWaitMillis, req.SessionEpoch = version, 1, 50<<20, 0, -1
+	req.Version = version
+	req.MinBytes = 1
+	req.MaxBytes = 50 << 20
+	req.MaxWaitMillis = 0
+	req.SessionEpoch = -1
 	req.Topics = []kmsg.FetchRequestTopic{x}
 	return req
 }
@@ -264,7 +277,8 @@ func fetch(version int16, topic string, partitions ...kmsg.FetchRequestTopicPart
 // metadataOf asks for topics by name.
 func metadataOf(version int16, topics ...string) *kmsg.MetadataRequest {
 	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.Topics = version, []kmsg.MetadataRequestTopic{}
+	req.Version = version
+	req.Topics = []kmsg.MetadataRequestTopic{}
 	for _, t := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t})
 	}

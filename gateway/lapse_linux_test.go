@@ -76,7 +76,8 @@ func TestCommitsLapseWithTheirClient(t *testing.T) {
 			k := dial(t, g)
 			commit := func(version int16) *kmsg.OffsetCommitRequest {
 				req := kmsg.NewPtrOffsetCommitRequest()
-				req.Version, req.Group = version, "g"
+				req.Version = version
+				req.Group = "g"
 				return req
 			}
 			// Those of one version would be executed together.
@@ -109,9 +110,11 @@ func TestProducesLapseWithTheirClient(t *testing.T) {
 			want int64
 		}{{1, time.Second, 1}, {0, time.Minute, 2}} {
 			t.Run(fmt.Sprintf("%s/acks=%d/%v", name, x.acks, x.held), func(t *testing.T) {
-				c, at := fake.NewCluster(1), newClock()
+				c := fake.NewCluster(1)
+				at := newClock()
 				id := c.AddTopic("a", 1)
-				held, appends := make(chan func(), 1), new(atomic.Int32)
+				held := make(chan func(), 1)
+				appends := new(atomic.Int32)
 				c.Node(1).Hold = func(finish func()) {
 					if appends.Add(1) == 1 {
 						held <- finish
@@ -120,7 +123,8 @@ func TestProducesLapseWithTheirClient(t *testing.T) {
 					}
 				}
 				g := serveAt(t, at.now, c, properties)
-				k, req := dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+				k := dial(t, g)
+				req := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 				req.Acks = x.acks
 				k.send(req)
 				finish := sync.OnceFunc(<-held)

@@ -27,11 +27,13 @@ func TestAPartitionWithoutALeaderStallsNoOthers(t *testing.T) {
 			t.Parallel()
 			c := fake.NewCluster(1, 2)
 			c.AddTopic("a", 1, 2)
-			if refuse(c.Node(2), 1<<30, errcode.NetworkException, false); x.leaderless {
+			refuse(c.Node(2), 1<<30, errcode.NetworkException, false)
+			if x.leaderless {
 				c.Lead("a", 1, -1)
 			}
 			k := dial(t, serve(t, c, nil))
-			healthy, broken := produce(x.version, "a", 0, batchOf(t, 1, 10, -1)), produce(x.version, "a", 1, batchOf(t, 1, 10, -1))
+			healthy := produce(x.version, "a", 0, batchOf(t, 1, 10, -1))
+			broken := produce(x.version, "a", 1, batchOf(t, 1, 10, -1))
 			broken.TimeoutMillis = int32(2 * limit.Milliseconds())
 			k.send(broken, healthy, broken, healthy, metadataOf(7))
 			for offset := range int64(2) {
@@ -49,14 +51,18 @@ func TestNoBatchOvertakesOneThatFoundNoLeader(t *testing.T) {
 	for name, idempotent := range map[string]bool{"read before the failure": false, "idempotent, read after it": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, at := fake.NewCluster(1), newClock()
+			c := fake.NewCluster(1)
+			at := newClock()
 			c.AddTopic("a", 1)
 			c.Lead("a", 0, -1)
 			g := serveAt(t, at.now, c, nil)
-			k, first, second := dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1)), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+			k := dial(t, g)
+			first := produce(9, "a", 0, batchOf(t, 1, 10, -1))
+			second := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 			first.TimeoutMillis = 100
 			if idempotent {
-				first.Topics[0].Partitions[0].Records, second.Topics[0].Partitions[0].Records = sequenced(t, 0), sequenced(t, 1)
+				first.Topics[0].Partitions[0].Records = sequenced(t, 0)
+				second.Topics[0].Partitions[0].Records = sequenced(t, 1)
 				k.send(first)
 			} else {
 				k.send(first, second)
@@ -64,7 +70,8 @@ func TestNoBatchOvertakesOneThatFoundNoLeader(t *testing.T) {
 			awaitMetric(t, g, "chancery_gateway_requests_in_flight", float64(len(k.sent)))
 			at.advance(100 * time.Millisecond)
 			wantCode(t, "the first batch", partOf(k.recv().(*kmsg.ProduceResponse)).ErrorCode, errcode.NotLeaderOrFollower)
-			if c.Lead("a", 0, 1); idempotent {
+			c.Lead("a", 0, 1)
+			if idempotent {
 				k.send(second)
 			}
 			wantCode(t, "the second batch", partOf(k.recv().(*kmsg.ProduceResponse)).ErrorCode, errcode.NotLeaderOrFollower)
@@ -80,8 +87,10 @@ func TestAnUnreachableLeaderCostsNoOtherRecordsWithAcksZero(t *testing.T) {
 	id := c.AddTopic("a", 1, 2)
 	refuse(c.Node(2), 1<<30, errcode.NetworkException, true)
 	k := dial(t, serve(t, c, nil))
-	healthy, broken := produce(oneBrokerVersion, "a", 0, batchOf(t, 1, 10, -1)), produce(oneBrokerVersion, "a", 1, batchOf(t, 1, 10, -1))
-	healthy.Acks, broken.Acks = 0, 0
+	healthy := produce(oneBrokerVersion, "a", 0, batchOf(t, 1, 10, -1))
+	broken := produce(oneBrokerVersion, "a", 1, batchOf(t, 1, 10, -1))
+	healthy.Acks = 0
+	broken.Acks = 0
 	for _, req := range []kmsg.Request{broken, healthy} {
 		k.write(k.frame(req))
 		ask[*kmsg.MetadataResponse](k, metadataOf(7))

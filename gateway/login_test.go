@@ -37,7 +37,8 @@ func TestReauthenticationBetweenPipelinedRequests(t *testing.T) {
 	}
 	defer segment.Close()
 	c.Node(1).KeepInFile(segment)
-	k, batch := dialSASL(t, c, newClock()), batchOf(t, 300, 1000, -1)
+	k := dialSASL(t, c, newClock())
+	batch := batchOf(t, 300, 1000, -1)
 	handshake, authenticate := plainLogin()
 	k.send(&kmsg.ApiVersionsRequest{}, handshake, authenticate, produce(9, "a", 0, batch), handshake, authenticate, fetch(12, "a", from(0, 0)))
 	for len(k.sent) > 0 {
@@ -55,7 +56,8 @@ func TestReauthenticationBetweenPipelinedRequests(t *testing.T) {
 }
 
 func TestRequestAfterSessionExpiryIsNotExecuted(t *testing.T) {
-	c, now := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	now := newClock()
 	id := c.AddTopic("a", 1)
 	k := dialSASL(t, c, now)
 	k.send(plainLogin())

@@ -21,7 +21,8 @@ func TestAStalledHugeRequestBlocksNobody(t *testing.T) {
 	c.AddTopic("a", 1)
 	clock := newClock()
 	g := serveAt(t, clock.now, c, smallMemory)
-	stalled, other := dial(t, g), dial(t, g)
+	stalled := dial(t, g)
+	other := dial(t, g)
 	// This exceeds the socket buffers, so the request holds its memory when the write returns.
 	stalled.write(append(size(64<<20), make([]byte, 48<<20)...))
 	ask[*kmsg.MetadataResponse](other, metadataOf(12))
@@ -30,7 +31,8 @@ func TestAStalledHugeRequestBlocksNobody(t *testing.T) {
 
 	go func() {
 		for range time.Tick(silence) {
-			if clock.advance(time.Second); t.Context().Err() != nil {
+			clock.advance(time.Second)
+			if t.Context().Err() != nil {
 				return
 			}
 		}
@@ -76,7 +78,8 @@ func TestAClientThatDoesNotReadGetsNoMoreWorkDone(t *testing.T) {
 	c := fake.NewCluster(1)
 	id := c.AddTopic("a", 1, 1)
 	g := serveAt(t, newClock().now, c, smallMemory) // Time stands still, so the slow client is never closed as stalled.
-	slow, other := dial(t, g), dial(t, g)
+	slow := dial(t, g)
+	other := dial(t, g)
 	ask[*kmsg.ProduceResponse](other, produce(9, "a", 0, batchOf(t, 1, 900_000, -1)))
 	const fetches = 100
 	for range fetches {

@@ -73,7 +73,8 @@ func TestMetadataByID(t *testing.T) {
 	}
 	mixed := byID(12, id)
 	mixed.Topics = append(mixed.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr("nope")})
-	if got = ask[*kmsg.MetadataResponse](k, mixed); len(got.Topics) != 1 {
+	got = ask[*kmsg.MetadataResponse](k, mixed)
+	if len(got.Topics) != 1 {
 		t.Errorf("mixed: got %+v, want only the topic named by id", got.Topics)
 	}
 }
@@ -99,7 +100,8 @@ func TestReplicasThatAreAway(t *testing.T) {
 		t.Errorf("no leader: got %+v, want LEADER_NOT_AVAILABLE", p)
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.Version, req.IncludeFencedBrokers = 2, true
+	req.Version = 2
+	req.IncludeFencedBrokers = true
 	if cluster := ask[*kmsg.DescribeClusterResponse](k, req); len(cluster.Brokers) != 2 || !cluster.Brokers[0].IsFenced || cluster.ControllerID != 2 {
 		t.Errorf("got %+v, want node 1 fenced and node 2 as the controller", cluster)
 	}
@@ -113,7 +115,8 @@ func TestAutoCreation(t *testing.T) {
 	})
 	k := dial(t, serve(t, c, map[string]string{"num.partitions": "3"}))
 	req := metadataOf(12, "a", "b", ".")
-	if ask[*kmsg.MetadataResponse](k, req); len(c.Requests) != 0 {
+	ask[*kmsg.MetadataResponse](k, req)
+	if len(c.Requests) != 0 {
 		t.Error("topics were made against the client's will")
 	}
 	req.AllowAutoTopicCreation = true
@@ -122,7 +125,8 @@ func TestAutoCreation(t *testing.T) {
 		t.Errorf("at first: got %+v, want UNKNOWN_TOPIC_OR_PARTITION first and INVALID_TOPIC_EXCEPTION third", got.Topics)
 	}
 	waitForTopic(t, c, "b")
-	if got = ask[*kmsg.MetadataResponse](k, req); got.Topics[0].ErrorCode != 0 {
+	got = ask[*kmsg.MetadataResponse](k, req)
+	if got.Topics[0].ErrorCode != 0 {
 		t.Errorf("then: got %+v, want the created topic", got.Topics)
 	}
 	if n := len(c.Image().TopicByName("a").Partitions); n != 3 || len(c.Requests) != 1 {
@@ -150,7 +154,8 @@ func waitForTopic(t *testing.T, c *fake.Cluster, name string) {
 func TestAutoCreationIsOffWhereItIsSwitchedOff(t *testing.T) {
 	c := fake.NewCluster(1)
 	k := dial(t, serve(t, c, map[string]string{"auto.create.topics.enable": "false"}))
-	if ask[*kmsg.MetadataResponse](k, metadataOf(1, "a")); len(c.Requests) != 0 {
+	ask[*kmsg.MetadataResponse](k, metadataOf(1, "a"))
+	if len(c.Requests) != 0 {
 		t.Error("a topic was made")
 	}
 }
@@ -162,7 +167,9 @@ func TestApiVersions(t *testing.T) {
 	g := serve(t, c, nil)
 	for v := int16(0); v <= 5; v++ {
 		req := kmsg.NewPtrApiVersionsRequest()
-		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = v, "test", "1.0"
+		req.Version = v
+		req.ClientSoftwareName = "test"
+		req.ClientSoftwareVersion = "1.0"
 		got := ask[*kmsg.ApiVersionsResponse](dial(t, g), req)
 		if got.ErrorCode != 0 || got.ApiKeys[0].ApiKey != 0 || got.ApiKeys[0].MinVersion != 0 || got.ApiKeys[0].MaxVersion != 13 {
 			t.Errorf("version %d: got %+v, want Produce 0 to 13 first", v, got)
@@ -198,7 +205,11 @@ func TestApiVersions(t *testing.T) {
 		{"a", "1", kmsg.StringPtr("other"), 1, errcode.RebootstrapRequired},
 	} {
 		req := kmsg.NewPtrApiVersionsRequest()
-		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion, req.ClusterID, req.NodeID = 5, x.name, x.version, x.cluster, x.node
+		req.Version = 5
+		req.ClientSoftwareName = x.name
+		req.ClientSoftwareVersion = x.version
+		req.ClusterID = x.cluster
+		req.NodeID = x.node
 		k := dial(t, g)
 		if got := ask[*kmsg.ApiVersionsResponse](k, req); got.ErrorCode != int16(x.want) || x.want != 0 && len(got.ApiKeys) != 0 {
 			t.Errorf("%+v: got %s, want %s", x, errcode.Code(got.ErrorCode).Name(), x.want.Name())
@@ -218,7 +229,8 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	k := dial(t, serve(t, c, nil))
 	describe := func(limit int32, cursor *kmsg.DescribeTopicPartitionsRequestCursor, names ...string) string {
 		req := kmsg.NewPtrDescribeTopicPartitionsRequest()
-		req.ResponsePartitionLimit, req.Cursor = limit, cursor
+		req.ResponsePartitionLimit = limit
+		req.Cursor = cursor
 		for _, n := range names {
 			req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: n})
 		}
@@ -269,7 +281,8 @@ func TestForwardedRequestsAreAnsweredWhenTheGatewayHasSeenWhatTheyDid(t *testing
 		return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil), MetadataOffset: target}, nil
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 7, 5000
+	req.Version = 7
+	req.TimeoutMillis = 5000
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "a", NumPartitions: 1, ReplicationFactor: 1}}
 	k.send(req)
 	k.silent()
@@ -290,7 +303,8 @@ func TestDescribeConfigs(t *testing.T) {
 	c.Apply(&metarecord.ConfigRecord{ResourceType: 2, ResourceName: "a", Name: "retention.ms", Value: &value})
 	for id := int32(1); id <= 2; id++ {
 		c.Node(id).HandleFunc = func(_ context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error) {
-			q, resp := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewPtrDescribeConfigsResponse()
+			q := kmsg.NewPtrDescribeConfigsRequest()
+			resp := kmsg.NewPtrDescribeConfigsResponse()
 			q.Version = int16(req.GetEnvelope().GetApiVersion())
 			resp.Version = q.Version
 			if err := q.ReadFrom(req.GetEnvelope().GetBody()); err != nil {
@@ -308,7 +322,8 @@ func TestDescribeConfigs(t *testing.T) {
 	k := dial(t, serve(t, c, nil))
 	describe := func(v int16, kind kmsg.ConfigResourceType, name string, keys ...string) kmsg.DescribeConfigsResponseResource {
 		req := kmsg.NewPtrDescribeConfigsRequest()
-		req.Version, req.IncludeSynonyms = v, true
+		req.Version = v
+		req.IncludeSynonyms = true
 		req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: keys}}
 		return ask[*kmsg.DescribeConfigsResponse](k, req).Resources[0]
 	}
@@ -348,8 +363,10 @@ func TestAlterConfigs(t *testing.T) {
 	k := dial(t, serve(t, c, nil))
 	var seen []string
 	c.Controller = func(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-		q, resp := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewPtrIncrementalAlterConfigsResponse()
-		q.Version, resp.Version = int16(e.GetApiVersion()), int16(e.GetApiVersion())
+		q := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
+		q.Version = int16(e.GetApiVersion())
+		resp.Version = int16(e.GetApiVersion())
 		if err := q.ReadFrom(e.GetBody()); err != nil {
 			return nil, err
 		}
@@ -358,9 +375,11 @@ func TestAlterConfigs(t *testing.T) {
 			x := q.Resources[i]
 			seen = append(seen, x.ResourceName)
 			out := kmsg.NewIncrementalAlterConfigsResponseResource()
-			out.ResourceType, out.ResourceName = x.ResourceType, x.ResourceName
+			out.ResourceType = x.ResourceType
+			out.ResourceName = x.ResourceName
 			if x.ResourceName == "bad" {
-				out.ErrorCode, out.ErrorMessage = int16(errcode.InvalidConfig), kmsg.StringPtr("why")
+				out.ErrorCode = int16(errcode.InvalidConfig)
+				out.ErrorMessage = kmsg.StringPtr("why")
 			}
 			resp.Resources = append(resp.Resources, out)
 		}
@@ -377,7 +396,8 @@ func TestAlterConfigs(t *testing.T) {
 		}
 		return r
 	}
-	topic, broker := kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker
+	topic := kmsg.ConfigResourceTypeTopic
+	broker := kmsg.ConfigResourceTypeBroker
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version = 1
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{
@@ -401,8 +421,10 @@ func TestCordonedDirectories(t *testing.T) {
 	c := fake.NewCluster(1, 2)
 	k := dial(t, serve(t, c, nil))
 	c.Controller = func(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-		q, resp := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewPtrIncrementalAlterConfigsResponse()
-		q.Version, resp.Version = int16(e.GetApiVersion()), int16(e.GetApiVersion())
+		q := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
+		q.Version = int16(e.GetApiVersion())
+		resp.Version = int16(e.GetApiVersion())
 		if err := q.ReadFrom(e.GetBody()); err != nil {
 			return nil, err
 		}

@@ -76,7 +76,8 @@ func (c *commitCoordinator) expectCalls(t *testing.T, want [][]string) {
 
 func numberedCommit(n int, version int16) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group = version, strconv.Itoa(n)
+	req.Version = version
+	req.Group = strconv.Itoa(n)
 	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "topic-" + strconv.Itoa(n)}}
 	return req
 }

@@ -94,7 +94,8 @@ func TestProduceToSeveralNodesIsAnsweredInTheOrderOfTheRequest(t *testing.T) {
 	req.Topics[0].Partitions = nil
 	for _, p := range []int32{2, 0, 3, 1} {
 		x := kmsg.NewProduceRequestTopicPartition()
-		x.Partition, x.Records = p, batchOf(t, int(p)+1, 50, -1)
+		x.Partition = p
+		x.Records = batchOf(t, int(p)+1, 50, -1)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, x)
 	}
 	req.Topics = append(req.Topics, produce(9, "b", 0, batchOf(t, 1, 50, -1)).Topics[0])
@@ -310,7 +311,8 @@ func TestASequenceGapBehindALostBatchIsRetried(t *testing.T) {
 	h := holdAppends(c.Node(1))
 	code := errcode.NetworkException
 	c.Node(1).Refuse = func(*storage.AppendRequest, *storage.PartitionAppend) (res storage.PartitionAppendResult) {
-		res.Error, code = code, errcode.OutOfOrderSequenceNumber
+		res.Error = code
+		code = errcode.OutOfOrderSequenceNumber
 		return res
 	}
 	k := dial(t, serve(t, c, nil))

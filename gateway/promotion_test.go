@@ -23,10 +23,12 @@ func setMirror(c *fake.Cluster, id uuid.UUID, state mirror.State) {
 // The fake node knows nothing of mirrors, so a request that is not held back is written.
 func TestProducesWaitForAPromotionOnceAMinute(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	id := c.AddTopic("a", 1)
 	g := serveAt(t, at.now, c, nil)
-	k, req := dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+	k := dial(t, g)
+	req := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 	req.TimeoutMillis = 30_000
 	wantHeld := func(requests ...kmsg.Request) {
 		t.Helper()
@@ -53,11 +55,14 @@ func TestProducesWaitForAPromotionOnceAMinute(t *testing.T) {
 
 func TestNoBatchOvertakesOneThatOutwaitedAPromotion(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	id := c.AddTopic("a", 1)
 	setMirror(c, id, mirror.Promoting)
 	g := serveAt(t, at.now, c, nil)
-	k, first, second := dial(t, g), produce(9, "a", 0, sequenced(t, 0)), produce(9, "a", 0, sequenced(t, 1))
+	k := dial(t, g)
+	first := produce(9, "a", 0, sequenced(t, 0))
+	second := produce(9, "a", 0, sequenced(t, 1))
 	first.TimeoutMillis = 100
 	k.send(first)
 	awaitMetric(t, g, "chancery_gateway_requests_in_flight", 1)

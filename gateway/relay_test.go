@@ -67,7 +67,8 @@ func startRelayed(t *testing.T, properties map[string]string, edits ...func(*rel
 		edit(r, &deps)
 	}
 	var err error
-	if r.g, err = gateway.New(gateway.Config{NodeID: 1, Properties: all, Version: "test"}, deps); err != nil {
+	r.g, err = gateway.New(gateway.Config{NodeID: 1, Properties: all, Version: "test"}, deps)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := r.g.Start(t.Context()); err != nil {
@@ -133,10 +134,13 @@ type resolvingNode struct {
 
 // Append takes appends of one partition.
 func (n resolvingNode) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
-	r, p, form := n.r, &req.Partitions[0], "bytes"
+	r := n.r
+	p := &req.Partitions[0]
+	form := "bytes"
 	r.mu.Lock()
 	if reference := p.Reference; p.Unresolved() {
-		form, p.Records = "reference", storage.Buffers{mem.SliceBuffer(r.objects[reference.Object.Random][reference.Position:][:reference.Length])}
+		form = "reference"
+		p.Records = storage.Buffers{mem.SliceBuffer(r.objects[reference.Object.Random][reference.Position:][:reference.Length])}
 		r.broken[req.Chain] = r.broken[req.Chain] || reference.Check(p.Records) != nil
 	} else if reference != nil {
 		form = "both"
@@ -190,7 +194,8 @@ func TestWhatIsRelayed(t *testing.T) {
 		r.send(c, name)
 		if test.zones != nil {
 			u := <-r.uploads
-			if u.outcome <- "stored"; !slices.Equal(u.zones, test.zones) {
+			u.outcome <- "stored"
+			if !slices.Equal(u.zones, test.zones) {
 				t.Errorf("%+v: got the zones %v", test, u.zones)
 			}
 		}
@@ -279,7 +284,8 @@ func TestRequestsThatWaitForTheRelayLeaveRoom(t *testing.T) {
 			wantOffsets(c, 0)
 			r.wantForms("bytes")
 		} else {
-			waiting, clients = append(waiting, <-r.uploads), append(clients, c)
+			waiting = append(waiting, <-r.uploads)
+			clients = append(clients, c)
 		}
 	}
 	for i, u := range waiting {
@@ -292,11 +298,14 @@ func TestAConnectionThatSendsMoreThanMayWaitBypassesTheRelay(t *testing.T) {
 	clock := newClock()
 	r := startRelayed(t, map[string]string{"queued.max.request.bytes": "16777216"}, func(_ *relayed, deps *gateway.Deps) { deps.Now = clock.now })
 	r.topic("t", "true", 2)
-	c, large := dial(t, r.g), produce(9, "t", 0, batchOf(t, 1, 600<<10, -1)) // A connection may have 1 MiB unanswered.
+	// A connection may have 1 MiB unanswered.
+	c := dial(t, r.g)
+	large := produce(9, "t", 0, batchOf(t, 1, 600<<10, -1))
 	c.send(large)
 	first := <-r.uploads
 	go c.nc.Write(c.frame(large))
-	c.sent, c.ids = append(c.sent, large), append(c.ids, c.next)
+	c.sent = append(c.sent, large)
+	c.ids = append(c.ids, c.next)
 	awaitMetric(t, r.g, "chancery_gateway_connections_waiting_for_memory", 1)
 	first.outcome <- "stored"
 	wantOffsets(c, 0, 1)

@@ -33,11 +33,13 @@ func throttleOf(resp kmsg.Response) time.Duration {
 func TestPipelineStopsAtTheQuota(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int16{3, 12} {
-		c, at := fake.NewCluster(1), newClock()
+		c := fake.NewCluster(1)
+		at := newClock()
 		id := c.AddTopic("a", 1)
 		// The budget has room for one request only, so a muted connection that held any would block the other client.
 		g := serveAt(t, at.now, c, map[string]string{"queued.max.request.bytes": "150"})
-		k, req := dial(t, g), produce(version, "a", 0, batchOf(t, 1, 10, -1))
+		k := dial(t, g)
+		req := produce(version, "a", 0, batchOf(t, 1, 10, -1))
 		c.Apply(quota("client-id", "test", "producer_byte_rate", float64(len(k.frame(req))-4)))
 		k.send(slices.Repeat([]kmsg.Request{req}, 256)...)
 		for i := range 11 {
@@ -61,10 +63,12 @@ func TestPipelineStopsAtTheQuota(t *testing.T) {
 
 func TestReconnectingProducerWaitsWithoutMemory(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	c.AddTopic("a", 1)
 	g := serveAt(t, at.now, c, map[string]string{"queued.max.request.bytes": "150", "quota.window.num": "2"})
-	k, req := dial(t, g), produce(12, "a", 0, batchOf(t, 1, 10, -1))
+	k := dial(t, g)
+	req := produce(12, "a", 0, batchOf(t, 1, 10, -1))
 	c.Apply(quota("client-id", "test", "producer_byte_rate", float64(len(k.frame(req))-4)))
 	ask[*kmsg.ProduceResponse](k, req)
 	ask[*kmsg.ProduceResponse](dial(t, g), req)
@@ -83,13 +87,16 @@ func TestReconnectingProducerWaitsWithoutMemory(t *testing.T) {
 
 func TestMutedConnectionIsNotIdleAndDrains(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	c.AddTopic("a", 1)
 	c.Apply(quota("user", "ANONYMOUS", "producer_byte_rate", 1))
 	g := startAt(t, at.now, c, map[string]string{"connections.max.idle.ms": "20"})
-	k, unacked := dial(t, g), produce(9, "a", 0, batchOf(t, 1, 1000, -1))
+	k := dial(t, g)
+	unacked := produce(9, "a", 0, batchOf(t, 1, 1000, -1))
 	unacked.Acks = 0
-	k.sent, k.ids = []kmsg.Request{metadataOf(12), metadataOf(12)}, []int32{1, 3}
+	k.sent = []kmsg.Request{metadataOf(12), metadataOf(12)}
+	k.ids = []int32{1, 3}
 	k.write(slices.Concat(k.frame(k.sent[0]), k.frame(unacked), k.as("disguised").frame(k.sent[1])))
 	k.recv()
 	k.silent()
@@ -108,10 +115,12 @@ func TestMutedConnectionIsNotIdleAndDrains(t *testing.T) {
 
 func TestFetchIsBoundedAndDelivered(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	id := c.AddTopic("a", 1)
 	g := serveAt(t, at.now, c, map[string]string{"quota.window.num": "2"})
-	k, batch := dial(t, g), batchOf(t, 1, 1000, -1)
+	k := dial(t, g)
+	batch := batchOf(t, 1, 1000, -1)
 	for range 20 {
 		ask[*kmsg.ProduceResponse](k, produce(9, "a", 0, batch))
 	}
@@ -149,7 +158,8 @@ func TestFetchIsBoundedAndDelivered(t *testing.T) {
 
 func TestRequestQuotaWaitsOneWindowAtMost(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	c.Apply(quota("client-id", "test", "request_percentage", 0.0001))
 	k := dial(t, serveAt(t, at.now, c, nil))
 	for _, req := range []kmsg.Request{metadataOf(12), &kmsg.ApiVersionsRequest{Version: 2}, &kmsg.DescribeDelegationTokenRequest{Version: 2}} {
@@ -169,7 +179,8 @@ func TestConnectionCreationRateDelaysAccepting(t *testing.T) {
 		g := serveAt(t, newClock().now, fake.NewCluster(1), map[string]string{key: "1", "quota.window.num": "3"})
 		for i := range 3 {
 			k := dial(t, g)
-			if k.send(metadataOf(12)); i == 2 {
+			k.send(metadataOf(12))
+			if i == 2 {
 				k.silent()
 			}
 			k.recv()
@@ -179,7 +190,8 @@ func TestConnectionCreationRateDelaysAccepting(t *testing.T) {
 
 func TestSettingsChangeUnderAnOpenConnection(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	c.AddTopic("a", 1)
 	k := dial(t, serveAt(t, at.now, c, nil))
 	setting := func(key, value string) metarecord.Record {
@@ -214,7 +226,8 @@ func TestSettingsChangeUnderAnOpenConnection(t *testing.T) {
 
 func TestConnectionLimitsAreDynamic(t *testing.T) {
 	t.Parallel()
-	c, at := fake.NewCluster(1), newClock()
+	c := fake.NewCluster(1)
+	at := newClock()
 	g := serveAt(t, at.now, c, nil)
 	set := func(broker, key string, value *string) {
 		c.Apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), ResourceName: broker, Name: key, Value: value})

@@ -56,7 +56,9 @@ func TestFetchFromTheTier(t *testing.T) {
 	}
 	k := dial(t, serve(t, c, nil))
 	req := fetch(12, "a", from(0, 2), from(1, 3), from(2, 15))
-	req.MaxWaitMillis, req.MinBytes, req.IsolationLevel = 60_000, 1, 1
+	req.MaxWaitMillis = 60_000
+	req.MinBytes = 1
+	req.IsolationLevel = 1
 	got := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions
 	for i, want := range [][]byte{{0, 2}, {1, 3}} {
 		if p := got[i]; p.ErrorCode != 0 || !slices.Equal(p.RecordBatches, want) || p.HighWatermark != 20 {
@@ -97,7 +99,9 @@ func TestColdReadsGetTheirTurn(t *testing.T) {
 		cold  int
 	}{"the cold one first": {[]kmsg.FetchRequestTopicPartition{from(0, 2), from(2, 15)}, 1000}, "the cold one last": {[]kmsg.FetchRequestTopicPartition{from(2, 15), from(0, 2)}, 0}} {
 		req := fetch(12, "a", tt.order...)
-		req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 60_000, 1, 150
+		req.MaxWaitMillis = 60_000
+		req.MinBytes = 1
+		req.MaxBytes = 150
 		for _, p := range ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions {
 			switch n := len(p.RecordBatches); {
 			case p.Partition == 0 && n != tt.cold:
@@ -126,7 +130,8 @@ func TestFetchFromATierThatIsAway(t *testing.T) {
 			}
 			k := dial(t, serve(t, c, map[string]string{"remote.fetch.max.wait.ms": "30"}))
 			req := fetch(12, "a", from(0, 2), from(2, 15))
-			req.MaxWaitMillis, req.MinBytes = 60_000, 1
+			req.MaxWaitMillis = 60_000
+			req.MinBytes = 1
 			got := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions
 			if got[0].ErrorCode != int16(tt.code) || len(got[0].RecordBatches) != 0 {
 				t.Errorf("got %+v, want no records and %v", got[0], tt.code)
@@ -158,7 +163,9 @@ func TestColdReadsYieldToProducers(t *testing.T) {
 		t.Helper()
 		const bytes = 16 << 20
 		req := fetch(12, "a", from(0, 2))
-		req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 60_000, 1, bytes
+		req.MaxWaitMillis = 60_000
+		req.MinBytes = 1
+		req.MaxBytes = bytes
 		req.Topics[0].Partitions[0].PartitionMaxBytes = bytes
 		p := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[0]
 		if p.ErrorCode != 0 {
@@ -190,11 +197,13 @@ func TestColdReadsYieldToProducers(t *testing.T) {
 // offsetsAt asks for a time, or a special position, in the first partition of topic a.
 func offsetsAt(version int16, timestamp int64) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = version, -1
+	req.Version = version
+	req.ReplicaID = -1
 	rt := kmsg.NewListOffsetsRequestTopic()
 	rt.Topic = "a"
 	rp := kmsg.NewListOffsetsRequestTopicPartition()
-	rp.CurrentLeaderEpoch, rp.Timestamp = -1, timestamp
+	rp.CurrentLeaderEpoch = -1
+	rp.Timestamp = timestamp
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	return req
@@ -258,7 +267,8 @@ func TestTierTimeoutsFollowTheCluster(t *testing.T) {
 		c.Apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: name, Value: &short})
 	}
 	req := fetch(12, "a", from(0, 2))
-	req.MaxWaitMillis, req.MinBytes = 20, 1
+	req.MaxWaitMillis = 20
+	req.MinBytes = 1
 	if got := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[0]; got.ErrorCode != 0 || len(got.RecordBatches) != 0 {
 		t.Errorf("got %+v, want no records and no error", got)
 	}

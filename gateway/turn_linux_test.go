@@ -85,7 +85,9 @@ func TestAShortThrottleDropsOnlyWhatWouldBeSentAgain(t *testing.T) {
 func TestBatchesBehindARefusedOneAreRefused(t *testing.T) {
 	t.Parallel()
 	q := startOverQuota(t, "cluster")
-	k, first, second := dial(t, q.Gateway), produce(12, "a", 0, sequenced(t, 0)), produce(12, "a", 0, sequenced(t, 1))
+	k := dial(t, q.Gateway)
+	first := produce(12, "a", 0, sequenced(t, 0))
+	second := produce(12, "a", 0, sequenced(t, 1))
 	k.send(first, second)
 	awaitMetric(t, q.Gateway, throttledConnections, 2)
 	q.clock.advance(4 * time.Second)

@@ -50,7 +50,8 @@ func (g *Gateway) watchLinks(ctx context.Context) {
 		image := g.deps.Image()
 		// An avoided gateway is fenced too, until its first heartbeat afterwards.
 		avoided := image.Reachability().Avoided[self]
-		if replaced++; avoided || !metadata.IsReplaced(image, self.ID) && !g.deps.Peers.Replaced() {
+		replaced++
+		if avoided || !metadata.IsReplaced(image, self.ID) && !g.deps.Peers.Replaced() {
 			replaced = 0
 		}
 		var reason error

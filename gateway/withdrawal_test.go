@@ -41,7 +41,8 @@ func TestAWithdrawnGatewayAnswersWhatWaitsForACoordinator(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run("sent "+when, func(t *testing.T) {
 			t.Parallel()
-			c, cut := fake.NewCluster(1), &cutOff{}
+			c := fake.NewCluster(1)
+			cut := &cutOff{}
 			c.AddTopic("__transaction_state", 1)
 			c.AddGateway(2, "", metarecord.Endpoint{Name: "PLAINTEXT", Host: "gw2", Port: 9092})
 			g, err := gateway.New(gateway.Config{NodeID: 1, Properties: map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"}}, gateway.Deps{
@@ -61,7 +62,8 @@ func TestAWithdrawnGatewayAnswersWhatWaitsForACoordinator(t *testing.T) {
 				wait.For(t, "the gateway to withdraw", func() bool { return g.Ready() != nil })
 			}
 			end := kmsg.NewPtrEndTxnRequest()
-			end.Version, end.TransactionalID = 3, "t"
+			end.Version = 3
+			end.TransactionalID = "t"
 			k := dial(t, g)
 			wantCode(t, "EndTxn", ask[*kmsg.EndTxnResponse](k, end).ErrorCode, errcode.CoordinatorNotAvailable)
 			k.closed()

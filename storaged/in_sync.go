@@ -15,7 +15,9 @@ const outOfSyncGrace = 30 * time.Second
 // InSync is nil if this node's replicas are in their ISRs, or were at a recent call. It is meaningful only while Ready is nil.
 // Other nodes' replicas do not count, or one stopped node would make all of them unready.
 func (s *Server) InSync() error {
-	image, behind, leaders := s.replicas.Applied(), 0, map[int32]bool{}
+	image := s.replicas.Applied()
+	behind := 0
+	leaders := map[int32]bool{}
 	for _, r := range s.replicas.All() {
 		if p := image.Partition(r.Key().TopicID, r.Key().Partition); p != nil && !r.View().Failed && catchingUp(p, s.config.NodeID) {
 			behind++

@@ -95,7 +95,8 @@ func New(c Config, d Deps) (*Server, error) {
 			Tiering: d.Tiering, Controller: d.Controller, Nodes: d.Nodes,
 		},
 	})
-	s.activity, s.backlogs = activity.New(c.NodeID, s.replicas), backlog.New(s.replicas, d.Tiering)
+	s.activity = activity.New(c.NodeID, s.replicas)
+	s.backlogs = backlog.New(s.replicas, d.Tiering)
 	if d.ReportLoad != nil {
 		s.activity.ReportLoads(d.ReportLoad)
 	}

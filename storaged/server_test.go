@@ -228,7 +228,8 @@ func TestRecordsOutliveTheNode(t *testing.T) {
 }
 
 func TestSeveralLogDirectories(t *testing.T) {
-	a, b := t.TempDir(), t.TempDir()
+	a := t.TempDir()
+	b := t.TempDir()
 	w := newWorld(t)
 	m := new(telemetry.Metrics)
 	s := start(t, w, m, a, b)
@@ -306,7 +307,8 @@ func TestDescriptions(t *testing.T) {
 
 	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	alter.Version = 1
-	debug, bad := "DEBUG", "LOUD"
+	debug := "DEBUG"
+	bad := "LOUD"
 	for _, x := range []struct {
 		name, logger string
 		value        *string

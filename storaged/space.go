@@ -9,7 +9,8 @@ func (s *Server) Full() error { return s.replicas.Full() }
 
 func (s *Server) collectSpace(to *telemetry.Scrape) {
 	for _, d := range s.dirs.Online() {
-		u, dir := d.Volume().Usage(), d.Path()
+		u := d.Volume().Usage()
+		dir := d.Path()
 		to.Gauge("chancery_storage_log_dir_free_bytes", "Free space on a log directory's volume.", u.Free, "log_directory", dir)
 		to.Gauge("chancery_storage_log_dir_total_bytes", "Size of a log directory's volume.", u.Total, "log_directory", dir)
 		to.Gauge("chancery_storage_log_dir_min_free_bytes", "Free space below which produce is refused.", u.Floor, "log_directory", dir)

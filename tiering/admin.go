@@ -49,7 +49,9 @@ func (s *Server) Offer(a *adminport.Server) {
 
 func (s *Server) check(w http.ResponseWriter, r *http.Request, o tieringclient.CheckOptions) {
 	q := r.URL.Query()
-	o.OlderThan, o.Verify, o.FormerPrefixes = fsck.SweepAge, q.Get("verify") == "true", q["former-prefix"]
+	o.OlderThan = fsck.SweepAge
+	o.Verify = q.Get("verify") == "true"
+	o.FormerPrefixes = q["former-prefix"]
 	if text := q.Get("older-than"); text != "" {
 		d, err := time.ParseDuration(text)
 		if err != nil || d < 0 {

@@ -101,7 +101,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	}
 	var at time.Time
 	if text := node.String("recovery.restore.at"); text != "" {
-		if at, err = time.Parse(time.RFC3339, text); err != nil {
+		at, err = time.Parse(time.RFC3339, text)
+		if err != nil {
 			return nil, fmt.Errorf("recovery.restore.at is %q: expected a time with its zone, such as 2026-03-01T12:00:00Z", text)
 		}
 	}
@@ -123,7 +124,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	out := &Preview{ClusterID: clusterID, Time: p.Time, Topics: map[string][]report.OffsetRange{}}
 	out.point.Restore = recovery.Cluster{Point: int64(p.ID), Nodes: node.Int("recovery.restore.nodes"), Partial: node.Bool("recovery.restore.partial")}
 	beforePurges := slices.Clone(p.Topics)
-	if out.point.Purged, err = bucket.Obey(ctx, p); err != nil {
+	out.point.Purged, err = bucket.Obey(ctx, p)
+	if err != nil {
 		return nil, err
 	}
 	for _, t := range p.Topics {
@@ -134,7 +136,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 			out.point.PurgedTopics = append(out.point.PurgedTopics, t.Name)
 		}
 	}
-	if out.point.Image, err = bucket.Metadata(ctx, p); err != nil {
+	out.point.Image, err = bucket.Metadata(ctx, p)
+	if err != nil {
 		search, cancel := context.WithTimeout(ctx, searchTimeout)
 		defer cancel()
 		damage := bucket.Check(search, nil, p)
@@ -153,7 +156,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	if flaws != nil && !errors.Is(flaws, points.ErrDamaged) {
 		return nil, flaws
 	}
-	if flaws = errors.Join(flaws, bucket.CheckAtomic(ctx, p)); flaws != nil && !out.point.Restore.Partial {
+	flaws = errors.Join(flaws, bucket.CheckAtomic(ctx, p))
+	if flaws != nil && !out.point.Restore.Partial {
 		return nil, fmt.Errorf("%w\nset recovery.restore.at to the time of another point, or accept this one with recovery.restore.partial=true", flaws)
 	} else if flaws != nil {
 		out.Warnings = append(out.Warnings, flaws.Error())

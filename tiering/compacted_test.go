@@ -51,7 +51,8 @@ func TestOnceCompactedLogIsTieredWhicheverReplicaLeads(t *testing.T) {
 					for epoch, start := range c.starts {
 						replicas[0] = append(replicas[0], &storagev1.EpochStart{Epoch: int32(epoch), StartOffset: start})
 					}
-					w.node.hole, w.node.written = c.hole, replicas[0]
+					w.node.hole = c.hole
+					w.node.written = replicas[0]
 					replicas[1] = w.node.batchEpochs(0, 45)
 					w.node.end = 45
 					for _, leader := range []int{uploader, 1 - uploader} {
@@ -80,7 +81,8 @@ func TestOnceCompactedLogIsTieredWhicheverReplicaLeads(t *testing.T) {
 // The sender has epoch 1 from offset 15 on, and nothing in the segment of 10 to 19 tells it from one of a diverged history.
 func TestReplicaKeepsWhatItCouldNotReadAsTheLeader(t *testing.T) {
 	run(t, func(w *world) {
-		w.node.hole, w.node.end = [2]int64{15, 23}, 45
+		w.node.hole = [2]int64{15, 23}
+		w.node.end = 45
 		w.node.epochs = []*storagev1.EpochStart{{}, {Epoch: 1, StartOffset: 23}}
 		w.node.written = w.node.epochs
 		w.round()

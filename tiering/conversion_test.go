@@ -45,7 +45,8 @@ func (w *world) emptyIndexCache() *indexFetches {
 func upgradedWithHistory(t *testing.T, play func(w *world)) {
 	run(t, func(w *world) {
 		aborted, _ := binary.Append([]byte{0, 0}, binary.BigEndian, []int64{7, 3, 175, 176})
-		w.node.end, w.node.txnIndexes = 255, map[int64][]byte{170: aborted}
+		w.node.end = 255
+		w.node.txnIndexes = map[int64][]byte{170: aborted}
 		w.round()
 		w.node.set(func() { w.node.local = 250 })
 		state := w.s.status.StoreState(w.t.Context(), report.Query{}).Rows[0]
@@ -64,7 +65,8 @@ func upgradedWithHistory(t *testing.T, play func(w *world)) {
 func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		find := func(q *tieringv1.FindOffsetRequest) int64 {
-			q.TopicId, q.LocalLogStartOffset = tieredID[:], 250
+			q.TopicId = tieredID[:]
+			q.LocalLogStartOffset = 250
 			found, err := w.s.reads.FindOffset(w.t.Context(), q)
 			if err != nil || !found.GetFound() {
 				w.t.Fatalf("got %v, %v, want an offset", found, err)
@@ -105,7 +107,8 @@ func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {
 			"the newest timestamp": {func() { expectOffset(find(&tieringv1.FindOffsetRequest{MaxTimestampAtLeastMs: new(int64(0))}), 249) }, 0},
 		} {
 			fetches := w.emptyIndexCache()
-			if tt.do(); fetches.Load() != tt.fetches {
+			tt.do()
+			if fetches.Load() != tt.fetches {
 				w.t.Errorf("%s: got %d requests for index objects, want %d", name, fetches.Load(), tt.fetches)
 			}
 		}
@@ -168,7 +171,8 @@ func TestALogIsTrimmedOnceItsRewriteHasSettled(t *testing.T) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		end, state := o.Shard.Stats().Records.Load(), &metashards.Trim{}
+		end := o.Shard.Stats().Records.Load()
+		state := &metashards.Trim{}
 		for interval, want := range [][]int64{nil, nil, {end}, {end}} {
 			if err := w.s.shards.TendLog(w.t.Context(), o, state); err != nil || !slices.Equal(node.offsets, want) {
 				w.t.Fatalf("after %d intervals: got %v and trims to %v, want %v", interval, err, node.offsets, want)

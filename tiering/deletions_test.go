@@ -82,7 +82,10 @@ func (w *world) damage(s *objectstore.SegmentMetadata) {
 // orphanAt stores a copy of one of the first partition's segments, of which the metadata knows nothing.
 func (w *world) orphanAt(base int64) {
 	s := w.firstSegment()
-	s.ID, s.Custom, s.BaseOffset, s.SizeBytes = uuid.UUID{5}, nil, base, int64(len(w.node.data(base)))
+	s.ID = uuid.UUID{5}
+	s.Custom = nil
+	s.BaseOffset = base
+	s.SizeBytes = int64(len(w.node.data(base)))
 	w.copy(s)
 }
 
@@ -126,7 +129,8 @@ func TestOldSegmentsWaitForThePointsThatNeedThem(t *testing.T) {
 
 func TestATopicIsTieredAgainWhilePointsKeepItsOldSegments(t *testing.T) {
 	oldHistory(t, func(w *world, expire func()) {
-		w.node.local, w.node.remoteEnd = 0, 0
+		w.node.local = 0
+		w.node.remoteEnd = 0
 		w.configure("remote.log.delete.on.disable", "true")
 		w.configure("remote.storage.enable", "false")
 		w.round()

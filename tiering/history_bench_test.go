@@ -66,7 +66,8 @@ func BenchmarkHistory(b *testing.B) {
 				a.maintain()
 				a.stop()
 				runtime.GC()
-				began, cpu := time.Now(), a.cpuTime()
+				began := time.Now()
+				cpu := a.cpuTime()
 				a.start()
 				a.read(0)
 				takeOvers += time.Since(began)
@@ -116,7 +117,8 @@ func BenchmarkHistoryOfTenRetentions(b *testing.B) {
 
 // watchMemory samples what the runtime has taken from the system, until the returned function asks for the peak.
 func watchMemory() func() uint64 {
-	stop, result := make(chan struct{}), make(chan uint64)
+	stop := make(chan struct{})
+	result := make(chan uint64)
 	go func() {
 		samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 		for peak := uint64(0); ; {
@@ -192,14 +194,16 @@ func newArchive(b *testing.B) *archive {
 func (a *archive) apply(records ...metarecord.Record) {
 	delta, err := a.image.Apply(a.image.Offset()+int64(len(records)), 1, records...)
 	a.must(err)
-	if a.image = delta.Image(); a.s != nil {
+	a.image = delta.Image()
+	if a.s != nil {
 		a.s.publish(context.Background(), delta, a.image)
 	}
 }
 
 // start gives all shards to a new instance, and returns when it has loaded them.
 func (a *archive) start() {
-	clock, logger := clustertime.NewClock(), slog.New(slog.DiscardHandler)
+	clock := clustertime.NewClock()
+	logger := slog.New(slog.DiscardHandler)
 	clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true})
 	config := Config{NodeID: 1, ClusterID: "c", Properties: map[string]string{
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "s3", "rsm.config.bucket": "synthetic",
@@ -223,7 +227,8 @@ func (a *archive) start() {
 		epoch := a.image.Shard(metadata.RemoteLogShard, number).Epoch + 1
 		assignments = append(assignments, &metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: number, Owner: 1, Epoch: epoch})
 	}
-	a.s, a.trims = s, [archiveShards]metashards.Trim{}
+	a.s = s
+	a.trims = [archiveShards]metashards.Trim{}
 	a.apply(assignments...)
 	loaded.Wait()
 }
@@ -245,7 +250,8 @@ func (a *archive) pass(p int32) {
 	o, of := a.shardOf(p)
 	for unfinished := true; unfinished; {
 		pass := a.s.passes.NewPass(passes.Job{Partition: of, Topic: "tiered", Shard: o}, a.image)
-		pass.Outdated, pass.Report = func() bool { return false }, func(keeper.Lag) {}
+		pass.Outdated = func() bool { return false }
+		pass.Report = func(keeper.Lag) {}
 		a.must(a.s.passes.Pass(a.b.Context(), pass, a.image, &keeper.Lag{}))
 		unfinished = pass.Unfinished()
 	}
@@ -275,7 +281,8 @@ func (a *archive) addTo(p int32, count int) {
 		finished := &remotelog.SegmentUpdate{
 			Topic: s.Topic, Partition: of, ID: s.ID, EventTimestampMs: s.EventTimestampMs + 1000, CustomMetadata: s.CustomMetadata, State: s.State,
 		}
-		s.State, s.CustomMetadata = remotelog.CopyStarted, nil
+		s.State = remotelog.CopyStarted
+		s.CustomMetadata = nil
 		a.must(o.Write(a.b.Context(), s))
 		a.must(o.Write(a.b.Context(), finished))
 	}
@@ -311,7 +318,8 @@ func (a *archive) read(p int32) {
 		NoReadAhead: true,
 	})
 	a.must(err)
-	if got.Records.Release(); got.EndOffset != offset+segmentRecords {
+	got.Records.Release()
+	if got.EndOffset != offset+segmentRecords {
 		a.b.Fatalf("read up to offset %d, want %d", got.EndOffset, offset+segmentRecords)
 	}
 }
@@ -352,7 +360,8 @@ func (a *archive) logBytes() (total int) {
 
 func (a *archive) DescribeTier(_ context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error) {
 	p := req.GetPartitions()[0].GetPartition()
-	start, end := a.starts[p], a.bucket.folders[p].to*segmentRecords
+	start := a.starts[p]
+	end := a.bucket.folders[p].to * segmentRecords
 	return &storagev1.DescribeTierResponse{Partitions: []*storagev1.TierDescription{{
 		LogStartOffset: start, LocalLogStartOffset: end, LastStableOffset: end, HighWatermark: end, LogEndOffset: end, RemoteEndOffset: end,
 		Epochs: []*storagev1.EpochStart{{StartOffset: start}}, Segments: []*storagev1.LocalSegment{{BaseOffset: end, EndOffset: end}},
@@ -385,7 +394,8 @@ type keptLog struct {
 var _ statemachine.Log = (*keptLog)(nil)
 
 func (l *keptLog) Load(_ context.Context, each func(recordbatch.Header, *recordbatch.Record) error) (int64, error) {
-	offset, codecs := l.start, recordbatch.NewCodecs()
+	offset := l.start
+	codecs := recordbatch.NewCodecs()
 	for _, batch := range l.batches {
 		for records := codecs.Records(batch, math.MaxInt32); records.Next(); offset++ {
 			record := records.Record()

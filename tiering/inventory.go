@@ -113,7 +113,8 @@ func (c *storeScan) skip(format string, args ...any) {
 }
 
 func (c *storeScan) visit(ctx context.Context, o objectstore.Object) error {
-	id, partition := o.Segment.TopicID, o.Segment.Partition
+	id := o.Segment.TopicID
+	partition := o.Segment.Partition
 	if c.image.Partition(id, partition) == nil {
 		c.skip("the backup has no partition %d of topic id %s", partition, id)
 		return nil
@@ -154,7 +155,9 @@ func (c *storeScan) add(t *metadata.Topic, s *objectstore.SegmentMetadata, x *ob
 	}
 	// After an unclean election the store holds two histories. The one with the later epoch is valid, even if it is shorter.
 	if first || cmp.Or(cmp.Compare(s.LastLeaderEpoch(), l.Epochs[len(l.Epochs)-1].Epoch), cmp.Compare(s.EndOffset+1, l.End)) > 0 {
-		l.End, l.Epochs, l.Producers = s.EndOffset+1, x.LeaderEpochs, slices.Clone(x.ProducerSnapshot)
+		l.End = s.EndOffset + 1
+		l.Epochs = x.LeaderEpochs
+		l.Producers = slices.Clone(x.ProducerSnapshot)
 	}
 
 	segment := keeper.RecordOf(t.Name, s, copied.UnixMilli())

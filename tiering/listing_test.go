@@ -154,8 +154,10 @@ func TestAnObjectThatReturnsAfterARebuildIsUsed(t *testing.T) {
 func TestAnUnreadableIndexObjectMakesNoOrphans(t *testing.T) {
 	for _, failure := range []error{objectstore.ErrTransient, objectstore.ErrArchived, objectstore.ErrCredentials} {
 		upgradedWithHistory(t, func(w *world) {
-			objects, store := w.objects(), w.watchStore()
-			store.unreadable, store.failure = w.secondIndex().Object.ID, failure
+			objects := w.objects()
+			store := w.watchStore()
+			store.unreadable = w.secondIndex().Object.ID
+			store.failure = failure
 			report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetOrphans: true, ForgetMissing: true, OlderThan: ever})
 			if err != nil || len(report.Differences) > 0 || len(report.Errors) != 1 || !strings.Contains(report.Errors[0], "80-159 of tiered-0 are not checked") {
 				w.t.Errorf("%v: got %+v, %v; want only the error that its offsets are not checked", failure, report, err)

@@ -61,7 +61,8 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 				if upgraded {
 					w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceSettings), ResourceName: "store", Name: "marker"})
 				}
-				ctx, dir := w.t.Context(), otherStore(t)
+				ctx := w.t.Context()
+				dir := otherStore(t)
 				w.restartWith("rsm.config.dir.path", dir)
 				w.node.end = 55
 				w.rounds()

@@ -24,7 +24,8 @@ var repairAll = tieringclient.CheckOptions{Repair: true, OlderThan: ever}
 // clone starts a cluster with copies of the logs and the same store. The original renews its claims afterwards.
 func (w *world) clone() *world {
 	c := newWorld(w.t, "rsm.config.dir.path", w.s.Config.Properties["rsm.config.dir.path"])
-	c.node.local, c.node.end = w.node.local, w.node.end
+	c.node.local = w.node.local
+	c.node.end = w.node.end
 	for number, o := range w.s.shards.Serving() {
 		claim, _ := o.Claim(w.t.Context())
 		c.s.shards.Serving()[number].Write(w.t.Context(), claim.Record(0))
@@ -32,7 +33,8 @@ func (w *world) clone() *world {
 		for _, v := range views {
 			for e := range v.Segments.All() {
 				finished := *e.Segment
-				finished.State, finished.CustomMetadata = e.State, e.CustomMetadata
+				finished.State = e.State
+				finished.CustomMetadata = e.CustomMetadata
 				c.write(&finished)
 			}
 		}
@@ -81,8 +83,10 @@ func TestACloneChangesNoObject(t *testing.T) {
 				if c.s.relay.MayDelete() == nil {
 					t.Error("the clone deletes relay objects, want a refusal")
 				}
-				w.node.end, w.node.start = 75, 10
-				if w.round(); w.objects() != 18 {
+				w.node.end = 75
+				w.node.start = 10
+				w.round()
+				if w.objects() != 18 {
 					t.Errorf("%d objects after the original has copied 6 and expired 3, want 18", w.objects())
 				}
 			})
@@ -101,7 +105,8 @@ func TestATakeOverKeepsTopicsThatTheMetadataLacks(t *testing.T) {
 		c.rounds()
 		c.expectCheck(repairAll, "9 objects, 0 segments, map[orphan:9], 0 repaired")
 		w.configure("retention.ms", "1")
-		if w.round(); w.objects() != 9 {
+		w.round()
+		if w.objects() != 9 {
 			t.Errorf("the former owner has left %d objects, want 9", w.objects())
 		}
 		c.expectCheck(tieringclient.CheckOptions{ForgetOrphans: true, OlderThan: ever}, "map[orphan:9], 9 repaired")
@@ -175,7 +180,10 @@ func TestOrphansGoOnlyOnEvidence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			threeRemote(t, func(w *world) {
 				s := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
-				s.ID, s.Custom, s.BaseOffset, s.SizeBytes = uuid.UUID{5}, nil, tt.base, int64(len(w.node.data(tt.base)))
+				s.ID = uuid.UUID{5}
+				s.Custom = nil
+				s.BaseOffset = tt.base
+				s.SizeBytes = int64(len(w.node.data(tt.base)))
 				tt.before(w, s)
 				w.copy(s)
 				before := w.objects()
@@ -190,7 +198,8 @@ func TestOrphansGoOnlyOnEvidence(t *testing.T) {
 func TestTheTwinOfAMissingObjectIsAdopted(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		twin := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[1])
-		twin.ID, twin.Custom = uuid.UUID{5}, nil
+		twin.ID = uuid.UUID{5}
+		twin.Custom = nil
 		w.deleteObject(10)
 		w.copy(twin)
 		w.expectCheck(repairAll, "9 objects, 9 segments, map[missing:1], 1 repaired")

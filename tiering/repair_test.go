@@ -74,7 +74,8 @@ func TestReadersGetPastAForgottenSegment(t *testing.T) {
 // A former owner of the shard does not know its successor's copies, and must not skip them.
 func TestUnconfirmedGapIsNotSkipped(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		w.node.local, w.node.end = 40, 45
+		w.node.local = 40
+		w.node.end = 45
 		w.expectRead("copied by another instance", -1, errcode.CoordinatorLoadInProgress, at(33))
 	})
 }
@@ -82,7 +83,8 @@ func TestUnconfirmedGapIsNotSkipped(t *testing.T) {
 func TestLeaderWithoutItsEpochsKeepsTheRemoteLog(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.node.epochs = []*storagev1.EpochStart{{StartOffset: 30}}
-		if w.round(); w.node.start != 0 || w.objects() != 9 {
+		w.round()
+		if w.node.start != 0 || w.objects() != 9 {
 			t.Errorf("log start %d and %d objects, want 0 and 9", w.node.start, w.objects())
 		}
 	})
@@ -140,7 +142,8 @@ func TestRepairWaitsForTheRunningPass(t *testing.T) {
 		w.round()
 		claimed := make(chan error, 1)
 		go func() { claimed <- w.inPlaceOfPass(func() {}) }()
-		if synctest.Wait(); len(claimed) > 0 {
+		synctest.Wait()
+		if len(claimed) > 0 {
 			t.Error("a repair began during a pass, want it to wait")
 		}
 		close(w.node.held)
@@ -154,7 +157,8 @@ func TestLargestDeleteDelayKeepsObjects(t *testing.T) {
 		w.node.start = 30
 		w.round()
 		time.Sleep(24 * time.Hour)
-		if w.round(); w.objects() != 9 {
+		w.round()
+		if w.objects() != 9 {
 			t.Errorf("%d objects, want all 9", w.objects())
 		}
 	})

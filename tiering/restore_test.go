@@ -70,7 +70,8 @@ func TestARestoredClusterExpiresNothingBeforeItsTakeOver(t *testing.T) {
 			t.Fatalf("got %+v and a log start of %d, want a cluster that is not the owner, 3 segments and 0", got, w.node.start)
 		}
 		expiring := w.takeOver()
-		if w.rounds(); expiring != 9 || w.objects() != 0 {
+		w.rounds()
+		if expiring != 9 || w.objects() != 0 {
 			t.Errorf("the take-over has announced %d segments and left %d, want 9 and 0", expiring, w.objects())
 		}
 	})
@@ -80,16 +81,24 @@ func TestALogThatBeginsAnewLeavesTheOldOnesObjects(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		old := slices.Clone(w.node.epochs)
 		w.restore(6)
-		w.node.epochs, w.node.local, w.node.end, w.node.remoteEnd = []*storagev1.EpochStart{{Epoch: 6}}, 0, 5, 0
+		w.node.epochs = []*storagev1.EpochStart{{Epoch: 6}}
+		w.node.local = 0
+		w.node.end = 5
+		w.node.remoteEnd = 0
 		w.takeOver()
 		w.rounds()
 		w.expectCheck(repairAll, "9 objects, 0 segments, map[orphan:9], 0 repaired")
 
-		w.node.start, w.node.local, w.node.end = 40, 40, 45
+		w.node.start = 40
+		w.node.local = 40
+		w.node.end = 45
 		w.rounds()
 		w.expectCheck(repairAll, "9 objects, 0 segments, map[orphan:9], 0 repaired")
 
-		w.node.epochs, w.node.start, w.node.local, w.node.end = old, 0, 30, 35
+		w.node.epochs = old
+		w.node.start = 0
+		w.node.local = 30
+		w.node.end = 35
 		w.rounds()
 		w.expectRead("when the old replica is back", 15, errcode.None, at(15))
 	})
@@ -99,7 +108,8 @@ func TestRetentionNeedsThePolicyDelete(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.configure("cleanup.policy", "")
 		w.configure("retention.ms", "1")
-		if w.rounds(); w.objects() != 9 || w.node.start != 0 {
+		w.rounds()
+		if w.objects() != 9 || w.node.start != 0 {
 			t.Errorf("got %d objects and a log start of %d, want 9 and 0", w.objects(), w.node.start)
 		}
 	})
@@ -118,11 +128,13 @@ func TestUntieringWaitsForAReplicaThatIsAway(t *testing.T) {
 		w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9}, Leader: 9})
 		w.configure("remote.log.delete.on.disable", "true")
 		w.configure("remote.storage.enable", "false")
-		if w.rounds(); w.objects() != 3 {
+		w.rounds()
+		if w.objects() != 3 {
 			t.Fatalf("got %d objects, want the 3 of that partition", w.objects())
 		}
 		away = nil
-		if w.rounds(); w.objects() != 0 {
+		w.rounds()
+		if w.objects() != 0 {
 			t.Errorf("got %d objects after its return, want 0", w.objects())
 		}
 	})

@@ -249,7 +249,8 @@ func TestAnOutageIsNeitherALossNorAProof(t *testing.T) {
 		w.node.local = 50
 		w.spoil(os.Remove, 0, 10)
 		w.watchRounds(1)
-		ended, intact := w.checked().Ended, w.s.Store
+		ended := w.checked().Ended
+		intact := w.s.Store
 		w.s.Store = unlistable{intact}
 		w.watchRounds(2)
 		w.expectFaults("[missing 0-19]")

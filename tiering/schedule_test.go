@@ -18,7 +18,8 @@ import (
 )
 
 func TestAPassCostsTheSameAmongManyPartitions(t *testing.T) {
-	few, many := allocatedPerPass(t, 100), allocatedPerPass(t, 1000)
+	few := allocatedPerPass(t, 100)
+	many := allocatedPerPass(t, 1000)
 	if many > 2*few {
 		t.Errorf("a pass allocates %d bytes among 100 partitions, and %d among 1,000", few, many)
 	}
@@ -85,7 +86,8 @@ func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 			w.t.Errorf("%d segments are reported to wait, want %d", waiting, partitions*segments)
 		}
 
-		enable, neighbour := "true", kafka.TopicIDPartition{TopicID: uuid.UUID{9}}
+		enable := "true"
+		neighbour := kafka.TopicIDPartition{TopicID: uuid.UUID{9}}
 		w.topic("neighbour", neighbour.TopicID, 1)
 		w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "neighbour", Name: "remote.storage.enable", Value: &enable})
 		time.Sleep(2 * segments * 10 * time.Second)

@@ -95,8 +95,14 @@ func TestReads(t *testing.T) {
 		if w.node.describes != asked {
 			t.Error("the leader was asked again")
 		}
-		w.expectRead("in its epoch", 7, errcode.None, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.Epoch = 7, 0 })
-		w.expectRead("in another epoch", -1, errcode.OffsetOutOfRange, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.Epoch = 7, 1 })
+		w.expectRead("in its epoch", 7, errcode.None, func(q *tieringv1.ReadRequest) {
+			q.FetchOffset = 7
+			q.Epoch = 0
+		})
+		w.expectRead("in another epoch", -1, errcode.OffsetOutOfRange, func(q *tieringv1.ReadRequest) {
+			q.FetchOffset = 7
+			q.Epoch = 1
+		})
 		w.expectRead("behind the remote part", -1, errcode.OffsetOutOfRange, at(20))
 		w.expectRead("no topic id", -1, errcode.InvalidRequest, func(q *tieringv1.ReadRequest) { q.TopicId = []byte{1} })
 		if n := w.s.reads.CountersOf(tiered).FetchErrors.Load(); n != 0 {
@@ -106,12 +112,24 @@ func TestReads(t *testing.T) {
 			t.Errorf("%d reads count, want 6", n)
 		}
 		// Another leader has cut the log in the second segment.
-		w.node.set(func() { w.node.epoch, w.node.epochs = 1, []*storagev1.EpochStart{{}, {Epoch: 1, StartOffset: 15}} })
-		w.expectRead("what both leaders have", 12, errcode.None, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.LeaderEpoch = 12, 1 })
-		w.expectRead("what only the old one had", -1, errcode.OffsetOutOfRange, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.LeaderEpoch = 16, 1 })
+		w.node.set(func() {
+			w.node.epoch = 1
+			w.node.epochs = []*storagev1.EpochStart{{}, {Epoch: 1, StartOffset: 15}}
+		})
+		w.expectRead("what both leaders have", 12, errcode.None, func(q *tieringv1.ReadRequest) {
+			q.FetchOffset = 12
+			q.LeaderEpoch = 1
+		})
+		w.expectRead("what only the old one had", -1, errcode.OffsetOutOfRange, func(q *tieringv1.ReadRequest) {
+			q.FetchOffset = 16
+			q.LeaderEpoch = 1
+		})
 		// No leader can be asked.
 		w.node.set(func() { w.node.err = errors.New("away") })
-		w.expectRead("without a leader", -1, errcode.LeaderNotAvailable, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.LeaderEpoch = 12, 2 })
+		w.expectRead("without a leader", -1, errcode.LeaderNotAvailable, func(q *tieringv1.ReadRequest) {
+			q.FetchOffset = 12
+			q.LeaderEpoch = 2
+		})
 		if n := w.s.reads.CountersOf(tiered).FetchErrors.Load(); n != 1 {
 			t.Errorf("%d reads count as failed, want 1", n)
 		}
@@ -130,7 +148,8 @@ func TestAbortMarkerBeyondTheReadAhead(t *testing.T) {
 	run(t, func(w *world) {
 		// Version, then producer id, first offset, marker offset and last stable offset.
 		index, _ := binary.Append([]byte{0, 0}, binary.BigEndian, []int64{7, 3, 55, 56})
-		w.node.end, w.node.txnIndexes = 75, map[int64][]byte{50: index}
+		w.node.end = 75
+		w.node.txnIndexes = map[int64][]byte{50: index}
 		w.round()
 		for _, offset := range []int64{3, 45, 52} {
 			got, err := w.s.reads.Read(w.t.Context(), &tieringv1.ReadRequest{
@@ -265,7 +284,8 @@ func (w *world) differences(o tieringclient.CheckOptions) string {
 	if err != nil || len(report.Errors) > 0 || report.Shards != 2 {
 		w.t.Fatalf("got %v, %v, want a report on 2 shards without errors", report, err)
 	}
-	kinds, repaired := map[string]int{}, 0
+	kinds := map[string]int{}
+	repaired := 0
 	for _, d := range report.Differences {
 		kinds[d.Kind]++
 		if d.Repaired {
@@ -291,7 +311,8 @@ func TestCheck(t *testing.T) {
 		expect("all is well", "6 objects, 6 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
 
 		lost := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
-		lost.ID, lost.Custom = uuid.UUID{5}, nil
+		lost.ID = uuid.UUID{5}
+		lost.Custom = nil
 		w.copy(lost)
 		expect("an orphan", "7 objects, 6 segments, map[orphan:1], 0 repaired", tieringclient.CheckOptions{OlderThan: ever})
 		expect("a young orphan", "7 objects, 6 segments, map[orphan:1], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: time.Hour})
@@ -413,7 +434,8 @@ func (r *racedStore) ListObjects(ctx context.Context, scope objectstore.Scope, v
 func TestOrphansAreLookedAtTwice(t *testing.T) {
 	copied(t, func(w *world) {
 		stray := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
-		stray.ID, stray.Custom = uuid.UUID{9}, nil
+		stray.ID = uuid.UUID{9}
+		stray.Custom = nil
 		w.copy(stray)
 		key, err := w.s.Store.ObjectKey(stray)
 		must(t, err)
@@ -464,7 +486,8 @@ func TestWakes(t *testing.T) {
 			{"a new topic", func() { w.topic("other", uuid.UUID{8}, 1) }, true},
 			{"a topic that goes", func() { w.push(&metarecord.RemoveTopicRecord{TopicID: uuid.UUID{8}}) }, true},
 		} {
-			if x.do(); woken() != x.want {
+			x.do()
+			if woken() != x.want {
 				t.Errorf("%s: woken %v, want %v", x.what, !x.want, x.want)
 			}
 		}

@@ -153,7 +153,8 @@ func (n *fakeNode) UpdateTier(_ context.Context, req *storagev1.UpdateTierReques
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	q := req.GetPartitions()[0]
-	n.remoteEnd, n.start = q.GetRemoteEndOffset(), max(n.start, q.GetLogStartOffset())
+	n.remoteEnd = q.GetRemoteEndOffset()
+	n.start = max(n.start, q.GetLogStartOffset())
 	return &storagev1.UpdateTierResponse{Partitions: []*storagev1.UpdateTierPartitionResult{{LogStartOffset: n.start}}}, nil
 }
 
@@ -161,7 +162,8 @@ func (n *fakeNode) DescribeSegment(_ context.Context, req *storagev1.DescribeSeg
 	if err := n.admit(req.GetAnyReplica()); err != nil {
 		return nil, err
 	}
-	base, data := req.GetBaseOffset(), n.data(req.GetBaseOffset())
+	base := req.GetBaseOffset()
+	data := n.data(req.GetBaseOffset())
 	epochs := n.batchEpochs(base, base+10)
 	if len(epochs) > 0 {
 		epochs[0].StartOffset = base

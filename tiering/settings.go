@@ -48,7 +48,8 @@ func explain(p stores.Problem, prefix string) error {
 // JudgeSetting returns what becomes of one of the object store's settings, and why. Any other key counts as applied.
 func JudgeSetting(s *config.Settings, key string, runsTiering bool) (configcheck.Outcome, string) {
 	node := s.Node()
-	prefix, enabled := node.String("remote.log.storage.manager.impl.prefix"), node.Bool("remote.log.storage.system.enable")
+	prefix := node.String("remote.log.storage.manager.impl.prefix")
+	enabled := node.Bool("remote.log.storage.system.enable")
 	for _, p := range stores.Problems(s.Map(), node.String(stores.ClassNameConfig), prefix) {
 		switch {
 		case p.Key != key:

@@ -68,7 +68,8 @@ func newSyntheticBucket(dir string) *syntheticBucket {
 // syntheticSegment returns an hour's segment, and its object if it is readable.
 func syntheticSegment(partition int32, number int64) (*remotelog.Segment, []byte) {
 	hash := sha256.Sum256(binary.BigEndian.AppendUint64(nil, uint64(partition)<<32|uint64(number)))
-	start, closedMs := number*segmentRecords, 1.7e12+number*time.Hour.Milliseconds()
+	start := number * segmentRecords
+	closedMs := 1.7e12 + number*time.Hour.Milliseconds()
 	s := &remotelog.Segment{
 		Topic: "tiered", Partition: kafka.TopicIDPartition{TopicID: tieredID, Partition: partition}, ID: uuid.UUID(hash[:16]),
 		StartOffset: start, EndOffset: start + segmentRecords - 1, LeaderEpochs: []kafka.EpochStart{{StartOffset: start}}, BrokerID: 1,
@@ -80,7 +81,8 @@ func syntheticSegment(partition int32, number int64) (*remotelog.Segment, []byte
 		object = recordbatch.EmptyBatch(s.StartOffset, s.EndOffset, 0)
 		crc := segmentobject.Checksum(object)
 		tail, _ := segmentobject.EncodeTail(s.ID, int64(len(object)), &objectstore.Indexes{BlockCRCs: []uint32{crc}, SegmentCRC: crc})
-		s.SizeBytes, custom = int32(len(object)), segmentobject.Custom{TailBytes: uint32(len(tail)), SegmentCRC: crc}
+		s.SizeBytes = int32(len(object))
+		custom = segmentobject.Custom{TailBytes: uint32(len(tail)), SegmentCRC: crc}
 		object = append(object, tail...)
 	}
 	s.CustomMetadata = custom.Encode()

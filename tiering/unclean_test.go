@@ -17,7 +17,9 @@ import (
 // uploadTwoEpochs makes the offsets 0 to 49 remote. Epoch 2 begins at 25.
 func (w *world) uploadTwoEpochs() {
 	w.node.epochs = []*storagev1.EpochStart{{}, {Epoch: 2, StartOffset: 25}}
-	w.node.written, w.node.epoch, w.node.end = w.node.epochs, 2, 55
+	w.node.written = w.node.epochs
+	w.node.epoch = 2
+	w.node.end = 55
 	w.round()
 }
 
@@ -33,7 +35,8 @@ func TestFindEnd(t *testing.T) {
 	hang := func(w *world) { w.s.Store = hangingIndexes{w.s.Store} }
 	lose := func(bases ...int64) func(*world) { return func(w *world) { w.spoil(os.Remove, bases...) } }
 	trim := func(w *world) {
-		w.node.start, w.node.local = 30, 30
+		w.node.start = 30
+		w.node.local = 30
 		w.round()
 	}
 	for name, c := range map[string]struct {
@@ -68,7 +71,8 @@ func TestFindEnd(t *testing.T) {
 				resp, err := w.s.reads.FindEnd(ctx, &tieringv1.FindEndRequest{
 					TopicId: tieredID[:], LastEpoch: epochOf(c.epochs, c.end-1), Log: &storagev1.TierDescription{LogEndOffset: c.end, Epochs: c.epochs},
 				})
-				start, end := resp.GetStart().GetLogStartOffset(), resp.GetStart().GetLocalLogStartOffset()
+				start := resp.GetStart().GetLogStartOffset()
+				end := resp.GetStart().GetLocalLogStartOffset()
 				got := fmt.Sprintf("%d %d-%d %d", resp.GetEndOffset(), start, end, resp.GetStableOffset())
 				if err != nil || ctx.Err() != nil || got != c.want || (resp.GetReason() == "") != (end == resp.GetEndOffset()) {
 					w.t.Errorf("got %s, %q and %v; want %s", got, resp.GetReason(), err, c.want)
@@ -97,7 +101,8 @@ func TestAWaitingLeaderNeedsNoIndexObject(t *testing.T) {
 		w.node.end = 45
 		w.round()
 		w.watchRounds(1)
-		w.node.follows, w.node.end = true, 0
+		w.node.follows = true
+		w.node.end = 0
 		for _, x := range w.view(tiered).Segments.Indexes() {
 			must(w.t, os.RemoveAll(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], w.s.Store.IndexKey(&x.Object))))
 		}
@@ -127,10 +132,13 @@ func TestHistoryThatIsLeftBehindOutlastsTheNewLogsStart(t *testing.T) {
 		w.uploadTwoEpochs()
 		expect(5, 0)
 		w.node.epochs = []*storagev1.EpochStart{{Epoch: 4}}
-		w.node.written, w.node.epoch, w.node.end = w.node.epochs, 4, 75
+		w.node.written = w.node.epochs
+		w.node.epoch = 4
+		w.node.end = 75
 		expect(12, 50)
 		w.node.epochs = []*storagev1.EpochStart{{Epoch: 4, StartOffset: 60}}
-		w.node.start, w.node.local = 60, 60
+		w.node.start = 60
+		w.node.local = 60
 		expect(6, 50)
 		w.configure("retention.ms", "1")
 		expect(0, 0)
@@ -142,7 +150,9 @@ func TestALostSegmentThatIsLeftBehindIsNoFault(t *testing.T) {
 		w.uploadTwoEpochs()
 		w.spoil(os.Remove, 30, 40)
 		w.node.epochs = append(w.node.epochs, &storagev1.EpochStart{Epoch: 4, StartOffset: 30})
-		w.node.written, w.node.epoch, w.node.end = w.node.epochs, 4, 45
+		w.node.written = w.node.epochs
+		w.node.epoch = 4
+		w.node.end = 45
 		w.watchRounds(1) // No pass has recorded yet what is left behind.
 		if got := w.checked().Repaired; got != 0 {
 			w.t.Errorf("got %d repairs, want none from the other history", got)

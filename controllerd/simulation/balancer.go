@@ -33,7 +33,8 @@ func (c *Controller) PlanRound(now time.Time) (apply func(time.Time) (Decided, [
 func (c *Controller) ChangeBalancer(now time.Time, change balance.Change) (_ Decided, refusal error) {
 	c.manager.At(now)
 	var d rules.Decision
-	if refusal = c.balancer.Admit(now, c.manager.Image(), &change); refusal == nil {
+	refusal = c.balancer.Admit(now, c.manager.Image(), &change)
+	if refusal == nil {
 		d, refusal = c.manager.ChangeBalancer(&change)
 	}
 	return c.accept(d), refusal

@@ -51,7 +51,8 @@ func New(o Options) *Controller {
 
 // Activate starts a term from the image at the end of the log.
 func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32) Decided {
-	c.working, c.epoch = metadata.NewLoader(image), epoch
+	c.working = metadata.NewLoader(image)
+	c.epoch = epoch
 	c.balancer = balancer.New(c.o.Static)
 	c.manager.Reset(image, c.working.NextOffset(), now)
 	return c.accept(c.manager.BeginTerm(epoch))
@@ -115,7 +116,8 @@ func (c *Controller) accept(d rules.Decision) Decided {
 		return out
 	}
 	c.o.Edit(d.Records)
-	if out.Records, out.Err = metarecord.DecodeAll(metarecord.EncodeAll(d.Records)); out.Err == nil {
+	out.Records, out.Err = metarecord.DecodeAll(metarecord.EncodeAll(d.Records))
+	if out.Err == nil {
 		out.Err = c.working.Add(out.BaseOffset, c.epoch, out.Records)
 	}
 	if out.Err == nil {

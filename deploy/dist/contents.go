@@ -41,7 +41,8 @@ func (b build) program() []file {
 
 // commonFiles returns what is the same for all architectures: the files below the prefix, such as /usr, and those of /etc/chancery.
 func (r release) commonFiles(native string) (prefixed, settings []file, err error) {
-	if prefixed, err = r.generateManuals(native); err != nil {
+	prefixed, err = r.generateManuals(native)
+	if err != nil {
 		return nil, nil, err
 	}
 	for _, f := range []struct{ name, dir string }{

@@ -71,13 +71,15 @@ func run(r release, archs []string, out string) (err error) {
 		return fmt.Errorf("architectures %q: expected amd64, arm64 or both", archs)
 	}
 	version, err := os.ReadFile(filepath.Join(r.source, brokerSource, "VERSION"))
-	if r.version = strings.TrimSpace(string(version)); err != nil {
+	r.version = strings.TrimSpace(string(version))
+	if err != nil {
 		return err
 	}
 	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[[:alnum:].]+)?$`).MatchString(r.version) {
 		return fmt.Errorf("version %q: expected one such as 1.2.0 or 1.2.0-rc.1", r.version)
 	}
-	if r.work, err = os.MkdirTemp("", "chancery-dist"); err != nil {
+	r.work, err = os.MkdirTemp("", "chancery-dist")
+	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(r.work)
@@ -88,7 +90,8 @@ func run(r release, archs []string, out string) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.prefixed, r.settings, err = r.commonFiles(native); err != nil {
+	r.prefixed, r.settings, err = r.commonFiles(native)
+	if err != nil {
 		return err
 	}
 	r.toolboxCommands, err = r.listToolbox()
@@ -173,7 +176,8 @@ func (r release) compile(source, goos, arch string) (string, error) {
 // output runs a command in the repository's root.
 func (r release) output(name string, args ...string) ([]byte, error) {
 	cmd := exec.Command(name, args...)
-	cmd.Dir, cmd.Stderr = r.source, os.Stderr
+	cmd.Dir = r.source
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmd, err)

@@ -32,7 +32,8 @@ func (r release) archive(files []file) ([]byte, error) {
 		f := entries[name]
 		header := &tar.Header{Name: name, Mode: f.mode, Uid: f.owner, Size: int64(len(f.data)), ModTime: r.time}
 		if f.target != "" {
-			header.Typeflag, header.Linkname = tar.TypeSymlink, f.target
+			header.Typeflag = tar.TypeSymlink
+			header.Linkname = f.target
 		}
 		if err := w.WriteHeader(header); err != nil {
 			return nil, err

@@ -25,7 +25,8 @@ func dashboard() (string, error) {
 	var panels []object
 	y := 0
 	place := func(p object, x, width, height int) {
-		p["id"], p["gridPos"] = len(panels)+1, object{"x": x, "y": y, "w": width, "h": height}
+		p["id"] = len(panels) + 1
+		p["gridPos"] = object{"x": x, "y": y, "w": width, "h": height}
 		panels = append(panels, p)
 	}
 	for _, section := range sections() {

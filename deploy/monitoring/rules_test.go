@@ -62,7 +62,8 @@ func gone(instances ...string) series {
 	for key, values := range healthy() {
 		if instance, metric, _ := strings.Cut(key, " "); slices.Contains(instances, instance) {
 			first, _, _ := strings.Cut(values, "+")
-			if changed[key] = first + "x4 stale"; metric == "up" {
+			changed[key] = first + "x4 stale"
+			if metric == "up" {
 				changed[key] = "1x4 0x80"
 			}
 		}
@@ -73,7 +74,8 @@ func gone(instances ...string) series {
 // rollingRestart takes every process away for two minutes. The controllers and storage nodes take turns, a scrape falls into each
 // handover, and the storage nodes need two more minutes to catch up.
 func rollingRestart() series {
-	changed, start := series{}, map[string]int{"c2": 2, "c3": 5, "c1": 8, "s1": 2, "s2": 6, "s3": 10, "g1": 3, "k1": 3, "t1": 3}
+	changed := series{}
+	start := map[string]int{"c2": 2, "c3": 5, "c1": 8, "s1": 2, "s2": 6, "s3": 10, "g1": 3, "k1": 3, "t1": 3}
 	for key, values := range healthy() {
 		instance, metric, _ := strings.Cut(key, " ")
 		gap := "stale _"

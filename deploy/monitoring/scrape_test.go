@@ -109,7 +109,8 @@ func missing(text, query, legend string) (lacks []string) {
 			matcher = name + "=" + pattern
 		}
 		line := regexp.MustCompile(`\n` + m[1] + `\b.*` + matcher + `.*`).FindString(text)
-		if matched += line; line == "" {
+		matched += line
+		if line == "" {
 			lacks = append(lacks, m[0])
 		}
 	}
@@ -128,7 +129,8 @@ func missing(text, query, legend string) (lacks []string) {
 
 func TestNamesAndLabelsAreScraped(t *testing.T) {
 	t.Parallel()
-	logins, key := testkit.NewLogins(t), filepath.Join(t.TempDir(), "key")
+	logins := testkit.NewLogins(t)
+	key := filepath.Join(t.TempDir(), "key")
 	testkit.Must(t, os.WriteFile(key, []byte(strings.Repeat("k", 32)), 0o600))
 	properties := map[string]string{
 		"recovery.points.enable": "true", "recovery.points.key.file": key,
@@ -170,7 +172,8 @@ func createTenant(t *testing.T, all *testkit.All) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
 		t.Fatalf("create a tenant: got %s, want 200", resp.Status)
 	}
 }

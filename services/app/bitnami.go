@@ -88,7 +88,8 @@ func (v *variables) translateBitnami() error {
 }
 
 func (v *variables) addBitnamiUsers() error {
-	n, users := v.Node(), splitBitnamiList(v.Map()["client.users"])
+	n := v.Node()
+	users := splitBitnamiList(v.Map()["client.users"])
 	// If commas alone give each user a password, semicolons and spaces are part of the passwords.
 	passwords := configdef.SplitList(v.Map()["client.passwords"])
 	if len(passwords) != len(users) {

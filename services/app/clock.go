@@ -137,7 +137,8 @@ func (k *timekeeper) ask(ctx context.Context) (clustertime.Answer, error) {
 func (k *timekeeper) isOff() bool { return k.p.clock.Offset().Abs() > clustertime.Tolerance }
 
 func (k *timekeeper) logChanges(answer clustertime.Answer) {
-	off, paused := k.isOff(), answer.Pause > clustertime.Tolerance
+	off := k.isOff()
+	paused := answer.Pause > clustertime.Tolerance
 	if off && !k.loggedOff {
 		k.p.logger.Warn("this process's clock disagrees with the cluster; using the cluster's time",
 			"clock", time.Now(), "cluster_time", k.p.clock.Now(), "runbook", "clocks-differ")
@@ -148,5 +149,6 @@ func (k *timekeeper) logChanges(answer clustertime.Answer) {
 		k.p.logger.Warn("the cluster's time has jumped ahead; deletions by age pause",
 			"cluster_time", answer.Time, "until", answer.Time.Add(answer.Pause), "runbook", "clocks-differ")
 	}
-	k.loggedOff, k.loggedPause = off, paused
+	k.loggedOff = off
+	k.loggedPause = paused
 }

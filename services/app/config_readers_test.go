@@ -59,7 +59,8 @@ func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
 			if !isRead(d.Name) {
 				t.Errorf("%s claims to take effect %s, but no server reads it: read it, or say in Unused what to use instead", d.Name, d.Effect())
 			}
-			named[d.LowerBound], named[d.UpperBound] = true, true
+			named[d.LowerBound] = true
+			named[d.UpperBound] = true
 			for _, s := range d.Synonyms {
 				named[s.Name] = true
 			}
@@ -82,7 +83,8 @@ func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
 				continue
 			}
 			key, _ := strconv.Unquote(types.ExprString(call.Args[0]))
-			scope, reader := configdef.ScopeOf(key), types.ExprString(call.Fun)
+			scope := configdef.ScopeOf(key)
+			reader := types.ExprString(call.Fun)
 			switch {
 			case scope.Kind == "", s.file == "tiering/bucket.go": // A controller runs that for a restore.
 			case scope.Kind == configdef.ClusterScope:

@@ -22,7 +22,8 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	c.EtcdEndpoints = n.List("controller.etcd.endpoints")
 	c.EtcdPrefix = n.String("controller.etcd.prefix")
 	c.EtcdCompactionInterval = n.Duration("controller.etcd.compaction.interval.ms")
-	c.EtcdUsername, c.EtcdPassword = n.String("controller.etcd.username"), n.String("controller.etcd.password")
+	c.EtcdUsername = n.String("controller.etcd.username")
+	c.EtcdPassword = n.String("controller.etcd.password")
 	c.EtcdTLS = tlsconfig.Settings{
 		KeystoreLocation: n.String("controller.etcd.ssl.keystore.location"), TruststoreLocation: n.String("controller.etcd.ssl.truststore.location"),
 	}

@@ -17,7 +17,9 @@ func selector(n ast.Node) string {
 
 // The end-to-end tests are left out: their clients' libraries keep goroutines, and the rehearsal watches the processes.
 func TestPackagesWithGoroutinesCheckForLeaks(t *testing.T) {
-	starts, tested, checks := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	starts := map[string]bool{}
+	tested := map[string]bool{}
+	checks := map[string]bool{}
 	for _, s := range sources(t) {
 		tested[s.dir] = tested[s.dir] || s.test
 		ast.Inspect(s.ast, func(n ast.Node) bool {

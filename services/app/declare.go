@@ -57,9 +57,11 @@ type sentFile struct {
 func newDeclarer(p *parts, service lifecycle.Service) *declarer {
 	d := &declarer{p: p, service: service, self: metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}}
 	if p.target == Controllerd {
-		d.image, d.controllers = p.controller.Image, p.controller.Client()
+		d.image = p.controller.Image
+		d.controllers = p.controller.Client()
 	} else {
-		d.image, d.controllers = p.image, p.controllers
+		d.image = p.image
+		d.controllers = p.controllers
 	}
 	d.run = d.watch
 	return d
@@ -160,5 +162,6 @@ func (d *declarer) logDisagreements() {
 				"runbook", "settings-differ")
 		}
 	}
-	d.reviewed, d.logged = image, current
+	d.reviewed = image
+	d.logged = current
 }

@@ -157,7 +157,8 @@ func applyVariables(s *config.Settings, f AllFlags, v *variables, existing bool,
 	secured := v.misspelled || v.ofBroker && isSecured(v.Node())
 	for _, key := range slices.Sorted(maps.Keys(v.Map())) {
 		value, _ := v.Get(key)
-		known, reason := configdef.KnownBrokerName(key), unread
+		known := configdef.KnownBrokerName(key)
+		reason := unread
 		switch {
 		case s.Map()[key] == value:
 			continue

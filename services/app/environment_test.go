@@ -138,7 +138,8 @@ func TestKafkaVariables(t *testing.T) {
 			}
 			flags := AllFlags{Dir: "data", KafkaListen: "localhost:9092", ContainerRoot: "."}
 			if c.listen != "" {
-				flags.KafkaListen, flags.KafkaListenGiven = c.listen, true
+				flags.KafkaListen = c.listen
+				flags.KafkaListenGiven = true
 			}
 			s, err := config.Load("file", strings.Fields(c.set+" admin.listeners="))
 			if err == nil {

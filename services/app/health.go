@@ -49,16 +49,19 @@ func (p *parts) logProblems(ctx context.Context) {
 	var logged string
 	var loggedAt time.Time
 	for lifecycle.Tick(ctx, problemInterval) == nil {
-		message, err := "not ready", p.ready()
+		message := "not ready"
+		err := p.ready()
 		if err == nil {
-			message, err = "ready, with a warning", p.warning()
+			message = "ready, with a warning"
+			err = p.warning()
 		}
 		switch {
 		case err == nil && logged != "":
 			p.logger.Info("resolved", "problem", logged)
 			logged = ""
 		case err != nil && (err.Error() != logged || time.Since(loggedAt) > reminderInterval):
-			logged, loggedAt = err.Error(), time.Now()
+			logged = err.Error()
+			loggedAt = time.Now()
 			p.logger.Warn(message, "reason", strings.ReplaceAll(logged, "\n", "; "))
 		}
 	}

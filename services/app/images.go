@@ -50,7 +50,8 @@ func valueIn(environ []string, name string) string {
 // read leaves out a variable that the settings refer to, because it means what they say.
 func (v *variables) read(environ []string, s *config.Settings) (err error) {
 	file := v.mounted("server.properties")
-	if v.Settings, err = config.Read(file, nil); err != nil {
+	v.Settings, err = config.Read(file, nil)
+	if err != nil {
 		return err
 	}
 	for _, variable := range environ {

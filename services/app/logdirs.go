@@ -23,7 +23,8 @@ func portableLogDirs(node *configdef.Node) (string, error) {
 	}
 	var dirs []string
 	for _, dir := range node.List("log.dirs") {
-		if dir, err = filepath.Abs(dir); err != nil {
+		dir, err = filepath.Abs(dir)
+		if err != nil {
 			return "", err
 		}
 		if inside, err := filepath.Rel(filepath.Dir(metadata), dir); err == nil && filepath.IsLocal(inside) {

@@ -63,7 +63,8 @@ func startService(t *testing.T, target app.Target, lines ...string) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ready, ended := make(chan struct{}), make(chan error, 1)
+	ready := make(chan struct{})
+	ended := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	go func() { ended <- app.Run(ctx, options(target, settings), func(*app.Process) { close(ready) }) }()
 	select {

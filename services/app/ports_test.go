@@ -57,15 +57,18 @@ func (s secured) dial(t *testing.T, as mtls.Role, name string) transport.Conn {
 }
 
 func (s secured) get(t *testing.T, as mtls.Role, url string) error {
-	scheme, client := "http://", &http.Transport{DisableKeepAlives: true}
+	scheme := "http://"
+	client := &http.Transport{DisableKeepAlives: true}
 	if as != "" {
-		scheme, client.TLSClientConfig = "https://", mtlstest.Identity(t, s.pki, as, mtls.Require).ClientConfig(mtls.Services()...)
+		scheme = "https://"
+		client.TLSClientConfig = mtlstest.Identity(t, s.pki, as, mtls.Require).ClientConfig(mtls.Services()...)
 	}
 	resp, err := (&http.Client{Transport: client}).Get(scheme + url)
 	if err != nil {
 		return err
 	}
-	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
 		return errors.New(resp.Status)
 	}
 	return nil

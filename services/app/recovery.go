@@ -24,7 +24,8 @@ func restoreSource(p *parts) controllerd.Bucket {
 
 // checkRecovery refuses settings with which an operator would wrongly count on recovery points.
 func checkRecovery(t Target, node *configdef.Node) error {
-	points, restore := node.Bool("recovery.points.enable"), node.Int("recovery.restore.nodes")
+	points := node.Bool("recovery.points.enable")
+	restore := node.Int("recovery.restore.nodes")
 	switch {
 	case points && (t == All || t == Tiering) && !node.Bool("remote.log.storage.system.enable"):
 		return errors.New("recovery.points.enable needs an object store: set remote.log.storage.system.enable=true")

@@ -63,7 +63,8 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	if err != nil {
 		return err
 	}
-	logs, metadata := filepath.Join(f.Dir, logsFolder), filepath.Join(dir, metadataFolder)
+	logs := filepath.Join(f.Dir, logsFolder)
+	metadata := filepath.Join(dir, metadataFolder)
 	for key, path := range map[string]string{"log.dirs": logs, "metadata.log.dir": metadata} {
 		if where := s.Where(key); where == "" || f.DirGiven && where != "--set" {
 			if given, ok := s.Get(key); ok && given != path {
@@ -100,7 +101,8 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 
 // completeListeners lets --kafka-listen replace open listeners, or move one that is secured.
 func completeListeners(s *config.Settings, f AllFlags) error {
-	n, where := s.Node(), s.Where("listeners")
+	n := s.Node()
+	where := s.Where("listeners")
 	if where == "" && f.ContainerRoot != "" && !f.KafkaListenGiven {
 		s.Set("listeners", "PLAINTEXT://:9092", allDefault)
 		s.SetDefault("advertised.listeners", "PLAINTEXT://localhost:9092", allDefault)

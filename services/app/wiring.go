@@ -74,7 +74,8 @@ func buildServers(p *parts) (lifecycle.Service, error) {
 		return nil, nil
 	}
 	var err error
-	if p.grpcAddress, err = dialable(p.node); err != nil {
+	p.grpcAddress, err = dialable(p.node)
+	if err != nil {
 		return nil, err
 	}
 	options := p.options
@@ -98,7 +99,8 @@ func (p *parts) connectControllers() error {
 	targets := []string{transport.LocalAddress(localController)}
 	if !p.inOneProcess() {
 		var err error
-		if targets, err = bootstrapControllers(p.node); err != nil {
+		targets, err = bootstrapControllers(p.node)
+		if err != nil {
 			return err
 		}
 	}
@@ -152,7 +154,8 @@ func (p *parts) memberEpoch() int64 {
 
 // buildClients creates the ways to storage nodes, coordinators and tiering instances.
 func buildClients(p *parts) (lifecycle.Service, error) {
-	self, zone := metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}, p.node.String("broker.rack")
+	self := metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}
+	zone := p.node.String("broker.rack")
 	p.crossZone = crosszone.New(crosszone.Config{Self: self, Zone: zone, Image: p.image, Usage: p.usage})
 	p.metrics.Register(p.crossZone.Collect)
 	p.nodes = storageclient.New(storageclient.Config{

@@ -97,7 +97,9 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 		resources = append(resources, cluster)
 	}
 	rules := cross([]kafkaadmin.ACL{base}, resources, func(r *kafkaadmin.ACL, v kafkaadmin.ACL) {
-		r.ResourceType, r.ResourceName, r.Pattern = v.ResourceType, v.ResourceName, cmp.Or(v.Pattern, base.Pattern)
+		r.ResourceType = v.ResourceType
+		r.ResourceName = v.ResourceName
+		r.Pattern = cmp.Or(v.Pattern, base.Pattern)
 	})
 	rules = cross(rules, a.principals, func(r *kafkaadmin.ACL, name string) { r.Principal = kafkaadmin.Principal(name) })
 	rules = cross(rules, a.hosts, func(r *kafkaadmin.ACL, host string) { r.Host = host })
@@ -169,13 +171,15 @@ func aclsAdd(f *pflag.FlagSet) command {
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			given, err := flags.rules()
-			if err = cmp.Or(err, s.require("principal"), s.exclusive("operation", "producer", "consumer")); err != nil {
+			err = cmp.Or(err, s.require("principal"), s.exclusive("operation", "producer", "consumer"))
+			if err != nil {
 				return err
 			}
 			given = mapped(given, kafkaadmin.ACL.WithinTenant)
 			var rules []kafkaadmin.ACL
 			for _, r := range given {
-				r.Host, r.Permission = cmp.Or(r.Host, "*"), cmp.Or(r.Permission, kmsg.ACLPermissionTypeAllow)
+				r.Host = cmp.Or(r.Host, "*")
+				r.Permission = cmp.Or(r.Permission, kmsg.ACLPermissionTypeAllow)
 				if err := tenantname.CheckACL(r.Binding()); err != nil {
 					return errors.New(errcode.Text(err))
 				}

@@ -55,7 +55,8 @@ func choosingPort(run runner) runner {
 			p.addresses = []string{defaultAdminPort}
 		case !named && onlyAdminPortAnswers(ctx, s):
 			s.say("No cluster is named, and %s does not admit this command; using --admin %s.", connect.DefaultServer, defaultAdminPort)
-			p.addresses, s.reach = []string{defaultAdminPort}, nil
+			p.addresses = []string{defaultAdminPort}
+			s.reach = nil
 			var cancel context.CancelFunc
 			ctx, cancel = s.step(s.cmd.Context()) // The failed connection has ended the other one.
 			defer cancel()
@@ -86,7 +87,8 @@ func (p *adminPort) used() bool { return len(p.addresses) > 0 }
 // askEach returns the responses of the admin ports that answer, and the errors of the rest.
 func askEach[T any](ctx context.Context, p *adminPort, path string, q url.Values) (answers []T, _ error) {
 	addresses := lists.Distinct(p.addresses)
-	all, errs := make([]T, len(addresses)), make([]error, len(addresses))
+	all := make([]T, len(addresses))
+	errs := make([]error, len(addresses))
 	var asking sync.WaitGroup
 	for i, address := range addresses {
 		asking.Go(func() { errs[i] = p.Ask(ctx, http.MethodGet, address, path, q, &all[i]) })

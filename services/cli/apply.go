@@ -119,7 +119,8 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		err = target.Apply(ctx, changes, readSecret, func(done int) {
 			bar.update(time.Now(), int64(planned-done), fmt.Sprintf("%d of %s made", done, count(planned, "change")))
 		})
-		if bar.clear(); err == nil {
+		bar.clear()
+		if err == nil {
 			err = target.Await(ctx, m, a.Prune)
 		}
 		for _, remains := range target.Remains(ctx, changes) {
@@ -218,7 +219,8 @@ func (s *session) readManifests(ctx context.Context, paths []string) (files []ma
 	left := int64(manifest.MaxBytes)
 	read := func(path string) error {
 		data, err := s.readUpTo(ctx, path, left+1)
-		if left -= int64(len(data)); err != nil {
+		left -= int64(len(data))
+		if err != nil {
 			return err
 		} else if left < 0 {
 			return fmt.Errorf("with %s, the files are larger than %s; split them, and apply each part by itself", path, size(int64(manifest.MaxBytes)))

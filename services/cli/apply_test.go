@@ -12,7 +12,9 @@ import (
 
 func TestApplyBeyondTopics(t *testing.T) {
 	t.Parallel()
-	own, acme, globex := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	own := testkit.FreeAddress(t)
+	acme := testkit.FreeAddress(t)
+	globex := testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
 	maps.Copy(properties, map[string]string{
 		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s,GLOBEX://%s", own, acme, globex),

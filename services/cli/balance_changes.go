@@ -27,7 +27,8 @@ func nodesDrain(f *pflag.FlagSet) command {
 			"Without a balancer there is no such mark: drain a live node again just before you stop it.",
 		examples: []string{"nodes drain 4", "nodes drain 4 --throttle 50MiB --execute"}, complete: nodeIDs,
 	}, func(ctx context.Context, s *session, args []string) (_ movePlan, err error) {
-		if change.Drain, err = parseNodes(args); err != nil {
+		change.Drain, err = parseNodes(args)
+		if err != nil {
 			return movePlan{}, err
 		}
 		return s.planChange(ctx, change)
@@ -41,7 +42,8 @@ func nodesUndrain(f *pflag.FlagSet) command {
 		use: "undrain NODE...", short: "Let leaving nodes stay, and get their share again",
 		examples: []string{"nodes undrain 4"}, risky: true, complete: nodeIDs,
 		run: func(ctx context.Context, s *session, args []string) (err error) {
-			if change.Undrain, err = parseNodes(args); err != nil {
+			change.Undrain, err = parseNodes(args)
+			if err != nil {
 				return err
 			}
 			before, err := s.admin.Balancer(ctx, nil, 1)
@@ -141,13 +143,15 @@ func (s *session) awaitPlan(ctx context.Context, plan *movePlan, clearThrottle b
 	if plan.change == nil {
 		return s.awaitMoves(ctx, plan.moves, clearThrottle)
 	}
-	told, reached := lists.Index(plan.obstacles, func(o balance.Obstacle) (string, bool) { return o.Text, true }), false
+	told := lists.Index(plan.obstacles, func(o balance.Obstacle) (string, bool) { return o.Text, true })
+	reached := false
 	err := s.follow(ctx, len(plan.moves), s.adviceOn(plan, clearThrottle), func(ctx context.Context, bar *progress) (bool, error) {
 		status, err := s.admin.Balancer(ctx, nil, 1)
 		if err != nil {
 			return false, err
 		}
-		if reached, err = kafkaadmin.Reached(*plan.change, &status); err != nil {
+		reached, err = kafkaadmin.Reached(*plan.change, &status)
+		if err != nil {
 			return true, err
 		} else if reached {
 			return true, s.admin.CheckReplicas(ctx, *plan.change)

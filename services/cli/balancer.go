@@ -35,13 +35,16 @@ func (s *session) viewBalance(ctx context.Context, preview *balance.Preview, lim
 	if len(preview.Drain) == 0 || len(preview.AddNodes) > 0 {
 		preview.Balance = new(true)
 	}
-	if status.Plan, err = s.admin.Propose(ctx, *preview); err != nil {
+	status.Plan, err = s.admin.Propose(ctx, *preview)
+	if err != nil {
 		return balanceView{}, err
 	}
 	for i := range status.Moves {
 		status.Moves[i].Waits = "no balancer is running"
 	}
-	status.Mode, status.Planned, status.Refusal = balance.Off, balance.Totals(status.Moves), ""
+	status.Mode = balance.Off
+	status.Planned = balance.Totals(status.Moves)
+	status.Refusal = ""
 	if limit > 0 {
 		status.Moves = status.Moves[:min(limit, len(status.Moves))]
 	}
@@ -54,7 +57,9 @@ func lacksBalancer(status *balance.Status, err error) bool {
 
 func plannedTotal(status *balance.Status) (total balance.Total) {
 	for _, t := range status.Planned {
-		total.Moves, total.Bytes, total.Waiting = total.Moves+t.Moves, total.Bytes+t.Bytes, total.Waiting+t.Waiting
+		total.Moves = total.Moves + t.Moves
+		total.Bytes = total.Bytes + t.Bytes
+		total.Waiting = total.Waiting + t.Waiting
 	}
 	return total
 }
@@ -306,7 +311,8 @@ func balancerCancel(*pflag.FlagSet) command {
 			}
 			change := replicasChange(f.names, 0)
 			if len(args) == 0 {
-				change.Balance, f.names = new(false), []string{"balance"}
+				change.Balance = new(false)
+				f.names = []string{"balance"}
 			}
 			_, err = s.changeBalancer(ctx, change)
 			return s.doneUnless(err, "NAME", "withdrawn", f.names...)

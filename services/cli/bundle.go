@@ -43,7 +43,9 @@ func bundleCommand(f *pflag.FlagSet) command {
 				return err
 			}
 			ctx := s.cmd.Context() // the session's own ends when no bootstrap server answers
-			o.Version, o.Timeout, o.ClientProperties = s.Version, s.timeout, s.target.Properties
+			o.Version = s.Version
+			o.Timeout = s.timeout
+			o.ClientProperties = s.target.Properties
 			o.Connect = func() (*kafkaadmin.Admin, error) {
 				step, cancel := s.step(kafka)
 				defer cancel()

@@ -26,10 +26,12 @@ func (e Env) Commands() []*cobra.Command {
 	nodes := e.noun("nodes", "Show nodes and their disks, and move replicas and leaders",
 		nodesList, nodesServices, nodesProcesses, nodesReachability, nodesQuorum, nodesLogDirs, nodesSlowReplicas, nodesReassign, nodesRelocate,
 		nodesDrain, nodesUndrain, nodesResize, nodesBalance, nodesReassignments, nodesElectLeaders, nodesUnregister, nodesRemoveController)
-	nodes.Aliases, nodes.SuggestFor = append(nodes.Aliases, "brokers"), []string{"cluster"}
+	nodes.Aliases = append(nodes.Aliases, "brokers")
+	nodes.SuggestFor = []string{"cluster"}
 	balancer := e.noun("balancer", "Show and steer what moves replicas and leaders by itself",
 		balancerStatus, balancerPlan, balancerPause, balancerResume, balancerMode, balancerRelease, balancerCancel)
-	balancer.Aliases, balancer.SuggestFor = nil, []string{"balance", "rebalance"}
+	balancer.Aliases = nil
+	balancer.SuggestFor = []string{"balance", "rebalance"}
 	policies := e.noun("policies", "Set policies for the topics of the cluster or of a tenant",
 		policiesList, policiesSet, policiesRemove, policiesCheck)
 	policies.Aliases = []string{"policy"}
@@ -104,7 +106,8 @@ func argsFromUse(c *cobra.Command, args []string) error {
 		if word[0] != '[' && i >= len(args) {
 			return fmt.Errorf("missing %s: expected %s", strings.TrimSuffix(word, "..."), c.UseLine())
 		}
-		if most++; strings.HasSuffix(strings.TrimSuffix(word, "]"), "...") {
+		most++
+		if strings.HasSuffix(strings.TrimSuffix(word, "]"), "...") {
 			most += len(args)
 		}
 	}

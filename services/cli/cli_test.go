@@ -135,7 +135,8 @@ func TestProgressEstimates(t *testing.T) {
 		want         string
 	}{{0, 1000, "x"}, {10, 900, "x, about 1m31s to go"}, {50, 950, "x, not catching up"}} {
 		out.Reset()
-		if p.update(time.Unix(step.second, 0), step.left, "x"); out.String() != "\r"+step.want+"\x1b[K" {
+		p.update(time.Unix(step.second, 0), step.left, "x")
+		if out.String() != "\r"+step.want+"\x1b[K" {
 			t.Errorf("at %d s: got %q, want %q", step.second, &out, step.want)
 		}
 	}

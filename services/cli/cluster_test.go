@@ -257,7 +257,8 @@ func TestScanResumesWithoutGapsOrRepeats(t *testing.T) {
 	check(t, err)
 	defer client.Close()
 	for _, q := range []browse.Query{{Topic: "t", MaxRecords: 37}, {Topic: "t", MaxBytes: 200}} {
-		seen, pages := map[string]bool{}, 0
+		seen := map[string]bool{}
+		pages := 0
 		for ; pages == 0 || len(q.Resume) > 0; pages++ {
 			p, err := browse.Scan(t.Context(), client, q, func(r *browse.Record) error {
 				if seen[string(r.Value)] {
@@ -303,14 +304,16 @@ func TestProperties(t *testing.T) {
 	p12, err := pkcs12.Modern.Encode(l.Client.TLS.PrivateKey, l.Client.TLS.Leaf, nil, testkit.Password)
 	check(t, err)
 	write("key.p12", string(p12))
-	store, jks := keystore.New(), new(strings.Builder)
+	store := keystore.New()
+	jks := new(strings.Builder)
 	check(t, store.SetTrustedCertificateEntry("server", keystore.TrustedCertificateEntry{Certificate: keystore.Certificate{Type: "X509", Content: l.Server.TLS.Certificate[0]}}))
 	check(t, store.Store(jks, []byte(testkit.Password)))
 	write("trust.jks", jks.String())
 	fill := strings.NewReplacer("USER", testkit.User, "SECRET", testkit.Password, "CAFILE", l.CA.File, "KEYFILE", l.Client.File).Replace
 
 	const ok = "OUT-OF-SYNC"
-	sasl, mutual := "security.protocol=SASL_SSL\nssl.truststore.location=CAFILE\n", "security.protocol=SSL\nbootstrap.servers=SSL://"+l.MutualTLS+"\n"
+	sasl := "security.protocol=SASL_SSL\nssl.truststore.location=CAFILE\n"
+	mutual := "security.protocol=SSL\nbootstrap.servers=SSL://" + l.MutualTLS + "\n"
 	scram := sasl + "sasl.mechanism = SCRAM-SHA-512 \nsasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n  username=\"USER\" \\\n  password='SECRET';\nacks=all\n"
 	oauth := sasl + "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url="
 	var powershell []byte
@@ -371,7 +374,8 @@ func TestBundle(t *testing.T) {
 		for _, f := range archive.File {
 			data, err := fs.ReadFile(archive, f.Name)
 			check(t, err)
-			if fmt.Fprintln(&everything, f.Name, string(data)); strings.Contains(string(data), "LEAK") {
+			fmt.Fprintln(&everything, f.Name, string(data))
+			if strings.Contains(string(data), "LEAK") {
 				t.Errorf("%s holds a secret:\n%s", f.Name, data)
 			}
 		}

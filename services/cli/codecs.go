@@ -45,10 +45,12 @@ func (d *decoderFlags) decoders(ctx context.Context) (chosen browse.Decoders, er
 			return chosen, usagef("--proto needs --value-decoder or --key-decoder with a message: %.500s", strings.Join(protos.Messages(), ", "))
 		}
 	}
-	if chosen.Key, err = browse.NewDecoder(d.key, protos); err != nil {
+	chosen.Key, err = browse.NewDecoder(d.key, protos)
+	if err != nil {
 		return chosen, usagef("--key-decoder: %v", err)
 	}
-	if chosen.Value, err = browse.NewDecoder(d.value, protos); err != nil {
+	chosen.Value, err = browse.NewDecoder(d.value, protos)
+	if err != nil {
 		return chosen, usagef("--value-decoder: %v", err)
 	}
 	return chosen, nil
@@ -56,7 +58,8 @@ func (d *decoderFlags) decoders(ctx context.Context) (chosen browse.Decoders, er
 
 // readProtos stops reading just past the limits, which CompileProtos then reports.
 func readProtos(paths []string) (map[string]string, error) {
-	files, left := map[string]string{}, int64(browse.MaxProtoBytes)
+	files := map[string]string{}
+	left := int64(browse.MaxProtoBytes)
 	for _, root := range paths {
 		if info, err := os.Stat(root); err == nil && info.IsDir() {
 			root += string(filepath.Separator) // The walk then follows a link to a folder.
@@ -70,7 +73,8 @@ func readProtos(paths []string) (map[string]string, error) {
 				return fs.SkipAll
 			}
 			text, err := readStart(path, left+1)
-			files[name], left = string(text), left-int64(len(text))
+			files[name] = string(text)
+			left = left - int64(len(text))
 			return err
 		})
 		if err != nil {

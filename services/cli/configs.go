@@ -30,7 +30,8 @@ const resourceHelp = `A RESOURCE is one of:
 const configHeader = "CONFIG VALUE SOURCE | DEFAULT READ-ONLY"
 
 func configRow(c kafkaadmin.Config) row {
-	c.Value, c.Default = readable(c.Name, c.Value), readable(c.Name, c.Default)
+	c.Value = readable(c.Name, c.Value)
+	c.Default = readable(c.Name, c.Default)
 	return plainConfigRow(c)
 }
 
@@ -65,7 +66,8 @@ func parseKind(word string) (string, error) {
 }
 
 func parseResource(args []string) (r kafkaadmin.Resource, rest []string, err error) {
-	if r.Kind, err = parseKind(args[0]); err != nil || r.Kind == kafkaadmin.ClusterResource {
+	r.Kind, err = parseKind(args[0])
+	if err != nil || r.Kind == kafkaadmin.ClusterResource {
 		return r, args[1:], err
 	}
 	if len(args) < 2 || args[1] == "" {
@@ -225,7 +227,9 @@ func configsDelete(*pflag.FlagSet) command {
 
 func alterConfigs(spec command, status string, parse changeParser) command {
 	spec.complete = completeConfigs
-	spec.patterns, spec.asksItself, spec.unbounded = true, true, true
+	spec.patterns = true
+	spec.asksItself = true
+	spec.unbounded = true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		r, changes, err := s.parseChanges(args, parse)
 		if err != nil {

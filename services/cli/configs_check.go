@@ -17,7 +17,8 @@ import (
 )
 
 func configsCheck(f *pflag.FlagSet) command {
-	service, services := "all", []string{"all", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring"}
+	service := "all"
+	services := []string{"all", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring"}
 	choiceFlag(f, &service, "service", "", "the `COMMAND` that gets the file", services...)
 	container := f.Bool("container", false, "the service runs with --container, as in the image")
 	return command{

@@ -77,8 +77,9 @@ func consumeCommand(f *pflag.FlagSet) command {
 		unbounded: true, asksItself: true, complete: topicNames, exclusive: []string{"from-beginning", "from", "queue"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			selections, err := parseSelections(args)
-			if err = cmp.Or(err, s.exclusive("follow", "to"), s.exclusive("group", "from", "to", "filter", "grep"),
-				s.exclusive("queue", "group", "from", "to", "filter", "grep", "uncommitted")); err != nil {
+			err = cmp.Or(err, s.exclusive("follow", "to"), s.exclusive("group", "from", "to", "filter", "grep"),
+				s.exclusive("queue", "group", "from", "to", "filter", "grep", "uncommitted"))
+			if err != nil {
 				return err
 			}
 			if s.cmd.Flags().Changed("ack") && *queue == "" {
@@ -92,22 +93,27 @@ func consumeCommand(f *pflag.FlagSet) command {
 				return err
 			}
 			q.Patience = s.timeout
-			if q.Filter, err = browse.NewFilter(*filter, *grep); err != nil {
+			q.Filter, err = browse.NewFilter(*filter, *grep)
+			if err != nil {
 				return usageError{err}
 			}
-			if q.Registry, err = s.target.Registry(*registry); err != nil {
+			q.Registry, err = s.target.Registry(*registry)
+			if err != nil {
 				return err
 			}
-			if q.Decoders, err = decoding.decoders(ctx); err != nil {
+			q.Decoders, err = decoding.decoders(ctx)
+			if err != nil {
 				return err
 			}
-			if selections, err = s.findSelections(ctx, selections); err != nil {
+			selections, err = s.findSelections(ctx, selections)
+			if err != nil {
 				return err
 			}
 			// Any binary value may look as if it named a schema, so only a user who has named a registry is told of those that do not.
 			out := s.recordWriter(q.Registry != nil || q.Decoders.Chosen())
 			if q.Registry == nil {
-				if q.Registry, err = s.registry(ctx, ""); err != nil {
+				q.Registry, err = s.registry(ctx, "")
+				if err != nil {
 					return err
 				}
 			}
@@ -171,9 +177,11 @@ func (s *session) scanAll(ctx context.Context, selections []kafkaadmin.Selection
 	results := make([]scanned, len(selections))
 	for i, selection := range selections {
 		q := q
-		q.Topic, q.Partitions = selection.Topic, selection.Partitions
+		q.Topic = selection.Topic
+		q.Partitions = selection.Partitions
 		scans.Go(func() (err error) {
-			if results[i], err = s.scan(ctx, q, out); err == nil && out.reached(q.MaxRecords) {
+			results[i], err = s.scan(ctx, q, out)
+			if err == nil && out.reached(q.MaxRecords) {
 				return errEnough
 			}
 			return err
@@ -187,7 +195,9 @@ func (s *session) scanAll(ctx context.Context, selections []kafkaadmin.Selection
 	}
 	var all scanned
 	for _, r := range results {
-		all.Scanned, all.Deleted, all.offsets = all.Scanned+r.Scanned, all.Deleted+r.Deleted, all.offsets+r.offsets
+		all.Scanned = all.Scanned + r.Scanned
+		all.Deleted = all.Deleted + r.Deleted
+		all.offsets = all.offsets + r.offsets
 	}
 	if all.Scanned == 0 && all.offsets > all.Deleted {
 		s.note("No records in %s, only transaction markers and aborted or compacted records; start earlier with --from.", count(all.offsets, "offset"))
@@ -211,7 +221,8 @@ func (s *session) scan(ctx context.Context, q browse.Query, out *recordWriter) (
 	q.OnProgress = func(p browse.Progress) error {
 		offsets = max(offsets, p.Rest.Offsets())
 		err := out.flush()
-		if warnDeleted(p); !q.Follow {
+		warnDeleted(p)
+		if !q.Follow {
 			bar.update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("%s read, %d matched, %s left", size(p.Bytes), p.Matched, count(p.Rest.Offsets(), "offset")))
 		}
 		return err
@@ -233,7 +244,8 @@ func (s *session) scan(ctx context.Context, q browse.Query, out *recordWriter) (
 	}
 	flushErr := out.flush()
 	err = cmp.Or(flushErr, err)
-	if warnDeleted(p); err != nil {
+	warnDeleted(p)
+	if err != nil {
 		return scanned{p, offsets}, err
 	}
 	if p.Keyless > 0 {
@@ -293,7 +305,8 @@ func (s *session) consumeInGroup(ctx context.Context, group string, topics []str
 		printed += int64(fetches.NumRecords())
 		commit, cancel := s.step(context.WithoutCancel(ctx))
 		err := member.CommitRecords(commit, fetches.Records()...)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return fmt.Errorf("commit: %w", err)
 		}
 	}

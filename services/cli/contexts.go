@@ -26,7 +26,8 @@ func contextsDelete(*pflag.FlagSet) command {
 	return editContexts(command{use: "delete NAME", short: "Delete a context", examples: []string{"contexts delete prod"}},
 		"deleted", func(_ *session, all *connect.Contexts, name string) error {
 			_, err := all.Find(name)
-			if delete(all.Contexts, name); all.Current == name {
+			delete(all.Contexts, name)
+			if all.Current == name {
 				all.Current = ""
 			}
 			return err
@@ -80,7 +81,8 @@ func contextsSet(f *pflag.FlagSet) command {
 			"contexts set local -b localhost:9092 --use", "contexts set prod -b kafka.example.com:9093 --command-config client.properties --protected",
 		},
 	}, "saved", func(s *session, all *connect.Contexts, name string) error {
-		c, changed := all.Contexts[name], s.cmd.Flags().Changed
+		c := all.Contexts[name]
+		changed := s.cmd.Flags().Changed
 		if changed("bootstrap-server") {
 			c.BootstrapServers = given.BootstrapServers
 		}
@@ -93,7 +95,8 @@ func contextsSet(f *pflag.FlagSet) command {
 		merged := connect.Properties{}
 		maps.Copy(merged, c.Properties)
 		for key, value := range given.Properties {
-			if merged[key] = value; strings.HasSuffix(key, ".location") {
+			merged[key] = value
+			if strings.HasSuffix(key, ".location") {
 				merged[key] = absolute(value)
 			}
 		}
@@ -101,7 +104,8 @@ func contextsSet(f *pflag.FlagSet) command {
 			delete(merged, key)
 		}
 		c.Properties = merged
-		if all.Contexts[name] = c; *use {
+		all.Contexts[name] = c
+		if *use {
 			all.Current = name
 		}
 		p, err := c.Load()
@@ -130,7 +134,8 @@ func absolute(path string) string {
 }
 
 func editContexts(spec command, status string, edit func(s *session, all *connect.Contexts, name string) error) command {
-	spec.local, spec.complete = true, contextNames
+	spec.local = true
+	spec.complete = contextNames
 	spec.run = func(_ context.Context, s *session, args []string) error {
 		if args[0] == "" {
 			return usagef("the context's name is empty")

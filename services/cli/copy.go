@@ -109,12 +109,16 @@ func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err e
 		return err
 	}
 	selections, err := parseSelections([]string{source})
-	if err = cmp.Or(err, s.exclusive("repartition", "keep-partitions"),
-		s.exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition")); err != nil {
+	err = cmp.Or(err, s.exclusive("repartition", "keep-partitions"),
+		s.exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition"))
+	if err != nil {
 		return err
 	}
-	r, q := &c.request, &c.request.Query
-	q.Topic, q.Partitions, q.Patience = selections[0].Topic, selections[0].Partitions, s.timeout
+	r := &c.request
+	q := &c.request.Query
+	q.Topic = selections[0].Topic
+	q.Partitions = selections[0].Partitions
+	q.Patience = s.timeout
 	switch {
 	case c.otherCluster(s) && c.toContext+c.to.BootstrapServers+c.to.CommandConfig == "":
 		return usagef("the flag that names the target cluster is empty")
@@ -133,18 +137,22 @@ func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err e
 	} else if c.keepPartitions {
 		r.Placement = replay.Keep
 	}
-	r.NewTimestamps, r.KeepExpired = c.timestamps == timestampsNow || c.timestamps == "" && c.deadLetters, c.timestamps == timestampsKeep
+	r.NewTimestamps = c.timestamps == timestampsNow || c.timestamps == "" && c.deadLetters
+	r.KeepExpired = c.timestamps == timestampsKeep
 	// The end is left out, so that a copy can be extended. The start counts as it was typed, since -1h means another time each run.
 	r.Name = fmt.Sprintf("%v %q %q %q", q.Partitions, c.from, r.Filter, r.Grep)
-	if q.From, err = kafkaadmin.ParsePosition(c.from, time.Now()); err != nil || s.cmd.Flags().Changed("from") && strings.TrimSpace(c.from) == "" {
+	q.From, err = kafkaadmin.ParsePosition(c.from, time.Now())
+	if err != nil || s.cmd.Flags().Changed("from") && strings.TrimSpace(c.from) == "" {
 		return usagef("--from %q: expected %s", c.from, kafkaadmin.PositionForms)
 	}
 	s.noteReadings(kafkaadmin.TimeReading(c.from, time.Now()))
-	if q.Filter, err = browse.NewFilter(r.Filter, r.Grep); err != nil {
+	q.Filter, err = browse.NewFilter(r.Filter, r.Grep)
+	if err != nil {
 		return usageError{err}
 	}
 	// Without a filter of its own, a copy may still need the registry for those of earlier copies.
-	if q.Registry, err = s.registry(ctx, c.registry); c.registry+r.Filter+r.Grep == "" {
+	q.Registry, err = s.registry(ctx, c.registry)
+	if c.registry+r.Filter+r.Grep == "" {
 		return nil
 	}
 	return err
@@ -185,7 +193,8 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 			return err
 		}
 	}
-	c.request.Source, c.request.Target = s.client, target.client
+	c.request.Source = s.client
+	c.request.Target = target.client
 	plan, copied, err := c.planAndCopy(ctx, s, target)
 	if errors.Is(err, replay.ErrMoved) { // A run that crashed may have committed just before.
 		plan, copied, err = c.planAndCopy(ctx, s, target)
@@ -211,7 +220,8 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session) (_ *rep
 	plan, err := replay.NewPlan(ctx, c.request, func(p browse.Progress) {
 		bar.update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("checking: %s read, %d matched", size(p.Bytes), p.Matched))
 	})
-	if bar.clear(); err != nil {
+	bar.clear()
+	if err != nil {
 		return nil, 0, err
 	}
 	if err := s.heedPreviewed(c.checkSchemas(ctx, s, target, plan)); err != nil {
@@ -220,7 +230,8 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session) (_ *rep
 	if !s.execute || len(plan.Problems) > 0 {
 		return plan, 0, nil
 	}
-	bar, total := s.progress(), plannedRecords(plan)
+	bar = s.progress()
+	total := plannedRecords(plan)
 	defer bar.clear()
 	copied, err = plan.Run(ctx, func(copied int64) {
 		bar.update(time.Now(), total-copied, fmt.Sprintf("%d of %s copied", copied, count(total, "record")))

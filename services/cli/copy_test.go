@@ -21,7 +21,8 @@ func TestCopySurvivesKills(t *testing.T) {
 	t.Parallel()
 	const records, keys = 40_000, 1000
 	options := testkit.AllOptions{Properties: testkit.CommandProperties()}
-	source, target := testkit.StartAll(t, options), testkit.StartAll(t, options)
+	source := testkit.StartAll(t, options)
+	target := testkit.StartAll(t, options)
 	shell := testkit.NewShell(t, source.Bootstrap)
 	expect(t, shell, fmt.Sprintf(`chancery topics create t -p 200 && chancery topics create t -p 5 -b %s && `+
 		`seq %d | awk '{printf "%%d:%%d %%02000d\n", $1 %% %d, $1, 0}' | chancery produce t --key-separator : -z lz4`, target.Bootstrap, records, keys), "t:0")
@@ -36,15 +37,18 @@ func TestCopySurvivesKills(t *testing.T) {
 	}
 
 	args := []string{"topics", "copy", "t", "--to-bootstrap-server", target.Bootstrap, "--execute"}
-	random, killed := rand.New(rand.NewPCG(1, 2)), 0
+	random := rand.New(rand.NewPCG(1, 2))
+	killed := 0
 	for range 6 {
-		run, until := exec.Command(testkit.Binary(t), args...), written()+1+random.Int64N(records/3)
+		run := exec.Command(testkit.Binary(t), args...)
+		until := written() + 1 + random.Int64N(records/3)
 		run.Env = shell.Env
 		check(t, run.Start())
 		ended := make(chan error, 1)
 		go func() { ended <- run.Wait() }()
 		wait.For(t, "the copy to advance", func() bool { return len(ended) > 0 || written() >= until })
-		if run.Process.Kill(); <-ended != nil && !run.ProcessState.Exited() {
+		run.Process.Kill()
+		if <-ended != nil && !run.ProcessState.Exited() {
 			killed++
 		}
 	}
@@ -53,12 +57,15 @@ func TestCopySurvivesKills(t *testing.T) {
 	}
 	expect(t, shell, "chancery "+strings.Join(args, " ")+" && echo finished", "finished")
 
-	last, home, copied := map[string]int{}, map[string]int32{}, 0
+	last := map[string]int{}
+	home := map[string]int32{}
+	copied := 0
 	// The last commit's markers may still be on their way.
 	wait.Until(t, "the last transaction to end", func() error {
 		stable, err := kadm.NewClient(client).ListCommittedOffsets(t.Context(), "t")
 		var offsets int64
-		if stable.Each(func(o kadm.ListedOffset) { offsets += o.Offset }); err == nil && offsets != written() {
+		stable.Each(func(o kadm.ListedOffset) { offsets += o.Offset })
+		if err == nil && offsets != written() {
 			err = fmt.Errorf("%d offsets are stable", offsets)
 		}
 		return err
@@ -69,7 +76,9 @@ func TestCopySurvivesKills(t *testing.T) {
 		if p, seen := home[key]; seen && (p != r.Partition || n != last[key]+keys) {
 			return fmt.Errorf("key %s: got %d in partition %d, want %d in partition %d", key, n, r.Partition, last[key]+keys, p)
 		}
-		last[key], home[key], copied = n, r.Partition, copied+1
+		last[key] = n
+		home[key] = r.Partition
+		copied = copied + 1
 		return nil
 	})
 	if err != nil || copied != records {

@@ -23,7 +23,10 @@ chancery groups reset g --topic a --to start --execute -b $FROZEN; chancery tena
 
 func TestADryRunPredictsTheResult(t *testing.T) {
 	t.Parallel()
-	open, sasl, acme, frozen := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	open := testkit.FreeAddress(t)
+	sasl := testkit.FreeAddress(t)
+	acme := testkit.FreeAddress(t)
+	frozen := testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
 	maps.Copy(properties, map[string]string{
 		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,SASL://%s,ACME://%s,FROZEN://%s", open, sasl, acme, frozen),

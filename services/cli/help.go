@@ -26,7 +26,8 @@ func markCommon(f *pflag.FlagSet, names ...string) {
 }
 
 func splitFlags(c *cobra.Command) (own, common *pflag.FlagSet) {
-	own, common = new(pflag.FlagSet), new(pflag.FlagSet)
+	own = new(pflag.FlagSet)
+	common = new(pflag.FlagSet)
 	add := func(f *pflag.Flag) {
 		if _, ok := f.Annotations[commonAnnotation]; ok {
 			common.AddFlag(f)
@@ -153,12 +154,14 @@ func flagKey(f *pflag.Flag) string { return f.Name + " " + f.Usage + " " + f.Def
 // sharedFlags returns the flags that many commands have with one meaning, other than the common ones.
 func sharedFlags(root *cobra.Command) *pflag.FlagSet {
 	const many = 6
-	shared, uses := new(pflag.FlagSet), map[string]int{}
+	shared := new(pflag.FlagSet)
+	uses := map[string]int{}
 	shared.SortFlags = true
 	for _, c := range descendants(root) {
 		own, _ := splitFlags(c)
 		own.VisitAll(func(f *pflag.Flag) {
-			if uses[flagKey(f)]++; uses[flagKey(f)] == many && shared.Lookup(f.Name) == nil {
+			uses[flagKey(f)]++
+			if uses[flagKey(f)] == many && shared.Lookup(f.Name) == nil {
 				shared.AddFlag(f)
 			}
 		})
@@ -207,7 +210,8 @@ func reference(root *cobra.Command) string {
 			text("  " + c.UseLine())
 		}
 		text(cmp.Or(c.Long, c.Short+"."))
-		special, names := new(pflag.FlagSet), []string{}
+		special := new(pflag.FlagSet)
+		names := []string{}
 		own.VisitAll(func(f *pflag.Flag) {
 			if same := shared.Lookup(f.Name); same != nil && flagKey(same) == flagKey(f) {
 				names = append(names, "`--"+f.Name+"`")

@@ -107,7 +107,8 @@ type linkFlags struct {
 
 func (l *linkFlags) add(f *pflag.FlagSet) {
 	const repeatable = "; repeatable"
-	l.settings, l.configs = map[string][]string{}, map[string]string{}
+	l.settings = map[string][]string{}
+	l.configs = map[string]string{}
 	setting := func(name, short, usage string) {
 		f.FuncP(name, short, usage, func(text string) error {
 			if !strings.HasSuffix(usage, repeatable) {
@@ -143,8 +144,11 @@ func (l *linkFlags) change(link *mirror.Link) (err error) {
 	for key, value := range l.configs {
 		if value == "" {
 			delete(link.Configs, key)
-		} else if link.Configs[key], err = units.Plain(key, value); err != nil {
-			return usageError{err}
+		} else {
+			link.Configs[key], err = units.Plain(key, value)
+			if err != nil {
+				return usageError{err}
+			}
 		}
 	}
 	return nil
@@ -172,7 +176,9 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 		if err != nil {
 			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is unavailable"))
 		}
-		out.Topics, out.Skipped, out.UsersWithoutLogin = round.Topics, round.Skipped, round.UsersWithoutLogin
+		out.Topics = round.Topics
+		out.Skipped = round.Skipped
+		out.UsersWithoutLogin = round.UsersWithoutLogin
 		matchesShared := slices.ContainsFunc(out.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedShared })
 		if len(out.Topics) == 0 && !matchesShared {
 			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
@@ -185,7 +191,8 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 	}
 	var found error
 	if n := len(leftOutOf(out.Topics)); s.dryRun && n > 0 {
-		out.Status, found = "incomplete", fmt.Errorf("%w %s that the link would leave out", ErrFound, count(n, "topic"))
+		out.Status = "incomplete"
+		found = fmt.Errorf("%w %s that the link would leave out", ErrFound, count(n, "topic"))
 	}
 	if !s.dryRun {
 		if err := s.admin.ChangeLink(ctx, action, link, false); err != nil {

@@ -67,7 +67,8 @@ func (l *lookahead) add(line int64, r *kgo.Record) error {
 			})
 		}
 		l.held = append(l.held, numberedRecord{line, r})
-		if l.bytes += browse.NewRecord(r, nil).Size() + lookaheadRecordBytes; l.bytes >= lookaheadBytes {
+		l.bytes += browse.NewRecord(r, nil).Size() + lookaheadRecordBytes
+		if l.bytes >= lookaheadBytes {
 			l.releaseLocked()
 		}
 	}
@@ -111,7 +112,8 @@ func (l *lookahead) releaseLocked() {
 	for i := 0; l.err == nil && i < len(l.held); i++ {
 		l.send(l.held[i].line, l.held[i].Record)
 	}
-	l.held, l.passed = nil, true
+	l.held = nil
+	l.passed = true
 }
 
 // produceRemedy is remedy for a command that has no filter.
@@ -124,13 +126,16 @@ func produceRemedy(t replay.Trouble) string {
 
 func (l *lookahead) checkHeld() error {
 	var troubles []replay.Trouble
-	records, firstLine := map[replay.Trouble]int{}, map[replay.Trouble]int64{}
+	records := map[replay.Trouble]int{}
+	firstLine := map[replay.Trouble]int64{}
 	var census replay.KeyCensus
 	width := 0
 	for _, r := range l.held {
 		if trouble := l.check(r.Record); trouble != "" {
-			if records[trouble]++; records[trouble] == 1 {
-				troubles, firstLine[trouble] = append(troubles, trouble), r.line
+			records[trouble]++
+			if records[trouble] == 1 {
+				troubles = append(troubles, trouble)
+				firstLine[trouble] = r.line
 			}
 		}
 		// Only consume's output has a topic. Partitions that were written by hand are meant.

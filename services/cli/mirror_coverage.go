@@ -40,7 +40,8 @@ func (c *coverage) await(ctx context.Context, s *session) ([]kafkaadmin.Mirror, 
 
 // check says what is still to come.
 func (c *coverage) check(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) (pending string) {
-	c.since, c.gap = cmp.Or(c.since, time.Now()), nil
+	c.since = cmp.Or(c.since, time.Now())
+	c.gap = nil
 	waited := time.Since(c.since)
 	ctx, cancel := s.step(ctx)
 	defer cancel()
@@ -71,10 +72,12 @@ func (c *coverage) check(ctx context.Context, s *session, mirrors []kafkaadmin.M
 
 // lack says what the mirrors lack of a round's topics, and whether that needs the operator. A fresh round began after c.since.
 func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool) (lack string, lasting bool) {
-	own, runs := map[string]kafkaadmin.Mirror{}, false
+	own := map[string]kafkaadmin.Mirror{}
+	runs := false
 	for _, m := range mirrors {
 		if m.Link == r.Link {
-			own[m.Name], runs = m, runs || m.IsMirror()
+			own[m.Name] = m
+			runs = runs || m.IsMirror()
 		}
 	}
 	switch {

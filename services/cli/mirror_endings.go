@@ -44,7 +44,8 @@ func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirro
 		return nil, err
 	}
 	n.topics = mapped(mirrors, mirrorName)
-	began, said := time.Now(), map[string]bool{}
+	began := time.Now()
+	said := map[string]bool{}
 	return n.await(ctx, s, func(now []kafkaadmin.Mirror) (pending string, _ error) {
 		if len(now) < len(mirrors) {
 			return "", errors.New("one of the topics has been deleted")
@@ -116,7 +117,8 @@ func mirrorsPromote(f *pflag.FlagSet) command {
 			warnOfExpired(ctx, s, mirrors)
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
-				change.Fence, change.Hold = *fence, n.hold
+				change.Fence = *fence
+				change.Hold = n.hold
 				return change
 			})
 			if err != nil {
@@ -219,7 +221,8 @@ func mirrorsFailover(f *pflag.FlagSet) command {
 			for _, m := range mirrors {
 				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
 			}
-			if mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover); err != nil {
+			mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover)
+			if err != nil {
 				return err
 			}
 			defer s.previewNote(s.execute)

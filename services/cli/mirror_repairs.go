@@ -67,7 +67,8 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 func noteOwnRetention(s *session, p *kafkaadmin.RepairPlan) {
 	const text = "Topic %q %s, so it keeps its own retention. To drop what the source lacks and apply its retention, " +
 		"later remove %s with 'chancery configs delete'."
-	why, keys := "has older records than its new source", "retention.ms and retention.bytes"
+	why := "has older records than its new source"
+	keys := "retention.ms and retention.bytes"
 	if len(p.SourceRetention) > 0 {
 		why = "has a new source that was an archive, with its own " + strings.Join(p.SourceRetention, " and ")
 	}
@@ -138,7 +139,8 @@ func mirrorsReverse(f *pflag.FlagSet) command {
 			if err := r.checkReversals(ctx, s, plans); err != nil {
 				return err
 			}
-			if err = r.fence(ctx, s, topics); err == nil {
+			err = r.fence(ctx, s, topics)
+			if err == nil {
 				plans, err = s.planReversals(ctx, *link, topics)
 			}
 			if err == nil {

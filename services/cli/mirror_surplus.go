@@ -80,7 +80,8 @@ func (r *repairing) saveDropped(ctx context.Context, s *session, plans []kafkaad
 	}
 	path := r.save
 	if path == "" {
-		if path, err = s.newStatePath("dropped-records", ".jsonl"); err != nil {
+		path, err = s.newStatePath("dropped-records", ".jsonl")
+		if err != nil {
 			return err
 		}
 	}
@@ -92,7 +93,8 @@ func (r *repairing) saveDropped(ctx context.Context, s *session, plans []kafkaad
 	for i := 0; i < len(plans) && err == nil; i++ {
 		err = s.writeLost(ctx, out, &plans[i])
 	}
-	if err = errors.Join(err, out.flush(), f.Sync(), f.Close()); err != nil {
+	err = errors.Join(err, out.flush(), f.Sync(), f.Close())
+	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	s.say("Saved %s to %s.", count(out.written, "record"), path)

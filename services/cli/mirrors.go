@@ -37,7 +37,8 @@ type mirrorScope struct {
 func (m *mirrorScope) command(f *pflag.FlagSet, changes bool, spec command) command {
 	f.StringVar(&m.link, "link", "", "the topics of the link `NAME`")
 	run := spec.run
-	spec.complete, spec.unbounded = mirrorNames, true
+	spec.complete = mirrorNames
+	spec.unbounded = true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		if changes && len(args) == 0 && m.link == "" {
 			return usagef("expected topics, '*' for all, or --link NAME")
@@ -113,7 +114,8 @@ const mirrorPoll = 200 * time.Millisecond
 
 // await reads the topics until pending has nothing more to say of them. It outlasts a gateway's or a controller's restart.
 func (m *mirrorScope) await(ctx context.Context, s *session, pending func([]kafkaadmin.Mirror) (string, error)) ([]kafkaadmin.Mirror, error) {
-	bar, answered := s.progress(), time.Now()
+	bar := s.progress()
+	answered := time.Now()
 	defer bar.clear()
 	var last string
 	for {
@@ -121,7 +123,8 @@ func (m *mirrorScope) await(ctx context.Context, s *session, pending func([]kafk
 		mirrors, _, err := m.read(ctx, s)
 		if err == nil {
 			answered = time.Now()
-			if last, err = pending(mirrors); last == "" || err != nil {
+			last, err = pending(mirrors)
+			if last == "" || err != nil {
 				return mirrors, err
 			}
 			bar.update(time.Now(), -1, last)
@@ -305,28 +308,33 @@ func mirrorsVerify(f *pflag.FlagSet) command {
 				return err
 			}
 			mirrors, err := scope.find(ctx, s)
-			if mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.Link == "" }); err == nil && len(mirrors) == 0 {
+			mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.Link == "" })
+			if err == nil && len(mirrors) == 0 {
 				err = errors.New("there is no mirror to verify: see 'chancery mirrors list'")
 			}
 			if covered.gap != nil && err == nil {
 				err = fmt.Errorf("%w that %w", ErrFound, covered.gap)
 			}
 			var results []verified
-			errs, differences, bar := []error{err}, 0, s.progress()
+			errs := []error{err}
+			differences := 0
+			bar := s.progress()
 			for _, m := range mirrors {
 				checks, err := s.admin.VerifyMirror(ctx, &m, func(left int64) {
 					bar.update(time.Now(), left, fmt.Sprintf("%s: %s left", m.Name, count(left, "offset")))
 				})
 				errs = append(errs, err)
 				for _, c := range checks {
-					if results = append(results, verified{m.Name, c}); c.Difference != "" {
+					results = append(results, verified{m.Name, c})
+					if c.Difference != "" {
 						differences++
 					} else {
 						errs = append(errs, unfinished(m.Name, &c))
 					}
 				}
 			}
-			if bar.clear(); differences > 0 {
+			bar.clear()
+			if differences > 0 {
 				errs = append(errs, fmt.Errorf("%w differences in %s", ErrFound, count(differences, "partition")))
 			}
 			return list(s, "partitions", results, errors.Join(errs...), "PARTITION BATCHES SIZE NOT-COMPARED RESULT", func(v verified) row {

@@ -19,7 +19,8 @@ import (
 
 // startWithTenant returns the operator's shell. $ACME is the address of the tenant acme, which exists.
 func startWithTenant(t *testing.T, more map[string]string) (*testkit.All, *testkit.Shell) {
-	own, acme := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	own := testkit.FreeAddress(t)
+	acme := testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
 	maps.Copy(properties, more)
 	maps.Copy(properties, map[string]string{

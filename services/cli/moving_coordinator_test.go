@@ -31,7 +31,8 @@ func (m *movingCoordinator) refuses(key kmsg.Key) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if key == m.at && !m.moved {
-		m.moved, m.stale = true, true
+		m.moved = true
+		m.stale = true
 	} else if key == kmsg.FindCoordinator {
 		m.stale = false
 	}
@@ -60,8 +61,11 @@ func (m *movingCoordinator) exchange(client, server net.Conn) error {
 	}
 	if m.refuses(kmsg.Key(binary.BigEndian.Uint16(frame[4:]))) {
 		frame, err = refusal(frame, m.code)
-	} else if _, err = server.Write(frame); err == nil {
-		frame, err = readFrame(server)
+	} else {
+		_, err = server.Write(frame)
+		if err == nil {
+			frame, err = readFrame(server)
+		}
 	}
 	if err == nil {
 		_, err = client.Write(frame)
@@ -82,11 +86,13 @@ func readFrame(r io.Reader) ([]byte, error) {
 
 // refusal answers a request whose header has a client id and no tags.
 func refusal(frame []byte, code errcode.Code) ([]byte, error) {
-	key, version := int16(binary.BigEndian.Uint16(frame[4:])), int16(binary.BigEndian.Uint16(frame[6:]))
+	key := int16(binary.BigEndian.Uint16(frame[4:]))
+	version := int16(binary.BigEndian.Uint16(frame[6:]))
 	body := frame[14+binary.BigEndian.Uint16(frame[12:]):]
 	out := append(make([]byte, 4), frame[8:12]...)
 	if api.Lookup(key).Flexible(version) {
-		body, out = body[1:], append(out, 0)
+		body = body[1:]
+		out = append(out, 0)
 	}
 	req, err := api.Decode(key, version, body)
 	if err != nil {

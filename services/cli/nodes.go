@@ -145,7 +145,10 @@ func nodesLogDirs(f *pflag.FlagSet) command {
 }
 
 func logDirRow(d kafkaadmin.LogDir) row {
-	state, used, free, total := "online", "", orUnknown(d.FreeBytes), orUnknown(d.TotalBytes)
+	state := "online"
+	used := ""
+	free := orUnknown(d.FreeBytes)
+	total := orUnknown(d.TotalBytes)
 	switch {
 	case d.Error != "":
 		state = "offline"

@@ -77,7 +77,8 @@ func (r *offsetRow) resolve(resolve tenantname.Func) (err error) {
 func offsetsByGroup(path string, rows []offsetRow) (groups []kafkaadmin.SavedOffsets, _ error) {
 	type place struct{ group, partition string }
 	namesGroups := slices.ContainsFunc(rows, func(r offsetRow) bool { return r.group != "" })
-	lineOf, index := map[place]int{}, map[string]int{}
+	lineOf := map[place]int{}
+	index := map[string]int{}
 	for _, r := range rows {
 		at := place{r.group, r.Name()}
 		if namesGroups && r.group == "" {
@@ -194,7 +195,8 @@ func titledColumns(header []string) (offsetColumns, error) {
 var zeroFraction = regexp.MustCompile(`[.,](00?|0{4,})$`)
 
 func (c offsetColumns) read(line csvLine) (offsetRow, error) {
-	cells, r := line.cells, offsetRow{line: line.number}
+	cells := line.cells
+	r := offsetRow{line: line.number}
 	if len(cells) > c.width || len(cells) <= max(c.group, c.topic, c.partition, c.offset) {
 		return r, fmt.Errorf("found %s instead of %d", count(len(cells), "cell"), c.width)
 	}
@@ -206,6 +208,8 @@ func (c offsetColumns) read(line csvLine) (offsetRow, error) {
 	if c.group >= 0 {
 		r.group = cells[c.group]
 	}
-	r.Topic, r.Partition, r.Offset = cells[c.topic], int32(partition), new(int64(offset))
+	r.Topic = cells[c.topic]
+	r.Partition = int32(partition)
+	r.Offset = new(int64(offset))
 	return r, nil
 }

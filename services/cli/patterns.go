@@ -68,7 +68,8 @@ type found struct {
 func (s *session) expand(args []string, kind string, missing *kerr.Error, existing func() ([]string, error)) (f found, unmatched, err error) {
 	var all []string
 	if slices.ContainsFunc(args, isPattern) {
-		if all, err = existing(); err != nil {
+		all, err = existing()
+		if err != nil {
 			return f, nil, err
 		}
 	}
@@ -84,7 +85,8 @@ func (s *session) expand(args []string, kind string, missing *kerr.Error, existi
 		}
 		for _, name := range names {
 			if !seen[name] {
-				seen[name], f.names = true, append(f.names, name)
+				seen[name] = true
+				f.names = append(f.names, name)
 			}
 		}
 	}
@@ -148,13 +150,15 @@ func (s *session) expandSelections(given []kafkaadmin.Selection, kind string, ex
 	index := map[string]int{}
 	for _, selection := range given {
 		f, unmatched, err := s.expand([]string{selection.Topic}, kind, kerr.UnknownTopicOrPartition, existing)
-		if err = cmp.Or(err, unmatched); err != nil {
+		err = cmp.Or(err, unmatched)
+		if err != nil {
 			return nil, err
 		}
 		for _, selection.Topic = range f.names {
 			switch i, seen := index[selection.Topic]; {
 			case !seen:
-				index[selection.Topic], expanded = len(expanded), append(expanded, selection)
+				index[selection.Topic] = len(expanded)
+				expanded = append(expanded, selection)
 			case len(selection.Partitions) == 0 || len(expanded[i].Partitions) == 0:
 				expanded[i].Partitions = nil
 			default:
@@ -211,7 +215,8 @@ func forEach[T any](ctx context.Context, f found, do func(name string) (T, error
 			break
 		}
 		result, err := do(name)
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			results = append(results, result)
 		}
 	}

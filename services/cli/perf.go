@@ -68,7 +68,8 @@ func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
 		usage += " (default " + strings.ReplaceAll(size(*value), " ", "") + ")"
 	}
 	f.Func(name, usage, func(text string) (err error) {
-		if *value, err = kafkaadmin.ParseRate(text); err != nil {
+		*value, err = kafkaadmin.ParseRate(text)
+		if err != nil {
 			return errors.New("expected bytes, such as 100, 50MB or 1.5GiB")
 		}
 		return nil
@@ -77,8 +78,12 @@ func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
 
 func perfCommand(f *pflag.FlagSet, spec command, r *perfRun) command {
 	recordBytes := int64(1 << 10)
-	r.spec.Configs, r.acks, r.compression = map[string]string{"retention.ms": "3600000"}, "all", "none"
-	spec.long, spec.unbounded, spec.risky = spec.long+"\n"+perfHelp, true, true
+	r.spec.Configs = map[string]string{"retention.ms": "3600000"}
+	r.acks = "all"
+	r.compression = "none"
+	spec.long = spec.long + "\n" + perfHelp
+	spec.unbounded = true
+	spec.risky = true
 	spec.exclusive = []string{"topic", "partitions", "replication-factor", "config"}
 	DurationFlag(f, &r.duration, "duration", 10*time.Second, "how long to measure")
 	DurationFlag(f, &r.warmUp, "warm-up", 2*time.Second, "how long to run before that")
@@ -221,9 +226,12 @@ func (r *perfRun) measure(ctx context.Context, s *session, work func(context.Con
 	go func() { ended <- work(running, meter.Observe) }()
 	var measured time.Duration
 	var err error
-	start, timed, over := time.Now(), s.cmd.Name() != "consume", false
+	start := time.Now()
+	timed := s.cmd.Name() != "consume"
+	over := false
 	for from, end := time.Duration(0), r.warmUp+r.duration; !over && from < end; {
-		warming, until := from < r.warmUp, min(from+time.Second, end)
+		warming := from < r.warmUp
+		until := min(from+time.Second, end)
 		if warming {
 			until = min(until, r.warmUp)
 		}
@@ -232,7 +240,8 @@ func (r *perfRun) measure(ctx context.Context, s *session, work func(context.Con
 		case err = <-ended:
 			over = true
 		}
-		figures, now := meter.Take(), time.Since(start)
+		figures := meter.Take()
+		now := time.Since(start)
 		line := newPerfResult(figures, now-from, timed).String()
 		if warming {
 			line += "  (warm-up)"
@@ -243,10 +252,12 @@ func (r *perfRun) measure(ctx context.Context, s *session, work func(context.Con
 		s.note("%4.0fs  %s", now.Seconds(), line)
 		from = now
 	}
-	if stop(); !over {
+	stop()
+	if !over {
 		err = <-ended
 	}
-	switch err = cmp.Or(err, ctx.Err()); {
+	err = cmp.Or(err, ctx.Err())
+	switch {
 	case total.Records > 0:
 		if over && err == nil {
 			s.say("warning: it stopped early, at the --limit of %s", size(r.MaxBytes))
@@ -295,7 +306,8 @@ func (r perfResult) String() string {
 }
 
 func (r perfResult) table() table {
-	header, cells := "RECORDS SIZE RECORDS/S BYTES/S", row{r.Records, size(r.Bytes), r.RecordsPerSecond, size(r.BytesPerSecond)}
+	header := "RECORDS SIZE RECORDS/S BYTES/S"
+	cells := row{r.Records, size(r.Bytes), r.RecordsPerSecond, size(r.BytesPerSecond)}
 	if l := r.LatencyMs; l != nil {
 		header += " P50-MS P95-MS P99-MS P99.9-MS MAX-MS"
 		cells = slices.Concat(cells, mapped([]float64{l.P50, l.P95, l.P99, l.P999, l.Max}, func(ms float64) any { return fmt.Sprintf("%.2f", ms) }))

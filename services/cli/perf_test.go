@@ -26,12 +26,14 @@ func TestPerf(t *testing.T) {
 		}
 	}
 	expect(t, shell, "chancery topics create mine -p 2", "created")
-	if measure("produce --topic mine --record-size 100 --limit 1MB --duration 1h"); got.Records != 10_000 || got.LatencyMs == nil {
+	measure("produce --topic mine --record-size 100 --limit 1MB --duration 1h")
+	if got.Records != 10_000 || got.LatencyMs == nil {
 		t.Errorf("got %+v, want 10000 records with latencies", got)
 	}
 	expect(t, shell, "chancery consume mine -o name | wc -l", "10000")
 	expect(t, shell, "chancery perf latency --topic mine", "has records")
-	if measure("consume --record-size 100 --limit 1MB --duration 3s"); got.LatencyMs != nil {
+	measure("consume --record-size 100 --limit 1MB --duration 3s")
+	if got.LatencyMs != nil {
 		t.Errorf("got latencies %+v for reading alone", got.LatencyMs)
 	}
 	measure("latency --record-size 100 --rate 10kB --duration 3s")

@@ -18,7 +18,8 @@ import (
 
 // newStatePath returns an unused name in the user's state directory, which it creates.
 func (s *session) newStatePath(kind, extension string) (string, error) {
-	base, home := s.Getenv("XDG_STATE_HOME"), s.Getenv("HOME")
+	base := s.Getenv("XDG_STATE_HOME")
+	home := s.Getenv("HOME")
 	if base+home == "" {
 		return "", errors.New("neither HOME nor XDG_STATE_HOME is set")
 	}

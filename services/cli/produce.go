@@ -79,10 +79,12 @@ func produceCommand(f *pflag.FlagSet) command {
 
 func (p *produceFlags) run(ctx context.Context, s *session, args []string) error {
 	selections, err := parseSelections(args[:1])
-	if err = cmp.Or(err, s.exclusive("key", "key-separator"), s.exclusive("repartition", "keep-partitions")); err != nil {
+	err = cmp.Or(err, s.exclusive("key", "key-separator"), s.exclusive("repartition", "keep-partitions"))
+	if err != nil {
 		return err
 	}
-	target, values := selections[0], args[1:]
+	target := selections[0]
+	values := args[1:]
 	if len(target.Partitions) > 1 {
 		return usagef("%q: expected at most one partition", args[0])
 	} else if len(target.Partitions) == 1 {
@@ -93,7 +95,8 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	} else if p.tombstone && p.key != nil && len(values) == 0 {
 		values = []string{""}
 	}
-	if p.keySeparator = unescapeFlag(p.keySeparator); len(values) > 0 && p.input == inputAuto {
+	p.keySeparator = unescapeFlag(p.keySeparator)
+	if len(values) > 0 && p.input == inputAuto {
 		p.input = inputLines
 	}
 	if p.tombstone {
@@ -330,14 +333,17 @@ func (d *delivery) promise(line int64) func(*kgo.Record, error) {
 // watch shows progress, and gives up if records wait for --timeout without any being acknowledged. An idempotent producer
 // would retry a request with an unknown outcome forever.
 func (d *delivery) watch(ctx context.Context, s *session, out *producer) error {
-	bar, lastChange, last := s.progress(), time.Now(), int64(0)
+	bar := s.progress()
+	lastChange := time.Now()
+	last := int64(0)
 	defer bar.clear()
 	for kafkaadmin.Pause(ctx, progressInterval) == nil {
 		d.mu.Lock()
 		n := d.acknowledged
 		d.mu.Unlock()
 		if n != last || out.idle() {
-			lastChange, last = time.Now(), n
+			lastChange = time.Now()
+			last = n
 		} else if time.Since(lastChange) > s.timeout {
 			return d.failed(fmt.Errorf("waiting for acknowledgments: %w", context.DeadlineExceeded))
 		}

@@ -26,10 +26,12 @@ func newProducer(options []kgo.Opt, batchBytes, recordBytes int) (p *producer, e
 		return kgo.NewClient(append(slices.Clip(options), kgo.ProducerBatchMaxBytes(int32(limit)), kgo.MaxBufferedBytes(max(limit, 16<<20)))...)
 	}
 	p = &producer{batchBytes: batchBytes, recordBytes: bounded(recordBytes)}
-	if p.batched, err = client(bounded(batchBytes)); err != nil {
+	p.batched, err = client(bounded(batchBytes))
+	if err != nil {
 		return nil, err
 	}
-	if p.single, err = client(p.recordBytes); err != nil {
+	p.single, err = client(p.recordBytes)
+	if err != nil {
 		p.batched.Close()
 		return nil, err
 	}
@@ -48,7 +50,10 @@ func (p *producer) produce(ctx context.Context, r *kgo.Record, promise func(*kgo
 }
 
 // flush waits until every promise has been called, or ctx ends.
-func (p *producer) flush(ctx context.Context) { _, _ = p.batched.Flush(ctx), p.single.Flush(ctx) }
+func (p *producer) flush(ctx context.Context) {
+	_ = p.batched.Flush(ctx)
+	_ = p.single.Flush(ctx)
+}
 
 func (p *producer) idle() bool {
 	return p.batched.BufferedProduceRecords()+p.single.BufferedProduceRecords() == 0

@@ -54,7 +54,8 @@ func (p *progress) update(now time.Time, left int64, text string) {
 		text += ", not catching up"
 	}
 	fmt.Fprintf(p.out, "\r%s\x1b[K", text)
-	p.drawn, p.visible = now, true
+	p.drawn = now
+	p.visible = true
 }
 
 func (p *progress) clear() {
@@ -67,12 +68,15 @@ func (p *progress) clear() {
 // poll asks until something that the cluster does by itself is over. It outlasts other errors for --timeout, such as a controller's
 // failover, or metadata that lags behind the controller. The texts are for when it gives up, and for when it is interrupted.
 func (s *session) poll(ctx context.Context, advice, goesOn string, poll func(context.Context, *progress) (over bool, _ error)) error {
-	bar, began, lastGood := s.progress(), time.Now(), time.Now()
+	bar := s.progress()
+	began := time.Now()
+	lastGood := time.Now()
 	defer bar.clear()
 	for {
 		step, cancel := s.step(ctx)
 		over, err := poll(step, bar)
-		switch cancel(); {
+		cancel()
+		switch {
 		case over:
 			return err
 		case err == nil:

@@ -57,14 +57,16 @@ func (s *session) consumeQueue(ctx context.Context, group, ack string, topics []
 		member.MarkAcks(status)
 		flush, cancel := s.step(context.WithoutCancel(ctx))
 		ackErr := member.FlushAcks(flush)
-		if cancel(); refused.Load() != nil {
+		cancel()
+		if refused.Load() != nil {
 			ackErr = *refused.Load()
 		}
 		if ackErr != nil {
 			return errors.Join(err, fmt.Errorf("%s: the last records will be delivered again: %w", status, ackErr))
 		}
 		// Released records would come back at once, until they have used up their attempts.
-		if printed += int64(fetches.NumRecords()); err != nil || ack == ackRelease && printed > 0 {
+		printed += int64(fetches.NumRecords())
+		if err != nil || ack == ackRelease && printed > 0 {
 			return err
 		}
 	}

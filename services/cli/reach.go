@@ -61,7 +61,8 @@ func (r *reach) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.BrokerE2
 func (r *reach) record(broker kgo.BrokerMetadata, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	address, failures := net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)), r.nodes
+	address := net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port))
+	failures := r.nodes
 	if broker.NodeID < 0 {
 		failures = r.seeds
 	}

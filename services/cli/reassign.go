@@ -117,7 +117,9 @@ func throttleFlag(f *pflag.FlagSet, rate *int64) {
 
 func moveCommand(f *pflag.FlagSet, spec command, makePlan func(context.Context, *session, []string) (movePlan, error)) command {
 	var m moveFlags
-	spec.unbounded, spec.destructive, spec.previews = true, true, true
+	spec.unbounded = true
+	spec.destructive = true
+	spec.previews = true
 	throttleFlag(f, &m.throttle)
 	f.StringVar(&m.save, "save", "", "first write the old assignments to `FILE`, for 'chancery nodes reassign --file'")
 	noWait := noWaitFlag(f)
@@ -276,12 +278,14 @@ func nodesReassignments(f *pflag.FlagSet) command {
 			moves, err := s.admin.Reassignments(step)
 			moves = matching(s.shownTenants, moves, args, func(m kafkaadmin.Move) string { return m.Topic })
 			sortByShownName(s, moves, func(m kafkaadmin.Move) string { return m.Topic })
-			switch err = list(s, "reassignments", moves, err, moveHeader+" | REASON", reasonedMoveRow); {
+			err = list(s, "reassignments", moves, err, moveHeader+" | REASON", reasonedMoveRow)
+			switch {
 			case s.dryRun:
 				return err
 			case err != nil || len(moves) == 0:
 			case *revert:
-				if err = s.admin.Reassign(step, mapped(moves, func(m kafkaadmin.Move) kafkaadmin.Move { m.To = nil; return m })); err == nil {
+				err = s.admin.Reassign(step, mapped(moves, func(m kafkaadmin.Move) kafkaadmin.Move { m.To = nil; return m }))
+				if err == nil {
 					s.note("Canceled %s.", count(len(moves), "move"))
 				}
 			case throttle > 0:

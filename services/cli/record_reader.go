@@ -42,7 +42,8 @@ type recordReader struct {
 func (p *recordReader) pieces(in io.Reader, each func([]byte) error) (err error) {
 	lines := p.input != formatRaw
 	if lines {
-		if in, err = crLines(config.UTF8(in)); err != nil {
+		in, err = crLines(config.UTF8(in))
+		if err != nil {
 			return err
 		}
 	}
@@ -80,7 +81,8 @@ func crLines(in io.Reader) (io.Reader, error) {
 	var first []byte
 	for err := bufio.ErrBufferFull; errors.Is(err, bufio.ErrBufferFull) && len(first) < probeBytes; {
 		var part []byte
-		if part, err = r.ReadSlice('\n'); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
+		part, err = r.ReadSlice('\n')
+		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
 			return nil, err
 		}
 		first = append(first, part...)
@@ -119,12 +121,14 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 		if len(bytes.TrimSpace(piece)) == 0 {
 			return nil, nil
 		}
-		if r, err = browse.ParseJSON(p.schemas.quoteDecoded(piece)); err != nil {
+		r, err = browse.ParseJSON(p.schemas.quoteDecoded(piece))
+		if err != nil {
 			return nil, err
 		}
 	} else if p.keySeparator != "" {
 		var found bool
-		if r.Key, r.Value, found = bytes.Cut(piece, []byte(p.keySeparator)); !found {
+		r.Key, r.Value, found = bytes.Cut(piece, []byte(p.keySeparator))
+		if !found {
 			return nil, fmt.Errorf("no key separator %q", p.keySeparator)
 		}
 	}
@@ -135,7 +139,8 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 		r.Value = nil
 	}
 	if p.repartition || p.partition != browse.AnyPartition {
-		r.Topic, r.Partition = "", p.partition
+		r.Topic = ""
+		r.Partition = p.partition
 	}
 	if p.timestamps == timestampsNow {
 		r.Timestamp = time.Time{}
@@ -177,7 +182,8 @@ func present(object map[string]json.RawMessage, fields ...string) int {
 // nearlyFromConsume reports whether a line is more likely a whole record than a value: it has "value" and another of consume's
 // fields, and no field of its own. Only "value" and "timestamp" could be a measurement. A line that is cut short counts too.
 func nearlyFromConsume(line []byte) bool {
-	if line = bytes.TrimSpace(line); !bytes.HasPrefix(line, []byte("{")) || !bytes.Contains(line, []byte(`"value"`)) {
+	line = bytes.TrimSpace(line)
+	if !bytes.HasPrefix(line, []byte("{")) || !bytes.Contains(line, []byte(`"value"`)) {
 		return false
 	}
 	var object map[string]json.RawMessage

@@ -73,7 +73,8 @@ func (w *recordWriter) writeAll(ctx context.Context, fetches kgo.Fetches, q brow
 func (w *recordWriter) write(ctx context.Context, r *browse.Record, limit int64) (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.written++; limit > 0 && w.written > limit {
+	w.written++
+	if limit > 0 && w.written > limit {
 		return errEnough
 	}
 	line := w.line[:0]
@@ -104,7 +105,8 @@ func (w *recordWriter) write(ctx context.Context, r *browse.Record, limit int64)
 	}
 	w.line = line
 	_, writeErr := w.out.Write(line)
-	if err = cmp.Or(err, writeErr); err == nil && w.written == limit {
+	err = cmp.Or(err, writeErr)
+	if err == nil && w.written == limit {
 		return errEnough
 	}
 	return err
@@ -119,10 +121,12 @@ func (w *recordWriter) appendRow(ctx context.Context, line []byte, r *browse.Rec
 		cells = append(cells, size(int64(r.Size())), string(r.DecodedValue(ctx).Format), cell(headers))
 	}
 	if w.withOutcome {
-		header, cells = strings.Replace(header, "VALUE", "TRANSACTION VALUE", 1), append(cells, cmp.Or(string(r.Transaction), "-"))
+		header = strings.Replace(header, "VALUE", "TRANSACTION VALUE", 1)
+		cells = append(cells, cmp.Or(string(r.Transaction), "-"))
 	}
 	if w.withTopic {
-		header, cells = "TOPIC "+header, append([]string{r.Topic}, cells...)
+		header = "TOPIC " + header
+		cells = append([]string{r.Topic}, cells...)
 	}
 	rows := [][]string{append(cells, cmp.Or(oneLine(r.DecodedValue(ctx)), `""`))}
 	if w.widths == nil {

@@ -38,7 +38,8 @@ func (s *session) recoveryState(ctx context.Context) (report.RecoveryState, erro
 			return cmp.Or(result.Rows...), err
 		}
 		// That report says so if recovery points are off.
-		if _, err = s.admin.Restorable(ctx); errcode.Of(err) == errcode.PolicyViolation || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
+		_, err = s.admin.Restorable(ctx)
+		if errcode.Of(err) == errcode.PolicyViolation || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
 			return report.RecoveryState{}, cmp.Or(err, ctx.Err())
 		}
 	}
@@ -162,7 +163,8 @@ func (s *session) purge(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		step, cancel := s.step(ctx)
 		err := s.admin.ChangeRecovery(step, recovery.Purge, name)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return fmt.Errorf("%s is not purged: %w", name, err)
 		}
 	}

@@ -52,7 +52,8 @@ func nodesRelocate(f *pflag.FlagSet) command {
 				}
 			}
 			shown := tableOf(moves, moveHeader, func(m kafkaadmin.Relocation) row { return row{m.Shown(), m.From, m.To, size(m.BytesLeft)} })
-			switch err = s.print(change[kafkaadmin.Relocation]{s.execute, moves}, shown); {
+			err = s.print(change[kafkaadmin.Relocation]{s.execute, moves}, shown)
+			switch {
 			case err != nil:
 			case len(moves) == 0:
 				s.note("Nothing on node %d needs to move.", *node)

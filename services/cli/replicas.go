@@ -57,7 +57,8 @@ func (s *session) verifyReplicas(ctx context.Context, partitions []kafkaadmin.Pa
 		checks, err = s.admin.VerifyReplicas(ctx, p, func(left int64) {
 			bar.update(time.Now(), left, fmt.Sprintf("%s: %s left", p.Name(), count(left, "offset")))
 		})
-		if all = append(all, checks...); err != nil {
+		all = append(all, checks...)
+		if err != nil {
 			break
 		}
 	}

@@ -39,7 +39,8 @@ const lastMinute = "Figures cover the last minute. Apache Kafka does not provide
 // topicsReport is a command that lists a report's rows for some topics, or for all.
 func topicsReport[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], what, header string, cells func(T) row) command {
 	var q report.Query
-	spec.long, spec.complete = spec.long+"\n"+lastMinute, topicNames
+	spec.long = spec.long + "\n" + lastMinute
+	spec.complete = topicNames
 	limitFlag(f, &q)
 	spec.run = after((*session).findTopics, func(ctx context.Context, s *session, f found) error {
 		q.Topics = f.names

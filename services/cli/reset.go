@@ -89,7 +89,8 @@ func groupsCopy(f *pflag.FlagSet) command {
 			if *share || from.Type == kafkaadmin.ShareGroup && !s.cmd.Flags().Changed("share") {
 				saved.Type = kafkaadmin.ShareGroup
 			}
-			if saved.Offsets, err = s.committedOffsets(from, topics); err != nil {
+			saved.Offsets, err = s.committedOffsets(from, topics)
+			if err != nil {
 				return err
 			}
 			if len(from.Members) > 0 {
@@ -111,13 +112,16 @@ func (s *session) committedOffsets(g kafkaadmin.Group, selections []kafkaadmin.S
 	}
 	taken := make([]bool, len(g.Offsets))
 	for _, selection := range selections {
-		matches, some := wildcards(s.shownTenants, selection.Topic), false
+		matches := wildcards(s.shownTenants, selection.Topic)
+		some := false
 		for i, o := range g.Offsets {
 			if o.Committed == nil || !matches(o.Topic) || len(selection.Partitions) > 0 && !slices.Contains(selection.Partitions, o.Partition) {
 				continue
 			}
-			if some = true; !taken[i] {
-				taken[i], offsets = true, append(offsets, kafkaadmin.SavedOffset{TopicPartition: o.TopicPartition, Offset: o.Committed, Metadata: o.Metadata})
+			some = true
+			if !taken[i] {
+				taken[i] = true
+				offsets = append(offsets, kafkaadmin.SavedOffset{TopicPartition: o.TopicPartition, Offset: o.Committed, Metadata: o.Metadata})
 			}
 		}
 		if !some {
@@ -152,7 +156,8 @@ func groupsRestore(f *pflag.FlagSet) command {
 			plans := make([]kafkaadmin.ResetPlan, len(groups))
 			for i := range groups {
 				s.skipDeletedTopics(ctx, &groups[i])
-				if plans[i], err = s.admin.PlanRestore(ctx, groups[i]); err != nil {
+				plans[i], err = s.admin.PlanRestore(ctx, groups[i])
+				if err != nil {
 					return err
 				}
 			}
@@ -258,7 +263,8 @@ func (s *session) applyResets(ctx context.Context, file string, f found, plans .
 			}
 			err = s.admin.ApplyReset(ctx, plan)
 		}
-		if failure = err; err != nil {
+		failure = err
+		if err != nil {
 			if left := len(plans) - i - 1; left > 0 {
 				failure = fmt.Errorf("%w\n%s after it stayed unchanged", err, count(left, "group"))
 			}
@@ -282,11 +288,13 @@ func (s *session) printResets(f found, outcomes []resetOutcome) error {
 	changes := table{header: "PARTITION OLD NEW READ-AGAIN SKIPPED NOTE"}
 	var data any = outcomes[0]
 	if f.several {
-		data, changes.header = outcomes, "GROUP "+changes.header
+		data = outcomes
+		changes.header = "GROUP " + changes.header
 	}
 	for _, o := range outcomes {
 		for _, c := range o.Changes {
-			replayed, skipped = replayed+c.Replayed, skipped+c.Skipped
+			replayed = replayed + c.Replayed
+			skipped = skipped + c.Skipped
 			r := row{c.Shown(), c.Old, c.New, c.Replayed, c.Skipped, ""}
 			if c.Clamped {
 				r[len(r)-1] = "the nearest offset in the log"

@@ -32,7 +32,8 @@ func nodesResize(f *pflag.FlagSet) command {
 			return movePlan{}, usagef("%q is not a number of nodes: expected a whole number from 1", args[0])
 		}
 		change, err := s.resizeChange(ctx, int32(n))
-		if drains = len(change.Drain) > 0; err != nil || len(change.Drain)+len(change.Undrain) == 0 {
+		drains = len(change.Drain) > 0
+		if err != nil || len(change.Drain)+len(change.Undrain) == 0 {
 			return movePlan{}, err
 		}
 		return s.planChange(ctx, change)

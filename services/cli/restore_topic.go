@@ -106,7 +106,8 @@ func (s *session) beginRestore(
 	plain := map[string]string{}
 	for key, value := range overrides {
 		var err error
-		if plain[key], err = units.Plain(key, value); err != nil {
+		plain[key], err = units.Plain(key, value)
+		if err != nil {
 			return err
 		}
 	}
@@ -114,9 +115,11 @@ func (s *session) beginRestore(
 	if err != nil {
 		return err
 	}
-	if repeated = repeated && earlier.Restore.Topic == from.Topic; !repeated || !at.IsZero() {
+	repeated = repeated && earlier.Restore.Topic == from.Topic
+	if !repeated || !at.IsZero() {
 		as := report.ProposedRestore{Topic: out.Topic, Configs: plain}
-		if out.TopicPreview, err = s.admin.PreviewRestore(ctx, from.Topic, at, as); err != nil {
+		out.TopicPreview, err = s.admin.PreviewRestore(ctx, from.Topic, at, as)
+		if err != nil {
 			return err
 		}
 	}
@@ -130,8 +133,11 @@ func (s *session) beginRestore(
 			story += ", with --partial, so it may lack records"
 		}
 		s.say("Nothing is changed, not even configs: %s.", tenantname.Message(story))
-		out.Point, out.Time, out.Configs = earlier.Restore.Point, cmp.Or(out.Time, cut), nil
-		out.Space, out.NoRoom = nil, ""
+		out.Point = earlier.Restore.Point
+		out.Time = cmp.Or(out.Time, cut)
+		out.Configs = nil
+		out.Space = nil
+		out.NoRoom = ""
 		return nil
 	}
 	out.Configs = maps.Collect(maps.All(out.Configs)) // It may be nil.
@@ -185,7 +191,8 @@ func (s *session) lackOfRoom(ctx context.Context, t *restoredTopic) string {
 func (s *session) followRestore(ctx context.Context, name string) (notes []string, _ error) {
 	err := s.await(ctx, "the restore", func(ctx context.Context, bar *progress) (bool, error) {
 		topic, found, err := s.restoreOf(ctx, name)
-		switch notes = topic.Notes; {
+		notes = topic.Notes
+		switch {
 		case err != nil:
 			return false, err
 		case !found:

@@ -51,7 +51,8 @@ func runbookCommand(*pflag.FlagSet) command {
 			return err
 		},
 		adjust: func(c *cobra.Command) {
-			c.Aliases, c.SuggestFor = []string{"runbooks"}, []string{"docs", "manual"}
+			c.Aliases = []string{"runbooks"}
+			c.SuggestFor = []string{"docs", "manual"}
 			c.ValidArgsFunction = func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 				names := mapped(docs.Pages(), func(p docs.Page) string { return p.Name })
 				return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, typed) }), cobra.ShellCompDirectiveNoFileComp

@@ -167,7 +167,8 @@ func (d *draftFlags) add(f *pflag.FlagSet) {
 // check reads a schema, and fails with the registry's reasons if that would refuse it. It also returns the version that has it already.
 func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, args []string) (draft, found browse.Version, err error) {
 	draft.Subject = args[0]
-	if draft.Format, err = browse.FormatOf(d.format, args[1]); err != nil {
+	draft.Format, err = browse.FormatOf(d.format, args[1])
+	if err != nil {
 		return draft, found, usagef("--format: %v", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.references)) {
@@ -187,7 +188,8 @@ func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, 
 		return draft, found, err
 	}
 	draft.Text = string(text)
-	if found, err = r.Lookup(ctx, draft); err != nil || found.Version != 0 {
+	found, err = r.Lookup(ctx, draft)
+	if err != nil || found.Version != 0 {
 		return draft, found, err
 	}
 	reasons, err := r.Check(ctx, draft)
@@ -211,7 +213,8 @@ func schemasRegister(f *pflag.FlagSet) command {
 		case s.dryRun:
 			return s.doneUnless(err, "SUBJECT", statusValid, args[0])
 		case err == nil:
-			if err = r.Register(ctx, draft); err == nil {
+			err = r.Register(ctx, draft)
+			if err == nil {
 				found, err = r.Lookup(ctx, draft)
 			}
 		}
@@ -257,7 +260,8 @@ func schemasCompare(f *pflag.FlagSet) command {
 		var v [2]browse.Version
 		for i, name := range args {
 			subject, number := browse.SplitVersion(name)
-			if v[i], err = r.Version(ctx, subject, number); err != nil {
+			v[i], err = r.Version(ctx, subject, number)
+			if err != nil {
 				return err
 			}
 		}
@@ -364,7 +368,8 @@ func schemasImport(f *pflag.FlagSet) command {
 			err = browse.Import(ctx, steps, func(done int) {
 				bar.update(time.Now(), int64(len(steps)-done), fmt.Sprintf("%d of %s made", done, count(len(steps), "change")))
 			})
-			if bar.clear(); err != nil {
+			bar.clear()
+			if err != nil {
 				err = errors.Join(err, errors.New("the import is not complete; running it again goes on from there"))
 			}
 		}

@@ -80,10 +80,14 @@ type session struct {
 
 func (e Env) build(define definition) *cobra.Command {
 	c := &cobra.Command{Args: argsFromUse}
-	s, f := &session{Env: e, cmd: c, timeout: defaultTimeout}, c.Flags()
+	s := &session{Env: e, cmd: c, timeout: defaultTimeout}
+	f := c.Flags()
 	f.SortFlags = false
 	spec := define(f)
-	c.Use, c.Short, c.Long, c.Aliases = spec.use, spec.short, strings.TrimSpace(spec.short+".\n\n"+spec.long), spec.aliases
+	c.Use = spec.use
+	c.Short = spec.short
+	c.Long = strings.TrimSpace(spec.short + ".\n\n" + spec.long)
+	c.Aliases = spec.aliases
 	if c.Name() == "list" {
 		c.Aliases = []string{"ls"}
 	}
@@ -184,7 +188,8 @@ func (s *session) step(ctx context.Context) (context.Context, context.CancelFunc
 
 // open creates the client; giveUp is called if no bootstrap server can be reached.
 func (s *session) open(ctx context.Context, giveUp context.CancelFunc) (err error) {
-	if s.target, err = connect.Resolve(s.flags, s.contextName, s.Getenv); err != nil {
+	s.target, err = connect.Resolve(s.flags, s.contextName, s.Getenv)
+	if err != nil {
 		return err
 	}
 	options, err := s.target.Options()
@@ -263,7 +268,8 @@ func (s *session) confirmRisk(ctx context.Context) error {
 
 // confirm asks for the name of a protected context, once.
 func (s *session) confirm(ctx context.Context) error {
-	name, answer := s.target.Context, s.confirmed
+	name := s.target.Context
+	answer := s.confirmed
 	switch {
 	case s.dryRun:
 		return nil
@@ -276,7 +282,8 @@ func (s *session) confirm(ctx context.Context) error {
 		fmt.Fprintf(s.cmd.ErrOrStderr(), "Context %q is protected. Type its name to go on: ", name)
 		answer = readLine(ctx, s.cmd.InOrStdin())
 	}
-	if answer = strings.TrimSpace(answer); answer != name {
+	answer = strings.TrimSpace(answer)
+	if answer != name {
 		return fmt.Errorf("nothing was changed: the context is %q, not %q", name, answer)
 	}
 	s.confirmed = answer

@@ -18,7 +18,8 @@ import (
 
 func TestTheOperatorSeesARunningReaderOfASharedTopicOnce(t *testing.T) {
 	t.Parallel()
-	open, acme := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	open := testkit.FreeAddress(t)
+	acme := testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
 	maps.Copy(properties, map[string]string{
 		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s", open, acme),

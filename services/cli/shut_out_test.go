@@ -18,7 +18,9 @@ import (
 // startTwoWaysIn returns a shell of the operator, and the address of tenant acme, whose anonymous clients are super users. The shell
 // has that address in $ACME, its own in $OPEN, and in $SHARED that of a listener with logins.
 func startTwoWaysIn(t *testing.T) (*testkit.All, *testkit.Shell, string) {
-	open, acme, shared := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	open := testkit.FreeAddress(t)
+	acme := testkit.FreeAddress(t)
+	shared := testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
 	maps.Copy(properties, map[string]string{
 		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s,SHARED://%s", open, acme, shared),

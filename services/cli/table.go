@@ -113,7 +113,8 @@ func cell(value any) string {
 	switch v := value.(type) {
 	case nil:
 	case bool:
-		if text = "no"; v {
+		text = "no"
+		if v {
 			text = "yes"
 		}
 	case float64:

@@ -40,7 +40,8 @@ func (f *nameFlag) String() string { return f.Value.String() + strings.Join(f.la
 
 func acceptTenantNames(f *pflag.Flag) {
 	if _, isName := nameFlags[f.Name]; isName {
-		f.Value, f.DefValue = &nameFlag{Value: f.Value}, strings.TrimSuffix(f.DefValue, "[]")
+		f.Value = &nameFlag{Value: f.Value}
+		f.DefValue = strings.TrimSuffix(f.DefValue, "[]")
 	}
 }
 

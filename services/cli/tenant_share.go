@@ -34,7 +34,8 @@ func tenantsUnshare(f *pflag.FlagSet) command {
 
 func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, accepts *bool, status string, spec command) command {
 	reader := f.String("with", "", "the `TENANT` that reads the topic")
-	spec.risky, spec.adminPort = true, true
+	spec.risky = true
+	spec.adminPort = true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		if *reader == "" {
 			return usagef("name the tenant that reads the topic with --with")

@@ -18,9 +18,11 @@ func tenantsSuspend(f *pflag.FlagSet) command {
 		long:     "Its topics keep their retention. Its offsets and transactional ids do not expire, and links into it go on copying.",
 		examples: []string{"tenants suspend acme", "tenants suspend acme --read-only"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			suspension, status := tenant.Suspended, "suspended"
+			suspension := tenant.Suspended
+			status := "suspended"
 			if *readOnly {
-				suspension, status = tenant.ReadOnly, "read-only"
+				suspension = tenant.ReadOnly
+				status = "read-only"
 			}
 			_, err := s.changeTenant(ctx, args[0], tenant.Alter, url.Values{tenant.SuspendedKey: {string(suspension)}})
 			if err == nil {

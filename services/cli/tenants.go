@@ -83,17 +83,21 @@ func (s *session) printTenant(all []report.Tenant, err error, name string) error
 	if s.port.json {
 		return s.print(report.AdminTenant(t))
 	}
-	header, cells := "name topics partitions", row{t.Name, t.Topics, t.Partitions}
+	header := "name topics partitions"
+	cells := row{t.Name, t.Topics, t.Partitions}
 	for _, key := range append([]string{tenant.PrefixKey, tenant.ClusterIDKey}, tenant.Keys()...) {
 		if value := t.Configs[key]; value != "" {
-			header, cells = header+" "+key, append(cells, units.Readable(key, value))
+			header = header + " " + key
+			cells = append(cells, units.Readable(key, value))
 		}
 	}
 	if len(t.FormerPrincipals) > 0 {
-		header, cells = header+" former.principals", append(cells, strings.Join(t.FormerPrincipals, ";"))
+		header = header + " former.principals"
+		cells = append(cells, strings.Join(t.FormerPrincipals, ";"))
 	}
 	if len(t.FormerListeners) > 0 {
-		header, cells = header+" former.listeners", append(cells, strings.Join(t.FormerListeners, ","))
+		header = header + " former.listeners"
+		cells = append(cells, strings.Join(t.FormerListeners, ","))
 	}
 	return s.print(t, fields(header, cells))
 }
@@ -113,7 +117,8 @@ func (s *session) changeTenant(ctx context.Context, name string, action tenant.A
 }
 
 func configureTenant(action tenant.Action, spec command) command {
-	spec.risky, spec.adminPort = true, true
+	spec.risky = true
+	spec.adminPort = true
 	spec.long += "A limit is a whole number, a size such as 10MiB, or " + tenant.Unlimited + ". Without a value it has its default. The keys are:\n\n  " +
 		strings.Join(tenant.Keys(), "\n  ")
 	spec.run = func(ctx context.Context, s *session, args []string) error {

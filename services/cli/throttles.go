@@ -77,7 +77,8 @@ func quotasStatus(f *pflag.FlagSet) command {
 }
 
 func throttleCells(t report.Throttle, names report.Names) row {
-	clusterRate, last := "", "never"
+	clusterRate := ""
+	last := "never"
 	if t.Scope == "cluster" {
 		clusterRate = quotaValue(t.Quota, t.ClusterRate)
 	}
@@ -120,7 +121,8 @@ func completeProposal(q *report.Proposal) error {
 		entity[tenantname.ClientIDPart] = q.ClientID
 	}
 	entity, err := tenantname.CompleteEntity(entity)
-	q.User, q.ClientID = entity[tenantname.UserPart], entity[tenantname.ClientIDPart]
+	q.User = entity[tenantname.UserPart]
+	q.ClientID = entity[tenantname.ClientIDPart]
 	return err
 }
 
@@ -134,7 +136,8 @@ func quotasDryRun(f *pflag.FlagSet) command {
 		long:     "KEY is producer_byte_rate, consumer_byte_rate or request_percentage.",
 		examples: []string{"quotas dry-run --default-client-id producer_byte_rate=10MiB"}, adminPort: true,
 		run: func(ctx context.Context, s *session, args []string) (err error) {
-			if q.Quota, q.Value, err = parseQuota(args[0]); err != nil {
+			q.Quota, q.Value, err = parseQuota(args[0])
+			if err != nil {
 				return err
 			}
 			if err := completeProposal(&q); err != nil {

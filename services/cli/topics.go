@@ -220,7 +220,8 @@ func topicsDelete(f *pflag.FlagSet) command {
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			f, unmatched, err := s.expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
-			switch err = cmp.Or(err, checkTopicNames(f.names), checkInternal(*internal, f.names)); {
+			err = cmp.Or(err, checkTopicNames(f.names), checkInternal(*internal, f.names))
+			switch {
 			case err != nil:
 				return err
 			case unmatched != nil && !*ifExists:

@@ -53,7 +53,8 @@ func appendYAMLValue(dst []byte, d *json.Decoder, indent string, afterKey bool) 
 			}
 			dst = append(appendYAMLScalar(dst, key), ':')
 		}
-		if dst, err = appendYAMLValue(dst, d, indent+"  ", open == '{'); err != nil {
+		dst, err = appendYAMLValue(dst, d, indent+"  ", open == '{')
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -104,7 +104,8 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 	rule.ResourceType, errs[1] = kmsg.ParseACLResourceType(field("resource"))
 	rule.Pattern, errs[2] = kmsg.ParseACLResourcePatternType(field("pattern"))
 	if rule.ResourceType == kmsg.ACLResourceTypeCluster {
-		rule.ResourceName, rule.Pattern = acl.ClusterName, kmsg.ACLResourcePatternTypeLiteral
+		rule.ResourceName = acl.ClusterName
+		rule.Pattern = kmsg.ACLResourcePatternTypeLiteral
 	}
 	rule, err = rule.Resolved(r.resolve)
 	if err != nil {
@@ -124,7 +125,8 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 		}
 		operations = append(operations, op)
 	}
-	if operations = lists.Distinct(operations); len(operations) == 0 {
+	operations = lists.Distinct(operations)
+	if len(operations) == 0 {
 		return nil, nil, badInput("Choose an operation, or a role that applies to a %s.", kafkaadmin.Word(rule.ResourceType))
 	}
 	for _, rule.Operation = range operations {
@@ -142,7 +144,9 @@ func editACL(r *request) (*page, error) {
 		if err != nil {
 			return nil, err
 		}
-		if old, title = append(old, rule), "Edit an ACL"; !r.posted() {
+		old = append(old, rule)
+		title = "Edit an ACL"
+		if !r.posted() {
 			principal, principalErr := tenantname.Func(r.editable).Principal(rule.Principal)
 			name, nameErr := tenantname.Func(r.editable).Resource(rule.ResourceType, rule.ResourceName)
 			if err := cmp.Or(principalErr, nameErr); err != nil {

@@ -105,8 +105,12 @@ func draw(status *balance.Status, m measure) picture {
 	y := func(l balance.Load) float64 { return floorY - barsHeight*share(m.of(l), most) }
 	centers := map[int32]float64{}
 	for i, n := range nodes {
-		left, center, now, after := width*float64(i), width*(float64(i)+0.5), y(n.Now), y(n.After)
-		low, high := max(now, after), min(now, after)
+		left := width * float64(i)
+		center := width * (float64(i) + 0.5)
+		now := y(n.Now)
+		after := y(n.After)
+		low := max(now, after)
+		high := min(now, after)
 		centers[n.ID] = center
 		value := m.format(m.of(n.Now))
 		if then := m.format(m.of(n.After)); then != value && width >= 2*minColumnWidth {
@@ -158,12 +162,14 @@ func arcsOf(running []balance.Running, centers map[int32]float64, width float64)
 	}
 	for _, pair := range slices.SortedFunc(maps.Keys(between), func(a, b [2]int32) int { return slices.Compare(a[:], b[:]) }) {
 		left := lists.Sum(between[pair], func(r balance.Running) int64 { return r.BytesLeft })
-		from, to := centers[pair[0]], centers[pair[1]]
+		from := centers[pair[0]]
+		to := centers[pair[1]]
 		distance := max(from-to, to-from) / width
 		// Arcs from different sources end beside each other.
 		to += (from - to) / width * 40
 		if from == to {
-			from, to = from-14, to+14
+			from = from - 14
+			to = to + 14
 		}
 		top := arcsHeight - (arcsHeight+20)*(0.45+0.55*distance)
 		arcs = append(arcs, arc{

@@ -60,7 +60,8 @@ func readSettings(node *configdef.Node, deps Deps) (*settings, error) {
 		publicURL: strings.TrimSuffix(node.String("console.url"), "/"), container: deps.Container,
 	}
 	var err error
-	if s.base, err = parseBase(s.publicURL); err != nil {
+	s.base, err = parseBase(s.publicURL)
+	if err != nil {
 		return nil, err
 	}
 	for _, text := range node.List("console.trusted.proxies") {
@@ -70,8 +71,10 @@ func readSettings(node *configdef.Node, deps Deps) (*settings, error) {
 		}
 		s.proxies = append(s.proxies, network)
 	}
-	urls, names := node.List("console.listeners"), node.List("console.listener.names")
-	if s.auto = slices.Equal(urls, []string{auto}); s.auto {
+	urls := node.List("console.listeners")
+	names := node.List("console.listener.names")
+	s.auto = slices.Equal(urls, []string{auto})
+	if s.auto {
 		urls = []string{"http://" + autoAddress}
 	}
 	chosen, err := listener.Choose(deps.Listeners, names, len(urls))

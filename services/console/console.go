@@ -83,7 +83,8 @@ func New(node *configdef.Node, deps Deps) (c *Console, err error) {
 		deps: deps, http: listener.FrontEnd{Name: "console"}, templates: make(templatePool, idleTemplateSets),
 		pageSlots: ratelimit.NewSlots(16, 6), loginSlots: ratelimit.NewSlots(8, 2), formSlots: ratelimit.NewSlots(8, 2),
 	}
-	if c.settings, err = readSettings(node, deps); err != nil || len(c.sites) == 0 {
+	c.settings, err = readSettings(node, deps)
+	if err != nil || len(c.sites) == 0 {
 		return c, err
 	}
 	trust, err := tlsconfig.Open(tlsconfig.Settings{TruststoreLocation: node.String("console.ssl.truststore.location")})
@@ -91,7 +92,8 @@ func New(node *configdef.Node, deps Deps) (c *Console, err error) {
 		return nil, fmt.Errorf("console.ssl.truststore.location: %w", err)
 	}
 	trust.LogSkipped(deps.Logger)
-	if c.registries, err = newRegistries(node, trust.Roots(), deps.Logger); err != nil {
+	c.registries, err = newRegistries(node, trust.Roots(), deps.Logger)
+	if err != nil {
 		return nil, err
 	}
 	outbound := &http.Client{Timeout: outboundTimeout, Transport: &http.Transport{

@@ -89,7 +89,8 @@ func TestEveryPostCountsAsAChange(t *testing.T) {
 }
 
 func TestSealer(t *testing.T) {
-	s, now := sealer{"secret", "scope"}, time.Now()
+	s := sealer{"secret", "scope"}
+	now := time.Now()
 	text, _ := s.seal("alice", now.Add(time.Hour))
 	var got string
 	if !s.open(text, now, &got) || got != "alice" {
@@ -137,7 +138,8 @@ func FuzzUsersText(f *testing.F) {
 		}
 		var got, want bytes.Buffer
 		if json.Compact(&want, []byte(text)) == nil && reveal(text) == text {
-			if json.Compact(&got, []byte(html.UnescapeString(shown))); got.String() != want.String() {
+			json.Compact(&got, []byte(html.UnescapeString(shown)))
+			if got.String() != want.String() {
 				t.Errorf("highlighting changed %s to %s", &want, shown)
 			}
 		}

@@ -71,7 +71,8 @@ func (r *request) cookie(kind string) (*http.Cookie, sealer) {
 	c := &http.Cookie{Name: fmt.Sprintf("chancery-%s-%08x", kind, crc32.ChecksumIEEE([]byte(scope))), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode}
 	// What remains is plain HTTP on loopback or on a container's port that is published there, where Safari drops secure cookies.
 	if r.TLS != nil || r.console.publicURL != "" {
-		c.Name, c.Secure = "__Host-"+c.Name, true
+		c.Name = "__Host-" + c.Name
+		c.Secure = true
 	}
 	return c, sealer{r.console.secret, scope}
 }
@@ -88,7 +89,8 @@ func (r *request) setCookie(kind string, value any, lifetime time.Duration) erro
 		return err
 	}
 	for ; len(rest) > maxCookieBytes; c.Name += continued {
-		c.Value, rest = rest[:maxCookieBytes]+continued, rest[maxCookieBytes:]
+		c.Value = rest[:maxCookieBytes] + continued
+		rest = rest[maxCookieBytes:]
 		http.SetCookie(r.w, c)
 	}
 	c.Value = rest

@@ -77,7 +77,8 @@ func formatRate(v any) string {
 }
 
 func formatBytes(v any) string {
-	n, units := math.Round(number(v)), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
+	n := math.Round(number(v))
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
 	if n < 0 {
 		return unknown
 	}

@@ -17,7 +17,8 @@ func (r *request) submit(form *page, change func() (*page, error)) (*page, error
 		return form, nil
 	}
 	var next *page
-	if next, form.Problem = change(); form.Problem == nil {
+	next, form.Problem = change()
+	if form.Problem == nil {
 		return next, nil
 	}
 	return form, nil

@@ -58,7 +58,8 @@ func group(r *request) (*page, error) {
 		})
 	}
 	r.loading.Wait()
-	p.Data["History"], p.Data["Plots"] = history, plotLag(history.Value.Rows, g, r.now)
+	p.Data["History"] = history
+	p.Data["Plots"] = plotLag(history.Value.Rows, g, r.now)
 	return p, nil
 }
 

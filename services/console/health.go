@@ -72,7 +72,8 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 }
 
 func health(r *request) (*page, error) {
-	diagnosis, throughput := r.loadDiagnosis(requestTimeout, diagnose.Options{}), loadReport(r, report.Throughput, report.Query{})
+	diagnosis := r.loadDiagnosis(requestTimeout, diagnose.Options{})
+	throughput := loadReport(r, report.Throughput, report.Query{})
 	services := load(r, func(admin *kafkaadmin.Admin) ([]service, error) { return listServices(r.Context(), admin) })
 	loads := load(r, func(admin *kafkaadmin.Admin) (report.Result[report.Gateway], error) {
 		ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
@@ -89,9 +90,11 @@ func health(r *request) (*page, error) {
 		// The counts are of what the pages Topics and Groups list.
 		topics := lists.Filter(d.Examined, func(t kafkaadmin.Topic) bool { return !t.Internal })
 		groups := lists.Filter(d.Lags, func(g report.GroupLag) bool { return !kafkaadmin.Unlisted(g.Group) })
-		data["Topics"], data["Groups"] = len(topics), len(groups)
+		data["Topics"] = len(topics)
+		data["Groups"] = len(groups)
 		data["Partitions"] = lists.Sum(topics, func(t kafkaadmin.Topic) int { return t.PartitionCount })
-		data["Lag"], data["Hot"] = groups[:min(len(groups), topRows)], d.Loads[:min(len(d.Loads), topRows)]
+		data["Lag"] = groups[:min(len(groups), topRows)]
+		data["Hot"] = d.Loads[:min(len(d.Loads), topRows)]
 	}
 	return &page{Template: "health", Title: "Health", Data: data}, nil
 }

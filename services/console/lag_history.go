@@ -19,7 +19,8 @@ type lagPlots struct {
 
 // plotLag adds up a group's topics, and ends with the current lag if that is known. It returns nil if there is nothing to plot.
 func plotLag(history []report.LagSeries, g kafkaadmin.Group, now time.Time) *lagPlots {
-	sums, intervalMs := map[int64]report.LagSample{}, int64(0)
+	sums := map[int64]report.LagSample{}
+	intervalMs := int64(0)
 	for _, series := range history {
 		intervalMs = max(intervalMs, series.IntervalMs)
 		for _, s := range series.Samples {
@@ -38,9 +39,13 @@ func plotLag(history []report.LagSeries, g kafkaadmin.Group, now time.Time) *lag
 	for i, at := range order {
 		// A null breaks the line where samples are missing.
 		if i > 0 && at-order[i-1] >= 2*intervalMs {
-			times, records, seconds = append(times, float64(order[i-1]+intervalMs)/1000), append(records, nil), append(seconds, nil)
+			times = append(times, float64(order[i-1]+intervalMs)/1000)
+			records = append(records, nil)
+			seconds = append(seconds, nil)
 		}
-		times, records, seconds = append(times, float64(at)/1000), append(records, sums[at].Records), append(seconds, sums[at].Seconds)
+		times = append(times, float64(at)/1000)
+		records = append(records, sums[at].Records)
+		seconds = append(seconds, sums[at].Seconds)
 	}
 	columns := func(values []any) string {
 		text, _ := json.Marshal([][]any{times, values}) // The numbers came as JSON.

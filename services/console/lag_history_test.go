@@ -14,7 +14,8 @@ func TestPlotLag(t *testing.T) {
 		{IntervalMs: 60_000, Samples: []report.LagSample{{TimeMs: 60_000, Records: 10, Seconds: 3}}},
 	}
 	var g kafkaadmin.Group
-	g.Lag, g.LagSeconds = new(int64(7)), new(int64(4))
+	g.Lag = new(int64(7))
+	g.LagSeconds = new(int64(4))
 	got := plotLag(history, g, time.Unix(250, 0))
 	if want := (lagPlots{"[[60,120,240,250],[11,null,2,7]]", "[[60,120,240,250],[9,null,1,4]]", 190}); *got != want {
 		t.Errorf("got %v, want %v", *got, want)

@@ -36,7 +36,8 @@ func (r *request) identify() (loginURL string, err error) {
 	switch {
 	case !r.readCookie(sessionCookie, &s) || !r.site.kafka.Current(s.Login) || r.console.signOuts.revoked(s.Principal, s.Began):
 	case s.Expires.IsZero() || r.now.Before(s.Expires):
-		r.principal, r.groups = s.Principal, s.Groups
+		r.principal = s.Principal
+		r.groups = s.Groups
 		return "", nil
 	case s.SingleSignOn && r.Method == http.MethodGet:
 		loginURL = signOnPath
@@ -75,7 +76,8 @@ func login(r *request) (*page, error) {
 	clients := listener.PasswordClients(r.PostFormValue("user"), r.PostFormValue("password"))
 	failure := "The user name or password is incorrect."
 	if token := strings.TrimSpace(r.PostFormValue("token")); token != "" {
-		clients, failure = []sasl.Mechanism{oauth.Auth{Token: token}.AsMechanism()}, "The token is invalid or has expired."
+		clients = []sasl.Mechanism{oauth.Auth{Token: token}.AsMechanism()}
+		failure = "The token is invalid or has expired."
 	}
 	if accepted, err := r.site.kafka.Authenticate(r.Context(), r.origin, clients...); err == nil {
 		return r.beginSession(session{Login: accepted}, r.FormValue("next"))

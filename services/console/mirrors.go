@@ -23,7 +23,8 @@ func mirrors(r *request) (*page, error) {
 	type row = *kafkaadmin.Mirror
 	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
 	slices.SortStableFunc(rows, byShownName(r, func(m row) string { return m.Name }))
-	data["Missing"], data["Count"] = missing, len(all)
+	data["Missing"] = missing
+	data["Count"] = len(all)
 	data["Table"] = paginate(r, matching(r, rows, func(m row) string { return m.Name }), orders[row]{
 		"lag":    by(func(m row) float64 { return number(m.LagRecords) }),
 		"behind": by(func(m row) float64 { return number(m.LagSeconds) }),

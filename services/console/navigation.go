@@ -68,7 +68,8 @@ const maxMatches = 11
 
 // jump lists the pages, topics and groups with a text in their name. Submitting the form goes to the best one.
 func jump(r *request) (*page, error) {
-	text, found := strings.ToLower(strings.TrimSpace(r.FormValue("name"))), r.sections()
+	text := strings.ToLower(strings.TrimSpace(r.FormValue("name")))
+	found := r.sections()
 	if tenant.PrefixOf(text) != "" { // Either spelling finds a tenant's name.
 		text = r.shown(text)
 	}

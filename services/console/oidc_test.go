@@ -34,7 +34,8 @@ func TestTokenRequests(t *testing.T) {
 		if _, err := o.exchange(t.Context(), flow{Verifier: "v"}, "back", "bad"); err == nil || len(err.Error()) > 400 {
 			t.Errorf("got %v, want a short error", err)
 		}
-		got, want := []string{<-requests, <-requests}, []string{fmt.Sprintf(sent, "good"), fmt.Sprintf(sent, "bad")}
+		got := []string{<-requests, <-requests}
+		want := []string{fmt.Sprintf(sent, "good"), fmt.Sprintf(sent, "bad")}
 		if !slices.Equal(got, want) || len(requests) > 0 {
 			t.Errorf("the provider got %q and %d more, want %q", got, len(requests), want)
 		}

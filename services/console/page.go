@@ -73,7 +73,8 @@ func load[T any](r *request, get func(*kafkaadmin.Admin) (T, error)) *panel[T] {
 			}
 		}()
 		client, err := r.newClient()
-		if p.Err = err; err == nil {
+		p.Err = err
+		if err == nil {
 			defer client.Close()
 			p.Value, p.Err = get(kafkaadmin.New(client))
 		}

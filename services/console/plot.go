@@ -80,7 +80,8 @@ func (p *plot) Columns() (string, error) {
 }
 
 func plotThroughput(samples []report.Sample) []*plot {
-	bytes, records := newPlot("Throughput", "bytes", "In", "Out"), newPlot("Records", "/s", "Produced")
+	bytes := newPlot("Throughput", "bytes", "In", "Out")
+	records := newPlot("Records", "/s", "Produced")
 	for _, s := range samples {
 		bytes.add(s.Time, s.BytesInPerSecond, s.BytesOutPerSecond)
 		records.add(s.Time, s.RecordsInPerSecond)

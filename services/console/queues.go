@@ -64,7 +64,11 @@ func (r *request) addQueue(p *page, group string) {
 			rows = append(rows, inFlight{partition.TopicPartition, records})
 		}
 	}
-	p.Data["Queue"], p.Data["Total"], p.Data["Settings"], p.Data["SettingsErr"], p.Data["LetterTopic"] = queue, total, settings, err, topic
+	p.Data["Queue"] = queue
+	p.Data["Total"] = total
+	p.Data["Settings"] = settings
+	p.Data["SettingsErr"] = err
+	p.Data["LetterTopic"] = topic
 	p.Data["InFlight"] = paginate(r, rows, orders[inFlight]{"deliveries": by(func(f inFlight) int16 { return f.Deliveries })})
 }
 

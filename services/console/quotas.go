@@ -35,7 +35,8 @@ func quotas(r *request) (*page, error) {
 			return nil, err
 		}
 		for kind, name := range entity {
-			if form.Set(kind, defaultEntity); name != nil {
+			form.Set(kind, defaultEntity)
+			if name != nil {
 				form.Set(kind, *name)
 			}
 		}
@@ -49,7 +50,8 @@ func quotas(r *request) (*page, error) {
 
 func editQuota(r *request) (*page, error) {
 	return r.submit(&page{Template: "edit-quota", Title: "Set a quota"}, func() (*page, error) {
-		entity, key := kafkaadmin.QuotaEntity{}, r.PostFormValue("key")
+		entity := kafkaadmin.QuotaEntity{}
+		key := r.PostFormValue("key")
 		for _, kind := range []string{"user", "client-id", "ip"} {
 			if name := r.PostFormValue(kind); name == defaultEntity {
 				entity[kind] = nil

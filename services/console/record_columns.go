@@ -66,7 +66,8 @@ func (c *columns) show(path string) {
 
 func (c *columns) offer(path string) {
 	if !c.offered[path] && len(c.Choices) < maxKeptFields {
-		c.offered[path], c.Choices = true, append(c.Choices, path)
+		c.offered[path] = true
+		c.Choices = append(c.Choices, path)
 	}
 }
 
@@ -81,7 +82,8 @@ type recordFields struct {
 func (c *columns) read(ctx context.Context, r *browse.Record) recordFields {
 	row := recordFields{byPath: map[string]field{}}
 	complete := eachField(ctx, r, func(f field) {
-		whole, at := f.path == "key" || f.path == "value", -1
+		whole := f.path == "key" || f.path == "value"
+		at := -1
 		if f.leaf && !whole {
 			c.offer(f.path)
 		}
@@ -92,14 +94,16 @@ func (c *columns) read(ctx context.Context, r *browse.Record) recordFields {
 		shown := slices.Contains(c.Paths, f.path)
 		if !shown && c.found < maxSearchedColumns && (named || at >= 0 && !whole || at >= visibleCharacters) {
 			c.Paths = slices.Insert(c.Paths, c.found, f.path)
-			c.found, shown = c.found+1, true
+			c.found = c.found + 1
+			shown = true
 		}
 		if !shown && len(row.byPath) >= maxKeptFields {
 			row.partial = true
 			return
 		}
 		if at > leadCharacters && at+len(c.find) > visibleCharacters {
-			f.text, f.plain = "…"+skipCharacters(f.text, at-leadCharacters), true
+			f.text = "…" + skipCharacters(f.text, at-leadCharacters)
+			f.plain = true
 		}
 		row.byPath[f.path] = field{text: strings.Clone(clip(f.text, cellBytes)), plain: f.plain}
 	})
@@ -118,7 +122,8 @@ func characterIndex(text, lower string) int {
 
 func skipCharacters(text string, n int) string {
 	for i := range text {
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			return text[i:]
 		}
 	}

@@ -46,12 +46,14 @@ func (r *request) decoding() decoding {
 			d.err = badInput("The .proto files in this address cannot be read (%v). Choose them again.", err)
 			return d
 		}
-		d.Names, d.Protos = append(d.Names, protos.Messages()...), packed
+		d.Names = append(d.Names, protos.Messages()...)
+		d.Protos = packed
 	}
 	var keyErr, valueErr error
 	d.Key, keyErr = browse.NewDecoder(r.FormValue("key-as"), protos)
 	d.Value, valueErr = browse.NewDecoder(r.FormValue("value-as"), protos)
-	if d.err = errors.Join(keyErr, valueErr); d.Chosen() {
+	d.err = errors.Join(keyErr, valueErr)
+	if d.Chosen() {
 		choice := url.Values{}
 		for _, name := range []string{"key-as", "value-as", "protos"} {
 			if value := r.FormValue(name); value != "" {
@@ -74,7 +76,8 @@ func uploadProtos(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if err != nil {
 			return nil, badInput("Cannot use the files: %v.", err)
 		}
-		packed, messages := packProtos(files), protos.Messages()
+		packed := packProtos(files)
+		messages := protos.Messages()
 		if len(messages) == 0 {
 			return nil, badInput("The files define no message.")
 		}
@@ -88,9 +91,11 @@ func uploadProtos(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 			}
 			return ""
 		}
-		value, notice := stillKnown("value-as"), fmt.Sprintf("The files define %s. Choose one for keys or values.", plural(len(messages), "message"))
+		value := stillKnown("value-as")
+		notice := fmt.Sprintf("The files define %s. Choose one for keys or values.", plural(len(messages), "message"))
 		if len(messages) == 1 {
-			value, notice = messages[0], "Values are decoded as "+clip(messages[0], 200)+"."
+			value = messages[0]
+			notice = "Values are decoded as " + clip(messages[0], 200) + "."
 		}
 		return &page{redirect: topicPath(t.Name) + "/records" + r.query("protos", packed, "key-as", stillKnown("key-as"), "value-as", value), Notice: notice}, nil
 	})

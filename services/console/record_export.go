@@ -29,7 +29,8 @@ type export struct{ Title, JSON, CSV string }
 func (r *request) exports(topic string, columns []string, shown browse.Cursor) []export {
 	links := func(title, cursor string) export {
 		query := r.URL.Query()
-		query["column"], query["cursor"] = columns, []string{cursor}
+		query["column"] = columns
+		query["cursor"] = []string{cursor}
 		start := topicPath(topic) + "/records/export?" + query.Encode()
 		return export{title, start + "&format=jsonl", start + "&format=csv"}
 	}
@@ -37,10 +38,12 @@ func (r *request) exports(topic string, columns []string, shown browse.Cursor) [
 }
 
 func exportRecords(r *request) (*page, error) {
-	topic, format := r.PathValue("topic"), r.FormValue("format")
+	topic := r.PathValue("topic")
+	format := r.FormValue("format")
 	columns, columnsErr := r.chosenColumns(maxChosenColumns + 2*maxSearchedColumns)
 	q, err := r.recordQuery(topic, r.decoding())
-	if err = errors.Join(err, columnsErr); err != nil {
+	err = errors.Join(err, columnsErr)
+	if err != nil {
 		return nil, err
 	}
 	var file bytes.Buffer

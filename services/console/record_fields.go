@@ -77,7 +77,8 @@ func eachField(ctx context.Context, r *browse.Record, visit func(field)) (comple
 	complete = len(r.Headers) <= w.left
 	for i, d := range []browse.Decoded{r.DecodedKey(ctx), r.DecodedValue(ctx)} {
 		if path := []string{"key", "value"}[i]; d.Structured() {
-			w.text, w.tokens = d.Text, json.NewDecoder(strings.NewReader(d.Text))
+			w.text = d.Text
+			w.tokens = json.NewDecoder(strings.NewReader(d.Text))
 			w.tokens.UseNumber()
 			complete = w.walk(path, "", 0) && complete
 		} else {
@@ -105,7 +106,8 @@ type fieldWalk struct {
 // walk reads one JSON value, and reports whether it reached its end.
 func (w *fieldWalk) walk(path, name string, depth int) bool {
 	rest := strings.TrimLeft(w.text[w.tokens.InputOffset():], " \t\r\n,:")
-	if w.left--; w.left < 0 || rest == "" {
+	w.left--
+	if w.left < 0 || rest == "" {
 		return false
 	}
 	f := field{path: path, name: name, leaf: rest[0] != '{' && rest[0] != '[' || depth >= maxFieldDepth || len(path) > maxPathBytes}
@@ -123,7 +125,8 @@ func (w *fieldWalk) walk(path, name string, depth int) bool {
 func (w *fieldWalk) members(path string, depth int) bool {
 	opening, err := w.tokens.Token()
 	for i := 0; err == nil && w.tokens.More(); i++ {
-		member, name := path+"["+strconv.Itoa(i)+"]", ""
+		member := path + "[" + strconv.Itoa(i) + "]"
+		name := ""
 		if opening == json.Delim('{') {
 			token, _ := w.tokens.Token() // An error recurs in walk.
 			name, _ = token.(string)

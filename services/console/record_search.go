@@ -23,12 +23,17 @@ type results struct {
 func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	browsing := cmp.Or(r.FormValue("q"), r.FormValue("filter"), r.FormValue("from"), r.FormValue("to")) == ""
 	backward := browsing || r.FormValue("newest") != ""
-	p.Data["Newest"], p.Data["FilterFields"], p.Data["Forms"] = browsing, browse.FilterFields, kafkaadmin.PositionForms
+	p.Data["Newest"] = browsing
+	p.Data["FilterFields"] = browse.FilterFields
+	p.Data["Forms"] = kafkaadmin.PositionForms
 	decoding := r.decoding()
 	chosen, columnsErr := r.chosenColumns(maxChosenColumns)
 	columns := newColumns(chosen, r.FormValue("filter"), r.FormValue("q"))
 	q, err := r.recordQuery(t.Name, decoding)
-	q.MaxRecords, p.Problem, p.Data["Decoding"], p.Data["Columns"] = searchRecordLimit, errors.Join(err, columnsErr), decoding, columns
+	q.MaxRecords = searchRecordLimit
+	p.Problem = errors.Join(err, columnsErr)
+	p.Data["Decoding"] = decoding
+	p.Data["Columns"] = columns
 	if q.Partitions == nil && t.Offline > 0 && t.Offline < t.PartitionCount {
 		p.Data["Offline"] = t.Offline
 		q.Partitions = lists.Pick(t.Partitions, func(p kafkaadmin.Partition) (int32, bool) { return p.Partition, p.Leader >= 0 })
@@ -40,7 +45,10 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	if backward {
 		spans, unstable, problem := r.searchedSpans(t, q)
 		found, err = r.collectBackward(q, spans, columns, !browsing)
-		p.Data["Within"], p.Data["Older"], found.Unstable, p.Problem = spans.String(), found.older.String(), unstable, problem
+		p.Data["Within"] = spans.String()
+		p.Data["Older"] = found.older.String()
+		found.Unstable = unstable
+		p.Problem = problem
 	} else {
 		found, err = r.collect(q, columns)
 	}
@@ -55,8 +63,12 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	if backward {
 		slices.Reverse(rows)
 	}
-	p.Data["Exports"], p.Data["Left"] = r.exports(t.Name, columns.Paths, found.read), found.Rest.Offsets()+found.older.Offsets()
-	p.Data["Rows"], p.Data["Progress"], p.Data["Unstable"], p.Problem = rows, found.Progress, found.Unstable, cmp.Or(p.Problem, err)
+	p.Data["Exports"] = r.exports(t.Name, columns.Paths, found.read)
+	p.Data["Left"] = found.Rest.Offsets() + found.older.Offsets()
+	p.Data["Rows"] = rows
+	p.Data["Progress"] = found.Progress
+	p.Data["Unstable"] = found.Unstable
+	p.Problem = cmp.Or(p.Problem, err)
 	return p, nil
 }
 
@@ -88,21 +100,28 @@ func (r *request) collectBackward(q browse.Query, spans browse.Cursor, columns *
 	if len(q.Resume) == 0 {
 		return found, nil
 	}
-	q.MaxRecords, q.MaxBytes = 4*searchRecordLimit, searchByteLimit
+	q.MaxRecords = 4 * searchRecordLimit
+	q.MaxBytes = searchByteLimit
 	deadline := time.Now().Add(searchTimeLimit)
 	found, err = r.collect(q, columns)
-	found.older, fill = older, fill && err == nil && len(found.Rest) == 0
+	found.older = older
+	fill = fill && err == nil && len(found.Rest) == 0
 	last := found
 	for n, growth := 2*searchRecordLimit, 2; fill && n >= searchRecordLimit && len(found.rows) < searchRecordLimit; n *= growth {
 		q.Resume, older = splitNewest(found.older, n)
-		if q.MaxTime, q.MaxBytes = time.Until(deadline), q.MaxBytes-last.Bytes; len(q.Resume) == 0 || q.MaxTime <= 0 || q.MaxBytes <= 0 {
+		q.MaxTime = time.Until(deadline)
+		q.MaxBytes = q.MaxBytes - last.Bytes
+		if len(q.Resume) == 0 || q.MaxTime <= 0 || q.MaxBytes <= 0 {
 			break
 		}
-		switch last, err = r.collect(q, columns); {
+		last, err = r.collect(q, columns)
+		switch {
 		case err != nil && time.Now().Before(deadline):
 			return found, err
 		case err != nil || len(last.Rest) > 0:
-			n, growth, err = n/4, 1, nil
+			n = n / 4
+			growth = 1
+			err = nil
 		default:
 			found.prepend(last, older)
 		}
@@ -112,10 +131,14 @@ func (r *request) collectBackward(q browse.Query, spans browse.Cursor, columns *
 
 // prepend adds the results of the stretch just before those that were read.
 func (f *results) prepend(before results, older browse.Cursor) {
-	f.rows, f.older = append(before.rows, f.rows...), older
-	f.Scanned, f.Matched = f.Scanned+before.Scanned, f.Matched+before.Matched
-	f.Bytes, f.Deleted = f.Bytes+before.Bytes, f.Deleted+before.Deleted
-	f.FilterFailures, f.FilterError = f.FilterFailures+before.FilterFailures, cmp.Or(f.FilterError, before.FilterError)
+	f.rows = append(before.rows, f.rows...)
+	f.older = older
+	f.Scanned = f.Scanned + before.Scanned
+	f.Matched = f.Matched + before.Matched
+	f.Bytes = f.Bytes + before.Bytes
+	f.Deleted = f.Deleted + before.Deleted
+	f.FilterFailures = f.FilterFailures + before.FilterFailures
+	f.FilterError = cmp.Or(f.FilterError, before.FilterError)
 	for _, s := range before.read {
 		if i := slices.IndexFunc(f.read, func(read browse.Span) bool { return read.Partition == s.Partition }); i >= 0 {
 			f.read[i].Next = s.Next
@@ -125,7 +148,8 @@ func (f *results) prepend(before results, older browse.Cursor) {
 
 // searchedSpans returns the offsets that a backward search has before it. An offline partition is left out, with an error.
 func (r *request) searchedSpans(t *kafkaadmin.Topic, q browse.Query) (spans browse.Cursor, unstable int64, err error) {
-	if spans, err = browse.ParseCursor(r.FormValue("within")); spans != nil || err != nil {
+	spans, err = browse.ParseCursor(r.FormValue("within"))
+	if spans != nil || err != nil {
 		return spans, 0, err
 	}
 	partitions, err := kafkaadmin.Selection{Topic: t.Name, Partitions: q.Partitions}.Of(t.Partitions)
@@ -144,7 +168,8 @@ func splitNewest(spans browse.Cursor, n int) (newest, older browse.Cursor) {
 	for _, s := range spans {
 		cut := max(s.Next, s.End-int64(max(2, n/len(spans))))
 		newest = append(newest, browse.Span{Partition: s.Partition, Next: cut, End: s.End})
-		if s.End = cut; s.Next < cut {
+		s.End = cut
+		if s.Next < cut {
 			older = append(older, s)
 		}
 	}

@@ -46,9 +46,11 @@ func newPayload(d browse.Decoded, raw []byte, maxBytes int) payload {
 	const lineBytes = 200
 	p := payload{Format: d.Format, SchemaID: d.SchemaID, SchemaGUID: d.SchemaGUID, Err: d.Err, Bytes: len(raw), Clipped: len(d.Text) > maxBytes}
 	if line, body := clip(d.Text, lineBytes), clip(d.Text, maxBytes); d.Structured() {
-		p.Line, p.Body = highlight(line, false), highlight(body, true)
+		p.Line = highlight(line, false)
+		p.Body = highlight(body, true)
 	} else {
-		p.Line, p.Body = marked(line), marked(body)
+		p.Line = marked(line)
+		p.Body = marked(body)
 		if trimSpace(line) == "" {
 			p.Line = markedName(line)
 		}
@@ -95,11 +97,16 @@ func newRecord(ctx context.Context, r *browse.Record, d detail) record {
 
 // scan is the console's only way to records.
 func (r *request) scan(q browse.Query, emit func(*browse.Record) error) (browse.Progress, error) {
-	q.MaxBytes, q.MaxTime, q.Patience = cmp.Or(q.MaxBytes, searchByteLimit), cmp.Or(q.MaxTime, searchTimeLimit), searchTimeLimit/2
+	q.MaxBytes = cmp.Or(q.MaxBytes, searchByteLimit)
+	q.MaxTime = cmp.Or(q.MaxTime, searchTimeLimit)
+	q.Patience = searchTimeLimit / 2
 	q.Registry = r.registry(q.Topic)
 	// Before the filter, which would otherwise reveal values one question at a time.
 	if r.console.records != recordsAll {
-		q.Redact = func(raw *kgo.Record) { raw.Value, raw.Headers = nil, nil }
+		q.Redact = func(raw *kgo.Record) {
+			raw.Value = nil
+			raw.Headers = nil
+		}
 	}
 	return browse.Scan(r.Context(), r.kafka, q, emit)
 }
@@ -150,12 +157,14 @@ func errValuesHidden() error {
 func showRecord(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	decoding := r.decoding()
 	found, err := r.recordInPath(decoding.Decoders)
-	if err = cmp.Or(err, decoding.err); err != nil {
+	err = cmp.Or(err, decoding.err)
+	if err != nil {
 		return nil, err
 	}
 	switch part := r.FormValue("download"); {
 	case part == "":
-		p.Data["Record"], p.Data["Decoding"] = newRecord(r.Context(), found, inFull()), decoding
+		p.Data["Record"] = newRecord(r.Context(), found, inFull())
+		p.Data["Decoding"] = decoding
 		return p, nil
 	case part == "key":
 		p.file = found.Key

@@ -98,7 +98,8 @@ func FuzzFields(f *testing.F) {
 		newColumns(nil, text, text).read(t.Context(), r)
 		var paths []string
 		complete := eachField(t.Context(), r, func(f field) {
-			if paths = append(paths, f.path); !f.plain && !json.Valid([]byte(f.text)) {
+			paths = append(paths, f.path)
+			if !f.plain && !json.Valid([]byte(f.text)) {
 				t.Errorf("%s is %q, which is not JSON", f.path, f.text)
 			}
 		})

@@ -26,7 +26,8 @@ func recoveryPoints(r *request) (*page, error) {
 		// Points refer to remote segments, which have a check of their own.
 		tiers := loadReport(r, report.Tiering, report.Query{})
 		r.loading.Wait()
-		data["Tiers"], data["Faulty"] = tiers, report.SummarizeChecks(tiers.Value.Rows).Faulty
+		data["Tiers"] = tiers
+		data["Faulty"] = report.SummarizeChecks(tiers.Value.Rows).Faulty
 	}
 	type row = report.RestorableTopic
 	rows := matching(r, result.Rows, func(t row) string { return t.Topic })
@@ -38,8 +39,12 @@ func recoveryPoints(r *request) (*page, error) {
 	if r.FormValue("existing") != "" {
 		rows = existing
 	}
-	data["Off"], data["Result"], data["Table"] = err != nil, result, paginate(r, rows, nil)
-	data["Deleted"], data["Existing"], data["Orphans"] = len(deleted), len(existing), r.orphans(deleted...)
+	data["Off"] = err != nil
+	data["Result"] = result
+	data["Table"] = paginate(r, rows, nil)
+	data["Deleted"] = len(deleted)
+	data["Existing"] = len(existing)
+	data["Orphans"] = r.orphans(deleted...)
 	return &page{Template: "recovery", Title: "Recovery", Data: data}, nil
 }
 
@@ -92,7 +97,8 @@ func restorableTopic(r *request) (*page, error) {
 	case !found:
 		return nil, refuse(http.StatusNotFound, "No recovery point has this topic %.300q.", r.shown(name))
 	}
-	taken, orphan := r.topicExists(name), r.orphans(t)[t.TopicID]
+	taken := r.topicExists(name)
+	orphan := r.orphans(t)[t.TopicID]
 	// No topic's name needs quotes in a shell, but one may begin with a hyphen.
 	shown := r.shown(t.Topic)
 	command := "chancery topics restore --at " + t.To.UTC().Format("2006-01-02T15:04:05.000Z")

@@ -64,13 +64,16 @@ func (r *registries) read() (map[string]*browse.Registry, error) {
 	}
 	known := []string{"url", "basic.auth.user.info", "bearer.auth.token"}
 	tlsconfig.SettingsOf(func(key string) string { known = append(known, key); return "" })
-	settings, where := map[string]map[string]string{}, map[string]string{}
+	settings := map[string]map[string]string{}
+	where := map[string]string{}
 	if r.address != "" {
-		settings[""], where[""] = map[string]string{"url": r.address}, "console.schema.registry.url"
+		settings[""] = map[string]string{"url": r.address}
+		where[""] = "console.schema.registry.url"
 	}
 	values := file.Map()
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		name, setting := "", key
+		name := ""
+		setting := key
 		if rest, ok := strings.CutPrefix(key, "tenant."); ok {
 			name, setting, _ = strings.Cut(rest, ".")
 			if err := tenant.CheckName(name); err != nil {
@@ -83,11 +86,13 @@ func (r *registries) read() (map[string]*browse.Registry, error) {
 		if settings[name] == nil {
 			settings[name] = map[string]string{}
 		}
-		settings[name][setting], where[name] = strings.TrimSpace(values[key]), file.Where(key)
+		settings[name][setting] = strings.TrimSpace(values[key])
+		where[name] = file.Where(key)
 	}
 	byTenant := map[string]*browse.Registry{}
 	for name, own := range settings {
-		if byTenant[name], err = r.open(own); err != nil {
+		byTenant[name], err = r.open(own)
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", where[name], err)
 		}
 	}

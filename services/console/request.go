@@ -121,7 +121,8 @@ func (r *request) run(rt route) (p *page, err error) {
 // withClient creates a client for each request: in-process connections are cheap, and a new client has no stale metadata.
 func withClient(handle func(*request) (*page, error)) func(*request) (*page, error) {
 	return func(r *request) (_ *page, err error) {
-		if r.kafka, err = r.newClient(); err != nil {
+		r.kafka, err = r.newClient()
+		if err != nil {
 			return nil, err
 		}
 		defer r.kafka.Close()

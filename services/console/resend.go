@@ -39,7 +39,8 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		}
 		sent := &kgo.Record{Topic: target.Topic, Partition: int32(partition), Key: found.Key, Value: found.Value, Headers: found.Headers}
 		if r.FormValue("partition") == "" {
-			if sent.Partition, err = r.place(found.Record, t.PartitionCount, target); err != nil {
+			sent.Partition, err = r.place(found.Record, t.PartitionCount, target)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -21,7 +21,8 @@ func previewReset(r *request) (*page, error) {
 	}
 	p.Data["Reading"] = kafkaadmin.TimeReading(r.FormValue("to"), r.now.UTC())
 	var plan kafkaadmin.ResetPlan
-	if plan, p.Problem = r.planReset(name); p.Problem == nil {
+	plan, p.Problem = r.planReset(name)
+	if p.Problem == nil {
 		return p, r.showPlan(p, plan, targetsOf(plan))
 	}
 	return p, nil
@@ -29,7 +30,8 @@ func previewReset(r *request) (*page, error) {
 
 func (r *request) planReset(name string) (plan kafkaadmin.ResetPlan, err error) {
 	reset := kafkaadmin.Reset{Group: name}
-	if reset.To, err = kafkaadmin.ParsePosition(r.FormValue("to"), r.now.UTC()); err != nil {
+	reset.To, err = kafkaadmin.ParsePosition(r.FormValue("to"), r.now.UTC())
+	if err != nil {
 		return plan, err
 	}
 	topics, err := lists.Try(strings.Fields(r.FormValue("topics")), func(text string) (string, error) { return r.resolve(tenantname.Topic, text) })
@@ -60,7 +62,10 @@ func (r *request) showPlan(p *page, plan kafkaadmin.ResetPlan, next kafkaadmin.S
 		total.Skipped += c.Skipped
 	}
 	offsets, err := json.Marshal(next)
-	p.Data["Plan"], p.Data["Total"], p.Data["Offsets"], p.Data["Table"] = plan, total, string(offsets), paginate(r, plan.Changes, nil)
+	p.Data["Plan"] = plan
+	p.Data["Total"] = total
+	p.Data["Offsets"] = string(offsets)
+	p.Data["Table"] = paginate(r, plan.Changes, nil)
 	return err
 }
 
@@ -87,6 +92,7 @@ func applyReset(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Notice, p.Data["Applied"] = applied.Notice, true
+	p.Notice = applied.Notice
+	p.Data["Applied"] = true
 	return p, r.showPlan(p, plan, plan.Saved())
 }

@@ -116,7 +116,8 @@ func (c *Console) handler(at *site) http.Handler {
 			mux.Handle(method+" "+rt.path, c.serve(at, rt))
 		}
 	}
-	sameOrigin, open := http.NewCrossOriginProtection().Handler(c.base.strip(mux)), at.kafka.Open()
+	sameOrigin := http.NewCrossOriginProtection().Handler(c.base.strip(mux))
+	open := at.kafka.Open()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header := w.Header()
 		header.Set("Content-Security-Policy", contentPolicy)

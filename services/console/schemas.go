@@ -33,7 +33,8 @@ func (r *request) registry(topic string) *browse.Registry {
 	var shared report.Result[string]
 	if r.tenant != "" {
 		var err error
-		if shared, err = report.SharedTopics.Get(r.Context(), r.kafka, report.Query{}); err != nil {
+		shared, err = report.SharedTopics.Get(r.Context(), r.kafka, report.Query{})
+		if err != nil {
 			return nil // The tenant's own schemas would decode a shared topic wrongly.
 		}
 	}
@@ -57,13 +58,15 @@ func (r *request) registry(topic string) *browse.Registry {
 
 // subjects lists only the built-in registry. A configured one is read with the gateway's credentials, which know nothing of the user.
 func subjects(r *request) (*page, error) {
-	p, registry := &page{Template: "subjects", Title: "Schemas", Data: fields{}}, r.builtInRegistry()
+	p := &page{Template: "subjects", Title: "Schemas", Data: fields{}}
+	registry := r.builtInRegistry()
 	if registry == nil {
 		return p, nil
 	}
 	all, err := registry.Subjects(r.Context())
 	rows := matching(r, all, func(v browse.Version) string { return v.Subject + " " + string(v.Format) })
-	p.Data["Count"], p.Data["Table"] = len(all), paginate(r, rows, orders[browse.Version]{
+	p.Data["Count"] = len(all)
+	p.Data["Table"] = paginate(r, rows, orders[browse.Version]{
 		"version": by(func(v browse.Version) int { return v.Version }), "id": by(func(v browse.Version) int { return v.ID }),
 	})
 	return p, err
@@ -75,7 +78,9 @@ func subjectPath(name string) string {
 
 // subject shows a version with its differences from another, by default the one before it.
 func subject(r *request) (*page, error) {
-	ctx, name, registry := r.Context(), r.FormValue("name"), r.builtInRegistry()
+	ctx := r.Context()
+	name := r.FormValue("name")
+	registry := r.builtInRegistry()
 	number, numberErr := integer("The version", r.FormValue("version"), 1, math.MaxInt32)
 	from, fromErr := integer("The version to compare with", r.FormValue("from"), 1, math.MaxInt32)
 	if registry == nil || name == "" {
@@ -96,7 +101,8 @@ func subject(r *request) (*page, error) {
 	p := &page{Template: "subject", Title: name, Data: fields{"Schema": shown, "Versions": numbers, "Level": cmp.Or(own, global), "From": int(from)}}
 	if from != 0 && int(from) != shown.Version {
 		var other browse.Version
-		if other, err = registry.Version(ctx, name, int(from)); err == nil {
+		other, err = registry.Version(ctx, name, int(from))
+		if err == nil {
 			p.Data["Comparison"], err = registry.Compare(ctx, other, shown, nil)
 		}
 	}

@@ -117,7 +117,8 @@ func decodeField(name, text, format string) (data []byte, err error) {
 	case "", "text", "schema":
 		data = []byte(text)
 	case "json":
-		data, err = []byte(text), json.Unmarshal([]byte(text), new(json.RawMessage))
+		data = []byte(text)
+		err = json.Unmarshal([]byte(text), new(json.RawMessage))
 	case "hex":
 		data, err = hex.DecodeString(packed)
 	case "base64":

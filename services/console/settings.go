@@ -71,7 +71,8 @@ func topicSettings(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	owner := kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: t.Name}
 	configs, err := r.configsOf(owner)
 	rows := lists.Map(configs, func(c kafkaadmin.Config) setting { return setting{Config: c, Owner: owner} })
-	p.Data["Table"], p.Problem = r.settingsTable(rows), err
+	p.Data["Table"] = r.settingsTable(rows)
+	p.Problem = err
 	return p, nil
 }
 
@@ -90,7 +91,8 @@ func clusterSettings(r *request) (*page, error) {
 	}
 	data := fields{"Table": r.settingsTable(rows), "Err": err, "May": r.clusterRights()}
 	if result, err := report.Disagreements.Get(r.Context(), r.admin.Client(), report.Query{}); deniedOn(err) == "" {
-		data["Disagreements"], data["DisagreementsErr"] = result.Rows, err
+		data["Disagreements"] = result.Rows
+		data["DisagreementsErr"] = err
 	}
 	return &page{Template: "settings", Title: "Settings", Data: data}, nil
 }
@@ -106,10 +108,12 @@ func mergeSettings(ids []string, configs map[string][]kafkaadmin.Config) (rows [
 			}
 			key := [4]string{c.Name, valueOf(c.Value), c.Source, owner.Name}
 			if _, ok := index[key]; !ok {
-				index[key], rows = len(rows), append(rows, setting{Config: c, Owner: owner})
+				index[key] = len(rows)
+				rows = append(rows, setting{Config: c, Owner: owner})
 			}
 			row := &rows[index[key]]
-			if row.Nodes = append(row.Nodes, id); len(row.Nodes) == len(ids) {
+			row.Nodes = append(row.Nodes, id)
+			if len(row.Nodes) == len(ids) {
 				row.Nodes = nil
 			}
 		}
@@ -118,13 +122,16 @@ func mergeSettings(ids []string, configs map[string][]kafkaadmin.Config) (rows [
 }
 
 func editSetting(r *request) (*page, error) {
-	owner, key := kafkaadmin.Resource{Kind: r.FormValue("kind"), Name: r.FormValue("name")}, r.FormValue("key")
-	subject, back := owner.Kind+" "+r.shown(owner.Name), "/settings"
+	owner := kafkaadmin.Resource{Kind: r.FormValue("kind"), Name: r.FormValue("name")}
+	key := r.FormValue("key")
+	subject := owner.Kind + " " + r.shown(owner.Name)
+	back := "/settings"
 	switch owner.Kind {
 	case kafkaadmin.TopicResource:
 		back = topicPath(owner.Name) + "/settings"
 	case kafkaadmin.ClusterResource:
-		subject, owner.Name = "all nodes", ""
+		subject = "all nodes"
+		owner.Name = ""
 	case kafkaadmin.NodeResource:
 	default:
 		return nil, badInput("The kind must be topic, node or cluster, not %.40q.", owner.Kind)
@@ -142,9 +149,11 @@ func editSetting(r *request) (*page, error) {
 		"Subject": subject, "Back": back, "IsSet": current.Source == owner.Kind, "Setting": setting{Config: current, Owner: owner},
 	}}
 	return r.submit(form, func() (*page, error) {
-		change, verb := kafkaadmin.ConfigChange{Name: key, Value: strings.TrimSpace(r.PostFormValue("value"))}, "Set"
+		change := kafkaadmin.ConfigChange{Name: key, Value: strings.TrimSpace(r.PostFormValue("value"))}
+		verb := "Set"
 		if r.PostForm.Has("unset") {
-			change, verb = kafkaadmin.ConfigChange{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}, "Unset"
+			change = kafkaadmin.ConfigChange{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}
+			verb = "Unset"
 		}
 		alteration := kafkaadmin.Alteration{Resource: owner, ConfigChange: change}
 		if ask := r.askAboutLoss(alteration, verb, back); ask != nil {
@@ -182,7 +191,8 @@ func (r *request) askAboutLoss(change kafkaadmin.Alteration, verb, back string) 
 		return nil
 	}
 	form := c.form(r)
-	form.Data["Cost"], form.Data["Change"] = cost, change
+	form.Data["Cost"] = cost
+	form.Data["Change"] = change
 	form.Data["Unset"] = change.Op == kmsg.IncrementalAlterConfigOpDelete
 	return form
 }

@@ -62,7 +62,8 @@ func paginate[T any](r *request, rows []T, columns orders[T]) *table[T] {
 	}
 	n, _ := strconv.Atoi(r.FormValue("page"))
 	n = max(1, min(n, (len(rows)+pageRows-1)/pageRows))
-	t.First, t.Last = (n-1)*pageRows+1, min(n*pageRows, len(rows))
+	t.First = (n-1)*pageRows + 1
+	t.Last = min(n*pageRows, len(rows))
 	t.Rows = rows[t.First-1 : t.Last]
 	if n > 1 {
 		t.Previous = r.with("page", n-1)
@@ -79,9 +80,11 @@ func (t *table[T]) Column(title, sort string) fields {
 	var state string
 	switch t.sort {
 	case name:
-		state, sort = "ascending", "-"+name
+		state = "ascending"
+		sort = "-" + name
 	case "-" + name:
-		state, sort = "descending", name
+		state = "descending"
+		sort = name
 	}
 	return fields{"Title": title, "Numeric": numeric, "State": state, "URL": t.request.with("sort", sort, "page", "")}
 }

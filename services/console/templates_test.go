@@ -44,7 +44,8 @@ func TestRareRows(t *testing.T) {
 		return fields{"Table": paginate(r, tenantRows([]report.Tenant{{Name: "a"}}, usage, nil, now), nil)}
 	}
 	outage := tiers(report.TierState{StoreUnavailable: true, Failure: "refused"})
-	outage["Topic"], outage["Failures"] = "t", []string{"refused"}
+	outage["Topic"] = "t"
+	outage["Failures"] = []string{"refused"}
 	for _, c := range []struct {
 		template, want string
 		data           fields

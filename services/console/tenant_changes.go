@@ -70,7 +70,8 @@ func editLimits(r *request, t report.Tenant) (*page, error) {
 			f.Placeholder = units.Readable(u.Key, strconv.FormatInt(n, 10))
 		}
 		if r.PostForm.Has(u.Key) {
-			f.Value, f.Was = strings.TrimSpace(r.PostFormValue(u.Key)), r.PostFormValue("was."+u.Key)
+			f.Value = strings.TrimSpace(r.PostFormValue(u.Key))
+			f.Was = r.PostFormValue("was." + u.Key)
 		}
 		return f
 	}
@@ -141,7 +142,8 @@ func shareTopic(r *request, owner report.Tenant) (*page, error) {
 }
 
 func unshareTopic(r *request, reader report.Tenant) (*page, error) {
-	topic, back := r.FormValue("topic"), tenantPath(cmp.Or(r.FormValue("from"), reader.Name))
+	topic := r.FormValue("topic")
+	back := tenantPath(cmp.Or(r.FormValue("from"), reader.Name))
 	consequence := "For tenant " + reader.Name + " the topic is then deleted, and its groups lose their offsets in it. The owner keeps the topic."
 	return r.confirm(confirmation{"Stop sharing", topic, consequence, reader.Name, back}, func() (*page, error) {
 		err := r.changeTenant(reader.Name, tenant.Unshare, url.Values{tenant.SharedTopicKey: {topic}})

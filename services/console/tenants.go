@@ -52,8 +52,10 @@ func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Th
 				row.Nearest = u
 			}
 		}
-		row.In, row.Out = used[tenant.ProduceByteRate], used[tenant.FetchByteRate]
-		row.Local, row.Remote = used[tenant.LocalBytes], used[tenant.RemoteBytes]
+		row.In = used[tenant.ProduceByteRate]
+		row.Out = used[tenant.FetchByteRate]
+		row.Local = used[tenant.LocalBytes]
+		row.Remote = used[tenant.RemoteBytes]
 		row.Connections = used[tenant.Connections]
 		row.Throttle = cmp.Or(throttlesOf["tenant="+t.Name]...) // The report has the latest first.
 		row.Throttled = now.Sub(row.Throttle.LastThrottled) < report.RateWindow
@@ -104,7 +106,8 @@ func tenantOverview(r *request, name string) (*page, error) {
 		return nil, err
 	}
 	q := report.Query{TenantName: name}
-	usage, throttles := loadReport(r, report.TenantUsage, q), loadReport(r, report.Throttles, report.Query{})
+	usage := loadReport(r, report.TenantUsage, q)
+	throttles := loadReport(r, report.Throttles, report.Query{})
 	shares := loadReport(r, report.Shares, report.Query{})
 	bill := loadReport(r, report.Bill, report.Query{TenantName: name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
 	data := fields{

@@ -151,7 +151,8 @@ func plotStores(stores []report.Store) []*plot {
 	if len(stores) == 0 {
 		return nil
 	}
-	bytes, requests := newPlot("Traffic", "bytes", "Uploads", "Remote reads"), newPlot("Requests", "/s", "All", "Failed")
+	bytes := newPlot("Traffic", "bytes", "Uploads", "Remote reads")
+	requests := newPlot("Requests", "/s", "All", "Failed")
 	for _, store := range stores {
 		for _, s := range store.History {
 			bytes.add(s.Time, s.UploadBytesPerSecond, s.ReadBytesPerSecond)

@@ -19,14 +19,16 @@ import (
 func topics(r *request) (*page, error) {
 	hot := loadReport(r, report.HotPartitions, report.Query{})
 	all, err := r.admin.Topics(r.Context())
-	if r.loading.Wait(); err != nil && all == nil {
+	r.loading.Wait()
+	if err != nil && all == nil {
 		return nil, err
 	}
 	type row = kafkaadmin.Topic
 	if r.FormValue("internal") == "" {
 		all = slices.DeleteFunc(all, func(t row) bool { return t.Internal })
 	}
-	rows, rates := matching(r, all, func(t row) string { return t.Name }), map[string]report.Rates{}
+	rows := matching(r, all, func(t row) string { return t.Name })
+	rates := map[string]report.Rates{}
 	for _, p := range hot.Value.Rows {
 		sum := rates[p.Topic]
 		sum.Add(p.Rates)

@@ -33,7 +33,8 @@ func users(r *request) (*page, error) {
 
 // namedUser returns the user in the URL, who must exist.
 func (r *request) namedUser() (u user, err error) {
-	if u.Name = r.URL.Query().Get("name"); u.Name == "" {
+	u.Name = r.URL.Query().Get("name")
+	if u.Name == "" {
 		return u, badInput("The address names no user. Choose one from the list of users.")
 	}
 	u.Credentials, err = r.admin.Credentials(r.Context(), u.Name)

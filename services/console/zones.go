@@ -19,7 +19,8 @@ func zones(r *request) (*page, error) {
 	for _, f := range rows {
 		i := slices.IndexFunc(purposes, func(sum row) bool { return sum.Purpose == f.Purpose })
 		if i < 0 {
-			i, purposes = len(purposes), append(purposes, row{Purpose: f.Purpose})
+			i = len(purposes)
+			purposes = append(purposes, row{Purpose: f.Purpose})
 		}
 		purposes[i].BytesPerSecond += f.BytesPerSecond
 		total += f.BytesPerSecond

@@ -71,7 +71,8 @@ func TestAnAddedNodeGetsAPortWithoutARestart(t *testing.T) {
 func TestBrokersHaveHostNamesOnOnePort(t *testing.T) {
 	slots.Parallel(t)
 	skipIfSecure(t)
-	pki, address := t.TempDir(), testkit.FreeAddress(t)
+	pki := t.TempDir()
+	address := testkit.FreeAddress(t)
 	testkit.Run(t, "certs", "--dir", pki, "--host", "*.example.com")
 	_, port, _ := net.SplitHostPort(address)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 1, Controllers: 1, Coordinators: 1})
@@ -129,7 +130,8 @@ func TestDiagnoseNamesClientsThatNeedPorts(t *testing.T) {
 func TestDiagnoseNamesPortsThatAreNotForwarded(t *testing.T) {
 	slots.Parallel(t)
 	skipIfSecure(t)
-	bound, closed := testkit.FreePorts(t, 2), testkit.FreePorts(t, 2)
+	bound := testkit.FreePorts(t, 2)
+	closed := testkit.FreePorts(t, 2)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 		"broker.ports":            fmt.Sprintf("PLAINTEXT:%d-%d", bound, bound+1),
 		"advertised.broker.ports": fmt.Sprintf("PLAINTEXT:%d-%d", closed, closed+1),

@@ -300,7 +300,8 @@ func TestSerialHistoriesHaveNoAnomalies(t *testing.T) {
 		}
 		for p := range 2 {
 			for i := 1; i < len(logs[p]); i++ {
-				a, b := h.told[logs[p][i-1]], h.told[logs[p][i]]
+				a := h.told[logs[p][i-1]]
+				b := h.told[logs[p][i]]
 				if a.ended < b.begun {
 					reads := h.reads["reader"]
 					at := p*len(logs[0]) + i

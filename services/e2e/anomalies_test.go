@@ -95,14 +95,18 @@ func (h *serialHistory) begin(writer, id string) {
 
 // committing notes that a transaction is about to be committed: from now on it may be seen.
 func (h *serialHistory) committing(id string) {
-	h.told[id].ending, h.told[id].outcome = h.tick(), unclear
+	h.told[id].ending = h.tick()
+	h.told[id].outcome = unclear
 }
 
 // aborting notes that a transaction will be aborted, whatever becomes of the attempt.
 func (h *serialHistory) aborting(id string) { h.told[id].outcome = aborted }
 
 // end notes that a commit was acknowledged.
-func (h *serialHistory) end(id string) { h.told[id].ended, h.told[id].outcome = h.tick(), committed }
+func (h *serialHistory) end(id string) {
+	h.told[id].ended = h.tick()
+	h.told[id].outcome = committed
+}
 
 // read notes what a reader has got.
 func (h *serialHistory) read(reader string, partition int32, offset int64, id string) {
@@ -231,7 +235,8 @@ func (c *serialCheck) consumption(writer string) {
 	for _, id := range c.writers[writer] {
 		for _, r := range c.told[id].reads {
 			if by[r.partition] == nil {
-				by[r.partition], maybe[r.partition] = map[int64]string{}, map[int64]bool{}
+				by[r.partition] = map[int64]string{}
+				maybe[r.partition] = map[int64]bool{}
 			}
 			switch c.told[id].outcome {
 			case unclear:
@@ -307,14 +312,16 @@ func findCycle(from []string, edges map[string][]string) []string {
 		if state[start] != 0 {
 			continue
 		}
-		path, next := []string{start}, []int{0}
+		path := []string{start}
+		next := []int{0}
 		state[start] = onPath
 		for len(path) > 0 {
 			top := len(path) - 1
 			node := path[top]
 			if next[top] == len(edges[node]) {
 				state[node] = finished
-				path, next = path[:top], next[:top]
+				path = path[:top]
+				next = next[:top]
 				continue
 			}
 			to := edges[node][next[top]]
@@ -324,7 +331,8 @@ func findCycle(from []string, edges map[string][]string) []string {
 				return append(path[slices.Index(path, to):], to)
 			case 0:
 				state[to] = onPath
-				path, next = append(path, to), append(next, 0)
+				path = append(path, to)
+				next = append(next, 0)
 			}
 		}
 	}

@@ -40,7 +40,9 @@ func BenchmarkBackfill(b *testing.B) {
 				gets := func(metric string) float64 { return processMetric(b, p.Process("tiering-1"), metric) }
 				const bytesMetric, requestsMetric = `chancery_objectstore_topic_bytes_total{op="get",topic="history"}`,
 					`chancery_objectstore_topic_requests_total{op="get",topic="history"}`
-				bytesBefore, requestsBefore, began := gets(bytesMetric), gets(requestsMetric), time.Now()
+				bytesBefore := gets(bytesMetric)
+				requestsBefore := gets(requestsMetric)
+				began := time.Now()
 				delivered += readHistory(b, p)
 				seconds += time.Since(began).Seconds()
 				downloaded += gets(bytesMetric) - bytesBefore
@@ -75,7 +77,8 @@ func startWithHistory(b *testing.B, store string, partitions int32) *testkit.Pla
 	_, err := adm.CreateTopic(b.Context(), partitions, 1, map[string]*string{"remote.storage.enable": set("true")}, "history")
 	testkit.Must(b, err)
 
-	value, records := make([]byte, backfillRecordBytes), make([]*kgo.Record, 4096)
+	value := make([]byte, backfillRecordBytes)
+	records := make([]*kgo.Record, 4096)
 	rand.Read(value)
 	for range backfillRecords / len(records) {
 		for i := range records {
@@ -101,7 +104,10 @@ func readHistory(b *testing.B, p *testkit.Playground) (bytes float64) {
 	for got := 0; got < backfillRecords; {
 		fetches := cl.PollFetches(b.Context())
 		testkit.Must(b, fetches.Err())
-		fetches.EachRecord(func(r *kgo.Record) { got, bytes = got+1, bytes+float64(len(r.Value)) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			got = got + 1
+			bytes = bytes + float64(len(r.Value))
+		})
 	}
 	return bytes
 }

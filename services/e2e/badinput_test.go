@@ -352,7 +352,8 @@ func testByteByByte(t *testing.T, b badInput) {
 func produceRaw(ctx context.Context, t *testing.T, b badInput, records []byte) error {
 	t.Helper()
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 5000
+	req.Acks = -1
+	req.TimeoutMillis = 5000
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic = "bad-input"
 	id, err := topicID(ctx, b.client, topic.Topic)

@@ -55,7 +55,8 @@ func BenchmarkMoves(b *testing.B) {
 			produced <- generator.Load{Client: client, Topic: "live", RecordBytes: 1 << 10, BytesPerSecond: 512 << 10}.Produce(producing, meter.Observe)
 		}()
 		return func() {
-			if cancel(); <-produced != nil {
+			cancel()
+			if <-produced != nil {
 				b.Fatal("the producer has failed")
 			}
 		}

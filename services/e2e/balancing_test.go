@@ -31,7 +31,11 @@ func startBalanced(t testing.TB, o testkit.PlaygroundOptions) *balanced {
 		"offsets.topic.num.partitions": "4",
 	})
 	maps.Copy(properties, o.Properties)
-	o.Properties, o.NoNodePorts, o.Gateways, o.Controllers, o.Coordinators = properties, true, max(1, o.Zones), 1, 1
+	o.Properties = properties
+	o.NoNodePorts = true
+	o.Gateways = max(1, o.Zones)
+	o.Controllers = 1
+	o.Coordinators = 1
 	p := testkit.StartPlayground(t, o)
 	return &balanced{p, t, testkit.NewShell(t, p.Bootstrap[0]), admin(t, p.Bootstrap)}
 }
@@ -89,7 +93,8 @@ func (b *balanced) metric(process, series string) (sum float64) {
 	for line := range strings.Lines(text) {
 		if fields := strings.Fields(line); strings.HasPrefix(line, series) {
 			value, _ := strconv.ParseFloat(fields[len(fields)-1], 64)
-			sum, found = sum+value, true
+			sum = sum + value
+			found = true
 		}
 	}
 	if !found {
@@ -158,7 +163,9 @@ func TestNodeJoinsAndLeaves(t *testing.T) {
 		var replicas, leaders int64
 		bytes = 0
 		for _, n := range s.Nodes {
-			replicas, leaders, bytes = replicas+n.Now.Replicas, leaders+n.Now.Leaders, bytes+n.Now.Bytes
+			replicas = replicas + n.Now.Replicas
+			leaders = leaders + n.Now.Leaders
+			bytes = bytes + n.Now.Bytes
 		}
 		near := func(got, total int64) bool { return max(4*got-total, total-4*got) <= max(total/10, 3) }
 		return s.rests() && !slices.ContainsFunc(s.Nodes, func(n nodeBalance) bool {
@@ -215,7 +222,8 @@ func TestTieredHistoryIsNotCopied(t *testing.T) {
 			moved = append(moved, int32(p))
 		}
 	}
-	copied, local := b.metric("storage-4", "chancery_storage_replication_bytes_in_total"), float64(len(moved)*records*len(tieredValue(0)))
+	copied := b.metric("storage-4", "chancery_storage_replication_bytes_in_total")
+	local := float64(len(moved) * records * len(tieredValue(0)))
 	if len(moved) != 3 || copied > 0.05*local {
 		t.Fatalf("node 4 has copied %.0f bytes for partitions %v, want three partitions and under 5%% of their %.0f bytes", copied, moved, local)
 	}

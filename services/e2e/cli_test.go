@@ -20,7 +20,8 @@ import (
 // order at SIGTERM.
 func TestReadyAndEnd(t *testing.T) {
 	slots.Parallel(t)
-	dir, address := filepath.Join(t.TempDir(), "made", "when", "needed"), testkit.FreeAddress(t)
+	dir := filepath.Join(t.TempDir(), "made", "when", "needed")
+	address := testkit.FreeAddress(t)
 	cmd := exec.Command(testkit.Binary(t), "all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners="+testkit.FreeAddress(t))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -103,7 +103,8 @@ func (c confluent) join(ctx context.Context, bootstrap []string, group string, t
 	err = poll(ctx, consumer, func(r consumed) bool { each(r); return true })
 	if errors.Is(err, context.Canceled) {
 		var failed kafka.Error
-		if _, err = consumer.Commit(); errors.As(err, &failed) && failed.Code() == kafka.ErrNoOffset {
+		_, err = consumer.Commit()
+		if errors.As(err, &failed) && failed.Code() == kafka.ErrNoOffset {
 			err = nil // Everything is committed already.
 		}
 	}
@@ -182,8 +183,11 @@ func byTopic(list []kafka.TopicPartition) map[string][]int32 {
 func confluentConfig(bootstrap []string, c kafka.ConfigMap) *kafka.ConfigMap {
 	c["bootstrap.servers"] = strings.Join(bootstrap, ",")
 	if l := testkit.LoginFor(bootstrap); l != nil {
-		c["security.protocol"], c["ssl.ca.location"] = "SASL_SSL", l.CAFile
-		c["sasl.mechanism"], c["sasl.username"], c["sasl.password"] = "SCRAM-SHA-512", l.User, l.Password
+		c["security.protocol"] = "SASL_SSL"
+		c["ssl.ca.location"] = l.CAFile
+		c["sasl.mechanism"] = "SCRAM-SHA-512"
+		c["sasl.username"] = l.User
+		c["sasl.password"] = l.Password
 	}
 	return &c
 }

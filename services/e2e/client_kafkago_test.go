@@ -119,8 +119,10 @@ func (kafkaGo) join(ctx context.Context, bootstrap []string, group string, topic
 			return errors.Join(err, r.Close())
 		}
 		each(consumed{m.Topic, int32(m.Partition), m.Offset, m.Key, m.Value})
-		m.Value, m.Key = nil, nil
-		if pending = append(pending, m); len(pending) == commitEvery {
+		m.Value = nil
+		m.Key = nil
+		pending = append(pending, m)
+		if len(pending) == commitEvery {
 			if err := commit(); err != nil {
 				return errors.Join(err, r.Close())
 			}
@@ -131,7 +133,8 @@ func (kafkaGo) join(ctx context.Context, bootstrap []string, group string, topic
 func kafkaGoDialer(bootstrap []string) *kafka.Dialer {
 	d := *kafka.DefaultDialer
 	if l := testkit.LoginFor(bootstrap); l != nil {
-		d.TLS, d.SASLMechanism = l.TLS, plain.Mechanism{Username: l.User, Password: l.Password}
+		d.TLS = l.TLS
+		d.SASLMechanism = plain.Mechanism{Username: l.User, Password: l.Password}
 	}
 	return &d
 }

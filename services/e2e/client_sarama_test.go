@@ -20,8 +20,11 @@ func (saramaClient) name() string { return "sarama" }
 func (saramaClient) config(bootstrap []string) *sarama.Config {
 	c := sarama.NewConfig()
 	if l := testkit.LoginFor(bootstrap); l != nil {
-		c.Net.TLS.Enable, c.Net.TLS.Config = true, l.TLS
-		c.Net.SASL.Enable, c.Net.SASL.User, c.Net.SASL.Password = true, l.User, l.Password
+		c.Net.TLS.Enable = true
+		c.Net.TLS.Config = l.TLS
+		c.Net.SASL.Enable = true
+		c.Net.SASL.User = l.User
+		c.Net.SASL.Password = l.Password
 	}
 	c.Version = sarama.MaxVersion
 	c.ClientID = "e2e-sarama"
@@ -161,7 +164,8 @@ func (s saramaClient) join(ctx context.Context, bootstrap []string, group string
 		close(failed)
 	}()
 	for ctx.Err() == nil {
-		if err = g.Consume(ctx, topics, saramaHandler{each}); err != nil {
+		err = g.Consume(ctx, topics, saramaHandler{each})
+		if err != nil {
 			break
 		}
 	}

@@ -87,7 +87,8 @@ func testClientWithCodec(t *testing.T, c clusterShape, cl client, codec string) 
 	n := max(1, number(t, "CHANCERY_E2E_RECORDS", 12_000)/len(jobs))
 	createTopics(ctx, t, adm, clientTopicPartitions, c.replicas, nil, topics...)
 
-	written, grouped := newHistory(), newHistory()
+	written := newHistory()
+	grouped := newHistory()
 	held := rules{unordered: unorderedTopics(cl, jobs)}
 	var members [2]atomic.Int64
 	membersCtx, stopMembers := context.WithCancel(ctx)

@@ -50,7 +50,8 @@ func TestRestoredMetadata(t *testing.T) {
 	}
 	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 2, nil, "before")
 	write("before", 0)
-	data, backup := filepath.Join(p.Dir(), "controller-1", "data"), filepath.Join(p.Dir(), "backup")
+	data := filepath.Join(p.Dir(), "controller-1", "data")
+	backup := filepath.Join(p.Dir(), "backup")
 	p.Stop("controller-1")
 	if err := errors.Join(os.RemoveAll(filepath.Join(data, "quorum", "ballast")), os.CopyFS(backup, os.DirFS(data))); err != nil {
 		t.Fatal(err)
@@ -97,7 +98,8 @@ func TestRestoreMarker(t *testing.T) {
 	defer cancel()
 	createTopics(ctx, t, admin(t, []string{a.Bootstrap}), 1, 1, nil, "kept")
 	a.Stop()
-	data, backup := filepath.Join(a.Dir(), "metadata"), filepath.Join(a.Dir(), "backup")
+	data := filepath.Join(a.Dir(), "metadata")
+	backup := filepath.Join(a.Dir(), "backup")
 	if err := errors.Join(os.RemoveAll(filepath.Join(data, "quorum", "ballast")), os.CopyFS(backup, os.DirFS(data))); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +121,8 @@ func TestRestoreMarker(t *testing.T) {
 func startProcess(t *testing.T, env []string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), testkit.Binary(t), append(args, "--set", "log.level=warn")...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), env...), t.Output()
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +146,9 @@ func awaitReadyz(t *testing.T, address string) {
 // With sessions of an hour, a process that waited for its old registration would never get ready.
 func TestAllAfterKill(t *testing.T) {
 	slots.Parallel(t)
-	dir, kafka, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	dir := t.TempDir()
+	kafka := testkit.FreeAddress(t)
+	adminPort := testkit.FreeAddress(t)
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
 	for round := range int64(3) {
@@ -171,7 +176,8 @@ func TestQuorumIgnoresHTTPProxy(t *testing.T) {
 	slots.Parallel(t)
 	proxy := httptest.NewServer(http.NotFoundHandler())
 	defer proxy.Close()
-	quorum, adminPorts := []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}, []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}
+	quorum := []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}
+	adminPorts := []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}
 	// Go never proxies "localhost", but does not recognize it in upper case.
 	voters := strings.ReplaceAll("0@"+quorum[0]+",1@"+quorum[1], "127.0.0.1", "LOCALHOST")
 	for id := range 2 {

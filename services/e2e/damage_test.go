@@ -25,8 +25,10 @@ func (o *operator) damageBatch(node, topic string, offset, next int64) {
 		o.t.Fatal(err)
 	}
 	for at := 0; at < len(data); {
-		base, size := int64(binary.BigEndian.Uint64(data[at:])), 12+int(binary.BigEndian.Uint32(data[at+8:]))
-		if at += size; offset <= base && base < next {
+		base := int64(binary.BigEndian.Uint64(data[at:]))
+		size := 12 + int(binary.BigEndian.Uint32(data[at+8:]))
+		at += size
+		if offset <= base && base < next {
 			data[at-1] ^= 1
 		}
 	}

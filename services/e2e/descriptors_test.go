@@ -57,9 +57,11 @@ func startLimited(t *testing.T, limit int, dir, address string) (kill func()) {
 func TestFileDescriptorLimit(t *testing.T) {
 	slots.Parallel(t)
 	limit := number(t, "CHANCERY_E2E_NOFILE", 200)
-	partitions, segments := limit*3/2, limit*3
+	partitions := limit * 3 / 2
+	segments := limit * 3
 	value := bytes.Repeat([]byte{'v'}, number(t, "CHANCERY_E2E_SEGMENT_BYTES", 20_000))
-	dir, bootstrap := t.TempDir(), []string{testkit.FreeAddress(t)}
+	dir := t.TempDir()
+	bootstrap := []string{testkit.FreeAddress(t)}
 	kill := startLimited(t, limit, dir, bootstrap[0])
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
@@ -76,7 +78,8 @@ func TestFileDescriptorLimit(t *testing.T) {
 				t.Fatalf("consumed %d records, want %d: %v", got, want, err)
 			}
 			for r := range fetches.RecordsAll() {
-				if got++; r.Topic == "long" && !bytes.Equal(r.Value, value) {
+				got++
+				if r.Topic == "long" && !bytes.Equal(r.Value, value) {
 					t.Fatalf("offset %d has %d bytes that differ from the %d produced", r.Offset, len(r.Value), len(value))
 				}
 			}
@@ -86,7 +89,8 @@ func TestFileDescriptorLimit(t *testing.T) {
 		t.Helper()
 		last := int64(segments - 1)
 		found, err := kadm.NewClient(client).ListOffsetsAfterMilli(ctx, began.UnixMilli()+last*1000, "wide", "long")
-		if err = errors.Join(err, found.Error()); err != nil || found["long"][0].Offset != last {
+		err = errors.Join(err, found.Error())
+		if err != nil || found["long"][0].Offset != last {
 			t.Fatalf("lookup by timestamp: offset %d, %v; want %d", found["long"][0].Offset, err, last)
 		}
 	}

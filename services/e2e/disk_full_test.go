@@ -177,7 +177,8 @@ func TestDiskWithoutInodes(t *testing.T) {
 func TestFullDiskUnderLoad(t *testing.T) {
 	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Properties: map[string]string{"replica.lag.time.max.ms": "3600000"}})
-	l, filler := startLoad(t, o.Playground, "filled"), filepath.Join(o.dataOf("storage-1"), "filler")
+	l := startLoad(t, o.Playground, "filled")
+	filler := filepath.Join(o.dataOf("storage-1"), "filler")
 	for round := range roundsOfFaults(t) {
 		// From the second round on it also takes each part of the reserve that the node releases.
 		for i := range 1 + min(round, 1)*12 {
@@ -204,9 +205,12 @@ func TestFullDiskUnderLoad(t *testing.T) {
 // In one process the controller shares the disk.
 func TestFullDiskInOneProcess(t *testing.T) {
 	slots.Parallel(t)
-	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	dir := t.TempDir()
+	address := testkit.FreeAddress(t)
+	adminPort := testkit.FreeAddress(t)
 	need.Met(t, "the right to mount a disk", mountDisk(t, dir, 256))
-	args, filler := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}, filepath.Join(dir, "filler")
+	args := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}
+	filler := filepath.Join(dir, "filler")
 	fillUp(filler)
 	if out, err := exec.CommandContext(recoveryContext(t), testkit.Binary(t), args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("is full")) {
 		t.Fatalf("a first start on a full disk: got %v, %s; want a failure that says so", err, out)

@@ -45,7 +45,8 @@ func TestLostDisks(t *testing.T) {
 		return filepath.Join(p.Dir(), fmt.Sprintf("storage-%d", id), []string{"data", "data-2"}[n])
 	}
 	for round := range min(2, roundsOfFaults(t)) {
-		lost, moved := round%3+1, (round+1)%3+1
+		lost := round%3 + 1
+		moved := (round+1)%3 + 1
 		moveReplicas(t, l.adm, int32(moved), l.topic, disk(moved, round%2))
 		gone := disk(lost, 1)
 		if err := os.Rename(gone, gone+"-lost"); err != nil {
@@ -56,7 +57,8 @@ func TestLostDisks(t *testing.T) {
 		})
 		l.awaitProgress("the loss of a disk")
 		awaitDirs(t, l.adm, int32(moved), "the replicas to have moved", func(dirs kadm.DescribedLogDirs) bool {
-			from, to := dirs[disk(moved, 1-round%2)].Topics[l.topic], dirs[disk(moved, round%2)].Topics[l.topic]
+			from := dirs[disk(moved, 1-round%2)].Topics[l.topic]
+			to := dirs[disk(moved, round%2)].Topics[l.topic]
 			for _, r := range to {
 				if r.IsFuture {
 					return false
@@ -128,7 +130,8 @@ func TestEverythingRestarts(t *testing.T) {
 		a.Stop()
 		a.Start()
 	}
-	reads, total := 0, roundsOfFaults(t)*perRound
+	reads := 0
+	total := roundsOfFaults(t) * perRound
 	err := franz{}.readAll(ctx, []string{a.Bootstrap}, []string{"kept"}, 3, func(r consumed) bool {
 		h.read(r)
 		reads++

@@ -249,7 +249,8 @@ func (c *checker) look(read consumed) {
 	c.last[partition] = read.offset
 	c.lookAtOrder(partition, producer, seq, read)
 	id := recordID{read.topic, producer, seq}
-	if c.copies[id]++; c.copies[id] == 2 && !c.rules.duplicates {
+	c.copies[id]++
+	if c.copies[id] == 2 && !c.rules.duplicates {
 		c.complain("%s: record %d of producer %d is in the log twice, again at offset %d", partition, seq, producer, read.offset)
 	}
 	if ack, ok := sh.acked[seq]; ok && ack.offset >= 0 && ack != (position{read.partition, read.offset}) && !c.rules.duplicates {

@@ -25,7 +25,8 @@ func TestLeaderlessPartitionStallsNoOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	healthy, broken := int32(0), int32(1)
+	healthy := int32(0)
+	broken := int32(1)
 	if topics["t"].Partitions[healthy].Leader == 2 {
 		healthy, broken = broken, healthy
 	}

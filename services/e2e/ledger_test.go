@@ -99,7 +99,8 @@ func (l *ledger) check(t *testing.T) {
 	defer l.mu.Unlock()
 	findings := l.history.check()
 	for i, f := range findings {
-		if t.Error(f); i == 20 {
+		t.Error(f)
+		if i == 20 {
 			t.Fatalf("and %d more", len(findings)-i-1)
 		}
 	}

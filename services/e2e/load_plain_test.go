@@ -41,7 +41,8 @@ func (l *load) producePlain(ctx context.Context, bootstrap []string, s source) e
 		return err
 	}
 	defer cl.Close()
-	window, pace := make(chan struct{}, plainWindow), l.pace()
+	window := make(chan struct{}, plainWindow)
+	pace := l.pace()
 	defer pace.Stop()
 	for seq := 0; ; seq++ {
 		select {
@@ -110,7 +111,9 @@ func (l *load) finishOthers(ctx context.Context, bootstrap []string) {
 
 func (l *load) finishPlain(ctx context.Context, bootstrap []string) {
 	l.t.Helper()
-	topic, total, reads := l.topic+"-plain", int64(0), int64(0)
+	topic := l.topic + "-plain"
+	total := int64(0)
+	reads := int64(0)
 	for _, end := range endOffsets(ctx, l.t, l.adm, topic) {
 		total += end
 	}

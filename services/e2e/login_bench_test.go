@@ -28,7 +28,9 @@ type loginServer struct {
 
 func startLoginServer(b *testing.B) loginServer {
 	s := loginServer{testkit.NewLogins(b), b, testkit.FreeAddress(b)}
-	s.Properties["admin.listeners"], s.Properties["log.level"], s.Properties["connection.authentication.timeout.ms"] = s.admin, "error", "600000"
+	s.Properties["admin.listeners"] = s.admin
+	s.Properties["log.level"] = "error"
+	s.Properties["connection.authentication.timeout.ms"] = "600000"
 	args := []string{"all", "--data", b.TempDir()}
 	for key, value := range s.Properties {
 		args = append(args, "--set", key+"="+value)
@@ -58,7 +60,8 @@ func (s loginServer) metric(name string) float64 {
 }
 
 func (s loginServer) client(encrypted bool, opts ...kgo.Opt) *kgo.Client {
-	if opts = append(opts, kgo.SeedBrokers(s.Open)); encrypted {
+	opts = append(opts, kgo.SeedBrokers(s.Open))
+	if encrypted {
 		opts = append(opts, kgo.SeedBrokers(s.MutualTLS), kgo.DialTLSConfig(s.TLS()))
 	}
 	client, err := kgo.NewClient(opts...)
@@ -77,13 +80,15 @@ func BenchmarkTLS(b *testing.B) {
 			_, err := kadm.NewClient(client).CreateTopic(b.Context(), 4, 1, nil, loginTopic)
 			s.check(err)
 			measure := func(name string, work func()) {
-				cpu, began := s.metric("process_cpu_seconds_total"), time.Now()
+				cpu := s.metric("process_cpu_seconds_total")
+				began := time.Now()
 				work()
 				b.ReportMetric(totalBytes/1e6/time.Since(began).Seconds(), name+"-MB/s")
 				b.ReportMetric(s.metric("process_cpu_seconds_total")-cpu, name+"-server-CPU-s/GiB")
 			}
 			measure("produce", func() {
-				value, results := make([]byte, recordBytes), kgo.AbortingFirstErrPromise(client)
+				value := make([]byte, recordBytes)
+				results := kgo.AbortingFirstErrPromise(client)
 				for range totalBytes / recordBytes {
 					client.Produce(b.Context(), &kgo.Record{Topic: loginTopic, Value: value}, results.Promise())
 				}
@@ -121,8 +126,11 @@ func BenchmarkWaitingConnections(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			s := startLoginServer(b)
-			address, config := s.SASL, s.TLS()
-			if config.ServerName, config.DynamicRecordSizingDisabled = "localhost", true; c.loggedIn {
+			address := s.SASL
+			config := s.TLS()
+			config.ServerName = "localhost"
+			config.DynamicRecordSizingDisabled = true
+			if c.loggedIn {
 				address = s.MutualTLS
 			}
 			live, resident := s.memory()
@@ -133,12 +141,14 @@ func BenchmarkWaitingConnections(b *testing.B) {
 				if c.handshake {
 					conn = tls.Client(conn, config)
 				}
-				if _, err = conn.Write(c.send); err == nil && c.loggedIn {
+				_, err = conn.Write(c.send)
+				if err == nil && c.loggedIn {
 					_, err = conn.Read(make([]byte, 1024))
 				}
 				s.check(err)
 			}
-			other, latencies := s.client(true), make([]time.Duration, 1000)
+			other := s.client(true)
+			latencies := make([]time.Duration, 1000)
 			for i := range latencies {
 				began := time.Now()
 				s.check(other.Ping(b.Context()))
@@ -157,7 +167,8 @@ func BenchmarkWaitingConnections(b *testing.B) {
 func (s loginServer) memory() (live, resident float64) {
 	resp, err := http.Get("http://" + s.admin + "/debug/pprof/heap?gc=1")
 	s.check(err)
-	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
 		s.b.Fatalf("heap profile: got %s, want 200", resp.Status)
 	}
 	return s.metric("go_memstats_heap_alloc_bytes") + s.metric("go_memstats_stack_inuse_bytes"), s.metric("process_resident_memory_bytes")

@@ -86,11 +86,18 @@ func franzLogin(t *testing.T, c credentials) func([]byte) error {
 
 func saramaLogin(t *testing.T, c credentials) func([]byte) error {
 	config := sarama.NewConfig()
-	config.Version, config.Producer.Return.Successes, config.Producer.Retry.Max = sarama.MaxVersion, true, 0
-	config.Net.TLS.Enable, config.Net.TLS.Config = true, c.TLS()
+	config.Version = sarama.MaxVersion
+	config.Producer.Return.Successes = true
+	config.Producer.Retry.Max = 0
+	config.Net.TLS.Enable = true
+	config.Net.TLS.Config = c.TLS()
 	s := &config.Net.SASL
-	s.Enable, s.Mechanism, s.User, s.Password = c.mechanism != "", sarama.SASLMechanism(c.mechanism), testkit.User, testkit.Password
-	s.TokenProvider, s.SCRAMClientGeneratorFunc = c, func() sarama.SCRAMClient { return &borrowedScram{mechanism: c.franzMechanism()} }
+	s.Enable = c.mechanism != ""
+	s.Mechanism = sarama.SASLMechanism(c.mechanism)
+	s.User = testkit.User
+	s.Password = testkit.Password
+	s.TokenProvider = c
+	s.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &borrowedScram{mechanism: c.franzMechanism()} }
 	producer, err := sarama.NewSyncProducer([]string{c.address}, config)
 	if err != nil {
 		t.Fatal(err)

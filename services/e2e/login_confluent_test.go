@@ -20,8 +20,10 @@ func confluentLogin(t *testing.T, c credentials) func([]byte) error {
 		"ssl.ca.location": c.CA.File, "ssl.key.location": c.Client.File, "ssl.certificate.location": c.Client.File,
 	}
 	if c.mechanism != "" {
-		config["security.protocol"], config["sasl.mechanism"] = "SASL_SSL", c.mechanism
-		config["sasl.username"], config["sasl.password"] = testkit.User, testkit.Password
+		config["security.protocol"] = "SASL_SSL"
+		config["sasl.mechanism"] = c.mechanism
+		config["sasl.username"] = testkit.User
+		config["sasl.password"] = testkit.Password
 	}
 	p, err := kafka.NewProducer(&config)
 	if err == nil && c.mechanism == "OAUTHBEARER" {

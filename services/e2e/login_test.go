@@ -39,7 +39,8 @@ func TestScramUsersSurviveARestart(t *testing.T) {
 	l := testkit.NewLogins(t)
 	l.Properties["sasl.scram.decoy.secret"] = "decoy"
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
-	first, second := scram.Auth{User: testkit.User, Pass: testkit.Password}, scram.Auth{User: "a,b=ü", Pass: "pässword"}
+	first := scram.Auth{User: testkit.User, Pass: testkit.Password}
+	second := scram.Auth{User: "a,b=ü", Pass: "pässword"}
 	altered, err := kadm.NewClient(scramClient(t, l, l.SASL, first)).AlterUserSCRAMs(t.Context(),
 		[]kadm.DeleteSCRAM{{User: first.User, Mechanism: kadm.ScramSha512}},
 		[]kadm.UpsertSCRAM{{User: second.User, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: second.Pass}})

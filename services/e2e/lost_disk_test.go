@@ -156,7 +156,8 @@ func TestLostAndDivergedReplicasAreFound(t *testing.T) {
 	run("nodes reassign orders:0=2 prices:0=1,2 --execute")
 	fill(t, o.Bootstrap, "orders", 0, 0, 10)
 	for _, r := range []*kgo.Record{kgo.KeyStringRecord("erased", "1"), {Key: []byte("erased")}, kgo.KeyStringRecord("kept", "1")} {
-		if r.Topic = "prices"; client.ProduceSync(t.Context(), r).FirstErr() != nil {
+		r.Topic = "prices"
+		if client.ProduceSync(t.Context(), r).FirstErr() != nil {
 			t.Fatal("cannot produce")
 		}
 	}

@@ -35,7 +35,9 @@ func startOperator(t *testing.T, o testkit.PlaygroundOptions) *operator {
 	t.Helper()
 	properties := maps.Clone(quickFencing)
 	maps.Copy(properties, o.Properties)
-	o.Properties, o.Gateways, o.Coordinators = properties, cmp.Or(o.Gateways, 1), cmp.Or(o.Coordinators, 1)
+	o.Properties = properties
+	o.Gateways = cmp.Or(o.Gateways, 1)
+	o.Coordinators = cmp.Or(o.Coordinators, 1)
 	return &operator{testkit.StartPlayground(t, o), t, t.TempDir()}
 }
 
@@ -45,7 +47,8 @@ func (o *operator) dataOf(name string) string  { return filepath.Join(o.Dir(), n
 // try runs a command line of the manual as if on the machine of a process.
 func (o *operator) try(on, line string) (string, error) {
 	file := o.Process(on).Service + ".properties"
-	adminFlag, clientFlag := o.adminOf(on), o.Bootstrap[0]
+	adminFlag := o.adminOf(on)
+	clientFlag := o.Bootstrap[0]
 	if login := testkit.LoginFor(o.Bootstrap); login != nil {
 		adminFlag += " --keystore " + filepath.Join(o.Dir(), "certs", "admin.pem") + " --truststore " + login.CAFile
 		clientFlag += " --command-config " + filepath.Join(o.Dir(), "clients", "admin.properties")
@@ -184,7 +187,8 @@ func produceOnce(t *testing.T, cl *kgo.Client, topic string, value []byte) kmsg.
 	now := time.Now().UnixMilli()
 	batch := kmsg.RecordBatch{Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: record.AppendTo(nil)}
 	raw := batch.AppendTo(nil)
-	batch.Length, batch.CRC = int32(len(raw)-12), int32(crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
+	batch.Length = int32(len(raw) - 12)
+	batch.CRC = int32(crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.AppendTo(nil)}}},
 	}}

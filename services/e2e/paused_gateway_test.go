@@ -35,7 +35,8 @@ func TestRequestsLapseWhileAGatewayIsPaused(t *testing.T) {
 			testkit.Must(t, conn.SetDeadline(time.Now().Add(recoveryTime)))
 			send := func() {
 				end := kmsg.NewPtrEndTxnRequest()
-				end.TransactionalID, end.Commit = "ledger", true
+				end.TransactionalID = "ledger"
+				end.Commit = true
 				_, err := conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, end, 1))
 				testkit.Must(t, err)
 			}

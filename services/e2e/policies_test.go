@@ -13,7 +13,9 @@ import (
 
 func TestTopicPolicies(t *testing.T) {
 	slots.Parallel(t)
-	acme, admin, console := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	acme := testkit.FreeAddress(t)
+	admin := testkit.FreeAddress(t)
+	console := testkit.FreeAddress(t)
 	operator := testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + acme, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",

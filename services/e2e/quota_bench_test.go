@@ -35,7 +35,8 @@ func (l *greedyLoad) run(ctx context.Context, gateways []string) error {
 		kgo.MetadataMinAge(250 * time.Millisecond), kgo.FetchMaxPartitionBytes(int32(l.batchBytes) + 1000),
 		kgo.Dialer(func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
 			for _, address := range gateways {
-				if conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err == nil {
+				conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+				if err == nil {
 					break
 				}
 			}
@@ -58,7 +59,8 @@ func (l *greedyLoad) run(ctx context.Context, gateways []string) error {
 		if err := client.ProduceSync(ctx, &kgo.Record{Topic: l.name, Value: value}).FirstErr(); err != nil {
 			return err
 		}
-		if l.bytes.Add(int64(l.batchBytes)); l.reconnect {
+		l.bytes.Add(int64(l.batchBytes))
+		if l.reconnect {
 			break
 		}
 	}
@@ -80,8 +82,10 @@ func BenchmarkClusterLimits(b *testing.B) {
 		}
 	}
 	properties := maps.Clone(tieringOn)
-	properties["remote.log.storage.manager.class.name"], properties["rsm.config.dir.path"] = "dir", b.TempDir()
-	properties["rlmm.config.remote.log.metadata.topic.replication.factor"], properties["quota.scope"] = "1", "cluster"
+	properties["remote.log.storage.manager.class.name"] = "dir"
+	properties["rsm.config.dir.path"] = b.TempDir()
+	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "1"
+	properties["quota.scope"] = "cluster"
 	c := startLimitedTenant(b, "ACME", testkit.PlaygroundOptions{Storage: 1, Gateways: 3, Coordinators: 1, Tiering: 1, Properties: properties})
 	loads := []*greedyLoad{
 		{name: "produce-16KB", batchBytes: small}, {name: "produce-1MB", batchBytes: large},
@@ -89,7 +93,8 @@ func BenchmarkClusterLimits(b *testing.B) {
 		{name: "reconnect-64KB", batchBytes: 4 * small, reconnect: true},
 		{name: "tenant-produce", batchBytes: small, owned: true}, {name: "tenant-cold", batchBytes: small, owned: true, fetch: true},
 	}
-	gateways, clients := map[bool][]string{false: c.Bootstrap, true: c.bootstrap}, map[bool]*kgo.Client{}
+	gateways := map[bool][]string{false: c.Bootstrap, true: c.bootstrap}
+	clients := map[bool]*kgo.Client{}
 	for owned, addresses := range gateways {
 		client, err := dialFranz(addresses, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
 		check(nil, err)

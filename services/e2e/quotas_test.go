@@ -45,7 +45,8 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s %s: %v: %s", command, via, err, out)
 				}
-				if t.Logf("%s", out); !regexp.MustCompile(want).Match(out) {
+				t.Logf("%s", out)
+				if !regexp.MustCompile(want).Match(out) {
 					return false, nil
 				}
 			}

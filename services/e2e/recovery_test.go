@@ -144,7 +144,9 @@ func TestRecoverControllerDiskFull(t *testing.T) {
 // The same with everything in one process: each record must be there once, also after a crash.
 func TestRecoverOneProcessDiskFull(t *testing.T) {
 	slots.Parallel(t)
-	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	dir := t.TempDir()
+	address := testkit.FreeAddress(t)
+	adminPort := testkit.FreeAddress(t)
 	need.Met(t, "the right to mount a disk", mountDisk(t, dir, 256))
 	args := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}
 	cmd := startProcess(t, nil, args...)

@@ -50,7 +50,10 @@ func startRelayCluster(t *testing.T, o testkit.PlaygroundOptions) *relayCluster 
 	}
 	maps.Copy(properties, tieringOn)
 	maps.Copy(properties, o.Properties)
-	o.Zones, o.Tiering, o.NoNodePorts, o.Properties = 3, max(o.Tiering, 3), true, properties
+	o.Zones = 3
+	o.Tiering = max(o.Tiering, 3)
+	o.NoNodePorts = true
+	o.Properties = properties
 	c.Playground = testkit.StartPlayground(t, o)
 	return c
 }
@@ -91,7 +94,8 @@ func (c *relayCluster) logOf(node int, topic string, partition int32) ([]byte, e
 	var log []byte
 	for _, name := range segments {
 		data, readErr := os.ReadFile(name)
-		log, err = append(log, data...), errors.Join(err, readErr)
+		log = append(log, data...)
+		err = errors.Join(err, readErr)
 	}
 	return log, err
 }
@@ -103,7 +107,8 @@ func (c *relayCluster) awaitIdentical(adm *kadm.Client, topics ...string) (size 
 		var logs [3][]byte
 		wait.Within(recoveryContext(c.t), c.t, fmt.Sprintf("identical replicas of %s", k), func() (ok bool, err error) {
 			for i := range logs {
-				if logs[i], err = c.logOf(i+1, k.topic, k.index); err != nil {
+				logs[i], err = c.logOf(i+1, k.topic, k.index)
+				if err != nil {
 					return false, err
 				}
 			}
@@ -126,7 +131,8 @@ const relayPartitions, relayRecords = 3, 120
 
 // relayValue is 4 KiB that compress to about half.
 func relayValue(n int) []byte {
-	random, value := rand.New(rand.NewPCG(uint64(n), 0)), make([]byte, 4096)
+	random := rand.New(rand.NewPCG(uint64(n), 0))
+	value := make([]byte, 4096)
 	for i := range value {
 		value[i] = 'a' + byte(random.IntN(16))
 	}
@@ -182,7 +188,8 @@ func TestRelay(t *testing.T) {
 		}
 		return s3.Fault{}
 	})
-	ctx, adm := recoveryContext(t), admin(t, c.Bootstrap)
+	ctx := recoveryContext(t)
+	adm := admin(t, c.Bootstrap)
 	type kind struct {
 		configs map[string]*string
 		opts    []kgo.Opt
@@ -226,7 +233,9 @@ func TestRelay(t *testing.T) {
 	if len(c.objects()) == 0 {
 		t.Error("the store has no relay object")
 	}
-	size, stored, resolved := c.awaitIdentical(adm, topics...), c.offered("stored"), c.resolved()
+	size := c.awaitIdentical(adm, topics...)
+	stored := c.offered("stored")
+	resolved := c.resolved()
 	// Only transaction markers are sent directly. The replica in the gateway's zone needs the relay if it follows.
 	if stored < size*99/100 || resolved < 2*stored || resolved > 3*stored {
 		t.Errorf("the logs have %d bytes, %d went into the store and nodes took %d from the relay; want all, and two to three times that", size, stored, resolved)
@@ -240,7 +249,8 @@ func TestRelay(t *testing.T) {
 	recompressed := write(map[string]kind{"recompressed": {configs: map[string]*string{"compression.type": set("zstd")}}}, "true")
 	c.awaitIdentical(adm, recompressed...)
 
-	topics, reads := append(topics, recompressed...), 0
+	topics = append(topics, recompressed...)
+	reads := 0
 	err := franz{}.readAll(ctx, c.Bootstrap, topics, relayPartitions, func(r consumed) bool {
 		var n int
 		if _, err := fmt.Sscan(string(r.key), &n); err != nil || !bytes.Equal(r.value, relayValue(n)) {

@@ -141,7 +141,8 @@ func (r *rounds) strike(kinds []faultKind, count int) {
 	}
 	r.p.awaitRelaying()
 	for round := range count {
-		kind, began := kinds[round%len(kinds)], time.Now()
+		kind := kinds[round%len(kinds)]
+		began := time.Now()
 		r.t.Logf("round %d: %s", round+1, kind.name)
 		kind.strike(r)
 		r.awaitInSync()
@@ -404,7 +405,8 @@ func TestCheckerFindsLoss(t *testing.T) {
 	}
 	leader := topics["lossy"].Partitions[0].Leader
 	other := 3 - leader
-	h, s := newHistory(), source{topic: "lossy", producer: 1}
+	h := newHistory()
+	s := source{topic: "lossy", producer: 1}
 	h.add(s)
 	write := func(from, to int) {
 		h.sending(s, to)

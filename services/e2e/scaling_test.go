@@ -112,7 +112,8 @@ func (c *crowd) awaitBalance(gateways []testkit.Process) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
 	defer cancel()
 	wait.Within(ctx, c.t, "an even load", func() (bool, error) {
-		loads, mean := make([]float64, len(gateways)), 0.0
+		loads := make([]float64, len(gateways))
+		mean := 0.0
 		for i, g := range gateways {
 			loads[i] = -processMetric(c.t, g, metric)
 		}
@@ -164,7 +165,8 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 		Gateways: 4, Controllers: 1, Coordinators: 1, NoNodePorts: true, Properties: map[string]string{"offsets.topic.num.partitions": "3"},
 	})
 	gateways := slices.DeleteFunc(p.Processes(), func(g testkit.Process) bool { return g.Service != "gateway" })
-	lb, seeds := testkit.StartLoadBalancer(t, gateways), p.Bootstrap[:1]
+	lb := testkit.StartLoadBalancer(t, gateways)
+	seeds := p.Bootstrap[:1]
 	for _, g := range gateways {
 		p.Stop(g.Name)
 		p.UnsetProperty(g, "node.id")
@@ -274,7 +276,8 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		conn.SetDeadline(time.Now().Add(recoveryTime))
 		for _, request := range []kmsg.Request{kmsg.NewPtrApiVersionsRequest(), &kmsg.MetadataRequest{Version: 12}, fetch} {
-			if _, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("idle")).AppendRequest(nil, request, 1)); err == nil {
+			_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("idle")).AppendRequest(nil, request, 1))
+			if err == nil {
 				err = skipFrame(conn)
 			}
 			if err != nil {

@@ -14,7 +14,8 @@ func TestManualRefusesABadRecord(t *testing.T) {
 	start := func() *testkit.All {
 		return testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"schema.registry.listeners": "127.0.0.1:0"}})
 	}
-	a, dir := start(), t.TempDir()
+	a := start()
+	dir := t.TempDir()
 	run := func(line string, succeeds bool, want string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", `chancery() { "$0" "$@" -b `+a.Bootstrap+`; }; `+line, testkit.Binary(t))

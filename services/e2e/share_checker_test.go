@@ -62,7 +62,8 @@ func (j *queuedJob) heldFor(d shareDelivery) time.Duration {
 	for _, l := range j.letters {
 		later = append(later, l.received-d.received)
 	}
-	if later = slices.DeleteFunc(later, func(gap time.Duration) bool { return gap <= 0 }); d.outcome != abandoned || len(later) == 0 {
+	later = slices.DeleteFunc(later, func(gap time.Duration) bool { return gap <= 0 })
+	if d.outcome != abandoned || len(later) == 0 {
 		return 0
 	}
 	return slices.Min(later)

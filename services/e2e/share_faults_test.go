@@ -49,14 +49,16 @@ func TestShareFaults(t *testing.T) {
 	faults = append(faults, fault{"storage", "stopped", p.Stop, p.Restart}, fault{"consumer", "frozen", die(true), func(string) {}})
 
 	for round := range number(t, "CHANCERY_E2E_ROUNDS", 4) {
-		f, instance := faults[round%len(faults)], 1+random.Int32N(2)
+		f := faults[round%len(faults)]
+		instance := 1 + random.Int32N(2)
 		switch f.service {
 		case "storage":
 			instance = 1 + random.Int32N(3)
 		case "controller":
 			instance = activeController(t.Context(), t, p.Bootstrap) - controllerIDs
 		}
-		process, began := fmt.Sprintf("%s-%d", f.service, instance), time.Now()
+		process := fmt.Sprintf("%s-%d", f.service, instance)
+		began := time.Now()
 		f.do(process)
 		if f.name == "paused" || f.name == "cut off" {
 			time.Sleep(time.Duration(random.Int64N(int64(longerFault))) + aMoment) // shorter or longer than sessions and locks

@@ -199,7 +199,8 @@ func (l *queueLoad) freeze(alive context.Context, kill context.CancelFunc) {
 }
 
 func (l *queueLoad) work(w *queueWorker, cl *kgo.Client, records []*kgo.Record) {
-	received, outcomes := l.now(), make([]kgo.AckStatus, len(records))
+	received := l.now()
+	outcomes := make([]kgo.AckStatus, len(records))
 	for i, r := range records {
 		switch n := rand.IntN(100); {
 		case n < 5:
@@ -253,13 +254,16 @@ func (l *queueLoad) finish() map[string][]string {
 	l.running.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	found, deliveries, longestHold := map[string][]string{}, 0, time.Duration(0)
+	found := map[string][]string{}
+	deliveries := 0
+	longestHold := time.Duration(0)
 	for value, j := range l.jobs {
 		for _, v := range j.violations(queueLimit) {
 			found[v] = append(found[v], fmt.Sprintf("record %q: %+v", value, *j))
 		}
 		for _, d := range j.deliveries {
-			deliveries, longestHold = deliveries+1, max(longestHold, j.heldFor(d))
+			deliveries = deliveries + 1
+			longestHold = max(longestHold, j.heldFor(d))
 		}
 	}
 	l.t.Logf("%d records, %d deliveries, %d dead letters; a dead consumer held a record for at most %s", len(l.jobs), deliveries, end, longestHold)

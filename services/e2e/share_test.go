@@ -165,7 +165,8 @@ func (s *rawShareSession) acquires(maxRecords int32, want string) {
 		if err != nil || resp.ErrorCode != 0 {
 			s.t.Fatalf("ShareFetch = %+v, %v; want success", resp, err)
 		}
-		s.req.ShareSessionEpoch, s.req.Topics = s.req.ShareSessionEpoch+1, nil
+		s.req.ShareSessionEpoch = s.req.ShareSessionEpoch + 1
+		s.req.Topics = nil
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
 				for _, a := range p.AcquiredRecords {

@@ -22,7 +22,8 @@ func TestAStoppingGatewayIsListedAndItsDeathFreesItsJobs(t *testing.T) {
 		Properties: quickShares(map[string]string{"group.share.max.record.lock.duration.ms": "3600000"}),
 	})
 	p.RestartWith("gateway-1", "shutdown.delay.ms=3600000")
-	stopping, staying := p.Bootstrap[:1], p.Bootstrap[1:]
+	stopping := p.Bootstrap[:1]
+	staying := p.Bootstrap[1:]
 	adm := admin(t, staying)
 	testkit.CreateTopic(t.Context(), t, adm, "jobs", 1, 1)
 	configureGroup(t, staying, "workers", "share.delivery.count.limit=2", "share.record.lock.duration.ms=3600000")

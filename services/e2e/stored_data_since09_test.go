@@ -51,7 +51,8 @@ func openDataSince09(t *testing.T, dir string) storedListeners {
 		found, _ := filepath.Glob(filepath.Join(store, "owner/*/store.*")) // The pattern is valid.
 		return found
 	}
-	storedMarkers, storedSegments := markers(), len(remoteObjects(t, store))
+	storedMarkers := markers()
+	storedSegments := len(remoteObjects(t, store))
 	if len(storedMarkers) != 1 || len(indexObjects(store)) == 0 {
 		t.Fatalf("the archive has the markers %q and the index objects %q, want one and some", storedMarkers, indexObjects(store))
 	}

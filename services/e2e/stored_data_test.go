@@ -97,7 +97,8 @@ func checkAndExtendData(t *testing.T, bootstrap []string) {
 
 // pay writes a transaction of one record.
 func pay(t *testing.T, c *testkit.Cluster, value string, end kgo.TransactionEndTry) {
-	ctx, client := wait.Context(t), c.NewClient(kgo.TransactionalID("payer"), kgo.DefaultProduceTopic("payments"))
+	ctx := wait.Context(t)
+	client := c.NewClient(kgo.TransactionalID("payer"), kgo.DefaultProduceTopic("payments"))
 	c.Must(client.BeginTransaction())
 	c.Must(client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
 	c.Must(client.EndTransaction(ctx, end))
@@ -109,7 +110,9 @@ func archiveData(t *testing.T, binary, archive string) {
 	if _, err := os.Stat(archive); err == nil {
 		t.Fatalf("%s exists, and a release's data is never written again", archive)
 	}
-	dir, listeners, adminAddress := t.TempDir(), newStoredListeners(t), testkit.FreeAddress(t)
+	dir := t.TempDir()
+	listeners := newStoredListeners(t)
+	adminAddress := testkit.FreeAddress(t)
 	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--set", "admin.listeners="+adminAddress)
 	for key, value := range listeners.properties() {
 		server.Args = append(server.Args, "--set", key+"="+value)

@@ -66,7 +66,8 @@ func replacePartition(t *testing.T, from, to string, keepID bool) {
 
 func checkTakenOver(t *testing.T, o *operator) {
 	ctx := recoveryContext(t)
-	plain, transactional := newClient(t, o.Bootstrap), newClient(t, o.Bootstrap, kgo.TransactionalID("checkout"))
+	plain := newClient(t, o.Bootstrap)
+	transactional := newClient(t, o.Bootstrap, kgo.TransactionalID("checkout"))
 	adm := kadm.NewClient(plain)
 	if err := errors.Join(
 		plain.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("new-idempotent")}).FirstErr(),
@@ -91,7 +92,8 @@ func checkTakenOver(t *testing.T, o *operator) {
 	ids := map[int64]bool{}
 	for len(got) < len(want) && ctx.Err() == nil {
 		for _, r := range reader.PollFetches(ctx).Records() {
-			got, ids[r.ProducerID] = append(got, string(r.Value)), true
+			got = append(got, string(r.Value))
+			ids[r.ProducerID] = true
 		}
 	}
 	if !slices.Equal(got, want) || len(ids) != 3 {

@@ -31,7 +31,8 @@ func BenchmarkNoisyTenant(b *testing.B) {
 		}
 		return cl
 	}
-	quiet, value := dial(c.Bootstrap, kgo.ProducerLinger(0)), make([]byte, recordBytes)
+	quiet := dial(c.Bootstrap, kgo.ProducerLinger(0))
+	value := make([]byte, recordBytes)
 	defer quiet.Close()
 	for _, cl := range []*kgo.Client{dial(c.Bootstrap), dial(c.bootstrap)} {
 		if _, err := kadm.NewClient(cl).CreateTopic(b.Context(), 6, 3, nil, "events"); err != nil {
@@ -41,7 +42,8 @@ func BenchmarkNoisyTenant(b *testing.B) {
 	}
 	// offer is an open loop: it never waits for a response, and drops what the client cannot buffer.
 	offer := func(cl *kgo.Client, perSecond int, tick time.Duration, done func(latency time.Duration, err error)) {
-		began, sent := time.Now(), 0
+		began := time.Now()
+		sent := 0
 		for range time.Tick(tick) {
 			now := time.Now()
 			if now.Sub(began) > warmUp+window {
@@ -74,7 +76,8 @@ func BenchmarkNoisyTenant(b *testing.B) {
 				})
 			}
 			offer(quiet, quietRecords, time.Second/quietRecords, func(latency time.Duration, err error) {
-				if latencies[round] = append(latencies[round], latency); err != nil {
+				latencies[round] = append(latencies[round], latency)
+				if err != nil {
 					b.Errorf("the quiet tenant's write failed: %v", err)
 				}
 			})

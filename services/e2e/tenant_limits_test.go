@@ -37,13 +37,15 @@ func startLimitedTenant(t testing.TB, tenantListeners string, o testkit.Playgrou
 	}
 	c := &limitedTenant{Playground: testkit.StartPlayground(t, o)}
 	for i, shared := range c.Bootstrap {
-		gateway, own := c.Process(fmt.Sprint("gateway-", i+1)), testkit.FreeAddress(t)
+		gateway := c.Process(fmt.Sprint("gateway-", i+1))
+		own := testkit.FreeAddress(t)
 		c.Stop(gateway.Name)
 		c.SetProperty(gateway, "listeners", "PLAINTEXT://"+shared+",ACME://"+own)
 		c.SetProperty(gateway, "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT")
 		c.SetProperty(gateway, "tenant.listener.names", tenantListeners)
 		c.Restart(gateway.Name)
-		c.bootstrap, c.admins = append(c.bootstrap, own), append(c.admins, gateway.Addresses["admin"])
+		c.bootstrap = append(c.bootstrap, own)
+		c.admins = append(c.admins, gateway.Addresses["admin"])
 	}
 	c.run(t, "tenants create acme listeners=ACME")
 	return c
@@ -128,7 +130,8 @@ func served(t *testing.T, address string) bool {
 func TestTenantLimits(t *testing.T) {
 	slots.Parallel(t)
 	properties := maps.Clone(tieringOn)
-	properties["remote.log.storage.manager.class.name"], properties["rsm.config.dir.path"] = "dir", t.TempDir()
+	properties["remote.log.storage.manager.class.name"] = "dir"
+	properties["rsm.config.dir.path"] = t.TempDir()
 	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "2"
 	c := startLimitedTenant(t, "ACME", testkit.PlaygroundOptions{Storage: 2, Tiering: 1, Properties: properties})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*recoveryTime)

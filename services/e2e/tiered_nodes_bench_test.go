@@ -76,7 +76,8 @@ func changeNodes(b *testing.B, unitBytes, times int64) map[string]nodeChange {
 			var records, most int64
 			ends.Each(func(end kadm.ListedOffset) {
 				left := end.Offset - remote["history"][end.Partition].Offset - 1
-				records, most = records+left, max(most, left)
+				records = records + left
+				most = max(most, left)
 			})
 			bytes = float64(records * recordBytes)
 			return err == nil && ends.Error() == nil && most <= recordsPerSegment, err

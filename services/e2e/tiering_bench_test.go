@@ -195,12 +195,19 @@ func awaitFarEnough(b *testing.B, cl *kgo.Client, topic string, timestamp, least
 // fetchOnce makes one fetch as a consumer with default settings does, and gives the bytes and the offset after the last batch.
 func fetchOnce(ctx context.Context, cl *kgo.Client, topic kadm.TopicID, offset int64) (int, int64, error) {
 	rp := kmsg.NewFetchRequestTopicPartition()
-	rp.FetchOffset, rp.PartitionMaxBytes, rp.CurrentLeaderEpoch = offset, 1<<20, -1
+	rp.FetchOffset = offset
+	rp.PartitionMaxBytes = 1 << 20
+	rp.CurrentLeaderEpoch = -1
 	rt := kmsg.NewFetchRequestTopic()
-	rt.TopicID, rt.Partitions = topic, []kmsg.FetchRequestTopicPartition{rp}
+	rt.TopicID = topic
+	rt.Partitions = []kmsg.FetchRequestTopicPartition{rp}
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = -1, 500, 1, 50<<20
-	req.SessionEpoch, req.Topics = -1, []kmsg.FetchRequestTopic{rt}
+	req.ReplicaID = -1
+	req.MaxWaitMillis = 500
+	req.MinBytes = 1
+	req.MaxBytes = 50 << 20
+	req.SessionEpoch = -1
+	req.Topics = []kmsg.FetchRequestTopic{rt}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return 0, offset, err
@@ -235,7 +242,8 @@ func readCold(ctx context.Context, cl *kgo.Client, topic kadm.TopicID, end int64
 		if n > 0 && first == 0 {
 			first = time.Since(began)
 		}
-		read, offset = read+int64(n), next
+		read = read + int64(n)
+		offset = next
 	}
 	return read, first, nil
 }
@@ -255,7 +263,8 @@ func BenchmarkTierColdConsumer(b *testing.B) {
 				topic := fmt.Sprint("cold-", i)
 				id := c.topic(b, cl, topic)
 				end := c.produceCold(b, cl, topic)
-				before, used := store.Stats(), c.cpuSeconds(b)
+				before := store.Stats()
+				used := c.cpuSeconds(b)
 				b.StartTimer()
 				read, first, err := readCold(b.Context(), cl, id, end)
 				b.StopTimer()

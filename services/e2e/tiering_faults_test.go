@@ -146,7 +146,8 @@ func TestTieringFaults(t *testing.T) {
 	for round := range roundsOfFaults(t) {
 		victim := victims[round%len(victims)]
 		began := time.Now()
-		before, tiered := w.count(), offsetAt(t, p.Bootstrap, topic, 0, latestTiered)
+		before := w.count()
+		tiered := offsetAt(t, p.Bootstrap, topic, 0, latestTiered)
 		p.Kill(victim)
 		w.await(before+50, "acknowledgements after the kill of "+victim)
 		produced := time.Since(began)

@@ -33,7 +33,8 @@ func withOneShard(store string) map[string]string {
 func fillHistory(t *testing.T, bootstrap []string, topic string) time.Time {
 	t.Helper()
 	tieredTopic(t, bootstrap, topic, 1, 1, map[string]*string{"segment.ms": set("60000"), "retention.ms": set("-1")})
-	cl, began := newClient(t, bootstrap), time.Now().Add(-hoursOfHistory*time.Hour)
+	cl := newClient(t, bootstrap)
+	began := time.Now().Add(-hoursOfHistory * time.Hour)
 	for hour := range int64(hoursOfHistory + 1) {
 		record := &kgo.Record{Topic: topic, Value: tieredValue(hour), Timestamp: began.Add(time.Duration(hour) * time.Hour)}
 		if err := cl.ProduceSync(t.Context(), record).FirstErr(); err != nil {

@@ -44,7 +44,8 @@ func TestTieredPositions(t *testing.T) {
 	const topic = "positions"
 	tieredTopic(t, b, topic, 1, 1, map[string]*string{"local.retention.ms": set("1000000000"), "retention.ms": set("-1")})
 	base := time.Now().Add(-tierTimes).Truncate(time.Second)
-	cl, adm := newClient(t, b), admin(t, b)
+	cl := newClient(t, b)
+	adm := admin(t, b)
 	answers := func(ctx context.Context, at ...int64) string {
 		var out []string
 		for _, x := range at {

@@ -32,7 +32,8 @@ func TestLookupsWhileSegmentsMove(t *testing.T) {
 	defer cancel()
 	for local := int64(0); local < 2900; {
 		var err error
-		if local, err = tryOffsetAt(ctx, cl, topic, 0, earliestLocal); err != nil {
+		local, err = tryOffsetAt(ctx, cl, topic, 0, earliestLocal)
+		if err != nil {
 			t.Fatalf("waiting for the segments to leave the disk: %v", err)
 		}
 		for at, want := range map[int64]int64{1: 0, maxTimestamp: 7} {
@@ -55,7 +56,8 @@ func TestConsumerSkipsForgottenSegments(t *testing.T) {
 	var bases []int64
 	for i, object := range remoteObjects(t, remoteDir(a)) {
 		base, err := strconv.ParseInt(filepath.Base(object)[:20], 10, 64)
-		if bases = append(bases, base); err == nil && i%2 == 0 {
+		bases = append(bases, base)
+		if err == nil && i%2 == 0 {
 			err = os.Remove(object)
 		}
 		if err != nil {

@@ -165,7 +165,8 @@ func damagedObject(t *testing.T, a *testkit.All) {
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	cl := newClient(t, b, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(0)}}), kgo.KeepRetryableFetchErrors())
-	next, healed := int64(0), 0
+	next := int64(0)
+	healed := 0
 	for next < 5000 {
 		fetches := cl.PollFetches(ctx)
 		if ctx.Err() != nil {

@@ -128,9 +128,13 @@ func TestBadObjects(t *testing.T) {
 	defer cancel()
 	began := time.Now()
 	for p := range int32(len(faults)) {
-		cl, req, from := newClient(t, b), kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-		from.Partition, from.PartitionMaxBytes = p, 1<<20
-		req.MaxWaitMillis, req.MinBytes = 10, 1
+		cl := newClient(t, b)
+		req := kmsg.NewPtrFetchRequest()
+		from := kmsg.NewFetchRequestTopicPartition()
+		from.Partition = p
+		from.PartitionMaxBytes = 1 << 20
+		req.MaxWaitMillis = 10
+		req.MinBytes = 1
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: "bad", TopicID: topics["bad"].ID, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
 		consumers.Go(func() {
 			for ctx.Err() == nil {

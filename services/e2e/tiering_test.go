@@ -92,11 +92,15 @@ func offsetAt(t *testing.T, bootstrap []string, topic string, partition int32, a
 
 func tryOffsetAt(ctx context.Context, cl *kgo.Client, topic string, partition int32, at int64) (int64, error) {
 	rp := kmsg.NewListOffsetsRequestTopicPartition()
-	rp.Partition, rp.CurrentLeaderEpoch, rp.Timestamp = partition, -1, at
+	rp.Partition = partition
+	rp.CurrentLeaderEpoch = -1
+	rp.Timestamp = at
 	rt := kmsg.NewListOffsetsRequestTopic()
-	rt.Topic, rt.Partitions = topic, []kmsg.ListOffsetsRequestTopicPartition{rp}
+	rt.Topic = topic
+	rt.Partitions = []kmsg.ListOffsetsRequestTopicPartition{rp}
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.Topics = -1, []kmsg.ListOffsetsRequestTopic{rt}
+	req.ReplicaID = -1
+	req.Topics = []kmsg.ListOffsetsRequestTopic{rt}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return 0, err
@@ -178,7 +182,9 @@ func TestTieredTopic(t *testing.T) {
 		t.Fatalf("the log begins at %d", start)
 	}
 	// Copying goes on between the lookups, and once everything is remote nothing is pending.
-	before, pending, after := offsetAt(t, b, topic, 0, latestTiered), offsetAt(t, b, topic, 0, earliestPending), offsetAt(t, b, topic, 0, latestTiered)
+	before := offsetAt(t, b, topic, 0, latestTiered)
+	pending := offsetAt(t, b, topic, 0, earliestPending)
+	after := offsetAt(t, b, topic, 0, latestTiered)
 	if done := pending == -1 && after == 3199; !done && (pending <= before || pending > after+1) {
 		t.Fatalf("got the first pending offset %d, want %d to %d", pending, before+1, after+1)
 	}

@@ -46,7 +46,8 @@ func TestZombieIsFenced(t *testing.T) {
 				topic := "zombie-" + strings.ReplaceAll(name, " ", "-") + "-" + strconv.Itoa(int(rand.Int32()))
 				createTopics(ctx, t, admin(t, c.bootstrap), 3, c.replicas, nil, topic)
 				opts := append([]kgo.Opt{kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic)}, opts...)
-				first, second := newClient(t, c.bootstrap, opts...), newClient(t, c.bootstrap, opts...)
+				first := newClient(t, c.bootstrap, opts...)
+				second := newClient(t, c.bootstrap, opts...)
 				produce := func(cl *kgo.Client, value string) error {
 					if err := cl.BeginTransaction(); err != nil {
 						return err
@@ -135,7 +136,9 @@ func setTransactionVersion(ctx context.Context, t *testing.T, bootstrap []string
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.TimeoutMillis = 10_000
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	update.Feature, update.MaxVersionLevel, update.UpgradeType = "transaction.version", level, 1
+	update.Feature = "transaction.version"
+	update.MaxVersionLevel = level
+	update.UpgradeType = 1
 	if level < 2 {
 		update.UpgradeType = 2 // a safe downgrade
 	}
@@ -289,7 +292,8 @@ func startTransactions(t *testing.T, p *testkit.Playground, opts []kgo.Opt) *tra
 	t.Cleanup(func() {
 		w.stop()
 		w.stopReading()
-		_, _ = w.workers.Wait(), w.readers.Wait()
+		_ = w.workers.Wait()
+		_ = w.readers.Wait()
 	})
 	w.awaitProgress("the start")
 	return w

@@ -52,7 +52,8 @@ func rollUnderLoad(t *testing.T, o *operator, roll func()) {
 				if took := time.Since(r.Timestamp); took > max(slowest, time.Second) {
 					t.Logf("a record sent at %s took %s", r.Timestamp.Format(time.StampMilli), took)
 				}
-				slowest, failure = max(slowest, time.Since(r.Timestamp)), cmp.Or(failure, err)
+				slowest = max(slowest, time.Since(r.Timestamp))
+				failure = cmp.Or(failure, err)
 			})
 		}
 	})
@@ -100,7 +101,8 @@ func upgradeAndBack(t *testing.T, released string) {
 	o := startOperator(t, options)
 	// Only the gateways of 0.1 need a pause between their restarts. That release alone has no commands for clients.
 	isFirstRelease := !testkit.HasCommand(t, released, "topics")
-	random, processes := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0)), o.Processes()
+	random := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0))
+	processes := o.Processes()
 	rollUnderLoad(t, o, func() {
 		for _, build := range []string{testkit.Binary(t), released} {
 			line := strings.Replace(testkit.ManualCommands(t, "docs/production/upgrade.md", "Rehearse it")[1], "./chancery-new", build, 1)

@@ -223,7 +223,8 @@ func upgradeWithZones(t *testing.T, released string) {
 	o := startOperator(t, testkit.PlaygroundOptions{
 		Zones: 3, Gateways: 3, Tiering: 3, Controllers: 1, NoNodePorts: true, Properties: tieringOn, Binary: released,
 	})
-	z, end := zoned{o}, int64(0)
+	z := zoned{o}
+	end := int64(0)
 	roll := func(binary, processes string) {
 		o.run("gateway-1", "chancery playground roll --data /tmp/pg --gateway-pause 0s --binary "+binary+" "+processes)
 	}

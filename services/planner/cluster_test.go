@@ -81,8 +81,11 @@ func (c *Cluster) stripe(name string, partitions, factor, start int) *Topic {
 // weigh gives the partitions sizes and traffic that differ by up to half from the topic's.
 func (t *Topic) weigh(random *rand.Rand, bytes, perSec float64) {
 	for i := range t.Partitions {
-		p, factor := &t.Partitions[i], 0.5+random.Float64()
-		p.SizeBytes, p.InBytesPerSec, p.OutBytesPerSec = int64(bytes*factor), perSec*factor, 2*perSec*factor
+		p := &t.Partitions[i]
+		factor := 0.5 + random.Float64()
+		p.SizeBytes = int64(bytes * factor)
+		p.InBytesPerSec = perSec * factor
+		p.OutBytesPerSec = 2 * perSec * factor
 	}
 }
 
@@ -96,9 +99,11 @@ func (c *Cluster) addTopics(random *rand.Rand, count, factor int) {
 
 // stop takes a node down, and out of the ISRs.
 func (c *Cluster) stop(id int32, since time.Duration) {
-	c.node(id).Down, c.node(id).For = true, since
+	c.node(id).Down = true
+	c.node(id).For = since
 	for p := range c.partitions {
-		if p.ISR = balance.Settled(p.ISR, []int32{id}); len(p.ISR) == 0 {
+		p.ISR = balance.Settled(p.ISR, []int32{id})
+		if len(p.ISR) == 0 {
 			p.Leader = -1
 		} else if p.Leader == id {
 			p.Leader = p.ISR[0]
@@ -146,7 +151,8 @@ func (c *Cluster) carryOut(t testing.TB, moves []balance.Move) (copied int64) {
 		case copies && (c.node(target).Down || c.node(target).Leaving || c.node(target).Cordoned):
 			t.Fatalf("%+v goes to %+v", m, c.node(target))
 		case m.Goal == balance.Rebuild && len(m.To) == len(m.From)-1 && slices.Contains(p.Lost, balance.Settled(m.From, m.To)[0]):
-			c.topic(m.Topic).TargetReplicas, c.topic(m.Topic).Rebuilding = len(m.From), true
+			c.topic(m.Topic).TargetReplicas = len(m.From)
+			c.topic(m.Topic).Rebuilding = true
 		case m.Goal != balance.Replicas && len(m.To) != len(m.From) && (!copies || !c.topic(m.Topic).Rebuilding):
 			t.Fatalf("%+v changes the replication factor", m)
 		case !slices.Contains([]balance.Goal{balance.Rebuild, balance.Drain, balance.Replicas}, m.Goal) && c.racksUsed(m.To) < c.racksUsed(m.From):
@@ -166,7 +172,11 @@ func (c *Cluster) carryOut(t testing.TB, moves []balance.Move) (copied int64) {
 		if len(isr) == 0 {
 			t.Fatalf("%+v leaves no replica in sync", m)
 		}
-		p.Replicas, p.ISR, p.Leader, p.Lost, copied = m.To, isr, isr[0], slices.DeleteFunc(p.Lost, func(id int32) bool { return !slices.Contains(m.To, id) }), copied+m.Bytes
+		p.Replicas = m.To
+		p.ISR = isr
+		p.Leader = isr[0]
+		p.Lost = slices.DeleteFunc(p.Lost, func(id int32) bool { return !slices.Contains(m.To, id) })
+		copied = copied + m.Bytes
 	}
 	return copied
 }
@@ -179,7 +189,8 @@ func (n *Node) use(bytes int64) {
 
 // spread returns how far the node that is furthest from the mean is from it, as a part of the mean.
 func (c *Cluster) spread(weight func(p *Partition, position int) float64) (worst float64) {
-	sums, total := map[int32]float64{}, 0.0
+	sums := map[int32]float64{}
+	total := 0.0
 	for p := range c.partitions {
 		for i, id := range p.Replicas {
 			sums[id] += weight(p, i)

@@ -83,7 +83,8 @@ func (pl *planner) run() {
 		}
 	}
 	for _, s := range stages {
-		if pl.waits = s.waits; s.waits != "" && !pl.withoutAdvice {
+		pl.waits = s.waits
+		if s.waits != "" && !pl.withoutAdvice {
 			s.plan()
 		}
 	}
@@ -99,7 +100,8 @@ func (pl *planner) whyNotDue() string {
 // outage returns why too much is down to rebuild anything, or "". Nodes that are empty or leaving are not missed.
 func (pl *planner) outage() string {
 	var all, down int
-	inRack, downInRack := make([]int, pl.rackCount), make([]int, pl.rackCount)
+	inRack := make([]int, pl.rackCount)
+	downInRack := make([]int, pl.rackCount)
 	for _, n := range pl.nodes {
 		if n.Leaving || n.Down && n.now.Replicas == 0 {
 			continue
@@ -147,7 +149,8 @@ func (pl *planner) nodeBalances() []balance.NodeBalance {
 			Now: n.now, After: loadOf(&n.load), Share: loadOf(&n.share),
 		}
 		for _, d := range n.Dirs {
-			b.TotalBytes, b.FreeBytes = b.TotalBytes+d.TotalBytes, b.FreeBytes+d.FreeBytes
+			b.TotalBytes = b.TotalBytes + d.TotalBytes
+			b.FreeBytes = b.FreeBytes + d.FreeBytes
 		}
 		all[i] = b
 	}

@@ -19,7 +19,9 @@ func TestWhatKeepsTheReplicaOfAFailedDirectoryAssigned(t *testing.T) {
 	} {
 		c := clusterOf("a", "b", "c")
 		topic := c.assign("t", []int32{1, 2, 3})
-		topic.MinISR, topic.Partitions[0].Lost, topic.Partitions[0].ISR = x.minISR, x.lost, x.isr
+		topic.MinISR = x.minISR
+		topic.Partitions[0].Lost = x.lost
+		topic.Partitions[0].ISR = x.isr
 		moves := Decide(c, settings(balance.Full), Options{}).Moves
 		removed := slices.ContainsFunc(moves, func(m balance.Move) bool { return !slices.Contains(m.To, 3) })
 		if want := name == "nothing"; removed != want {

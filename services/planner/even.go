@@ -209,7 +209,8 @@ func (e *evening) emitNet(p *part) {
 	}
 	for len(added) > 0 {
 		from, to := nextPair(p.base, removed, added)
-		added, removed = without(added, to), without(removed, from)
+		added = without(added, to)
+		removed = without(removed, from)
 		next := final
 		if len(added) > 0 {
 			next = replaced(p.base, from, to)

@@ -129,13 +129,16 @@ func randomCluster(random *rand.Rand) *Cluster {
 	racks := 1 + random.IntN(4)
 	for range 2 + random.IntN(9) {
 		n := c.join(fmt.Sprint(random.IntN(racks)))
-		n.Filling, n.Leaving, n.Cordoned = random.IntN(6) == 0, random.IntN(10) == 0, random.IntN(15) == 0
+		n.Filling = random.IntN(6) == 0
+		n.Leaving = random.IntN(10) == 0
+		n.Cordoned = random.IntN(15) == 0
 		if random.IntN(30) == 0 {
 			n.Dirs = nil
 		}
 	}
 	for i := range random.IntN(8) {
-		factor, all := 1+random.IntN(min(3, len(c.Nodes))), make([][]int32, 1+random.IntN(30))
+		factor := 1 + random.IntN(min(3, len(c.Nodes)))
+		all := make([][]int32, 1+random.IntN(30))
 		for j := range all {
 			for _, n := range random.Perm(len(c.Nodes))[:factor] {
 				all[j] = append(all[j], int32(n+1))
@@ -155,9 +158,11 @@ func randomCluster(random *rand.Rand) *Cluster {
 		switch last := p.Replicas[len(p.Replicas)-1:]; {
 		case len(p.Replicas) == 1:
 		case random.IntN(40) == 0:
-			p.Adding, p.ISR = last, balance.Settled(p.ISR, last)
+			p.Adding = last
+			p.ISR = balance.Settled(p.ISR, last)
 		case random.IntN(40) == 0:
-			p.Lost, p.ISR = slices.Clone(last), balance.Settled(p.ISR, last)
+			p.Lost = slices.Clone(last)
+			p.ISR = balance.Settled(p.ISR, last)
 		}
 	}
 	if random.IntN(3) == 0 {
@@ -169,8 +174,10 @@ func randomCluster(random *rand.Rand) *Cluster {
 func TestPlansAreSafeRepeatableAndEnd(t *testing.T) {
 	forSeeds(t, 400, func(t *testing.T, random *rand.Rand) {
 		seed := random.Uint64()
-		c, twin := randomCluster(rand.New(rand.NewPCG(seed, 0))), randomCluster(rand.New(rand.NewPCG(seed, 0)))
-		s, o := settings([]balance.Mode{balance.Advise, balance.Repair, balance.Full}[random.IntN(3)]), Options{Due: Measures(random.IntN(int(allMeasures) + 1))}
+		c := randomCluster(rand.New(rand.NewPCG(seed, 0)))
+		twin := randomCluster(rand.New(rand.NewPCG(seed, 0)))
+		s := settings([]balance.Mode{balance.Advise, balance.Repair, balance.Full}[random.IntN(3)])
+		o := Options{Due: Measures(random.IntN(int(allMeasures) + 1))}
 		if first := Decide(c, s, o); !reflect.DeepEqual(c, twin) || !reflect.DeepEqual(first, Decide(twin, s, o)) {
 			t.Fatal("the planner has changed its input, or two plans for one cluster differ")
 		}
@@ -180,7 +187,8 @@ func TestPlansAreSafeRepeatableAndEnd(t *testing.T) {
 			if len(moves) == 0 {
 				return
 			}
-			if c.carryOut(t, moves); round == 10 {
+			c.carryOut(t, moves)
+			if round == 10 {
 				t.Fatalf("still moving after %d plans: %+v", round, moves)
 			}
 		}
@@ -189,7 +197,8 @@ func TestPlansAreSafeRepeatableAndEnd(t *testing.T) {
 
 // large has 100 nodes in three racks, and 200,000 replicas on all but the last few nodes, which are new.
 func large(partitionsPerTopic, joined int) *Cluster {
-	c, random := &Cluster{}, rand.New(rand.NewPCG(1, 1))
+	c := &Cluster{}
+	random := rand.New(rand.NewPCG(1, 1))
 	for i := range 100 - joined {
 		c.join(fmt.Sprint(i % 3)).Filling = false
 	}
@@ -220,7 +229,8 @@ func BenchmarkRound(b *testing.B) {
 			}},
 		} {
 			b.Run(fmt.Sprintf("topics of %d/%s", size, scenario.name), func(b *testing.B) {
-				c, moves := large(size, scenario.joined), 0
+				c := large(size, scenario.joined)
+				moves := 0
 				scenario.prepare(c)
 				for b.Loop() {
 					moves = len(startable(Decide(c, settings(balance.Full), Options{}).Moves))

@@ -107,9 +107,11 @@ func (pl *planner) level(m Measure, t *topic, n *node) level {
 	slack := 0.0
 	switch m {
 	case TopicReplicas:
-		l.load, l.share = t.countOn(m, n), t.totals[0]*t.fractions.ofCount[n.index]
+		l.load = t.countOn(m, n)
+		l.share = t.totals[0] * t.fractions.ofCount[n.index]
 	case TopicLeaders:
-		l.load, l.share = t.countOn(m, n), t.totals[1]/float64(len(pl.open))
+		l.load = t.countOn(m, n)
+		l.share = t.totals[1] / float64(len(pl.open))
 	case AllReplicas, AllLeaders:
 		slack = stopCountsAt * l.share
 	default:
@@ -123,7 +125,8 @@ func (pl *planner) level(m Measure, t *topic, n *node) level {
 // within returns the level with a band of another width. That is never narrower than the noise.
 func (l level) within(part, noise float64) level {
 	slack := max(part*l.share, noise)
-	l.low, l.high = l.share-slack, l.share+slack
+	l.low = l.share - slack
+	l.high = l.share + slack
 	return l
 }
 
@@ -194,7 +197,8 @@ func (pl *planner) computeShares() {
 func (t *topic) addTotals(leaders *amounts) {
 	t.totals = [2]float64{}
 	for i := range t.parts {
-		p, open := &t.parts[i], 0.0
+		p := &t.parts[i]
+		open := 0.0
 		for _, n := range p.at {
 			if n.open {
 				open++
@@ -217,7 +221,8 @@ func (pl *planner) fractionsFor(factor int) *fractions {
 	f.ofBytes = f.ofCount
 	sized := true
 	for _, n := range pl.open {
-		f.largest, sized = max(f.largest, f.ofCount[n.index]), sized && len(n.dirs) > 0
+		f.largest = max(f.largest, f.ofCount[n.index])
+		sized = sized && len(n.dirs) > 0
 	}
 	if sized {
 		f.ofBytes = pl.divide(factor, (*node).capacity)
@@ -228,7 +233,8 @@ func (pl *planner) fractionsFor(factor int) *fractions {
 // divide returns the open nodes' parts of a partition's replicas, in proportion to their weights as far as racks allow. With enough
 // racks, none holds more than one replica. With fewer, each holds at least one. So a node alone in its rack may have a larger part.
 func (pl *planner) divide(factor int, weight func(*node) float64) []float64 {
-	weights, sizes := make([]float64, pl.rackCount), make([]float64, pl.rackCount)
+	weights := make([]float64, pl.rackCount)
+	sizes := make([]float64, pl.rackCount)
 	lightest := math.Inf(1)
 	for _, n := range pl.open {
 		weights[n.rack] += weight(n)
@@ -241,7 +247,9 @@ func (pl *planner) divide(factor int, weight func(*node) float64) []float64 {
 		}
 		return min(max(perWeight*weights[rack], 1), sizes[rack])
 	}
-	low, high, total := 0.0, 1/lightest, 0.0
+	low := 0.0
+	high := 1 / lightest
+	total := 0.0
 	for range 64 {
 		middle := (low + high) / 2
 		total = 0
@@ -324,7 +332,8 @@ func (pl *planner) isOutweighed(m Measure, n *node, l level) bool {
 	if heaviest == nil || heaviest.weight(m) <= (1+startAt)*l.share {
 		return false
 	}
-	goal, what := balance.Even, "traffic"
+	goal := balance.Even
+	what := "traffic"
 	if m == LeaderTraffic {
 		goal = balance.Leaders
 	}

@@ -24,14 +24,16 @@ func (o *obstacles) add(goal balance.Goal, lack balance.Lack, p *part, text stri
 			o.index = map[string]int{}
 		}
 		i = len(o.all)
-		o.index[key], o.all = i, append(o.all, obstacle{Obstacle: balance.Obstacle{Goal: goal, Lack: lack, Text: text}})
+		o.index[key] = i
+		o.all = append(o.all, obstacle{Obstacle: balance.Obstacle{Goal: goal, Lack: lack, Text: text}})
 	}
 	entry := &o.all[i]
 	if p == nil || len(entry.parts) > 0 && entry.parts[len(entry.parts)-1] == p {
 		return
 	}
 	entry.parts = append(entry.parts, p)
-	if entry.Partitions++; entry.Partitions <= maxExamples {
+	entry.Partitions++
+	if entry.Partitions <= maxExamples {
 		entry.Examples = append(entry.Examples, p.String())
 	}
 }

@@ -87,7 +87,8 @@ type part struct {
 func newPlanner(c *Cluster, s Settings, o Options) *planner {
 	pl := &planner{cluster: c, settings: s, options: o, byID: make(map[int32]*node, len(c.Nodes)), measured: true}
 	pl.out.Moves = []balance.Move{}
-	racks, openRacks := map[string]int{}, map[string]bool{}
+	racks := map[string]int{}
+	openRacks := map[string]bool{}
 	for i := range c.Nodes {
 		in := &c.Nodes[i]
 		if _, known := racks[in.Rack]; !known {
@@ -95,11 +96,13 @@ func newPlanner(c *Cluster, s Settings, o Options) *planner {
 		}
 		n := pl.addNode(in, racks[in.Rack])
 		if n.open {
-			pl.open, openRacks[in.Rack] = append(pl.open, n), true
+			pl.open = append(pl.open, n)
+			openRacks[in.Rack] = true
 			pl.measured = pl.measured && len(in.Dirs) > 0
 		}
 	}
-	pl.rackCount, pl.openRacks = len(racks), len(openRacks)
+	pl.rackCount = len(racks)
+	pl.openRacks = len(openRacks)
 	pl.addTopics()
 	pl.held = pl.unrest()
 	pl.out.Held = pl.held != ""
@@ -116,7 +119,8 @@ func (pl *planner) addNode(in *Node, rack int) *node {
 			n.dirs = append(n.dirs, &dir{Dir: &in.Dirs[i], node: n, forecast: pl.settings.DiskForecast.Seconds()})
 		}
 	}
-	pl.nodes, pl.byID[in.ID] = append(pl.nodes, n), n
+	pl.nodes = append(pl.nodes, n)
+	pl.byID[in.ID] = n
 	return n
 }
 
@@ -125,7 +129,8 @@ func (pl *planner) survey() (partitions, replicas int, traffic float64) {
 	for i := range pl.cluster.Topics {
 		for j := range pl.cluster.Topics[i].Partitions {
 			p := &pl.cluster.Topics[i].Partitions[j]
-			partitions, replicas = partitions+1, replicas+len(p.Replicas)
+			partitions = partitions + 1
+			replicas = replicas + len(p.Replicas)
 			traffic += p.InBytesPerSec + p.OutBytesPerSec
 			for _, id := range p.Replicas {
 				if pl.byID[id] == nil {
@@ -141,7 +146,8 @@ func (pl *planner) survey() (partitions, replicas int, traffic float64) {
 func (pl *planner) addTopics() {
 	partitions, replicas, traffic := pl.survey()
 	idle := idleBelow * traffic / float64(max(partitions, 1))
-	pl.topics, pl.parts = make([]topic, len(pl.cluster.Topics)), make([]part, 0, partitions)
+	pl.topics = make([]topic, len(pl.cluster.Topics))
+	pl.parts = make([]part, 0, partitions)
 	lists := make([]*node, 0, replicas)
 	for i := range pl.topics {
 		t := &pl.topics[i]
@@ -151,7 +157,8 @@ func (pl *planner) addTopics() {
 		}
 		first := len(pl.parts)
 		for j := range t.Partitions {
-			in, start := &t.Partitions[j], len(lists)
+			in := &t.Partitions[j]
+			start := len(lists)
 			for _, id := range balance.Settled(in.Replicas, in.Removing) {
 				lists = append(lists, pl.byID[id])
 			}
@@ -160,7 +167,8 @@ func (pl *planner) addTopics() {
 			}
 			at := slices.Clip(lists[start:])
 			p := part{Partition: in, topic: t, index: int32(j), at: at, base: at, resting: in.Resting || in.Mark != nil}
-			if p.traffic = in.InBytesPerSec + in.OutBytesPerSec; p.traffic < idle {
+			p.traffic = in.InBytesPerSec + in.OutBytesPerSec
+			if p.traffic < idle {
 				p.traffic = 0
 			}
 			pl.parts = append(pl.parts, p)
@@ -234,11 +242,13 @@ func (pl *planner) move(p *part, to []*node, goal balance.Goal, urgency balance.
 // emit adds the move from the partition's base to the plan.
 func (pl *planner) emit(p *part, to []*node, goal balance.Goal, urgency balance.Urgency, reason string) *balance.Move {
 	m := balance.Move{Topic: p.topic.Name, Partition: p.index, From: ids(p.base), To: ids(to), Goal: goal, Urgency: urgency, Reason: reason}
-	m.Waits, m.Measure = pl.waits, int(MeasureCount)
+	m.Waits = pl.waits
+	m.Measure = int(MeasureCount)
 	if _, copies := m.Target(); copies {
 		m.Bytes = p.CopyBytes()
 	}
-	p.base, p.planned = to, true
+	p.base = to
+	p.planned = true
 	pl.out.Moves = append(pl.out.Moves, m)
 	return &pl.out.Moves[len(pl.out.Moves)-1]
 }

@@ -20,16 +20,19 @@ func Try(c *Cluster, s Settings, o Options, p balance.Preview) (d Decision, refu
 	if err != nil {
 		return d, nil, err
 	}
-	if o.Settled = true; p.Pause != nil {
+	o.Settled = true
+	if p.Pause != nil {
 		o.Paused = *p.Pause
 	}
 	if s.Mode == balance.Off {
-		if s.Mode = balance.Advise; p.NeedsMoves() {
+		s.Mode = balance.Advise
+		if p.NeedsMoves() {
 			refusal = errcode.PolicyViolation.Errorf("balancer.mode is off; set it to advise, repair or full first")
 		}
 	}
 	pl := newPlanner(after, s, o)
-	if d = pl.decide(); refusal != nil {
+	d = pl.decide()
+	if refusal != nil {
 		return d, refusal, nil
 	}
 	drains := slices.ContainsFunc(p.Drain, func(id int32) bool {
@@ -47,7 +50,8 @@ func Propose(c *Cluster, p balance.Preview) (balance.Plan, error) {
 		return balance.Plan{}, err
 	}
 	pl := newPlanner(after, SettingsOf(configdef.NewNode(nil), balance.Advise), Options{Settled: true})
-	pl.held, pl.withoutAdvice = "", true
+	pl.held = ""
+	pl.withoutAdvice = true
 	plan := pl.decide().Plan
 	return plan, pl.refusal(&p.Change, len(p.Drain) > 0, true)
 }
@@ -96,9 +100,11 @@ func (c *Cluster) with(p balance.Preview) (*Cluster, error) {
 
 func (c *Cluster) markNodes(change *balance.Change) error {
 	for _, id := range slices.Concat(change.Drain, change.Undrain) {
-		i, drain := c.indexOf(id), slices.Contains(change.Drain, id)
+		i := c.indexOf(id)
+		drain := slices.Contains(change.Drain, id)
 		if i < 0 && drain && c.hasReplicasOn(id) {
-			i, c.Nodes = len(c.Nodes), append(c.Nodes, Node{ID: id, Down: true, Unregistered: true})
+			i = len(c.Nodes)
+			c.Nodes = append(c.Nodes, Node{ID: id, Down: true, Unregistered: true})
 		}
 		if i < 0 && change.By == "" {
 			return errcode.BrokerIdNotRegistered.Errorf("there is no node %d", id)
@@ -109,9 +115,13 @@ func (c *Cluster) markNodes(change *balance.Change) error {
 		switch n := &c.Nodes[i]; {
 		case !change.Overrides(n.LeavingBy, n.Leaving):
 		case drain:
-			n.Leaving, n.LeavingBy, n.Filling = true, change.By, false
+			n.Leaving = true
+			n.LeavingBy = change.By
+			n.Filling = false
 		case n.Leaving:
-			n.Leaving, n.LeavingBy, n.Filling = false, "", true
+			n.Leaving = false
+			n.LeavingBy = ""
+			n.Filling = true
 		}
 	}
 	return nil
@@ -177,7 +187,8 @@ func (c *Cluster) changeTopics(change *balance.Change) error {
 			t.Partitions = slices.Clone(t.Partitions)
 			for j := range t.Partitions {
 				p := &t.Partitions[j]
-				p.Manual, p.Resting = p.Manual && !release, p.Resting && !asks
+				p.Manual = p.Manual && !release
+				p.Resting = p.Resting && !asks
 			}
 		}
 	}

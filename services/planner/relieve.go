@@ -91,7 +91,8 @@ func (pl *planner) moveOff(p *part, d *dir, urgency balance.Urgency, reason stri
 		d.leave(p, 1)
 		to.arrive(p, 1)
 		m := pl.emit(p, p.at, balance.Disk, urgency, reason)
-		m.Dir, m.Bytes = &balance.DirMove{Node: from.ID, ID: to.ID.String(), Path: to.Path}, p.SizeBytes
+		m.Dir = &balance.DirMove{Node: from.ID, ID: to.ID.String(), Path: to.Path}
+		m.Bytes = p.SizeBytes
 		return
 	}
 	to := pl.bestTarget(p, from, func(n *node) bool {

@@ -57,7 +57,8 @@ func (pl *planner) mayTouch(p *part, goal balance.Goal) bool {
 }
 
 func (pl *planner) rebuild() {
-	outage, renewals := pl.outage(), pl.renewals()
+	outage := pl.outage()
+	renewals := pl.renewals()
 	for _, p := range pl.needing((*part).isLost) {
 		if !pl.mayTouch(p, balance.Rebuild) {
 			continue
@@ -76,7 +77,8 @@ func (pl *planner) rebuild() {
 			case renewals >= renewalsPerSlot*pl.settings.MaxMovesPerNode:
 				pl.obstacles.add(balance.Rebuild, balance.Waiting, p, "replicas of a failed log directory are rebuilt on their own node a few at a time")
 			default:
-				renewals, p.renewing = renewals+1, true
+				renewals = renewals + 1
+				p.renewing = true
 				pl.move(p, p.succeeded(without(p.at, n)), balance.Rebuild, balance.Normal,
 					fmt.Sprintf("a log directory of node %d has failed; its replica is removed, and then added in another directory", n.ID))
 			}
@@ -204,7 +206,8 @@ type candidate struct {
 func (pl *planner) bestTarget(p *part, from *node, allowed func(*node) bool) *node {
 	var replicas, bytes float64
 	for _, n := range pl.open {
-		replicas, bytes = replicas+n.load[AllReplicas], bytes+n.load[Bytes]
+		replicas = replicas + n.load[AllReplicas]
+		bytes = bytes + n.load[Bytes]
 	}
 	var best candidate
 	for _, n := range pl.open {
@@ -216,8 +219,11 @@ func (pl *planner) bestTarget(p *part, from *node, allowed func(*node) bool) *no
 			continue
 		}
 		c.keepsRacks = from == nil || keepsRacks(p.at, from, n)
-		c.avoided, c.intended, c.easily = slices.Contains(p.Avoid, n.ID), slices.Contains(p.Intended, n.ID), pl.fitsEasily(p, from, n)
-		c.ofTopic, c.burden = p.topic.countOn(TopicReplicas, n), n.load[AllReplicas]/max(replicas, 1)+n.load[Bytes]/max(bytes, pl.noise(Bytes), 1)
+		c.avoided = slices.Contains(p.Avoid, n.ID)
+		c.intended = slices.Contains(p.Intended, n.ID)
+		c.easily = pl.fitsEasily(p, from, n)
+		c.ofTopic = p.topic.countOn(TopicReplicas, n)
+		c.burden = n.load[AllReplicas]/max(replicas, 1) + n.load[Bytes]/max(bytes, pl.noise(Bytes), 1)
 		if best.node == nil || cmp.Or(
 			preferTrue(c.newRack, best.newRack), preferTrue(c.keepsRacks, best.keepsRacks),
 			preferTrue(!c.avoided, !best.avoided), preferTrue(c.intended, best.intended),
@@ -293,7 +299,8 @@ func (pl *planner) reachReplicas() {
 		if target == 0 || len(p.at) == target || p.renewing || !pl.mayTouch(p, balance.Replicas) {
 			continue
 		}
-		if pl.shrink(p); len(p.at) > target {
+		pl.shrink(p)
+		if len(p.at) > target {
 			pl.obstacles.add(balance.Replicas, balance.Waiting, p, "replicas that would stay are not in sync")
 		}
 		for len(p.at) < target {
@@ -302,9 +309,11 @@ func (pl *planner) reachReplicas() {
 				pl.explain(p, balance.Replicas, "more replicas of topic "+p.topic.Name, func(*node) bool { return true })
 				break
 			}
-			goal, reason := balance.Replicas, p.topic.targetReason()
+			goal := balance.Replicas
+			reason := p.topic.targetReason()
 			if p.topic.Rebuilding {
-				goal, reason = balance.Rebuild, "it has lost a replica with a failed log directory"
+				goal = balance.Rebuild
+				reason = "it has lost a replica with a failed log directory"
 			}
 			pl.move(p, append(slices.Clone(p.at), to), goal, balance.Normal, reason)
 		}
@@ -317,7 +326,8 @@ func (t *topic) targetReason() string {
 
 // shrink removes the replicas beyond the topic's target, if those that stay are in sync.
 func (pl *planner) shrink(p *part) {
-	target, list := p.topic.TargetReplicas, p.at
+	target := p.topic.TargetReplicas
+	list := p.at
 	if target == 0 || len(list) <= target {
 		return
 	}

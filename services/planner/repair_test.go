@@ -16,7 +16,8 @@ func TestALeavingOrDeadNodeIsEmptiedWithinItsRack(t *testing.T) {
 	forSeeds(t, 40, func(t *testing.T, random *rand.Rand) {
 		c := clusterOf("a", "b", "c", "a", "b", "c", "a", "b", "c")
 		c.addTopics(random, 4, 3)
-		id, goal := int32(1+random.IntN(9)), balance.Drain
+		id := int32(1 + random.IntN(9))
+		goal := balance.Drain
 		if random.IntN(2) == 0 {
 			c.node(id).Leaving = true
 		} else {
@@ -213,7 +214,9 @@ func TestAFullDirectoryIsRelieved(t *testing.T) {
 		c := clusterOf("", "")
 		c.assign("t", slices.Repeat([][]int32{{1}}, 17)...)
 		for p := range c.partitions {
-			p.SizeBytes, p.Dirs, p.Manual = tib/2, []uuid.UUID{c.Nodes[0].Dirs[0].ID}, true
+			p.SizeBytes = tib / 2
+			p.Dirs = []uuid.UUID{c.Nodes[0].Dirs[0].ID}
+			p.Manual = true
 			c.node(1).use(p.SizeBytes)
 		}
 		return c
@@ -244,7 +247,9 @@ func TestAFullDirectoryIsRelieved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := build()
 			test.prepare(c)
-			d, within, away := Decide(c, settings(balance.Repair), Options{}), 0, 0
+			d := Decide(c, settings(balance.Repair), Options{})
+			within := 0
+			away := 0
 			for _, m := range d.Moves {
 				if m.Dir != nil {
 					within++

@@ -41,7 +41,8 @@ func (e *evening) search(m Measure, t *topic, closely bool) (changed bool) {
 		most := epsilon
 		for _, n := range e.open {
 			if cost := s.levels[n.index].cost(0); cost > most && !stuck[n.index] {
-				worst, most = n, cost
+				worst = n
+				most = cost
 			}
 		}
 		if worst == nil {
@@ -50,7 +51,8 @@ func (e *evening) search(m Measure, t *topic, closely bool) (changed bool) {
 		best := s.bestStep(worst)
 		if best.out == nil {
 			relayed := s.relay(worst)
-			stuck[worst.index], changed = !relayed, changed || relayed
+			stuck[worst.index] = !relayed
+			changed = changed || relayed
 			e.leadersStuck = e.leadersStuck || !relayed && m.ofLeaders() && m.isCount()
 			continue
 		}
@@ -85,7 +87,8 @@ func (s *searching) take(p *part, from, to *node) {
 }
 
 func (s *searching) measure(n *node) {
-	if s.levels[n.index] = s.level(s.m, s.t, n); s.closely {
+	s.levels[n.index] = s.level(s.m, s.t, n)
+	if s.closely {
 		s.levels[n.index] = s.levels[n.index].within(closelyAt, s.noise(s.m))
 	}
 }
@@ -97,9 +100,11 @@ func (s *searching) relay(n *node) bool {
 		return false
 	}
 	for _, other := range s.open {
-		from, to := n, other
+		from := n
+		to := other
 		if l := s.levels[n.index]; l.load < l.share {
-			from, to = other, n
+			from = other
+			to = n
 		}
 		if other == n || gain(&s.levels[from.index], &s.levels[to.index], 1) <= epsilon {
 			continue
@@ -133,9 +138,11 @@ func (s *searching) bestStep(n *node) (best step) {
 		if partner == nil {
 			break
 		}
-		from, to := n, partner
+		from := n
+		to := partner
 		if !gives {
-			from, to = partner, n
+			from = partner
+			to = n
 		}
 		var next step
 		if s.m.isCount() {
@@ -151,7 +158,8 @@ func (s *searching) bestStep(n *node) (best step) {
 		if best.out == nil || next.score > best.score {
 			best = next
 		}
-		if found++; found == weightPartners || s.m.isCount() {
+		found++
+		if found == weightPartners || s.m.isCount() {
 			break
 		}
 	}
@@ -178,7 +186,8 @@ func (s *searching) excludeStrangers(n *node) {
 	s.work[s.m] -= size
 	for _, other := range s.open {
 		if !known[other.index] || other == n {
-			*s.pair(n, other), *s.pair(other, n) = s.searches, s.searches
+			*s.pair(n, other) = s.searches
+			*s.pair(other, n) = s.searches
 		}
 	}
 }
@@ -201,14 +210,18 @@ func (s *searching) item(n *node, i int) *part {
 // nextPartner returns the untried node that is furthest from its share in the other direction, or nil. Among equals it prefers the
 // same rack, between whose nodes a copy is cheaper.
 func (s *searching) nextPartner(n *node, gives bool) (best *node) {
-	own, bestGap := &s.levels[n.index], 0.0
+	own := &s.levels[n.index]
+	bestGap := 0.0
 	copies := !s.m.ofLeaders()
-	sameRackOnly, fillingOnly := copies && (s.rigid || s.t != nil && s.t.fractions.rigid), copies && s.filling && !n.Filling
+	sameRackOnly := copies && (s.rigid || s.t != nil && s.t.fractions.rigid)
+	fillingOnly := copies && s.filling && !n.Filling
 	for _, other := range s.open {
 		if other == n || s.tried[other.index] || sameRackOnly && other.rack != n.rack || fillingOnly && !other.Filling {
 			continue
 		}
-		from, to, pair := own, &s.levels[other.index], s.pair(n, other)
+		from := own
+		to := &s.levels[other.index]
+		pair := s.pair(n, other)
 		if !gives {
 			from, to, pair = to, from, s.pair(other, n)
 		}
@@ -220,10 +233,12 @@ func (s *searching) nextPartner(n *node, gives bool) (best *node) {
 			gap *= 1 + epsilon
 		}
 		if gap > bestGap && (s.m.isCount() && gain(from, to, 1) > epsilon || !s.m.isCount() && gap > (own.high-own.share)/4) {
-			best, bestGap = other, gap
+			best = other
+			bestGap = gap
 		}
 	}
-	if s.work[s.m] -= len(s.open) / 8; best != nil {
+	s.work[s.m] -= len(s.open) / 8
+	if best != nil {
 		s.tried[best.index] = true
 	}
 	return best
@@ -236,7 +251,8 @@ func (s *searching) countStep(from, to *node) (best step) {
 	var bestRank [3]float64
 	for seen, found := 0, 0; seen < size && found < countCandidates && (found == 0 || seen < enoughSeen); seen++ {
 		s.work[s.m]--
-		if *cursor++; *cursor >= size {
+		*cursor++
+		if *cursor >= size {
 			*cursor = 0
 		}
 		p := s.item(from, *cursor)
@@ -247,12 +263,14 @@ func (s *searching) countStep(from, to *node) (best step) {
 		found++
 		rank := [3]float64{s.price(p, from, to), 0, math.Abs(float64(p.SizeBytes) - p.topic.meanBytes)}
 		if !s.m.ofLeaders() {
-			if rank[0] = float64(cmp.Compare(rank[0], 0)); p.at[0] == from {
+			rank[0] = float64(cmp.Compare(rank[0], 0))
+			if p.at[0] == from {
 				rank[1] = 1
 			}
 		}
 		if best.out == nil || slices.Compare(rank[:], bestRank[:]) < 0 {
-			best, bestRank = next, rank
+			best = next
+			bestRank = rank
 		}
 	}
 	return best
@@ -260,7 +278,8 @@ func (s *searching) countStep(from, to *node) (best step) {
 
 // weightStep returns the step or exchange between two nodes with the most gain for its price.
 func (s *searching) weightStep(from, to *node) (best step) {
-	source, target := &s.levels[from.index], &s.levels[to.index]
+	source := &s.levels[from.index]
+	target := &s.levels[to.index]
 	gap := (source.load - source.share) - (target.load - target.share)
 	outs := s.candidates(from, to)
 	outs = slices.DeleteFunc(outs, func(c weighed) bool { return c.weight <= 0 })
@@ -349,7 +368,8 @@ func (s *searching) harmsNothing(st *step) bool {
 		if s.m.ofLeaders() && !m.ofLeaders() || !m.isCount() && !s.measured {
 			continue
 		}
-		out, back := carried(m, st.out, st.from), carried(m, st.back, st.to)
+		out := carried(m, st.out, st.from)
+		back := carried(m, st.back, st.to)
 		if m.perTopic() && st.back != nil && st.back.topic != st.out.topic {
 			if s.harms(m, st.out.topic, st, out) || s.harms(m, st.back.topic, st, -back) {
 				return false
@@ -366,10 +386,12 @@ func (s *searching) harms(m Measure, t *topic, st *step, amount float64) bool {
 		return false
 	}
 	s.work[s.m] -= 4
-	from, to := s.level(m, t, st.from), s.level(m, t, st.to)
+	from := s.level(m, t, st.from)
+	to := s.level(m, t, st.to)
 	if m == LeaderTraffic && !s.m.ofLeaders() {
 		// A replica may take its leadership along unless that makes a skew. The steps for leaders come later, and mend the rest.
-		from, to = from.within(startAt, s.noise(m)), to.within(startAt, s.noise(m))
+		from = from.within(startAt, s.noise(m))
+		to = to.within(startAt, s.noise(m))
 	}
 	return gain(&from, &to, amount) < -epsilon
 }

@@ -73,7 +73,8 @@ func (a *AvroSchema) add(cache *avro.SchemaCache, text string, stored bool) erro
 	if stored {
 		names = nil
 	}
-	if a.Codec, err = cache.Parse(marshal(tree), avro.WithLaxNames(names)); err != nil {
+	a.Codec, err = cache.Parse(marshal(tree), avro.WithLaxNames(names))
+	if err != nil {
 		return err
 	}
 	a.Root = a.Codec.Root()
@@ -229,7 +230,8 @@ func relativeName(tree map[string]any, outer string) string {
 	} else if given, ok := tree["namespace"].(string); ok {
 		own = given + "."
 	}
-	tree["name"], tree["namespace"] = name[len(namespaceOf(name)):], strings.TrimSuffix(own, ".")
+	tree["name"] = name[len(namespaceOf(name)):]
+	tree["namespace"] = strings.TrimSuffix(own, ".")
 	own = strings.TrimPrefix(own, ".")
 	if own == outer {
 		delete(tree, "namespace")

@@ -66,7 +66,8 @@ func (c *avroChecker) value(n *avro.SchemaNode, depth int) (err *FieldError) {
 	if c.steps < 0 || depth > MaxJSONNesting {
 		return misfit("the value is nested too deeply, or has too many empty parts")
 	}
-	switch n = c.Resolve(n); n.Type {
+	n = c.Resolve(n)
+	switch n.Type {
 	case "boolean":
 		if len(c.rest) > 0 && c.rest[0] > 1 {
 			return misfit("the boolean is %d, expected 0 or 1", c.rest[0])

@@ -22,7 +22,8 @@ var avroPromotions = map[string][]string{
 }
 
 func (c avroComparison) types(r, w *avro.SchemaNode) []Difference {
-	r, w = c.reader.Resolve(r), c.writer.Resolve(w)
+	r = c.reader.Resolve(r)
+	w = c.writer.Resolve(w)
 	return c.once(r, w, func() (found []Difference) {
 		switch {
 		case w.Type == "union":
@@ -67,7 +68,8 @@ func without(items, others []string) []string {
 
 // sameAvroName ignores namespaces, but for aliases.
 func sameAvroName(r, w *avro.SchemaNode) bool {
-	own, other := AvroName(r), AvroName(w)
+	own := AvroName(r)
+	other := AvroName(w)
 	return own[len(namespaceOf(own)):] == other[len(namespaceOf(other)):] ||
 		slices.ContainsFunc(r.Aliases, func(alias string) bool { return alias == other || namespaceOf(own)+alias == other })
 }

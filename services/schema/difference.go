@@ -87,11 +87,13 @@ func (c *comparison) exhausted() bool {
 }
 
 func (c *comparison) once(reader, writer any, compare func() []Difference) []Difference {
-	pair, from := [2]any{reader, writer}, len(c.passed)
+	pair := [2]any{reader, writer}
+	from := len(c.passed)
 	if found, ok := c.known[pair]; ok || c.exhausted() {
 		return found
 	}
-	c.known[pair], c.passed = nil, append(c.passed, pair)
+	c.known[pair] = nil
+	c.passed = append(c.passed, pair)
 	c.depth++
 	found := compare()
 	c.depth--
@@ -100,7 +102,8 @@ func (c *comparison) once(reader, writer any, compare func() []Difference) []Dif
 			delete(c.known, doubtful)
 		}
 		found = slices.Clip(found[:min(len(found), maxDifferences)])
-		c.known[pair], c.passed = found, c.passed[:from]
+		c.known[pair] = found
+		c.passed = c.passed[:from]
 	}
 	return found
 }

@@ -43,9 +43,11 @@ func Unframe(data, header []byte) (id ID, payload []byte, err error) {
 	}
 	switch {
 	case len(b) >= 5 && b[0] == 0 && int32(binary.BigEndian.Uint32(b[1:])) > 0:
-		id.Number, payload = int32(binary.BigEndian.Uint32(b[1:])), b[5:]
+		id.Number = int32(binary.BigEndian.Uint32(b[1:]))
+		payload = b[5:]
 	case len(b) >= 17 && b[0] == 1:
-		id.GUID, payload = fmt.Sprintf("%x-%x-%x-%x-%x", b[1:5], b[5:7], b[7:9], b[9:11], b[11:17]), b[17:]
+		id.GUID = fmt.Sprintf("%x-%x-%x-%x-%x", b[1:5], b[5:7], b[7:9], b[9:11], b[11:17])
+		payload = b[17:]
 	default:
 		return ID{}, nil, ErrUnframed
 	}

@@ -35,7 +35,9 @@ func measureJSON(text []byte) (values, schemas, levels int, _ error) {
 			values++
 		case c == '{' || c == '[':
 			depth++
-			values, schemas, levels = values+1, schemas+1, max(levels, depth)
+			values = values + 1
+			schemas = schemas + 1
+			levels = max(levels, depth)
 		case c == '}' || c == ']':
 			depth--
 		case c == 't' || c == 'f':

@@ -208,7 +208,8 @@ func (t term) String() string {
 }
 
 func (c *comparison) keywords(read, written term) (found []Difference) {
-	r, w := read.keywords, written.keywords
+	r := read.keywords
+	w := written.keywords
 	for _, kind := range written.types {
 		switch {
 		case kind == "number" && !slices.Contains(read.types, kind) && slices.Contains(read.types, "integer"):
@@ -292,7 +293,8 @@ func pattern(r, w jsonschema.Regexp) []Difference {
 
 // member compares a property or an item of a tuple. Where a side does not declare it, its schema is that for all others.
 func (c *comparison) member(kind, name string, r, w *jsonschema.Schema, inReader, inWriter bool) []Difference {
-	found, word := c.jsonSchemas(r, w), strings.ToLower(kind)
+	found := c.jsonSchemas(r, w)
+	word := strings.ToLower(kind)
 	switch {
 	case len(found) == 0:
 	case !inWriter && inReader && len(c.terms(w, map[*jsonschema.Schema]bool{})) == 0:
@@ -354,7 +356,8 @@ func (c *comparison) properties(r, w *jsonschema.Schema) (found []Difference) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		matches := func(p jsonschema.Regexp) bool { return p.MatchString(name) }
-		read, written := r.Properties[name], w.Properties[name]
+		read := r.Properties[name]
+		written := w.Properties[name]
 		found = append(found, c.member("PROPERTY", name, cmp.Or(read, undeclared(r, matches)), cmp.Or(written, undeclared(w, matches)),
 			read != nil, written != nil)...)
 	}
@@ -386,7 +389,8 @@ func dependencies(s *jsonschema.Schema) map[string]any {
 }
 
 func (c *comparison) dependencies(r, w *jsonschema.Schema) (found []Difference) {
-	read, written := dependencies(r), dependencies(w)
+	read := dependencies(r)
+	written := dependencies(w)
 	for _, name := range slices.Sorted(maps.Keys(read)) {
 		names, _ := read[name].([]string)
 		others, _ := written[name].([]string)

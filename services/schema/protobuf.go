@@ -135,7 +135,8 @@ func checkMessage(message protoreflect.MessageDescriptor, b []byte, depth int) *
 	if depth > MaxNesting {
 		return misfit("messages are nested more than %d deep", MaxNesting)
 	}
-	required, seen := message.RequiredNumbers(), map[protowire.Number]bool{}
+	required := message.RequiredNumbers()
+	seen := map[protowire.Number]bool{}
 	for len(b) > 0 {
 		number, wire, size := protowire.ConsumeField(b)
 		if size < 0 || !number.IsValid() {

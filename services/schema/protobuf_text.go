@@ -226,7 +226,8 @@ func (p protoPrinter) name(user protoreflect.FullName, used protoreflect.Descrip
 }
 
 func (p protoPrinter) field(f protoreflect.FieldDescriptor) string {
-	label, options := "", p.options(f)
+	label := ""
+	options := p.options(f)
 	if f.IsList() || f.IsMap() && !p.isImplied(f.Message()) || f.HasOptionalKeyword() ||
 		f.Syntax() == protoreflect.Proto2 && !f.IsMap() && oneofOf(f) == nil {
 		label = f.Cardinality().String() + " "

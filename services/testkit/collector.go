@@ -78,10 +78,12 @@ func (c *Collector) Await(t testing.TB, prefix string, attributes ...string) (ne
 		defer c.mu.Unlock()
 		names := map[string]bool{}
 		for _, item := range c.items {
-			if names[item.Name] = true; !strings.HasPrefix(item.Name, prefix) {
+			names[item.Name] = true
+			if !strings.HasPrefix(item.Name, prefix) {
 				continue
 			}
-			if nearest = item; item.has(attributes) {
+			nearest = item
+			if item.has(attributes) {
 				return true, nil
 			}
 		}
@@ -127,7 +129,8 @@ func decodeSpans(body []byte) (items []Item, _ error) {
 					Attributes: withAttributes(parent.Attributes, slices.Concat(resource.GetResource().GetAttributes(), s.Attributes)),
 					Duration:   time.Duration(s.EndTimeUnixNano - s.StartTimeUnixNano),
 				}
-				byID[string(s.TraceId)+string(s.SpanId)], items = item, append(items, item)
+				byID[string(s.TraceId)+string(s.SpanId)] = item
+				items = append(items, item)
 			}
 		}
 	}

@@ -47,11 +47,20 @@ func ReplayCommands(t *testing.T, bootstrap string) *Shell {
 
 	client(kgo.ConsumeTopics("ledger"), kgo.ConsumerGroup("live-classic"), kgo.InstanceID("app-1"), kgo.DisableAutoCommit())
 	client(kgo.ConsumeTopics("ledger"), kgo.ShareGroup("live-share"))
-	consumer, streams := kmsg.NewPtrConsumerGroupHeartbeatRequest(), kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	consumer.Group, consumer.MemberID, consumer.RebalanceTimeoutMillis = "live-consumer", "m1", 60_000
-	consumer.SubscribedTopicNames, consumer.Topics = []string{"ledger"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	streams.Group, streams.MemberID, streams.RebalanceTimeoutMillis, streams.ProcessID = "live-streams", "m1", 60_000, new("p1")
-	streams.ActiveTasks, streams.StandbyTasks, streams.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+	consumer := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	streams := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	consumer.Group = "live-consumer"
+	consumer.MemberID = "m1"
+	consumer.RebalanceTimeoutMillis = 60_000
+	consumer.SubscribedTopicNames = []string{"ledger"}
+	consumer.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	streams.Group = "live-streams"
+	streams.MemberID = "m1"
+	streams.RebalanceTimeoutMillis = 60_000
+	streams.ProcessID = new("p1")
+	streams.ActiveTasks = []kmsg.TaskIDs{}
+	streams.StandbyTasks = []kmsg.TaskIDs{}
+	streams.WarmupTasks = []kmsg.TaskIDs{}
 	streams.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"ledger"}}},
 	}

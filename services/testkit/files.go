@@ -103,13 +103,15 @@ func (p *Playground) RestartFromExample(name string) (undo func()) {
 
 // JoinFromExample starts another coordinator or tiering instance like the named one, with an ExampleFile. The result stops it.
 func (p *Playground) JoinFromExample(like string) (stop func()) {
-	process, admin := p.Process(like), FreeAddress(p.t)
+	process := p.Process(like)
+	admin := FreeAddress(p.t)
 	path, _, example := p.exampleFor(process)
 	Must(p.t, os.WriteFile(path+".example", example, 0o600))
 	cmd := exec.CommandContext(p.t.Context(), Binary(p.t), process.Service, "--config", path+".example",
 		"--set", "node.id=9999", "--set", "grpc.listeners="+FreeAddress(p.t), "--set", "admin.listeners="+admin)
 	var log logBuffer
-	cmd.Dir, cmd.Stderr = p.t.TempDir(), &log
+	cmd.Dir = p.t.TempDir()
+	cmd.Stderr = &log
 	Must(p.t, cmd.Start())
 	wait.Until(p.t, "the added "+process.Service, func() error {
 		if _, err := get("http://"+admin+"/readyz", time.Second); err != nil {

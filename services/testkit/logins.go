@@ -28,12 +28,14 @@ type Logins struct {
 
 // NewLogins writes the certificates, keys and users.
 func NewLogins(t testing.TB) *Logins {
-	ca, dir := pki.New(t), t.TempDir()
+	ca := pki.New(t)
+	dir := t.TempDir()
 	l := &Logins{
 		CA: ca, Server: ca.Issue("server"), Client: ca.Issue(User),
 		Open: FreeAddress(t), MutualTLS: FreeAddress(t), SASL: FreeAddress(t), Controller: FreeAddress(t),
 	}
-	jwks, users := filepath.Join(dir, "jwks.json"), filepath.Join(dir, "users")
+	jwks := filepath.Join(dir, "jwks.json")
+	users := filepath.Join(dir, "users")
 	pki.Write(t, jwks, ca.JWKS())
 	pki.Write(t, users, fmt.Appendf(nil, "SCRAM-SHA-256=[name=%s,password=%s]\nSCRAM-SHA-512=[name=%[1]s,password=%[2]s]", User, Password))
 	l.Properties = map[string]string{

@@ -73,7 +73,8 @@ func reportLogFiles(t testing.TB, dir, keepIn string) {
 	for _, path := range paths {
 		name := filepath.Base(filepath.Dir(path))
 		data, readErr := os.ReadFile(path)
-		if err = errors.Join(err, readErr); keepIn == "" {
+		err = errors.Join(err, readErr)
+		if keepIn == "" {
 			t.Logf("log %s:\n%s", name, lastLines(data))
 		} else {
 			err = errors.Join(err, os.WriteFile(filepath.Join(keepIn, name+".log"), data, 0o644))

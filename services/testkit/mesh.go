@@ -77,18 +77,23 @@ func (m *Mesh) listen(t testing.TB, target string) string {
 	upstream := &http.Transport{Protocols: &http2}
 	quiet := log.New(io.Discard, "", 0)
 	proxy := &httputil.ReverseProxy{
-		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", target },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme = "http"
+			r.Out.URL.Host = target
+		},
 		Transport: upstream, FlushInterval: -1, ErrorLog: quiet,
 		ModifyResponse: func(r *http.Response) error {
 			body := droppingBody{r.Body, new(atomic.Bool)}
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			r.Body, m.streams[r.Request.URL.Path] = body, append(m.streams[r.Request.URL.Path], body.silent)
+			r.Body = body
+			m.streams[r.Request.URL.Path] = append(m.streams[r.Request.URL.Path], body.silent)
 			return nil
 		},
 	}
 	server := httptest.NewUnstartedServer(proxy)
-	server.Config.Protocols, server.Config.ErrorLog = &http2, quiet
+	server.Config.Protocols = &http2
+	server.Config.ErrorLog = quiet
 	server.Start()
 	t.Cleanup(func() {
 		_ = server.Config.Close() // Streams last as long as the processes, which end later.

@@ -109,7 +109,8 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	Must(t, p.cmd.Start())
 	t.Cleanup(func() { reportLogFiles(t, p.dir, o.KeepLogsIn) })
 	t.Cleanup(p.end)
-	if p.Bootstrap, err = ports.Announced(out); err != nil {
+	p.Bootstrap, err = ports.Announced(out)
+	if err != nil {
 		_ = p.cmd.Wait() // It fills stderr.
 		p.cmd = nil
 		t.Fatalf("playground: %v\n%s", err, stderr.String())

@@ -19,7 +19,8 @@ func StartShareGroupAt(t testing.TB, client *kgo.Client, group, topic string, of
 	var offsets kadm.Offsets
 	offsets.AddOffset(topic, 0, offset, -1)
 	results, err := adm.AlterShareGroupOffsets(t.Context(), group, offsets)
-	if err = errors.Join(err, results.Error()); err != nil {
+	err = errors.Join(err, results.Error())
+	if err != nil {
 		t.Fatalf("start share group %s at offset %d of %s: %v", group, offset, topic, err)
 	}
 }

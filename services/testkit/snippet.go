@@ -39,7 +39,8 @@ func (s Snippet) Run(t *testing.T) {
 		s.Dir = t.TempDir()
 	}
 	Must(t, os.WriteFile(filepath.Join(s.Dir, s.File), []byte(program), 0o644))
-	bin, temp := t.TempDir(), t.TempDir()
+	bin := t.TempDir()
+	temp := t.TempDir()
 	Must(t, os.Symlink(Binary(t), filepath.Join(bin, "chancery")))
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

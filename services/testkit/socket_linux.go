@@ -21,7 +21,8 @@ func inodeOf(local, remote net.Addr) (string, error) {
 	binary.NativeEndian.PutUint16(request[4:], unix.SOCK_DIAG_BY_FAMILY)
 	binary.NativeEndian.PutUint16(request[6:], unix.NLM_F_REQUEST)
 	body := request[unix.SizeofNlMsghdr:]
-	body[0], body[1] = unix.AF_INET, unix.IPPROTO_TCP
+	body[0] = unix.AF_INET
+	body[1] = unix.IPPROTO_TCP
 	for i, address := range []net.Addr{local, remote} {
 		if tcp, ok := address.(*net.TCPAddr); ok {
 			binary.BigEndian.PutUint16(body[8+2*i:], uint16(tcp.Port))

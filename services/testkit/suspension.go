@@ -31,7 +31,8 @@ type SuspendedCopier struct {
 // Run suspends the tenant, makes it read-only, resumes it, and demands one result for each job.
 func (c SuspendedCopier) Run(ctx context.Context, t testing.TB) {
 	const third = 100
-	input, output := c.Tenant+".jobs", c.Tenant+".results"
+	input := c.Tenant + ".jobs"
+	output := c.Tenant + ".results"
 	var jobs []*kgo.Record
 	for i := range 3 * third {
 		jobs = append(jobs, &kgo.Record{Topic: input, Value: []byte(strconv.Itoa(i))})
@@ -115,7 +116,8 @@ func pollExactly(ctx context.Context, t testing.TB, client *kgo.Client, n int) (
 		if ctx.Err() != nil {
 			t.Fatalf("got %d records, want %d; the last error was %v", len(records), n, last)
 		}
-		records, last = append(records, fetches.Records()...), fetches.Err()
+		records = append(records, fetches.Records()...)
+		last = fetches.Err()
 	}
 	return records
 }

@@ -53,7 +53,9 @@ func (s *Shell) run(line string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), transcriptTimeout)
 	defer cancel()
 	c := exec.CommandContext(ctx, "sh", "-c", line)
-	c.Dir, c.Env, c.WaitDelay = s.Dir, s.Env, time.Second
+	c.Dir = s.Dir
+	c.Env = s.Env
+	c.WaitDelay = time.Second
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
 	return c.CombinedOutput()
@@ -66,7 +68,8 @@ func (s *Shell) Replay(path string) {
 	s.t.Helper()
 	data, err := os.ReadFile(path)
 	Must(s.t, err)
-	update, spaces := os.Getenv("CHANCERY_UPDATE") != "", regexp.MustCompile(` +`)
+	update := os.Getenv("CHANCERY_UPDATE") != ""
+	spaces := regexp.MustCompile(` +`)
 	steps := regexp.MustCompile(`(?m)^[$~] .*\n(?:[^$~#\n].*\n|\n)*`)
 	updated := steps.ReplaceAllStringFunc(string(data), func(step string) string {
 		line, want, _ := strings.Cut(step, "\n")

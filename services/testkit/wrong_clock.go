@@ -73,7 +73,8 @@ func jumpsInTimeNow(code []byte) []int {
 }
 
 func (c WrongClock) instructions() []byte {
-	from, until := uint32(0), uint32(math.MaxUint32)
+	from := uint32(0)
+	until := uint32(math.MaxUint32)
 	if !c.From.IsZero() {
 		from = uint32(c.From.Unix())
 	}

@@ -124,7 +124,8 @@ func (n *Node) FlipBit(k kafka.TopicIDPartition, draw func(n int) int) (string, 
 	if err != nil || size == 0 {
 		return "", errors.Join(err, f.Close())
 	}
-	at, b := int64(draw(int(size))), []byte{0}
+	at := int64(draw(int(size)))
+	b := []byte{0}
 	_, readErr := f.ReadAt(b, at)
 	b[0] ^= 1 << draw(8)
 	_, writeErr := f.WriteAt(b, at)
@@ -144,7 +145,8 @@ func (n *Node) Scrub(k kafka.TopicIDPartition, all bool) (Damage, error) {
 		return Damage{}, nil
 	}
 	offsets := r.suspects
-	if r.suspects = nil; all {
+	r.suspects = nil
+	if all {
 		for _, s := range r.Log().Segments() {
 			offsets = append(offsets, s.BaseOffset)
 		}
@@ -183,7 +185,8 @@ func (n *Node) Repair(k kafka.TopicIDPartition, others []*Node) (bool, error) {
 	if _, noCopy := errors.AsType[*scrub.NoCopyError](err); noCopy {
 		return false, nil
 	}
-	if r.verdict = nil; errors.Is(err, log.ErrNoSegment) {
+	r.verdict = nil
+	if errors.Is(err, log.ErrNoSegment) {
 		return false, nil
 	}
 	return err == nil, err

@@ -208,7 +208,8 @@ func (n *Node) close(r *hosted, remove bool) {
 
 // open opens a replica's log where it is, or where it is to be made.
 func (n *Node) open(r reconcile.NewReplica) *hosted {
-	k, config := r.Key, n.withSmallSegments(*r.Config)
+	k := r.Key
+	config := n.withSmallSegments(*r.Config)
 	options := replica.Options{Key: k, Topic: r.Name.Topic, Config: config}
 	dir, isNew := n.place(r.Name, r.Dir)
 	if dir < 0 {
@@ -238,7 +239,8 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 		n.failDirectory(dir)
 		return &hosted{Replica: replica.New(n.env, options), key: k, dir: -1}
 	}
-	options.Log, options.HighWatermark = opened, checkpoint.HighWatermark
+	options.Log = opened
+	options.HighWatermark = checkpoint.HighWatermark
 	return &hosted{Replica: replica.New(n.env, options), key: k, dir: dir}
 }
 
@@ -250,7 +252,8 @@ func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, is
 			counts[r.dir]++
 		}
 	}
-	fewest, own := -1, -1
+	fewest := -1
+	own := -1
 	for i, d := range n.o.Directories {
 		if d.Failed {
 			continue

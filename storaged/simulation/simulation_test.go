@@ -178,8 +178,10 @@ func TestFollowerEndsInsideABatch(t *testing.T) {
 // of. When all that they tell of is cut off, the rest cannot be compared with what the leader has, and goes too.
 func TestDeletedRecordsThatAreBack(t *testing.T) {
 	const epoch = 3
-	image, disk := twoReplicas(t, epoch), newDisk(t)
-	leader, follower := newNode(t, 1, newDisk(t), image), newNode(t, 2, disk, image)
+	image := twoReplicas(t, epoch)
+	disk := newDisk(t)
+	leader := newNode(t, 1, newDisk(t), image)
+	follower := newNode(t, 2, disk, image)
 	for _, records := range []int{2, 3} {
 		appendTo(t, leader, records)
 		copyIn(epoch, leader, follower, nil)

@@ -272,7 +272,8 @@ func (n *Node) LogReports() (logs []heartbeat.Log) {
 
 // Misplaced returns the directory of a replica, and whether it differs from the controller's record.
 func (n *Node) Misplaced(k kafka.TopicIDPartition) (actual uuid.UUID, differs bool) {
-	r, reg := n.replicas[k], n.base.Partition(k.TopicID, k.Partition)
+	r := n.replicas[k]
+	reg := n.base.Partition(k.TopicID, k.Partition)
 	if reg == nil || !n.isOnline(r) {
 		return actual, false
 	}
@@ -309,7 +310,8 @@ func (n *Node) Stop() map[kafka.TopicIDPartition]Checkpoint {
 	for _, r := range n.sorted() {
 		n.close(r, false)
 		if c, ok := before[r.key]; ok && n.isOnline(r) {
-			c.RecoveryPoint, c.LogStart = r.Log().RecoveryPoint(), r.Log().LogStartOffset()
+			c.RecoveryPoint = r.Log().RecoveryPoint()
+			c.LogStart = r.Log().LogStartOffset()
 			before[r.key] = c
 		}
 	}

@@ -99,7 +99,8 @@ func (b *Balancer) Round(now time.Time, image *metadata.Image) (*rules.Balancing
 	out.WithoutHistory = b.withoutHistory()
 	out.Ended = r.ended(out.Start)
 	out.Clear = r.obsolete(&d)
-	b.intended, b.relieving = intents(image, d.Moves), d.Relieving
+	b.intended = intents(image, d.Moves)
+	b.relieving = d.Relieving
 	b.follow = d.Complete && len(b.intended)+len(b.running) > 0 && !r.postponed
 	r.watchSkew(&d)
 	return out, r.status(&d)
@@ -125,7 +126,8 @@ func (b *Balancer) Applied(now time.Time, image *metadata.Image, done *rules.Bal
 		delete(b.intended, step.Key)
 		if target, copies := step.Target(); copies {
 			p := b.partition(step.Key)
-			p.avoid, p.avoidUntil = append(p.avoid, target), now.Add(s.StallTimeout)
+			p.avoid = append(p.avoid, target)
+			p.avoidUntil = now.Add(s.StallTimeout)
 		}
 	}
 }
@@ -135,7 +137,8 @@ func IsDue(before, now *metadata.Image) bool {
 	if !slices.Equal(before.Brokers(), now.Brokers()) {
 		return true
 	}
-	stored, applying := len(now.Config(metadata.ResourceBalancer, balance.MovesResource)), 0
+	stored := len(now.Config(metadata.ResourceBalancer, balance.MovesResource))
+	applying := 0
 	for range metadata.BalancerMoves(now) {
 		applying++
 	}
@@ -160,7 +163,8 @@ func intents(image *metadata.Image, moves []balance.Move) map[kafka.TopicIDParti
 
 // starts chooses the moves that are next for their partitions, and for which their nodes have a slot.
 func (r *round) starts(moves []balance.Move) (steps []rules.Step) {
-	sending, receiving := map[int32]int{}, map[int32]int{}
+	sending := map[int32]int{}
+	receiving := map[int32]int{}
 	busy := map[kafka.TopicIDPartition]bool{}
 	for k, run := range r.running {
 		busy[k] = true
@@ -210,7 +214,8 @@ func (r *round) watchSkew(d *planner.Decision) {
 		switch {
 		case r.due.Has(m) && evening:
 		case r.due.Has(m) || !d.Skewed.Has(m):
-			*since, r.due = time.Time{}, r.due&^(1<<m)
+			*since = time.Time{}
+			r.due = r.due &^ (1 << m)
 		case since.IsZero():
 			*since = r.now
 		case r.now.Sub(*since) >= r.settings.ImbalanceDelay && r.settings.Mode == balance.Full && !r.options.Paused:

@@ -52,12 +52,14 @@ func TestANewNodeIsFilledThoughControllersFail(t *testing.T) {
 				w.createThree(3)
 				w.run(5 * time.Minute)
 				w.join("")
-				if w.run(time.Minute); len(w.started) > 0 {
+				w.run(time.Minute)
+				if len(w.started) > 0 {
 					t.Fatalf("moves started within a minute of the join: %+v", w.started)
 				}
 				for range 400 {
 					before := len(w.started)
-					if w.step(); failsOver && len(w.started) > before {
+					w.step()
+					if failsOver && len(w.started) > before {
 						w.failOver()
 					}
 				}
@@ -84,7 +86,8 @@ func TestADayOfLoad(t *testing.T) {
 				w.create("lopsided", -1, -1, 2*gib, 3*mib, slices.Repeat([][]int32{{1, 2}}, 15)...)
 				w.ask(balance.Change{ReleaseAll: true})
 				w.noise = noise
-				if w.run(10 * time.Minute); len(w.started) > 0 {
+				w.run(10 * time.Minute)
+				if len(w.started) > 0 {
 					t.Fatalf("moves started before the imbalance had lasted: %+v", w.started)
 				}
 				w.run(4 * time.Hour)
@@ -137,13 +140,15 @@ func TestRestartsAndAbsentRacksMoveNothing(t *testing.T) {
 		w.run(tick)
 	}
 	w.stop(2, 5)
-	if w.run(time.Hour); len(w.started) > 0 || w.status.Obstacles[0].Lack != balance.Outage {
+	w.run(time.Hour)
+	if len(w.started) > 0 || w.status.Obstacles[0].Lack != balance.Outage {
 		t.Fatalf("got the moves %+v and the obstacles %+v, want only an outage", w.started, w.status.Obstacles)
 	}
 	w.start(2)
 	w.start(5)
 	w.run(2 * time.Hour)
-	if w.wantRest(); w.held(7) != 20 {
+	w.wantRest()
+	if w.held(7) != 20 {
 		t.Errorf("afterwards the new node has %d replicas, want 20", w.held(7))
 	}
 }
@@ -153,11 +158,13 @@ func TestADeadNodeIsRebuiltAroundAndFilledWhenItReturns(t *testing.T) {
 	w.stop(4)
 	w.run(14 * time.Minute)
 	w.failOver()
-	if w.run(15 * time.Minute); len(w.started) > 0 {
+	w.run(15 * time.Minute)
+	if len(w.started) > 0 {
 		t.Fatalf("a new controller did not wait for its own 15 minutes: %+v", w.started)
 	}
 	w.run(time.Hour)
-	if w.wantRest("filling.4"); w.held(4) != 0 || w.held(1) != 60 || w.image().Broker(4) == nil {
+	w.wantRest("filling.4")
+	if w.held(4) != 0 || w.held(1) != 60 || w.image().Broker(4) == nil {
 		t.Fatalf("nodes 4 and 1 have %d and %d replicas, want 0 and 60, and node 4 still registered", w.held(4), w.held(1))
 	}
 	if now := w.status.Nodes[3].Now; now != (balance.Load{}) {
@@ -179,7 +186,8 @@ func TestReplicasOfAFailedDirectoryAreRebuilt(t *testing.T) {
 	w.run(2 * time.Minute)
 	w.beat(1, kmsg.BrokerHeartbeatRequest{OfflineLogDirs: [][16]byte{n.dirs[0]}})
 	w.run(5 * time.Minute)
-	if w.wantRest("manual"); !slices.Equal(w.partition("t", 0).Replicas, []int32{2, 3}) || w.started[0].Urgency != balance.High {
+	w.wantRest("manual")
+	if !slices.Equal(w.partition("t", 0).Replicas, []int32{2, 3}) || w.started[0].Urgency != balance.High {
 		t.Errorf("got %+v after %+v, want an urgent move to nodes 2 and 3", w.partition("t", 0), w.started)
 	}
 }
@@ -234,7 +242,8 @@ func TestALeavingNodeEmptiesAndIsUnregisteredOnceItHasStopped(t *testing.T) {
 		}
 	}
 	before := w.held(4)
-	if w.create("new", 12, 3, 0, 0); w.held(4) != before || w.reassign("new", 0, 4, 2, 3) != errcode.InvalidReplicaAssignment {
+	w.create("new", 12, 3, 0, 0)
+	if w.held(4) != before || w.reassign("new", 0, 4, 2, 3) != errcode.InvalidReplicaAssignment {
 		t.Error("a leaving node has got a new replica")
 	}
 	w.run(time.Hour)
@@ -242,12 +251,14 @@ func TestALeavingNodeEmptiesAndIsUnregisteredOnceItHasStopped(t *testing.T) {
 	w.step()
 	w.start(4)
 	w.run(time.Hour)
-	if w.wantRest("leaving.4"); w.held(4) > 0 {
+	w.wantRest("leaving.4")
+	if w.held(4) > 0 {
 		t.Fatalf("node 4 has %d replicas", w.held(4))
 	}
 	w.stop(4)
 	w.run(2 * time.Minute)
-	if w.wantRest(); w.image().Broker(4) != nil {
+	w.wantRest()
+	if w.image().Broker(4) != nil {
 		t.Error("node 4 is still registered")
 	}
 }
@@ -289,7 +300,8 @@ func TestMovesAreCancelled(t *testing.T) {
 			}
 			test.happen(w, target)
 			w.run(time.Hour)
-			got, p := "", w.partition("t", 0)
+			got := ""
+			p := w.partition("t", 0)
 			if len(w.cancelled) > 0 {
 				got = w.cancelled[0].Reason
 			}
@@ -311,16 +323,19 @@ func TestManualPlacementsLastUntilTheyAreReleased(t *testing.T) {
 	}
 	w.started = nil
 	w.run(3 * time.Hour)
-	if w.wantRest("manual"); len(w.started)+len(w.cancelled) > 0 || w.status.Manual["t"] != 4 || w.status.Obstacles[0].Lack != balance.Pinned {
+	w.wantRest("manual")
+	if len(w.started)+len(w.cancelled) > 0 || w.status.Manual["t"] != 4 || w.status.Obstacles[0].Lack != balance.Pinned {
 		t.Fatalf("got the moves %+v and the report %+v", w.started, w.status)
 	}
 	w.ask(balance.Change{Release: []string{"t"}, Pause: new(true)})
-	if w.run(time.Hour); len(w.started) > 0 || w.status.ShortOfRacks != 4 {
+	w.run(time.Hour)
+	if len(w.started) > 0 || w.status.ShortOfRacks != 4 {
 		t.Fatalf("while paused: %+v, %+v", w.started, w.status)
 	}
 	w.ask(balance.Change{Pause: new(false)})
 	w.run(time.Hour)
-	if w.wantRest(); w.status.ShortOfRacks > 0 {
+	w.wantRest()
+	if w.status.ShortOfRacks > 0 {
 		t.Errorf("%d partitions are short of racks", w.status.ShortOfRacks)
 	}
 	w.reassign("t", 0, w.partition("t", 0).Replicas...)
@@ -346,7 +361,8 @@ func TestARoundIsCheckedAgainstWhatHappenedMeanwhile(t *testing.T) {
 			w.ask(balance.Change{Drain: []int32{1}})
 			round, _ := w.balancer.Round(w.now, w.image())
 			meanwhile(w)
-			if w.finish(round); len(round.Start) != 1 || len(w.started) > 0 {
+			w.finish(round)
+			if len(round.Start) != 1 || len(w.started) > 0 {
 				t.Errorf("of the moves %+v, %d have started; want none of one", round.Start, len(w.started))
 			}
 		})
@@ -394,10 +410,12 @@ func TestNewPartitions(t *testing.T) {
 	w.nodes[2].otherBytes = 850 * gib
 	w.step()
 	before := w.held(2)
-	if w.create("roomy", 12, 3, 0, 0); w.held(2) != before {
+	w.create("roomy", 12, 3, 0, 0)
+	if w.held(2) != before {
 		t.Error("a nearly full node has got new partitions")
 	}
-	if w.create("everywhere", 1, 4, 0, 0); w.held(2) != before+1 {
+	w.create("everywhere", 1, 4, 0, 0)
+	if w.held(2) != before+1 {
 		t.Error("a topic that needs the nearly full node has not got it")
 	}
 }
@@ -418,7 +436,8 @@ func TestReplicasOnCordonedNodesCanBeReplacedOneAtATime(t *testing.T) {
 func BenchmarkRound(b *testing.B) {
 	w := newWorld(b, 1, map[string]string{"balancer.join.delay.ms": "0"})
 	for i := range 100 {
-		if w.join(fmt.Sprint(i % 3)); i == 89 {
+		w.join(fmt.Sprint(i % 3))
+		if i == 89 {
 			for topic := range 667 {
 				w.create(fmt.Sprint("t", topic), 100, 3, float64(rand.IntN(200)*mib), mib/10)
 			}

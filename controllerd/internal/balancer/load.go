@@ -60,7 +60,10 @@ func (b *Balancer) partition(k kafka.TopicIDPartition) *partition {
 // Report takes a node's load. The next round reads it.
 func (b *Balancer) Report(now time.Time, req *controllerv1.ReportLoadRequest) {
 	n := b.node(req.GetNodeId())
-	n.reported, n.dirs, n.bytes, n.unread = now, nil, 0, map[kafka.TopicIDPartition]*controllerv1.ReplicaLoad{}
+	n.reported = now
+	n.dirs = nil
+	n.bytes = 0
+	n.unread = map[kafka.TopicIDPartition]*controllerv1.ReplicaLoad{}
 	for _, d := range req.GetDirectories() {
 		id, _ := uuid.FromBytes(d.GetId())
 		total := max(d.GetTotalBytes(), 0)
@@ -114,7 +117,8 @@ func (b *Balancer) withoutHistory() map[kafka.TopicIDPartition][]int32 {
 }
 
 func (p *partition) sample(at time.Time, leader int32, load *controllerv1.ReplicaLoad, s planner.Settings) {
-	elapsed, size := at.Sub(p.sampled), max(load.GetLocalBytes(), 0)
+	elapsed := at.Sub(p.sampled)
+	size := max(load.GetLocalBytes(), 0)
 	if p.sampled.IsZero() {
 		elapsed = s.Interval
 	}
@@ -128,8 +132,10 @@ func (p *partition) sample(at time.Time, leader int32, load *controllerv1.Replic
 			p.growth += part * (float64(size-p.sizeBytes)/elapsed.Seconds() - p.growth)
 		}
 	}
-	p.sampled, p.sampledOn = at, leader
-	p.sizeBytes, p.remoteBytes = size, min(max(load.GetRemoteBytes(), 0), size)
+	p.sampled = at
+	p.sampledOn = leader
+	p.sizeBytes = size
+	p.remoteBytes = min(max(load.GetRemoteBytes(), 0), size)
 }
 
 // rate keeps a figure that is not a rate out of the averages, where it would stay.

@@ -21,7 +21,8 @@ import (
 func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
 	r := &round{Balancer: b, now: now, image: image, settings: SettingsOf(b.static, image)}
 	expired := func(a amount) bool { return !a.until.After(now) }
-	b.freeing, b.spent = slices.DeleteFunc(b.freeing, expired), slices.DeleteFunc(b.spent, expired)
+	b.freeing = slices.DeleteFunc(b.freeing, expired)
+	b.spent = slices.DeleteFunc(b.spent, expired)
 	r.followMoves()
 	r.lookAtTopics()
 	r.lookAtNodes()
@@ -30,7 +31,9 @@ func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
 		states[i] = nodeState{n.ID, n.Down, n.Cordoned}
 	}
 	if !slices.Equal(states, b.madeFor) {
-		b.madeFor, b.follow, b.previewed = states, false, previewed{}
+		b.madeFor = states
+		b.follow = false
+		b.previewed = previewed{}
 	}
 	r.options.Follow = b.follow
 	_, r.options.Paused = clusterState(image, balance.PausedKey)
@@ -38,14 +41,16 @@ func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
 	for _, a := range b.spent {
 		spent += float64(a.bytes)
 	}
-	r.options.Due, r.options.BudgetSpent = b.due, spent >= float64(r.settings.DailyBytesPerNode)*float64(len(image.Brokers()))
+	r.options.Due = b.due
+	r.options.BudgetSpent = spent >= float64(r.settings.DailyBytesPerNode)*float64(len(image.Brokers()))
 	return r
 }
 
 func (r *round) lookAtTopics() {
 	scope, asked := clusterState(r.image, balance.AskedKey)
 	newlyAsked := asked && !r.asked
-	r.asked, r.cluster.Asked = asked, asked
+	r.asked = asked
+	r.cluster.Asked = asked
 	included := map[string]bool{}
 	for name := range strings.SplitSeq(scope, ",") {
 		included[name] = true
@@ -90,7 +95,8 @@ func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition
 		WithoutHistory: p.withoutHistory, Resting: r.now.Before(p.restsUntil), Avoid: p.avoid,
 	}
 	if intent, ok := r.intended[k]; ok {
-		out.Intended, out.IntendedFor = intent.replicas, intent.measure
+		out.Intended = intent.replicas
+		out.IntendedFor = intent.measure
 	}
 	if run := r.running[k]; run != nil {
 		out.Mark = &balance.Mark{To: run.move.To, Dir: run.move.Dir, Goal: run.move.Goal}
@@ -109,15 +115,19 @@ func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition
 	r.postponed = r.postponed || p.avoid != nil
 	if lost == nil {
 		p.lostSince = time.Time{}
-	} else if p.lostSince = cmp.Or(p.lostSince, r.now); r.now.Sub(p.lostSince) >= r.settings.LostDirDelay {
-		out.Lost = lost
+	} else {
+		p.lostSince = cmp.Or(p.lostSince, r.now)
+		if r.now.Sub(p.lostSince) >= r.settings.LostDirDelay {
+			out.Lost = lost
+		}
 	}
 	return out
 }
 
 // hasLostDirectory reports whether a node that is in service has lost the directory of its replica.
 func hasLostDirectory(image *metadata.Image, p *metadata.Partition, node int32) bool {
-	b, dir := image.Broker(node), directoryOf(p, node)
+	b := image.Broker(node)
+	dir := directoryOf(p, node)
 	if b == nil || b.Fenced || dir == uuid.UnassignedDir || dir == uuid.MigratingDir {
 		return false
 	}
@@ -152,15 +162,18 @@ func (r *round) lookAtNodes() {
 }
 
 func (r *round) lookAtNode(id int32) planner.Node {
-	n, b := r.node(id), r.image.Broker(id)
+	n := r.node(id)
+	b := r.image.Broker(id)
 	out := planner.Node{ID: id, Rack: b.Zone(), Down: b == nil || b.Fenced || b.InControlledShutdown, Unregistered: b == nil}
 	if n.since.IsZero() || n.down != out.Down || !out.Down && n.epoch != b.Epoch {
-		n.since, n.down = r.now, out.Down
+		n.since = r.now
+		n.down = out.Down
 	}
 	out.For = max(r.now.Sub(n.since), 0)
 	out.LeavingBy, out.Leaving = metadata.LeavingBy(r.image, id)
 	_, out.Filling = clusterState(r.image, balance.NodeKey(balance.FillingPrefix, id))
-	if n.unread = nil; b == nil {
+	n.unread = nil
+	if b == nil {
 		return out
 	}
 	n.epoch = b.Epoch
@@ -173,7 +186,8 @@ func (r *round) lookAtNode(id int32) planner.Node {
 		if !slices.Contains(b.Directories, d.ID) {
 			continue
 		}
-		d.Cordoned, d.Relieving = isCordoned(d.ID), slices.Contains(r.relieving, d.ID)
+		d.Cordoned = isCordoned(d.ID)
+		d.Relieving = slices.Contains(r.relieving, d.ID)
 		for _, a := range r.freeing {
 			if a.dir == d.ID {
 				d.FreeingBytes += a.bytes

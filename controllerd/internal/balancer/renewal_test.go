@@ -25,7 +25,8 @@ func withFailedDisk(t *testing.T, minISR string) *world {
 func TestAHealthyDiskTakesOverFromItsNodesFailedOne(t *testing.T) {
 	w := withFailedDisk(t, "2")
 	for i := range 60 {
-		if w.step(); i == 4 {
+		w.step()
+		if i == 4 {
 			w.failOver()
 		}
 		short := 0

@@ -50,9 +50,11 @@ func (run *running) observe(at time.Time, node int32, load *controllerv1.Replica
 	if target, _ := run.move.Target(); node != target || !at.After(run.observed) {
 		return
 	}
-	copied, end := load.GetLocalBytes(), load.GetLogEndOffset()
+	copied := load.GetLocalBytes()
+	end := load.GetLogEndOffset()
 	if run.move.Dir != nil {
-		copied, end = load.GetFutureBytes(), 0
+		copied = load.GetFutureBytes()
+		end = 0
 	}
 	if copied != run.copiedBytes || end != run.endOffset {
 		run.progressed = at
@@ -63,7 +65,9 @@ func (run *running) observe(at time.Time, node int32, load *controllerv1.Replica
 		latest := float64(max(copied-run.copiedBytes, 0)) / elapsed.Seconds()
 		run.bytesPerSec += (latest - run.bytesPerSec) * elapsed.Seconds() / run.measuredFor.Seconds()
 	}
-	run.copiedBytes, run.endOffset, run.observed = copied, end, at
+	run.copiedBytes = copied
+	run.endOffset = end
+	run.observed = at
 }
 
 // stalledFor counts only time that reports cover, so that a move to a node that sends none is never taken for stalled.
@@ -111,7 +115,8 @@ func (r *round) followMoves() {
 // inOrder returns the partitions with running moves, the oldest move first.
 func (r *round) inOrder() []kafka.TopicIDPartition {
 	return slices.SortedFunc(maps.Keys(r.running), func(a, b kafka.TopicIDPartition) int {
-		x, y := r.running[a], r.running[b]
+		x := r.running[a]
+		y := r.running[b]
 		return cmp.Or(cmp.Compare(x.startedMs, y.startedMs), cmp.Compare(x.move.Topic, y.move.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 }

@@ -51,8 +51,10 @@ func (b *Balancer) Admit(now time.Time, image *metadata.Image, c *balance.Change
 	if _, refusal, err := planner.Try(&r.cluster, r.settings, r.options, balance.Preview{Change: *c}); err != nil || refusal != nil {
 		return cmp.Or(err, refusal)
 	}
-	if b.follow = false; now.Before(b.previewed.until) && reflect.DeepEqual(*c, b.previewed.change) {
-		b.intended, b.follow = b.previewed.intended, b.previewed.complete
+	b.follow = false
+	if now.Before(b.previewed.until) && reflect.DeepEqual(*c, b.previewed.change) {
+		b.intended = b.previewed.intended
+		b.follow = b.previewed.complete
 	}
 	b.previewed = previewed{}
 	return nil
@@ -75,8 +77,11 @@ func (r *round) status(d *planner.Decision) balance.Status {
 			Move: run.move, StartedMs: run.startedMs, BytesLeft: r.bytesLeft(k, run), BytesPerSec: run.bytesPerSec,
 			StalledSeconds: run.stalledFor().Seconds(),
 		}
-		row.Bytes, row.SecondsLeft = max(run.copiedBytes, 0)+row.BytesLeft, seconds(row.BytesLeft, row.BytesPerSec)
-		s.Running, s.BytesLeft, s.BytesPerSec = append(s.Running, row), s.BytesLeft+row.BytesLeft, s.BytesPerSec+row.BytesPerSec
+		row.Bytes = max(run.copiedBytes, 0) + row.BytesLeft
+		row.SecondsLeft = seconds(row.BytesLeft, row.BytesPerSec)
+		s.Running = append(s.Running, row)
+		s.BytesLeft = s.BytesLeft + row.BytesLeft
+		s.BytesPerSec = s.BytesPerSec + row.BytesPerSec
 	}
 	for i := range d.Moves {
 		if d.Moves[i].Waits == "" {

@@ -67,9 +67,11 @@ func (r *round) obsolete(d *planner.Decision) (keys []rules.StateKey) {
 		if err != nil || len(keys) >= maxClearsPerRound {
 			continue
 		}
-		t, state := r.image.Topic(id), r.image.Config(metadata.ResourceBalancer, resource)
+		t := r.image.Topic(id)
+		state := r.image.Config(metadata.ResourceBalancer, resource)
 		for _, key := range slices.Sorted(maps.Keys(state)) {
-			target, ofTarget := state[balance.ReplicasKey], key == balance.ReplicasKey || key == rules.RebuildingKey
+			target := state[balance.ReplicasKey]
+			ofTarget := key == balance.ReplicasKey || key == rules.RebuildingKey
 			if t == nil || ofTarget && (target == "" || hasReplicas(t, target)) {
 				keys = append(keys, rules.StateKey{Resource: resource, Key: key})
 			}

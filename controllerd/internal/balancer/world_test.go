@@ -132,7 +132,9 @@ func (w *world) join(rack string) {
 func (w *world) start(id int32) {
 	w.t.Helper()
 	req := kmsg.NewPtrBrokerRegistrationRequest()
-	req.BrokerID, req.ClusterID, req.IncarnationID = id, "c", w.newID()
+	req.BrokerID = id
+	req.ClusterID = "c"
+	req.IncarnationID = w.newID()
 	if rack := w.nodes[id].rack; rack != "" {
 		req.Rack = &rack
 	}
@@ -152,7 +154,9 @@ func (w *world) start(id int32) {
 }
 
 func (w *world) beat(id int32, req kmsg.BrokerHeartbeatRequest) {
-	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = id, w.image().Broker(id).Epoch, w.image().Offset()
+	req.BrokerID = id
+	req.BrokerEpoch = w.image().Broker(id).Epoch
+	req.CurrentMetadataOffset = w.image().Offset()
 	w.handle(&req)
 }
 
@@ -253,7 +257,8 @@ func (w *world) finish(round *rules.Balancing) {
 	w.t.Helper()
 	done := w.apply(w.manager.ApplyBalancing(round)).(*rules.Balanced)
 	w.balancer.Applied(w.now, round.Seen, done)
-	w.started, w.cancelled = append(w.started, done.Started...), append(w.cancelled, done.Cancelled...)
+	w.started = append(w.started, done.Started...)
+	w.cancelled = append(w.cancelled, done.Cancelled...)
 	for _, s := range done.Started {
 		if target, copies := s.Target(); copies && !w.left[replica{s.Key, target}].IsZero() {
 			w.shortestReturn = min(w.shortestReturn, w.now.Sub(w.left[replica{s.Key, target}]))
@@ -263,7 +268,8 @@ func (w *world) finish(round *rules.Balancing) {
 	for k := range metadata.BalancerMoves(w.image()) {
 		p := w.image().Partition(k.TopicID, k.Partition)
 		for _, id := range p.AddingReplicas {
-			if receiving[id]++; len(p.AddingReplicas) > 1 || receiving[id] > 5 {
+			receiving[id]++
+			if len(p.AddingReplicas) > 1 || receiving[id] > 5 {
 				w.t.Fatalf("node %d receives %d replicas at once, and a partition adds %v", id, receiving[id], p.AddingReplicas)
 			}
 		}
@@ -274,11 +280,13 @@ func (w *world) finish(round *rules.Balancing) {
 func (w *world) replicate(k kafka.TopicIDPartition, p *metadata.Partition) {
 	isr := slices.Clone(p.ISR)
 	for i, id := range p.Replicas {
-		n, b := w.nodes[id], w.image().Broker(id)
+		n := w.nodes[id]
+		b := w.image().Broker(id)
 		if p.Leader < 0 || b == nil || b.Fenced || n.stuck || slices.Contains(isr, id) || p.Directories[i] != uuid.UnassignedDir && !slices.Contains(b.Directories, p.Directories[i]) {
 			continue
 		}
-		if n.copied[k] += copyPerTick + w.loads[k].growthPerTick; n.copied[k] >= w.loads[k].bytes || !slices.Contains(p.AddingReplicas, id) {
+		n.copied[k] += copyPerTick + w.loads[k].growthPerTick
+		if n.copied[k] >= w.loads[k].bytes || !slices.Contains(p.AddingReplicas, id) {
 			isr = append(isr, id)
 			delete(n.copied, k)
 		}
@@ -300,7 +308,8 @@ func (w *world) replicate(k kafka.TopicIDPartition, p *metadata.Partition) {
 
 // report puts all of a node's replicas into its first directory.
 func (w *world) report(b *metadata.Broker) *controllerv1.ReportLoadRequest {
-	n, req := w.nodes[b.ID], &controllerv1.ReportLoadRequest{NodeId: b.ID}
+	n := w.nodes[b.ID]
+	req := &controllerv1.ReportLoadRequest{NodeId: b.ID}
 	used := n.otherBytes
 	for k, p := range w.partitions {
 		if !slices.Contains(p.Replicas, b.ID) {

@@ -103,7 +103,8 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 			return memlog.NoFault
 		})
 		store.Elect(1)
-		confirmed, refused := map[int32]bool{}, map[int32]bool{}
+		confirmed := map[int32]bool{}
+		refused := map[int32]bool{}
 		var callers sync.WaitGroup
 		for n := range int32(200) {
 			callers.Go(func() {
@@ -128,7 +129,9 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 				}
 			})
 			mu.Lock()
-			pause, elect, leader := random.IntN(2), random.IntN(20), random.Int32N(2)+1
+			pause := random.IntN(2)
+			elect := random.IntN(20)
+			leader := random.Int32N(2) + 1
 			mu.Unlock()
 			if elect == 0 {
 				store.Elect(leader)
@@ -346,7 +349,8 @@ func TestConcurrentRequestsShareAppends(t *testing.T) {
 			allocate := func() (Answer, error) {
 				return c.Do(t.Context(), 0, func(m *rules.Manager) (rules.Decision, error) {
 					req := kmsg.NewPtrAllocateProducerIDsRequest()
-					req.BrokerID, req.BrokerEpoch = -1, -1
+					req.BrokerID = -1
+					req.BrokerEpoch = -1
 					return m.AllocateProducerIDs(req, true), nil
 				})
 			}

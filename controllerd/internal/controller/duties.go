@@ -140,7 +140,8 @@ func (t *activeTerm) maybeSnapshot() {
 	if t.snapshotting || !due {
 		return
 	}
-	t.snapshotting, t.lastSnapshot = true, time.Now()
+	t.snapshotting = true
+	t.lastSnapshot = time.Now()
 	image := c.Feed.Image()
 	c.spawn(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)

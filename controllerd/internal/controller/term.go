@@ -126,7 +126,8 @@ func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 		if err := term.Append(ctx, b); err != nil {
 			return nil, err
 		}
-		if state, err = c.Feed.Await(ctx, func(s feed.State) bool { return s.Next >= b.EndOffset() }); err != nil {
+		state, err = c.Feed.Await(ctx, func(s feed.State) bool { return s.Next >= b.EndOffset() })
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -257,7 +258,8 @@ func (t *activeTerm) accept(d *rules.Decision) error {
 	t.c.manager.Apply(t.working.Take(), t.working.NextOffset())
 	transaction := size > maxBatchBytes && d.Atomic
 	for start := 0; start < len(frames); {
-		end, bytes := start, 0
+		end := start
+		bytes := 0
 		for end < len(frames) && (end == start || bytes+len(frames[end]) <= maxBatchBytes) {
 			bytes += len(frames[end])
 			end++
@@ -297,7 +299,9 @@ func (t *activeTerm) startAppend() {
 	if len(t.inFlight) > 0 || len(t.queue) == 0 {
 		return
 	}
-	n, bytes, frames := 0, 0, 0
+	n := 0
+	bytes := 0
+	frames := 0
 	for n < len(t.queue) {
 		p := t.queue[n]
 		if n > 0 && (bytes+p.bytes > batchBytes || p.alone || t.queue[n-1].closed) {
@@ -340,7 +344,8 @@ func (t *activeTerm) appended(err error) error {
 			t.c.deliver(a)
 		}
 	}
-	t.inFlight, t.batch = nil, metalog.Batch{}
+	t.inFlight = nil
+	t.batch = metalog.Batch{}
 	t.maybeSnapshot()
 	return nil
 }

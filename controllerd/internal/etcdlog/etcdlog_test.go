@@ -188,7 +188,8 @@ func appendAsLeader(t *testing.T, members []*Member, confirmed int64, n int) (le
 				t.Fatalf("end %d of epoch %d, want %d", term.EndOffset(), term.Epoch(), confirmed)
 			}
 			b := metalogtest.Batch(term, term.EndOffset(), n)
-			if err = term.Append(t.Context(), b); err == nil {
+			err = term.Append(t.Context(), b)
+			if err == nil {
 				return leader, term, b.EndOffset()
 			}
 		}
@@ -224,7 +225,9 @@ func TestFailoverOfThree(t *testing.T) {
 		t.Fatal(err)
 	}
 	wiped := configs[first]
-	wiped.Logger, wiped.UnsafeNoFsync, wiped.Token = testLogger(t), true, "test"
+	wiped.Logger = testLogger(t)
+	wiped.UnsafeNoFsync = true
+	wiped.Token = "test"
 	if m, err := Start(wiped); err == nil {
 		closeMember(t, m)
 		t.Fatal("a voter that lost its disk came back under its old name")
@@ -288,7 +291,8 @@ func TestFullStoreIsCured(t *testing.T) {
 	fill := make([]byte, 512<<10)
 	for i := range 1000 {
 		b := metalog.Batch{BaseOffset: end, Epoch: term.Epoch(), Records: [][]byte{fill}}
-		if err = term.Append(t.Context(), b); err != nil {
+		err = term.Append(t.Context(), b)
+		if err != nil {
 			break
 		}
 		end = b.EndOffset()
@@ -307,7 +311,8 @@ func TestFullStoreIsCured(t *testing.T) {
 	}
 	awaitAlarm(t, m)
 	// A member's own alarm can land after it was taken back.
-	reclaim, reclaims := m.reclaim, 0
+	reclaim := m.reclaim
+	reclaims := 0
 	m.reclaim = func(ctx context.Context) error {
 		reclaims++
 		err := reclaim(ctx)

@@ -121,7 +121,8 @@ func (e *External) Claim(ctx context.Context, address string) (metalog.Term, err
 	e.claiming = true
 	e.mu.Unlock()
 	t, err := e.store.Claim(ctx, address)
-	if err = e.endClaim(t, err); err != nil {
+	err = e.endClaim(t, err)
+	if err != nil {
 		e.updateLeadership(time.Now()) // Before the controller decides whether to try again.
 		return nil, err
 	}
@@ -135,14 +136,19 @@ func (e *External) Claim(ctx context.Context, address string) (metalog.Term, err
 func (e *External) endClaim(claimed metalog.Term, err error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.claiming = false; err != nil {
+	e.claiming = false
+	if err != nil {
 		return err
 	}
 	if claimed.Epoch() < e.claimed {
 		return metalog.ErrFenced
 	}
-	e.own, e.claimed, e.released = claimed.(*term), claimed.Epoch(), false
-	e.seen, e.contact, e.renewed = time.Now(), time.Now(), time.Now()
+	e.own = claimed.(*term)
+	e.claimed = claimed.Epoch()
+	e.released = false
+	e.seen = time.Now()
+	e.contact = time.Now()
+	e.renewed = time.Now()
 	return nil
 }
 
@@ -232,13 +238,17 @@ func (e *External) poll(ctx context.Context) {
 		case beats < e.beats:
 			e.fail(fmt.Errorf("%w: it has %d of %d heartbeats", errRestored, beats, e.beats))
 		}
-		e.revision, e.beats = resp.Header.Revision, beats
+		e.revision = resp.Header.Revision
+		e.beats = beats
 	})
 }
 
 // onHeartbeat records a heartbeat or a resignation.
 func (e *External) onHeartbeat(value []byte) {
-	e.onContact(func() { e.seen, e.released = time.Now(), string(value) == resignation })
+	e.onContact(func() {
+		e.seen = time.Now()
+		e.released = string(value) == resignation
+	})
 }
 
 // updateLeadership publishes a change in whether this controller should lead.
@@ -314,7 +324,9 @@ func (e *External) onClaim(value []byte) {
 	}
 	e.onContact(func() {
 		if h.Epoch > e.claimed {
-			e.claimed, e.released, e.seen = h.Epoch, false, time.Now()
+			e.claimed = h.Epoch
+			e.released = false
+			e.seen = time.Now()
 		}
 		if e.own != nil && h.Epoch > e.own.epoch {
 			e.own = nil

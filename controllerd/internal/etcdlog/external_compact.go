@@ -16,7 +16,8 @@ func (e *External) compactEvery(ctx context.Context, interval time.Duration) {
 	var previous int64
 	for lifecycle.Sleep(ctx, interval) == nil {
 		e.mu.Lock()
-		active, revision := e.own != nil, e.revision
+		active := e.own != nil
+		revision := e.revision
 		e.mu.Unlock()
 		if active && previous > 0 {
 			if _, err := e.client.Compact(ctx, previous); err != nil && !errors.Is(err, rpctypes.ErrCompacted) && ctx.Err() == nil {

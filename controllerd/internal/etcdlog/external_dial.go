@@ -84,7 +84,8 @@ func (c ExternalConfig) tlsConfig() (*tls.Config, error) {
 func skipLeaderless(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) (err error) {
 	const attempts = 10
 	for range attempts {
-		if err = invoke(clientv3.WithRequireLeader(ctx), method, req, reply, cc, opts...); !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+		err = invoke(clientv3.WithRequireLeader(ctx), method, req, reply, cc, opts...)
+		if !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
 			break
 		}
 	}

@@ -66,7 +66,8 @@ func (m *Member) watchLeader() {
 			default:
 			}
 			m.leadership <- leads
-			led, news = leads, false
+			led = leads
+			news = false
 		}
 		var poll <-chan time.Time
 		if elected && !m.portless {
@@ -74,7 +75,8 @@ func (m *Member) watchLeader() {
 		}
 		select {
 		case <-changed:
-			changed, news = server.LeaderChangedNotify(), true
+			changed = server.LeaderChangedNotify()
+			news = true
 			m.confirmed.Store(new(time.Now())) // An election is a word from the majority.
 		case <-poll:
 		case <-m.stop:

@@ -177,8 +177,10 @@ func Start(c Config) (*Member, error) {
 	diskBytes, _, _ := vfs.Space(c.Dir) // 0 if it is unknown.
 	fitting := quotaFor(diskBytes)
 	config.QuotaBackendBytes = cmp.Or(c.QuotaBytes, fitting)
-	m.quota, m.lease = config.QuotaBackendBytes, max(minLease, leaseElections*c.Election)
-	if m.etcd, err = m.startEtcd(config); err != nil {
+	m.quota = config.QuotaBackendBytes
+	m.lease = max(minLease, leaseElections*c.Election)
+	m.etcd, err = m.startEtcd(config)
+	if err != nil {
 		return nil, fmt.Errorf("start the metadata quorum in %s: %w", c.Dir, err)
 	}
 	m.store = store{
@@ -193,7 +195,8 @@ func Start(c Config) (*Member, error) {
 	m.confirmed.Store(new(time.Now()))
 	m.alone.Store(m.isOnlyVoter())
 	running, cancel := context.WithCancel(context.Background())
-	m.stop, m.cancel = running.Done(), cancel
+	m.stop = running.Done()
+	m.cancel = cancel
 	if err := m.servePeers(c, config.AdvertisePeerUrls[0].Host); err != nil {
 		return nil, errors.Join(err, lifecycle.Abort(context.Background(), m.Close))
 	}
@@ -246,7 +249,8 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 	e.InitialClusterToken = c.Token
 	e.ClusterState = embed.ClusterStateFlagNew
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(logger)
-	e.ListenClientUrls, e.ListenPeerUrls = nil, nil
+	e.ListenClientUrls = nil
+	e.ListenPeerUrls = nil
 	clientAddress := noAddress
 	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.HasPrefix(c.Address, "local:") {
 		clientAddress = c.Address
@@ -321,7 +325,8 @@ func (m *Member) watchEnd() {
 func (m *Member) watchSize(ctx context.Context) {
 	for lifecycle.Tick(ctx, defragCheck) == nil {
 		backend := m.etcd.Server.Backend()
-		size, used := backend.Size(), backend.SizeInUse()
+		size := backend.Size()
+		used := backend.SizeInUse()
 		if size > m.quota/10*8 && used < size/2 {
 			m.defragment()
 		}

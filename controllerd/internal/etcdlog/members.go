@@ -134,7 +134,8 @@ func (m *Member) Members(ctx context.Context, id int32, directoryID uuid.UUID) (
 	for _, e := range all {
 		name := e.Name
 		if e.known && e.who.ID == id && e.who.DirectoryID == directoryID {
-			admitted, name = true, memberName(id)
+			admitted = true
+			name = memberName(id)
 		}
 		if name == "" {
 			name = fmt.Sprintf("member-%x", e.ID)
@@ -225,7 +226,8 @@ func (m *Member) RemoveVoter(ctx context.Context, id int32, directoryID uuid.UUI
 	if err != nil {
 		return err
 	}
-	at, successor := -1, uint64(0)
+	at := -1
+	successor := uint64(0)
 	for i, e := range all {
 		switch {
 		case !e.known || e.IsLearner:

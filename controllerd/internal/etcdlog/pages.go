@@ -37,7 +37,8 @@ type pageWalk struct {
 // walkPages checks the structure of a database, and visits its keys.
 func walkPages(file io.ReaderAt, size int64, visit func(bucket string, key, value []byte) error) error {
 	// The newer of two meta pages counts, and a crash may have torn either.
-	meta, pageBytes := readMeta(file, 0), uint64(os.Getpagesize())
+	meta := readMeta(file, 0)
+	pageBytes := uint64(os.Getpagesize())
 	if meta != nil {
 		pageBytes = uint64(native.Uint32(meta[8:]))
 	}
@@ -56,9 +57,11 @@ func walkPages(file io.ReaderAt, size int64, visit func(bucket string, key, valu
 
 // readMeta returns nil if there is no valid meta page at a position.
 func readMeta(file io.ReaderAt, position uint64) []byte {
-	meta, sum := make([]byte, metaBytes), fnv.New64a()
+	meta := make([]byte, metaBytes)
+	sum := fnv.New64a()
 	_, err := file.ReadAt(meta, int64(position+pageHeaderBytes))
-	if sum.Write(meta[:metaBytes-8]); err != nil || sum.Sum64() != native.Uint64(meta[metaBytes-8:]) {
+	sum.Write(meta[:metaBytes-8])
+	if err != nil || sum.Sum64() != native.Uint64(meta[metaBytes-8:]) {
 		return nil
 	}
 	return meta
@@ -100,7 +103,8 @@ type element struct {
 func (w *pageWalk) elements(bucket string, page, low, high []byte) error {
 	list, isBranch, err := parseElements(page)
 	for i := 0; err == nil && i < len(list); i++ {
-		e, next := list[i], high
+		e := list[i]
+		next := high
 		if i+1 < len(list) {
 			next = list[i+1].key
 		}
@@ -127,21 +131,30 @@ func parseElements(page []byte) (list []element, isBranch bool, _ error) {
 		return nil, false, errors.New("a bucket is cut short")
 	}
 	malformed := fmt.Errorf("page %d is malformed", native.Uint64(page))
-	kind, count := native.Uint16(page[8:]), int(native.Uint16(page[10:]))
-	if isBranch = kind == branchPage; !isBranch && kind != leafPage || isBranch && count == 0 || pageHeaderBytes+count*elementBytes > len(page) {
+	kind := native.Uint16(page[8:])
+	count := int(native.Uint16(page[10:]))
+	isBranch = kind == branchPage
+	if !isBranch && kind != leafPage || isBranch && count == 0 || pageHeaderBytes+count*elementBytes > len(page) {
 		return nil, false, malformed
 	}
 	for i := range count {
 		rest := page[pageHeaderBytes+i*elementBytes:]
 		field := func(n int) uint64 { return uint64(native.Uint32(rest[4*n:])) }
-		e, at, keyBytes, valueBytes := element{isBucket: field(0)&bucketElement != 0}, field(1), field(2), field(3)
+		e := element{isBucket: field(0)&bucketElement != 0}
+		at := field(1)
+		keyBytes := field(2)
+		valueBytes := field(3)
 		if isBranch {
-			e, at, keyBytes, valueBytes = element{child: native.Uint64(rest[8:])}, field(0), field(1), 0
+			e = element{child: native.Uint64(rest[8:])}
+			at = field(0)
+			keyBytes = field(1)
+			valueBytes = 0
 		}
 		if keyBytes == 0 || at+keyBytes+valueBytes > uint64(len(rest)) {
 			return nil, false, malformed
 		}
-		e.key, e.value = rest[at:at+keyBytes], rest[at+keyBytes:at+keyBytes+valueBytes]
+		e.key = rest[at : at+keyBytes]
+		e.value = rest[at+keyBytes : at+keyBytes+valueBytes]
 		list = append(list, e)
 	}
 	return list, isBranch, nil

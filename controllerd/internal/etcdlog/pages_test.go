@@ -36,7 +36,8 @@ func FuzzWalkPages(f *testing.F) {
 		f.Add(page*uint32(os.Getpagesize())+page, []byte{0xff})
 	}
 	f.Fuzz(func(t *testing.T, at uint32, patch []byte) {
-		data, visited := bytes.Clone(intact), 0
+		data := bytes.Clone(intact)
+		visited := 0
 		copy(data[int(at)%len(data):], patch)
 		err := walkPages(bytes.NewReader(data), int64(len(data)), func(string, []byte, []byte) error {
 			visited++

@@ -56,7 +56,8 @@ func reserveBytes(c Config) int64 {
 // watchDisk keeps the member running when something else fills its disk, since etcd does not survive a failed write. The WAL is
 // allocated ahead by etcd, and the database here. Other files get space from the reserve, a step at a time.
 func (m *Member) watchDisk(ctx context.Context, c Config) {
-	path, want := filepath.Join(c.Dir, reserveFile), reserveBytes(c)
+	path := filepath.Join(c.Dir, reserveFile)
+	want := reserveBytes(c)
 	for allocatedFor := int64(-1); ctx.Err() == nil; _ = lifecycle.Tick(ctx, diskInterval) {
 		var held int64
 		if info, err := os.Stat(path); err == nil {

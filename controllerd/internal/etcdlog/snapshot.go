@@ -186,7 +186,8 @@ func (t *term) truncate(ctx context.Context, below int64) error {
 	if err := t.store.dropLog(ctx, below, last, deleteRange); err != nil {
 		return err
 	}
-	first, end := t.store.key("snap/"), t.store.snapshotPrefix(below)
+	first := t.store.key("snap/")
+	end := t.store.snapshotPrefix(below)
 	revision, err := t.commitAt(ctx, clientv3.OpDelete(first, clientv3.WithRange(end)))
 	if err != nil {
 		return err
@@ -252,7 +253,8 @@ func (s *store) makeRoom(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err = s.client.Compact(ctx, revision, clientv3.WithCompactPhysical()); errors.Is(err, rpctypes.ErrCompacted) {
+	_, err = s.client.Compact(ctx, revision, clientv3.WithCompactPhysical())
+	if errors.Is(err, rpctypes.ErrCompacted) {
 		return nil // An earlier attempt got this far.
 	}
 	return err

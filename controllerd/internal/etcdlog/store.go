@@ -111,11 +111,14 @@ func (s *store) tail(ctx context.Context) (base, end int64, err error) {
 			if err != nil {
 				return 0, 0, err
 			}
-			if base, end = b.BaseOffset, b.EndOffset(); !resp.More {
+			base = b.BaseOffset
+			end = b.EndOffset()
+			if !resp.More {
 				break
 			}
 		}
-		if probe = 2 * end; beyond >= 0 {
+		probe = 2 * end
+		if beyond >= 0 {
 			probe = (end + beyond) / 2
 		}
 	}
@@ -156,7 +159,8 @@ func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 		if err := json.Unmarshal(current.Kvs[0].Value, &last); err != nil {
 			return nil, fmt.Errorf("%w: claim: %w", metalog.ErrCorrupt, err)
 		}
-		holder.Epoch, revision = last.Epoch+1, current.Kvs[0].ModRevision
+		holder.Epoch = last.Epoch + 1
+		revision = current.Kvs[0].ModRevision
 	}
 	value, err := json.Marshal(holder)
 	if err != nil {
@@ -173,7 +177,8 @@ func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 		return nil, nil
 	}
 	t := &term{store: s, epoch: holder.Epoch, revision: resp.Header.Revision}
-	if t.last, t.start, err = s.tail(ctx); err != nil {
+	t.last, t.start, err = s.tail(ctx)
+	if err != nil {
 		return nil, outcome(err)
 	}
 	t.next = t.start
@@ -237,7 +242,8 @@ func (t *term) Append(ctx context.Context, b metalog.Batch) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.next, t.last = b.EndOffset(), b.BaseOffset
+	t.next = b.EndOffset()
+	t.last = b.BaseOffset
 	return nil
 }
 
@@ -245,7 +251,8 @@ func (t *term) Append(ctx context.Context, b metalog.Batch) error {
 func (t *term) begin() (next, last int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	next, last = t.next, t.last
+	next = t.next
+	last = t.last
 	t.next = -1
 	return next, last
 }
@@ -320,7 +327,8 @@ func (f *follower) catchUp(ctx context.Context) (int64, error) {
 			return revision, nil
 		}
 		options := append([]clientv3.OpOption{clientv3.WithRange(s.logEnd()), clientv3.WithLimit(followPage), clientv3.WithRev(revision)}, s.read...)
-		if page, err = s.client.Get(ctx, s.logKey(f.next), options...); err != nil {
+		page, err = s.client.Get(ctx, s.logKey(f.next), options...)
+		if err != nil {
 			if errors.Is(err, rpctypes.ErrCompacted) {
 				return 0, compactedError{err}
 			}
@@ -386,7 +394,8 @@ func (f *follower) watch(ctx context.Context, revision int64) error {
 	// Followers ignore the deletes of truncation.
 	watch := s.client.Watch(ctx, s.key("ctl/"), clientv3.WithRange(s.logEnd()), clientv3.WithRev(revision),
 		clientv3.WithFilterDelete(), clientv3.WithFragment())
-	active, logPrefix := s.activeKey(), s.key("log/")
+	active := s.activeKey()
+	logPrefix := s.key("log/")
 	for resp := range watch {
 		if err := resp.Err(); err != nil {
 			if resp.CompactRevision > 0 {

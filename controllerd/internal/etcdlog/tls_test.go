@@ -30,7 +30,8 @@ func TestQuorumSwitchesToTLS(t *testing.T) {
 
 	closeMember(t, members[0])
 	hasty := configs[0]
-	hasty.Identity, hasty.Logger = mtlstest.Identity(t, pki, mtls.Controller, mtls.Require), testLogger(t)
+	hasty.Identity = mtlstest.Identity(t, pki, mtls.Controller, mtls.Require)
+	hasty.Logger = testLogger(t)
 	if _, err := Start(hasty); !strings.Contains(fmt.Sprint(err), "cluster.ssl.mode=prefer") {
 		t.Fatalf("straight to require: got %v, want advice to use prefer first", err)
 	}
@@ -63,7 +64,8 @@ func TestExternalWithTLSAndPassword(t *testing.T) {
 	t.Parallel()
 	pki := mtlstest.Issue(t)
 	address := startEtcd(t, func(c *embed.Config) {
-		c.ListenClientUrls[0].Scheme, c.BcryptCost = "https", 4
+		c.ListenClientUrls[0].Scheme = "https"
+		c.BcryptCost = 4
 		c.ClientTLSInfo = etcdtransport.TLSInfo{CertFile: pki.Listener(), KeyFile: pki.Listener(), TrustedCAFile: pki.CA()}
 		c.GRPCAdditionalServerOptions = []grpc.ServerOption{grpc.ChainUnaryInterceptor(refuseLoginsWithTokens)}
 	})
@@ -89,7 +91,8 @@ func TestExternalWithTLSAndPassword(t *testing.T) {
 	must(setup.client.AuthEnable(t.Context()))
 	closeExternal(t, setup)
 
-	config.Username, config.Password = "chancery", "wrong"
+	config.Username = "chancery"
+	config.Password = "wrong"
 	if _, err := Connect(config); !strings.Contains(fmt.Sprint(err), "authentication failed") {
 		t.Errorf("wrong password: got %v, want a failed authentication", err)
 	}
@@ -99,7 +102,8 @@ func TestExternalWithTLSAndPassword(t *testing.T) {
 	defer closeExternal(t, e)
 	term := claim(t, e)
 	for event, err := range e.Follow(t.Context(), 0) {
-		if must(event, err); event.Batch != nil {
+		must(event, err)
+		if event.Batch != nil {
 			break
 		}
 		must(nil, term.Append(t.Context(), metalogtest.Batch(term, 0, 1)))

@@ -70,9 +70,14 @@ func (f *Feed) Reset(image *metadata.Image, epoch int32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.loader = metadata.NewLoader(image)
-	f.image, f.loaded, f.inTransaction = image, true, false
-	f.ring, f.ringSize, f.snapshot = nil, 0, nil
-	f.start, f.startEpoch = image.Offset()+1, epoch
+	f.image = image
+	f.loaded = true
+	f.inTransaction = false
+	f.ring = nil
+	f.ringSize = 0
+	f.snapshot = nil
+	f.start = image.Offset() + 1
+	f.startEpoch = epoch
 	f.grown = 0
 	f.signalLocked()
 }
@@ -87,7 +92,8 @@ func (f *Feed) signalLocked() {
 func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 	if records == nil {
 		var err error
-		if records, err = metarecord.DecodeAll(b.Records); err != nil {
+		records, err = metarecord.DecodeAll(b.Records)
+		if err != nil {
 			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset, err)
 		}
 	}
@@ -116,7 +122,8 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 	f.ringSize += len(encoded.full)
 	f.grown += int64(len(encoded.full))
 	if f.snapshot != nil {
-		if f.snapshot.historyBytesLeft -= len(encoded.full); f.snapshot.historyBytesLeft < 0 {
+		f.snapshot.historyBytesLeft -= len(encoded.full)
+		if f.snapshot.historyBytesLeft < 0 {
 			f.snapshot = nil
 		}
 	}
@@ -130,7 +137,8 @@ func (f *Feed) trimLocked() {
 	n := 0
 	for ; f.ringSize > f.limit && n < len(f.ring)-1; n++ {
 		f.ringSize -= len(f.ring[n].full)
-		f.start, f.startEpoch = f.ring[n].end, f.ring[n].epoch
+		f.start = f.ring[n].end
+		f.startEpoch = f.ring[n].epoch
 	}
 	if n == 0 {
 		return
@@ -266,7 +274,8 @@ func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 	var records []metarecord.Record
 	add := func(m *controllerv1.FollowMetadataResponse) error {
 		b, err := newMessage(m, m.GetSnapshotChunk().GetRecords(), records)
-		s.frames, records = append(s.frames, b), nil
+		s.frames = append(s.frames, b)
+		records = nil
 		s.historyBytesLeft += len(b.full)
 		return err
 	}
@@ -276,16 +285,19 @@ func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	chunk, size := &controllerv1.SnapshotChunk{}, 0
+	chunk := &controllerv1.SnapshotChunk{}
+	size := 0
 	flush := func() error {
 		err := add(&controllerv1.FollowMetadataResponse{Event: &controllerv1.FollowMetadataResponse_SnapshotChunk{SnapshotChunk: chunk}})
-		chunk, size = &controllerv1.SnapshotChunk{}, 0
+		chunk = &controllerv1.SnapshotChunk{}
+		size = 0
 		return err
 	}
 	for r := range image.Records() {
 		b := metarecord.Encode(r)
 		records = append(records, r)
-		chunk.Records, size = append(chunk.Records, b), size+len(b)
+		chunk.Records = append(chunk.Records, b)
+		size = size + len(b)
 		if size >= snapshotChunkBytes {
 			if err := flush(); err != nil {
 				return nil, err
@@ -303,7 +315,9 @@ func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 // snapshotFor returns an encoded snapshot from which a follower can continue with the ring.
 func (f *Feed) snapshotFor() (*encodedSnapshot, error) {
 	f.mu.Lock()
-	cached, image, loaded := f.snapshot, f.image, f.loaded
+	cached := f.snapshot
+	image := f.image
+	loaded := f.loaded
 	f.mu.Unlock()
 	if !loaded {
 		return nil, errNotLoaded

@@ -30,10 +30,12 @@ func newMessage(response *controllerv1.FollowMetadataResponse, frames [][]byte, 
 	if err != nil {
 		return message{}, err
 	}
-	m, secret := message{full, full}, false
+	m := message{full, full}
+	secret := false
 	for i, r := range records {
 		if substitute := redact(r); substitute != nil {
-			frames[i], secret = metarecord.Encode(substitute), true
+			frames[i] = metarecord.Encode(substitute)
+			secret = true
 		}
 	}
 	if secret {
@@ -54,7 +56,8 @@ func redact(r metarecord.Record) metarecord.Record {
 		}
 		if def := configdef.Lookup(configdef.BrokerResource, r.Name); def != nil && def.Sensitive() {
 			// DescribeConfigs on a storage node still has to list the key.
-			hidden, value := *r, "[hidden]"
+			hidden := *r
+			value := "[hidden]"
 			hidden.Value = &value
 			return &hidden
 		}

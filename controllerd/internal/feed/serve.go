@@ -120,7 +120,8 @@ func (s *Server) receive(stream Stream, who Follower) error {
 		if err != nil {
 			return err
 		}
-		end, now := s.Feed.State().Next-1, time.Now()
+		end := s.Feed.State().Next - 1
+		now := time.Now()
 		for _, r := range req.GetRelayed() {
 			s.Acks.Note(Follower{r.GetKind(), r.GetId()}, r.GetMemberEpoch(), r.GetAppliedOffset(), end, now)
 		}

@@ -37,7 +37,8 @@ func hasPlace(r metarecord.Record) bool {
 // kafkaBatch is a batch of the log in Kafka's form.
 func kafkaBatch(b *metalog.Batch) ([]byte, error) {
 	o := recordbatch.NewOptions()
-	o.BaseOffset, o.LeaderEpoch = b.BaseOffset, b.Epoch
+	o.BaseOffset = b.BaseOffset
+	o.LeaderEpoch = b.Epoch
 	builder := recordbatch.NewBuilder(nil, o)
 	for _, frame := range b.Records {
 		builder.Append(b.TimestampMs, nil, readable(frame))
@@ -58,7 +59,9 @@ func snapshotFooter() []byte { return []byte{0, 0, 0} }
 // controlBatch is a batch of one control record of a snapshot.
 func controlBatch(offset int64, epoch int32, timestampMs int64, kind recordbatch.ControlType, value []byte) ([]byte, error) {
 	o := recordbatch.NewOptions()
-	o.BaseOffset, o.LeaderEpoch, o.Control = offset, epoch, true
+	o.BaseOffset = offset
+	o.LeaderEpoch = epoch
+	o.Control = true
 	builder := recordbatch.NewBuilder(nil, o)
 	builder.Append(timestampMs, recordbatch.ControlKey(kind), value)
 	return builder.Build()

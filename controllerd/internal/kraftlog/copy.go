@@ -165,11 +165,17 @@ func (c *Copy) open(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	c.segments, c.snapshots, c.epochs = l.segments, l.snapshots, nil
-	c.next, c.grown, c.snapshotted, c.holder = 0, 0, now, metalog.Holder{}
+	c.segments = l.segments
+	c.snapshots = l.snapshots
+	c.epochs = nil
+	c.next = 0
+	c.grown = 0
+	c.snapshotted = now
+	c.holder = metalog.Holder{}
 	if n := len(c.snapshots); n > 0 {
 		last := c.snapshots[n-1]
-		c.next, c.snapshotted = last.end, last.made
+		c.next = last.end
+		c.snapshotted = last.made
 		c.epochs = []kafka.EpochStart{{Epoch: last.epoch, StartOffset: last.end}}
 	}
 	if err := c.openSegments(); err != nil {
@@ -205,7 +211,8 @@ func (c *Copy) openSegments() error {
 				return err
 			}
 		}
-		s.bytes, next = found.bytes, found.next
+		s.bytes = found.bytes
+		next = found.next
 		if found.bytes > 0 {
 			s.began = found.began
 		}
@@ -237,7 +244,10 @@ func (c *Copy) giveUp(why string) error {
 	if err := c.closeActive(); err != nil {
 		return err
 	}
-	c.segments, c.snapshots, c.epochs, c.next = nil, nil, nil, 0
+	c.segments = nil
+	c.snapshots = nil
+	c.epochs = nil
+	c.next = 0
 	return clearAll(c.Dir)
 }
 
@@ -271,7 +281,8 @@ func (c *Copy) append(b *metalog.Batch) error {
 	}
 	s.bytes += int64(len(raw))
 	c.grown += int64(len(raw))
-	c.next, c.lastTimestampMs = b.EndOffset(), b.TimestampMs
+	c.next = b.EndOffset()
+	c.lastTimestampMs = b.TimestampMs
 	if b.Epoch != c.lastEpoch() || len(c.epochs) == 0 {
 		c.epochs = append(c.epochs, kafka.EpochStart{Epoch: b.Epoch, StartOffset: b.BaseOffset})
 		return c.storeEpochs()

@@ -78,7 +78,8 @@ func list(dir string) (listing, error) {
 			var s snapshot
 			_, err := fmt.Sscanf(strings.TrimSuffix(name, snapshotSuffix), "%d-%d", &s.end, &s.epoch)
 			if err == nil && snapshotName(s.end, s.epoch) == name {
-				s.bytes, s.made = info.Size(), info.ModTime()
+				s.bytes = info.Size()
+				s.made = info.ModTime()
 				l.snapshots = append(l.snapshots, s)
 			}
 		}
@@ -154,7 +155,8 @@ func scan(path string, base int64) (scanned, error) {
 		if n := len(out.epochs); n == 0 || out.epochs[n-1].Epoch != h.LeaderEpoch() {
 			out.epochs = append(out.epochs, kafka.EpochStart{Epoch: h.LeaderEpoch(), StartOffset: h.BaseOffset()})
 		}
-		out.next, out.bytes = h.NextOffset(), out.bytes+int64(size)
+		out.next = h.NextOffset()
+		out.bytes = out.bytes + int64(size)
 	}
 }
 

@@ -82,14 +82,16 @@ func readLog(t testing.TB, dir string) (first, next int64, types []metarecord.Ty
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, next = -1, -1
+	first = -1
+	next = -1
 	for _, s := range l.segments {
 		raw, err := os.ReadFile(filepath.Join(dir, segmentName(s.base)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if first < 0 {
-			first, next = s.base, s.base
+			first = s.base
+			next = s.base
 		}
 		if s.base != next {
 			t.Fatalf("segment %d, want %d", s.base, next)
@@ -233,7 +235,8 @@ func checkSnapshot(t testing.TB, path string, atLeast int) {
 		t.Fatal(err)
 	}
 	var controls []recordbatch.ControlType
-	records, next := 0, int64(0)
+	records := 0
+	next := int64(0)
 	for it := recordbatch.Iterate(raw); it.Next(); {
 		h := it.Header()
 		if h.BaseOffset() != next || !it.CheckCRC() {

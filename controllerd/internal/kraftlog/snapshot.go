@@ -34,11 +34,15 @@ func (c *Copy) snapshot(image *metadata.Image, now time.Time) error {
 	s := snapshot{end: image.Offset() + 1, epoch: image.Epoch(), made: now}
 	if s.end == 0 {
 		// An empty log needs no snapshot; its first batch starts a segment.
-		c.next, c.epochs, c.grown, c.snapshotted = 0, nil, 0, now
+		c.next = 0
+		c.epochs = nil
+		c.grown = 0
+		c.snapshotted = now
 		return nil
 	}
 	if n := len(c.snapshots); n > 0 && c.snapshots[n-1].end >= s.end {
-		c.grown, c.snapshotted = 0, now
+		c.grown = 0
+		c.snapshotted = now
 		return nil
 	}
 	path := filepath.Join(c.Dir, snapshotName(s.end, s.epoch))
@@ -51,9 +55,11 @@ func (c *Copy) snapshot(image *metadata.Image, now time.Time) error {
 	}
 	s.bytes = bytes
 	c.snapshots = append(c.snapshots, s)
-	c.grown, c.snapshotted = 0, now
+	c.grown = 0
+	c.snapshotted = now
 	if len(c.segments) == 0 {
-		c.next, c.epochs = s.end, []kafka.EpochStart{{Epoch: s.epoch, StartOffset: s.end}}
+		c.next = s.end
+		c.epochs = []kafka.EpochStart{{Epoch: s.epoch, StartOffset: s.end}}
 		return c.storeEpochs()
 	}
 	return nil
@@ -96,7 +102,8 @@ func (w *snapshotWriter) control(kind recordbatch.ControlType, value []byte) {
 func (w *snapshotWriter) record(frame []byte) {
 	if w.builder == nil {
 		o := recordbatch.NewOptions()
-		o.BaseOffset, o.LeaderEpoch = w.offset, w.epoch
+		o.BaseOffset = w.offset
+		o.LeaderEpoch = w.epoch
 		w.builder = recordbatch.NewBuilder(nil, o)
 	}
 	w.builder.Append(w.nowMs, nil, frame)
@@ -143,7 +150,8 @@ func (c *Copy) clean(now time.Time) error {
 		if err := os.Remove(filepath.Join(c.Dir, snapshotName(oldest.end, oldest.epoch))); err != nil {
 			return err
 		}
-		c.snapshots, total = c.snapshots[1:], total-oldest.bytes
+		c.snapshots = c.snapshots[1:]
+		total = total - oldest.bytes
 		freed, err := c.dropSegments(c.snapshots[0].end)
 		if err != nil {
 			return err

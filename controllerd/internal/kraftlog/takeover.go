@@ -116,11 +116,13 @@ func (h *history) replay(record metarecord.Record) {
 		delete(h.topics, r.TopicID)
 	case *metarecord.PartitionRecord:
 		if t := h.topics[r.TopicID]; t != nil {
-			t.epochs[r.PartitionID], t.highestEpoch = r.LeaderEpoch, max(t.highestEpoch, r.LeaderEpoch)
+			t.epochs[r.PartitionID] = r.LeaderEpoch
+			t.highestEpoch = max(t.highestEpoch, r.LeaderEpoch)
 		}
 	case *metarecord.PartitionChangeRecord:
 		if t := h.topics[r.TopicID]; t != nil && r.Leader != metarecord.NoLeaderChange {
-			if t.epochs[r.PartitionID]++; r.Leader >= 0 {
+			t.epochs[r.PartitionID]++
+			if r.Leader >= 0 {
 				t.highestEpoch = max(t.highestEpoch, t.epochs[r.PartitionID])
 			}
 		}

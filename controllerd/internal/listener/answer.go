@@ -153,7 +153,8 @@ func (l *Listener) describeCluster(c client, req kmsg.Request) (kmsg.Response, e
 	for _, controller := range state.Image.Controllers() {
 		i := slices.IndexFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == controller.ID })
 		if e, ok := controller.Endpoint(c.listener); ok && i >= 0 {
-			resp.Brokers[i].Host, resp.Brokers[i].Port = e.Host, int32(e.Port)
+			resp.Brokers[i].Host = e.Host
+			resp.Brokers[i].Port = int32(e.Port)
 		}
 	}
 	return resp, nil
@@ -162,18 +163,22 @@ func (l *Listener) describeCluster(c client, req kmsg.Request) (kmsg.Response, e
 // describeConfigs describes this controller's configs, and the dynamic configs of other resources.
 func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
-	image, room := l.State().Image, api.Room{LimitBytes: describeRoomBytes}
+	image := l.State().Image
+	room := api.Room{LimitBytes: describeRoomBytes}
 	for i := range req.Resources {
 		r := &req.Resources[i]
 		out := kmsg.NewDescribeConfigsResponseResource()
-		out.ResourceType, out.ResourceName = r.ResourceType, r.ResourceName
+		out.ResourceType = r.ResourceType
+		out.ResourceName = r.ResourceName
 		entries, err := l.entries(image, r)
 		text := errcode.Text(err)
 		if err != nil {
 			out.ErrorCode = int16(errcode.Of(err))
 		}
-		out.ErrorMessage, out.Configs = &text, configdef.Response(req, entries)
-		if resp.Resources = append(resp.Resources, out); !room.Take(&out) {
+		out.ErrorMessage = &text
+		out.Configs = configdef.Response(req, entries)
+		resp.Resources = append(resp.Resources, out)
+		if !room.Take(&out) {
 			break // The response is too large already, and will be refused.
 		}
 	}
@@ -181,7 +186,8 @@ func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Respon
 }
 
 func (l *Listener) entries(image *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]configdef.Entry, error) {
-	kind, own := metadata.ResourceType(r.ResourceType), strconv.Itoa(int(l.NodeID))
+	kind := metadata.ResourceType(r.ResourceType)
+	own := strconv.Itoa(int(l.NodeID))
 	node := metadata.BrokerConfigs(image, configdef.NewNode(l.Properties), l.NodeID)
 	layers := node.Layers(nil)
 	switch kind {

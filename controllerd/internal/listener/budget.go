@@ -57,7 +57,8 @@ func (c conn) chargeFrame(r *bufio.Reader, held *lease) error {
 	if size > int64(c.l.maxRequestBytes) {
 		return nil // Reading it fails.
 	}
-	if held.frameBytes, err = take(c.ctx, c.l.frames, growth*size); err != nil || held.frameBytes == 0 {
+	held.frameBytes, err = take(c.ctx, c.l.frames, growth*size)
+	if err != nil || held.frameBytes == 0 {
 		return err
 	}
 	return c.Socket.SetReadDeadline(time.Now().Add(readTimeout))
@@ -94,7 +95,8 @@ func (l *Listener) respondWithin(ctx context.Context, c client, frame []byte, he
 		refusal, err := l.refuse(c, h, l.apis[h.key].Abridge(h.version, body), budgetBytes)
 		return append(response(h), refusal...), err
 	}
-	if held.workBytes, err = take(ctx, l.work, cost); err != nil {
+	held.workBytes, err = take(ctx, l.work, cost)
+	if err != nil {
 		return nil, err
 	}
 	resp, err := l.respond(ctx, c, frame)
@@ -107,7 +109,8 @@ func (l *Listener) respondWithin(ctx context.Context, c client, frame []byte, he
 
 // refuse returns the body of the response to a request that needs more than a limit, or an error if it could not say so.
 func (l *Listener) refuse(c client, h header, body []byte, limitBytes int64) ([]byte, error) {
-	s, err := l.apis[h.key].Spec, api.TooLarge(limitBytes)
+	s := l.apis[h.key].Spec
+	err := api.TooLarge(limitBytes)
 	if suppressed, ok := l.refusals.Allow(time.Now(), time.Second, 1); ok {
 		l.Logger.Warn("refusing a request that needs more memory than a controller's listener gives to one", "limit_bytes", limitBytes,
 			"api", s.Name, "principal", c.principal, "client", c.host, "suppressed", suppressed)

@@ -31,7 +31,9 @@ func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeReq
 	c.via = "Envelope of " + c.principal + " at " + c.host
 	c.groups = "" // They are the sender's, and an envelope has no place for the client's.
 	// A sender that may not manage tokens itself cannot do so in another's name either.
-	c.host, c.principal, c.tokenRequests = "/"+host, principal.Type+":"+principal.Name, c.tokenRequests && !principal.TokenAuthenticated
+	c.host = "/" + host
+	c.principal = principal.Type + ":" + principal.Name
+	c.tokenRequests = c.tokenRequests && !principal.TokenAuthenticated
 	answer, err := l.respond(ctx, c, req.RequestData)
 	if err != nil {
 		return refuse(errcode.NotController)

@@ -34,7 +34,8 @@ func (l *Listener) parseHeader(frame []byte) (header, []byte, error) {
 	case a == nil:
 		return h, nil, fmt.Errorf("API %d is not served on this listener", h.key)
 	case a.Serves(h.version):
-		if h.clientID = b.NullableString(); a.Flexible(h.version) {
+		h.clientID = b.NullableString()
+		if a.Flexible(h.version) {
 			for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
 				b.Uvarint()
 				b.Span(int(b.Uvarint()))

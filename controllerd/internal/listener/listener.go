@@ -98,7 +98,8 @@ func New(c Config) (*Listener, error) {
 
 // Start opens the sockets, completes the advertised addresses in Endpoints, and serves.
 func (l *Listener) Start(ctx context.Context) (err error) {
-	if l.Endpoints, err = l.server.Listen(); err != nil {
+	l.Endpoints, err = l.server.Listen()
+	if err != nil {
 		return err
 	}
 	ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))

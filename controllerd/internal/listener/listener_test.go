@@ -78,7 +78,8 @@ func ask(t testing.TB, c net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	if id := binary.BigEndian.Uint32(raw); id != 42 {
 		t.Fatalf("got correlation id %d, want 42", id)
 	}
-	resp, skip := req.ResponseKind(), 4
+	resp := req.ResponseKind()
+	skip := 4
 	if resp.IsFlexible() && kmsg.Key(req.Key()) != kmsg.ApiVersions {
 		skip++
 	}
@@ -110,7 +111,9 @@ func TestAnswersHere(t *testing.T) {
 	c := dial(t, l)
 	for version := range int16(6) {
 		req := kmsg.NewPtrApiVersionsRequest()
-		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, "test", "1"
+		req.Version = version
+		req.ClientSoftwareName = "test"
+		req.ClientSoftwareVersion = "1"
 		resp, err := ask(t, c, req)
 		if err != nil {
 			t.Fatal(err)
@@ -135,7 +138,8 @@ func TestAnswersHere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, other := resp.(*kmsg.DescribeConfigsResponse).Resources[0], resp.(*kmsg.DescribeConfigsResponse).Resources[1]
+	own := resp.(*kmsg.DescribeConfigsResponse).Resources[0]
+	other := resp.(*kmsg.DescribeConfigsResponse).Resources[1]
 	if len(own.Configs) != 1 || *own.Configs[0].Value != "5" || other.ErrorCode != int16(errcode.InvalidRequest) {
 		t.Errorf("got %+v and %+v, want the value 5 and INVALID_REQUEST", own, other)
 	}
@@ -167,10 +171,13 @@ func TestFetchSnapshot(t *testing.T) {
 	ofTopic := func(topic string, epoch int32, end, position int64) *kmsg.FetchSnapshotResponse {
 		t.Helper()
 		req := kmsg.NewPtrFetchSnapshotRequest()
-		req.Version, req.MaxBytes = 1, 4
+		req.Version = 1
+		req.MaxBytes = 4
 		p := kmsg.NewFetchSnapshotRequestTopicPartition()
-		p.CurrentLeaderEpoch, p.Position = epoch, position
-		p.SnapshotID.EndOffset, p.SnapshotID.Epoch = end, 3
+		p.CurrentLeaderEpoch = epoch
+		p.Position = position
+		p.SnapshotID.EndOffset = end
+		p.SnapshotID.Epoch = 3
 		req.Topics = []kmsg.FetchSnapshotRequestTopic{{Topic: topic, Partitions: []kmsg.FetchSnapshotRequestTopicPartition{p}}}
 		resp, err := ask(t, c, req)
 		if err != nil {
@@ -232,7 +239,8 @@ func TestForwards(t *testing.T) {
 	}
 
 	envelope := kmsg.NewPtrEnvelopeRequest()
-	envelope.RequestData, envelope.ClientHostAddress = []byte("garbage"), []byte{10, 0, 0, 1}
+	envelope.RequestData = []byte("garbage")
+	envelope.ClientHostAddress = []byte{10, 0, 0, 1}
 	if resp, err := ask(t, c, envelope); err != nil || resp.(*kmsg.EnvelopeResponse).ErrorCode != int16(errcode.PrincipalDeserializationFailure) {
 		t.Errorf("got %+v, %v; want PRINCIPAL_DESERIALIZATION_FAILURE", resp, err)
 	}

@@ -25,9 +25,11 @@ func (l *Listener) checkQuorumRequest(clusterID *string, namesOne bool) int16 {
 }
 
 func (l *Listener) vote(req *kmsg.VoteRequest) kmsg.Response {
-	resp, t := kmsg.NewPtrVoteResponse(), req.Topics
+	resp := kmsg.NewPtrVoteResponse()
+	t := req.Topics
 	named := len(t) == 1 && t[0].Topic == clusterMetadata && len(t[0].Partitions) == 1 && t[0].Partitions[0].Partition == 0
-	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode == 0 {
+	resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named)
+	if resp.ErrorCode == 0 {
 		holder := l.State().Holder
 		p := kmsg.VoteResponseTopicPartition{LeaderID: holder.ID, LeaderEpoch: holder.Epoch}
 		resp.Topics = []kmsg.VoteResponseTopic{{Topic: clusterMetadata, Partitions: []kmsg.VoteResponseTopicPartition{p}}}
@@ -36,9 +38,11 @@ func (l *Listener) vote(req *kmsg.VoteRequest) kmsg.Response {
 }
 
 func (l *Listener) beginQuorumEpoch(req *kmsg.BeginQuorumEpochRequest) kmsg.Response {
-	resp, t := kmsg.NewPtrBeginQuorumEpochResponse(), req.Topics
+	resp := kmsg.NewPtrBeginQuorumEpochResponse()
+	t := req.Topics
 	named := len(t) == 1 && t[0].Topic == clusterMetadata && len(t[0].Partitions) == 1 && t[0].Partitions[0].Partition == 0
-	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode == 0 {
+	resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named)
+	if resp.ErrorCode == 0 {
 		holder := l.State().Holder
 		p := kmsg.BeginQuorumEpochResponseTopicPartition{LeaderID: holder.ID, LeaderEpoch: holder.Epoch}
 		p.ErrorCode = int16(errcode.FencedLeaderEpoch)
@@ -50,9 +54,11 @@ func (l *Listener) beginQuorumEpoch(req *kmsg.BeginQuorumEpochRequest) kmsg.Resp
 }
 
 func (l *Listener) endQuorumEpoch(req *kmsg.EndQuorumEpochRequest) kmsg.Response {
-	resp, t := kmsg.NewPtrEndQuorumEpochResponse(), req.Topics
+	resp := kmsg.NewPtrEndQuorumEpochResponse()
+	t := req.Topics
 	named := len(t) == 1 && t[0].Topic == clusterMetadata && len(t[0].Partitions) == 1 && t[0].Partitions[0].Partition == 0
-	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode == 0 {
+	resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named)
+	if resp.ErrorCode == 0 {
 		holder := l.State().Holder
 		p := kmsg.EndQuorumEpochResponseTopicPartition{LeaderID: holder.ID, LeaderEpoch: holder.Epoch}
 		p.ErrorCode = int16(errcode.FencedLeaderEpoch)
@@ -70,7 +76,8 @@ const maxSnapshotPart = 1 << 20
 func (l *Listener) fetchSnapshot(req *kmsg.FetchSnapshotRequest) kmsg.Response {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
 	named := len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
-	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode != 0 {
+	resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named)
+	if resp.ErrorCode != 0 {
 		return resp
 	}
 	in := &req.Topics[0].Partitions[0]
@@ -79,10 +86,13 @@ func (l *Listener) fetchSnapshot(req *kmsg.FetchSnapshotRequest) kmsg.Response {
 		return resp
 	}
 	out := kmsg.NewFetchSnapshotResponseTopicPartition()
-	out.Partition, out.Position = in.Partition, in.Position
-	out.SnapshotID.EndOffset, out.SnapshotID.Epoch = in.SnapshotID.EndOffset, in.SnapshotID.Epoch
+	out.Partition = in.Partition
+	out.Position = in.Position
+	out.SnapshotID.EndOffset = in.SnapshotID.EndOffset
+	out.SnapshotID.Epoch = in.SnapshotID.Epoch
 	holder := l.State().Holder
-	out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = holder.ID, holder.Epoch
+	out.CurrentLeader.LeaderID = holder.ID
+	out.CurrentLeader.LeaderEpoch = holder.Epoch
 	switch {
 	case in.CurrentLeaderEpoch < holder.Epoch:
 		out.ErrorCode = int16(errcode.FencedLeaderEpoch)
@@ -92,7 +102,8 @@ func (l *Listener) fetchSnapshot(req *kmsg.FetchSnapshotRequest) kmsg.Response {
 		l.readSnapshot(req, in, &out)
 	}
 	t := kmsg.NewFetchSnapshotResponseTopic()
-	t.Topic, t.Partitions = clusterMetadata, []kmsg.FetchSnapshotResponseTopicPartition{out}
+	t.Topic = clusterMetadata
+	t.Partitions = []kmsg.FetchSnapshotResponseTopicPartition{out}
 	resp.Topics = append(resp.Topics, t)
 	return resp
 }
@@ -109,6 +120,7 @@ func (l *Listener) readSnapshot(req *kmsg.FetchSnapshotRequest, in *kmsg.FetchSn
 	case in.Position < 0 || in.Position >= size:
 		out.ErrorCode = int16(errcode.PositionOutOfRange)
 	default:
-		out.Size, out.Bytes = size, part
+		out.Size = size
+		out.Bytes = part
 	}
 }

@@ -29,7 +29,8 @@ func (m Members) blame(paths map[metadata.Path]metadata.PathState, before map[me
 			cutFrom[ends[0]][ends[1]] = true
 		}
 	}
-	avoided, ofKind := map[metadata.Member]bool{}, map[metadata.ServiceKind]int{}
+	avoided := map[metadata.Member]bool{}
+	ofKind := map[metadata.ServiceKind]int{}
 	sooner := func(a, b metadata.Member) int {
 		return cmp.Or(
 			len(cutFrom[b])-len(cutFrom[a]),

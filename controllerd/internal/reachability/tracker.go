@@ -137,12 +137,15 @@ func (t *Tracker) Rate(m Members) metadata.Reachability {
 func (h *pathHistory) advance(now time.Time, broken, settled bool) {
 	switch {
 	case broken && (h.state == metadata.PathOnProbation || h.state == metadata.PathUp && settled):
-		h.state, h.since = metadata.PathDown, now
+		h.state = metadata.PathDown
+		h.since = now
 		h.probation = backoff.Policy{Base: minProbation, Max: maxProbation}.Next(h.probation)
 	case h.state == metadata.PathDown && h.reported.IsZero():
-		h.state, h.since = metadata.PathOnProbation, now
+		h.state = metadata.PathOnProbation
+		h.since = now
 	case h.state == metadata.PathOnProbation && now.Sub(h.since) >= h.probation:
-		h.state, h.since = metadata.PathUp, now
+		h.state = metadata.PathUp
+		h.since = now
 	}
 }
 

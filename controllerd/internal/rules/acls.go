@@ -13,7 +13,8 @@ import (
 func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 	resp := &kmsg.CreateACLsResponse{Version: req.Version}
 	d := Decision{Reply: resp, Atomic: true}
-	added, granted := map[acl.Binding]bool{}, m.newGrants()
+	added := map[acl.Binding]bool{}
+	granted := m.newGrants()
 	for _, c := range req.Creations {
 		b := acl.Binding{
 			Pattern:   acl.Pattern{Type: c.ResourceType, Name: c.ResourceName, PatternType: c.ResourcePatternType},
@@ -27,7 +28,8 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 			if err := granted.Grant(metadata.ACLCharge(record)); err != nil {
 				result.ErrorCode, result.ErrorMessage = errcode.Fields(err)
 			} else {
-				added[b], d.Records = true, append(d.Records, record)
+				added[b] = true
+				d.Records = append(d.Records, record)
 			}
 		}
 		if err := tooMany(d.Records); err != nil {

@@ -37,7 +37,8 @@ func newACLCandidates() *aclCandidates {
 
 func (c *aclCandidates) add(d *deletable) {
 	c.all = append(c.all, d)
-	c.byPrincipal[d.Principal], c.byHost[d.Host] = append(c.byPrincipal[d.Principal], d), append(c.byHost[d.Host], d)
+	c.byPrincipal[d.Principal] = append(c.byPrincipal[d.Principal], d)
+	c.byHost[d.Host] = append(c.byHost[d.Host], d)
 	if d.PatternType == acl.Prefixed || d.Name == acl.Wildcard {
 		c.covering = append(c.covering, d)
 	}
@@ -98,8 +99,10 @@ func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) 
 	d := Decision{Reply: resp, Atomic: true}
 	var comparisons, matches, matchBytes int
 	for k := range req.Filters {
-		filter, result := (*acl.Filter)(&req.Filters[k]), &resp.Results[k]
-		if result.ErrorCode, result.ErrorMessage = errcode.Fields(filter.Validate()); result.ErrorCode != 0 {
+		filter := (*acl.Filter)(&req.Filters[k])
+		result := &resp.Results[k]
+		result.ErrorCode, result.ErrorMessage = errcode.Fields(filter.Validate())
+		if result.ErrorCode != 0 {
 			continue
 		}
 		candidates := index.of(filter)
@@ -118,7 +121,8 @@ func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) 
 			}
 		}
 		comparisons += len(candidates)
-		switch matches += len(result.MatchingACLs); {
+		matches += len(result.MatchingACLs)
+		switch {
 		case len(d.Records) > maxRecordsPerOperation:
 			return reject("Cannot remove more than %d acls in a single delete operation.", maxRecordsPerOperation)
 		case matches > maxACLMatches:

@@ -12,7 +12,9 @@ import (
 
 func TestCandidatesHaveEveryMatchOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	names, principals, hosts := []string{"a", "ab", "abc", "b", "*"}, []string{"User:a", "User:b", "User:*"}, []string{"*", "10.0.0.1"}
+	names := []string{"a", "ab", "abc", "b", "*"}
+	principals := []string{"User:a", "User:b", "User:*"}
+	hosts := []string{"*", "10.0.0.1"}
 	pick := func(from []string) string { return from[random.IntN(len(from))] }
 	maybe := func(from []string) *string { return []*string{nil, new(pick(from))}[random.IntN(2)] }
 	c := newACLCandidates()

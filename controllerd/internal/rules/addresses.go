@@ -102,7 +102,8 @@ func (m *Manager) noteAddresses() (records []metarecord.Record) {
 	}
 	byListener := servedAddresses(m.image)
 	for _, listener := range slices.Sorted(maps.Keys(byListener)) {
-		served, stored := byListener[listener], metadata.ListenerAddresses(m.image, listener)
+		served := byListener[listener]
+		stored := metadata.ListenerAddresses(m.image, listener)
 		for _, address := range slices.Sorted(maps.Keys(served)) {
 			if goneAt, known := stored[address]; !known || goneAt != 0 {
 				records = append(records, metadata.ListenerAddressRecord(listener, address, new(int64)))
@@ -156,7 +157,8 @@ func cutHostPrefix(image metadata.Reader, name string) (node int32, host string,
 	for _, gateway := range image.Services(metadata.Gateway) {
 		for _, listener := range gateway.ListenerNames() {
 			l, _ := gateway.Listener(listener)
-			if node, host, ok = l.HostPrefix.Cut(name); ok {
+			node, host, ok = l.HostPrefix.Cut(name)
+			if ok {
 				return node, host, true
 			}
 		}

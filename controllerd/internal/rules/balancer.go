@@ -61,7 +61,8 @@ func nodeRecord(prefix string, node int32, value *string) metarecord.Record {
 func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	done := &Balanced{}
 	d := Decision{Atomic: true, Reply: done}
-	m.balancing.nearlyFull, m.balancing.withoutHistory = b.NearlyFull, b.WithoutHistory
+	m.balancing.nearlyFull = b.NearlyFull
+	m.balancing.withoutHistory = b.WithoutHistory
 	unchanged := func(kind metadata.ResourceType, name string) bool {
 		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))
 	}
@@ -71,7 +72,8 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 		return d
 	}
 	current := func(k kafka.TopicIDPartition) bool {
-		was, is := b.Seen.Partition(k.TopicID, k.Partition), m.image.Partition(k.TopicID, k.Partition)
+		was := b.Seen.Partition(k.TopicID, k.Partition)
+		is := m.image.Partition(k.TopicID, k.Partition)
 		return was != nil && is != nil && was.PartitionEpoch == is.PartitionEpoch && unchanged(metadata.ResourceBalancer, k.TopicID.String())
 	}
 	for _, k := range b.Ended {
@@ -80,7 +82,8 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	for _, s := range b.Cancel {
 		if records := m.cancelMove(s.Key); records != nil && current(s.Key) {
 			m.logger.Warn("the balancer is cancelling a move", "topic", s.Topic, "partition", s.Partition, "to", s.To, "why", s.Reason)
-			d.Records, done.Cancelled = append(d.Records, records...), append(done.Cancelled, s)
+			d.Records = append(d.Records, records...)
+			done.Cancelled = append(done.Cancelled, s)
 		}
 	}
 	for _, s := range b.Start {
@@ -90,7 +93,8 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 		if records := m.startMove(s); records != nil {
 			m.logger.Info("the balancer is starting a move", "topic", s.Topic, "partition", s.Partition, "from", s.From, "to", s.To,
 				"goal", s.Goal, "bytes", s.Bytes, "why", s.Reason)
-			d.Records, done.Started = append(d.Records, records...), append(done.Started, s)
+			d.Records = append(d.Records, records...)
+			done.Started = append(done.Started, s)
 		}
 	}
 	d.Records = append(d.Records, m.balancing.refillAfterRebuild(done.Started)...)
@@ -158,7 +162,8 @@ func (m *Manager) endMove(k kafka.TopicIDPartition) []metarecord.Record {
 		return nil
 	}
 	records := []metarecord.Record{markRecord(k, nil)}
-	mark, p := balance.ParseMark(text), m.image.Partition(k.TopicID, k.Partition)
+	mark := balance.ParseMark(text)
+	p := m.image.Partition(k.TopicID, k.Partition)
 	if mark == nil || p == nil || mark.Dir != nil || leaderless(p) || !slices.Equal(mark.To, p.Replicas) {
 		return records
 	}
@@ -174,7 +179,8 @@ func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Rec
 		broker := b.image.Broker(node)
 		rebuilt := s.Goal == balance.Rebuild && broker != nil && broker.Fenced
 		if rebuilt && !b.isMarked(balance.FillingPrefix, node) && !slices.Contains(marked, node) {
-			marked, records = append(marked, node), append(records, nodeRecord(balance.FillingPrefix, node, new("")))
+			marked = append(marked, node)
+			records = append(records, nodeRecord(balance.FillingPrefix, node, new("")))
 		}
 	}
 	return records

@@ -82,7 +82,8 @@ func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record,
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Replicas)) {
-		t, factor := m.image.TopicByName(name), c.Replicas[name]
+		t := m.image.TopicByName(name)
+		factor := c.Replicas[name]
 		var value *string
 		if factor > 0 {
 			if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) { t.Replicas = factor }); err != nil {
@@ -143,7 +144,8 @@ func (b *balancing) pin(placed placedManually, asker tenant.Prefix) (records []m
 		for _, k := range placed[:end] {
 			flags[k.Partition] = true
 		}
-		records, placed = append(records, stateRecord(topic.String(), balance.ManualKey, new(string(balance.SetOf(flags))))), placed[end:]
+		records = append(records, stateRecord(topic.String(), balance.ManualKey, new(string(balance.SetOf(flags)))))
+		placed = placed[end:]
 	}
 	return slices.DeleteFunc(records, b.isStored)
 }

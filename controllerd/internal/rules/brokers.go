@@ -64,7 +64,9 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 		record.LogDirs = append(record.LogDirs, d)
 	}
 	if old != nil && old.IncarnationID == req.IncarnationID {
-		record.Fenced, record.InControlledShutdown, record.BrokerEpoch = old.Fenced, old.InControlledShutdown, old.Epoch
+		record.Fenced = old.Fenced
+		record.InControlledShutdown = old.InControlledShutdown
+		record.BrokerEpoch = old.Epoch
 		m.logger.Info("amending the registration of a storage node", "node", req.BrokerID, "epoch", old.Epoch)
 		if s := m.sessions.Node(req.BrokerID); s != nil {
 			s.Registered = m.next
@@ -184,10 +186,13 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	m.noteDisks(b.ID, s, heartbeat.DisksOf(req))
 	m.notices.heed(heartbeat.Heeded(req))
 	d := Decision{Reply: resp}
-	now, next := m.stateOf(b, s), m.nextState(req, b, s)
-	if d.Records = m.takeLogs(b, s, req); len(d.Records) > 0 {
+	now := m.stateOf(b, s)
+	next := m.nextState(req, b, s)
+	d.Records = m.takeLogs(b, s, req)
+	if len(d.Records) > 0 {
 		// The node's other changes would be computed from partitions that are now out of date. The next heartbeat repeats them.
-		resp.IsFenced, resp.IsCaughtUp = b.Fenced, req.CurrentMetadataOffset >= s.Registered
+		resp.IsFenced = b.Fenced
+		resp.IsCaughtUp = req.CurrentMetadataOffset >= s.Registered
 		return d
 	}
 	if now == stateUnfenced && !b.InControlledShutdown && !req.WantFence && heartbeat.OffersToWait(req) {
@@ -228,7 +233,8 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 // takeLogs stores the logs that a heartbeat reports, and returns the records that must take effect before the node may lead.
 func (m *Manager) takeLogs(b *metadata.Broker, s *sessions.Session, req *kmsg.BrokerHeartbeatRequest) []metarecord.Record {
 	logs, ok := heartbeat.Logs(req)
-	s.Logs, s.OmitsLogs = make(map[kafka.TopicIDPartition]heartbeat.Log, len(logs)), !ok
+	s.Logs = make(map[kafka.TopicIDPartition]heartbeat.Log, len(logs))
+	s.OmitsLogs = !ok
 	for _, l := range logs {
 		s.Logs[l.TopicIDPartition] = l
 	}

@@ -27,8 +27,11 @@ func TestRegistrationRefused(t *testing.T) {
 		"no metadata.version":  {func(_ *world, r *kmsg.BrokerRegistrationRequest) { r.Features = r.Features[1:] }, errcode.InvalidRegistration},
 		"old metadata.version": {func(_ *world, r *kmsg.BrokerRegistrationRequest) { r.Features[0].MaxSupportedVersion = 20 }, errcode.UnsupportedVersion},
 		"without a feature":    {func(_ *world, r *kmsg.BrokerRegistrationRequest) { r.Features = r.Features[:2] }, errcode.UnsupportedVersion},
-		"id of one that is up": {func(w *world, r *kmsg.BrokerRegistrationRequest) { r.BrokerID, r.LogDirs[0] = 1, w.dirs[1] }, errcode.DuplicateBrokerRegistration},
-		"a new node":           {func(*world, *kmsg.BrokerRegistrationRequest) {}, errcode.None},
+		"id of one that is up": {func(w *world, r *kmsg.BrokerRegistrationRequest) {
+			r.BrokerID = 1
+			r.LogDirs[0] = w.dirs[1]
+		}, errcode.DuplicateBrokerRegistration},
+		"a new node": {func(*world, *kmsg.BrokerRegistrationRequest) {}, errcode.None},
 		"with unknown features": {func(_ *world, r *kmsg.BrokerRegistrationRequest) {
 			r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: "x", MaxSupportedVersion: 3})
 		}, errcode.None},
@@ -79,7 +82,8 @@ func TestNewIncarnationAfterTheSession(t *testing.T) {
 		t.Fatal("a new incarnation is in service at once")
 	}
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
-	req.BrokerID, req.BrokerEpoch = 1, epoch
+	req.BrokerID = 1
+	req.BrokerEpoch = epoch
 	if r := w.apply(w.m.BrokerHeartbeat(req)).(*kmsg.BrokerHeartbeatResponse); errcode.Code(r.ErrorCode) != errcode.StaleBrokerEpoch {
 		t.Fatalf("got %+v, want STALE_BROKER_EPOCH", r)
 	}
@@ -179,7 +183,8 @@ func TestLastKnownLeader(t *testing.T) {
 	if code := w.alterISR("a", 0, nil, 1); code != 0 {
 		t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 	}
-	if p = w.partition("a", 0); p.RecoveringUnclean {
+	p = w.partition("a", 0)
+	if p.RecoveringUnclean {
 		t.Fatalf("got %+v, want a recovered leader", p)
 	}
 }
@@ -207,7 +212,8 @@ func TestUncleanElection(t *testing.T) {
 	}
 	elect := func(kind int8) errcode.Code {
 		req := kmsg.NewPtrElectLeadersRequest()
-		req.Version, req.ElectionType = 2, kind
+		req.Version = 2
+		req.ElectionType = kind
 		req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "b", Partitions: []int32{0}}}
 		return errcode.Code(w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0].ErrorCode)
 	}
@@ -260,7 +266,8 @@ func TestElectLeadersErrors(t *testing.T) {
 	if resp := w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse); errcode.Code(resp.ErrorCode) != errcode.InvalidRequest {
 		t.Fatalf("got %+v, want INVALID_REQUEST", resp)
 	}
-	req.ElectionType, req.Topics = 0, nil
+	req.ElectionType = 0
+	req.Topics = nil
 	if resp := w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse); resp.ErrorCode != 0 || len(resp.Topics) != 0 {
 		t.Fatalf("got %+v, want no error and no topics", resp)
 	}
@@ -363,7 +370,8 @@ func TestShutdownOfTheLastNode(t *testing.T) {
 
 func TestFailedDirectory(t *testing.T) {
 	w := newWorld(t, nil)
-	good, bad := uuid.Random(), uuid.Random()
+	good := uuid.Random()
+	bad := uuid.Random()
 	req := w.registration(1, "")
 	req.LogDirs = [][16]byte{good, bad}
 	w.epochs[1] = w.apply(w.m.RegisterBroker(req)).(*kmsg.BrokerRegistrationResponse).BrokerEpoch
@@ -371,7 +379,8 @@ func TestFailedDirectory(t *testing.T) {
 	w.up(2)
 	topic := w.mustCreate(assigned("a", []int32{1, 2}, []int32{1, 2}))
 	assign := kmsg.NewPtrAssignReplicasToDirsRequest()
-	assign.BrokerID, assign.BrokerEpoch = 1, w.epochs[1]
+	assign.BrokerID = 1
+	assign.BrokerEpoch = w.epochs[1]
 	for i, dir := range []uuid.UUID{good, bad} {
 		assign.Directories = append(assign.Directories, kmsg.AssignReplicasToDirsRequestDirectory{ID: dir,
 			Topics: []kmsg.AssignReplicasToDirsRequestDirectoryTopic{{TopicID: topic.ID,
@@ -418,7 +427,8 @@ func TestAlterPartition(t *testing.T) {
 		"without the leader": {nil, []int32{2}, errcode.InvalidRequest},
 		"empty":              {nil, nil, errcode.InvalidRequest},
 		"from a follower": {func(w *world, r *kmsg.AlterPartitionRequest, _ *kmsg.AlterPartitionRequestTopicPartition) {
-			r.BrokerID, r.BrokerEpoch = 2, w.epochs[2]
+			r.BrokerID = 2
+			r.BrokerEpoch = w.epochs[2]
 		}, []int32{1, 2}, errcode.InvalidRequest},
 		"old leader epoch": {func(_ *world, _ *kmsg.AlterPartitionRequest, p *kmsg.AlterPartitionRequestTopicPartition) {
 			p.LeaderEpoch--
@@ -446,7 +456,8 @@ func TestAlterPartition(t *testing.T) {
 		}, []int32{1}, errcode.StaleBrokerEpoch},
 		"version 2 has no epochs": {func(_ *world, r *kmsg.AlterPartitionRequest, p *kmsg.AlterPartitionRequestTopicPartition) {
 			r.Version = 2
-			p.NewISR, p.NewEpochISR = []int32{1, 2}, nil
+			p.NewISR = []int32{1, 2}
+			p.NewEpochISR = nil
 		}, nil, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -498,7 +509,8 @@ func TestProducerIDs(t *testing.T) {
 	w.up(1)
 	allocate := func(id int32, epoch int64, trusted bool) *kmsg.AllocateProducerIDsResponse {
 		req := kmsg.NewPtrAllocateProducerIDsRequest()
-		req.BrokerID, req.BrokerEpoch = id, epoch
+		req.BrokerID = id
+		req.BrokerEpoch = epoch
 		return w.apply(w.m.AllocateProducerIDs(req, trusted)).(*kmsg.AllocateProducerIDsResponse)
 	}
 	// Logs that are taken over from Kafka have ids from 0 on.
@@ -557,7 +569,8 @@ func TestReassignmentReplaced(t *testing.T) {
 			if p.IsReassigning() {
 				w.alterISR("a", 0, nil, p.Replicas...)
 			}
-			if p = w.partition("a", 0); !slices.Equal(p.Replicas, c.second) || p.IsReassigning() {
+			p = w.partition("a", 0)
+			if !slices.Equal(p.Replicas, c.second) || p.IsReassigning() {
 				t.Fatalf("got %+v, want replicas %v and no reassignment", p, c.second)
 			}
 		})
@@ -618,14 +631,16 @@ func TestReassignment(t *testing.T) {
 	if code := reassign(0, nil); code != 0 {
 		t.Fatalf("the reassignment returned %s, want NONE", code.Name())
 	}
-	if p = w.partition("a", 0); !slices.Equal(p.Replicas, []int32{4, 3}) && !slices.Equal(p.Replicas, []int32{3, 4}) || p.IsReassigning() {
+	p = w.partition("a", 0)
+	if !slices.Equal(p.Replicas, []int32{4, 3}) && !slices.Equal(p.Replicas, []int32{3, 4}) || p.IsReassigning() {
 		t.Fatalf("got %+v; want replicas 3 and 4, no reassignment", p)
 	}
 	if err := w.check(); err != nil {
 		t.Fatal(err)
 	}
 	v1 := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	v1.Version, v1.AllowReplicationFactorChange = 1, false
+	v1.Version = 1
+	v1.AllowReplicationFactorChange = false
 	v1.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "a",
 		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2, 3}}}}}
 	resp := w.apply(w.m.AlterPartitionReassignments(v1)).(*kmsg.AlterPartitionAssignmentsResponse)

@@ -149,7 +149,10 @@ func (c *change) completeReassignment() {
 		c.m.logger.Info("removing replicas, because a reassignment is complete", "topic_id", c.topicID.String(), "partition", c.partition,
 			"nodes", c.removing, "in_sync", isr)
 	}
-	c.isr, c.replicas, c.removing, c.adding = isr, replicas, nil, nil
+	c.isr = isr
+	c.replicas = replicas
+	c.removing = nil
+	c.adding = nil
 }
 
 // fillELR keeps the replicas that leave a small ISR as eligible leaders: they have every acknowledged record.
@@ -171,7 +174,8 @@ func (c *change) fillELR() {
 }
 
 func (c *change) elect(r *metarecord.PartitionChangeRecord) {
-	leader, unclean := c.electInSync(), false
+	leader := c.electInSync()
+	unclean := false
 	if leader == metadata.NoLeader {
 		leader = c.electOutOfSync()
 		unclean = leader != metadata.NoLeader
@@ -257,7 +261,8 @@ func (c *change) setAssignment(r *metarecord.PartitionChangeRecord) {
 	for i, n := range c.replicas {
 		dir, ok := c.directories[n]
 		if !ok && slices.Contains(c.was.Replicas, n) {
-			dir, ok = directoryOf(c.was, n), true
+			dir = directoryOf(c.was, n)
+			ok = true
 		}
 		if !ok {
 			dir = c.m.defaultDirectory(n)

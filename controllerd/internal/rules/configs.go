@@ -45,7 +45,8 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 		}
 		sets.Resources = append(sets.Resources, set)
 	}
-	d, resp := m.alterResources(sets, true), &kmsg.AlterConfigsResponse{Version: req.Version}
+	d := m.alterResources(sets, true)
+	resp := &kmsg.AlterConfigsResponse{Version: req.Version}
 	for _, r := range d.Reply.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource(r))
 	}
@@ -143,7 +144,8 @@ func (m *Manager) alterConfigs(q *configRequest, r resourceName, alterations []c
 		if err := m.checkMinISRChange(r, c); err != nil {
 			return nil, err
 		}
-		if c, err = guardInternalConfig(r, current, c); err != nil {
+		c, err = guardInternalConfig(r, current, c)
+		if err != nil {
 			return nil, err
 		}
 		records[i] = &metarecord.ConfigRecord{ResourceType: int8(r.kind), ResourceName: r.name, Name: c.Name, Value: c.Value}
@@ -289,7 +291,8 @@ func (m *Manager) clearELR(records []metarecord.Record) []metarecord.Record {
 			clearing.TopicName = c.ResourceName
 		}
 		if !seen[clearing.TopicName] {
-			seen[clearing.TopicName], cleared = true, append(cleared, clearing)
+			seen[clearing.TopicName] = true
+			cleared = append(cleared, clearing)
 		}
 	}
 	return cleared

@@ -33,7 +33,9 @@ func alteration(name string, op kmsg.IncrementalAlterConfigOp, value string) kms
 
 func incremental(kind kmsg.ConfigResourceType, name string, configs ...kmsg.IncrementalAlterConfigsRequestResourceConfig) *kmsg.IncrementalAlterConfigsRequest {
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.Configs = kind, name, configs
+	r.ResourceType = kind
+	r.ResourceName = name
+	r.Configs = configs
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version = 1
 	req.Resources = append(req.Resources, r)

@@ -132,7 +132,9 @@ func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Mana
 
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
 func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
-	m.image, m.next, m.now = image, next, now
+	m.image = image
+	m.next = next
+	m.now = now
 	m.names = topicNames{}
 	m.balancing = balancing{image: image, held: map[int32]holding{}}
 	for t := range image.Topics() {
@@ -141,14 +143,17 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 			m.balancing.countHeld(p, 1)
 		}
 	}
-	m.haveDefaults, m.policies = false, topicpolicy.Cache{}
+	m.haveDefaults = false
+	m.policies = topicpolicy.Cache{}
 	m.shardsChanged = true
 	m.addressing = addressing{membersChanged: true}
-	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
+	m.outages = map[kafka.TopicIDPartition]outage{}
+	m.electionsWait = true
 	m.handOvers = handOvers{}
 	m.unopened = unopened{}
 	m.minISRChanged = image.Offset()
-	m.notices, m.removals = resumeNotices(image, now), nil
+	m.notices = resumeNotices(image, now)
+	m.removals = nil
 	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, m.settings.Node.Duration("broker.heartbeat.interval.ms"))
 	m.resetPaths()
 	m.presence = presence{heard: map[int32]time.Time{}}
@@ -169,7 +174,8 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	if delta == nil {
 		return
 	}
-	m.image, m.balancing.image = delta.Image(), delta.Image()
+	m.image = delta.Image()
+	m.balancing.image = delta.Image()
 	for change := range delta.Topics() {
 		switch {
 		case change.Old == nil:

@@ -35,7 +35,8 @@ func TestAnOlderTieringInstanceBlocksTheConversionAndThenGetsNoShard(t *testing.
 	expect := func(code errcode.Code, owners map[int32]int) {
 		t.Helper()
 		reply := w.apply(w.m.changeRecovery(clustersettings.ConvertRequest())).(*kmsg.IncrementalAlterConfigsResponse)
-		got, converted := w.owners(metadata.RemoteLogShard, nil), clustersettings.IsConverted(w.m.Image())
+		got := w.owners(metadata.RemoteLogShard, nil)
+		converted := clustersettings.IsConverted(w.m.Image())
 		if errcode.Code(reply.Resources[0].ErrorCode) != code || converted != (code == errcode.None) || !maps.Equal(got, owners) {
 			t.Fatalf("got %+v, converted: %t, and the owners %v, want %s and %v", reply.Resources[0], converted, got, code.Name(), owners)
 		}

@@ -65,13 +65,15 @@ func (c *changes) canLead(node int32) bool {
 // visit adds the record of one partition, if it changes.
 func (c *changes) visit(t *metadata.Topic, partition int32) {
 	if t != c.topic {
-		c.topic, c.config = t, c.m.topicConfig(t.Name)
+		c.topic = t
+		c.config = c.m.topicConfig(t.Name)
 	}
 	p := c.m.newChange(t, partition, c.canLead, minISR(t.Partitions[partition], c.config))
 	if c.config.UncleanLeaderElectionEnable {
 		p.election = electUnclean
 	}
-	if p.unclean = c.removal.unclean; p.unclean != metadata.NoLeader {
+	p.unclean = c.removal.unclean
+	if p.unclean != metadata.NoLeader {
 		p.noteCrash(p.unclean)
 	}
 	p.isr = without(p.isr, []int32{c.removal.gone, c.removal.unclean})
@@ -192,7 +194,8 @@ func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 			return
 		}
 		if t != c.topic {
-			c.topic, c.config = t, m.topicConfig(t.Name)
+			c.topic = t
+			c.config = m.topicConfig(t.Name)
 		}
 		p := m.newChange(t, partition, m.isActive, minISR(t.Partitions[partition], c.config))
 		p.election = electPreferred

@@ -24,7 +24,9 @@ func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Deci
 }
 
 func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
-	m.asker, m.ownRequest = tenant.PrefixOfPrincipal(principal), trusted && principal == "" // A client always has a principal.
+	// A client always has a principal.
+	m.asker = tenant.PrefixOfPrincipal(principal)
+	m.ownRequest = trusted && principal == ""
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
 		return m.CreateTopics(r), true

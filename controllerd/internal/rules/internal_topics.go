@@ -85,7 +85,8 @@ func repairInternalConfigs(image *metadata.Image, logger Logger) (records []meta
 		if image.TopicByName(topic) == nil {
 			continue
 		}
-		stored, required := image.Config(metadata.ResourceTopic, topic), internaltopic.Required(topic)
+		stored := image.Config(metadata.ResourceTopic, topic)
+		required := internaltopic.Required(topic)
 		for _, name := range slices.Sorted(maps.Keys(required)) {
 			if stored[name] == required[name] {
 				continue

@@ -17,7 +17,8 @@ func (c *change) leaderMayHaveISR() bool {
 // changesMinISR reports whether a delta may raise the minimum of a partition that existed before: by a config, or by a larger
 // replication factor, which caps the config.
 func changesMinISR(delta *metadata.Delta) bool {
-	before, after := delta.Base(), delta.Image()
+	before := delta.Base()
+	after := delta.Image()
 	for r := range delta.Configs() {
 		isNewTopic := r.Type == metadata.ResourceTopic && before.TopicByName(r.Name) == nil
 		if !isNewTopic && before.Config(r.Type, r.Name)[minInsyncReplicas] != after.Config(r.Type, r.Name)[minInsyncReplicas] {

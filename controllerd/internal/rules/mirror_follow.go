@@ -61,7 +61,8 @@ func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.R
 func (m *mirrorRules) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
 	link, err := m.mirrorLink(c.LinkName)
 	if q.triesLink(c) {
-		link, err = c.Link, nil
+		link = c.Link
+		err = nil
 	}
 	if err != nil {
 		return nil, err
@@ -216,11 +217,13 @@ func (m *mirrorRules) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Ch
 func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[string]string) {
 	resource := resourceName{kmsg.ConfigResourceTypeTopic, e.topic.Name}
 	local := m.image.Config(metadata.ResourceTopic, e.topic.Name)
-	wanted, followed := map[string]string{}, map[string]string{}
+	wanted := map[string]string{}
+	followed := map[string]string{}
 	var overridden []string
 	for _, key := range slices.Sorted(maps.Keys(source)) {
 		if e.state.Overrides(key, local) {
-			overridden, followed[key] = append(overridden, key), source[key]
+			overridden = append(overridden, key)
+			followed[key] = source[key]
 		} else {
 			wanted[key] = source[key]
 		}
@@ -243,7 +246,8 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(resource.kind), ResourceName: resource.name, Name: key, Value: &value})
 		}
 	}
-	e.state.Followed, e.state.Overridden = followed, overridden
+	e.state.Followed = followed
+	e.state.Overridden = overridden
 	e.records = slices.Concat(e.records, records, m.clearELR(records))
 }
 

@@ -35,7 +35,9 @@ func (m *mirrorRules) storeLink(link *mirror.Link) []metarecord.Record {
 
 // completeLink checks a link that a client proposes, and sets the fields that are not the client's. old is nil for a new link.
 func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
-	link.Prefix, link.SourceClusterID, link.StartSetMs = "", "", m.now.UnixMilli()
+	link.Prefix = ""
+	link.SourceClusterID = ""
+	link.StartSetMs = m.now.UnixMilli()
 	link.OnlyOwn = old == nil || old.OnlyOwn
 	if err := link.Check(); err != nil {
 		return err
@@ -94,7 +96,8 @@ func (m *mirrorRules) alterLink(link mirror.Link) ([]metarecord.Record, error) {
 		return nil, err
 	}
 	// Excluding a topic that was deleted here, and selecting it again, is the way to mirror it once more.
-	records, ledger := m.storeLink(&link), mirror.CreatedResource(link.Name)
+	records := m.storeLink(&link)
+	ledger := mirror.CreatedResource(link.Name)
 	selects := selector(&link)
 	for _, key := range slices.Sorted(maps.Keys(m.image.Config(metadata.ResourceMirror, ledger))) {
 		if topic, deleted := strings.CutPrefix(key, mirror.DeletedPrefix); deleted && !selects(topic) {

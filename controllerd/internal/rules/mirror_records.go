@@ -60,7 +60,9 @@ func (e *mirrorEdit) review(c *mirror.Change) error {
 				return err
 			}
 		}
-		state.Unproven, state.CutOffset, state.Recopy = p.Unproven, p.CutOffset, p.CutOffset != nil
+		state.Unproven = p.Unproven
+		state.CutOffset = p.CutOffset
+		state.Recopy = p.CutOffset != nil
 		e.state.Partitions[p.Number] = state
 	}
 	return nil

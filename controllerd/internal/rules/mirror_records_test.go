@@ -57,7 +57,8 @@ func TestAReversalCanKeepTheTopicsOwnPolicy(t *testing.T) {
 	w := linked(t, nil)
 	w.mustCreate(newTopic("t", 1, 1))
 	reverse := onTopic(mirror.Reverse)
-	reverse.KeepHistory, reverse.KeepPolicy = true, true
+	reverse.KeepHistory = true
+	reverse.KeepPolicy = true
 	w.mustMirror(onTopic(mirror.Fence), reverse, following("t", 1, "cleanup.policy", "compact"))
 	if got := w.m.image.Config(metadata.ResourceTopic, "t")["cleanup.policy"]; got != "delete" {
 		t.Errorf("got the policy %q, want delete", got)

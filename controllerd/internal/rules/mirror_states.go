@@ -52,7 +52,8 @@ func (e *mirrorEdit) is(states ...mirror.State) bool { return slices.Contains(st
 
 func (e *mirrorEdit) enter(state mirror.State) {
 	if e.state.State != state {
-		e.state.State, e.state.SinceMs = state, e.m.now.UnixMilli()
+		e.state.State = state
+		e.state.SinceMs = e.m.now.UnixMilli()
 	}
 }
 
@@ -91,7 +92,8 @@ func listedPartitions(c *mirror.Change) map[int32]mirror.PartitionChange {
 
 // changeMirrorTopic decides on an action on a topic that exists.
 func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
-	t, recreate := m.image.TopicByName(c.Topic), c.Action == mirror.Resync && c.Recreate
+	t := m.image.TopicByName(c.Topic)
+	recreate := c.Action == mirror.Resync && c.Recreate
 	if id, err := uuid.Parse(c.TopicID); recreate && err == nil && m.image.Topic(id) == nil {
 		return nil, nil // It was deleted by an earlier attempt.
 	}
@@ -159,7 +161,8 @@ func (e *mirrorEdit) applyToMirror(c *mirror.Change) error {
 		e.enter(mirror.Paused)
 	case mirror.Resume:
 		e.enter(mirror.Mirroring)
-		e.state.Fence, e.state.Hold = false, false
+		e.state.Fence = false
+		e.state.Hold = false
 	case mirror.RaiseEpochs:
 		e.raiseEpochs(c)
 	case mirror.StopPartitions:
@@ -247,7 +250,9 @@ func (e *mirrorEdit) cut(p mirror.PartitionChange) error {
 		return errcode.LeaderNotAvailable.Errorf("Partition %d of topic '%s' has no leader that could drop its records.", p.Number, e.topic.Name)
 	}
 	r := e.nextEpoch(p.Number, p.SourceEpoch)
-	r.ISR, r.EligibleLeaderReplicas, r.LastKnownELR = []int32{leader}, nil, nil
+	r.ISR = []int32{leader}
+	r.EligibleLeaderReplicas = nil
+	r.LastKnownELR = nil
 	return nil
 }
 
@@ -255,7 +260,8 @@ func (e *mirrorEdit) cut(p mirror.PartitionChange) error {
 func (e *mirrorEdit) confirmCuts(c *mirror.Change) {
 	for _, p := range c.Partitions {
 		if state := e.state.Partitions[p.Number]; state.CutOffset != nil && *cmp.Or(p.CutOffset, state.CutOffset) == *state.CutOffset {
-			state.CutOffset, state.Recopy = nil, false
+			state.CutOffset = nil
+			state.Recopy = false
 			e.state.Partitions[p.Number] = state
 		}
 	}
@@ -300,7 +306,8 @@ func (e *mirrorEdit) promote(c *mirror.Change) error {
 	e.enter(mirror.Promoting)
 	e.state.Fence = e.state.Fence || c.Fence
 	if e.state.Hold != c.Hold {
-		e.state.Hold, e.state.SinceMs = c.Hold, e.m.now.UnixMilli()
+		e.state.Hold = c.Hold
+		e.state.SinceMs = e.m.now.UnixMilli()
 	}
 	return e.checkNotStopped()
 }
@@ -336,7 +343,8 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 		e.state.Partitions[number] = state
 	}
 	e.enter(mirror.Sealed)
-	e.state.Failover, e.state.Hold = failover, false
+	e.state.Failover = failover
+	e.state.Hold = false
 	return nil
 }
 
@@ -350,7 +358,8 @@ func (e *mirrorEdit) open(c *mirror.Change) error {
 	}
 	listed := listedPartitions(c)
 	for number := range int32(len(e.topic.Partitions)) {
-		end, state := listed[number].End, e.state.Partitions[number]
+		end := listed[number].End
+		state := e.state.Partitions[number]
 		if end == nil {
 			return errcode.InvalidRequest.Errorf("The end of partition %d of topic '%s' is missing.", number, e.topic.Name)
 		}
@@ -420,9 +429,13 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 	if c.KeepHistory {
 		e.keepLimits(c.KeepPolicy)
 	}
-	e.state.FollowedStart, e.state.Restore = false, nil
+	e.state.FollowedStart = false
+	e.state.Restore = nil
 	e.enter(mirror.Mirroring)
 	e.state.BeganMs = e.state.SinceMs
-	e.state.Link, e.state.SourceID, e.state.Fence, e.state.Failover = link.Name, c.SourceID, false, false
+	e.state.Link = link.Name
+	e.state.SourceID = c.SourceID
+	e.state.Fence = false
+	e.state.Failover = false
 	return nil
 }

@@ -80,7 +80,8 @@ func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) De
 		granted: m.newGrants(), planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
 		validateOnly: req.ValidateOnly,
 	}
-	changes, errs := make([]mirror.Change, len(req.Resources)), make([]error, len(req.Resources))
+	changes := make([]mirror.Change, len(req.Resources))
+	errs := make([]error, len(req.Resources))
 	for i := range req.Resources {
 		changes[i], errs[i] = mirror.ParseChange(&req.Resources[i])
 		switch c := &changes[i]; {
@@ -94,7 +95,8 @@ func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) De
 	resp := &kmsg.IncrementalAlterConfigsResponse{Version: req.Version}
 	d := Decision{Reply: resp, Atomic: true}
 	for i, r := range req.Resources {
-		c, err := &changes[i], errs[i]
+		c := &changes[i]
+		err := errs[i]
 		if err == nil && len(d.Records) >= maxMirrorRecords {
 			err = errcode.PolicyViolation.Errorf("The request changes too many partitions. Send this change in another one.")
 		}

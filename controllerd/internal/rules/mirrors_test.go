@@ -153,7 +153,8 @@ func TestEveryActionInEveryMirrorState(t *testing.T) {
 			got := mirror.State(refused)
 			if w.mirror(action)[0] == nil {
 				w.mustMirror(action)
-				if got = plain; w.mirrorState("t") != nil {
+				got = plain
+				if w.mirrorState("t") != nil {
 					got = w.mirrorState("t").State
 				}
 			}
@@ -215,7 +216,8 @@ func TestRefusedMirrorChanges(t *testing.T) {
 	if got := d.Reply.(*kmsg.CreatePartitionsResponse).Topics[0]; errcode.Code(got.ErrorCode) != errcode.PolicyViolation || !strings.Contains(*got.ErrorMessage, "link old") {
 		t.Errorf("CreatePartitions: got %+v, want POLICY_VIOLATION with the link's name", got)
 	}
-	if d, _ = w.m.Handle(mirror.Request(false, onTopic(mirror.Pause)), "User:admin", true); len(d.Records) > 0 {
+	d, _ = w.m.Handle(mirror.Request(false, onTopic(mirror.Pause)), "User:admin", true)
+	if len(d.Records) > 0 {
 		t.Errorf("a client's own request wrote %d records, want none", len(d.Records))
 	}
 }
@@ -256,7 +258,8 @@ func TestAMirrorTakesNoIDThatTheClusterHasUsed(t *testing.T) {
 	for i, used := range []uuid.UUID{sourceID, own, {15: 1}} {
 		c := following(fmt.Sprint("again", i), 1)
 		c.SourceID = used.String()
-		if w.mustMirror(c); w.m.image.TopicByName(c.Topic).ID == used || w.mirrorState(c.Topic).SourceID != c.SourceID {
+		w.mustMirror(c)
+		if w.m.image.TopicByName(c.Topic).ID == used || w.mirrorState(c.Topic).SourceID != c.SourceID {
 			t.Errorf("the mirror of %s has the same id, or does not remember it", used)
 		}
 	}
@@ -299,7 +302,8 @@ func TestMirrorEpochsStayAboveTheSources(t *testing.T) {
 		{onTopic(mirror.Promote), 1906},
 		{onTopic(mirror.Seal, mirror.PartitionChange{SourceEpoch: 5000}), 6000},
 	} {
-		if w.mustMirror(step.change); w.partition("t", 0).LeaderEpoch != step.want {
+		w.mustMirror(step.change)
+		if w.partition("t", 0).LeaderEpoch != step.want {
 			t.Fatalf("%s: got the epoch %d, want %d", step.change.Action, w.partition("t", 0).LeaderEpoch, step.want)
 		}
 	}
@@ -341,7 +345,8 @@ func TestPoliciesBindMirrors(t *testing.T) {
 	rule := topicpolicy.Rule{Subject: "retention.ms", Max: "10"}
 	w.apply(Decision{Records: []metarecord.Record{ruleRecord("", rule.Subject, new(rule.Encode()))}})
 	w.wantRefusal(following("long", 1, "retention.ms", "11"), errcode.PolicyViolation, "retention.ms")
-	if w.mustMirror(following("t", 2, "retention.ms", "11")); w.mirrorState("t").Followed["retention.ms"] != "5" || len(w.m.image.TopicByName("t").Partitions) != 2 {
+	w.mustMirror(following("t", 2, "retention.ms", "11"))
+	if w.mirrorState("t").Followed["retention.ms"] != "5" || len(w.m.image.TopicByName("t").Partitions) != 2 {
 		t.Errorf("got %+v, want the old retention and the new partition", w.mirrorState("t"))
 	}
 }
@@ -359,7 +364,8 @@ func TestACutLeavesOnlyTheLeaderElectable(t *testing.T) {
 		t.Fatalf("got %+v and %+v, want the next epoch and a pending cut", w.partition("t", 0), w.mirrorState("t"))
 	}
 	w.wantRefusal(onTopic(mirror.Seal), errcode.PolicyViolation, "from offset 50")
-	if w.mustMirror(onTopic(mirror.ConfirmCut, cutAt(50)), onTopic(mirror.Resync, cutAt(50))); !w.mirrorState("t").Copies(0) {
+	w.mustMirror(onTopic(mirror.ConfirmCut, cutAt(50)), onTopic(mirror.Resync, cutAt(50)))
+	if !w.mirrorState("t").Copies(0) {
 		t.Errorf("got %+v, want a partition that copies", w.mirrorState("t"))
 	}
 	w.mustMirror(stopped(mirror.Diverged))
@@ -397,7 +403,8 @@ func TestATopicGoesBackAndForth(t *testing.T) {
 	w.mustCreate(newTopic("t", 1, 1, "retention.ms", "5"))
 	for round := range 2 {
 		epoch := w.partition("t", 0).LeaderEpoch
-		if w.mustMirror(onTopic(mirror.Fence)); round > 0 && w.mirrorState("t").Partitions[0].End.Offset != 70 {
+		w.mustMirror(onTopic(mirror.Fence))
+		if round > 0 && w.mirrorState("t").Partitions[0].End.Offset != 70 {
 			t.Fatalf("got %+v, want the end of the last mirror", w.mirrorState("t"))
 		}
 		w.mustMirror(onTopic(mirror.Reverse, cutAt(70)), onTopic(mirror.ConfirmCut, cutAt(70)), following("t", 1, "retention.ms", fmt.Sprint(round+6)))
@@ -421,7 +428,8 @@ func TestOlderNodesAndMirrorsExcludeEachOther(t *testing.T) {
 	w.olderNodes = true
 	w.up(1)
 	w.mustCreate(newTopic("t", 1, 1))
-	create, remove := mirror.Change{Action: mirror.CreateLink, Link: testLink("old")}, mirror.Change{Action: mirror.DeleteLink, LinkName: "old"}
+	create := mirror.Change{Action: mirror.CreateLink, Link: testLink("old")}
+	remove := mirror.Change{Action: mirror.DeleteLink, LinkName: "old"}
 	w.wantRefusal(create, errcode.UnsupportedVersion, "node 1")
 	w.wantRefusal(onTopic(mirror.Fence), errcode.UnsupportedVersion, "node 1")
 	w.silence(1)
@@ -444,7 +452,8 @@ func TestTheFirstLinkAndARestoreMoveProducerIDs(t *testing.T) {
 	w.apply(Decision{Records: []metarecord.Record{&metarecord.ProducerIDsRecord{NextProducerID: 1 << 46}}})
 	w.mustMirror(mirror.Change{Action: mirror.CreateLink, Link: testLink("old")}, following("t", 1))
 	base := w.m.image.NextProducerID()
-	if w.mustMirror(mirror.Change{Action: mirror.CreateLink, Link: testLink("more")}); base < metadata.MinRandomProducerID || w.m.image.NextProducerID() != base {
+	w.mustMirror(mirror.Change{Action: mirror.CreateLink, Link: testLink("more")})
+	if base < metadata.MinRandomProducerID || w.m.image.NextProducerID() != base {
 		t.Fatalf("got %d, then %d; want one random base", base, w.m.image.NextProducerID())
 	}
 	back := &world{t: t, m: w.m, epoch: 1, loader: metadata.NewLoader(metadata.Empty(testClusterID))}
@@ -467,10 +476,12 @@ func TestAMirroringInstanceIsAMember(t *testing.T) {
 	epoch := w.registerService(kind, 5)
 	w.m.Reset(w.m.image, w.m.next, w.now) // Another controller takes over.
 	d, err := w.m.ServiceHeartbeat(&controllerv1.ServiceHeartbeatRequest{Kind: kind, Id: 5, Epoch: -1, MirroringEpoch: &epoch, AppliedOffset: w.m.image.Offset()})
-	if w.apply(d); err != nil || w.m.image.Service(metadata.Mirroring, 5).Fenced {
+	w.apply(d)
+	if err != nil || w.m.image.Service(metadata.Mirroring, 5).Fenced {
 		t.Fatalf("got %v, want an unfenced instance", err)
 	}
-	if w.silence(); !w.m.image.Service(metadata.Mirroring, 5).Fenced {
+	w.silence()
+	if !w.m.image.Service(metadata.Mirroring, 5).Fenced {
 		t.Error("a silent instance is not fenced")
 	}
 }
@@ -494,7 +505,8 @@ func TestAMirrorKeepsItsSourcesReplicas(t *testing.T) {
 			w.apply(Decision{Records: []metarecord.Record{ruleRecord("", rule.Subject, new(rule.Encode()))}})
 		}
 		change := following("t", 1)
-		change.SourceReplicas, change.SourceMinISR = c.replicas, c.minISR
+		change.SourceReplicas = c.replicas
+		change.SourceMinISR = c.minISR
 		w.mustMirror(change)
 		minISR := w.m.image.Config(metadata.ResourceTopic, "t")[mirror.MinISRConfig]
 		if got := fmt.Sprint(len(w.m.image.TopicByName("t").Partitions[0].Replicas), " ", minISR); got != c.want {
@@ -531,7 +543,8 @@ func TestALinkIsTriedBeforeItIsStored(t *testing.T) {
 	w := newWorld(t, nil)
 	w.up(1, 2)
 	c := following("t", 1, "cleanup.policy", "compact", "segment.bytes", "1")
-	c.Link, c.SourceReplicas = testLink("old", func(l *mirror.Link) { l.Configs = map[string]string{"flush.ms": "5"} }), 3
+	c.Link = testLink("old", func(l *mirror.Link) { l.Configs = map[string]string{"flush.ms": "5"} })
+	c.SourceReplicas = 3
 	d, _ := w.m.Handle(mirror.Request(true, c), "", true)
 	want := mirror.Encode(mirror.Outcome{
 		Replicas: 2, Configs: map[string]string{"cleanup.policy": "compact", "flush.ms": "5"}, Followed: map[string]string{"cleanup.policy": "compact"},
@@ -539,7 +552,8 @@ func TestALinkIsTriedBeforeItIsStored(t *testing.T) {
 	if got := d.Reply.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 || *got.ErrorMessage != want || len(d.Records) > 0 {
 		t.Errorf("got the code %d, %s and %d records; want %s and none", got.ErrorCode, *got.ErrorMessage, len(d.Records), want)
 	}
-	if d, _ = w.m.Handle(mirror.Request(false, c), "", true); len(d.Records) > 0 {
+	d, _ = w.m.Handle(mirror.Request(false, c), "", true)
+	if len(d.Records) > 0 {
 		t.Errorf("a link that is not stored wrote %d records, want none", len(d.Records))
 	}
 }

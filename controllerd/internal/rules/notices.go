@@ -99,7 +99,8 @@ func (m *Manager) advanceNotices() (records []metarecord.Record) {
 	due := m.notices.due(m.image, m.now)
 	slices.SortFunc(due, comparePartitions)
 	for _, k := range due {
-		given, p := m.notices[k], m.image.Partition(k.TopicID, k.Partition)
+		given := m.notices[k]
+		p := m.image.Partition(k.TopicID, k.Partition)
 		if given.Offset == 0 && given.holds(p) {
 			given.Offset = m.next + int64(len(records))
 			records = append(records, metadata.NoticeRecord(k, given.Stamp))

@@ -117,7 +117,8 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 				}
 				end(w)
 				w.followUp()
-				p, notices := w.partition("t", 0), metadata.Notices(w.m.Image())
+				p := w.partition("t", 0)
+				notices := metadata.Notices(w.m.Image())
 				if err := w.check(); err != nil || p.Leader != 2 || p.IsReassigning() || len(notices) != 0 {
 					t.Errorf("got %+v, the notices %v and %v; want node 2 to lead, and nothing left over", p, notices, err)
 				}

@@ -72,8 +72,10 @@ func (m *Manager) alterPartition(req *kmsg.AlterPartitionRequest, t *metadata.To
 		}
 		after, _ = after.Changed(r) // The record was made for this partition.
 	}
-	out.LeaderID, out.LeaderEpoch = after.Leader, after.LeaderEpoch
-	out.ISR, out.PartitionEpoch = after.ISR, after.PartitionEpoch
+	out.LeaderID = after.Leader
+	out.LeaderEpoch = after.LeaderEpoch
+	out.ISR = after.ISR
+	out.PartitionEpoch = after.PartitionEpoch
 	if after.RecoveringUnclean {
 		out.LeaderRecoveryState = metarecord.Recovering
 	}
@@ -87,12 +89,14 @@ func (m *Manager) alterPartition(req *kmsg.AlterPartitionRequest, t *metadata.To
 func proposedISR(version int16, in *kmsg.AlterPartitionRequestTopicPartition) (isr []int32, epochs []int64) {
 	if version < 3 {
 		for _, n := range in.NewISR {
-			isr, epochs = append(isr, n), append(epochs, noBrokerEpoch)
+			isr = append(isr, n)
+			epochs = append(epochs, noBrokerEpoch)
 		}
 		return isr, epochs
 	}
 	for i := range in.NewEpochISR {
-		isr, epochs = append(isr, in.NewEpochISR[i].BrokerID), append(epochs, in.NewEpochISR[i].BrokerEpoch)
+		isr = append(isr, in.NewEpochISR[i].BrokerID)
+		epochs = append(epochs, in.NewEpochISR[i].BrokerEpoch)
 	}
 	return isr, epochs
 }
@@ -213,7 +217,8 @@ func (m *Manager) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, trus
 		resp.ErrorCode = int16(errcode.UnknownServerError)
 		return Decision{Reply: resp}
 	}
-	resp.ProducerIDStart, resp.ProducerIDLen = first, producerIDBlock
+	resp.ProducerIDStart = first
+	resp.ProducerIDLen = producerIDBlock
 	return Decision{
 		Records: []metarecord.Record{&metarecord.ProducerIDsRecord{
 			BrokerID: req.BrokerID, BrokerEpoch: req.BrokerEpoch, NextProducerID: first + producerIDBlock,

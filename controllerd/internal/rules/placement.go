@@ -51,7 +51,8 @@ func (r *ring) next(round int) int32 {
 		return -1
 	}
 	if r.round != round {
-		r.round, r.given = round, 0
+		r.round = round
+		r.given = 0
 		r.start = (r.start + 1) % len(r.nodes)
 	}
 	if r.given >= len(r.nodes) {
@@ -84,7 +85,8 @@ func (m *Manager) takers(replicationFactor int16) []*metadata.Broker {
 		seen := map[string]bool{}
 		for _, b := range nodes {
 			if !b.Fenced {
-				live, seen[b.Zone()] = live+1, true
+				live = live + 1
+				seen[b.Zone()] = true
 			}
 		}
 		return live, min(len(seen), int(replicationFactor))
@@ -135,7 +137,8 @@ func (p *placer) beginWithEmptiest(held map[int32]holding) {
 	fewestLeaders := map[*rack]int{}
 	for _, r := range p.racks {
 		ring := &r.unfenced
-		ring.nodes, ring.start = slices.Concat(ring.nodes[ring.start:], ring.nodes[:ring.start]), 0
+		ring.nodes = slices.Concat(ring.nodes[ring.start:], ring.nodes[:ring.start])
+		ring.start = 0
 		slices.SortStableFunc(ring.nodes, func(a, b int32) int {
 			return held[a].replicas + 2*held[a].leaders - held[b].replicas - 2*held[b].leaders
 		})
@@ -143,7 +146,8 @@ func (p *placer) beginWithEmptiest(held map[int32]holding) {
 			fewestLeaders[r] = held[ring.nodes[0]].leaders
 		}
 	}
-	p.racks, p.first = slices.Concat(p.racks[p.first:], p.racks[:p.first]), 0
+	p.racks = slices.Concat(p.racks[p.first:], p.racks[:p.first])
+	p.first = 0
 	slices.SortStableFunc(p.racks, func(a, b *rack) int { return fewestLeaders[a] - fewestLeaders[b] })
 }
 

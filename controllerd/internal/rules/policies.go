@@ -25,18 +25,21 @@ func (m *Manager) changePolicy(req *kmsg.IncrementalAlterConfigsRequest) Decisio
 }
 
 func (m *Manager) policyRecords(r *kmsg.IncrementalAlterConfigsRequestResource) ([]metarecord.Record, error) {
-	scope, whose := tenant.Prefix(""), "the cluster"
+	scope := tenant.Prefix("")
+	whose := "the cluster"
 	if r.ResourceName != "" {
 		t := m.image.Tenants().Named(r.ResourceName)
 		if t == nil {
 			return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", r.ResourceName)
 		}
-		scope, whose = t.Prefix, "tenant "+t.Name
+		scope = t.Prefix
+		whose = "tenant " + t.Name
 	}
 	if len(r.Configs) != 1 {
 		return nil, errcode.InvalidRequest.Errorf("the request changes %d rules, expected 1", len(r.Configs))
 	}
-	subject, text := r.Configs[0].Name, *cmp.Or(r.Configs[0].Value, new(""))
+	subject := r.Configs[0].Name
+	text := *cmp.Or(r.Configs[0].Value, new(""))
 	record := ruleRecord(scope, subject, nil)
 	if text != "" {
 		rule, err := topicpolicy.Decode(text)
@@ -154,7 +157,8 @@ func (m *Manager) checkNewDefaults(before, after *configdef.Node) error {
 			}
 			for _, rule := range affected[scope] {
 				own := m.image.Config(metadata.ResourceTopic, t.Name)
-				was.Resource, is.Resource = own, own
+				was.Resource = own
+				is.Resource = own
 				if rule.Exempts(tenant.PrefixOf(t.Name).Cut(t.Name)) {
 					continue
 				}

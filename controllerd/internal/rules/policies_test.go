@@ -65,7 +65,8 @@ func TestPoliciesCoverEveryWay(t *testing.T) {
 	}
 	remove := &kmsg.DeleteTopicsRequest{TopicNames: []string{acme.Add("a")}}
 	const gateway, operator, ok, refused = "", "User:root", errcode.None, errcode.PolicyViolation
-	user, throttle := acme.AddToPrincipal("User:alice"), set(acme.Add("a"), "leader.replication.throttled.replicas", "*")
+	user := acme.AddToPrincipal("User:alice")
+	throttle := set(acme.Add("a"), "leader.replication.throttled.replicas", "*")
 	for _, step := range []struct {
 		name, principal string
 		req             kmsg.Request

@@ -17,7 +17,8 @@ func TestTheFileOfADeadControllerStopsCounting(t *testing.T) {
 	w.apply(Decision{Records: append(w.m.DecideSettings().Records, clustersettings.Founded())})
 	start := func(id int32, partitions string) {
 		req := kmsg.NewPtrControllerRegistrationRequest()
-		req.ControllerID, req.IncarnationID = id, uuid.Random()
+		req.ControllerID = id
+		req.IncarnationID = uuid.Random()
 		w.apply(w.m.RegisterController(req, true))
 		d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
 			Kind: controllerv1.ServiceKind(metadata.Voter), Id: id, IncarnationId: req.IncarnationID[:],

@@ -17,7 +17,8 @@ import (
 func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved map[string]bool) Decision {
 	resp := &kmsg.AlterClientQuotasResponse{Version: req.Version}
 	var changes [][]metarecord.Record
-	seen, granted := map[string]int{}, m.newGrants()
+	seen := map[string]int{}
+	granted := m.newGrants()
 	for _, entry := range req.Entries {
 		parts, identity := distinctParts(entry.Entity)
 		if i, ok := seen[identity]; ok {
@@ -38,10 +39,12 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 		if err == nil {
 			err = granted.GrantQuotas(entity, records)
 		}
-		if result.ErrorCode, result.ErrorMessage = errcode.Fields(err); err != nil {
+		result.ErrorCode, result.ErrorMessage = errcode.Fields(err)
+		if err != nil {
 			records = nil
 		}
-		resp.Entries, changes = append(resp.Entries, result), append(changes, records)
+		resp.Entries = append(resp.Entries, result)
+		changes = append(changes, records)
 	}
 	records := slices.Concat(changes...)
 	if err := tooMany(records); err != nil {
@@ -61,7 +64,8 @@ func distinctParts(entity []kmsg.AlterClientQuotasRequestEntryEntity) (parts []m
 	}
 	var id []byte
 	for _, kind := range slices.Sorted(maps.Keys(names)) {
-		parts, id = append(parts, metarecord.QuotaEntity{Type: kind, Name: names[kind]}), fmt.Appendf(id, "%q", kind)
+		parts = append(parts, metarecord.QuotaEntity{Type: kind, Name: names[kind]})
+		id = fmt.Appendf(id, "%q", kind)
 		if names[kind] != nil {
 			id = fmt.Appendf(id, "=%q", *names[kind])
 		}
@@ -71,7 +75,8 @@ func distinctParts(entity []kmsg.AlterClientQuotasRequestEntryEntity) (parts []m
 
 func checkQuotaEntity(parts []metarecord.QuotaEntity, resolved map[string]bool) (e metadata.QuotaEntity, err error) {
 	for i, p := range parts {
-		switch e, err = metadata.QuotaEntityOf(parts[:i+1]); {
+		e, err = metadata.QuotaEntityOf(parts[:i+1])
+		switch {
 		case err != nil:
 			return e, errcode.InvalidRequest.Errorf("Unhandled client quota entity type: %.200s", p.Type)
 		case p.Name != nil && *p.Name == "":
@@ -93,7 +98,8 @@ func checkQuotaEntity(parts []metarecord.QuotaEntity, resolved map[string]bool) 
 }
 
 func (m *Manager) quotaRecords(entity metadata.QuotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp) (records []metarecord.Record, err error) {
-	current, seen := m.image.ClientQuota(entity), map[string]bool{}
+	current := m.image.ClientQuota(entity)
+	seen := map[string]bool{}
 	for _, op := range ops {
 		if seen[op.Key] {
 			return nil, errcode.InvalidRequest.Errorf("Duplicate quota key %.200s", op.Key)

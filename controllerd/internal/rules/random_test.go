@@ -88,7 +88,8 @@ func (w *life) nodeSteps() map[string]func(*rapid.T) {
 		},
 		"heartbeat": func(t *rapid.T) {
 			w.beat(w.registered(t), func(r *kmsg.BrokerHeartbeatRequest) {
-				r.WantFence, r.WantShutdown = rapid.IntRange(0, 9).Draw(t, "fence") == 0, rapid.IntRange(0, 9).Draw(t, "shutdown") == 0
+				r.WantFence = rapid.IntRange(0, 9).Draw(t, "fence") == 0
+				r.WantShutdown = rapid.IntRange(0, 9).Draw(t, "shutdown") == 0
 			})
 		},
 		"applied": func(t *rapid.T) {
@@ -169,7 +170,8 @@ func (w *life) leaderSteps() map[string]func(*rapid.T) {
 		"elect": func(t *rapid.T) {
 			name, partition := w.someTopic(t)
 			req := kmsg.NewPtrElectLeadersRequest()
-			req.Version, req.ElectionType = 2, rapid.Int8Range(0, 1).Draw(t, "type")
+			req.Version = 2
+			req.ElectionType = rapid.Int8Range(0, 1).Draw(t, "type")
 			req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: []int32{partition}}}
 			w.apply(w.m.ElectLeaders(req))
 		},
@@ -239,7 +241,8 @@ func TestRandomOwners(t *testing.T) {
 		before := map[int32]metadata.Shard{}
 		t.Repeat(map[string]func(*rapid.T){
 			"register": func(t *rapid.T) {
-				n, incarnation := id.Draw(t, "coordinator"), uuid.Random()
+				n := id.Draw(t, "coordinator")
+				incarnation := uuid.Random()
 				d, err := w.m.RegisterService(&controllerv1.RegisterServiceRequest{Kind: coordinatorKind, Id: n, IncarnationId: incarnation[:]})
 				if err == nil {
 					epochs[n] = w.apply(d).(*controllerv1.RegisterServiceResponse).GetEpoch()
@@ -256,9 +259,11 @@ func TestRandomOwners(t *testing.T) {
 				owners := w.owners(metadata.GroupShard, before)
 				before = w.shards(metadata.GroupShard)
 				live := w.m.liveOwners(metadata.Coordinator, -1)
-				least, most := 1<<30, 0
+				least := 1 << 30
+				most := 0
 				for _, n := range live {
-					least, most = min(least, owners[n]), max(most, owners[n])
+					least = min(least, owners[n])
+					most = max(most, owners[n])
 					delete(owners, n)
 				}
 				if len(live) > 0 && (len(owners) > 0 || most-least > 1) {

@@ -12,7 +12,8 @@ import (
 
 // resetPaths takes over the paths that the last controller knew.
 func (m *Manager) resetPaths() {
-	m.paths, m.badlyLed = reachability.Resume(m.image, m.now), nil
+	m.paths = reachability.Resume(m.image, m.now)
+	m.badlyLed = nil
 	for member := range m.image.Reachability().Avoided {
 		// An avoided gateway is fenced, but not for silence.
 		if s := m.sessions.Of(member); s != nil && member.Kind == metadata.Gateway {
@@ -66,7 +67,9 @@ func (m *Manager) CheckReachability() (d Decision, more bool) {
 			d.Records = append(d.Records, &metarecord.ServiceChangeRecord{Kind: int8(g.Kind), ID: g.ID, Epoch: g.Epoch, Fenced: true})
 		}
 	}
-	m.shardsChanged, m.badlyLed, d.Atomic = true, nil, true
+	m.shardsChanged = true
+	m.badlyLed = nil
+	d.Atomic = true
 	return d, true
 }
 

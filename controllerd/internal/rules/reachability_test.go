@@ -35,7 +35,8 @@ func newNetwork(t tester, names string) *network {
 	n := &network{world: newWorld(t, nil), broken: map[metadata.Path]bool{}, silent: map[metadata.Member]bool{}}
 	for name := range strings.FieldsSeq(names) {
 		m := member(name)
-		if n.members = append(n.members, m); m.Kind == metadata.Storage {
+		n.members = append(n.members, m)
+		if m.Kind == metadata.Storage {
 			n.up(m.ID)
 		} else {
 			n.registerService(controllerv1.ServiceKind(m.Kind), m.ID)
@@ -273,13 +274,17 @@ func TestLeadersAndISRsFollowTheLinks(t *testing.T) {
 func TestAFlappingLinkCausesFewMoves(t *testing.T) {
 	for _, c := range []struct{ down, up int }{{1, 1}, {4, 4}, {9, 22}, {30, 5}, {5, 200}} {
 		n := newNetwork(t, "s1 g1 g2")
-		moves, last := 0, ""
+		moves := 0
+		last := ""
 		for second := range 1800 {
-			if n.cut(""); second%(c.down+c.up) < c.down {
+			n.cut("")
+			if second%(c.down+c.up) < c.down {
 				n.cut("g1>s1")
 			}
-			if n.run(1); n.avoided() != last {
-				moves, last = moves+1, n.avoided()
+			n.run(1)
+			if n.avoided() != last {
+				moves = moves + 1
+				last = n.avoided()
 			}
 		}
 		// It leaves and returns after probations of 15, 30, 60 and 120 s, and then stays away.
@@ -298,11 +303,13 @@ func TestAnyBrokenLinksLeaveAMemberOfEachKind(t *testing.T) {
 			n.broken[metadata.Path{Caller: rapid.SampledFrom(n.members).Draw(t, "from"), Callee: rapid.SampledFrom(n.members).Draw(t, "to")}] = true
 		}
 		n.run(8)
-		offset, working := n.m.Image().Offset(), map[metadata.ServiceKind]bool{}
+		offset := n.m.Image().Offset()
+		working := map[metadata.ServiceKind]bool{}
 		for _, m := range n.members {
 			working[m.Kind] = working[m.Kind] || !n.m.Image().Reachability().Avoided[m]
 		}
-		if n.run(10); slices.Contains(slices.Collect(maps.Values(working)), false) || n.m.Image().Offset() != offset {
+		n.run(10)
+		if slices.Contains(slices.Collect(maps.Values(working)), false) || n.m.Image().Offset() != offset {
 			t.Fatalf("avoided are %q, and the log went on from %d to %d", n.avoided(), offset, n.m.Image().Offset())
 		}
 		if err := n.check(); err != nil {
@@ -341,8 +348,10 @@ func TestOneScanServesAllDecisionsOfACut(t *testing.T) {
 		for more := true; more; {
 			var d Decision
 			d, more = n.m.CheckReachability()
-			if n.apply(d); len(d.Records) > 0 && !d.Atomic {
-				if changed = append(changed, len(d.Records)); len(changed) == 1 {
+			n.apply(d)
+			if len(d.Records) > 0 && !d.Atomic {
+				changed = append(changed, len(d.Records))
+				if len(changed) == 1 {
 					n.apply(Decision{Records: []metarecord.Record{n.m.activeChange(n.m.Image().Topic(topic.ID), 0).electOnly(1)}})
 				}
 			}

@@ -55,8 +55,11 @@ func (m *Manager) reassign(topic string, in *kmsg.AlterPartitionAssignmentsReque
 	var err error
 	if in.Replicas == nil {
 		err = cancelReassignment(c, topic, config.UncleanLeaderElectionEnable)
-	} else if err = m.beginReassignment(c, in.Replicas, allowFactor); err == nil {
-		err = m.checkTopicChange(t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
+	} else {
+		err = m.beginReassignment(c, in.Replicas, allowFactor)
+		if err == nil {
+			err = m.checkTopicChange(t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -86,10 +89,16 @@ func cancelReassignment(c *change, topic string, unclean bool) error {
 	}
 	if leader := []int32{c.was.Leader}; !slices.Contains(replicas, c.was.Leader) && containsAll(isr, replicas) && c.needsNotice() {
 		// A new replica leads already. It is removed as in any reassignment, once it has handed over.
-		c.replicas, c.isr, c.removing, c.adding = slices.Concat(replicas, leader), slices.Concat(isr, leader), leader, nil
+		c.replicas = slices.Concat(replicas, leader)
+		c.isr = slices.Concat(isr, leader)
+		c.removing = leader
+		c.adding = nil
 		return nil
 	}
-	c.replicas, c.isr, c.removing, c.adding = replicas, isr, nil, nil
+	c.replicas = replicas
+	c.isr = isr
+	c.removing = nil
+	c.adding = nil
 	return nil
 }
 
@@ -104,7 +113,9 @@ func (m *Manager) beginReassignment(c *change, target []int32, allowFactor bool)
 	}
 	removing := slices.Sorted(slices.Values(without(c.was.Replicas, target)))
 	adding := slices.Sorted(slices.Values(without(target, without(c.was.Replicas, c.was.AddingReplicas))))
-	c.replicas, c.removing, c.adding = slices.Concat(target, removing), removing, adding
+	c.replicas = slices.Concat(target, removing)
+	c.removing = removing
+	c.adding = adding
 	return nil
 }
 
@@ -118,7 +129,9 @@ func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignment
 				continue
 			}
 			moving := kmsg.ListPartitionReassignmentsResponseTopicPartition{Partition: int32(i)}
-			moving.Replicas, moving.AddingReplicas, moving.RemovingReplicas = p.Replicas, p.AddingReplicas, p.RemovingReplicas
+			moving.Replicas = p.Replicas
+			moving.AddingReplicas = p.AddingReplicas
+			moving.RemovingReplicas = p.RemovingReplicas
 			out.Partitions = append(out.Partitions, moving)
 		}
 		if len(out.Partitions) > 0 {
@@ -139,7 +152,8 @@ func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignment
 			continue
 		}
 		if wanted[t] == nil {
-			named, wanted[t] = append(named, t), map[int32]bool{}
+			named = append(named, t)
+			wanted[t] = map[int32]bool{}
 		}
 		for _, p := range asked.Partitions {
 			wanted[t][p] = true

@@ -39,7 +39,8 @@ func stageRecord(stage recovery.Stage) metarecord.Record {
 // fromPoint returns the first records of a cluster that is restored from the bucket. It has new nodes, so it begins without topics,
 // and a tiering instance asks for each when the nodes are up.
 func (m *Manager) fromPoint(p *backup.Point) Decision {
-	floor, d := m.epochFloor(), Decision{Atomic: true}
+	floor := m.epochFloor()
+	d := Decision{Atomic: true}
 	var purged []*tenant.Tenant
 	for _, prefix := range p.Purged {
 		if t := p.Image.Tenants().Get(prefix); t != nil {
@@ -59,7 +60,8 @@ func (m *Manager) fromPoint(p *backup.Point) Decision {
 		case *metarecord.ConfigRecord:
 			keep = keep && outlastsNodes(r, p.Purged)
 			if r.ResourceType == mirror.ResourceType && strings.HasPrefix(r.ResourceName, mirror.TopicPrefix) {
-				r.ResourceType, r.ResourceName = recovery.ResourceType, recovery.MirrorPrefix+r.ResourceName
+				r.ResourceType = recovery.ResourceType
+				r.ResourceName = recovery.MirrorPrefix + r.ResourceName
 			}
 		}
 		if keep {
@@ -168,7 +170,8 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 	id := m.newTopicID()
 	switch {
 	case c.Restore.Cluster:
-		if id, err = uuid.Parse(c.TopicID); err == nil {
+		id, err = uuid.Parse(c.TopicID)
+		if err == nil {
 			records, err = m.recoverTopic(topic, id)
 		}
 	case isInternalTopic(c.Topic) || isInternalTopic(c.Restore.Topic):

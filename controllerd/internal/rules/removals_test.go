@@ -17,7 +17,8 @@ func TestRemovalsAreOnRecordUntilTheirNodeHasSeenThem(t *testing.T) {
 	} {
 		w := newWorld(t, nil)
 		w.up(1, 2, 3)
-		moved, deleted := w.mustCreate(assigned("t", []int32{1, 3})), w.mustCreate(assigned("old", []int32{3}, []int32{3}))
+		moved := w.mustCreate(assigned("t", []int32{1, 3}))
+		deleted := w.mustCreate(assigned("old", []int32{3}, []int32{3}))
 		before := w.m.Image().Offset()
 		w.moveTo(1)
 		w.deleteTopic("old")

@@ -40,7 +40,8 @@ func (m *Manager) RaiseEpochs() Decision {
 	for record := range m.image.Records() {
 		switch r := record.(type) {
 		case *metarecord.PartitionRecord:
-			r.LeaderEpoch, r.PartitionEpoch = max(r.LeaderEpoch+1, floor), r.PartitionEpoch+1
+			r.LeaderEpoch = max(r.LeaderEpoch+1, floor)
+			r.PartitionEpoch = r.PartitionEpoch + 1
 			records = append(records, r)
 		case *metarecord.ShardRecord:
 			r.Epoch = max(r.Epoch+1, floor)

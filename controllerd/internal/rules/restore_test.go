@@ -19,7 +19,8 @@ func TestARestoreWithinOneSecondReusesNoProducerID(t *testing.T) {
 		return w.apply(d).(*kmsg.AllocateProducerIDsResponse).ProducerIDStart
 	}
 	second := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	lost, backup := newWorld(t, nil), newWorld(t, nil)
+	lost := newWorld(t, nil)
+	backup := newWorld(t, nil)
 	for _, w := range []*world{lost, backup} { // Release 0.1 has counted from 0, so ids come from the clock.
 		w.apply(Decision{Records: []metarecord.Record{&metarecord.ProducerIDsRecord{NextProducerID: producerIDBlock}}})
 	}

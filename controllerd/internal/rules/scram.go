@@ -31,7 +31,8 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 	changes := map[string]change{}
 	add := func(user string, record metarecord.Record, err error) {
 		if earlier, seen := changes[user]; !seen {
-			users, changes[user] = append(users, user), change{record, err}
+			users = append(users, user)
+			changes[user] = change{record, err}
 		} else if earlier.err == nil {
 			changes[user] = change{err: errcode.DuplicateResource.Errorf("A user credential cannot be altered twice in the same request")}
 		}
@@ -48,9 +49,11 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 		add(req.Upsertions[i].Name, record, err)
 	}
 	resp := &kmsg.AlterUserSCRAMCredentialsResponse{Version: req.Version}
-	d, granted := Decision{Reply: resp, Atomic: true}, m.newGrants()
+	d := Decision{Reply: resp, Atomic: true}
+	granted := m.newGrants()
 	for _, user := range users {
-		c, result := changes[user], kmsg.AlterUserSCRAMCredentialsResponseResult{User: user}
+		c := changes[user]
+		result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: user}
 		if c.err == nil {
 			c.err = granted.GrantUser(user)
 		}

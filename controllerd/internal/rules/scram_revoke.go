@@ -36,7 +36,8 @@ func (m *Manager) passwordRecords(both []kmsg.AlterUserSCRAMCredentialsRequestUp
 	if err := cmp.Or(firstErr, secondErr); err != nil {
 		return nil, err
 	}
-	user, records := first.Name, []metarecord.Record{first, second}
+	user := first.Name
+	records := []metarecord.Record{first, second}
 	if purpose == scram.Revoke && !m.image.HasScramUser(user) {
 		return nil, errcode.ResourceNotFound.Errorf("There is no such user, so no password was revoked")
 	}
@@ -122,7 +123,8 @@ func (m *Manager) handOverOf(user string) string {
 }
 
 func (m *Manager) hasHandedOverPassword(user string) bool {
-	a, b := m.image.ScramCredential(user, int8(scram.SHA256)), m.image.ScramCredential(user, int8(scram.SHA512))
+	a := m.image.ScramCredential(user, int8(scram.SHA256))
+	b := m.image.ScramCredential(user, int8(scram.SHA512))
 	return a != nil && b != nil && m.handOverOf(user) == pairDigest(a, b)
 }
 

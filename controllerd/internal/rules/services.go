@@ -57,7 +57,8 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	}
 	if old != nil && old.IncarnationID == incarnation {
 		// The answer to an earlier attempt was lost, or its endpoints have changed, as a stopping gateway's do: it stays the same member.
-		record.Epoch, record.Fenced = old.Epoch, old.Fenced
+		record.Epoch = old.Epoch
+		record.Fenced = old.Fenced
 		if s := m.sessions.Of(metadata.Member{Kind: old.Kind, ID: old.ID}); s != nil {
 			s.Renew(m.now)
 			s.Registered = m.next
@@ -123,7 +124,8 @@ func (m *Manager) releaseService(service *metadata.Service, s *sessions.Session)
 // fenceService returns the records for a service that missed its heartbeats: it is fenced first, and forgotten much later.
 // Nobody misses one that was stopping.
 func (m *Manager) fenceService(key metadata.Member, s *sessions.Session) []metarecord.Record {
-	service, silent := m.image.Service(key.Kind, key.ID), s.Absence(m.now)
+	service := m.image.Service(key.Kind, key.ID)
+	silent := s.Absence(m.now)
 	switch {
 	case service == nil || service.Epoch != s.Epoch:
 		return nil

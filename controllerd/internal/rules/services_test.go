@@ -243,7 +243,8 @@ func TestRegisterControllerNeedsTrust(t *testing.T) {
 	w := newWorld(t, nil)
 	register := func(id int32, trusted bool) errcode.Code {
 		req := kmsg.NewPtrControllerRegistrationRequest()
-		req.ControllerID, req.IncarnationID = id, uuid.Random()
+		req.ControllerID = id
+		req.IncarnationID = uuid.Random()
 		return errcode.Code(w.apply(w.m.RegisterController(req, trusted)).(*kmsg.ControllerRegistrationResponse).ErrorCode)
 	}
 	if code := register(1, false); code != errcode.ClusterAuthorizationFailed {

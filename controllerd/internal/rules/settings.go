@@ -32,7 +32,8 @@ func changesMembers(delta *metadata.Delta) bool {
 	for range delta.Services() {
 		return true
 	}
-	before, after := delta.Base(), delta.Image()
+	before := delta.Base()
+	after := delta.Image()
 	return !slices.Equal(before.Brokers(), after.Brokers()) || !slices.Equal(before.Controllers(), after.Controllers())
 }
 

@@ -31,7 +31,8 @@ func (m *Manager) changeShare(name string, action tenant.Action, asked map[strin
 	if reader == nil {
 		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100s", name)
 	}
-	written, as := asked[tenant.SharedTopicKey], asked[tenant.SharedAsKey]
+	written := asked[tenant.SharedTopicKey]
+	as := asked[tenant.SharedAsKey]
 	stored, err := tenantname.ForOperator(m.image.Tenants()).Resolve(tenantname.Topic, written)
 	if err != nil {
 		return nil, err

@@ -15,7 +15,8 @@ func (m *Manager) reasonToStay(node int32) string {
 	if m.clusterIsStopping() {
 		return ""
 	}
-	partitions, awaited := 0, map[int32]bool{}
+	partitions := 0
+	awaited := map[int32]bool{}
 	for t := range m.image.Topics() {
 		var config *configdef.Topic
 		for _, p := range t.Partitions {

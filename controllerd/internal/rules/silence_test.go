@@ -46,7 +46,8 @@ func TestWhoIsFencedAfterSilence(t *testing.T) {
 			for i, script := range []string{c.first, c.second} {
 				id := int32(i + 1)
 				if w.m.Image().Service(metadata.Coordinator, id).Fenced && !slices.Contains(fenced, id) {
-					if fenced = append(fenced, id); due.After(w.now) {
+					fenced = append(fenced, id)
+					if due.After(w.now) {
 						t.Errorf("%s: got the next expiry %s after the fencing, want it before", c.name, due.Sub(w.now))
 					}
 				}

@@ -27,7 +27,8 @@ func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records [
 			continue
 		}
 		r := p.Record(l.TopicID, l.Partition)
-		r.LeaderEpoch, r.PartitionEpoch = l.HighestEpoch+1, r.PartitionEpoch+1
+		r.LeaderEpoch = l.HighestEpoch + 1
+		r.PartitionEpoch = r.PartitionEpoch + 1
 		records = append(records, r)
 		const kind = internaltopic.TransactionShard
 		if shard := m.image.Shard(kind, l.Partition); m.image.Topic(l.TopicID).Name == kind.Topic() && shard.Epoch <= r.LeaderEpoch {

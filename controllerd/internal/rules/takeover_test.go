@@ -42,7 +42,8 @@ func TestEpochsPassThoseInForeignLogs(t *testing.T) {
 		w.beat(c.node, func(req *kmsg.BrokerHeartbeatRequest) {
 			heartbeat.SetLogs(req, []heartbeat.Log{{TopicIDPartition: kafka.TopicIDPartition{TopicID: topic.ID}, HighestEpoch: c.found}})
 		})
-		epoch, shard := w.partition(name, 0).LeaderEpoch, w.m.Image().Shard(internaltopic.TransactionShard, 0)
+		epoch := w.partition(name, 0).LeaderEpoch
+		shard := w.m.Image().Shard(internaltopic.TransactionShard, 0)
 		if epoch != c.want || shard.Epoch != c.want+1 || shard.Owner != 7 {
 			t.Fatalf("%+v: got leader epoch %d and shard %+v, want %d and a shard epoch above it", c, epoch, shard, c.want)
 		}

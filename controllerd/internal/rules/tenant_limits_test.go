@@ -80,7 +80,8 @@ func TestTopicConfigsCountAsMetadataBytes(t *testing.T) {
 
 func TestRewritingLargeEntriesIsLimited(t *testing.T) {
 	w := newWorld(t, nil)
-	p, timeoutMs := w.limitedTenant(map[string]string{"max.metadata.bytes": "100000"}), 50_000
+	p := w.limitedTenant(map[string]string{"max.metadata.bytes": "100000"})
+	timeoutMs := 50_000
 	rewrite := func(group string) errcode.Code {
 		timeoutMs++
 		d, _ := w.m.Handle(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
@@ -89,14 +90,16 @@ func TestRewritingLargeEntriesIsLimited(t *testing.T) {
 		}}}, "User:a", false)
 		return errcode.Code(w.apply(d).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
 	}
-	long, accepted := strings.Repeat("x", 30_000), 0
+	long := strings.Repeat("x", 30_000)
+	accepted := 0
 	for accepted < 100 && rewrite(long) == errcode.None {
 		accepted++
 	}
 	if small := rewrite("short"); accepted != 7 || small != errcode.None {
 		t.Errorf("got %d large writes and %s for a small one, want 7 and NONE", accepted, small.Name())
 	}
-	if w.advance(tenantlimit.RewriteTime); rewrite(long) != errcode.None {
+	w.advance(tenantlimit.RewriteTime)
+	if rewrite(long) != errcode.None {
 		t.Errorf("a large write is still refused after %s", tenantlimit.RewriteTime)
 	}
 }

@@ -45,7 +45,8 @@ func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[s
 	case action == tenant.Create && t != nil:
 		return nil, errcode.DuplicateResource.Errorf("tenant %s exists already", name)
 	case action == tenant.Create:
-		changes[tenant.PrefixKey], changes[tenant.ClusterIDKey] = string(m.newPrefix()), m.newID().String()
+		changes[tenant.PrefixKey] = string(m.newPrefix())
+		changes[tenant.ClusterIDKey] = m.newID().String()
 		records, err := m.configureTenant(name, changes)
 		if err != nil {
 			return nil, err
@@ -89,7 +90,8 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
 		delete(configs, key)
 		if value := changes[key]; value != "" && (key != tenant.SuspendedKey || value != tenant.NotSuspended) {
-			configs[key], record.Value = value, &value
+			configs[key] = value
+			record.Value = &value
 		}
 		records = append(records, record)
 	}

@@ -42,7 +42,8 @@ func (w *world) tieringOf(topic string) string {
 }
 
 func TestWhichNewTopicsAreTiered(t *testing.T) {
-	off, short := map[string]string{tenant.TieredKey: "false"}, map[string]string{tenant.LocalRetentionMsKey: "300"}
+	off := map[string]string{tenant.TieredKey: "false"}
+	short := map[string]string{tenant.LocalRetentionMsKey: "300"}
 	for name, test := range map[string]struct {
 		topic, configs, want string
 		tenant               map[string]string
@@ -65,7 +66,8 @@ func TestWhichNewTopicsAreTiered(t *testing.T) {
 		"a policy forbids to set it": {topic: "a", rule: topicpolicy.Rule{Subject: remoteStorageEnable, Forbidden: true}, want: "600 true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, topic := newTieringWorld(t), test.topic
+			w := newTieringWorld(t)
+			topic := test.topic
 			if test.tenant != nil {
 				topic = w.limitedTenant(maps.Clone(test.tenant)).Add(topic)
 			}

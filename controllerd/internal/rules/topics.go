@@ -53,7 +53,8 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		if err == nil {
 			err = m.meter.Charge(name, len(t.Partitions))
 		}
-		if add(&name, t.ID, err); err != nil {
+		add(&name, t.ID, err)
+		if err != nil {
 			continue
 		}
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
@@ -74,7 +75,8 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 
 // resolveDeletions returns the topics to delete, and adds errors for the others.
 func (m *Manager) resolveDeletions(wanted []doomed, refuse func(*string, uuid.UUID, error)) []*metadata.Topic {
-	byName, byID := map[string]int{}, map[uuid.UUID]int{}
+	byName := map[string]int{}
+	byID := map[uuid.UUID]int{}
 	for _, w := range wanted {
 		switch {
 		case w.name != nil && w.id.IsZero():
@@ -130,7 +132,8 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 		t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, t)
 	}
-	counts, granted := map[string]int{}, m.newGrants()
+	counts := map[string]int{}
+	granted := m.newGrants()
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
@@ -190,7 +193,10 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 			"were specified.", additional, len(req.Assignment))
 	}
 	factor := m.balancing.replicationFactor(t)
-	if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) { t.Partitions, t.Replicas = int(req.Count), int(factor) }); err != nil {
+	if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) {
+		t.Partitions = int(req.Count)
+		t.Replicas = int(factor)
+	}); err != nil {
 		return nil, err
 	}
 	var placer *placer
@@ -205,7 +211,8 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		index := int32(have + i)
 		var p *metadata.Partition
 		if placer != nil {
-			if p = m.newPartition(placer.place(factor)); p == nil {
+			p = m.newPartition(placer.place(factor))
+			if p == nil {
 				return nil, allFenced(factor)
 			}
 		} else {
@@ -213,7 +220,8 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 			if err := m.checkAssignment(replicas, int(factor), nil); err != nil {
 				return nil, err
 			}
-			if p = m.newPartition(replicas); p == nil {
+			p = m.newPartition(replicas)
+			if p == nil {
 				return nil, assignedFenced(index)
 			}
 		}

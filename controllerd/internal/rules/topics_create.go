@@ -34,7 +34,8 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
-	planned, granted := map[string]string{}, m.newGrants()
+	planned := map[string]string{}
+	granted := m.newGrants()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if counts[t.Topic] > 1 || t.Topic == internaltopic.ClusterMetadata {
@@ -58,7 +59,8 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	}
 	resp.Topics = append(resp.Topics, refusedNames(req, counts)...)
 	d.Records = slices.Concat(d.Records, ofDefaults, m.balancing.pin(placed, m.asker))
-	d.Reply, d.Atomic = resp, true
+	d.Reply = resp
+	d.Atomic = true
 	if req.ValidateOnly {
 		d.Records = nil
 	}
@@ -177,7 +179,8 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, defaults map[str
 	for i, p := range partitions {
 		records = append(records, p.Record(id, int32(i)))
 	}
-	result.Topic, result.TopicID = t.Topic, id
+	result.Topic = t.Topic
+	result.TopicID = id
 	result.NumPartitions = int32(len(partitions))
 	result.ReplicationFactor = int16(len(partitions[0].Replicas))
 	result.Configs = effectiveConfigs(layers)
@@ -217,7 +220,11 @@ func effectiveConfigs(layers configdef.Layers) []kmsg.CreateTopicsResponseTopicC
 	described := make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(entries))
 	for _, e := range entries {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		c.Name, c.Value, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.Value, e.ReadOnly, int8(e.Source), e.Sensitive
+		c.Name = e.Name
+		c.Value = e.Value
+		c.ReadOnly = e.ReadOnly
+		c.Source = int8(e.Source)
+		c.IsSensitive = e.Sensitive
 		if given, ok := layers.Resource[e.Name]; ok && !e.Sensitive {
 			c.Value = &given // Kafka echoes the spelling here, and normalizes it only in DescribeConfigs
 		}
@@ -236,7 +243,8 @@ func (m *Manager) newPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.P
 	case t.NumPartitions < -1 || t.NumPartitions == 0:
 		return nil, errcode.InvalidPartitions.Errorf("Number of partitions was set to an invalid non-positive value.")
 	}
-	count, factor := t.NumPartitions, t.ReplicationFactor
+	count := t.NumPartitions
+	factor := t.ReplicationFactor
 	if count == -1 {
 		count = m.defaultPartitions()
 	}
@@ -249,7 +257,8 @@ func (m *Manager) newPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.P
 	}
 	partitions := make([]*metadata.Partition, count)
 	for i := range partitions {
-		if partitions[i] = m.newPartition(placer.place(factor)); partitions[i] == nil {
+		partitions[i] = m.newPartition(placer.place(factor))
+		if partitions[i] == nil {
 			return nil, allFenced(factor)
 		}
 	}
@@ -286,7 +295,8 @@ func (m *Manager) assignedPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metad
 	}
 	partitions := make([]*metadata.Partition, len(byIndex))
 	for i := range partitions {
-		if partitions[i] = byIndex[int32(i)]; partitions[i] == nil {
+		partitions[i] = byIndex[int32(i)]
+		if partitions[i] == nil {
 			return nil, errcode.InvalidReplicaAssignment.Errorf("partitions should be a consecutive 0-based integer sequence")
 		}
 	}

@@ -127,7 +127,8 @@ func TestValidateOnlyChangesNothing(t *testing.T) {
 	w.up(1)
 	w.mustCreate(newTopic("a", 1, 1))
 	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Version, create.ValidateOnly = 7, true
+	create.Version = 7
+	create.ValidateOnly = true
 	create.Topics = append(create.Topics, newTopic("b", 1, 1))
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	grow.ValidateOnly = true
@@ -195,9 +196,11 @@ func TestDeleteTopics(t *testing.T) {
 		t.Run(test, func(t *testing.T) {
 			w := newWorld(t, c.properties)
 			w.up(1)
-			a, b := w.mustCreate(newTopic("a", 1, 1, "retention.ms", "1")), w.mustCreate(newTopic("b", 1, 1))
+			a := w.mustCreate(newTopic("a", 1, 1, "retention.ms", "1"))
+			b := w.mustCreate(newTopic("b", 1, 1))
 			req := kmsg.NewPtrDeleteTopicsRequest()
-			req.Version, req.TopicNames = c.version, c.names
+			req.Version = c.version
+			req.TopicNames = c.names
 			if c.topics != nil {
 				req.Topics = c.topics(a, b)
 			}
@@ -292,7 +295,8 @@ func TestPlacementSpreads(t *testing.T) {
 		w.beat(id+1, nil)
 	}
 	topic := w.mustCreate(newTopic("a", 60, 3))
-	leaders, replicas := map[int32]int{}, map[int32]int{}
+	leaders := map[int32]int{}
+	replicas := map[int32]int{}
 	for i, p := range topic.Partitions {
 		leaders[p.Leader]++
 		seen := map[string]bool{}

@@ -134,7 +134,9 @@ func (c *change) survey() survey {
 		log, reported, expected := c.m.logOf(node, c.key(), c.was)
 		if !c.canLead(node) || log.Offline {
 			starting := node == c.unclean || c.m.isStarting(node)
-			s.absent, s.starting, s.startingTrusted = true, s.starting || starting, s.startingTrusted || starting && trusted
+			s.absent = true
+			s.starting = s.starting || starting
+			s.startingTrusted = s.startingTrusted || starting && trusted
 			continue
 		}
 		next := candidate{node: node, contents: unknownLog, log: log}
@@ -142,7 +144,8 @@ func (c *change) survey() survey {
 		case reported && log.EndOffset > 0:
 			next.contents = someRecords
 		case log.Lost || slices.Contains(o.lost, node):
-			next.contents, trusted = lostLog, false
+			next.contents = lostLog
+			trusted = false
 		case reported:
 			next.contents = emptyLog
 		case trusted:
@@ -150,7 +153,8 @@ func (c *change) survey() survey {
 		}
 		s.intact = s.intact || trusted && next.contents >= someRecords
 		s.lost = s.lost || next.contents == lostLog
-		s.trusted, s.unreported = s.trusted || trusted, s.unreported || expected && !reported
+		s.trusted = s.trusted || trusted
+		s.unreported = s.unreported || expected && !reported
 		if s.best.node == metadata.NoLeader || next.beats(s.best) || lastLeader && !s.best.beats(next) {
 			s.best = next
 		}
@@ -216,7 +220,8 @@ func (m *Manager) logOf(node int32, k kafka.TopicIDPartition, p *metadata.Partit
 
 // isStarting reports whether a node is alive, but not in service yet.
 func (m *Manager) isStarting(node int32) bool {
-	b, s := m.image.Broker(node), m.sessions.Node(node)
+	b := m.image.Broker(node)
+	s := m.sessions.Node(node)
 	if b == nil || s == nil || !b.Fenced || b.InControlledShutdown || s.WantsShutdown {
 		return false
 	}

@@ -114,7 +114,8 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 				t.Fatalf("got %+v, want a recovering leader, vouched for: %t", p, c.want)
 			}
 			w.alterISR("a", 0, nil, p.Leader)
-			if p = w.partition("a", 0); p.RecoveringUnclean || len(p.LastKnownELR) > 0 {
+			p = w.partition("a", 0)
+			if p.RecoveringUnclean || len(p.LastKnownELR) > 0 {
 				t.Errorf("after the recovery: got %+v, want no trace of it", p)
 			}
 		})

@@ -17,13 +17,15 @@ const (
 type width struct{ resources, subscriptions, bytes int }
 
 func (w *width) addResource(kind kmsg.ConfigResourceType) {
-	if w.resources++; kind == kmsg.ConfigResourceTypeClientMetrics {
+	w.resources++
+	if kind == kmsg.ConfigResourceTypeClientMetrics {
 		w.subscriptions++
 	}
 }
 
 func (w *width) addConfig(name string, value *string) {
-	if w.bytes += len(name); value != nil {
+	w.bytes += len(name)
+	if value != nil {
 		w.bytes += len(*value)
 	}
 }

@@ -99,7 +99,10 @@ func (w *world) register(id int32, rack string) *kmsg.BrokerRegistrationResponse
 
 func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
-	req.Version, req.BrokerID, req.ClusterID, req.IncarnationID = 4, id, testClusterID, uuid.Random()
+	req.Version = 4
+	req.BrokerID = id
+	req.ClusterID = testClusterID
+	req.IncarnationID = uuid.Random()
 	req.PreviousBrokerEpoch = -1
 	if rack != "" {
 		req.Rack = &rack
@@ -116,7 +119,9 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 	}
 	for _, f := range feature.Bootstrap() {
 		e := kmsg.NewBrokerRegistrationRequestFeature()
-		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.Name, f.Min, f.Max
+		e.Name = f.Name
+		e.MinSupportedVersion = f.Min
+		e.MaxSupportedVersion = f.Max
 		req.Features = append(req.Features, e)
 	}
 	return req
@@ -125,7 +130,10 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 func (w *world) beat(id int32, change func(*kmsg.BrokerHeartbeatRequest)) *kmsg.BrokerHeartbeatResponse {
 	w.t.Helper()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
-	req.Version, req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = 2, id, w.epochs[id], w.m.Image().Offset()
+	req.Version = 2
+	req.BrokerID = id
+	req.BrokerEpoch = w.epochs[id]
+	req.CurrentMetadataOffset = w.m.Image().Offset()
 	if change != nil {
 		change(req)
 	}
@@ -173,7 +181,9 @@ func (w *world) fence() {
 
 func newTopic(name string, partitions int32, factor int16, configs ...string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, factor
+	t.Topic = name
+	t.NumPartitions = partitions
+	t.ReplicationFactor = factor
 	for i := 0; i < len(configs); i += 2 {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: configs[i], Value: &configs[i+1]})
 	}
@@ -191,7 +201,8 @@ func assigned(name string, replicas ...[]int32) kmsg.CreateTopicsRequestTopic {
 func (w *world) create(topics ...kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {
 	w.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.Topics = 7, topics
+	req.Version = 7
+	req.Topics = topics
 	return w.apply(w.m.CreateTopics(req)).(*kmsg.CreateTopicsResponse).Topics
 }
 
@@ -227,17 +238,22 @@ func (w *world) alterISR(topic string, partition int32, change func(*kmsg.AlterP
 	w.t.Helper()
 	p := w.partition(topic, int(partition))
 	in := kmsg.NewAlterPartitionRequestTopicPartition()
-	in.Partition, in.LeaderEpoch, in.PartitionEpoch = partition, p.LeaderEpoch, p.PartitionEpoch
+	in.Partition = partition
+	in.LeaderEpoch = p.LeaderEpoch
+	in.PartitionEpoch = p.PartitionEpoch
 	if p.RecoveringUnclean {
 		in.LeaderRecoveryState = metarecord.Recovered
 	}
 	for _, id := range isr {
 		n := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-		n.BrokerID, n.BrokerEpoch = id, w.epochs[id]
+		n.BrokerID = id
+		n.BrokerEpoch = w.epochs[id]
 		in.NewEpochISR = append(in.NewEpochISR, n)
 	}
 	req := kmsg.NewPtrAlterPartitionRequest()
-	req.Version, req.BrokerID, req.BrokerEpoch = 3, p.Leader, w.epochs[p.Leader]
+	req.Version = 3
+	req.BrokerID = p.Leader
+	req.BrokerEpoch = w.epochs[p.Leader]
 	t := kmsg.NewAlterPartitionRequestTopic()
 	t.TopicID = w.m.Image().TopicByName(topic).ID
 	if change != nil {

@@ -35,7 +35,8 @@ func (s *Server) admit(ctx context.Context, e *commonv1.Envelope, maxWait time.D
 	release = sync.OnceFunc(release)
 	defer release()
 	return s.Controller.Do(ctx, maxWait, func(m *rules.Manager) (rules.Decision, error) {
-		if release(); ctx.Err() != nil {
+		release()
+		if ctx.Err() != nil {
 			return rules.Decision{}, errcode.RequestTimedOut.Wrap(ctx.Err())
 		}
 		return decide(m)

@@ -93,18 +93,21 @@ func (s *Server) withBalancer(ctx context.Context, use func(*balancer.Balancer, 
 		if fault := recover(); fault != nil {
 			s.Controller.Metrics.FailedOperations.Add(1)
 			s.Controller.Logger.Error("the balancer panicked", "fault", fault, "stack", string(debug.Stack()))
-			b.core, err = nil, errcode.UnknownServerError.Wrap(fmt.Errorf("the balancer panicked: %v", fault))
+			b.core = nil
+			err = errcode.UnknownServerError.Wrap(fmt.Errorf("the balancer panicked: %v", fault))
 		}
 		<-b.turn
 	}()
 	term, active := s.Controller.ActiveSince()
 	if !active {
-		b.core, b.cached = nil, cachedStatus{}
+		b.core = nil
+		b.cached = cachedStatus{}
 		b.Last.Store(nil)
 		return errcode.NotController.Err()
 	}
 	if b.core == nil || !term.Equal(b.term) {
-		b.core, b.term = balancer.New(s.Controller.Control.Node), term
+		b.core = balancer.New(s.Controller.Control.Node)
+		b.term = term
 	}
 	b.mu.Lock()
 	reports := b.reports
@@ -119,7 +122,9 @@ func (s *Server) withBalancer(ctx context.Context, use func(*balancer.Balancer, 
 // RunBalancer runs rounds while this controller is the active one, until the context is done.
 func (s *Server) RunBalancer(ctx context.Context) {
 	for ctx.Err() == nil {
-		seen, took, again := s.Feed.Image(), time.Duration(0), false
+		seen := s.Feed.Image()
+		took := time.Duration(0)
+		again := false
 		err := s.withBalancer(ctx, func(core *balancer.Balancer, image *metadata.Image) (err error) {
 			seen = image
 			took, again, err = s.balanceOnce(ctx, core, image)
@@ -127,7 +132,8 @@ func (s *Server) RunBalancer(ctx context.Context) {
 		})
 		interval := balancer.SettingsOf(s.Controller.Control.Node, seen).Interval
 		if code := errcode.Of(err); code == errcode.NotController {
-			interval, seen = min(interval, time.Second), nil
+			interval = min(interval, time.Second)
+			seen = nil
 		} else if err != nil && ctx.Err() == nil {
 			s.Controller.Logger.Warn("a round of the balancer failed", "error", err)
 		}
@@ -140,9 +146,11 @@ func (s *Server) RunBalancer(ctx context.Context) {
 
 // balanceOnce runs one round; again reports whether the next one may find more to do at once.
 func (s *Server) balanceOnce(ctx context.Context, core *balancer.Balancer, image *metadata.Image) (took time.Duration, again bool, _ error) {
-	b, begin := s.Balancing, s.Controller.Clock.Now()
+	b := s.Balancing
+	begin := s.Controller.Clock.Now()
 	round, status := core.Round(begin, image)
-	took, status.Moves = time.Since(begin), nil
+	took = time.Since(begin)
+	status.Moves = nil
 	b.Last.Store(&RoundOutcome{status, took})
 	done, err := call[rules.Balanced](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return m.ApplyBalancing(round), nil })
 	if err != nil {
@@ -158,7 +166,8 @@ func (s *Server) balanceOnce(ctx context.Context, core *balancer.Balancer, image
 
 // awaitRound waits for the interval, or for a change since an image, which may be nil. It looks for one after each gap.
 func (s *Server) awaitRound(ctx context.Context, seen *metadata.Image, interval, gap time.Duration) {
-	regular, rest := time.NewTimer(interval), time.NewTimer(gap)
+	regular := time.NewTimer(interval)
+	rest := time.NewTimer(gap)
 	defer regular.Stop()
 	defer rest.Stop()
 	for {
@@ -169,7 +178,8 @@ func (s *Server) awaitRound(ctx context.Context, seen *metadata.Image, interval,
 		}
 		var changed <-chan struct{}
 		if state := s.Feed.State(); seen != nil {
-			if changed = state.Changed; state.Image != seen && balancer.IsDue(seen, state.Image) {
+			changed = state.Changed
+			if state.Image != seen && balancer.IsDue(seen, state.Image) {
 				return
 			}
 		}
@@ -223,7 +233,8 @@ func (s *Server) changeBalancer(ctx context.Context, e *commonv1.Envelope, req *
 		}
 		answer, err = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
 			d, err := m.ChangeBalancer(&change)
-			if d.Reply = api.ErrorResponse(req, err); req.ValidateOnly {
+			d.Reply = api.ErrorResponse(req, err)
+			if req.ValidateOnly {
 				d.Records = nil
 			} else if len(d.Records) > 0 {
 				s.Controller.Logger.Info("storing a request to the balancer", "change", fmt.Sprintf("%.1000s", *req.Resources[0].Configs[0].Value))
@@ -253,11 +264,15 @@ func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *
 	var status balance.Status
 	var invalid error
 	if err := s.withBalancer(ctx, func(core *balancer.Balancer, image *metadata.Image) error {
-		cached, now := &s.Balancing.cached, s.Controller.Clock.Now()
+		cached := &s.Balancing.cached
+		now := s.Controller.Clock.Now()
 		if asked.Preview == nil && cached.image == image && now.Before(cached.until) {
 			status = cached.status
-		} else if status, invalid = core.Status(now, image, asked.Preview); asked.Preview == nil {
-			*cached = cachedStatus{status, image, now.Add(statusLife)}
+		} else {
+			status, invalid = core.Status(now, image, asked.Preview)
+			if asked.Preview == nil {
+				*cached = cachedStatus{status, image, now.Add(statusLife)}
+			}
 		}
 		return nil
 	}); err != nil {

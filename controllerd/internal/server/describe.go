@@ -40,7 +40,8 @@ func (s *Server) describeQuorum(ctx context.Context, req *kmsg.DescribeQuorumReq
 		topic.Topic = req.Topics[i].Topic
 		for j := range req.Topics[i].Partitions {
 			p := kmsg.NewDescribeQuorumResponseTopicPartition()
-			p.Partition, p.ErrorMessage = req.Topics[i].Partitions[j].Partition, kmsg.StringPtr("")
+			p.Partition = req.Topics[i].Partitions[j].Partition
+			p.ErrorMessage = kmsg.StringPtr("")
 			if topic.Topic != clusterMetadata || p.Partition != 0 {
 				p.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 				p.ErrorMessage = kmsg.StringPtr(errcode.UnknownTopicOrPartition.Message())
@@ -50,7 +51,8 @@ func (s *Server) describeQuorum(ctx context.Context, req *kmsg.DescribeQuorumReq
 				p.ErrorCode = int16(errcode.UnknownServerError)
 				p.ErrorMessage = kmsg.StringPtr(errcode.UnknownServerError.Message())
 			} else {
-				described, resp.Nodes = &p, controllerNodes(state.Image, p.CurrentVoters)
+				described = &p
+				resp.Nodes = controllerNodes(state.Image, p.CurrentVoters)
 			}
 			topic.Partitions = append(topic.Partitions, p)
 		}
@@ -64,8 +66,11 @@ func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponse
 	if err != nil {
 		return err
 	}
-	p.LeaderID, p.LeaderEpoch, p.HighWatermark = state.Holder.ID, state.Holder.Epoch, state.Next
-	acks, now := s.Acks.All(), time.Now()
+	p.LeaderID = state.Holder.ID
+	p.LeaderEpoch = state.Holder.Epoch
+	p.HighWatermark = state.Next
+	acks := s.Acks.All()
+	now := time.Now()
 	// At kraft.version 0 the voters are static, and their directory ids are omitted.
 	dynamic := state.Image.FeatureLevel(feature.KRaftVersion) >= 1
 	isVoter := map[int32]bool{}
@@ -76,7 +81,9 @@ func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponse
 			r.ReplicaDirectoryID = v.DirectoryID
 		}
 		if v.ID == state.Holder.ID {
-			r.LogEndOffset, r.LastFetchTimestamp, r.LastCaughtUpTimestamp = state.Next, now.UnixMilli(), now.UnixMilli()
+			r.LogEndOffset = state.Next
+			r.LastFetchTimestamp = now.UnixMilli()
+			r.LastCaughtUpTimestamp = now.UnixMilli()
 		}
 		p.CurrentVoters = append(p.CurrentVoters, r)
 	}
@@ -119,9 +126,11 @@ func (s *Server) Voters(ctx context.Context) ([]metalog.Voter, error) {
 
 func replicaState(id int32, ack feed.Ack) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
 	r := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-	r.ReplicaID, r.LogEndOffset = id, -1
+	r.ReplicaID = id
+	r.LogEndOffset = -1
 	if !ack.At.IsZero() {
-		r.LogEndOffset, r.LastFetchTimestamp = ack.Offset+1, ack.At.UnixMilli()
+		r.LogEndOffset = ack.Offset + 1
+		r.LastFetchTimestamp = ack.At.UnixMilli()
 	}
 	if !ack.CaughtUp.IsZero() {
 		r.LastCaughtUpTimestamp = ack.CaughtUp.UnixMilli()
@@ -152,7 +161,8 @@ func controllerEndpoint(image *metadata.Image, id int32) (found metadata.Endpoin
 			case e.Name != metadata.GRPCEndpoint:
 				return e, true
 			case !ok:
-				found, ok = e, true
+				found = e
+				ok = true
 				found.Name = controllerListener
 			}
 		}
@@ -176,7 +186,9 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(err)
 		return resp
 	}
-	resp.EndpointType, resp.ClusterID, resp.ControllerID = endpointControllers, state.Image.ClusterID(), state.Holder.ID
+	resp.EndpointType = endpointControllers
+	resp.ClusterID = state.Image.ClusterID()
+	resp.ControllerID = state.Holder.ID
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = acl.ClusterOperations
 	}
@@ -192,6 +204,8 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 func Endpoint(address string) (kmsg.ControllerRegistrationRequestListener, error) {
 	l := kmsg.NewControllerRegistrationRequestListener()
 	host, port, err := transport.SplitAddress(address)
-	l.Name, l.Host, l.Port = metadata.GRPCEndpoint, host, port
+	l.Name = metadata.GRPCEndpoint
+	l.Host = host
+	l.Port = port
 	return l, err
 }

@@ -27,7 +27,8 @@ func (s *Server) electPreferred(ctx context.Context, e *commonv1.Envelope,
 		return nil, err
 	}
 	for {
-		changed, waiting := s.Feed.State().Changed, false
+		changed := s.Feed.State().Changed
+		waiting := false
 		answer, err := s.Controller.Do(ctx, 0, func(m *rules.Manager) (d rules.Decision, _ error) {
 			d.Reply, waiting = m.ElectionOutcome(began)
 			return d, nil

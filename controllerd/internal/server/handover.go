@@ -38,13 +38,15 @@ func (s *Server) HandOverWhenUnreached(ctx context.Context, silenceLimit time.Du
 	for logged := false; lifecycle.Tick(ctx, silenceCheck) == nil; {
 		quietSince, active := s.Controller.ActiveSince()
 		if heard := s.heard.Load(); heard != nil && heard.After(quietSince) {
-			quietSince, holdOff = *heard, 0
+			quietSince = *heard
+			holdOff = 0
 		}
 		// After an outage of everything, members follow again a little before their next heartbeat.
 		if active && time.Since(quietSince) > freshAck && !anotherMayHear(s.Acks.All(), time.Now()) {
 			noUseAt = time.Now()
 		}
-		image, quiet := s.Feed.Image(), time.Since(quietSince)
+		image := s.Feed.Image()
+		quiet := time.Since(quietSince)
 		if !active || quiet < silenceLimit || !hasMembers(image) {
 			logged = false
 			continue
@@ -52,7 +54,8 @@ func (s *Server) HandOverWhenUnreached(ctx context.Context, silenceLimit time.Du
 		logger := s.Controller.Logger.With("silent", quiet.Round(time.Second))
 		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && time.Since(noUseAt) > silenceLimit {
 			logger.Warn("no storage node or service reaches this controller; handing over to another")
-			handedOver, holdOff = time.Now(), holdOffs.Next(holdOff)
+			handedOver = time.Now()
+			holdOff = holdOffs.Next(holdOff)
 			if err := s.Log.HandOver(ctx); err != nil {
 				logger.Warn("cannot hand over", "error", err)
 			}

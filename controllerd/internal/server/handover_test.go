@@ -11,7 +11,8 @@ import (
 
 func TestAnotherMayHear(t *testing.T) {
 	now := time.Unix(1000, 0)
-	fresh, old := feed.Ack{At: now}, feed.Ack{At: now.Add(-time.Minute)}
+	fresh := feed.Ack{At: now}
+	old := feed.Ack{At: now.Add(-time.Minute)}
 	for _, c := range []struct {
 		name            string
 		standby, member feed.Ack

@@ -63,7 +63,8 @@ func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 func (s *Server) alterClientQuotas(ctx context.Context, e *commonv1.Envelope, req *kmsg.AlterClientQuotasRequest) (*commonv1.EnvelopeReply, error) {
 	lookups, cancel := context.WithTimeout(ctx, clientquota.LookupTimeout)
 	defer cancel()
-	resolved, image := map[string]bool{}, s.Feed.State().Image
+	resolved := map[string]bool{}
+	image := s.Feed.State().Image
 	for _, entry := range req.Entries {
 		for _, e := range entry.Entity {
 			if e.Type != "ip" || e.Name == nil {

@@ -131,9 +131,11 @@ func (s *Server) changeVoters(ctx context.Context, req kmsg.Request) (*commonv1.
 		resp.Version = r.Version
 		resp.ErrorCode, _ = errcode.Fields(s.updateVoter(ctx, r))
 		state := s.Feed.State()
-		resp.CurrentLeader.LeaderID, resp.CurrentLeader.LeaderEpoch = state.Holder.ID, state.Holder.Epoch
+		resp.CurrentLeader.LeaderID = state.Holder.ID
+		resp.CurrentLeader.LeaderEpoch = state.Holder.Epoch
 		if e, ok := controllerEndpoint(state.Image, state.Holder.ID); ok {
-			resp.CurrentLeader.Host, resp.CurrentLeader.Port = e.Host, int32(e.Port)
+			resp.CurrentLeader.Host = e.Host
+			resp.CurrentLeader.Port = int32(e.Port)
 		}
 		return reply(nil, resp, 0)
 	}

@@ -159,7 +159,8 @@ func (r *Reporter) registered(image *metadata.Image) bool {
 // register registers this controller and its endpoint.
 func (r *Reporter) register(ctx context.Context, handle func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)) error {
 	req := kmsg.NewPtrControllerRegistrationRequest()
-	req.ControllerID, req.IncarnationID = r.ID, r.Incarnation
+	req.ControllerID = r.ID
+	req.IncarnationID = r.Incarnation
 	listener, err := Endpoint(r.Address)
 	if err != nil {
 		return err
@@ -167,7 +168,10 @@ func (r *Reporter) register(ctx context.Context, handle func(context.Context, *c
 	req.Listeners = append(req.Listeners, listener)
 	for _, e := range r.Listeners {
 		l := kmsg.NewControllerRegistrationRequestListener()
-		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
+		l.Name = e.Name
+		l.Host = e.Host
+		l.Port = e.Port
+		l.SecurityProtocol = e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
 	req.Features = rules.ControllerFeatures()

@@ -170,7 +170,8 @@ func (s *Server) RegisterService(ctx context.Context, req *controllerv1.Register
 // ServiceHeartbeat keeps a member alive.
 func (s *Server) ServiceHeartbeat(ctx context.Context, req *controllerv1.ServiceHeartbeatRequest) (*controllerv1.ServiceHeartbeatResponse, error) {
 	s.noteHeartbeat(ctx)
-	kind, id := metadata.ServiceKind(req.GetKind()), req.GetId()
+	kind := metadata.ServiceKind(req.GetKind())
+	id := req.GetId()
 	var connection any
 	if !controllerclient.Forwarded(ctx) { // A standby's connection says nothing about the member.
 		connection = transport.OnDisconnect(ctx, fmt.Sprintf("%d-%d", kind, id), func(connection any) {

@@ -25,7 +25,8 @@ func TestDescribeCluster(t *testing.T) {
 	state := feed.State{Image: delta.Image(), Holder: metalog.Holder{ID: 1, Epoch: 1}}
 	describe := func(version int16, kind int8) *kmsg.DescribeClusterResponse {
 		req := kmsg.NewPtrDescribeClusterRequest()
-		req.Version, req.EndpointType = version, kind
+		req.Version = version
+		req.EndpointType = kind
 		return DescribeCluster(req, state)
 	}
 	for _, c := range []struct {

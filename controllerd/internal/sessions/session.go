@@ -59,7 +59,10 @@ type DirTrouble struct {
 func (s *Session) Renew(now time.Time) { s.lastContact = now }
 
 // End lets the member restart at once.
-func (s *Session) End() { s.Shutdown, s.lastContact = -1, time.Time{} }
+func (s *Session) End() {
+	s.Shutdown = -1
+	s.lastContact = time.Time{}
+}
 
 // Silence is the time since the last heartbeat.
 func (s *Session) Silence(now time.Time) time.Duration { return now.Sub(s.lastContact) }

@@ -22,7 +22,8 @@ func (t *Table) Hear(s *Session, now time.Time) {
 	if !s.lastContact.IsZero() {
 		s.pace = s.Silence(now)
 	}
-	s.lastContact, t.heard = now, now
+	s.lastContact = now
+	t.heard = now
 	for _, other := range t.all {
 		if !other.disconnected.IsZero() && other.witnessed.IsZero() {
 			other.witnessed = now

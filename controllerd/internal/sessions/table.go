@@ -60,7 +60,8 @@ func (t *Table) follow(member metadata.Member, epoch int64, fenced bool, now tim
 	if s == nil || s.Epoch != epoch {
 		t.all[member] = &Session{Epoch: epoch, Registered: epoch, Applied: -1, Shutdown: -1, created: now}
 	} else if fenced {
-		s.Shutdown, s.Draining = -1, false
+		s.Shutdown = -1
+		s.Draining = false
 	}
 }
 
@@ -73,7 +74,9 @@ func (t *Table) Node(id int32) *Session { return t.all[metadata.StorageNode(id)]
 // Connected records the connection that carried a service's heartbeat.
 func (t *Table) Connected(member metadata.Member, connection any) {
 	if s := t.all[member]; s != nil {
-		s.connection, s.disconnected, s.witnessed = connection, time.Time{}, time.Time{}
+		s.connection = connection
+		s.disconnected = time.Time{}
+		s.witnessed = time.Time{}
 	}
 }
 

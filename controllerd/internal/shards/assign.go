@@ -60,7 +60,8 @@ func assignKind(image *metadata.Image, kind metadata.ShardKind, topic *metadata.
 		give(shard, slices.MinFunc(live, byLoad))
 	}
 	for len(live) > 1 {
-		from, to := slices.MaxFunc(live, byLoad), slices.MinFunc(live, byLoad)
+		from := slices.MaxFunc(live, byLoad)
+		to := slices.MinFunc(live, byLoad)
 		if len(held[from])-len(held[to]) < 2 {
 			break
 		}

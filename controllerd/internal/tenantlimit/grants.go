@@ -86,7 +86,8 @@ func (g *Grants) GrantPartitions(topic string, additional int) error {
 
 // GrantConfigs is Grant for a change of a resource's configs.
 func (g *Grants) GrantConfigs(resource metadata.ConfigResource, before, after map[string]string) error {
-	c, old := metadata.ConfigCharge(resource, after), metadata.ConfigCharge(resource, before)
+	c := metadata.ConfigCharge(resource, after)
+	old := metadata.ConfigCharge(resource, before)
 	c.Add(&old.Amounts, -1)
 	ordinary := len(before) > 0 || resource.Type == metadata.ResourceTopic
 	for key, value := range after {

@@ -110,7 +110,8 @@ func (all *Table) Create(req *kmsg.CreateDelegationTokenRequest, requester strin
 			return refuse(errcode.InvalidPrincipalType)
 		}
 		renewer := principal.User(r.PrincipalName)
-		t.Renewers, size = append(t.Renewers, renewer), size+len(renewer)
+		t.Renewers = append(t.Renewers, renewer)
+		size = size + len(renewer)
 	}
 	switch {
 	case all.secret == "":
@@ -120,8 +121,11 @@ func (all *Table) Create(req *kmsg.CreateDelegationTokenRequest, requester strin
 	case grants.Grant(metadata.TokenCharge(t)) != nil:
 		return refuse(errcode.PolicyViolation)
 	}
-	resp.TokenID, resp.HMAC = t.TokenID, all.secret.HMAC(t.TokenID)
-	resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp
+	resp.TokenID = t.TokenID
+	resp.HMAC = all.secret.HMAC(t.TokenID)
+	resp.IssueTimestamp = t.IssueTimestamp
+	resp.ExpiryTimestamp = t.ExpirationTimestamp
+	resp.MaxTimestamp = t.MaxTimestamp
 	return []metarecord.Record{t}, resp
 }
 

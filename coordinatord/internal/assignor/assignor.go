@@ -142,8 +142,10 @@ func assignRange(g Group) (map[string]Partitions, error) {
 	}
 	out := make(map[string]Partitions, len(members))
 	for _, id := range topics {
-		n, takers := g.PartitionCount[id], subscribers[id]
-		share, extra := n/len(takers), n%len(takers)
+		n := g.PartitionCount[id]
+		takers := subscribers[id]
+		share := n / len(takers)
+		extra := n % len(takers)
 		next := 0
 		for k, i := range takers {
 			size := share

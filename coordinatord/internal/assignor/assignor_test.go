@@ -163,20 +163,24 @@ func checkWhole(rt *rapid.T, g Group, out map[string]Partitions) {
 
 // checkEven makes sure that loads differ by one at most, and that nobody loses anything who had no more than a share.
 func checkEven(rt *rapid.T, g Group, out map[string]Partitions) {
-	least, most, total := 1<<30, 0, 0
+	least := 1 << 30
+	most := 0
+	total := 0
 	for _, m := range g.Members {
 		n := 0
 		for _, list := range out[m.ID] {
 			n += len(list)
 		}
 		total += n
-		least, most = min(least, n), max(most, n)
+		least = min(least, n)
+		most = max(most, n)
 	}
 	if most-least > 1 {
 		rt.Fatalf("loads from %d to %d", least, most)
 	}
 	for _, m := range g.Members {
-		had, kept := 0, 0
+		had := 0
+		kept := 0
 		for id, list := range m.Target {
 			if _, ok := m.Topics[id]; !ok {
 				continue

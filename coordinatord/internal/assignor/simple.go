@@ -17,16 +17,19 @@ func AssignShared(members []Member, assignable Partitions) map[string]Partitions
 	var pools []*pool
 	bySubscribers := map[string]*pool{}
 	for _, topic := range SortedTopics(assignable) {
-		p, key := &pool{}, make([]byte, len(members))
+		p := &pool{}
+		key := make([]byte, len(members))
 		for i := range members {
 			if _, ok := members[i].Topics[topic]; ok {
-				p.members, key[i] = append(p.members, &members[i]), 1
+				p.members = append(p.members, &members[i])
+				key[i] = 1
 			}
 		}
 		if known := bySubscribers[string(key)]; known != nil {
 			p = known
 		} else if len(p.members) > 0 {
-			pools, bySubscribers[string(key)] = append(pools, p), p
+			pools = append(pools, p)
+			bySubscribers[string(key)] = p
 		}
 		p.topics = append(p.topics, sharedTopic{id: topic, partitions: assignable[topic]})
 		p.partitions += len(assignable[topic])
@@ -109,7 +112,8 @@ func (p *pool) setQuotas() {
 // level moves extra partitions from the member with the most to the one with the fewest, until they are at most one apart.
 func level(extras [][]*sharedTopic) {
 	for {
-		from, to := 0, 0
+		from := 0
+		to := 0
 		for m := range extras {
 			if len(extras[m]) > len(extras[from]) {
 				from = m

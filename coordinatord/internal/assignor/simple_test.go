@@ -17,17 +17,22 @@ func TestSharedAssignment(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var previous map[string]Partitions
 		for range 3 {
-			assignable, topics, total := Partitions{}, map[uuid.UUID]struct{}{}, 0
+			assignable := Partitions{}
+			topics := map[uuid.UUID]struct{}{}
+			total := 0
 			for i, n := range rapid.SliceOfN(rapid.IntRange(1, 7), 1, 3).Draw(t, "partitions") {
 				id := uuid.UUID{byte(i)}
-				assignable[id], topics[id], total = []int32{0, 2, 3, 4, 5, 6, 9}[:n], struct{}{}, total+n
+				assignable[id] = []int32{0, 2, 3, 4, 5, 6, 9}[:n]
+				topics[id] = struct{}{}
+				total = total + n
 			}
 			var members []Member
 			for _, n := range rapid.SliceOfNDistinct(rapid.IntRange(0, 30), 1, 20, rapid.ID).Draw(t, "members") {
 				members = append(members, Member{ID: strconv.Itoa(n), Topics: topics, Target: previous[strconv.Itoa(n)]})
 			}
 			previous = AssignShared(members, assignable)
-			sharers, loads := map[kafka.TopicIDPartition]int{}, make([]int, len(members))
+			sharers := map[kafka.TopicIDPartition]int{}
+			loads := make([]int, len(members))
 			for i, m := range members {
 				members[i].Target = previous[m.ID]
 				for topic, partitions := range previous[m.ID] {
@@ -59,7 +64,8 @@ func TestSharedAssignment(t *testing.T) {
 }
 
 func TestSharedAssignmentMovesOnlyWhatANewMemberGets(t *testing.T) {
-	assignable, topics := Partitions{}, map[uuid.UUID]struct{}{}
+	assignable := Partitions{}
+	topics := map[uuid.UUID]struct{}{}
 	for i := range byte(4) {
 		assignable[uuid.UUID{i}] = []int32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
 		topics[uuid.UUID{i}] = struct{}{}
@@ -80,7 +86,9 @@ func TestSharedAssignmentMovesOnlyWhatANewMemberGets(t *testing.T) {
 }
 
 func TestSharedAssignmentFollowsSubscriptions(t *testing.T) {
-	a, b, unread := uuid.UUID{1}, uuid.UUID{2}, uuid.UUID{3}
+	a := uuid.UUID{1}
+	b := uuid.UUID{2}
+	unread := uuid.UUID{3}
 	got := AssignShared([]Member{
 		{ID: "both", Topics: map[uuid.UUID]struct{}{a: {}, b: {}}}, {ID: "one", Topics: map[uuid.UUID]struct{}{b: {}}}, {ID: "none"},
 	}, Partitions{a: {0, 1}, b: {0}, unread: {0}})
@@ -92,7 +100,8 @@ func TestSharedAssignmentFollowsSubscriptions(t *testing.T) {
 // BenchmarkAssignShared spreads 10,000 partitions over 1,000 members, of which some have had them all.
 func BenchmarkAssignShared(b *testing.B) {
 	for _, topicCount := range []int{1, 100, 10_000} {
-		assignable, topics := Partitions{}, map[uuid.UUID]struct{}{}
+		assignable := Partitions{}
+		topics := map[uuid.UUID]struct{}{}
 		for i := range 10_000 {
 			n := i % topicCount
 			id := uuid.UUID{byte(n >> 8), byte(n)}

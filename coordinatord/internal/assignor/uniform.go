@@ -103,7 +103,8 @@ func (u *uniform) fillHomogeneous() {
 		total += len(u.owners[id])
 	}
 	members := len(u.group.Members)
-	quota, extra := total/members, total%members
+	quota := total / members
+	extra := total % members
 	quotas := make([]int, members)
 	for i := range quotas {
 		quotas[i] = quota

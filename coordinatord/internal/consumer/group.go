@@ -74,9 +74,11 @@ func (c Counts) PreferredAssignor(before Counts, fallback string) string {
 	best := fallback
 	most := 0
 	for name, n := range c.Assignors {
-		isNew, bestIsNew := before.Assignors[name] == 0, before.Assignors[best] == 0
+		isNew := before.Assignors[name] == 0
+		bestIsNew := before.Assignors[best] == 0
 		if n > most || n == most && (isNew && !bestIsNew || isNew == bestIsNew && name > best) {
-			best, most = name, n
+			best = name
+			most = n
 		}
 	}
 	return best
@@ -127,9 +129,11 @@ const maxSubscriptions, maxEqualSubscriptions = 2_000_000, 10_000_000
 
 // CheckSize refuses a group whose assignment would take too long to compute.
 func (g *Group) CheckSize() error {
-	n, limit := 0, maxSubscriptions
+	n := 0
+	limit := maxSubscriptions
 	for _, m := range g.Members {
-		if n += len(m.Topics); g.Resolved[m.Regex] != nil {
+		n += len(m.Topics)
+		if g.Resolved[m.Regex] != nil {
 			n += len(g.Resolved[m.Regex].Topics)
 		}
 	}
@@ -149,7 +153,8 @@ func (g *Group) Assign(image metadata.Reader, assign assignor.Assignor) (map[str
 	var topics map[uuid.UUID]struct{}
 	for _, m := range g.AssignmentOrder() {
 		if own := g.TopicsOf(m); topics == nil || !slices.Equal(own, names) {
-			names, topics = own, membership.IDs(image, own)
+			names = own
+			topics = membership.IDs(image, own)
 			for id := range topics {
 				spec.PartitionCount[id] = len(image.Topic(id).Partitions)
 			}

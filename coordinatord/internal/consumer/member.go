@@ -70,7 +70,9 @@ func (m *Member) SameProgress(o *Member) bool {
 // Suspended returns a static member after it has left temporarily. Its successor may commit from epoch 0 on.
 func (m *Member) Suspended() *Member {
 	n := *m
-	n.Epoch, n.PendingRevocation, n.Assigned = membership.StaticLeaveEpoch, nil, AtEpoch(m.Assigned.Partitions(), 0)
+	n.Epoch = membership.StaticLeaveEpoch
+	n.PendingRevocation = nil
+	n.Assigned = AtEpoch(m.Assigned.Partitions(), 0)
 	return &n
 }
 
@@ -94,16 +96,27 @@ func (m *Member) Current() grouprecord.Value {
 func (m *Member) Load(value grouprecord.Value) {
 	switch v := value.(type) {
 	case *grouprecord.ConsumerMember:
-		m.InstanceID, m.RackID, m.ClientID, m.ClientHost = v.InstanceID, v.RackID, v.ClientID, v.ClientHost
-		m.Topics, m.Regex, m.RebalanceTimeoutMs, m.Assignor, m.Classic = membership.SortedSet(v.Topics), "", v.RebalanceTimeoutMs, v.Assignor, v.Classic
+		m.InstanceID = v.InstanceID
+		m.RackID = v.RackID
+		m.ClientID = v.ClientID
+		m.ClientHost = v.ClientHost
+		m.Topics = membership.SortedSet(v.Topics)
+		m.Regex = ""
+		m.RebalanceTimeoutMs = v.RebalanceTimeoutMs
+		m.Assignor = v.Assignor
+		m.Classic = v.Classic
 		if v.Regex != nil {
 			m.Regex = *v.Regex
 		}
 	case *grouprecord.ConsumerCurrent:
-		m.Epoch, m.PreviousEpoch, m.State = v.Epoch, v.PreviousEpoch, membership.MemberState(v.State)
-		m.Assigned, m.PendingRevocation = ownedOf(v.Assigned, v.Epoch), ownedOf(v.PendingRevocation, v.Epoch)
+		m.Epoch = v.Epoch
+		m.PreviousEpoch = v.PreviousEpoch
+		m.State = membership.MemberState(v.State)
+		m.Assigned = ownedOf(v.Assigned, v.Epoch)
+		m.PendingRevocation = ownedOf(v.PendingRevocation, v.Epoch)
 	default:
-		m.Assigned, m.PendingRevocation = nil, nil
+		m.Assigned = nil
+		m.PendingRevocation = nil
 	}
 }
 

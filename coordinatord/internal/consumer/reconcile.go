@@ -105,14 +105,19 @@ func (r *Reconciliation) stillHas(o Owned) bool {
 // at is the member at an epoch, with what it has then.
 func (r *Reconciliation) at(epoch int32, s membership.MemberState, assigned, pending Owned) *Member {
 	m := *r.Member
-	m.PreviousEpoch, m.Epoch, m.State, m.Assigned, m.PendingRevocation = m.Epoch, epoch, s, assigned, pending
+	m.PreviousEpoch = m.Epoch
+	m.Epoch = epoch
+	m.State = s
+	m.Assigned = assigned
+	m.PendingRevocation = pending
 	return &m
 }
 
 // dropUnsubscribed takes away what the member does not subscribe to any more, without moving it on.
 func (r *Reconciliation) dropUnsubscribed() *Member {
 	m := r.Member
-	assigned, pending := maps.Clone(m.Assigned), maps.Clone(m.PendingRevocation)
+	assigned := maps.Clone(m.Assigned)
+	pending := maps.Clone(m.PendingRevocation)
 	dropped := false
 	for topic, partitions := range m.Assigned {
 		if _, ok := r.Subscribed[topic]; ok {
@@ -157,7 +162,8 @@ func (r *Reconciliation) advance() *Member {
 
 // divide splits the current assignment into partitions to keep and to revoke.
 func (r *Reconciliation) divide() (kept, pending Owned) {
-	kept, pending = Owned{}, Owned{}
+	kept = Owned{}
+	pending = Owned{}
 	for topic, partitions := range r.Member.Assigned {
 		wanted := r.wanted(topic)
 		for p, epoch := range partitions {

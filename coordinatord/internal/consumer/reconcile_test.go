@@ -184,7 +184,8 @@ func TestResolve(t *testing.T) {
 }
 
 func TestHashesSeeWhatMatters(t *testing.T) {
-	plain, racked := image(t, false), image(t, true)
+	plain := image(t, false)
+	racked := image(t, true)
 	h := membership.NewHashes()
 	names := []string{"orders", "orders-dead"}
 	base := h.Of(plain, names)

@@ -73,7 +73,10 @@ func describe(g *Group) kmsg.DescribeGroupsResponseGroup {
 	}
 	for _, mem := range g.order {
 		x := kmsg.NewDescribeGroupsResponseGroupMember()
-		x.MemberID, x.InstanceID, x.ClientID, x.ClientHost = mem.id, mem.instanceID, mem.clientID, mem.clientHost
+		x.MemberID = mem.id
+		x.InstanceID = mem.instanceID
+		x.ClientID = mem.clientID
+		x.ClientHost = mem.clientHost
 		x.MemberAssignment = mem.assignment
 		if g.state == stable {
 			x.ProtocolMetadata = mem.metadata(d.Protocol)

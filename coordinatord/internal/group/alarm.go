@@ -27,13 +27,16 @@ type alarms struct {
 // set schedules or reschedules an alarm.
 func (q *alarms) set(a *alarm, due time.Time) {
 	q.turns++
-	a.due, a.turn = due, q.turns
+	a.due = due
+	a.turn = q.turns
 	switch {
 	case a.index == 0:
-		a.queued, a.queuedTurn = due, a.turn
+		a.queued = due
+		a.queuedTurn = a.turn
 		heap.Push(&q.heap, a)
 	case !due.After(a.queued):
-		a.queued, a.queuedTurn = due, a.turn
+		a.queued = due
+		a.queuedTurn = a.turn
 		heap.Fix(&q.heap, a.index-1)
 	}
 }
@@ -59,7 +62,8 @@ func (q *alarms) pop(now time.Time) *alarm {
 	for len(q.heap) > 0 && !q.heap[0].queued.After(now) {
 		a := q.heap[0]
 		if a.due.After(a.queued) {
-			a.queued, a.queuedTurn = a.due, a.turn
+			a.queued = a.due
+			a.queuedTurn = a.turn
 			heap.Fix(&q.heap, 0)
 			continue
 		}
@@ -83,7 +87,8 @@ func (h alarmHeap) Less(i, j int) bool {
 
 func (h alarmHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i+1, j+1
+	h[i].index = i + 1
+	h[j].index = j + 1
 }
 
 // Push is for container/heap.

@@ -23,11 +23,13 @@ func (m *Machine) touch(id string) {
 func (m *Machine) settleCharges() {
 	for id := range m.touched {
 		delete(m.touched, id)
-		before, now := m.charged[id], chargeOf(m.find(id))
+		before := m.charged[id]
+		now := chargeOf(m.find(id))
 		m.config.Budget.Add(id, tenant.GroupMembers, now.members-before.members)
 		m.config.Budget.Add(id, tenant.GroupBytes, now.bytes-before.bytes)
 		m.config.Budget.Add(id, tenant.SharePartitions, now.sharePartitions-before.sharePartitions)
-		if m.charged[id] = now; now == (charge{}) {
+		m.charged[id] = now
+		if now == (charge{}) {
 			delete(m.charged, id)
 		}
 	}
@@ -116,7 +118,8 @@ func (m *Machine) applyEntry(g modernGroup, e *grouprecord.Entry) (undo func()) 
 	if e.Value != nil {
 		bytes = int64(len(e.Name)) + budget.Weigh(e.Value)
 	}
-	w, k := &g.soft().weights, weightKey{e.Type, e.Name}
+	w := &g.soft().weights
+	k := weightKey{e.Type, e.Name}
 	before := w.set(k, bytes)
 	return func() {
 		w.set(k, before)

@@ -68,7 +68,8 @@ func TestJoinRefusals(t *testing.T) {
 		if tt.c.protocols != nil {
 			c.protocols = tt.c.protocols
 		}
-		c.id, c.instance = tt.c.id, tt.c.instance
+		c.id = tt.c.id
+		c.instance = tt.c.instance
 		r := reply[*kmsg.JoinGroupResponse](w, c.sendJoin())
 		w.code(tt.name, r.ErrorCode, tt.want)
 		if r.MemberID != c.id || r.Generation != -1 {
@@ -77,7 +78,8 @@ func TestJoinRefusals(t *testing.T) {
 	}
 	for name, c := range map[string]*client{"no protocols": {kind: "consumer"}, "no protocol type": {protocols: []string{"x"}}} {
 		n := w.client("new " + name)
-		n.kind, n.protocols = c.kind, c.protocols
+		n.kind = c.kind
+		n.protocols = c.protocols
 		w.code(name, reply[*kmsg.JoinGroupResponse](w, n.sendJoin()).ErrorCode, errcode.InconsistentGroupProtocol)
 	}
 	w.state("g", "Stable")
@@ -85,7 +87,8 @@ func TestJoinRefusals(t *testing.T) {
 
 func TestTwoMembers(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g").alone("all"), w.client("g")
+	a := w.client("g").alone("all")
+	b := w.client("g")
 	b.sendJoin()
 	w.Silent(b.ticket)
 	if c := a.heartbeat(); c != errcode.RebalanceInProgress {
@@ -125,7 +128,8 @@ func TestTwoMembers(t *testing.T) {
 
 func TestInitialDelayGrowsWithMembers(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	a.sendJoin()
 	w.After(2 * time.Second)
 	b.sendJoin()
@@ -165,7 +169,10 @@ func TestInitialDelayIsNotCutShort(t *testing.T) {
 	a.sendJoin()
 	w.After(time.Second)
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.ProtocolType, req.SessionTimeoutMillis = 9, "g", "consumer", 6000
+	req.Version = 9
+	req.Group = "g"
+	req.ProtocolType = "consumer"
+	req.SessionTimeoutMillis = 6000
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 	w.code("first join", reply[*kmsg.JoinGroupResponse](w, w.Do(&Join{Request: req})).ErrorCode, errcode.MemberIdRequired)
 	for range 2 {
@@ -186,7 +193,8 @@ func TestWaitingInJoinKeepsAlive(t *testing.T) {
 	w := newWorld(t)
 	a := w.client("g").alone("x")
 	b := w.client("g")
-	a.session, b.session = 6000, 6000
+	a.session = 6000
+	b.session = 6000
 	b.sendJoin()
 	for range 9 {
 		w.After(time.Second)
@@ -205,7 +213,8 @@ func TestWaitingInJoinKeepsAlive(t *testing.T) {
 
 func TestRebalanceTimeoutDropsTheAbsent(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	both(a, b)
 	old := a.id
 	b.protocols = []string{"range", "sticky"}
@@ -229,10 +238,14 @@ func TestRebalanceTimeoutDropsTheAbsent(t *testing.T) {
 func TestVersion0UsesTheSessionForTheRebalance(t *testing.T) {
 	w := newWorld(t)
 	a := w.client("g")
-	a.version, a.session, a.rebalance = 0, 8000, 0
+	a.version = 0
+	a.session = 8000
+	a.rebalance = 0
 	a.alone("x")
 	b := w.client("g")
-	b.version, b.session, b.rebalance = 0, 8000, 0
+	b.version = 0
+	b.session = 8000
+	b.rebalance = 0
 	b.sendJoin()
 	w.After(7 * time.Second)
 	w.Silent(b.ticket)
@@ -272,7 +285,10 @@ func TestPendingMemberHoldsTheRebalanceUntilItLapses(t *testing.T) {
 	w := newWorld(t)
 	a := w.client("g").alone("x")
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.ProtocolType, req.SessionTimeoutMillis = 9, "g", "consumer", 6000
+	req.Version = 9
+	req.Group = "g"
+	req.ProtocolType = "consumer"
+	req.SessionTimeoutMillis = 6000
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 	r := reply[*kmsg.JoinGroupResponse](w, w.Do(&Join{Request: req, ClientID: "c"}))
 	w.code("first join", r.ErrorCode, errcode.MemberIdRequired)
@@ -320,7 +336,8 @@ func TestFirstOfTwoEqualJoinsIsAnswered(t *testing.T) {
 
 func TestOvertakenSyncIsAnswered(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	joinBoth(a, b)
 	first := b.sendSync(nil)
 	b.sendSync(nil)
@@ -349,7 +366,9 @@ func TestSyncRefusals(t *testing.T) {
 	}
 	for _, tt := range tests {
 		req := kmsg.NewPtrSyncGroupRequest()
-		req.Group, req.MemberID, req.Generation = "g", a.id, a.generation
+		req.Group = "g"
+		req.MemberID = a.id
+		req.Generation = a.generation
 		tt.change(req)
 		w.code(tt.name, reply[*kmsg.SyncGroupResponse](w, w.Do(&Sync{Request: req})).ErrorCode, tt.want)
 	}
@@ -377,8 +396,10 @@ func TestHeartbeatRefusals(t *testing.T) {
 
 func TestMembersThatDoNotSyncAreDropped(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
-	a.session, b.session = 600000, 600000
+	a := w.client("g")
+	b := w.client("g")
+	a.session = 600000
+	b.session = 600000
 	joinBoth(a, b)
 	a.sendSync(map[string]string{a.id: "x"})
 	a.synced("x")
@@ -393,7 +414,8 @@ func TestMembersThatDoNotSyncAreDropped(t *testing.T) {
 
 func TestNewJoinEndsWaitingSyncs(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	joinBoth(a, b)
 	waiting := b.sendSync(nil)
 	c := w.client("g")
@@ -404,7 +426,8 @@ func TestNewJoinEndsWaitingSyncs(t *testing.T) {
 
 func TestFollowerThatLostItsAnswerJoinsAgain(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	both(a, b)
 	b.sendJoin()
 	b.joined()
@@ -438,8 +461,10 @@ func TestProtocolChoiceWithEqualVotes(t *testing.T) {
 		{"range", "sticky", "sticky"}, {"cooperative-sticky", "range", "range"}, {"sticky", "cooperative-sticky", "sticky"},
 	} {
 		w := newWorld(t)
-		one, other := w.client("g"), w.client("g")
-		one.protocols, other.protocols = []string{tt.a, tt.b}, []string{tt.b, tt.a}
+		one := w.client("g")
+		other := w.client("g")
+		one.protocols = []string{tt.a, tt.b}
+		other.protocols = []string{tt.b, tt.a}
 		one.sendJoin()
 		other.sendJoin()
 		w.After(10 * time.Second)
@@ -453,7 +478,10 @@ func TestProtocolChoiceWithEqualVotes(t *testing.T) {
 func TestPendingIDWithAnInstance(t *testing.T) {
 	w := newWorld(t)
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.ProtocolType, req.SessionTimeoutMillis = 9, "g", "consumer", 10000
+	req.Version = 9
+	req.Group = "g"
+	req.ProtocolType = "consumer"
+	req.SessionTimeoutMillis = 10000
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 	pending := reply[*kmsg.JoinGroupResponse](w, w.Do(&Join{Request: req}))
 	w.code("without an id", pending.ErrorCode, errcode.MemberIdRequired)
@@ -466,7 +494,8 @@ func TestPendingIDWithAnInstance(t *testing.T) {
 func TestMaxSize(t *testing.T) {
 	w := newWorld(t)
 	w.m.config.MaxSize = 2
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	both(a, b)
 	c := w.client("g")
 	r := reply[*kmsg.JoinGroupResponse](w, c.sendJoin())
@@ -563,7 +592,8 @@ func TestStaticMemberThatChangesTheProtocol(t *testing.T) {
 
 func TestStaticMemberReturnsDuringRebalances(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g").static("one"), w.client("g").static("two")
+	a := w.client("g").static("one")
+	b := w.client("g").static("two")
 	joinBoth(a, b)
 	waiting := b.sendSync(nil)
 	// Between join and sync: the old id is fenced, and everyone rejoins.
@@ -588,7 +618,10 @@ func TestAbsentStaticMembersStayUntilTheirSessionEnds(t *testing.T) {
 	w := newWorld(t)
 	a := w.client("g")
 	b := w.client("g").static("one")
-	a.session, b.session, a.rebalance, b.rebalance = 60000, 60000, 5000, 5000
+	a.session = 60000
+	b.session = 60000
+	a.rebalance = 5000
+	b.rebalance = 5000
 	both(a, b)
 	a.sendJoin()
 	w.After(5 * time.Second)
@@ -602,8 +635,12 @@ func TestAbsentStaticMembersStayUntilTheirSessionEnds(t *testing.T) {
 // that member leads.
 func TestRebalanceOfAbsentStaticMembersGoesOn(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g").static("one"), w.client("g").static("two")
-	a.session, b.session, a.rebalance, b.rebalance = 60000, 60000, 10000, 10000
+	a := w.client("g").static("one")
+	b := w.client("g").static("two")
+	a.session = 60000
+	b.session = 60000
+	a.rebalance = 10000
+	b.rebalance = 10000
 	both(a, b)
 	c := w.client("g")
 	c.rebalance = 10000
@@ -652,7 +689,8 @@ func TestAbsentStaticMembersWithoutTimeToRebalance(t *testing.T) {
 
 func TestLeaveAnswersWhoWaits(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	joinBoth(a, b)
 	waiting := b.sendSync(nil)
 	b.leave()

@@ -65,7 +65,8 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 			codes[i] = errcode.OffsetMetadataTooLarge
 			continue
 		}
-		if codes[i] = m.checkMirroredOffset(now, c, o); codes[i] != errcode.None || m.isOvertaken(c, o) {
+		codes[i] = m.checkMirroredOffset(now, c, o)
+		if codes[i] != errcode.None || m.isOvertaken(c, o) {
 			continue
 		}
 		// Each value is allocated alone: one that is not replaced must not keep the others of its commit alive.
@@ -78,7 +79,8 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 			TopicID:           o.TopicID,
 		}}
 		records[i] = like
-		records[i].key, records[i].offset = o.Key, value
+		records[i].key = o.Key
+		records[i].offset = value
 		if err := m.checkOffset(&records[i], &grown); err != nil {
 			codes[i] = errcode.Of(err)
 			continue
@@ -154,9 +156,11 @@ func (m *Machine) fetchOffsets(t Ticket, c *FetchOffsets, out *Effects) {
 			return
 		}
 	}
-	find, all := m.offsets.Durable, m.offsets.AllDurable
+	find := m.offsets.Durable
+	all := m.offsets.AllDurable
 	if c.RequireStable {
-		find, all = m.offsets.Newest, m.offsets.AllNewest
+		find = m.offsets.Newest
+		all = m.offsets.AllNewest
 	}
 	var reply FetchReply
 	if c.All {
@@ -186,7 +190,9 @@ func (m *Machine) fetched(c *FetchOffsets, p PartitionToFetch, v *offsets.Value)
 	if v == nil || !v.TopicID.IsZero() && !p.TopicID.IsZero() && v.TopicID != p.TopicID {
 		return f
 	}
-	f.Offset, f.LeaderEpoch, f.Metadata = v.Offset.Offset, v.LeaderEpoch, v.Metadata
+	f.Offset = v.Offset.Offset
+	f.LeaderEpoch = v.LeaderEpoch
+	f.Metadata = v.Metadata
 	return f
 }
 

@@ -35,7 +35,8 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	if policy := m.config.Consumer; !policy.Upgrade && !policy.Downgrade {
 		return nil, errcode.InconsistentGroupProtocol.Errorf("group %s does not accept classic members: group.consumer.migration.policy is disabled", g.ID)
 	}
-	id, isNew := req.MemberID, req.MemberID == ""
+	id := req.MemberID
+	isNew := req.MemberID == ""
 	if isNew {
 		id = m.config.NewID()
 	}
@@ -68,7 +69,10 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
 	protocolType := consumerProtocolType
-	resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = id, mem.Epoch, &protocolType, &protocols[0].Name
+	resp.MemberID = id
+	resp.Generation = mem.Epoch
+	resp.ProtocolType = &protocolType
+	resp.Protocol = &protocols[0].Name
 	return resp, nil
 }
 
@@ -82,7 +86,8 @@ func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported
 	if downgrade {
 		reason := "the consumer group's target assignment was outdated"
 		if g.TargetEpoch >= g.Epoch {
-			mem, reason = g.reconcile(c, mem, resubscribed, reported), ""
+			mem = g.reconcile(c, mem, resubscribed, reported)
+			reason = ""
 		}
 		g.downgrade(c, nil, mem.ID, reason, out)
 		return mem, nil
@@ -120,7 +125,10 @@ func classicMember(before *consumer.Member, c *Join, sub *kmsg.ConsumerMemberMet
 	if ms := rebalanceTimeoutMs(req); ms != -1 {
 		mem.RebalanceTimeoutMs = ms
 	}
-	mem.Topics, mem.Regex, mem.ClientID, mem.ClientHost = membership.SortedSet(sub.Topics), "", c.ClientID, c.ClientHost
+	mem.Topics = membership.SortedSet(sub.Topics)
+	mem.Regex = ""
+	mem.ClientID = c.ClientID
+	mem.ClientHost = c.ClientHost
 	mem.Classic = &grouprecord.ClassicMember{SessionTimeoutMs: req.SessionTimeoutMillis, Protocols: protocols}
 	return &mem
 }
@@ -168,7 +176,8 @@ func (m *Machine) syncConsumer(now time.Time, g *consumerGroup, req *kmsg.SyncGr
 	m.alarms.cancel(&a.sync)
 	m.alarms.set(&a.session, now.Add(millis(mem.Classic.SessionTimeoutMs)))
 	resp := kmsg.NewPtrSyncGroupResponse()
-	resp.ProtocolType, resp.Protocol = req.ProtocolType, req.Protocol
+	resp.ProtocolType = req.ProtocolType
+	resp.Protocol = req.Protocol
 	resp.MemberAssignment = writeAssignment(m.image, g.ID, mem.Assigned.Partitions(), mem.Classic.Protocols[0].Metadata)
 	return resp
 }
@@ -220,8 +229,10 @@ func (m *Machine) leaveConsumer(now time.Time, g *consumerGroup, c *Leave, out *
 			who.MemberID = g.Static[*who.InstanceID]
 		}
 		_, err := g.Find(who.MemberID, who.InstanceID)
-		if reply.Codes[i] = errcode.Of(err); err == nil {
-			leaving, reasons = append(leaving, who.MemberID), append(reasons, *cmp.Or(who.Reason, new("")))
+		reply.Codes[i] = errcode.Of(err)
+		if err == nil {
+			leaving = append(leaving, who.MemberID)
+			reasons = append(reasons, *cmp.Or(who.Reason, new("")))
 		}
 	}
 	if len(leaving) > 0 {

@@ -36,12 +36,21 @@ func (m *Machine) describeConsumerGroups(c *DescribeConsumerGroups) []kmsg.Consu
 
 func (m *Machine) describeConsumerGroup(g *consumerGroup) kmsg.ConsumerGroupDescribeResponseGroup {
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
-	d.Group, d.State, d.Epoch, d.AssignmentEpoch = g.ID, g.State(), g.Epoch, g.TargetEpoch
+	d.Group = g.ID
+	d.State = g.State()
+	d.Epoch = g.Epoch
+	d.AssignmentEpoch = g.TargetEpoch
 	d.AssignorName = g.Counts.PreferredAssignor(g.Counts, m.config.Consumer.Assignors[0])
 	for _, mem := range g.SortedMembers() {
 		x := kmsg.NewConsumerGroupDescribeResponseGroupMember()
-		x.MemberID, x.MemberEpoch, x.InstanceID, x.RackID = mem.ID, mem.Epoch, mem.InstanceID, mem.RackID
-		x.ClientID, x.ClientHost, x.SubscribedTopics, x.SubscribedTopicRegex = mem.ClientID, mem.ClientHost, mem.Topics, &mem.Regex
+		x.MemberID = mem.ID
+		x.MemberEpoch = mem.Epoch
+		x.InstanceID = mem.InstanceID
+		x.RackID = mem.RackID
+		x.ClientID = mem.ClientID
+		x.ClientHost = mem.ClientHost
+		x.SubscribedTopics = mem.Topics
+		x.SubscribedTopicRegex = &mem.Regex
 		x.Assignment.TopicPartitions = m.named(g.ID, heldBy(mem))
 		x.TargetAssignment.TopicPartitions = m.named(g.ID, g.Target[mem.ID])
 		x.MemberType = memberConsumer

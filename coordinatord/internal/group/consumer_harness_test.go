@@ -100,15 +100,23 @@ func (w *world) modern(group, id string, topics ...string) *modern {
 // request is the heartbeat of the member: a full one when it joins, and otherwise only what it has.
 func (c *modern) request() *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = 1, c.group, c.id, c.epoch, c.instance
+	req.Version = 1
+	req.Group = c.group
+	req.MemberID = c.id
+	req.MemberEpoch = c.epoch
+	req.InstanceID = c.instance
 	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	if c.epoch == 0 {
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.SubscribedTopicRegex, req.ServerAssignor = 60000, c.topics, c.regex, c.assignor
+		req.RebalanceTimeoutMillis = 60000
+		req.SubscribedTopicNames = c.topics
+		req.SubscribedTopicRegex = c.regex
+		req.ServerAssignor = c.assignor
 		return req
 	}
 	for _, topic := range assignor.SortedTopics(c.owned) {
 		t := kmsg.NewConsumerGroupHeartbeatRequestTopic()
-		t.TopicID, t.Partitions = topic, c.owned[topic]
+		t.TopicID = topic
+		t.Partitions = c.owned[topic]
 		req.Topics = append(req.Topics, t)
 	}
 	return req
@@ -168,7 +176,11 @@ func (c *modern) try() errcode.Code {
 func (c *modern) leave(epoch int32) errcode.Code {
 	c.w.T.Helper()
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = 1, c.group, c.id, epoch, c.instance
+	req.Version = 1
+	req.Group = c.group
+	req.MemberID = c.id
+	req.MemberEpoch = epoch
+	req.InstanceID = c.instance
 	resp := reply[Reply](c.w, c.w.Do(&ConsumerHeartbeat{Request: req}))
 	c.epoch = 0
 	clear(c.owned)

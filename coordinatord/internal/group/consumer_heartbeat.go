@@ -82,7 +82,9 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 
 	// 6. Send the assignment if it changed, or if the member may have missed it: it sends a full request, or reports other partitions.
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &mem.ID, mem.Epoch, int32(c.settings.HeartbeatInterval.Milliseconds())
+	resp.MemberID = &mem.ID
+	resp.MemberEpoch = mem.Epoch
+	resp.HeartbeatIntervalMillis = int32(c.settings.HeartbeatInterval.Milliseconds())
 	full := req.RebalanceTimeoutMillis != -1 && (req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil) && reported != nil
 	if claim.Joining || full || reported.Differs(mem.Assigned) || !before.Assigned.Equal(mem.Assigned) {
 		resp.Assignment = assignmentOf(mem)
@@ -160,7 +162,9 @@ func updatedConsumer(before *consumer.Member, c *ConsumerHeartbeat) *consumer.Me
 	if req.SubscribedTopicRegex != nil {
 		mem.Regex = *req.SubscribedTopicRegex
 	}
-	mem.ClientID, mem.ClientHost, mem.Classic = c.ClientID, c.ClientHost, nil
+	mem.ClientID = c.ClientID
+	mem.ClientHost = c.ClientHost
+	mem.Classic = nil
 	return &mem
 }
 
@@ -182,7 +186,8 @@ func assignmentOf(mem *consumer.Member) *kmsg.ConsumerGroupHeartbeatResponseAssi
 	a.Topics = []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{}
 	for _, topic := range assignor.SortedTopics(mem.Assigned) {
 		t := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
-		t.TopicID, t.Partitions = topic, slices.Sorted(maps.Keys(mem.Assigned[topic]))
+		t.TopicID = topic
+		t.Partitions = slices.Sorted(maps.Keys(mem.Assigned[topic]))
 		a.Topics = append(a.Topics, t)
 	}
 	return &a
@@ -204,7 +209,8 @@ func (m *Machine) consumerLeave(now time.Time, req *kmsg.ConsumerGroupHeartbeatR
 		m.removeMembers(now, g, []string{mem.ID}, "left the group", out)
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch = &mem.ID, req.MemberEpoch
+	resp.MemberID = &mem.ID
+	resp.MemberEpoch = req.MemberEpoch
 	return resp, nil
 }
 

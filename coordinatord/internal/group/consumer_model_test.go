@@ -142,7 +142,9 @@ func (p *consumerPlay) stepMember() {
 	case 0:
 		p.subscribe(c)
 		req := c.request()
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.SubscribedTopicRegex = 60000, c.topics, c.regex
+		req.RebalanceTimeoutMillis = 60000
+		req.SubscribedTopicNames = c.topics
+		req.SubscribedTopicRegex = c.regex
 		c.send(req)
 	case 1:
 		epoch := int32(-1)
@@ -150,7 +152,11 @@ func (p *consumerPlay) stepMember() {
 			epoch = -2
 		}
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		req.Version, req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = 1, c.group, c.id, epoch, c.instance
+		req.Version = 1
+		req.Group = c.group
+		req.MemberID = c.id
+		req.MemberEpoch = epoch
+		req.InstanceID = c.instance
 		c.epoch = 0
 		clear(c.owned)
 		p.w.Do(&ConsumerHeartbeat{Request: req})
@@ -171,7 +177,9 @@ func (p *consumerPlay) stepOld() {
 	c := rapid.SampledFrom(p.old).Draw(p.rt, "classic member")
 	if a, ok := p.w.Answers[c.ticket]; ok {
 		if r, ok := a.Reply.(*kmsg.JoinGroupResponse); ok && (r.ErrorCode == 0 || errcode.Code(r.ErrorCode) == errcode.MemberIdRequired) {
-			c.id, c.generation, c.leader = r.MemberID, r.Generation, r.LeaderID == r.MemberID
+			c.id = r.MemberID
+			c.generation = r.Generation
+			c.leader = r.LeaderID == r.MemberID
 		}
 	}
 	switch rapid.IntRange(0, 4).Draw(p.rt, "classic member does") {

@@ -37,7 +37,8 @@ type regexResolved struct {
 
 // updateRegex follows up on a member's stored expression, and schedules matching of the group's expressions when that is due.
 func (g *consumerGroup) updateRegex(c *change, before, after string, invalid error) (regexChange, error) {
-	result, refresh := regexChanged, false
+	result := regexChanged
+	refresh := false
 	switch {
 	case before == after:
 		result = regexSame
@@ -93,7 +94,8 @@ func (m *Machine) storeResolved(now time.Time, result *regexResolved, out *Effec
 	}
 	c := m.begin(now, g)
 	if result.unfinished > 0 {
-		g.rights.stale, g.restUntil = true, now.Add(unfinishedRegexPause)
+		g.rights.stale = true
+		g.restUntil = now.Add(unfinishedRegexPause)
 		c.log("regular expressions take too long to match; their members get no new topics", "expressions", result.unfinished)
 	}
 	changed := false

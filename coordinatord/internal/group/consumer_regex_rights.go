@@ -51,7 +51,8 @@ func (g *consumerGroup) rightsChanged(acls *acl.Index) bool {
 // heartbeat since a failover is left out, and keeps its topics until they do.
 func (g *consumerGroup) subscribers(acls *acl.Index) map[string][]acl.Subject {
 	r := &g.rights
-	r.acls, r.restricted = acls, false
+	r.acls = acls
+	r.restricted = false
 	byExpression := map[string][]acl.Subject{}
 	for id, s := range r.subjects {
 		mem := g.Members[id]
@@ -61,7 +62,8 @@ func (g *consumerGroup) subscribers(acls *acl.Index) map[string][]acl.Subject {
 		}
 		list := byExpression[mem.Regex]
 		if s != nil && !slices.Contains(list, *s) {
-			list, r.restricted = append(list, *s), true
+			list = append(list, *s)
+			r.restricted = true
 		}
 		byExpression[mem.Regex] = list
 	}

@@ -25,7 +25,8 @@ func TestAnExpressionMatchesWhatAllItsSubscribersMayDescribe(t *testing.T) {
 	}
 	join := func(user, expression string) *modern {
 		m := w.modern("g", user)
-		m.regex, m.subject = &expression, new(acl.NewSubject("User:"+user, "/127.0.0.1", false))
+		m.regex = &expression
+		m.subject = new(acl.NewSubject("User:"+user, "/127.0.0.1", false))
 		return m.beat()
 	}
 	grant("a", "ta")

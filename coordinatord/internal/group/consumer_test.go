@@ -76,7 +76,8 @@ func TestLostAnswerIsRepeated(t *testing.T) {
 	w.Do(&ConsumerHeartbeat{Request: req, ClientID: "client", ClientHost: "/127.0.0.1"})
 	// The answer with epoch 3 is lost: the member comes again with epoch 2 and what it has.
 	req = a.request()
-	req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 60000, []string{"t", "u"}
+	req.RebalanceTimeoutMillis = 60000
+	req.SubscribedTopicNames = []string{"t", "u"}
 	a.send(req)
 	w.code("again", int16(a.hear()), errcode.None)
 	a.has(3, "t[0 1]u[0]")
@@ -159,7 +160,8 @@ func TestAClockThatStepsBackStallsNoGroup(t *testing.T) {
 	w := newWorld(t)
 	w.assignmentInterval = time.Second
 	w.topics(map[string]int{"t": 2})
-	a, expression := w.modern("g", "a"), "t|u"
+	a := w.modern("g", "a")
+	expression := "t|u"
 	a.regex = &expression
 	a.beat()
 	w.work()
@@ -223,8 +225,10 @@ func TestPreferredAssignor(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"t": 2, "u": 2})
 	ranges := "range"
-	a, b := w.modern("g", "a", "t", "u"), w.modern("g", "b", "t", "u")
-	a.assignor, b.assignor = &ranges, &ranges
+	a := w.modern("g", "a", "t", "u")
+	b := w.modern("g", "b", "t", "u")
+	a.assignor = &ranges
+	b.assignor = &ranges
 	a.beat()
 	b.beat()
 	settle(a, b)
@@ -365,7 +369,9 @@ func TestChangedTopicsAreSeenAgain(t *testing.T) {
 // TestExpressionsGoWithTheirLastMember, whether it changes its mind, is silent for too long, or is replaced by a member of the classic
 // protocol.
 func TestExpressionsGoWithTheirLastMember(t *testing.T) {
-	expression, other, instance := "t.*", "u.*", "i"
+	expression := "t.*"
+	other := "u.*"
+	instance := "i"
 	for _, tt := range []struct {
 		name  string
 		loses func(t *testing.T, w *world, a, b *modern)
@@ -390,8 +396,10 @@ func TestExpressionsGoWithTheirLastMember(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)
 			w.topics(map[string]int{"t": 2, "ta": 1})
-			a, b := w.modern("g", "a", "t"), w.modern("g", "b", "t")
-			a.regex, a.instance = &expression, &instance
+			a := w.modern("g", "a", "t")
+			b := w.modern("g", "b", "t")
+			a.regex = &expression
+			a.instance = &instance
 			a.beat()
 			w.work()
 			b.beat()
@@ -428,7 +436,8 @@ func TestStaticMemberComesBackToAFullGroup(t *testing.T) {
 	w := newWorld(t)
 	w.m.config.Consumer.MaxSize = 2
 	w.topics(map[string]int{"t": 2})
-	a, b := w.modern("g", "a", "t"), w.modern("g", "b", "t")
+	a := w.modern("g", "a", "t")
+	b := w.modern("g", "b", "t")
 	a.instance = &instance
 	a.beat()
 	b.beat()
@@ -528,7 +537,8 @@ func TestStaticConsumerComesBackForOtherTopics(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"t": 2, "u": 1})
 	instance := "i"
-	a, b := w.modern("g", "a", "t"), w.modern("g", "b", "t")
+	a := w.modern("g", "a", "t")
+	b := w.modern("g", "b", "t")
 	b.instance = &instance
 	a.beat()
 	b.beat()

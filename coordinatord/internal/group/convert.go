@@ -57,7 +57,8 @@ func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
 			}
 			return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, conversionFailure(err))
 		}
-		members, target[mem.id] = append(members, converted), converted.Assigned.Partitions()
+		members = append(members, converted)
+		target[mem.id] = converted.Assigned.Partitions()
 		c.write(g.MetadataRecord(converted))
 	}
 	c.write(g.EpochRecord(old.generation, c.metadataHash(true)))
@@ -218,7 +219,9 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 		classic.insert(downgradeMember(g.Members[joining]))
 	}
 	chosen := classic.selectProtocol()
-	classic.state, classic.protocolType, classic.protocol = stable, consumerProtocolType, &chosen
+	classic.state = stable
+	classic.protocolType = consumerProtocolType
+	classic.protocol = &chosen
 	classic.subscribed = classic.subscriptions()
 	for _, mem := range classic.order {
 		mem.assignment = writeAssignment(m.image, g.ID, g.Target[mem.id], mem.metadata(chosen))

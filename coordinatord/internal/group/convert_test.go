@@ -88,7 +88,8 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 
 func ownedSubscription(partitions ...int32) []byte {
 	sub := kmsg.NewConsumerMemberMetadata()
-	sub.Version, sub.Topics = 1, []string{"t"}
+	sub.Version = 1
+	sub.Topics = []string{"t"}
 	sub.OwnedPartitions = []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "t", Partitions: partitions}}
 	return sub.AppendTo(nil)
 }
@@ -97,8 +98,13 @@ func ownedSubscription(partitions ...int32) []byte {
 func (c *client) stepWith(t *testing.T, sub []byte) []int32 {
 	t.Helper()
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.MemberID, req.InstanceID, req.ProtocolType = c.version, c.group, c.id, c.instance, c.kind
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = c.session, c.rebalance
+	req.Version = c.version
+	req.Group = c.group
+	req.MemberID = c.id
+	req.InstanceID = c.instance
+	req.ProtocolType = c.kind
+	req.SessionTimeoutMillis = c.session
+	req.RebalanceTimeoutMillis = c.rebalance
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: sub}}
 	c.ticket = c.w.Do(&Join{Request: req, ClientID: "client", ClientHost: "/127.0.0.1"})
 	c.joined()
@@ -320,7 +326,10 @@ func TestConversionThatCouldNotBeStored(t *testing.T) {
 // leave2 leaves without waiting for the answer.
 func (c *modern) leave2() {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, c.group, c.id, -1
+	req.Version = 1
+	req.Group = c.group
+	req.MemberID = c.id
+	req.MemberEpoch = -1
 	c.w.Do(&ConsumerHeartbeat{Request: req})
 }
 
@@ -330,7 +339,10 @@ func TestClassicMembersOfConsumerGroups(t *testing.T) {
 	w.modern("g", "a", "t").beat()
 	first := w.client("g")
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.ProtocolType, req.SessionTimeoutMillis = 9, "g", "consumer", 10000
+	req.Version = 9
+	req.Group = "g"
+	req.ProtocolType = "consumer"
+	req.SessionTimeoutMillis = 10000
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription("t")}}
 	r := reply[*kmsg.JoinGroupResponse](w, w.Do(&Join{Request: req}))
 	w.code("without an id", r.ErrorCode, errcode.MemberIdRequired)
@@ -346,7 +358,9 @@ func TestClassicMembersOfConsumerGroups(t *testing.T) {
 	}
 	sync := func(change func(*kmsg.SyncGroupRequest)) errcode.Code {
 		q := kmsg.NewPtrSyncGroupRequest()
-		q.Group, q.MemberID, q.Generation = "g", first.id, first.generation
+		q.Group = "g"
+		q.MemberID = first.id
+		q.Generation = first.generation
 		change(q)
 		return errcode.Code(reply[*kmsg.SyncGroupResponse](w, w.Do(&Sync{Request: q})).ErrorCode)
 	}
@@ -375,7 +389,8 @@ func TestClassicMembersOfConsumerGroups(t *testing.T) {
 			t.Errorf("%s: %s, want %s", tt.name, tt.got.Name(), tt.want.Name())
 		}
 	}
-	w.m.config.Consumer.Upgrade, w.m.config.Consumer.Downgrade = false, false
+	w.m.config.Consumer.Upgrade = false
+	w.m.config.Consumer.Downgrade = false
 	w.code("migration is off", int16(join(func(*kmsg.JoinGroupRequest) {})), errcode.InconsistentGroupProtocol)
 	leaving := []kmsg.LeaveGroupRequestMember{{MemberID: first.id}, {MemberID: "nobody"}, {MemberID: first.id}, {InstanceID: &other}}
 	left := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: leaving}))
@@ -389,7 +404,8 @@ func TestClassicMembersOfConsumerGroups(t *testing.T) {
 func TestClassicMemberIsToldWhatHasBecomeFree(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"t": 6})
-	a, b := w.modern("g", "a", "t"), w.modern("g", "b", "t")
+	a := w.modern("g", "a", "t")
+	b := w.modern("g", "b", "t")
 	a.beat()
 	b.beat()
 	settle(a, b)

@@ -6,19 +6,26 @@ func MayCreate(command Command) string {
 	var creates bool
 	switch c := command.(type) {
 	case *CommitOffsets:
-		id, creates = c.Group, c.Generation < 0
+		id = c.Group
+		creates = c.Generation < 0
 	case *CommitInTransaction:
-		id, creates = c.Group, c.Generation < 0
+		id = c.Group
+		creates = c.Generation < 0
 	case *Join:
-		id, creates = c.Request.Group, c.Request.MemberID == ""
+		id = c.Request.Group
+		creates = c.Request.MemberID == ""
 	case *ConsumerHeartbeat:
-		id, creates = c.Request.Group, c.Request.MemberEpoch == 0
+		id = c.Request.Group
+		creates = c.Request.MemberEpoch == 0
 	case *ShareHeartbeat:
-		id, creates = c.Request.GroupID, c.Request.MemberEpoch == 0
+		id = c.Request.GroupID
+		creates = c.Request.MemberEpoch == 0
 	case *StreamsHeartbeat:
-		id, creates = c.Request.Group, c.Request.MemberEpoch == 0
+		id = c.Request.Group
+		creates = c.Request.MemberEpoch == 0
 	case *AlterShareOffsets:
-		id, creates = c.Group, true
+		id = c.Group
+		creates = true
 	}
 	if !creates {
 		return ""

@@ -10,7 +10,9 @@ import (
 func TestNothingOfAGroupInUseExpires(t *testing.T) {
 	member := func(w *world, kind string) *client {
 		c := w.client("g")
-		c.kind, c.session, c.rebalance = kind, 1<<30, 1<<30
+		c.kind = kind
+		c.session = 1 << 30
+		c.rebalance = 1 << 30
 		return c
 	}
 	t.Run("it has no offsets", func(t *testing.T) {

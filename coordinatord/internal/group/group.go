@@ -160,7 +160,9 @@ func newGroup(id string, nowMs int64) *Group {
 // groupFromRecord is the group that a metadata record describes.
 func groupFromRecord(id string, v *kmsg.GroupMetadataValue) *Group {
 	g := newGroup(id, v.CurrentStateTimestamp)
-	g.protocolType, g.protocol, g.generation = v.ProtocolType, v.Protocol, v.Generation
+	g.protocolType = v.ProtocolType
+	g.protocol = v.Protocol
+	g.generation = v.Generation
 	g.loadedOutdated = v.Leader == nil && len(v.Members) > 0
 	if v.Leader != nil {
 		g.leader = *v.Leader
@@ -190,7 +192,10 @@ func groupFromRecord(id string, v *kmsg.GroupMetadataValue) *Group {
 // record is the metadata record of the group as it is, with the given assignments by member.
 func (g *Group) record(assignments map[string][]byte) *Record {
 	v := kmsg.NewGroupMetadataValue()
-	v.ProtocolType, v.Generation, v.Protocol, v.CurrentStateTimestamp = g.protocolType, g.generation, g.protocol, g.sinceMs
+	v.ProtocolType = g.protocolType
+	v.Generation = g.generation
+	v.Protocol = g.protocol
+	v.CurrentStateTimestamp = g.sinceMs
 	if g.leader != "" {
 		leader := g.leader
 		v.Leader = &leader
@@ -198,9 +203,14 @@ func (g *Group) record(assignments map[string][]byte) *Record {
 	chosen := g.chosenProtocol()
 	for _, m := range g.order {
 		to := kmsg.NewGroupMetadataValueMember()
-		to.MemberID, to.InstanceID, to.ClientID, to.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
-		to.RebalanceTimeoutMillis, to.SessionTimeoutMillis = m.rebalanceTimeoutMs, m.sessionTimeoutMs
-		to.Subscription, to.Assignment = m.metadata(chosen), assignments[m.id]
+		to.MemberID = m.id
+		to.InstanceID = m.instanceID
+		to.ClientID = m.clientID
+		to.ClientHost = m.clientHost
+		to.RebalanceTimeoutMillis = m.rebalanceTimeoutMs
+		to.SessionTimeoutMillis = m.sessionTimeoutMs
+		to.Subscription = m.metadata(chosen)
+		to.Assignment = assignments[m.id]
 		v.Members = append(v.Members, to)
 	}
 	return g.recordOf(&v)
@@ -234,7 +244,9 @@ func (g *Group) chosenProtocol() string {
 }
 
 func (g *Group) transition(to state, nowMs int64) {
-	g.previous, g.state, g.sinceMs = g.state, to, nowMs
+	g.previous = g.state
+	g.state = to
+	g.sinceMs = nowMs
 }
 
 // insert adds a member. The first one leads.
@@ -401,7 +413,8 @@ var errSubscription = errors.New("not a consumer's subscription")
 // int32 count, strings with int16 lengths.
 func subscribedTopics(b []byte) ([]string, error) {
 	r := kbin.Reader{Src: b}
-	version, count := r.Int16(), r.Int32()
+	version := r.Int16()
+	count := r.Int32()
 	if version < 0 || count < 0 || int(count) > len(r.Src)/2 {
 		return nil, errSubscription
 	}

@@ -64,7 +64,9 @@ func (m *Machine) isOvertaken(c *CommitOffsets, o *OffsetToCommit) bool {
 	if !c.Mirrored {
 		return false
 	}
-	s, state, old := m.groups[c.Group], m.mirrorOf(o.Key.Topic), m.offsets.Newest(c.Group, o.Key)
+	s := m.groups[c.Group]
+	state := m.mirrorOf(o.Key.Topic)
+	old := m.offsets.Newest(c.Group, o.Key)
 	return s != nil && s.arriving && state != nil && state.State == mirror.Promoting && old != nil && old.Offset.Offset > o.Offset
 }
 
@@ -120,7 +122,9 @@ func (m *Machine) handOver(now time.Time, req *kmsg.ConsumerGroupHeartbeatReques
 		return nil, nil
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &req.MemberID, req.MemberEpoch, int32(handoverHeartbeat.Milliseconds())
+	resp.MemberID = &req.MemberID
+	resp.MemberEpoch = req.MemberEpoch
+	resp.HeartbeatIntervalMillis = int32(handoverHeartbeat.Milliseconds())
 	resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{}}
 	return resp, nil
 }

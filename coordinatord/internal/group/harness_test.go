@@ -65,7 +65,9 @@ func newWorld(t *testing.T) *world {
 		ShareMaxSize: 200, StreamsMaxSize: 200, ShareOperationTimeout: 30 * time.Second,
 		Settings: func(metadata.Reader, string, string) Settings {
 			s := w.settings
-			s.SessionTimeout, s.HeartbeatInterval, s.AssignmentInterval = 45*time.Second, 5*time.Second, w.assignmentInterval
+			s.SessionTimeout = 45 * time.Second
+			s.HeartbeatInterval = 5 * time.Second
+			s.AssignmentInterval = w.assignmentInterval
 			return s
 		},
 		Logger: slog.New(slog.DiscardHandler),
@@ -141,8 +143,13 @@ func subscription(topics ...string) []byte {
 // sendJoin sends JoinGroup, and again with the id when it is told to.
 func (c *client) sendJoin() Ticket {
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.MemberID, req.InstanceID, req.ProtocolType = c.version, c.group, c.id, c.instance, c.kind
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = c.session, c.rebalance
+	req.Version = c.version
+	req.Group = c.group
+	req.MemberID = c.id
+	req.InstanceID = c.instance
+	req.ProtocolType = c.kind
+	req.SessionTimeoutMillis = c.session
+	req.RebalanceTimeoutMillis = c.rebalance
 	sub := kmsg.ConsumerMemberMetadata{Version: 1, Topics: c.topics, OwnedPartitions: c.keeps}
 	for _, p := range c.protocols {
 		req.Protocols = append(req.Protocols, kmsg.JoinGroupRequestProtocol{Name: p, Metadata: sub.AppendTo(nil)})
@@ -162,13 +169,20 @@ func (c *client) joined() *kmsg.JoinGroupResponse {
 	c.w.T.Helper()
 	r := reply[*kmsg.JoinGroupResponse](c.w, c.ticket)
 	c.w.code("JoinGroup", r.ErrorCode, errcode.None)
-	c.id, c.generation, c.leader, c.members = r.MemberID, r.Generation, r.LeaderID == r.MemberID, len(r.Members)
+	c.id = r.MemberID
+	c.generation = r.Generation
+	c.leader = r.LeaderID == r.MemberID
+	c.members = len(r.Members)
 	return r
 }
 
 func (c *client) sendSync(assignments map[string]string) Ticket {
 	req := kmsg.NewPtrSyncGroupRequest()
-	req.Version, req.Group, req.MemberID, req.InstanceID, req.Generation = 5, c.group, c.id, c.instance, c.generation
+	req.Version = 5
+	req.Group = c.group
+	req.MemberID = c.id
+	req.InstanceID = c.instance
+	req.Generation = c.generation
 	for id, a := range assignments {
 		req.GroupAssignment = append(req.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: id, MemberAssignment: []byte(a)})
 	}

@@ -24,7 +24,9 @@ const (
 // JoinError is the answer to a JoinGroup that failed.
 func JoinError(memberID string, code errcode.Code) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
-	r.Generation, r.MemberID, r.ErrorCode = -1, memberID, int16(code)
+	r.Generation = -1
+	r.MemberID = memberID
+	r.ErrorCode = int16(code)
 	return r
 }
 
@@ -32,7 +34,11 @@ func JoinError(memberID string, code errcode.Code) *kmsg.JoinGroupResponse {
 func joined(g *Group, m *member) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	protocolType := g.protocolType
-	r.Generation, r.MemberID, r.LeaderID, r.Protocol, r.ProtocolType = g.generation, m.id, g.leader, g.protocol, &protocolType
+	r.Generation = g.generation
+	r.MemberID = m.id
+	r.LeaderID = g.leader
+	r.Protocol = g.protocol
+	r.ProtocolType = &protocolType
 	if g.leader == m.id {
 		chosen := g.chosenProtocol()
 		for _, o := range g.order {
@@ -259,7 +265,8 @@ func (m *Machine) updateMember(g *Group, mem *member, req *kmsg.JoinGroupRequest
 	g.countProtocols(mem, -1)
 	mem.protocols = protocols
 	g.countProtocols(mem, 1)
-	mem.rebalanceTimeoutMs, mem.sessionTimeoutMs = rebalanceTimeoutMs(req), req.SessionTimeoutMillis
+	mem.rebalanceTimeoutMs = rebalanceTimeoutMs(req)
+	mem.sessionTimeoutMs = req.SessionTimeoutMillis
 }
 
 func (m *Machine) addMember(now time.Time, t Ticket, g *Group, id string, c *Join, protocols []protocol, out *Effects) {

@@ -12,7 +12,8 @@ import (
 // pendingUpgrade returns two classic members, whose group's conversion is on its way to the log.
 func pendingUpgrade(w *world) []*client {
 	w.topics(map[string]int{"t": 3})
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	joinBoth(a, b)
 	b.sendSync(nil)
 	a.sendSync(map[string]string{a.id: w.assigned(0, 1), b.id: w.assigned(2)})

@@ -69,7 +69,8 @@ func (m *Machine) leaveOne(g *Group, who kmsg.LeaveGroupRequestMember, out *Effe
 		return errcode.None
 	default:
 		var code errcode.Code
-		if mem, code = g.validateMember(who.MemberID, who.InstanceID); code != errcode.None {
+		mem, code = g.validateMember(who.MemberID, who.InstanceID)
+		if code != errcode.None {
 			return code
 		}
 	}

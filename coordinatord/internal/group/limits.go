@@ -31,7 +31,8 @@ func (m *Machine) checkJoin(now time.Time, g *Group, c *Join, protocols []protoc
 	if !m.config.Budget.Counts(g.id) {
 		return nil
 	}
-	req, bytes := c.Request, protocolBytes(protocols)
+	req := c.Request
+	bytes := protocolBytes(protocols)
 	old := g.members[req.MemberID]
 	if req.MemberID == "" && req.InstanceID != nil {
 		old = g.static[*req.InstanceID]
@@ -59,7 +60,8 @@ func (m *Machine) checkJoin(now time.Time, g *Group, c *Join, protocols []protoc
 func (m *Machine) checkAssignments(g *Group, assignments map[string][]byte) error {
 	var before, after int64
 	for _, mem := range g.order {
-		before, after = before+int64(len(mem.assignment)), after+int64(len(assignments[mem.id]))
+		before = before + int64(len(mem.assignment))
+		after = after + int64(len(assignments[mem.id]))
 	}
 	if after <= ordinaryMemberBytes*int64(len(g.order)) {
 		return nil
@@ -74,7 +76,8 @@ func (c *change) checkMember(id string) error {
 	if len(c.records) == 0 || !c.m.config.Budget.Counts(g.groupID()) {
 		return nil
 	}
-	before, after := c.m.charged[g.groupID()], chargeOf(g)
+	before := c.m.charged[g.groupID()]
+	after := chargeOf(g)
 	if after.members <= before.members && g.soft().weights.byKey[weightKey{g.Head().Layout.Member, id}] <= ordinaryMemberBytes {
 		return nil
 	}

@@ -40,7 +40,9 @@ func (w *world) account(limits tenant.Amounts) *accounts {
 // recount is what the tenant should be charged while no transaction is open.
 func (w *world) recount() (want tenant.Amounts) {
 	c := chargeOf(w.m.find(tenantGroup))
-	want[tenant.GroupMembers], want[tenant.GroupBytes], want[tenant.SharePartitions] = c.members, c.bytes, c.sharePartitions
+	want[tenant.GroupMembers] = c.members
+	want[tenant.GroupBytes] = c.bytes
+	want[tenant.SharePartitions] = c.sharePartitions
 	for k, v := range w.m.offsets.AllNewest(tenantGroup) {
 		want[tenant.Offsets]++
 		want[tenant.OffsetBytes] += offsets.Bytes(tenantGroup, k, v)
@@ -50,7 +52,8 @@ func (w *world) recount() (want tenant.Amounts) {
 
 func (w *world) wantEverythingBack(a *accounts) {
 	w.T.Helper()
-	if w.After(3 * time.Hour); a.used != (tenant.Amounts{}) {
+	w.After(3 * time.Hour)
+	if a.used != (tenant.Amounts{}) {
 		w.T.Errorf("after everything has expired: got the usage %v, want none", a.used)
 	}
 }
@@ -94,13 +97,16 @@ func TestModernMembersWithinTheTenantsLimits(t *testing.T) {
 		},
 		"share": func(_ *world, id string, rack *string) Command {
 			hb := shareBeat(id, 0, "missing")
-			hb.Request.GroupID, hb.Request.RackID = tenantGroup, rack
+			hb.Request.GroupID = tenantGroup
+			hb.Request.RackID = rack
 			return hb
 		},
 		"streams": func(w *world, id string, rack *string) Command {
 			return w.thread(id).command(func(req *streamsRequest) {
-				if req.Group = tenantGroup; rack != nil {
-					req.Topology.Subtopologies[0].SubtopologyID, req.RackID = *rack, nil
+				req.Group = tenantGroup
+				if rack != nil {
+					req.Topology.Subtopologies[0].SubtopologyID = *rack
+					req.RackID = nil
 					req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: "k", Value: *rack}}
 				}
 			})
@@ -132,7 +138,8 @@ func TestTaskOffsetsAreDroppedAtTheLimit(t *testing.T) {
 	member := w.thread("a")
 	for _, c := range []struct{ reported, kept int }{{10, 10}, {10_000, 10}} {
 		w.code("heartbeat", int16(member.try(func(req *streamsRequest) {
-			req.Group, req.TaskOffsets = tenantGroup, make([]kmsg.TaskOffset, c.reported)
+			req.Group = tenantGroup
+			req.TaskOffsets = make([]kmsg.TaskOffset, c.reported)
 		})), errcode.None)
 		if got := len(w.m.find(tenantGroup).(*streamsGroup).taskOffsets["a"]); got != c.kept {
 			t.Errorf("after a report of %d: got %d task offsets, want %d", c.reported, got, c.kept)

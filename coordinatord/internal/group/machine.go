@@ -220,7 +220,8 @@ func (m *Machine) ensureGroup(r *Record) {
 		return
 	}
 	m.touch(r.groupID)
-	if s.newest = r.group; s.newest == nil {
+	s.newest = r.group
+	if s.newest == nil {
 		s.newest = newGroup(r.groupID, r.offset.CommitTimestampMs)
 	}
 }

@@ -32,7 +32,8 @@ func (m *Machine) follows(link *mirror.Link, group string) bool {
 	if i < 0 {
 		matcher, _ := link.Groups.Compile() // The controller has checked it.
 		m.links = slices.DeleteFunc(m.links, func(l linkMatcher) bool { return m.image.Mirrors().Link(l.link.Name) != l.link })
-		i, m.links = len(m.links), append(m.links, linkMatcher{link, matcher})
+		i = len(m.links)
+		m.links = append(m.links, linkMatcher{link, matcher})
 	}
 	selected, _ := m.links[i].matcher.Selects(context.Background(), link.Prefix.Cut(group))
 	return selected
@@ -148,7 +149,8 @@ func consumerInterest(req *kmsg.ConsumerGroupHeartbeatRequest) interest {
 func streamsInterest(req *kmsg.StreamsGroupHeartbeatRequest) (i interest) {
 	if req.Topology != nil {
 		for _, s := range req.Topology.Subtopologies {
-			i.topics, i.pattern = append(i.topics, s.SourceTopics...), i.pattern || len(s.SourceTopicRegex) > 0
+			i.topics = append(i.topics, s.SourceTopics...)
+			i.pattern = i.pattern || len(s.SourceTopicRegex) > 0
 		}
 	}
 	return i
@@ -166,7 +168,8 @@ func pendingCut(state *mirror.Topic, partition int32) *int64 {
 // may have died with the old primary, and the group would skip the records that replace the dropped ones.
 func (m *Machine) movesBackToCuts(c *CommitOffsets) bool {
 	return !isShareGroup(m.find(c.Group)) && !slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
-		cut, old := pendingCut(m.mirrorOf(o.Key.Topic), o.Key.Partition), m.offsets.Newest(c.Group, o.Key)
+		cut := pendingCut(m.mirrorOf(o.Key.Topic), o.Key.Partition)
+		old := m.offsets.Newest(c.Group, o.Key)
 		return cut == nil || old == nil || o.Offset != *cut || old.Offset.Offset < *cut
 	})
 }
@@ -194,9 +197,11 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 	// Such a member has read the same records at the same offsets, so its progress is worth keeping. After a failover it may be
 	// beyond the end of the log. It cannot wait for the promotion: a Java group's leader rejoins as soon as it notices the new
 	// cluster, and tries its last commit only once.
-	carriesOn, waits := c.Generation >= 0 && !isShareGroup(m.find(c.Group)), false
+	carriesOn := c.Generation >= 0 && !isShareGroup(m.find(c.Group))
+	waits := false
 	for _, o := range c.Offsets {
-		state, old := m.mirrorOf(o.Key.Topic), m.offsets.Newest(c.Group, o.Key)
+		state := m.mirrorOf(o.Key.Topic)
+		old := m.offsets.Newest(c.Group, o.Key)
 		awaited := m.awaitsOffsets(c.Group, state)
 		waits = waits || awaited
 		carriesOn = carriesOn && (old == nil || old.Offset.Offset <= o.Offset) &&

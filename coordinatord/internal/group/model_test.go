@@ -96,7 +96,9 @@ func (p *play) clientStep() {
 	c := rapid.SampledFrom(p.clients).Draw(p.rt, "client")
 	if a, ok := p.w.Answers[c.ticket]; ok {
 		if r, ok := a.Reply.(*kmsg.JoinGroupResponse); ok && (r.ErrorCode == 0 || errcode.Code(r.ErrorCode) == errcode.MemberIdRequired) {
-			c.id, c.generation, c.leader = r.MemberID, r.Generation, r.LeaderID == r.MemberID
+			c.id = r.MemberID
+			c.generation = r.Generation
+			c.leader = r.LeaderID == r.MemberID
 		}
 	}
 	switch rapid.IntRange(0, 6).Draw(p.rt, "client does") {
@@ -156,7 +158,8 @@ func (p *play) check() {
 }
 
 func (p *play) checkGroup(g *Group) {
-	awaiting, supported := 0, map[string]int{}
+	awaiting := 0
+	supported := map[string]int{}
 	for _, m := range g.order {
 		if g.members[m.id] != m {
 			p.rt.Fatalf("member %s is only in one of the lists", m.id)
@@ -197,7 +200,8 @@ func (p *play) checkGroup(g *Group) {
 func (p *play) checkReplay() {
 	m := p.w.replay()
 	for _, id := range playGroups {
-		want, got := p.w.classic(id), classicOf(m, id)
+		want := p.w.classic(id)
+		got := classicOf(m, id)
 		if (want == nil) != (got == nil) {
 			p.rt.Fatalf("group %s: there is %v, after a replay %v", id, want != nil, got != nil)
 		}

@@ -104,7 +104,8 @@ func describable[G modernGroup](m *Machine, groupType, id string) (G, error) {
 
 // errorFields returns the error code and message of a described group. The message is null unless it says more than the code.
 func errorFields(err error) (int16, *string) {
-	code, text := errcode.Of(err), errcode.Text(err)
+	code := errcode.Of(err)
+	text := errcode.Text(err)
 	if text == code.Message() {
 		return int16(code), nil
 	}
@@ -125,10 +126,12 @@ func (m *Machine) settingsOf(g anyGroup) Settings {
 // applyModern applies a record of a modern group. Any record but a tombstone creates its group, replacing one of another
 // type: in a compacted log, offsets can precede the group's own records and will have created a classic group.
 func (m *Machine) applyModern(r *Record) {
-	s, e := m.slotOf(r.groupID), r.entry
+	s := m.slotOf(r.groupID)
+	e := r.entry
 	g, _ := r.group.(modernGroup)
 	if g == nil {
-		if g, _ = s.newest.(modernGroup); g == nil || g.typeName() != e.GroupType() {
+		g, _ = s.newest.(modernGroup)
+		if g == nil || g.typeName() != e.GroupType() {
 			if e.Value == nil {
 				m.tidy(r.groupID)
 				return

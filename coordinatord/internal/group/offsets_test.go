@@ -254,7 +254,8 @@ func TestOffsetsExpire(t *testing.T) {
 	w.commitOutside("simple", "t", 0, 1)
 	w.commitOutside("kept", "t", 0, 1)
 	own := (&client{w: w, group: "own", generation: -1}).commitCommand("t", 0, 1)
-	own.RetentionMs, own.APIVersion = (20 * time.Minute).Milliseconds(), 4
+	own.RetentionMs = (20 * time.Minute).Milliseconds()
+	own.APIVersion = 4
 	w.Do(own)
 	beat := func(d time.Duration) {
 		for ; d > 0; d -= 5 * time.Second {

@@ -113,18 +113,22 @@ func (Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (*Reco
 	}
 	r := &Record{groupID: decoded.Group, producerID: noProducer}
 	if decoded.Entry != nil {
-		r.kind, r.entry = modernRecord, decoded.Entry
+		r.kind = modernRecord
+		r.entry = decoded.Entry
 		r.timestampMs = record.Timestamp
 		return r, true, nil
 	}
 	if decoded.Type == grouprecord.TypeGroupMetadata {
-		r.kind, r.metadata = groupRecord, decoded.Metadata
+		r.kind = groupRecord
+		r.metadata = decoded.Metadata
 		r.timestampMs = record.Timestamp
 		return r, true, nil
 	}
-	r.kind, r.key = offsetRecord, kafka.TopicPartition{Topic: decoded.Topic, Partition: decoded.Partition}
+	r.kind = offsetRecord
+	r.key = kafka.TopicPartition{Topic: decoded.Topic, Partition: decoded.Partition}
 	if batch.IsTransactional() {
-		r.producerID, r.producerEpoch = batch.ProducerID(), batch.ProducerEpoch()
+		r.producerID = batch.ProducerID()
+		r.producerEpoch = batch.ProducerEpoch()
 	}
 	if decoded.Offset != nil {
 		r.offset = &offsets.Value{Offset: *decoded.Offset, RecordOffset: record.Offset}

@@ -27,7 +27,10 @@ func TestRepeatedRequests(t *testing.T) {
 				p := &repeatPlay{rt: rt, w: streamsWorld(t), start: start, faulty: true}
 				size := rapid.IntRange(1, 3).Draw(rt, "members")
 				c := &p.w.config
-				c.MaxSize, c.Consumer.MaxSize, c.ShareMaxSize, c.StreamsMaxSize = size, size, size, size
+				c.MaxSize = size
+				c.Consumer.MaxSize = size
+				c.ShareMaxSize = size
+				c.StreamsMaxSize = size
 				c.InitialRebalanceDelay = 0
 				p.w.reload()
 				p.run(size, kind == "share")
@@ -314,7 +317,8 @@ type classicApp struct {
 
 func startClassic(d deployment) application {
 	c := d.p.w.client("g")
-	c.instance, c.topics = d.instance, d.topics
+	c.instance = d.instance
+	c.topics = d.topics
 	if d.instance == nil {
 		// A dynamic member that has left may be in the log until its session expires, so its successor needs room.
 		d.p.w.config.MaxSize = 100
@@ -373,7 +377,8 @@ func (a *classicApp) goesOn(what string, code errcode.Code) bool {
 		a.c.id = ""
 	}
 	if !a.cooperative || code != errcode.RebalanceInProgress {
-		a.owned, a.c.keeps = nil, nil
+		a.owned = nil
+		a.c.keeps = nil
 	}
 	a.next = a.c.sendJoin
 	return false
@@ -386,7 +391,8 @@ func (a *classicApp) take(encoded []byte) {
 		a.p.rt.Fatalf("read the assignment %x: %v", encoded, err)
 	}
 	before := a.owned
-	a.owned, a.c.keeps = nil, nil
+	a.owned = nil
+	a.c.keeps = nil
 	for _, t := range assignment.Topics {
 		for _, n := range t.Partitions {
 			a.owned = append(a.owned, fmt.Sprint(t.Topic, n))
@@ -479,7 +485,8 @@ func TestStaticMemberReturnsAfterLosingAPartition(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			a, b := w.client("g").static("one"), w.client("g")
+			a := w.client("g").static("one")
+			b := w.client("g")
 			a.keeps = []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "t", Partitions: []int32{0, 1}}}
 			joinBoth(a, b)
 			a.sendSync(map[string]string{a.id: assignment(0), b.id: c.other})
@@ -525,12 +532,15 @@ func TestAMemberReturnsToMorePartitions(t *testing.T) {
 		{"range", "running follower", 1, "PreparingRebalance"}, {"custom", "leader", 1, "Stable"},
 	} {
 		w := streamsWorld(t)
-		leader, other, successor := w.client("g").static("leader"), w.client("g").static("follower"), w.client("g").static(c.who)
+		leader := w.client("g").static("leader")
+		other := w.client("g").static("follower")
+		successor := w.client("g").static(c.who)
 		if c.who == "running follower" {
 			successor = other
 		}
 		for _, member := range []*client{leader, other, successor} {
-			member.topics, member.protocols = []string{"t"}, []string{c.assignor}
+			member.topics = []string{"t"}
+			member.protocols = []string{c.assignor}
 		}
 		known := kmsg.ConsumerMemberAssignmentTopic{Topic: "t"}
 		for n := range len(w.image.TopicByName("t").Partitions) - c.added {
@@ -555,14 +565,18 @@ func TestRepeatedTransactionalCommits(t *testing.T) {
 		switch rapid.SampledFrom([]string{"classic", "consumer", "none"}).Draw(rt, "member") {
 		case "classic":
 			c := w.client("g").static("pod").alone("x")
-			next.MemberID, next.InstanceID, next.Generation = c.id, c.instance, c.generation
+			next.MemberID = c.id
+			next.InstanceID = c.instance
+			next.Generation = c.generation
 		case "consumer":
 			c := w.modern("g", "a", "t").beat()
-			next.MemberID, next.Generation = c.id, c.epoch
+			next.MemberID = c.id
+			next.Generation = c.epoch
 		}
 		marker := EndTransaction{ProducerID: next.ProducerID, Version: 1}
 		if rapid.Bool().Draw(rt, "version 2") {
-			marker.Version, next.APIVersion = 2, 5
+			marker.Version = 2
+			next.APIVersion = 5
 		}
 		committed := int64(-1)
 		for offset := range int64(4) {

@@ -35,7 +35,8 @@ func TestFailedCommitIsTakenBack(t *testing.T) {
 
 func TestFailedAssignmentMakesARebalance(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.client("g"), w.client("g")
+	a := w.client("g")
+	b := w.client("g")
 	joinBoth(a, b)
 	w.Manual = true
 	waiting := b.sendSync(nil)

@@ -52,7 +52,8 @@ func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects
 	}
 	req := hb.Request
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch
+	resp.MemberID = &req.MemberID
+	resp.MemberEpoch = req.MemberEpoch
 	if req.MemberEpoch == membership.LeaveEpoch {
 		return &ShareHeartbeatReply{Response: resp}, m.shareLeave(now, req, out)
 	}
@@ -76,7 +77,9 @@ func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects
 
 	// 3. Store its subscription. Bump the group epoch for that, or for partitions that have become assignable.
 	mem := new(*before)
-	mem.RackID, mem.ClientID, mem.ClientHost = cmp.Or(req.RackID, mem.RackID), hb.ClientID, hb.ClientHost
+	mem.RackID = cmp.Or(req.RackID, mem.RackID)
+	mem.ClientID = hb.ClientID
+	mem.ClientHost = hb.ClientHost
 	if req.SubscribedTopicNames != nil {
 		mem.Topics = membership.SortedSet(req.SubscribedTopicNames)
 	}
@@ -111,7 +114,8 @@ func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects
 	c.finishHeartbeat(&mem.Base, claim.Joining, out)
 
 	// 7. Send the assignment if it changed, or if the member may have missed it.
-	resp.MemberEpoch, resp.HeartbeatIntervalMillis = mem.Epoch, int32(c.settings.HeartbeatInterval.Milliseconds())
+	resp.MemberEpoch = mem.Epoch
+	resp.HeartbeatIntervalMillis = int32(c.settings.HeartbeatInterval.Milliseconds())
 	if reassigned || req.MemberEpoch != before.Epoch || req.SubscribedTopicNames != nil {
 		resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{}
 		for _, t := range mem.Assigned.List() {
@@ -145,7 +149,10 @@ func (m *Machine) describeShareGroups(c *DescribeShareGroups) []kmsg.ShareGroupD
 			d.ErrorCode, d.ErrorMessage = errorFields(err)
 			continue
 		}
-		d.GroupState, d.GroupEpoch, d.AssignmentEpoch, d.Assignor = g.State(), g.Epoch, g.TargetEpoch, assignor.Simple
+		d.GroupState = g.State()
+		d.GroupEpoch = g.Epoch
+		d.AssignmentEpoch = g.TargetEpoch
+		d.Assignor = assignor.Simple
 		for _, mem := range g.SortedMembers() {
 			x := kmsg.ShareGroupDescribeResponseGroupMember{
 				MemberID: mem.ID, RackID: mem.RackID, MemberEpoch: mem.Epoch, ClientID: mem.ClientID, ClientHost: mem.ClientHost,

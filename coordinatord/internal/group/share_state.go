@@ -144,7 +144,8 @@ func (g *shareGroup) initializeSubscribed(c *change) (*ShareOperation, error) {
 			e.StartOffset = 0 // nothing in a partition that was added to a consumed topic may be skipped
 		}
 		for _, p := range g.Partitions.Uninitialized(topic) {
-			e.TopicID, e.Partition = topic.ID, p
+			e.TopicID = topic.ID
+			e.Partition = p
 			entries = append(entries, e)
 		}
 	}

@@ -229,7 +229,8 @@ func (m *Machine) answerReplacement(now time.Time, g *Group, r *replaced, out *E
 		resp.SkipAssignment = g.leader == r.new.id
 	} else {
 		// A client that does not know skipAssignment must not take itself for the leader, or it would assign.
-		resp.LeaderID, resp.Members = r.leader, nil
+		resp.LeaderID = r.leader
+		resp.Members = nil
 	}
 	m.answerJoin(g, r.new, resp, out)
 	m.keepAlive(now, r.new)
@@ -243,10 +244,15 @@ func (m *Machine) undoReplacement(now time.Time, g *Group, r *replaced, reason e
 		return
 	}
 	resp := joined(g, mem)
-	resp.MemberID, resp.Members, resp.LeaderID, resp.ErrorCode = "", nil, r.leader, int16(reason)
+	resp.MemberID = ""
+	resp.Members = nil
+	resp.LeaderID = r.leader
+	resp.ErrorCode = int16(reason)
 	m.answerJoin(g, mem, resp, out)
 	g.countProtocols(mem, -1)
-	mem.protocols, mem.rebalanceTimeoutMs, mem.sessionTimeoutMs = r.old.protocols, r.old.rebalanceTimeoutMs, r.old.sessionTimeoutMs
+	mem.protocols = r.old.protocols
+	mem.rebalanceTimeoutMs = r.old.rebalanceTimeoutMs
+	mem.sessionTimeoutMs = r.old.sessionTimeoutMs
 	g.countProtocols(mem, 1)
 	m.keepAlive(now, m.substitute(g, mem, r.old.id, out))
 }

@@ -49,7 +49,10 @@ func (m *Machine) describeStreamsGroups(c *DescribeStreamsGroups) []kmsg.Streams
 			d.ErrorCode, d.ErrorMessage = errorFields(err)
 			continue
 		}
-		d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = g.State(), g.Epoch, g.TargetEpoch, new(streams.Sticky)
+		d.State = g.State()
+		d.Epoch = g.Epoch
+		d.AssignmentEpoch = g.TargetEpoch
+		d.AssignorName = new(streams.Sticky)
 		d.Topology = g.describeTopology(m.image)
 		for _, mem := range g.SortedMembers() {
 			d.Members = append(d.Members, g.describeMember(mem))

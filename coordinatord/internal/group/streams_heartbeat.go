@@ -164,7 +164,8 @@ func (g *streamsGroup) configure(c *change, sent *kmsg.StreamsGroupHeartbeatRequ
 		if err != nil {
 			return err
 		}
-		g.configured, g.configuredHash = configured, hash
+		g.configured = configured
+		g.configuredHash = hash
 	}
 	return nil
 }
@@ -252,6 +253,8 @@ func (m *Machine) streamsLeave(now time.Time, req *kmsg.StreamsGroupHeartbeatReq
 		m.removeMembers(now, g, []string{mem.ID}, "left the group", out)
 	}
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch, resp.Status = mem.ID, req.MemberEpoch, []streams.Status{}
+	resp.MemberID = mem.ID
+	resp.MemberEpoch = req.MemberEpoch
+	resp.Status = []streams.Status{}
 	return &StreamsHeartbeatReply{Response: resp}, nil
 }

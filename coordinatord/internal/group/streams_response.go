@@ -18,7 +18,9 @@ const streamsHeartbeatV1 = 1
 // respond builds the response to the heartbeat that turned before into mem.
 func (g *streamsGroup) respond(c *change, req *kmsg.StreamsGroupHeartbeatRequest, before, mem *streams.Member) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch, resp.Status = mem.ID, mem.Epoch, g.statuses(c, mem, req.Version)
+	resp.MemberID = mem.ID
+	resp.MemberEpoch = mem.Epoch
+	resp.Status = g.statuses(c, mem, req.Version)
 	resp.HeartbeatIntervalMillis = int32(c.settings.HeartbeatInterval.Milliseconds())
 	resp.TaskOffsetIntervalMillis = int32(c.settings.TaskOffsetInterval.Milliseconds())
 	resp.AcceptableRecoveryLag = c.settings.AcceptableRecoveryLag
@@ -28,7 +30,9 @@ func (g *streamsGroup) respond(c *change, req *kmsg.StreamsGroupHeartbeatRequest
 	reassigned := !before.Assigned.Equal(mem.Assigned)
 	if reassigned || req.MemberEpoch == membership.JoinEpoch || req.MemberEpoch != before.Epoch || reportedTasks(req).Differs(mem.Assigned) {
 		tasks := mem.Assigned.Lists()
-		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = tasks.ActiveTasks, tasks.StandbyTasks, tasks.WarmupTasks
+		resp.ActiveTasks = tasks.ActiveTasks
+		resp.StandbyTasks = tasks.StandbyTasks
+		resp.WarmupTasks = tasks.WarmupTasks
 	}
 	if !before.SameEndpoint(mem) || reassigned && mem.Endpoint != nil {
 		g.endpointEpoch++
@@ -82,7 +86,8 @@ func (g *streamsGroup) endpoints(image metadata.Reader) []kmsg.StreamsGroupHeart
 			continue
 		}
 		e := kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{UserEndpoint: kmsg.Endpoint{Host: mem.Endpoint.Host, Port: mem.Endpoint.Port}}
-		active, standby := g.Topology.InputPartitions(image, mem.Assigned, true), g.Topology.InputPartitions(image, mem.Assigned, false)
+		active := g.Topology.InputPartitions(image, mem.Assigned, true)
+		standby := g.Topology.InputPartitions(image, mem.Assigned, false)
 		for _, topic := range slices.Sorted(maps.Keys(active)) {
 			e.ActivePartitions = append(e.ActivePartitions,
 				kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: topic, Partitions: active[topic]})

@@ -41,13 +41,20 @@ func streamsWorld(t *testing.T) *world {
 
 func (c *thread) command(edit func(*streamsRequest)) *StreamsHeartbeat {
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = 1, "g", c.id, c.epoch, c.instance
-	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = c.tasks[0], c.tasks[1], c.tasks[2]
+	req.Version = 1
+	req.Group = "g"
+	req.MemberID = c.id
+	req.MemberEpoch = c.epoch
+	req.InstanceID = c.instance
+	req.ActiveTasks = c.tasks[0]
+	req.StandbyTasks = c.tasks[1]
+	req.WarmupTasks = c.tasks[2]
 	if c.last != nil {
 		req.EndpointInformationEpoch = c.last.Response.EndpointInformationEpoch
 	}
 	if c.epoch == 0 {
-		req.RebalanceTimeoutMillis, req.ProcessID = 20000, new(c.id[:1])
+		req.RebalanceTimeoutMillis = 20000
+		req.ProcessID = new(c.id[:1])
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: c.id[:1], Port: 80}
 		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: 1, Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{
 			SubtopologyID: "0", SourceTopics: []string{"t", "u"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}},
@@ -67,7 +74,8 @@ func (c *thread) try(edit func(*streamsRequest)) errcode.Code {
 	}
 	c.last = r.(*StreamsHeartbeatReply)
 	resp := c.last.Response
-	if c.epoch = resp.MemberEpoch; resp.ActiveTasks != nil {
+	c.epoch = resp.MemberEpoch
+	if resp.ActiveTasks != nil {
 		c.tasks = streams.Reported{resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks}
 	}
 	return errcode.None
@@ -132,7 +140,8 @@ func TestStreamsTasksMoveThroughStandbys(t *testing.T) {
 
 func TestStreamsRevocationTimesOut(t *testing.T) {
 	w := streamsWorld(t)
-	a, b := w.thread("a1").beat("2 [0 1] []"), w.thread("b1").beat("3 [] []")
+	a := w.thread("a1").beat("2 [0 1] []")
+	b := w.thread("b1").beat("3 [] []")
 	a.beat("2 [0] []")
 	w.After(20 * time.Second)
 	w.code("slow member", int16(a.try(nil)), errcode.UnknownMemberId)
@@ -141,8 +150,10 @@ func TestStreamsRevocationTimesOut(t *testing.T) {
 
 func TestStreamsAssignmentDelays(t *testing.T) {
 	w := streamsWorld(t)
-	w.settings.InitialRebalanceDelay, w.assignmentInterval = 3*time.Second, time.Second
-	a, b := w.thread("a1").beat("1 [] [] !5"), w.thread("b1").beat("1 [] [] !5")
+	w.settings.InitialRebalanceDelay = 3 * time.Second
+	w.assignmentInterval = time.Second
+	a := w.thread("a1").beat("1 [] [] !5")
+	b := w.thread("b1").beat("1 [] [] !5")
 	w.After(3 * time.Second)
 	w.equal("assignment epoch", w.describeStreams().AssignmentEpoch, "3")
 	b.try(leaving)
@@ -163,7 +174,8 @@ func TestStreamsConfigsBumpTheEpoch(t *testing.T) {
 
 func TestStreamsTopologyIsFixed(t *testing.T) {
 	w := streamsWorld(t)
-	a, b := w.thread("a1").beat("2 [0 1] []"), w.thread("b1")
+	a := w.thread("a1").beat("2 [0 1] []")
+	b := w.thread("b1")
 	w.refuses("newer epoch", b.command(func(r *streamsRequest) { r.Topology.Epoch = 2 }), errcode.InvalidRequest)
 	w.refuses("other topology", b.command(func(r *streamsRequest) { r.Topology.Subtopologies = nil }), errcode.InvalidRequest)
 	w.refuses("unknown task", a.command(func(r *streamsRequest) {
@@ -174,8 +186,10 @@ func TestStreamsTopologyIsFixed(t *testing.T) {
 
 func TestStaticStreamsMember(t *testing.T) {
 	w := streamsWorld(t)
-	a, successor := w.thread("a1"), w.thread("a2")
-	a.instance, successor.instance = new("i"), new("i")
+	a := w.thread("a1")
+	successor := w.thread("a2")
+	a.instance = new("i")
+	successor.instance = new("i")
 	a.beat("2 [0 1] []")
 	stale := a.command(nil)
 	w.refuses("instance in use", successor.command(nil), errcode.UnreleasedInstanceId)
@@ -189,7 +203,10 @@ func TestStaticStreamsMember(t *testing.T) {
 func TestStreamsShutdownLastsUntilTheGroupIsEmpty(t *testing.T) {
 	w := streamsWorld(t)
 	a := w.thread("a1").beat("2 [0 1] []")
-	w.thread("b1").beat("3 [] []").try(func(r *streamsRequest) { r.MemberEpoch, r.ShutdownApplication = -1, true })
+	w.thread("b1").beat("3 [] []").try(func(r *streamsRequest) {
+		r.MemberEpoch = -1
+		r.ShutdownApplication = true
+	})
 	a.beat("4 [0 1] [] !4").try(leaving)
 	w.thread("c1").beat("6 [0 1] []")
 }
@@ -232,7 +249,8 @@ func TestStreamsCommitsByAssignmentEpoch(t *testing.T) {
 
 func TestEmptyGroupsConvertToAndFromStreams(t *testing.T) {
 	w := streamsWorld(t)
-	old, a := w.client("g").alone("x"), w.thread("a1")
+	old := w.client("g").alone("x")
+	a := w.thread("a1")
 	old.commit("t", 0, 7)
 	w.refuses("classic group with members", a.command(nil), errcode.GroupIdNotFound)
 	old.leave()
@@ -334,7 +352,8 @@ func TestStreamsModel(t *testing.T) {
 			"reload": func(*rapid.T) {
 				want := w.describeStreams()
 				w.compact(rapid.IntRange(0, len(w.Log)).Draw(rt, "compacted"))
-				if w.reload(); !reflect.DeepEqual(w.describeStreams(), want) {
+				w.reload()
+				if !reflect.DeepEqual(w.describeStreams(), want) {
 					rt.Fatalf("group after loading = %+v, want %+v", w.describeStreams(), want)
 				}
 			},
@@ -345,7 +364,8 @@ func TestStreamsModel(t *testing.T) {
 		}
 		var active, standby int
 		for _, c := range threads {
-			active, standby = active+len(c.partitions(streams.Active)), standby+len(c.partitions(streams.Standby))
+			active = active + len(c.partitions(streams.Active))
+			standby = standby + len(c.partitions(streams.Standby))
 		}
 		if state := w.describeStreams().State; state != "Stable" || active != 5 || standby != 5*w.settings.StandbyReplicas {
 			rt.Fatalf("group is %s with %d active and %d standby tasks, want Stable with 5 and %d", state, active, standby, 5*w.settings.StandbyReplicas)

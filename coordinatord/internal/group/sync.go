@@ -12,7 +12,8 @@ import (
 // SyncError is the answer to a SyncGroup that failed.
 func SyncError(code errcode.Code) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
-	r.ErrorCode, r.MemberAssignment = int16(code), []byte{}
+	r.ErrorCode = int16(code)
+	r.MemberAssignment = []byte{}
 	return r
 }
 
@@ -20,7 +21,9 @@ func SyncError(code errcode.Code) *kmsg.SyncGroupResponse {
 func synced(g *Group, mem *member) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
 	protocolType := g.protocolType
-	r.ProtocolType, r.Protocol, r.MemberAssignment = &protocolType, g.protocol, mem.assignment
+	r.ProtocolType = &protocolType
+	r.Protocol = g.protocol
+	r.MemberAssignment = mem.assignment
 	if r.MemberAssignment == nil {
 		r.MemberAssignment = []byte{}
 	}

@@ -153,16 +153,23 @@ func (m *Machine) endTransaction(c *EndTransaction, out *Effects) errcode.Code {
 func (m *Machine) applyPending(r *Record) {
 	r.replaced = m.offsets.AddPending(r.producerID, r.groupID, r.key, r.offset)
 	p := m.producerOf(r.producerID)
-	r.wasOpen, r.previousEpoch = p.open, p.epoch
-	p.epoch, p.open, p.guard = r.producerEpoch, true, 0
+	r.wasOpen = p.open
+	r.previousEpoch = p.epoch
+	p.epoch = r.producerEpoch
+	p.open = true
+	p.guard = 0
 }
 
 // applyMarker begins to end a transaction. Its offsets are settled once the marker is durable.
 func (m *Machine) applyMarker(r *Record) {
 	r.ending = m.offsets.BeginEnd(r.producerID)
 	p := m.producerOf(r.producerID)
-	r.wasOpen, r.previousEpoch = p.open, p.epoch
-	p.epoch, p.coordinatorEpoch, p.open, p.guard = r.producerEpoch, r.marker.CoordinatorEpoch, false, 0
+	r.wasOpen = p.open
+	r.previousEpoch = p.epoch
+	p.epoch = r.producerEpoch
+	p.coordinatorEpoch = r.marker.CoordinatorEpoch
+	p.open = false
+	p.guard = 0
 }
 
 // revertTransactional reverts a record's effect on a transaction. That includes the producer's epoch. A marker has that of the next
@@ -179,7 +186,8 @@ func (m *Machine) revertTransactional(r *Record) {
 		m.offsets.RestorePending(r.producerID, r.groupID, r.key, r.replaced)
 	}
 	p := m.producerOf(r.producerID)
-	p.open, p.epoch = r.wasOpen, r.previousEpoch
+	p.open = r.wasOpen
+	p.epoch = r.previousEpoch
 }
 
 // seen notes when a producer has written.

@@ -13,7 +13,10 @@ import (
 
 func txnCommit(producer int64, epoch int16, group string, partition int32, offset int64) *CommitInTransaction {
 	c := &CommitInTransaction{ProducerID: producer, ProducerEpoch: epoch}
-	c.Group, c.Generation, c.APIVersion, c.RetentionMs = group, -1, 4, -1
+	c.Group = group
+	c.Generation = -1
+	c.APIVersion = 4
+	c.RetentionMs = -1
 	c.Offsets = []OffsetToCommit{{Key: kafka.TopicPartition{Topic: "t", Partition: partition}, Offset: offset, LeaderEpoch: -1}}
 	return c
 }
@@ -116,7 +119,9 @@ func TestWhoMayCommitInTransactions(t *testing.T) {
 		{"no group", "new", "", -1, 5, errcode.None},
 	} {
 		c := txnCommit(7, 0, x.group, 0, 5)
-		c.MemberID, c.Generation, c.APIVersion = x.member, x.generation, x.version
+		c.MemberID = x.member
+		c.Generation = x.generation
+		c.APIVersion = x.version
 		if r := w.verified(c); r.Code != x.want {
 			t.Errorf("%s: got %+v, want %v", x.name, r, x.want)
 		}
@@ -283,7 +288,8 @@ func TestRolledBackTransactions(t *testing.T) {
 		fresh := w.replay()
 		for _, partition := range []int32{0, 1} {
 			k := kafka.TopicPartition{Topic: "t", Partition: partition}
-			had, want := w.m.offsets.Newest("g", k), fresh.offsets.Newest("g", k)
+			had := w.m.offsets.Newest("g", k)
+			want := fresh.offsets.Newest("g", k)
 			if (had == nil) != (want == nil) || had != nil && had.Offset != want.Offset {
 				rt.Fatalf("partition %d: %+v, want %+v", partition, had, want)
 			}
@@ -307,7 +313,11 @@ func TestWhoMayCommitInTransactionsOfConsumers(t *testing.T) {
 	blank := ""
 	commit := func(member string, instance *string, epoch int32, version int16) errcode.Code {
 		c := txnCommit(7, 0, "g", 0, 5)
-		c.MemberID, c.InstanceID, c.Generation, c.APIVersion, c.Offsets[0].TopicID = member, instance, epoch, version, topicOf("t")
+		c.MemberID = member
+		c.InstanceID = instance
+		c.Generation = epoch
+		c.APIVersion = version
+		c.Offsets[0].TopicID = topicOf("t")
 		return w.verified(c).Code
 	}
 	for _, x := range []struct {

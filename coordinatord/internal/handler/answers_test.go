@@ -43,7 +43,8 @@ func TestTopicsThatComeTwice(t *testing.T) {
 
 func commitTopics(c *cluster, topics []namedTopic) string {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation = "g", -1
+	req.Group = "g"
+	req.Generation = -1
 	for _, x := range topics {
 		to := kmsg.OffsetCommitRequestTopic{Topic: x.name}
 		for _, p := range x.partitions {

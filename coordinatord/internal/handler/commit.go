@@ -48,7 +48,8 @@ func (h *Handler) offsetCommit(ctx context.Context, c call, req *kmsg.OffsetComm
 // responses. An error means that there is no response to any of them, as with Handle; some may have been executed, which
 // does not matter to who sends all of them again.
 func (h *Handler) HandleSeveral(ctx context.Context, shard int32, e *commonv1.Envelope) ([][]byte, error) {
-	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
+	key := kmsg.Key(e.GetApiKey())
+	version := int16(e.GetApiVersion())
 	if key != kmsg.OffsetCommit || h.apis[key] == nil || !api.Lookup(key).Serves(version) {
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("several %s v%d are not served by coordinators", key.Name(), version))
 	}
@@ -106,7 +107,8 @@ func (p *preparedCommit) response(reply group.CommitReply, code errcode.Code) *k
 	r.Topics = make([]kmsg.OffsetCommitResponseTopic, len(topics))
 	for i, t := range topics {
 		to := &r.Topics[i]
-		to.Topic, to.TopicID = t.topic, t.id
+		to.Topic = t.topic
+		to.TopicID = t.id
 		to.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(t.partitions))
 		for j, x := range t.partitions {
 			to.Partitions[j] = kmsg.OffsetCommitResponseTopicPartition{Partition: x.partition, ErrorCode: int16(x.code)}
@@ -189,7 +191,8 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 	}
 	command, all := offsetsToDelete(image, req)
 	reply, err := decide[group.CommitReply](ctx, h, c, command)
-	if err = cmp.Or(err, reply.Code.Err()); err != nil {
+	err = cmp.Or(err, reply.Code.Err())
+	if err != nil {
 		return refused(ctx, req, err)
 	}
 	r := kmsg.NewPtrOffsetDeleteResponse()
@@ -205,7 +208,8 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 
 // offsetsToDelete are those of partitions that exist; the others are refused.
 func offsetsToDelete(image metadata.Reader, req *kmsg.OffsetDeleteRequest) (*group.DeleteOffsets, *answers) {
-	command, all := &group.DeleteOffsets{Group: req.Group}, &answers{}
+	command := &group.DeleteOffsets{Group: req.Group}
+	all := &answers{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		topic := metadata.ReadableTopic(image, t.Topic)

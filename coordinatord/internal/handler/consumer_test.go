@@ -25,8 +25,11 @@ func withConsumers(t *testing.T) *cluster {
 
 func joinConsumers(id string) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.RebalanceTimeoutMillis = "g", id, 60000
-	req.SubscribedTopicNames, req.Topics = []string{"a"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	req.Group = "g"
+	req.MemberID = id
+	req.RebalanceTimeoutMillis = 60000
+	req.SubscribedTopicNames = []string{"a"}
+	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	return req
 }
 
@@ -42,7 +45,8 @@ func TestConsumerGroupHeartbeatVersions(t *testing.T) {
 }
 
 func TestConsumerGroupHeartbeatChecks(t *testing.T) {
-	blank, other := "  ", "sticky"
+	blank := "  "
+	other := "sticky"
 	for name, tt := range map[string]struct {
 		change func(*kmsg.ConsumerGroupHeartbeatRequest)
 		want   errcode.Code
@@ -91,7 +95,8 @@ func TestConsumerGroupDescribeVersions(t *testing.T) {
 		c := withConsumers(t)
 		c.code("join", send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, joinConsumers("m")).ErrorCode, errcode.None)
 		req := kmsg.NewPtrConsumerGroupDescribeRequest()
-		req.Groups, req.IncludeAuthorizedOperations = []string{"g", "", "none"}, true
+		req.Groups = []string{"g", "", "none"}
+		req.IncludeAuthorizedOperations = true
 		r := send[*kmsg.ConsumerGroupDescribeResponse](c, v, req)
 		codes := map[string]errcode.Code{}
 		for _, g := range r.Groups {

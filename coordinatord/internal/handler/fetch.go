@@ -119,7 +119,11 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 
 func fetchedPartition(f group.FetchedOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-	p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode = f.Key.Partition, f.Offset, f.LeaderEpoch, &f.Metadata, int16(f.Code)
+	p.Partition = f.Key.Partition
+	p.Offset = f.Offset
+	p.LeaderEpoch = f.LeaderEpoch
+	p.Metadata = &f.Metadata
+	p.ErrorCode = int16(f.Code)
 	return p
 }
 
@@ -128,8 +132,10 @@ func askedTopics(version int16, topics []kmsg.OffsetFetchRequestGroupTopic, fetc
 	out := make([]kmsg.OffsetFetchResponseGroupTopic, len(topics))
 	next := 0
 	for i := range topics {
-		t, to := &topics[i], &out[i]
-		to.Topic, to.TopicID = t.Topic, t.TopicID
+		t := &topics[i]
+		to := &out[i]
+		to.Topic = t.Topic
+		to.TopicID = t.TopicID
 		unknown := version >= fetchTopicIDs && t.Topic == ""
 		for _, p := range t.Partitions {
 			f := group.FetchedOffset{Key: kafka.TopicPartition{Partition: p}, Offset: -1, LeaderEpoch: -1, Code: code}

@@ -143,7 +143,8 @@ func typed[R kmsg.Request](f func(ctx context.Context, c call, req R) (kmsg.Resp
 // Handle answers a request. An error means that there is no response: the shard is not ours and nothing was executed, the
 // context is done, or the API is not served here.
 func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
+	key := kmsg.Key(e.GetApiKey())
+	version := int16(e.GetApiVersion())
 	handle, ok := h.apis[key]
 	if !ok || !api.Lookup(key).Serves(version) {
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("%s v%d is not served by coordinators", key.Name(), version))
@@ -157,7 +158,8 @@ func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope)
 		return nil, err
 	}
 	defer endTurn()
-	reply, room := &commonv1.EnvelopeReply{}, &api.Room{LimitBytes: e.GetRoomBytes()}
+	reply := &commonv1.EnvelopeReply{}
+	room := &api.Room{LimitBytes: e.GetRoomBytes()}
 	resp, err := handle(ctx, call{shard: shard, envelope: e, reply: reply, room: room}, req)
 	if err != nil {
 		return nil, err

@@ -114,7 +114,8 @@ func TestLeaveGroupVersions(t *testing.T) {
 			t.Fatalf("v%d: got %+v, want UNKNOWN_MEMBER_ID for the first member, and no error for the second, %q",
 				v, r, id)
 		}
-		if r = send[*kmsg.LeaveGroupResponse](c, v, leaveRequest("g")); r.ErrorCode != 0 || len(r.Members) != 0 {
+		r = send[*kmsg.LeaveGroupResponse](c, v, leaveRequest("g"))
+		if r.ErrorCode != 0 || len(r.Members) != 0 {
 			t.Fatalf("v%d: got %+v, want no error and no members", v, r)
 		}
 		d := send[*kmsg.DescribeGroupsResponse](c, 5, describeRequest("g"))
@@ -125,7 +126,8 @@ func TestLeaveGroupVersions(t *testing.T) {
 }
 
 func TestOffsetCommitVersions(t *testing.T) {
-	a0, a1 := place{"a", topicID, 0, 5, "note"}, place{"a", topicID, 1, 0, ""}
+	a0 := place{"a", topicID, 0, 5, "note"}
+	a1 := place{"a", topicID, 1, 0, ""}
 	for v := int16(2); v <= 10; v++ {
 		c := newCluster(t)
 		id, generation := c.member("g")
@@ -244,7 +246,8 @@ func TestDescribeGroupsVersions(t *testing.T) {
 		req := describeRequest("g", "other")
 		req.IncludeAuthorizedOperations = true
 		r := send[*kmsg.DescribeGroupsResponse](c, v, req)
-		g, other := r.Groups[0], r.Groups[1]
+		g := r.Groups[0]
+		other := r.Groups[1]
 		m := g.Members[0]
 		if g.State != "Stable" || g.Protocol != "range" || g.ProtocolType != "consumer" || m.MemberID != id || m.ClientID != "test-client" ||
 			m.ClientHost != "/1.2.3.4" || string(m.ProtocolMetadata) != "subscription" || string(m.MemberAssignment) != "assigned" ||
@@ -436,7 +439,8 @@ func FuzzHandle(f *testing.F) {
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
 		switch kmsg.Key(key) {
 		case kmsg.JoinGroup, kmsg.SyncGroup: // they may wait, which the cluster of this test does not
-			version, body = 99, nil
+			version = 99
+			body = nil
 		}
 		c := newCluster(t)
 		_, _ = c.h.Handle(t.Context(), 0, &commonv1.Envelope{ApiKey: int32(key), ApiVersion: int32(version), Body: body})

@@ -122,7 +122,8 @@ func (c *cluster) Do(_ context.Context, shard int32, offset int64, command group
 }
 
 func (c *cluster) DoEach(ctx context.Context, shard int32, offset int64, commands []group.Command) ([]group.Reply, []error) {
-	replies, errs := make([]group.Reply, len(commands)), make([]error, len(commands))
+	replies := make([]group.Reply, len(commands))
+	errs := make([]error, len(commands))
 	for i, command := range commands {
 		replies[i], errs[i] = c.Do(ctx, shard, offset, command)
 	}
@@ -185,15 +186,24 @@ func (c *cluster) code(what string, got int16, want errcode.Code) {
 
 func joinRequest(groupID, member string) *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Group, req.MemberID, req.ProtocolType, req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = groupID, member, "consumer", 30000, 30000
+	req.Group = groupID
+	req.MemberID = member
+	req.ProtocolType = "consumer"
+	req.SessionTimeoutMillis = 30000
+	req.RebalanceTimeoutMillis = 30000
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte("subscription")}}
 	return req
 }
 
 func syncRequest(groupID, member string, generation int32, assignment string) *kmsg.SyncGroupRequest {
-	kind, protocol := "consumer", "range"
+	kind := "consumer"
+	protocol := "range"
 	req := kmsg.NewPtrSyncGroupRequest()
-	req.Group, req.MemberID, req.Generation, req.ProtocolType, req.Protocol = groupID, member, generation, &kind, &protocol
+	req.Group = groupID
+	req.MemberID = member
+	req.Generation = generation
+	req.ProtocolType = &kind
+	req.Protocol = &protocol
 	req.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: member, MemberAssignment: []byte(assignment)}}
 	return req
 }
@@ -210,7 +220,9 @@ func (c *cluster) member(groupID string) (id string, generation int32) {
 
 func heartbeatRequest(groupID, member string, generation int32) *kmsg.HeartbeatRequest {
 	req := kmsg.NewPtrHeartbeatRequest()
-	req.Group, req.MemberID, req.Generation = groupID, member, generation
+	req.Group = groupID
+	req.MemberID = member
+	req.Generation = generation
 	return req
 }
 
@@ -241,13 +253,18 @@ type place struct {
 
 func commitRequest(groupID, member string, generation int32, places ...place) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.MemberID, req.Generation = groupID, member, generation
+	req.Group = groupID
+	req.MemberID = member
+	req.Generation = generation
 	for i, p := range places {
 		if i == 0 || places[i-1].topic != p.topic {
 			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: p.topic, TopicID: p.id})
 		}
 		x := kmsg.NewOffsetCommitRequestTopicPartition()
-		x.Partition, x.Offset, x.LeaderEpoch, x.Metadata = p.partition, p.offset, 0, &p.metadata
+		x.Partition = p.partition
+		x.Offset = p.offset
+		x.LeaderEpoch = 0
+		x.Metadata = &p.metadata
 		last := &req.Topics[len(req.Topics)-1]
 		last.Partitions = append(last.Partitions, x)
 	}
@@ -258,7 +275,8 @@ func commitRequest(groupID, member string, generation int32, places ...place) *k
 func fetchRequest(groupID string, places ...place) *kmsg.OffsetFetchRequest {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	g := kmsg.NewOffsetFetchRequestGroup()
-	req.Group, g.Group = groupID, groupID
+	req.Group = groupID
+	g.Group = groupID
 	for _, p := range places {
 		req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{Topic: p.topic, Partitions: []int32{p.partition}})
 		g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: p.topic, TopicID: p.id, Partitions: []int32{p.partition}})

@@ -45,7 +45,8 @@ func (h *Transactions) listTransactions(ctx context.Context, c call, req *kmsg.L
 		all = append(all, list...)
 	}
 	if p := req.TransactionalIDPattern; p != nil && *p != "" {
-		if all, err = matching(ctx, *p, command.Tenant, all); err != nil {
+		all, err = matching(ctx, *p, command.Tenant, all)
+		if err != nil {
 			return &kmsg.ListTransactionsResponse{ErrorCode: int16(errcode.InvalidRegularExpression)}, ctx.Err()
 		}
 	}

@@ -24,7 +24,8 @@ const wait = errcode.CoordinatorLoadInProgress
 // enter puts the topic "a" into a state, under a link that follows the groups "app.*". The topic "b" is ordinary.
 func (c *cluster) enter(state mirror.State) {
 	c.t.Helper()
-	link, other := &mirror.Link{Name: "old", Groups: mirror.Selection{Include: []string{"app.*"}}}, uuid.UUID{0: 8, 15: 8}
+	link := &mirror.Link{Name: "old", Groups: mirror.Selection{Include: []string{"app.*"}}}
+	other := uuid.UUID{0: 8, 15: 8}
 	value := func(resource, text string) metarecord.Record {
 		return &metarecord.ConfigRecord{ResourceType: mirror.ResourceType, ResourceName: resource, Name: mirror.ValueKey, Value: &text}
 	}
@@ -43,8 +44,10 @@ func (c *cluster) enter(state mirror.State) {
 
 func (c *cluster) commitAs(principal, groupID string, generation int32, topic string, offset int64) int16 {
 	c.t.Helper()
-	req, resp := commitRequest(groupID, "", generation, place{topic: topic, offset: offset}), &kmsg.OffsetCommitResponse{Version: 9}
-	if req.Version = 9; generation >= 0 {
+	req := commitRequest(groupID, "", generation, place{topic: topic, offset: offset})
+	resp := &kmsg.OffsetCommitResponse{Version: 9}
+	req.Version = 9
+	if generation >= 0 {
 		req.MemberID = "of-the-source"
 	}
 	reply, err := c.h.Handle(c.t.Context(), 0, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: 9, Body: req.AppendTo(nil), Trusted: true, Principal: principal})
@@ -62,8 +65,12 @@ func (c *cluster) joinFor(groupID, topic string) int16 {
 
 func (c *cluster) beatFor(groupID string, epoch int32, regex *string) int16 {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis = groupID, "m", epoch, 1000
-	req.Topics, req.SubscribedTopicRegex = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, regex
+	req.Group = groupID
+	req.MemberID = "m"
+	req.MemberEpoch = epoch
+	req.RebalanceTimeoutMillis = 1000
+	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	req.SubscribedTopicRegex = regex
 	return send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, req).ErrorCode
 }
 
@@ -124,8 +131,11 @@ func TestMembersOfTheSourcesGroupCommitBeforeAnyGetsPartitions(t *testing.T) {
 	}
 	join := func(c *cluster) int16 {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		req.Group, req.MemberID, req.RebalanceTimeoutMillis = "app", "m", 1000
-		req.Topics, req.SubscribedTopicNames = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, []string{"a"}
+		req.Group = "app"
+		req.MemberID = "m"
+		req.RebalanceTimeoutMillis = 1000
+		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		req.SubscribedTopicNames = []string{"a"}
 		return send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, req).ErrorCode
 	}
 	classicBeat := func(c *cluster) int16 {
@@ -138,7 +148,10 @@ func TestMembersOfTheSourcesGroupCommitBeforeAnyGetsPartitions(t *testing.T) {
 
 	c = arrive()
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis = "app", "m", 7, -1
+	req.Group = "app"
+	req.MemberID = "m"
+	req.MemberEpoch = 7
+	req.RebalanceTimeoutMillis = -1
 	if resp := send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, req); resp.ErrorCode != 0 || resp.MemberEpoch != 7 || resp.Assignment == nil || len(resp.Assignment.Topics) > 0 {
 		t.Errorf("got %+v, want the same epoch and an empty assignment", resp)
 	}
@@ -240,7 +253,8 @@ func TestNoTransactionGetsAPartitionThatTakesNoWrites(t *testing.T) {
 		mirror.Paused: {errcode.PolicyViolation, errcode.OperationNotAttempted}, mirror.Sealed: {wait, wait}, mirror.Fenced: {wait, wait},
 		mirror.Promoted: {errcode.None, errcode.None},
 	} {
-		c, got := newCluster(t), make([]errcode.Code, 2)
+		c := newCluster(t)
+		got := make([]errcode.Code, 2)
 		c.enter(state)
 		if refused := refuseMirrors(c.image, []kafka.TopicPartition{{Topic: "a"}, {Topic: "b"}}, got); !slices.Equal(got, want) || refused == (got[0] == errcode.None) {
 			t.Errorf("%s: got %v (refused: %t), want %v", state, got, refused, want)

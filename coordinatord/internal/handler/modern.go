@@ -20,12 +20,15 @@ import (
 
 // checkEnabled refuses requests for a type of group that its feature level or the configuration has turned off.
 func (h *Handler) checkEnabled(groupType string) error {
-	configured, name := true, feature.ShareVersion
+	configured := true
+	name := feature.ShareVersion
 	switch groupType {
 	case grouprecord.ConsumerGroup:
-		configured, name = h.config.Bounds().ConsumerProtocol, feature.GroupVersion
+		configured = h.config.Bounds().ConsumerProtocol
+		name = feature.GroupVersion
 	case grouprecord.StreamsGroup:
-		configured, name = h.config.Bounds().StreamsProtocol, feature.StreamsVersion
+		configured = h.config.Bounds().StreamsProtocol
+		name = feature.StreamsVersion
 	}
 	if !configured || h.images.Image().FeatureLevel(name) < 1 {
 		return errcode.UnsupportedVersion.Err()

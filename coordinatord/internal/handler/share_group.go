@@ -86,12 +86,14 @@ func (h *Handler) shareState(ctx context.Context, key kmsg.Key, groupID string, 
 		for i, result := range h.config.ShareState(ctx, key, groupID, entries) {
 			switch errcode.Of(result.Err) {
 			case errcode.CoordinatorLoadInProgress, errcode.CoordinatorNotAvailable, errcode.NotCoordinator:
-				again, failed = append(again, entries[i]), append(failed, result)
+				again = append(again, entries[i])
+				failed = append(failed, result)
 			default:
 				done = append(done, result)
 			}
 		}
-		if entries = again; len(again) > 0 {
+		entries = again
+		if len(again) > 0 {
 			select {
 			case <-time.After(stateRetryBackoff):
 			case <-ctx.Done():

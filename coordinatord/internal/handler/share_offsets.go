@@ -75,7 +75,8 @@ func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g k
 	}
 	var started []kafka.TopicIDPartition
 	for _, s := range h.shareState(ctx, kmsg.ReadShareGroupStateSummary, g.GroupID, slices.Collect(maps.Values(states)), adminStateTimeout) {
-		if states[s.TopicIDPartition] = s; s.Err == nil && s.StartOffset >= 0 && s.DeliveryCompleteCount >= 0 {
+		states[s.TopicIDPartition] = s
+		if s.Err == nil && s.StartOffset >= 0 && s.DeliveryCompleteCount >= 0 {
 			started = append(started, s.TopicIDPartition)
 		}
 	}
@@ -88,7 +89,8 @@ func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g k
 			p := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: n, StartOffset: noOffset, Lag: noOffset}
 			s, read := states[key]
 			if read && s.Err == nil {
-				p.StartOffset, p.LeaderEpoch = s.StartOffset, s.LeaderEpoch
+				p.StartOffset = s.StartOffset
+				p.LeaderEpoch = s.LeaderEpoch
 			}
 			end, listed := ends[key]
 			if listed && end.Err == nil {
@@ -129,7 +131,8 @@ func (h *Handler) alterShareGroupOffsets(ctx context.Context, c call, image meta
 
 // checkStartOffsets sorts a request into offsets to set and refusals. A start offset beyond the log end would stall its partition.
 func (h *Handler) checkStartOffsets(ctx context.Context, image metadata.Reader, req *kmsg.AlterShareGroupOffsetsRequest) ([]sharestate.Entry, map[kafka.TopicIDPartition]error) {
-	wanted, failures := map[kafka.TopicIDPartition]int64{}, map[kafka.TopicIDPartition]error{}
+	wanted := map[kafka.TopicIDPartition]int64{}
+	failures := map[kafka.TopicIDPartition]error{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			key := kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: p.Partition}
@@ -170,7 +173,8 @@ func (h *Handler) deleteShareGroupOffsets(ctx context.Context, c call, image met
 	outcomes := outcomeByTopic(h.runShareOperation(ctx, c, op, adminStateTimeout))
 	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	for _, name := range names {
-		topic, id := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name}, topicIDOf(image, name)
+		topic := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name}
+		id := topicIDOf(image, name)
 		err, hadState := outcomes[id]
 		switch {
 		case id.IsZero():

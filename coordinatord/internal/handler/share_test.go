@@ -44,7 +44,8 @@ func newShareCluster(t *testing.T) *shareCluster {
 		return ends
 	}
 	c.h.config.ShareState = func(_ context.Context, key kmsg.Key, _ string, entries []sharestate.Entry) []sharestate.Entry {
-		if c.outages--; c.outages >= 0 {
+		c.outages--
+		if c.outages >= 0 {
 			return sharestate.Failed(entries, errcode.CoordinatorLoadInProgress.Err())
 		}
 		results := slices.Clone(entries)
@@ -55,7 +56,8 @@ func newShareCluster(t *testing.T) *shareCluster {
 			case kmsg.DeleteShareGroupState:
 				delete(c.starts, e.Partition)
 			default:
-				results[i].StartOffset, results[i].DeliveryCompleteCount = c.starts[e.Partition], 1
+				results[i].StartOffset = c.starts[e.Partition]
+				results[i].DeliveryCompleteCount = 1
 			}
 		}
 		return results

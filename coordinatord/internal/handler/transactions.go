@@ -93,13 +93,15 @@ func (h *Transactions) assignProducer(ctx context.Context, c call, command txn.C
 	none := txn.Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoProducerEpoch}
 	for {
 		reply, code, err := doTxn[txn.ProducerReply](ctx, h, c, command)
-		if code = cmp.Or(code, reply.Code); err != nil || code != errcode.None {
+		code = cmp.Or(code, reply.Code)
+		if err != nil || code != errcode.None {
 			return none, code, err
 		}
 		if !reply.NeedsID {
 			return reply.Producer, errcode.None, nil
 		}
-		if *newID, err = h.config.ProducerID(ctx); err != nil || ctx.Err() != nil {
+		*newID, err = h.config.ProducerID(ctx)
+		if err != nil || ctx.Err() != nil {
 			// The producer asks again, as it does of a Kafka broker that has run out of ids for the moment.
 			return none, errcode.CoordinatorLoadInProgress, ctx.Err()
 		}
@@ -117,7 +119,8 @@ func olderFenced(code errcode.Code, version, since int16) errcode.Code {
 // InitProducerId, for a transactional id.
 func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrInitProducerIDResponse()
-	r.ProducerID, r.ProducerEpoch = recordbatch.NoProducerID, recordbatch.NoProducerEpoch
+	r.ProducerID = recordbatch.NoProducerID
+	r.ProducerEpoch = recordbatch.NoProducerEpoch
 	timeout := time.Duration(req.TransactionTimeoutMillis) * time.Millisecond
 	switch {
 	case req.TransactionalID == nil, *req.TransactionalID == "", (req.ProducerID == -1) != (req.ProducerEpoch == -1):
@@ -132,7 +135,9 @@ func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.Ini
 		command.Expected = &txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	}
 	producer, code, err := h.assignProducer(ctx, c, command, &command.NewProducerID)
-	r.ProducerID, r.ProducerEpoch, r.ErrorCode = producer.ID, producer.Epoch, int16(olderFenced(code, req.Version, fencedInit))
+	r.ProducerID = producer.ID
+	r.ProducerEpoch = producer.Epoch
+	r.ErrorCode = int16(olderFenced(code, req.Version, fencedInit))
 	return r, err
 }
 
@@ -144,7 +149,9 @@ func (h *Transactions) addPartitions(ctx context.Context, c call, req *kmsg.AddP
 	list := req.Transactions
 	if req.Version < addSeveral {
 		one := kmsg.NewAddPartitionsToTxnRequestTransaction()
-		one.TransactionalID, one.ProducerID, one.ProducerEpoch = req.TransactionalID, req.ProducerID, req.ProducerEpoch
+		one.TransactionalID = req.TransactionalID
+		one.ProducerID = req.ProducerID
+		one.ProducerEpoch = req.ProducerEpoch
 		for _, t := range req.Topics {
 			one.Topics = append(one.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: t.Topic, Partitions: t.Partitions})
 		}
@@ -243,7 +250,8 @@ func refuseMirrors(image metadata.Reader, partitions []kafka.TopicPartition, cod
 	fill(codes, errcode.CoordinatorLoadInProgress) // The producer waits for the cutover.
 	if slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return stateOf(p).RefusesClients() }) {
 		for i, p := range partitions {
-			if codes[i] = errcode.OperationNotAttempted; stateOf(p).RefusesClients() {
+			codes[i] = errcode.OperationNotAttempted
+			if stateOf(p).RefusesClients() {
 				codes[i] = errcode.PolicyViolation
 			}
 		}
@@ -313,7 +321,8 @@ func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffs
 // From version 5 on, EndTxn returns the producer's next id and epoch.
 func (h *Transactions) endTxn(ctx context.Context, c call, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrEndTxnResponse()
-	r.ProducerID, r.ProducerEpoch = recordbatch.NoProducerID, recordbatch.NoProducerEpoch
+	r.ProducerID = recordbatch.NoProducerID
+	r.ProducerEpoch = recordbatch.NoProducerEpoch
 	if req.TransactionalID == "" {
 		r.ErrorCode = int16(errcode.InvalidRequest)
 		return r, nil
@@ -326,7 +335,9 @@ func (h *Transactions) endTxn(ctx context.Context, c call, req *kmsg.EndTxnReque
 		command.Version = bumping
 	}
 	producer, code, err := h.assignProducer(ctx, c, command, &command.NewProducerID)
-	r.ProducerID, r.ProducerEpoch, r.ErrorCode = producer.ID, producer.Epoch, int16(olderFenced(code, req.Version, fencedEnd))
+	r.ProducerID = producer.ID
+	r.ProducerEpoch = producer.Epoch
+	r.ErrorCode = int16(olderFenced(code, req.Version, fencedEnd))
 	return r, err
 }
 
@@ -348,7 +359,8 @@ func (h *Transactions) describeTransactions(ctx context.Context, c call, req *km
 		case code == errcode.None && t == nil:
 			code = errcode.TransactionalIdNotFound
 		}
-		if out.ErrorCode = int16(code); code == errcode.None {
+		out.ErrorCode = int16(code)
+		if code == errcode.None {
 			describeTransaction(t, &out)
 		}
 		if !c.room.Take(&out) {
@@ -360,8 +372,11 @@ func (h *Transactions) describeTransactions(ctx context.Context, c call, req *km
 }
 
 func describeTransaction(t *txn.Transaction, out *kmsg.DescribeTransactionsResponseTransactionState) {
-	out.State, out.TimeoutMillis, out.StartTimestamp = t.State.String(), t.TimeoutMs, t.StartMs
-	out.ProducerID, out.ProducerEpoch = t.ProducerID, t.Epoch
+	out.State = t.State.String()
+	out.TimeoutMillis = t.TimeoutMs
+	out.StartTimestamp = t.StartMs
+	out.ProducerID = t.ProducerID
+	out.ProducerEpoch = t.Epoch
 	for _, p := range t.SortedPartitions() {
 		n := len(out.Topics)
 		if n == 0 || out.Topics[n-1].Topic != p.Topic {

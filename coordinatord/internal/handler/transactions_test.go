@@ -129,7 +129,8 @@ func ask[R kmsg.Response](l *ledger, version int16, req kmsg.Request) R {
 
 func initRequest(id string) *kmsg.InitProducerIDRequest {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &id, 60_000
+	req.TransactionalID = &id
+	req.TransactionTimeoutMillis = 60_000
 	return req
 }
 
@@ -145,7 +146,8 @@ func TestInitProducerIDVersions(t *testing.T) {
 			continue
 		}
 		zombie := initRequest("tx")
-		zombie.ProducerID, zombie.ProducerEpoch = 1001, 0
+		zombie.ProducerID = 1001
+		zombie.ProducerEpoch = 0
 		want := errcode.ProducerFenced
 		if version < 4 {
 			want = errcode.InvalidProducerEpoch
@@ -186,7 +188,9 @@ func TestInitProducerIDRefusals(t *testing.T) {
 func addRequest(version int16, p *kmsg.InitProducerIDResponse, topics ...string) *kmsg.AddPartitionsToTxnRequest {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	if version < 4 {
-		req.TransactionalID, req.ProducerID, req.ProducerEpoch = "tx", p.ProducerID, p.ProducerEpoch
+		req.TransactionalID = "tx"
+		req.ProducerID = p.ProducerID
+		req.ProducerEpoch = p.ProducerEpoch
 		for _, t := range topics {
 			req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: t, Partitions: []int32{0}})
 		}
@@ -260,7 +264,10 @@ func TestAddOffsetsToTxnVersions(t *testing.T) {
 		l := newLedger(t)
 		p := ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("tx"))
 		req := kmsg.NewPtrAddOffsetsToTxnRequest()
-		req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = "tx", p.ProducerID, p.ProducerEpoch, "g"
+		req.TransactionalID = "tx"
+		req.ProducerID = p.ProducerID
+		req.ProducerEpoch = p.ProducerEpoch
+		req.Group = "g"
 		if r := ask[*kmsg.AddOffsetsToTxnResponse](l, version, req); r.ErrorCode != 0 {
 			t.Fatalf("v%d: got %+v, want ErrorCode 0", version, r)
 		}
@@ -292,7 +299,10 @@ func TestEndTxnVersions(t *testing.T) {
 		p := ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("tx"))
 		ask[*kmsg.AddPartitionsToTxnResponse](l, 3, addRequest(3, p, "a"))
 		req := kmsg.NewPtrEndTxnRequest()
-		req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = "tx", p.ProducerID, p.ProducerEpoch, true
+		req.TransactionalID = "tx"
+		req.ProducerID = p.ProducerID
+		req.ProducerEpoch = p.ProducerEpoch
+		req.Commit = true
 		for range 2 {
 			r := ask[*kmsg.EndTxnResponse](l, version, req)
 			if r.ErrorCode != 0 || version >= 5 && (r.ProducerID != p.ProducerID || r.ProducerEpoch != p.ProducerEpoch+1) || version < 5 && r.ProducerID != -1 {
@@ -320,7 +330,8 @@ func TestEndTxnGetsAProducerID(t *testing.T) {
 	l := newLedger(t)
 	p := ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("tx"))
 	req := kmsg.NewPtrEndTxnRequest()
-	req.TransactionalID, req.ProducerID = "tx", p.ProducerID
+	req.TransactionalID = "tx"
+	req.ProducerID = p.ProducerID
 	for epoch := p.ProducerEpoch; epoch < 32766; epoch++ {
 		req.ProducerEpoch = epoch
 		if r := ask[*kmsg.EndTxnResponse](l, 5, req); r.ErrorCode != 0 {

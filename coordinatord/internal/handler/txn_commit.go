@@ -37,8 +37,12 @@ const verifyAttempts = 3
 // As with OffsetCommit, topics and partitions that do not exist are refused one by one.
 func (h *Handler) txnOffsetCommit(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
 	command := &group.CommitInTransaction{ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
-	command.Group, command.MemberID, command.InstanceID, command.Generation = req.Group, req.MemberID, req.InstanceID, req.Generation
-	command.APIVersion, command.RetentionMs = req.Version, -1
+	command.Group = req.Group
+	command.MemberID = req.MemberID
+	command.InstanceID = req.InstanceID
+	command.Generation = req.Generation
+	command.APIVersion = req.Version
+	command.RetentionMs = -1
 	all := preparedCommit{command: &command.CommitOffsets}
 	if err := h.addOffsetsTo(ctx, c, &all, asPlainCommit(req.Topics), req.Version >= txnCommitTopicIDs); err != nil {
 		return nil, err
@@ -60,7 +64,8 @@ func (h *Handler) txnOffsetCommit(ctx context.Context, c call, req *kmsg.TxnOffs
 func asPlainCommit(topics []kmsg.TxnOffsetCommitRequestTopic) []kmsg.OffsetCommitRequestTopic {
 	plain := make([]kmsg.OffsetCommitRequestTopic, len(topics))
 	for i, t := range topics {
-		plain[i].Topic, plain[i].TopicID = t.Topic, t.TopicID
+		plain[i].Topic = t.Topic
+		plain[i].TopicID = t.TopicID
 		for _, p := range t.Partitions {
 			plain[i].Partitions = append(plain[i].Partitions, kmsg.OffsetCommitRequestTopicPartition{
 				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata,
@@ -154,7 +159,8 @@ func (h *Handler) writeTxnMarkers(ctx context.Context, c call, req *kmsg.WriteTx
 	errs := make([]error, len(req.Markers))
 	var written sync.WaitGroup
 	for i := range req.Markers {
-		m, out := &req.Markers[i], &r.Markers[i]
+		m := &req.Markers[i]
+		out := &r.Markers[i]
 		out.Default()
 		out.ProducerID = m.ProducerID
 		written.Go(func() {
@@ -165,7 +171,8 @@ func (h *Handler) writeTxnMarkers(ctx context.Context, c call, req *kmsg.WriteTx
 				topic.Topic = t.Topic
 				for _, p := range t.Partitions {
 					place := kmsg.NewWriteTxnMarkersResponseMarkerTopicPartition()
-					place.Partition, place.ErrorCode = p, int16(code)
+					place.Partition = p
+					place.ErrorCode = int16(code)
 					if t.Topic != internaltopic.ConsumerOffsets || p != c.shard {
 						place.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 					}

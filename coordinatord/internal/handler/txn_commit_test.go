@@ -23,11 +23,16 @@ func (c *cluster) vouching(answer func(q *transactionclient.Question) errcode.Co
 
 func txnCommitRequest(group string) *kmsg.TxnOffsetCommitRequest {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group, req.ProducerID, req.Generation = "tx", group, 7, -1
+	req.TransactionalID = "tx"
+	req.Group = group
+	req.ProducerID = 7
+	req.Generation = -1
 	topic := kmsg.TxnOffsetCommitRequestTopic{Topic: "a", TopicID: topicID}
 	for _, p := range []int32{0, 9} {
 		part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-		part.Partition, part.Offset, part.Metadata = p, 5, kmsg.StringPtr("m")
+		part.Partition = p
+		part.Offset = 5
+		part.Metadata = kmsg.StringPtr("m")
 		topic.Partitions = append(topic.Partitions, part)
 	}
 	none := kmsg.TxnOffsetCommitRequestTopic{Topic: "none", TopicID: [16]byte{1}}
@@ -115,7 +120,8 @@ func TestMarkerBetweenQuestionAndCommit(t *testing.T) {
 	c := newCluster(t)
 	times := 0
 	c.vouching(func(*transactionclient.Question) errcode.Code {
-		if times++; times > 1 {
+		times++
+		if times > 1 {
 			return errcode.TransactionAbortable
 		}
 		send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, sentShard))
@@ -180,7 +186,8 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 			want  errcode.Code
 		}{{-1, 0, errcode.UnknownServerError}, {1, -1, errcode.UnknownServerError}, {1, -5, errcode.InvalidProducerEpoch}} {
 			bad := markersOf(0, sentShard)
-			bad.Markers[0].ProducerID, bad.Markers[0].ProducerEpoch = x.id, x.epoch
+			bad.Markers[0].ProducerID = x.id
+			bad.Markers[0].ProducerEpoch = x.epoch
 			if r := send[*kmsg.WriteTxnMarkersResponse](c, version, bad); errcode.Code(r.Markers[0].Topics[0].Partitions[0].ErrorCode) != x.want {
 				t.Fatalf("%+v, want %s", r, x.want.Name())
 			}

@@ -49,9 +49,11 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []gr
 	if !q.WholeTopics {
 		return positions
 	}
-	known, topics := map[kafka.TopicPartition]bool{}, slices.Clone(q.Topics)
+	known := map[kafka.TopicPartition]bool{}
+	topics := slices.Clone(q.Topics)
 	for _, o := range positions {
-		known[o.TopicPartition], topics = true, append(topics, o.Topic)
+		known[o.TopicPartition] = true
+		topics = append(topics, o.Topic)
 	}
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
@@ -72,7 +74,8 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []gr
 func Measure(
 	ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.Query, now func() time.Time,
 ) (out report.Result[report.GroupLag]) {
-	partitions, byLeader := map[reader]*partition{}, map[int32][]*partition{}
+	partitions := map[reader]*partition{}
+	byLeader := map[int32][]*partition{}
 	for i := range groups {
 		g := &groups[i]
 		g.Offsets = positionsOf(g, image, q)
@@ -83,7 +86,8 @@ func Measure(
 				t := metadata.ReadableTopic(image, o.Topic)
 				p = &partition{asked: reportv1.PartitionOffsets{TopicId: t.ID[:], Partition: o.Partition, ReadUncommitted: r.uncommitted}}
 				leader := t.Partitions[o.Partition].Leader
-				partitions[r], byLeader[leader] = p, append(byLeader[leader], p)
+				partitions[r] = p
+				byLeader[leader] = append(byLeader[leader], p)
 			}
 			p.asked.Offsets = append(p.asked.Offsets, o.Offset)
 		}
@@ -133,10 +137,12 @@ func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q rep
 		if i == 0 || g.Offsets[i-1].Topic != o.Topic {
 			g.Topics = append(g.Topics, report.TopicLag{Topic: o.Topic, Unsubscribed: o.Unsubscribed})
 		}
-		t, row := &g.Topics[len(g.Topics)-1], partitions[reader{o.TopicPartition, g.ReadUncommitted}].lagAt(o, nowMs)
+		t := &g.Topics[len(g.Topics)-1]
+		row := partitions[reader{o.TopicPartition, g.ReadUncommitted}].lagAt(o, nowMs)
 		if q.WholeTopics && row.Unknown == 0 && row.End > row.LogStart && o.Offset > row.End+row.Blocked {
 			// The offset is beyond the log. Only a running consumer can reset it, and it decides how much it then reads.
-			row.Records, row.Estimated = 1, true
+			row.Records = 1
+			row.Estimated = true
 		}
 		t.Add(row.Backlog)
 		if q.Partitions {
@@ -153,14 +159,21 @@ func (p *partition) lagAt(o group.Position, nowMs int64) report.PartitionLag {
 		return row
 	}
 	i, _ := slices.BinarySearch(p.asked.Offsets, o.Offset)
-	b, high := p.answer.GetBacklogs()[i], p.answer.GetHighWatermark()
-	row.LogStart, row.End = p.answer.GetLogStartOffset(), p.answer.GetLastStableOffset()
-	row.Records, row.Estimated, row.Blocked = b.GetRecords(), b.GetEstimated(), max(0, high-max(row.End, o.Offset))
+	b := p.answer.GetBacklogs()[i]
+	high := p.answer.GetHighWatermark()
+	row.LogStart = p.answer.GetLogStartOffset()
+	row.End = p.answer.GetLastStableOffset()
+	row.Records = b.GetRecords()
+	row.Estimated = b.GetEstimated()
+	row.Blocked = max(0, high-max(row.End, o.Offset))
 	if p.asked.GetReadUncommitted() && row.Blocked > 0 { // The leader is of release 0.2, and has stopped at an open transaction.
-		row.Records, row.Estimated, row.Blocked = row.Records+row.Blocked, true, 0
+		row.Records = row.Records + row.Blocked
+		row.Estimated = true
+		row.Blocked = 0
 	}
 	if o.Offset >= 0 {
-		row.Records, row.Expired = min(row.Records, max(0, high-o.Offset-o.Completed)), max(0, row.LogStart-o.Offset)
+		row.Records = min(row.Records, max(0, high-o.Offset-o.Completed))
+		row.Expired = max(0, row.LogStart-o.Offset)
 	}
 	if row.Records > 0 && b.GetTimestampMs() >= 0 {
 		row.Seconds = float64(max(0, nowMs-b.GetTimestampMs())) / 1000

@@ -77,7 +77,8 @@ func (h *History) expire(at int64) {
 	oldest := at - (Samples-1)*h.interval.Milliseconds()
 	for group, topics := range h.groups {
 		for topic, samples := range topics {
-			if topics[topic] = slices.DeleteFunc(samples, func(s report.LagSample) bool { return s.TimeMs < oldest || s.TimeMs >= at }); len(topics[topic]) == 0 {
+			topics[topic] = slices.DeleteFunc(samples, func(s report.LagSample) bool { return s.TimeMs < oldest || s.TimeMs >= at })
+			if len(topics[topic]) == 0 {
 				delete(topics, topic)
 			}
 		}

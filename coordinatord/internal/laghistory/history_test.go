@@ -47,7 +47,8 @@ func TestRecord(t *testing.T) {
 		"a newcomer displaces no equal":        {[]groups{{group("b", 1, 1, 2)}, {group("a", 1, 9), group("b", 1, 3, 4)}}, "b[1 3] b[2 4] "},
 		"a group is kept whole or not at all":  {[]groups{{group("a", 1, 1, 2, 3), group("b", 0, 4)}}, "b[4] "},
 	} {
-		h, got := New(time.Minute, 2), ""
+		h := New(time.Minute, 2)
+		got := ""
 		for i, round := range c.rounds {
 			h.Record(minute(i), round)
 		}

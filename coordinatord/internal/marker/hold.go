@@ -127,7 +127,8 @@ func (s *Sender) Release(id int64) error {
 		g.mu.Unlock()
 		return errHoldLapsed
 	}
-	held, broken := g.held, g.broken
+	held := g.held
+	broken := g.broken
 	lifecycle.Wake(g.changed)
 	g.id = 0
 	g.held = nil

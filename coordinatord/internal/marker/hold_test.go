@@ -55,11 +55,17 @@ func TestAHoldLeavesNoCommitHalfMarked(t *testing.T) {
 		<-held
 
 		// A holder that dies keeps nobody waiting, and a transaction that another instance began to end spoils the hold.
-		for id, spoil := range []func(){func() { <-send(commit) }, func() { send(func(m *Marker) { m.Commit, m.Resumed = true, true }) }} {
+		for id, spoil := range []func(){func() { <-send(commit) }, func() {
+			send(func(m *Marker) {
+				m.Commit = true
+				m.Resumed = true
+			})
+		}} {
 			if err := hold(int64(4+id), time.Second); err != nil {
 				t.Fatal(err)
 			}
-			if spoil(); s.Release(int64(4+id)) == nil {
+			spoil()
+			if s.Release(int64(4+id)) == nil {
 				t.Errorf("case %d: the release has succeeded, want it to fail", id)
 			}
 		}

@@ -247,7 +247,8 @@ func (s *Sender) work(d destination, q *queue) {
 		s.mu.Lock()
 		n := min(len(q.waiting), maxMarkers)
 		if n == 0 || s.closed {
-			if q.inFlight--; q.inFlight == 0 {
+			q.inFlight--
+			if q.inFlight == 0 {
 				delete(s.queues, d)
 			}
 			s.mu.Unlock()
@@ -432,8 +433,11 @@ func assemble(batch []part) (*kmsg.WriteTxnMarkersRequest, []place) {
 			m = len(req.Markers)
 			markers[p.pending] = m
 			out := kmsg.NewWriteTxnMarkersRequestMarker()
-			out.ProducerID, out.ProducerEpoch, out.Committed = p.ProducerID, p.ProducerEpoch, p.Commit
-			out.CoordinatorEpoch, out.TransactionVersion = p.CoordinatorEpoch, int8(p.Version)
+			out.ProducerID = p.ProducerID
+			out.ProducerEpoch = p.ProducerEpoch
+			out.Committed = p.Commit
+			out.CoordinatorEpoch = p.CoordinatorEpoch
+			out.TransactionVersion = int8(p.Version)
 			req.Markers = append(req.Markers, out)
 		}
 		list := &req.Markers[m].Topics

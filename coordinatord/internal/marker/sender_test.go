@@ -93,7 +93,8 @@ func (w *world) sender() *Sender {
 func (w *world) await(ctx context.Context, offset int64) error {
 	for {
 		w.mu.Lock()
-		at, moved := w.image.Offset(), w.moved
+		at := w.image.Offset()
+		moved := w.moved
 		w.mu.Unlock()
 		if at >= offset {
 			return nil

@@ -67,7 +67,9 @@ func (g *Group[M, P, A]) Admit(c Claim, maxSize int) (P, []*grouprecord.Entry, e
 	}
 	m := g.copyOf(old.ID)
 	b := m.Common()
-	b.ID, b.Epoch, b.PreviousEpoch = c.ID, JoinEpoch, JoinEpoch
+	b.ID = c.ID
+	b.Epoch = JoinEpoch
+	b.PreviousEpoch = JoinEpoch
 	return m, append(g.MemberTombstones(old.ID), g.MetadataRecord(m), g.TargetRecord(c.ID, g.Target[old.ID]), g.CurrentRecord(m)), nil
 }
 

@@ -128,9 +128,11 @@ func (g *Group[M, P, A]) ApplyCommon(e *grouprecord.Entry, index func(m P, by in
 	switch e.Type {
 	case g.Layout.Target:
 		h := g.Header
-		h.TargetEpoch, h.TargetTimestampMs = -1, 0
+		h.TargetEpoch = -1
+		h.TargetTimestampMs = 0
 		if v, ok := e.Value.(*grouprecord.TargetEpoch); ok {
-			h.TargetEpoch, h.TargetTimestampMs = v.Epoch, v.TimestampMs
+			h.TargetEpoch = v.Epoch
+			h.TargetTimestampMs = v.TimestampMs
 		}
 		return Set(&g.Header, h)
 	case g.Layout.TargetMember:
@@ -145,8 +147,10 @@ func (g *Group[M, P, A]) ApplyCommon(e *grouprecord.Entry, index func(m P, by in
 		}
 		// After compaction a member's two records can appear in either order.
 		m := g.copyOf(e.Name)
-		if m.Load(e.Value); e.Value == nil {
-			m.Common().Epoch, m.Common().PreviousEpoch = LeaveEpoch, LeaveEpoch
+		m.Load(e.Value)
+		if e.Value == nil {
+			m.Common().Epoch = LeaveEpoch
+			m.Common().PreviousEpoch = LeaveEpoch
 		}
 		return g.putMember(e.Name, m, index)
 	}
@@ -156,7 +160,8 @@ func (g *Group[M, P, A]) ApplyCommon(e *grouprecord.Entry, index func(m P, by in
 // putMember stores a member, or removes it if m is nil.
 func (g *Group[M, P, A]) putMember(id string, m P, index func(P, int)) (undo func()) {
 	old := g.Members[id]
-	release, claim := func() {}, func() {}
+	release := func() {}
+	claim := func() {}
 	if old != nil {
 		if instance := old.Common().InstanceID; instance != nil && g.Static[*instance] == id {
 			release = Put(g.Static, *instance, "", false)
@@ -182,7 +187,8 @@ func (g *Group[M, P, A]) putMember(id string, m P, index func(P, int)) (undo fun
 // SetEpoch applies the epoch and the metadata hash of a group record.
 func (h *Header) SetEpoch(epoch int32, metadataHash int64) (undo func()) {
 	next := *h
-	next.Epoch, next.MetadataHash = epoch, metadataHash
+	next.Epoch = epoch
+	next.MetadataHash = metadataHash
 	return Set(h, next)
 }
 

@@ -58,7 +58,8 @@ func (b *Base) ReconciledTo(epoch int32) bool { return b.State == Stable && b.Ep
 
 // Update applies the optional fields of a heartbeat; nil and -1 mean unchanged.
 func (b *Base) Update(instanceID, rackID *string, rebalanceTimeoutMs int32) {
-	b.InstanceID, b.RackID = cmp.Or(instanceID, b.InstanceID), cmp.Or(rackID, b.RackID)
+	b.InstanceID = cmp.Or(instanceID, b.InstanceID)
+	b.RackID = cmp.Or(rackID, b.RackID)
 	if rebalanceTimeoutMs != -1 {
 		b.RebalanceTimeoutMs = rebalanceTimeoutMs
 	}
@@ -88,7 +89,8 @@ func SortedSet(names []string) []string { return slices.Compact(slices.Sorted(sl
 
 // Count adds to a counter and removes it at zero.
 func Count[K comparable](counters map[K]int, key K, by int) {
-	if counters[key] += by; counters[key] == 0 {
+	counters[key] += by
+	if counters[key] == 0 {
 		delete(counters, key)
 	}
 }

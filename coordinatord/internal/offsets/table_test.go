@@ -17,7 +17,8 @@ func TestTable(t *testing.T) {
 			Key   kafka.TopicPartition
 		}
 		table := NewTable(budget.Book{})
-		newest, durable := map[key]*Value{}, map[key]*Value{}
+		newest := map[key]*Value{}
+		durable := map[key]*Value{}
 		type change struct {
 			key
 			v *Value
@@ -57,7 +58,8 @@ func TestTable(t *testing.T) {
 				pending = nil
 			}
 			for _, g := range []string{"g", "h"} {
-				n, d := 0, 0
+				n := 0
+				d := 0
 				for k, v := range table.AllNewest(g) {
 					n++
 					if newest[key{g, k}] != v || table.Newest(g, k) != v {

@@ -45,7 +45,8 @@ func (t *Table) RestorePending(producerID int64, group string, k kafka.TopicPart
 
 func (t *Table) forgetPending(producerID int64, key pendingKey) {
 	t.close(key, t.pending[producerID][key])
-	if delete(t.pending[producerID], key); len(t.pending[producerID]) == 0 {
+	delete(t.pending[producerID], key)
+	if len(t.pending[producerID]) == 0 {
 		delete(t.pending, producerID)
 	}
 }
@@ -115,7 +116,8 @@ func (t *Table) Settle(e *Ending, commit bool) {
 
 func (t *Table) close(key pendingKey, v *Value) {
 	t.charge(key.group, key.key, v, nil)
-	if t.open[key]--; t.open[key] == 0 {
+	t.open[key]--
+	if t.open[key] == 0 {
 		delete(t.open, key)
 	}
 }

@@ -37,9 +37,14 @@ func (m *Member) Current() grouprecord.Value {
 func (m *Member) Load(value grouprecord.Value) {
 	switch v := value.(type) {
 	case *grouprecord.ShareMember:
-		m.RackID, m.ClientID, m.ClientHost, m.Topics = v.RackID, v.ClientID, v.ClientHost, membership.SortedSet(v.Topics)
+		m.RackID = v.RackID
+		m.ClientID = v.ClientID
+		m.ClientHost = v.ClientHost
+		m.Topics = membership.SortedSet(v.Topics)
 	case *grouprecord.ShareCurrent:
-		m.Epoch, m.PreviousEpoch, m.Assigned = v.Epoch, v.PreviousEpoch, assignor.FromList(v.Assigned)
+		m.Epoch = v.Epoch
+		m.PreviousEpoch = v.PreviousEpoch
+		m.Assigned = assignor.FromList(v.Assigned)
 	default:
 		m.Assigned = nil
 	}
@@ -117,7 +122,8 @@ func (g *Group) HasUnassigned(image metadata.Reader) bool {
 		for _, target := range g.Target {
 			assigned = append(assigned, target[topic]...)
 		}
-		if slices.Sort(assigned); len(without(partitions, assigned)) > 0 {
+		slices.Sort(assigned)
+		if len(without(partitions, assigned)) > 0 {
 			return true
 		}
 	}

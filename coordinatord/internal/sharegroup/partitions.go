@@ -29,7 +29,8 @@ func (p Partitions) BeginInitializing(topic *metadata.Topic, partitions []int32)
 // FinishInitializing makes partitions assignable, unless their topic has been dropped since.
 func (p Partitions) FinishInitializing(topic uuid.UUID, partitions []int32) {
 	if t, ok := p[topic]; ok {
-		t.Initializing, t.Initialized = without(t.Initializing, union(partitions, nil)), union(t.Initialized, partitions)
+		t.Initializing = without(t.Initializing, union(partitions, nil))
+		t.Initialized = union(t.Initialized, partitions)
 		p[topic] = t
 	}
 }

@@ -92,7 +92,8 @@ func (m *Machine) decide(now time.Time, q *Request, out *effects) Reply {
 
 // check validates the request against the key's state, nil if there is none. Fields that the API lacks are zero.
 func (q *Request) check(p *partition) error {
-	read, write := q.Op == kmsg.ReadShareGroupState, q.Op == kmsg.WriteShareGroupState
+	read := q.Op == kmsg.ReadShareGroupState
+	write := q.Op == kmsg.WriteShareGroupState
 	switch {
 	case len(q.Group) > math.MaxInt16:
 		return errcode.InvalidGroupId.Errorf("The group id has %d bytes; the limit is %d.", len(q.Group), math.MaxInt16)
@@ -122,7 +123,8 @@ func (q *Request) check(p *partition) error {
 
 func initialize(now time.Time, q *Request, p *partition, leaderEpoch int32, out *effects) {
 	r := sharestate.Record{Key: q.Key, CreateTimestampMs: now.UnixMilli(), WriteTimestampMs: now.UnixMilli()}
-	r.StateEpoch, r.StartOffset = q.StateEpoch, q.StartOffset
+	r.StateEpoch = q.StateEpoch
+	r.StartOffset = q.StartOffset
 	if q.StartOffset == sharestate.Unset {
 		r.DeliveryCompleteCount = sharestate.Unset
 	}
@@ -131,7 +133,8 @@ func initialize(now time.Time, q *Request, p *partition, leaderEpoch int32, out 
 		if q.StateEpoch == old.StateEpoch && (q.StartOffset == old.StartOffset || q.StartOffset == sharestate.Unset) {
 			return // a retry must not undo the progress made since
 		}
-		r.SnapshotEpoch, r.LeaderEpoch = old.SnapshotEpoch+1, old.LeaderEpoch
+		r.SnapshotEpoch = old.SnapshotEpoch + 1
+		r.LeaderEpoch = old.LeaderEpoch
 	}
 	if q.StartOffset > 0 {
 		// Leaders take offsets beyond the end of the stored epoch for a sign of truncation, so say which epoch this one is from.
@@ -144,17 +147,20 @@ func (m *Machine) write(now time.Time, p *partition, change sharestate.State, ou
 	r := p.snapshot
 	switch {
 	case change.StartOffset < r.StartOffset:
-		change.StartOffset, change.DeliveryCompleteCount = r.StartOffset, r.DeliveryCompleteCount
+		change.StartOffset = r.StartOffset
+		change.DeliveryCompleteCount = r.DeliveryCompleteCount
 	case change.StartOffset == r.StartOffset:
 		change.DeliveryCompleteCount = max(change.DeliveryCompleteCount, r.DeliveryCompleteCount)
 	}
 	if p.updates < m.config.UpdatesPerSnapshot {
 		change.Batches = sharestate.Merge(nil, change.Batches, change.StartOffset)
-		r.Kind, r.State = sharestate.Update, change
+		r.Kind = sharestate.Update
+		r.State = change
 	} else {
 		r.State = updated(r.State, change)
 		r.SnapshotEpoch++
-		r.CreateTimestampMs, r.WriteTimestampMs = now.UnixMilli(), now.UnixMilli()
+		r.CreateTimestampMs = now.UnixMilli()
+		r.WriteTimestampMs = now.UnixMilli()
 	}
 	out.Append(&Record{Record: r})
 }

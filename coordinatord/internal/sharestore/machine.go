@@ -109,7 +109,9 @@ func joinTerminal(batches []sharestate.Batch) []sharestate.Batch {
 	for _, b := range batches[1:] {
 		last := &out[len(out)-1]
 		if last.State.Terminal() && b.State.Terminal() && last.LastOffset+1 == b.FirstOffset {
-			last.LastOffset, last.State, last.DeliveryCount = b.LastOffset, max(last.State, b.State), max(last.DeliveryCount, b.DeliveryCount)
+			last.LastOffset = b.LastOffset
+			last.State = max(last.State, b.State)
+			last.DeliveryCount = max(last.DeliveryCount, b.DeliveryCount)
 		} else {
 			out = append(out, b)
 		}
@@ -139,7 +141,8 @@ func (m *Machine) Rollback(_ time.Time, records []*Record, _ []errcode.Code, _ *
 
 // Loaded implements statemachine.Machine.
 func (m *Machine) Loaded(now time.Time, _ *effects) {
-	m.nextSnapshot, m.nextPrune = now.Add(m.config.ColdSnapshotInterval), now.Add(m.config.PruneInterval)
+	m.nextSnapshot = now.Add(m.config.ColdSnapshotInterval)
+	m.nextPrune = now.Add(m.config.PruneInterval)
 }
 
 // Due implements statemachine.Machine.

@@ -60,7 +60,8 @@ func (s *shard) do(op kmsg.Key, group string, st state) Reply {
 
 // reload replays what pruning has left.
 func (s *shard) reload() {
-	s.Log, s.pruned = s.Log[s.pruned:], 0
+	s.Log = s.Log[s.pruned:]
+	s.pruned = 0
 	m := New(s.config)
 	s.Replay(Codec{}, m)
 	s.Restart(m)
@@ -79,7 +80,8 @@ func batch(first, last int64, st sharestate.DeliveryState, count int16) []shares
 }
 
 func TestFencingAndLateWrites(t *testing.T) {
-	s, want := newShard(t), "{0 0 -1 -1 []}"
+	s := newShard(t)
+	want := "{0 0 -1 -1 []}"
 	write := func(start int64, complete int32, b []sharestate.Batch) state {
 		return state{StateEpoch: 2, LeaderEpoch: 4, StartOffset: start, DeliveryCompleteCount: complete, Batches: b}
 	}
@@ -145,10 +147,12 @@ func TestSnapshotsAndPruning(t *testing.T) {
 	if got := s.Log[7]; got.Kind != sharestate.Snapshot || got.SnapshotEpoch != 1 {
 		t.Errorf("the fourth write is %+v, want snapshot 1", got.Record)
 	}
-	if s.After(time.Minute); s.pruned != 1 {
+	s.After(time.Minute)
+	if s.pruned != 1 {
 		t.Errorf("pruned to %d, want 1, the idle key's snapshot", s.pruned)
 	}
-	if s.After(24 * time.Hour); s.pruned != 9 || len(s.Log) != 11 {
+	s.After(24 * time.Hour)
+	if s.pruned != 9 || len(s.Log) != 11 {
 		t.Errorf("after an idle day the log is %d to %d, want 9 to 11: one more snapshot of each key", s.pruned, len(s.Log))
 	}
 	s.reload()

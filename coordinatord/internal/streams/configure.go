@@ -78,7 +78,8 @@ func (t *Topology) Configure(image metadata.Reader) (*Configured, error) {
 	}
 	for i, s := range t.Subtopologies {
 		for _, group := range s.CopartitionGroups {
-			if c.Problem = c.copartition(image, &t.Subtopologies[i], group); c.Problem != nil {
+			c.Problem = c.copartition(image, &t.Subtopologies[i], group)
+			if c.Problem != nil {
 				return c, nil
 			}
 		}
@@ -95,12 +96,14 @@ func (t *Topology) Configure(image metadata.Reader) (*Configured, error) {
 	}
 
 	// 4. Compare the internal topics with those that exist.
-	if c.Missing, c.Problem = c.checkInternalTopics(image); c.Problem != nil {
+	c.Missing, c.Problem = c.checkInternalTopics(image)
+	if c.Problem != nil {
 		return c, nil
 	}
 	inputs := 0
 	for id, n := range c.tasks {
-		c.taskCount, inputs = c.taskCount+int(n), inputs+int(n)*len(t.sources[id])
+		c.taskCount = c.taskCount + int(n)
+		inputs = inputs + int(n)*len(t.sources[id])
 	}
 	if c.taskCount > maxTasks || inputs > maxTaskInputs {
 		return nil, errcode.StreamsInvalidTopology.Errorf("The topology has %d tasks that read %d partitions in all; the limits are %d and %d.",
@@ -133,7 +136,8 @@ func (c *Configured) sizeRepartitionTopics(image metadata.Reader) error {
 		}
 		for _, topic := range s.RepartitionSourceTopics {
 			if topic.NumPartitions > 0 {
-				known[topic.Topic], c.Partitions[topic.Topic] = topic.NumPartitions, topic.NumPartitions
+				known[topic.Topic] = topic.NumPartitions
+				c.Partitions[topic.Topic] = topic.NumPartitions
 			}
 		}
 	}
@@ -197,7 +201,8 @@ func (c *Configured) checkInternalTopics(image metadata.Reader) ([]kmsg.CreateTo
 	missing := map[string]bool{}
 	for _, s := range c.Topology.Subtopologies {
 		for _, info := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
-			want, have := c.Partitions[info.Topic], partitionCount(image, info.Topic)
+			want := c.Partitions[info.Topic]
+			have := partitionCount(image, info.Topic)
 			if have == want || missing[info.Topic] {
 				continue
 			}
@@ -209,7 +214,8 @@ func (c *Configured) checkInternalTopics(image metadata.Reader) ([]kmsg.CreateTo
 			for _, config := range info.Configs {
 				topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: config.Key, Value: &config.Value})
 			}
-			create, missing[info.Topic] = append(create, topic), true
+			create = append(create, topic)
+			missing[info.Topic] = true
 		}
 	}
 	if len(create) == 0 {
@@ -220,7 +226,8 @@ func (c *Configured) checkInternalTopics(image metadata.Reader) ([]kmsg.CreateTo
 
 func summarize(names []string) string {
 	const shown = 3
-	if names = membership.SortedSet(names); len(names) > shown {
+	names = membership.SortedSet(names)
+	if len(names) > shown {
 		return fmt.Sprintf("%s and %d additional topics", strings.Join(names[:shown], ", "), len(names)-shown)
 	}
 	return strings.Join(names, ", ")

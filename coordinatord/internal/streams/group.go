@@ -44,7 +44,8 @@ func New(id string) *Group {
 func (g *Group) Apply(e *grouprecord.Entry) (undo func()) {
 	switch v := e.Value.(type) {
 	case *grouprecord.StreamsEpoch:
-		undoEpoch, undoMetadata := g.SetEpoch(v.Epoch, v.MetadataHash), membership.Set(&g.Metadata, *v)
+		undoEpoch := g.SetEpoch(v.Epoch, v.MetadataHash)
+		undoMetadata := membership.Set(&g.Metadata, *v)
 		return func() { undoMetadata(); undoEpoch() }
 	case *grouprecord.StreamsTopology:
 		return membership.Set(&g.Topology, NewTopology(*v))
@@ -61,7 +62,8 @@ func (g *Group) index(m *Member, by int) {
 			if g.holders[task] == nil {
 				g.holders[task] = map[holder]int{}
 			}
-			if membership.Count(g.holders[task], holder{m.ID, m.ProcessID, grant.Role}, by); len(g.holders[task]) == 0 {
+			membership.Count(g.holders[task], holder{m.ID, m.ProcessID, grant.Role}, by)
+			if len(g.holders[task]) == 0 {
 				delete(g.holders, task)
 			}
 		}
@@ -71,7 +73,8 @@ func (g *Group) index(m *Member, by int) {
 // EpochRecord stores the group epoch and keeps the rest of g.Metadata.
 func (g *Group) EpochRecord(epoch int32, metadataHash int64) *grouprecord.Entry {
 	v := g.Metadata
-	v.Epoch, v.MetadataHash = epoch, metadataHash
+	v.Epoch = epoch
+	v.MetadataHash = metadataHash
 	return g.Record(g.Layout.Group, "", &v)
 }
 

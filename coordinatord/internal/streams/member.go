@@ -43,13 +43,24 @@ func (m *Member) Current() grouprecord.Value {
 func (m *Member) Load(value grouprecord.Value) {
 	switch v := value.(type) {
 	case *grouprecord.StreamsMember:
-		m.InstanceID, m.RackID, m.ClientID, m.ClientHost, m.RebalanceTimeoutMs = v.InstanceID, v.RackID, v.ClientID, v.ClientHost, v.RebalanceTimeoutMs
-		m.TopologyEpoch, m.ProcessID, m.Endpoint, m.ClientTags = v.TopologyEpoch, v.ProcessID, v.Endpoint, sortedByKey(v.ClientTags)
+		m.InstanceID = v.InstanceID
+		m.RackID = v.RackID
+		m.ClientID = v.ClientID
+		m.ClientHost = v.ClientHost
+		m.RebalanceTimeoutMs = v.RebalanceTimeoutMs
+		m.TopologyEpoch = v.TopologyEpoch
+		m.ProcessID = v.ProcessID
+		m.Endpoint = v.Endpoint
+		m.ClientTags = sortedByKey(v.ClientTags)
 	case *grouprecord.StreamsCurrent:
-		m.Epoch, m.PreviousEpoch, m.State = v.Epoch, v.PreviousEpoch, membership.MemberState(v.State-1)
-		m.Assigned, m.PendingRevocation = tasksOf(v.Assigned, v.Epoch), tasksOf(v.PendingRevocation, v.Epoch)
+		m.Epoch = v.Epoch
+		m.PreviousEpoch = v.PreviousEpoch
+		m.State = membership.MemberState(v.State - 1)
+		m.Assigned = tasksOf(v.Assigned, v.Epoch)
+		m.PendingRevocation = tasksOf(v.PendingRevocation, v.Epoch)
 	default:
-		m.Assigned, m.PendingRevocation = nil, nil
+		m.Assigned = nil
+		m.PendingRevocation = nil
 	}
 }
 
@@ -61,7 +72,8 @@ func sortedByKey(list []grouprecord.KeyValue) []grouprecord.KeyValue {
 func (m *Member) Updated(req *kmsg.StreamsGroupHeartbeatRequest, clientID, clientHost string) *Member {
 	n := *m
 	n.Update(req.InstanceID, req.RackID, req.RebalanceTimeoutMillis)
-	n.ClientID, n.ClientHost = clientID, clientHost
+	n.ClientID = clientID
+	n.ClientHost = clientHost
 	if req.Topology != nil {
 		n.TopologyEpoch = req.Topology.Epoch
 	}
@@ -105,6 +117,8 @@ func (m *Member) Tag(key string) (string, bool) {
 // Suspended returns a static member after it has left temporarily. Its successor may commit from epoch 0 on.
 func (m *Member) Suspended() *Member {
 	n := *m
-	n.Epoch, n.PendingRevocation, n.Assigned = membership.StaticLeaveEpoch, nil, tasksOf(m.Assigned.byRole(false), 0)
+	n.Epoch = membership.StaticLeaveEpoch
+	n.PendingRevocation = nil
+	n.Assigned = tasksOf(m.Assigned.byRole(false), 0)
 	return &n
 }

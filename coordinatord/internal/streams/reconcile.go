@@ -26,7 +26,9 @@ func (g *Group) Reconcile(m *Member, reported Reported) *Member {
 	}
 
 	// 2. Grant what other members have released.
-	next.Epoch, next.State, next.PendingRevocation = g.TargetEpoch, membership.Stable, nil
+	next.Epoch = g.TargetEpoch
+	next.State = membership.Stable
+	next.PendingRevocation = nil
 	for task, want := range target {
 		switch {
 		case next.Assigned.Has(task, want.Role):
@@ -47,7 +49,8 @@ func (g *Group) Reconcile(m *Member, reported Reported) *Member {
 // split divides an assignment into what a member keeps and what it must revoke. A task that only changes its role stays
 // assigned throughout, so the client keeps its state stores open.
 func split(assigned, target Tasks) (keep, revoke Tasks) {
-	keep, revoke = Tasks{}, Tasks{}
+	keep = Tasks{}
+	revoke = Tasks{}
 	for task, have := range assigned {
 		switch want, wanted := target[task]; {
 		case !wanted:
@@ -55,7 +58,8 @@ func split(assigned, target Tasks) (keep, revoke Tasks) {
 		case want.Role == Active:
 			keep[task] = have // a replica keeps catching up until the active task is free
 		case have.Role == Active:
-			keep[task], revoke[task] = want, have
+			keep[task] = want
+			revoke[task] = have
 		default:
 			keep[task] = want
 		}

@@ -104,7 +104,8 @@ func newPlacement(g *Group, options AssignOptions) *placement {
 }
 
 func (p *placement) placeActive(tasks []Task) {
-	p.quota, p.extras = len(tasks)/len(p.threads), len(tasks)%len(p.threads)
+	p.quota = len(tasks) / len(p.threads)
+	p.extras = len(tasks) % len(p.threads)
 	// Going by partition makes a member that is over its quota keep, and give up, a mix of subtopologies.
 	interleaved := slices.SortedStableFunc(slices.Values(tasks), func(a, b Task) int { return cmp.Compare(a.Partition, b.Partition) })
 	for _, previous := range []Role{Active, Standby, Warmup} {
@@ -126,7 +127,8 @@ func (p *placement) placeActive(tasks []Task) {
 // placeStandbys needs more processes than replicas.
 func (p *placement) placeStandbys(tasks []Task, active, replicas int) {
 	total := active + replicas*len(tasks)
-	p.quota, p.extras = total/len(p.threads), total%len(p.threads)
+	p.quota = total / len(p.threads)
+	p.extras = total % len(p.threads)
 	for _, t := range p.threads {
 		if len(t.tasks) > p.quota {
 			p.extras--
@@ -182,18 +184,21 @@ func (t *thread) sharedTags(others []*thread) int {
 
 // lessLoaded compares the tasks per thread of two members' processes, and then their own tasks.
 func (t *thread) lessLoaded(other *thread) bool {
-	a, b := t.process.tasks*other.process.threads, other.process.tasks*t.process.threads
+	a := t.process.tasks * other.process.threads
+	b := other.process.tasks * t.process.threads
 	return a < b || a == b && len(t.tasks) < len(other.tasks)
 }
 
 // best returns the least loaded among the eligible members that share the fewest tags with a task's other copies.
 func (p *placement) best(task Task, eligible func(*thread) bool) *thread {
 	var best *thread
-	copies, fewest := p.copies[task], math.MaxInt
+	copies := p.copies[task]
+	fewest := math.MaxInt
 	for _, t := range p.threads {
 		shared := t.sharedTags(copies)
 		if (shared < fewest || shared == fewest && t.lessLoaded(best)) && eligible(t) && !t.sharesProcess(copies) {
-			best, fewest = t, shared
+			best = t
+			fewest = shared
 		}
 	}
 	return best

@@ -33,20 +33,25 @@ func TestStickyInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var target map[string]Tasks
 		for range 3 {
-			stateful, stateless := rapid.Int32Range(1, 12).Draw(t, "stateful"), rapid.Int32Range(1, 12).Draw(t, "stateless")
+			stateful := rapid.Int32Range(1, 12).Draw(t, "stateful")
+			stateless := rapid.Int32Range(1, 12).Draw(t, "stateless")
 			ids := rapid.SliceOfNDistinct(rapid.StringMatching(`[abc][12][xy]`), 1, 8, rapid.ID).Draw(t, "members")
 			options := AssignOptions{StandbyReplicas: rapid.IntRange(0, 2).Draw(t, "standbys")}
 			// Copies of a task must be spread over processes, or with the tag over zones as well.
 			prefixes := []int{2}
 			if rapid.Bool().Draw(t, "rack-aware") {
-				options.RackAwareTags, prefixes = []string{"zone"}, []int{2, 1}
+				options.RackAwareTags = []string{"zone"}
+				prefixes = []int{2, 1}
 			}
 			target = groupOf(target, ids...).Assign(configured(stateful, stateless), options)
 			again := groupOf(target, ids...).Assign(configured(stateful, stateless), options)
-			copies, actives, loads := map[Task][]string{}, map[Task]int{}, make([]int, len(ids))
+			copies := map[Task][]string{}
+			actives := map[Task]int{}
+			loads := make([]int, len(ids))
 			for i, id := range ids {
 				for task, grant := range target[id] {
-					if copies[task] = append(copies[task], id); grant.Role == Active {
+					copies[task] = append(copies[task], id)
+					if grant.Role == Active {
 						actives[task]++
 						loads[i]++
 						if !again[id].Has(task, Active) {
@@ -82,7 +87,8 @@ func distinct(ids []string, prefix int) int {
 }
 
 func TestTasksFollowState(t *testing.T) {
-	task, ids := Task{"0", 0}, []string{"a1x", "a2x", "a3x"}
+	task := Task{"0", 0}
+	ids := []string{"a1x", "a2x", "a3x"}
 	for i, want := range ids {
 		other := ids[(i+1)%len(ids)]
 		offsets := map[string][]kmsg.TaskOffset{other: {{SubtopologyID: "0", Offset: 5}}}
@@ -91,7 +97,8 @@ func TestTasksFollowState(t *testing.T) {
 			t.Errorf("assignment = %v, want the standby on %s promoted", got, want)
 		}
 		offsets[want] = []kmsg.TaskOffset{{SubtopologyID: "0", Offset: 9}}
-		if got = groupOf(nil, ids...).Assign(configured(1, 0), AssignOptions{TaskOffsets: offsets}); !got[want].Has(task, Active) {
+		got = groupOf(nil, ids...).Assign(configured(1, 0), AssignOptions{TaskOffsets: offsets})
+		if !got[want].Has(task, Active) {
 			t.Errorf("assignment = %v, want the task on %s, whose local state is newest", got, want)
 		}
 	}
@@ -102,7 +109,8 @@ func BenchmarkSticky(b *testing.B) {
 	for i := range 1000 {
 		ids = append(ids, fmt.Sprintf("%03d", i))
 	}
-	g, c := groupOf(nil, ids...), configured(5000, 5000)
+	g := groupOf(nil, ids...)
+	c := configured(5000, 5000)
 	for b.Loop() {
 		g.Assign(c, AssignOptions{StandbyReplicas: 1, RackAwareTags: []string{"zone"}})
 	}

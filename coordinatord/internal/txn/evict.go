@@ -19,7 +19,8 @@ const (
 
 // evictFor deletes the longest idle ids of a new id's tenant, if that is running out of ids. Flink takes one for each checkpoint.
 func (m *Machine) evictFor(now time.Time, id string, out *Effects) (evicted []string) {
-	b, owner := m.config.Budget, tenant.PrefixOf(id)
+	b := m.config.Budget
+	owner := tenant.PrefixOf(id)
 	crowded := b.IsCrowded(id, tenant.TransactionalIDs) || b.IsCrowded(id, tenant.TransactionalIDBytes)
 	if !crowded || now.Before(m.evictAfter[owner]) {
 		return nil

@@ -15,10 +15,12 @@ func TestATransactionInAFencedTopicIsAbortedAfterTheGrace(t *testing.T) {
 	w.m.config.StandsStill = func(topic string, now time.Time) bool { return topic == "t" && !now.Before(graceEnds) }
 	w.Do(&LookForOverdue{At: w.Now.Add(2 * time.Second)}) // for another topic
 	w.Do(&LookForOverdue{At: graceEnds})
-	if w.After(2 * time.Second); len(w.abandoned) != 0 {
+	w.After(2 * time.Second)
+	if len(w.abandoned) != 0 {
 		t.Fatalf("got %+v within the grace, want no abandoned transaction", w.abandoned)
 	}
-	if w.After(time.Second); len(w.abandoned) != 1 {
+	w.After(time.Second)
+	if len(w.abandoned) != 1 {
 		t.Fatalf("got %+v, want one abandoned transaction", w.abandoned)
 	}
 	if r := reply[ProducerReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {

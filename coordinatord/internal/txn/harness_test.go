@@ -56,7 +56,8 @@ func (w *world) config() Config {
 // reload replaces the machine by one that has been loaded from the log. Nobody waits for what was on its way.
 func (w *world) reload() {
 	w.T.Helper()
-	w.markers, w.resumed = nil, 0
+	w.markers = nil
+	w.resumed = 0
 	w.m = New(w.config())
 	w.Replay(Codec{}, w.m)
 	w.Restart(w.m)

@@ -257,7 +257,8 @@ func (m *Machine) complete(now time.Time, t *Transaction, out *Effects) {
 	m.written[t.ID] = true
 	m.write(t.completed(now.UnixMilli()), out)
 	if len(m.parked[t.ID]) > 0 {
-		m.ended, m.resumeDue = append(m.ended, t.ID), now
+		m.ended = append(m.ended, t.ID)
+		m.resumeDue = now
 	}
 }
 
@@ -281,7 +282,8 @@ func (m *Machine) Rollback(now time.Time, records []*Record, _ []errcode.Code, _
 // Loaded resumes the transactions that were being ended.
 func (m *Machine) Loaded(now time.Time, out *Effects) {
 	m.serving = true
-	m.abortDue, m.expireDue = now.Add(m.config.AbortInterval), now.Add(m.config.ExpireInterval)
+	m.abortDue = now.Add(m.config.AbortInterval)
+	m.expireDue = now.Add(m.config.ExpireInterval)
 	out.Split()
 	for _, s := range m.ids {
 		if s.durable.State.ending() {

@@ -351,7 +351,8 @@ func TestRecords(t *testing.T) {
 		}
 		r := &Record{id: x.ID, state: x, version: rapid.SampledFrom([]int16{0, 1}).Draw(rt, "version")}
 		if r.version == 1 {
-			x.PrevProducerID, x.NextProducerID = rapid.Int64().Draw(rt, "prev"), rapid.Int64().Draw(rt, "next")
+			x.PrevProducerID = rapid.Int64().Draw(rt, "prev")
+			x.NextProducerID = rapid.Int64().Draw(rt, "next")
 			x.ClientVersion = rapid.Int16().Draw(rt, "client")
 		}
 		if x.State != Empty {

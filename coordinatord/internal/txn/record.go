@@ -43,10 +43,15 @@ func (Codec) Encode(dst []byte, r *Record) (out []byte, valueAt int, hasValue bo
 	t := r.state
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = r.version
-	v.ProducerID, v.ProducerEpoch, v.TimeoutMillis = t.ProducerID, t.Epoch, t.TimeoutMs
+	v.ProducerID = t.ProducerID
+	v.ProducerEpoch = t.Epoch
+	v.TimeoutMillis = t.TimeoutMs
 	v.State = kmsg.TransactionState(t.State)
-	v.LastUpdateTimestamp, v.StartTimestamp = t.UpdatedMs, t.StartMs
-	v.PreviousProducerID, v.NextProducerID, v.ClientTransactionVersion = t.PrevProducerID, t.NextProducerID, t.ClientVersion
+	v.LastUpdateTimestamp = t.UpdatedMs
+	v.StartTimestamp = t.StartMs
+	v.PreviousProducerID = t.PrevProducerID
+	v.NextProducerID = t.NextProducerID
+	v.ClientTransactionVersion = t.ClientVersion
 	if t.LastEpoch != recordbatch.NoProducerEpoch {
 		v.UnknownTags.Set(lastEpochTag, binary.BigEndian.AppendUint16(nil, uint16(t.LastEpoch)))
 	}
@@ -92,7 +97,8 @@ func (c Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (*Re
 	if len(record.Value) < 2 {
 		return nil, false, fmt.Errorf("record at offset %d: the value is shorter than its version", record.Offset)
 	}
-	if r.version = int16(binary.BigEndian.Uint16(record.Value)); r.version < 0 || r.version > newestValueVersion {
+	r.version = int16(binary.BigEndian.Uint16(record.Value))
+	if r.version < 0 || r.version > newestValueVersion {
 		c.skip(record, fmt.Sprintf("value of version %d", r.version))
 		return nil, false, nil
 	}

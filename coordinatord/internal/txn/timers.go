@@ -49,7 +49,8 @@ func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 // resumeEnded executes the commands whose transactions have ended.
 func (m *Machine) resumeEnded(now time.Time, out *Effects) {
 	ended := m.ended
-	m.ended, m.resumeDue = nil, time.Time{}
+	m.ended = nil
+	m.resumeDue = time.Time{}
 	for _, id := range ended {
 		m.resume(now, id, out)
 	}

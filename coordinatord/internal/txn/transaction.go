@@ -86,20 +86,25 @@ func created(id string, producerID int64, timeoutMs int32, nowMs int64) *Transac
 // next is a copy to change.
 func (t *Transaction) next(s State, nowMs int64) *Transaction {
 	n := *t
-	n.State, n.PrevProducerID, n.UpdatedMs = s, t.ProducerID, nowMs
+	n.State = s
+	n.PrevProducerID = t.ProducerID
+	n.UpdatedMs = nowMs
 	return &n
 }
 
 // initialized is the state after InitProducerId. Before is what the producer had; nil for a new one.
 func (t *Transaction) initialized(granted Producer, before *Producer, timeoutMs int32, nowMs int64) *Transaction {
 	n := t.next(Empty, nowMs)
-	n.ProducerID, n.Epoch = granted.ID, granted.Epoch
+	n.ProducerID = granted.ID
+	n.Epoch = granted.Epoch
 	n.TimeoutMs = timeoutMs
 	n.LastEpoch = recordbatch.NoProducerEpoch
 	if before != nil {
-		n.PrevProducerID, n.LastEpoch = before.ID, before.Epoch
+		n.PrevProducerID = before.ID
+		n.LastEpoch = before.Epoch
 	}
-	n.Partitions, n.StartMs = nil, noTime
+	n.Partitions = nil
+	n.StartMs = noTime
 	return n
 }
 
@@ -108,7 +113,8 @@ func (t *Transaction) added(partitions []kafka.TopicPartition, clientVersion int
 	n := t.next(Ongoing, nowMs)
 	n.Partitions = maps.Clone(t.Partitions)
 	if t.State != Ongoing {
-		n.StartMs, n.Partitions = nowMs, nil
+		n.StartMs = nowMs
+		n.Partitions = nil
 	}
 	if n.Partitions == nil {
 		n.Partitions = make(map[kafka.TopicPartition]struct{}, len(partitions))
@@ -137,10 +143,12 @@ func (t *Transaction) prepared(commit bool, version int16, nextProducerID int64,
 	if commit {
 		n.State = PrepareCommit
 	}
-	n.ClientVersion, n.NextProducerID = version, nextProducerID
+	n.ClientVersion = version
+	n.NextProducerID = nextProducerID
 	if t.State != Ongoing {
 		// Nothing was added, but a producer of version 2 cannot know that.
-		n.StartMs, n.Partitions = nowMs, nil
+		n.StartMs = nowMs
+		n.Partitions = nil
 	}
 	if version >= epochBumps {
 		n.LastEpoch = t.Epoch
@@ -156,7 +164,8 @@ func (t *Transaction) prepared(commit bool, version int16, nextProducerID int64,
 func (t *Transaction) fenced(version int16, nextProducerID int64, nowMs int64) *Transaction {
 	n := t.prepared(false, version, nextProducerID, nowMs)
 	if version < epochBumps {
-		n.ClientVersion, n.LastEpoch = 0, recordbatch.NoProducerEpoch
+		n.ClientVersion = 0
+		n.LastEpoch = recordbatch.NoProducerEpoch
 		if t.Epoch < math.MaxInt16 {
 			n.Epoch = t.Epoch + 1
 		}
@@ -171,9 +180,11 @@ func (t *Transaction) completed(nowMs int64) *Transaction {
 		n.State = CompleteCommit
 	}
 	if t.ClientVersion >= epochBumps && t.NextProducerID != recordbatch.NoProducerID {
-		n.ProducerID, n.Epoch = t.NextProducerID, 0
+		n.ProducerID = t.NextProducerID
+		n.Epoch = 0
 	}
-	n.NextProducerID, n.Partitions = recordbatch.NoProducerID, nil
+	n.NextProducerID = recordbatch.NoProducerID
+	n.Partitions = nil
 	return n
 }
 

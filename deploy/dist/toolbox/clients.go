@@ -19,7 +19,9 @@ func client(o options, args ...string) *exec.Cmd {
 		fmt.Fprintf(os.Stderr, "ignoring the arguments %q\n", o.operands)
 	}
 	cmd := exec.Command("chancery", slices.Concat(args, o.pass("bootstrap-server", "command-config"))...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	return cmd
 }
 

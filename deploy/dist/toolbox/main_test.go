@@ -65,7 +65,8 @@ func TestScripts(t *testing.T) {
 		{`launch down | grep RUNNING`, "", 1},
 	} {
 		cmd := exec.Command(dir+"/sh", "-c", c.script)
-		cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir, fmt.Sprint("PORT=", l.Addr().(*net.TCPAddr).Port)}
+		cmd.Dir = dir
+		cmd.Env = []string{"PATH=" + dir, fmt.Sprint("PORT=", l.Addr().(*net.TCPAddr).Port)}
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != c.status || !strings.Contains(string(out), c.want) || c.want == "" && len(out) > 0 {
 			t.Errorf("%s: got %q, %v; want %q and the status %d", c.script, out, err, c.want, c.status)

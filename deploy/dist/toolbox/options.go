@@ -14,7 +14,8 @@ type options struct {
 // parse reads -ab, -wVALUE, -w VALUE, --name VALUE and --name=VALUE. Known lists the names, each with "=" if it takes a value.
 // It returns false for another option, and for a missing value.
 func parse(args []string, known string) (options, bool) {
-	o, names := options{values: map[string][]string{}}, strings.Fields(known)
+	o := options{values: map[string][]string{}}
+	names := strings.Fields(known)
 	for len(args) > 0 {
 		arg := args[0]
 		args = args[1:]
@@ -22,7 +23,9 @@ func parse(args []string, known string) (options, bool) {
 			o.operands = append(o.operands, arg)
 			continue
 		}
-		name, rest, attached := arg[1:2], arg[2:], len(arg) > 2
+		name := arg[1:2]
+		rest := arg[2:]
+		attached := len(arg) > 2
 		long := name == "-"
 		if long {
 			name, rest, attached = strings.Cut(rest, "=")
@@ -32,7 +35,8 @@ func parse(args []string, known string) (options, bool) {
 		case takesValue && attached:
 			value = rest
 		case takesValue && len(args) > 0:
-			value, args = args[0], args[1:]
+			value = args[0]
+			args = args[1:]
 		case !slices.Contains(names, name), long && attached:
 			return o, false
 		case attached:

@@ -41,20 +41,26 @@ func shell(args []string) error {
 			}
 		}
 	}
-	name, source := "sh", io.Reader(os.Stdin)
+	name := "sh"
+	source := io.Reader(os.Stdin)
 	switch {
 	case len(args) == 0:
 	case inline && len(args) == 1:
-		source, args = strings.NewReader(args[0]), nil
+		source = strings.NewReader(args[0])
+		args = nil
 	case inline:
-		source, name, args = strings.NewReader(args[0]), args[1], args[2:]
+		source = strings.NewReader(args[0])
+		name = args[1]
+		args = args[2:]
 	default:
 		file, err := os.Open(args[0])
 		if err != nil {
 			return err
 		}
 		defer file.Close()
-		source, name, args = file, args[0], args[1:]
+		source = file
+		name = args[0]
+		args = args[1:]
 	}
 	runner, err := interp.New(interp.StdIO(os.Stdin, os.Stdout, os.Stderr), interp.Params(append(append(set, "--"), args...)...),
 		interp.OpenHandler(open),

@@ -27,7 +27,8 @@ func launch(args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	broker := exec.Command("chancery", append([]string{"all", "--container"}, args...)...)
-	broker.Stdin, broker.Stderr = os.Stdin, os.Stderr
+	broker.Stdin = os.Stdin
+	broker.Stderr = os.Stderr
 	// In this process's group, it would get Ctrl-C twice, and the second signal kills it.
 	broker.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, err := broker.StdoutPipe()

@@ -41,7 +41,8 @@ func (r *Receiver) forward(q *kmsg.PushTelemetryRequest, owner string, labels []
 	if err != nil {
 		return err
 	}
-	if payload, err = relabel(payload, labels); err == nil && len(payload) > 0 {
+	payload, err = relabel(payload, labels)
+	if err == nil && len(payload) > 0 {
 		r.config.Export(payload)
 	}
 	return err
@@ -76,7 +77,8 @@ func relabel(payload []byte, labels []string) ([]byte, error) {
 			own = slices.DeleteFunc(own, func(a *commonpb.KeyValue) bool { return a.GetKey() == label[0] })
 		}
 		m.Resource = &resourcepb.Resource{Attributes: append(own, otlp.Attributes(labels...)...)}
-		byResource[string(key)], out.ResourceMetrics = m, append(out.ResourceMetrics, m)
+		byResource[string(key)] = m
+		out.ResourceMetrics = append(out.ResourceMetrics, m)
 	}
 	return proto.Marshal(&out)
 }
@@ -99,7 +101,8 @@ func countMessages(b []byte, kind protoreflect.MessageDescriptor, depth int) (in
 			if err != nil {
 				return 0, err
 			}
-			if count += nested; count > maxMessages {
+			count += nested
+			if count > maxMessages {
 				return 0, fmt.Errorf("more than %d protobuf messages; subscribe to fewer metrics", maxMessages)
 			}
 		}

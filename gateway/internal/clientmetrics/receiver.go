@@ -89,7 +89,8 @@ func (c *Conn) instance(id uuid.UUID, subscriptionID int32) *instance {
 
 // Subscribe answers GetTelemetrySubscriptions.
 func (r *Receiver) Subscribe(now time.Time, img metadata.Reader, conn *Conn, c Client, q *kmsg.GetTelemetrySubscriptionsRequest) *kmsg.GetTelemetrySubscriptionsResponse {
-	id, resp := uuid.UUID(q.ClientInstanceID), kmsg.NewPtrGetTelemetrySubscriptionsResponse()
+	id := uuid.UUID(q.ClientInstanceID)
+	resp := kmsg.NewPtrGetTelemetrySubscriptionsResponse()
 	if id.IsZero() {
 		id = uuid.Random()
 	}
@@ -99,10 +100,16 @@ func (r *Receiver) Subscribe(now time.Time, img metadata.Reader, conn *Conn, c C
 		resp.ErrorCode = int16(errcode.ThrottlingQuotaExceeded)
 		return resp
 	}
-	in.lastMs, in.mayPush, in.maySubscribe = now.UnixMilli(), true, false
-	resp.ClientInstanceID, resp.SubscriptionID, resp.RequestedMetrics, resp.PushIntervalMillis = id, want.id, want.metrics, want.intervalMs
+	in.lastMs = now.UnixMilli()
+	in.mayPush = true
+	in.maySubscribe = false
+	resp.ClientInstanceID = id
+	resp.SubscriptionID = want.id
+	resp.RequestedMetrics = want.metrics
+	resp.PushIntervalMillis = want.intervalMs
 	resp.AcceptedCompressionTypes = []int8{int8(recordbatch.Zstd), int8(recordbatch.LZ4), int8(recordbatch.Gzip), int8(recordbatch.Snappy)}
-	resp.TelemetryMaxBytes, resp.DeltaTemporality = r.config.MaxBytes, true
+	resp.TelemetryMaxBytes = r.config.MaxBytes
+	resp.DeltaTemporality = true
 	return resp
 }
 
@@ -138,11 +145,13 @@ func (r *Receiver) admit(now time.Time, img metadata.Reader, conn *Conn, c Clien
 	if in.terminated {
 		return errcode.InvalidRequest
 	}
-	in.terminated, in.maySubscribe = q.Terminating, false
+	in.terminated = q.Terminating
+	in.maySubscribe = false
 	if !in.mayPush && !q.Terminating && now.UnixMilli()-in.lastMs < int64(want.intervalMs) {
 		return errcode.ThrottlingQuotaExceeded
 	}
-	in.lastMs, in.mayPush = now.UnixMilli(), false
+	in.lastMs = now.UnixMilli()
+	in.mayPush = false
 	switch {
 	case q.SubscriptionID != want.id:
 		in.maySubscribe = true

@@ -58,9 +58,12 @@ func TestMatching(t *testing.T) {
 
 func TestDialogue(t *testing.T) {
 	type push = kmsg.PushTelemetryRequest
-	r, conn := New(Config{MaxBytes: 4, Logger: slog.New(slog.DiscardHandler)}), new(Conn)
+	r := New(Config{MaxBytes: 4, Logger: slog.New(slog.DiscardHandler)})
+	conn := new(Conn)
 	img := image{configs: map[string]map[string]string{}}
-	now, id, subscriptionID := time.Now(), uuid.UUID{1}, int32(0)
+	now := time.Now()
+	id := uuid.UUID{1}
+	subscriptionID := int32(0)
 	for i, step := range []struct {
 		afterMs int
 		metrics string // changes the subscription
@@ -81,16 +84,20 @@ func TestDialogue(t *testing.T) {
 		{push: &push{Terminating: true}},
 		{afterMs: 100, push: &push{}, want: errcode.InvalidRequest},
 	} {
-		if now = now.Add(time.Duration(step.afterMs) * time.Millisecond); step.metrics != "" {
-			img.offset, img.configs["s"] = img.offset+1, map[string]string{"metrics": step.metrics, "interval.ms": "100"}
+		now = now.Add(time.Duration(step.afterMs) * time.Millisecond)
+		if step.metrics != "" {
+			img.offset = img.offset + 1
+			img.configs["s"] = map[string]string{"metrics": step.metrics, "interval.ms": "100"}
 		}
 		var got errcode.Code
 		if q := step.push; q != nil {
-			q.ClientInstanceID, q.SubscriptionID = id, subscriptionID
+			q.ClientInstanceID = id
+			q.SubscriptionID = subscriptionID
 			got = r.Push(now, img, conn, Client{}, q)
 		} else {
 			resp := r.Subscribe(now, img, conn, Client{}, &kmsg.GetTelemetrySubscriptionsRequest{ClientInstanceID: id})
-			if got = errcode.Code(resp.ErrorCode); got == errcode.None {
+			got = errcode.Code(resp.ErrorCode)
+			if got == errcode.None {
 				subscriptionID = resp.SubscriptionID
 			}
 		}
@@ -117,7 +124,8 @@ func TestClientsCannotChooseTheirLabels(t *testing.T) {
 	want := payload(100, "group_id", "g", "principal", "User:alice")
 	for codec := range recordbatch.Zstd + 1 {
 		var got []byte
-		r, q := New(Config{Export: func(b []byte) { got = b }}), &kmsg.PushTelemetryRequest{CompressionType: int8(codec), Metrics: sent}
+		r := New(Config{Export: func(b []byte) { got = b }})
+		q := &kmsg.PushTelemetryRequest{CompressionType: int8(codec), Metrics: sent}
 		if codec != recordbatch.None {
 			q.Metrics, _ = r.codecs.Compress(nil, codec, 1, sent)
 		}
@@ -158,7 +166,9 @@ func FuzzRelabel(f *testing.F) {
 func TestEachClientIsAServiceInstance(t *testing.T) {
 	var data metricspb.MetricsData
 	r := New(Config{MaxBytes: 1000, Export: func(b []byte) { proto.Unmarshal(b, &data) }})
-	img, conn, client := metadata.Empty("c"), &Conn{}, Client{ID: "checkout", TenantName: "acme"}
+	img := metadata.Empty("c")
+	conn := &Conn{}
+	client := Client{ID: "checkout", TenantName: "acme"}
 	s := r.Subscribe(time.Now(), img, conn, client, &kmsg.GetTelemetrySubscriptionsRequest{})
 	r.Push(time.Now(), img, conn, client, &kmsg.PushTelemetryRequest{
 		ClientInstanceID: s.ClientInstanceID, SubscriptionID: s.SubscriptionID, Metrics: payload(1, "service.name", "another"),

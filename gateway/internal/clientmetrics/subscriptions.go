@@ -94,13 +94,18 @@ func (s *subscriptions) visibleTo(img metadata.Reader, owner tenant.Prefix) []*s
 	defer s.mu.Unlock()
 	if s.byName == nil || img.Offset() > s.offset {
 		old := s.byName
-		s.offset, s.byName, s.byOwner = img.Offset(), map[string]*subscription{}, map[tenant.Prefix][]*subscription{}
+		s.offset = img.Offset()
+		s.byName = map[string]*subscription{}
+		s.byOwner = map[tenant.Prefix][]*subscription{}
 		for _, name := range img.ConfigResources(metadata.ResourceClientMetrics) {
-			sub, configs, prefix := old[name], img.Config(metadata.ResourceClientMetrics, name), tenant.PrefixOf(name)
+			sub := old[name]
+			configs := img.Config(metadata.ResourceClientMetrics, name)
+			prefix := tenant.PrefixOf(name)
 			if sub == nil || !maps.Equal(sub.configs, configs) {
 				sub = parseSubscription(configs)
 			}
-			s.byName[name], s.byOwner[prefix] = sub, append(s.byOwner[prefix], sub)
+			s.byName[name] = sub
+			s.byOwner[prefix] = append(s.byOwner[prefix], sub)
 		}
 	}
 	if owner == "" {
@@ -116,7 +121,9 @@ type wanted struct {
 }
 
 func (s *subscriptions) of(img metadata.Reader, c Client, instance uuid.UUID) wanted {
-	w, seen, selectors := wanted{intervalMs: longestIntervalMs}, map[string]bool{}, c.selectors(instance)
+	w := wanted{intervalMs: longestIntervalMs}
+	seen := map[string]bool{}
+	selectors := c.selectors(instance)
 	visible := s.visibleTo(img, c.Tenant)
 	ctx, cancel := context.WithTimeout(context.Background(), matchTimeout)
 	defer cancel()
@@ -127,7 +134,8 @@ func (s *subscriptions) of(img metadata.Reader, c Client, instance uuid.UUID) wa
 		w.intervalMs = min(w.intervalMs, sub.intervalMs)
 		for _, prefix := range sub.metrics {
 			if !seen[prefix] {
-				seen[prefix], w.metrics = true, append(w.metrics, prefix)
+				seen[prefix] = true
+				w.metrics = append(w.metrics, prefix)
 			}
 		}
 	}

@@ -111,7 +111,8 @@ func (c *Cluster) Image() metadata.Reader {
 func (c *Cluster) Await(ctx context.Context, offset int64) error {
 	for {
 		c.mu.Lock()
-		at, changed := c.image.Offset(), c.changed
+		at := c.image.Offset()
+		changed := c.changed
 		c.mu.Unlock()
 		if at >= offset {
 			return nil

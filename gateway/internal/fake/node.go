@@ -103,7 +103,8 @@ func (n *Node) appendOne(req *storage.AppendRequest, p *storage.PartitionAppend)
 	}
 	if n.Refuse != nil {
 		if r := n.Refuse(req, p); r.Error != errcode.None {
-			out.Error, out.OutcomeUnknown = r.Error, r.OutcomeUnknown
+			out.Error = r.Error
+			out.OutcomeUnknown = r.OutcomeUnknown
 			return out
 		}
 	}
@@ -118,8 +119,10 @@ func (n *Node) appendOne(req *storage.AppendRequest, p *storage.PartitionAppend)
 	}
 	l := n.log(p.TopicID, p.Partition)
 	batch.SetBaseOffset(l.next)
-	out.BaseOffset, out.LogStartOffset = l.next, 0
-	l.batches, l.next = append(l.batches, batch), batch.NextOffset()
+	out.BaseOffset = l.next
+	out.LogStartOffset = 0
+	l.batches = append(l.batches, batch)
+	l.next = batch.NextOffset()
 	return out
 }
 
@@ -185,14 +188,19 @@ func (n *Node) read(req *storage.FetchRequest) (res *storage.FetchResult, bytes 
 		case p.FetchOffset > l.next || p.FetchOffset < 0:
 			out.Error = errcode.OffsetOutOfRange
 		default:
-			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = l.next, l.next, 0
+			out.HighWatermark = l.next
+			out.LastStableOffset = l.next
+			out.LogStartOffset = 0
 			if req.RackID != "" && n.Preferred != 0 {
 				out.PreferredReadReplica = n.Preferred
 				failed = true
 				break
 			}
 			if p.FetchOffset < n.TieredBelow {
-				out.Tiered, out.TieredEpoch, out.LocalLogStart, out.AbortedTransactions = true, 0, n.TieredBelow, n.LocalAborted
+				out.Tiered = true
+				out.TieredEpoch = 0
+				out.LocalLogStart = n.TieredBelow
+				out.AbortedTransactions = n.LocalAborted
 				out.TieredLeaderEpoch = TieredLeaderEpoch
 				failed = true
 				break

@@ -14,7 +14,8 @@ type positions map[kafka.TopicIDPartition]storage.FetchPartition
 func (n *Node) ResetSessions(keep bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.sessions = nil; keep {
+	n.sessions = nil
+	if keep {
 		n.sessions = map[uint64]positions{}
 	}
 }

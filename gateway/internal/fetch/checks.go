@@ -26,14 +26,16 @@ func (f *fetching) failAll(code errcode.Code) *wire.Message {
 		f.reads = nil
 	}
 	for i := range f.results {
-		f.results[i], f.places[i].unknown = failedResult(code), true
+		f.results[i] = failedResult(code)
+		f.places[i].unknown = true
 	}
 	return f.response(answer)
 }
 
 // check returns the error for the i-th partition if the request may not read it.
 func (f *fetching) check(i int, p *metadata.Partition) errcode.Code {
-	replica, epoch := f.q.replicaID, f.reads[i].LeaderEpoch
+	replica := f.q.replicaID
+	epoch := f.reads[i].LeaderEpoch
 	switch {
 	case i == 0 && f.q.maxBytes < 0:
 		// The later partitions are read with a limit of zero.

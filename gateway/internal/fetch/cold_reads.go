@@ -138,7 +138,8 @@ func (c *coldReads) resume(partition kafka.TopicIDPartition, position coldPositi
 	if r == nil {
 		return nil
 	}
-	if c.removeLocked(r); r.position != position {
+	c.removeLocked(r)
+	if r.position != position {
 		r.drop()
 		return nil
 	}
@@ -169,7 +170,8 @@ func (c *coldReads) keep(reads []*coldRead, maxBytes int32, account *memory.Acco
 	defer c.mu.Unlock()
 	room := int64(maxBytes)
 	for _, other := range c.kept {
-		if room -= int64(other.maxBytes); room < 0 {
+		room -= int64(other.maxBytes)
+		if room < 0 {
 			c.removeLocked(other)
 			other.drop()
 		}
@@ -182,7 +184,8 @@ func (c *coldReads) keep(reads []*coldRead, maxBytes int32, account *memory.Acco
 			c.removeLocked(other)
 			other.drop()
 		}
-		r.keptBytes, r.memory = int64(r.maxBytes), account
+		r.keptBytes = int64(r.maxBytes)
+		r.memory = account
 		if r.finished.Load() && r.room == nil {
 			r.keptBytes = int64(r.bytes)
 		}
@@ -190,7 +193,8 @@ func (c *coldReads) keep(reads []*coldRead, maxBytes int32, account *memory.Acco
 			r.drop()
 			continue
 		}
-		c.kept[r.partition], r.expiry = r, time.AfterFunc(coldReadLifetime, r.drop)
+		c.kept[r.partition] = r
+		r.expiry = time.AfterFunc(coldReadLifetime, r.drop)
 	}
 }
 

@@ -28,7 +28,8 @@ func TestKeptColdReadsAreCharged(t *testing.T) {
 			t.Errorf("late reads of 80 MiB hold %d bytes, want some, within the tenant's 16 MiB", got)
 		}
 		disconnect()
-		if synctest.Wait(); pool.Stats().ResponseBytes != 0 {
+		synctest.Wait()
+		if pool.Stats().ResponseBytes != 0 {
 			t.Errorf("closed connections hold %d bytes, want none", pool.Stats().ResponseBytes)
 		}
 	})

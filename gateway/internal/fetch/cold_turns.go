@@ -34,11 +34,14 @@ func (f *fetching) planCold(cold []int, room int, quota int32) *coldPlan {
 	share := int32(max(room/len(cold), min(room, minColdBytes)))
 	// Reads that are late take no room, since they may be stuck. They count against what a connection may keep.
 	keepable := max(room, int(f.h.maxBytes))
-	parts, keys := make([]coldPart, len(cold)), make([]kafka.TopicIDPartition, len(cold))
+	parts := make([]coldPart, len(cold))
+	keys := make([]kafka.TopicIDPartition, len(cold))
 	for n, i := range cold {
 		p := &parts[n]
-		*p, keys[n] = coldPart{index: i, maxBytes: max(1, min(share, f.reads[i].MaxBytes))}, f.key(i)
-		if p.read = f.conn.coldReads.resume(f.coldPosition(i)); p.read == nil {
+		*p = coldPart{index: i, maxBytes: max(1, min(share, f.reads[i].MaxBytes))}
+		keys[n] = f.key(i)
+		p.read = f.conn.coldReads.resume(f.coldPosition(i))
+		if p.read == nil {
 			continue
 		}
 		p.resumed = true
@@ -65,8 +68,10 @@ func (c *coldPlan) next(leads bool) []*coldPart {
 			p.maxBytes = int32(max(1, c.room))
 		}
 		p.allowed = min(p.maxBytes, c.quota)
-		c.room, c.quota = c.room-int(p.maxBytes), c.quota-p.allowed
-		c.wave, c.started = append(c.wave, p), c.started+1
+		c.room = c.room - int(p.maxBytes)
+		c.quota = c.quota - p.allowed
+		c.wave = append(c.wave, p)
+		c.started = c.started + 1
 	}
 	// As for local reads, the first partition gives something even if it is more than was asked for.
 	first := slices.IndexFunc(c.parts, func(p coldPart) bool { return p.resumed || p.allowed > 0 })
@@ -105,9 +110,11 @@ func (t *coldTurns) order(partitions []kafka.TopicIDPartition) []int {
 	if keep := uint64(len(partitions) + maxAbsentTurns); uint64(len(t.served)) > 2*keep {
 		maps.DeleteFunc(t.served, func(_ kafka.TopicIDPartition, n uint64) bool { return t.last-n >= keep })
 	}
-	order, served := make([]int, len(partitions)), make([]uint64, len(partitions))
+	order := make([]int, len(partitions))
+	served := make([]uint64, len(partitions))
 	for i, p := range partitions {
-		order[i], served[i] = i, t.served[p]
+		order[i] = i
+		served[i] = t.served[p]
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(served[a], served[b]) })
 	return order

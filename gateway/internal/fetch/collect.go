@@ -113,7 +113,8 @@ func (f *fetching) takeTails(ctx context.Context, left int) {
 	var outside []int
 	first := true
 	for i := range f.places {
-		at, res := &f.places[i], &f.results[i]
+		at := &f.places[i]
+		res := &f.results[i]
 		if at.node != noNode && !at.read {
 			if !f.takeTail(i, min(left, int(f.reads[i].MaxBytes)), first) {
 				outside = append(outside, i)

@@ -40,7 +40,8 @@ func TestFiftyGroupsShareWhatLeavesTheNode(t *testing.T) {
 			groups.Wait()
 			_, bytes := w.count(0, 0)
 			ratio := float64(bytes) / float64(records*len(w.logs[0].batches[0]))
-			if t.Logf("%d isolation levels: %.2f bytes for each byte", levels, ratio); ratio > 2.5 {
+			t.Logf("%d isolation levels: %.2f bytes for each byte", levels, ratio)
+			if ratio > 2.5 {
 				t.Error("want at most 2.5")
 			}
 		})
@@ -73,7 +74,8 @@ func TestALoneRecordCostsFewMessages(t *testing.T) {
 			}
 			after, _ := w.count(0, 0)
 			each := float64(after-before) / records
-			if t.Logf("%+v: %.2f messages for each record", tt, each); each > tt.most {
+			t.Logf("%+v: %.2f messages for each record", tt, each)
+			if each > tt.most {
 				t.Error("that is too many")
 			}
 		})
@@ -104,7 +106,8 @@ func TestAFullPartitionMeetsTheMinimum(t *testing.T) {
 	for _, limit := range []int32{50_000, 1 << 20} {
 		inWorld(t, 1, func(t *testing.T, w *world) {
 			c := w.consumer(uncommitted, true)
-			c.req.MinBytes, c.at[0].PartitionMaxBytes = limit, limit
+			c.req.MinBytes = limit
+			c.at[0].PartitionMaxBytes = limit
 			c.fetch(usualWait)
 			time.AfterFunc(usualWait/5, func() {
 				w.change(func() {
@@ -155,7 +158,8 @@ func TestTheNodeCountsWhatEachReaderGets(t *testing.T) {
 
 // held returns a reader for which the gateway holds some records, because another has read them.
 func held(w *world, isolation int8, write func(*modelLog)) *consumer {
-	early, late := w.follower(isolation), w.follower(isolation)
+	early := w.follower(isolation)
+	late := w.follower(isolation)
 	w.change(func() { write(w.logs[0]) })
 	early.fetch(usualWait)
 	return late
@@ -171,7 +175,10 @@ func TestATailHasRecordsAndOffsetsTogether(t *testing.T) {
 	inWorld(t, 1, func(t *testing.T, w *world) {
 		w.produce(0, 100)
 		c := held(w, uncommitted, threeRecords)
-		w.change(func() { w.logs[0].start, w.logs[0].open = 1, 2 })
+		w.change(func() {
+			w.logs[0].start = 1
+			w.logs[0].open = 2
+		})
 		_, before := w.count(0, 0)
 		got := c.fetch(usualWait)
 		_, after := w.count(0, 0)
@@ -186,11 +193,17 @@ func TestATailHasRecordsAndOffsetsTogether(t *testing.T) {
 func TestCommittedReadersShareAborts(t *testing.T) {
 	inWorld(t, 1, func(t *testing.T, w *world) {
 		w.change(func() { w.logs[0].open = 0; threeRecords(w.logs[0]) })
-		early, late, middle := w.follower(committed), w.follower(committed), w.follower(committed)
+		early := w.follower(committed)
+		late := w.follower(committed)
+		middle := w.follower(committed)
 		if p := early.fetch(usualWait).partitions[0]; len(p.RecordBatches) > 0 || p.LastStableOffset != 0 || p.HighWatermark != 3 {
 			t.Fatalf("got %+v, want nothing of an open transaction", p)
 		}
-		w.change(func() { w.logs[0].open, w.logs[0].aborted[3] = -1, 0; threeRecords(w.logs[0]) })
+		w.change(func() {
+			w.logs[0].open = -1
+			w.logs[0].aborted[3] = 0
+			threeRecords(w.logs[0])
+		})
 		for _, c := range []*consumer{early, late} {
 			if got := c.fetch(usualWait); got.batches != 6 || len(got.partitions[0].AbortedTransactions) != 1 {
 				t.Errorf("got %d records and the aborts %v, want 6 and one", got.batches, got.partitions[0].AbortedTransactions)
@@ -216,9 +229,11 @@ func TestOnlyTheNodeAnswersTheUnusual(t *testing.T) {
 		if got := c.fetch(usualWait); got.batches > 0 || got.partitions[0].DivergingEpoch.EndOffset != 1 {
 			t.Errorf("got %+v, want a divergence at 1", got.partitions[0].DivergingEpoch)
 		}
-		c.at[0].LastFetchedEpoch, c.at[0].CurrentLeaderEpoch = -1, 1
+		c.at[0].LastFetchedEpoch = -1
+		c.at[0].CurrentLeaderEpoch = 1
 		wantError(t, c, errcode.FencedLeaderEpoch)
-		c.at[0].CurrentLeaderEpoch, c.at[0].FetchOffset = 2, 6
+		c.at[0].CurrentLeaderEpoch = 2
+		c.at[0].FetchOffset = 6
 		wantError(t, c, errcode.OffsetOutOfRange)
 	})
 }
@@ -294,7 +309,8 @@ func TestEachResponseHasItsOwnLimitsAndTenant(t *testing.T) {
 
 func TestTailsStayWithinTheTenantsShare(t *testing.T) {
 	inWorld(t, 3, func(t *testing.T, w *world) {
-		fast, absent := w.consumer(uncommitted, false), w.consumer(uncommitted, false)
+		fast := w.consumer(uncommitted, false)
+		absent := w.consumer(uncommitted, false)
 		for _, c := range []*consumer{absent, fast} {
 			c.info.Memory = w.pool.Open(memory.Owner{Tenant: "_t4k3x9q-"})
 			c.fetch(0)
@@ -365,7 +381,8 @@ func readRandomly(t *testing.T, c *consumer, random *rand.Rand, end time.Time) {
 		}
 		c.w.mu.Unlock()
 		wait := time.Duration(random.IntN(3)) * 20 * time.Millisecond
-		c.req.MinBytes, c.req.MaxBytes = []int32{1, 1, 5000}[random.IntN(3)], []int32{1 << 20, 1 << 20, 2000}[random.IntN(3)]
+		c.req.MinBytes = []int32{1, 1, 5000}[random.IntN(3)]
+		c.req.MaxBytes = []int32{1 << 20, 1 << 20, 2000}[random.IntN(3)]
 		got := c.fetch(wait)
 		failed := false
 		for n, p := range got.partitions {
@@ -373,7 +390,8 @@ func readRandomly(t *testing.T, c *consumer, random *rand.Rand, end time.Time) {
 			failed = failed || p.ErrorCode != 0
 		}
 		for n, was := range before {
-			p, from := got.partitions[int32(n)], c.told[n].FetchOffset
+			p := got.partitions[int32(n)]
+			from := c.told[n].FetchOffset
 			switch {
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
 				c.at[n].FetchOffset = was.end

@@ -104,15 +104,20 @@ func Independent(r *inbound.Request) bool {
 
 func decodeFetch(r *inbound.Request) (*fetchRequest, bool) {
 	v := r.Version
-	flexible, ids := v >= 12, v >= 13
+	flexible := v >= 12
+	ids := v >= 13
 	q := &fetchRequest{replicaID: storage.ConsumerReplicaID, sessionEpoch: fetchsession.FinalEpoch}
 	in := wire.NewReader(r.Body)
 	if v < 15 {
 		q.replicaID = in.Int32()
 	}
-	q.maxWaitMs, q.minBytes, q.maxBytes, q.isolation = in.Int32(), in.Int32(), in.Int32(), in.Int8()
+	q.maxWaitMs = in.Int32()
+	q.minBytes = in.Int32()
+	q.maxBytes = in.Int32()
+	q.isolation = in.Int8()
 	if v >= 7 {
-		q.sessionID, q.sessionEpoch = in.Int32(), in.Int32()
+		q.sessionID = in.Int32()
+		q.sessionEpoch = in.Int32()
 	}
 	for range in.Count(flexible, 2) {
 		key := decodeTopic(&in, r.Conn.Tenant, flexible, ids)
@@ -140,7 +145,8 @@ func decodeFetch(r *inbound.Request) (*fetchRequest, bool) {
 				return
 			}
 			state := wire.NewReader(value)
-			if q.replicaID = state.Int32(); state.Failed() || v < 15 {
+			q.replicaID = state.Int32()
+			if state.Failed() || v < 15 {
 				in.Fail()
 			}
 		})
@@ -205,7 +211,8 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 	}
 	if q.maxBytes > allowed {
 		// Whole batches never fill the bound exactly, so a min_bytes near it would always wait.
-		q.maxBytes, q.minBytes = allowed, min(q.minBytes, max(1, allowed/2))
+		q.maxBytes = allowed
+		q.minBytes = min(q.minBytes, max(1, allowed/2))
 	}
 	about, code := h.sessions.Begin(h.Now(), r.Conn.Principal, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {
@@ -316,15 +323,19 @@ func (f *fetching) run(ctx context.Context, wait time.Duration) {
 
 // route finds the node of each partition.
 func (f *fetching) route() {
-	f.image, f.view, f.failed = f.h.Image(), nil, false
+	f.image = f.h.Image()
+	f.view = nil
+	f.failed = false
 	img := f.r.Topics(f.image)
 	f.checkWatch(img)
 	f.noteParked()
 	ids := f.r.Version >= 13
 	for i := range f.reads {
-		read, at := &f.reads[i], &f.places[i]
+		read := &f.reads[i]
+		at := &f.places[i]
 		topic, partition := inbound.PartitionOf(img, read.TopicID, read.Topic, read.Partition)
-		at.node, at.unknown = noNode, false
+		at.node = noNode
+		at.unknown = false
 		switch {
 		case f.q.replicaID >= 0 && f.r.Access.DeniesReplication():
 			at.unknown = true
@@ -341,7 +352,8 @@ func (f *fetching) route() {
 			at.unknown = true
 			f.results[i] = failedResult(errcode.UnknownTopicOrPartition)
 		default:
-			at.topic, read.KnownAs = topic, topic.Name
+			at.topic = topic
+			read.KnownAs = topic.Name
 			f.h.NoteUse(f.r, topic.ID, topicusage.Read)
 			if code := f.check(i, partition); code != errcode.None {
 				f.refuse(i, code)
@@ -350,7 +362,8 @@ func (f *fetching) route() {
 			switch node, sendAway := f.chooseReplica(i, partition, noNode); {
 			case sendAway:
 				f.refuse(i, errcode.None)
-				f.results[i].PreferredReadReplica, at.sentAway = node, true
+				f.results[i].PreferredReadReplica = node
+				at.sentAway = true
 			case node == noNode:
 				f.refuse(i, errcode.NotLeaderOrFollower)
 			default:

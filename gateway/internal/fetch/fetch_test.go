@@ -15,7 +15,13 @@ import (
 func FuzzDecodeFetch(f *testing.F) {
 	for v := int16(4); v <= 18; v++ {
 		req := kmsg.NewPtrFetchRequest()
-		req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionID, req.SessionEpoch, req.Rack = v, 1, 2, 3, 4, 5, "r"
+		req.Version = v
+		req.MaxWaitMillis = 1
+		req.MinBytes = 2
+		req.MaxBytes = 3
+		req.SessionID = 4
+		req.SessionEpoch = 5
+		req.Rack = "r"
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: "a", Partitions: []kmsg.FetchRequestTopicPartition{
 			{Partition: 1, CurrentLeaderEpoch: 2, FetchOffset: 3, LastFetchedEpoch: 4, LogStartOffset: 5, PartitionMaxBytes: 6},
 		}}}

@@ -47,7 +47,8 @@ type largeBatches struct {
 func (l *largeBatches) join(key largeKey, findRoom func() *memory.Records) (b *largeBatch, first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if b = l.batches[key]; b != nil {
+	b = l.batches[key]
+	if b != nil {
 		b.readers++
 		return b, false
 	}

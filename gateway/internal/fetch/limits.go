@@ -37,7 +37,8 @@ func (f *fetching) enough(minBytes, tailBytes int) bool {
 
 // availableBytes is what a node's result counts towards the minimum of a fetch that has records.
 func (f *fetching) availableBytes(i int) int {
-	res, read := &f.results[i], &f.reads[i]
+	res := &f.results[i]
+	read := &f.reads[i]
 	if res.InOlderSegment {
 		return math.MaxInt32 // A read ends with its segment, so waiting would add nothing to it.
 	}

@@ -43,7 +43,9 @@ func (c *consumer) model() fetchmodel.Fetch {
 // the answer may come earlier.
 func differsFromKafka(f fetchmodel.Fetch, got fetchmodel.Answer) string {
 	want := f.Answer()
-	bytes, batches, limited := 0, 0, false
+	bytes := 0
+	batches := 0
+	limited := false
 	for i, p := range f.Partitions {
 		n := got.Batches[i]
 		if n > 1 && p.Bytes(n) > p.MaxBytes {
@@ -82,7 +84,8 @@ func TestLimitsAreKafkas(t *testing.T) {
 				}
 				for _, l := range w.logs {
 					write(l)
-					l.rolledAt, l.remote = l.end, random.IntN(3) == 0
+					l.rolledAt = l.end
+					l.remote = random.IntN(3) == 0
 					write(l)
 				}
 				c := w.consumer(uncommitted, false)
@@ -97,11 +100,13 @@ func TestLimitsAreKafkas(t *testing.T) {
 }
 
 func fetchRandomly(t *testing.T, c *consumer, random *rand.Rand) {
-	c.req.MinBytes, c.req.MaxBytes = int32(fetchmodel.Size(random, 16)), int32(fetchmodel.Size(random, 20))
+	c.req.MinBytes = int32(fetchmodel.Size(random, 16))
+	c.req.MaxBytes = int32(fetchmodel.Size(random, 20))
 	for i := range c.at {
 		c.at[i].PartitionMaxBytes = int32(fetchmodel.Size(random, 18))
 	}
-	f, began := c.model(), time.Now()
+	f := c.model()
+	began := time.Now()
 	response := c.fetch(usualWait)
 	got := fetchmodel.Answer{Batches: make([]int, len(c.at)), Waits: time.Since(began) >= usualWait}
 	for n, p := range response.partitions {
@@ -119,7 +124,8 @@ func TestDroppedRecordsAreCountedOnce(t *testing.T) {
 		inWorld(t, 3, func(t *testing.T, w *world) {
 			const rounds = 10
 			c := w.follower(uncommitted)
-			c.req.MinBytes, c.req.MaxBytes = limits.min, limits.max
+			c.req.MinBytes = limits.min
+			c.req.MaxBytes = limits.max
 			for range rounds {
 				for n := range 3 {
 					w.produce(n, 6000)

@@ -150,7 +150,8 @@ func (w *world) produce(partition, size int) { w.change(func() { w.logs[partitio
 func (w *world) count(messages, bytes int) (allMessages, allBytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.messages, w.bytes = w.messages+messages, w.bytes+bytes
+	w.messages = w.messages + messages
+	w.bytes = w.bytes + bytes
 	return w.messages, w.bytes
 }
 
@@ -174,12 +175,14 @@ func (w *world) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.
 		w.mu.Lock()
 		res, err := w.read(req, over)
 		if res != nil && w.release == "" {
-			res.Waited, res.Interrupted = time.Since(began), interrupted
+			res.Waited = time.Since(began)
+			res.Interrupted = interrupted
 		}
 		if req.Session != nil {
 			w.polling[req.Session.ID] = res == nil && err == nil && len(req.Partitions) == 0
 		}
-		changed, hung := w.changed, w.hung && req.Session != nil
+		changed := w.changed
+		hung := w.hung && req.Session != nil
 		w.mu.Unlock()
 		if hung {
 			<-w.ctx.Done()
@@ -192,7 +195,8 @@ func (w *world) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.
 		case <-timeout:
 			over = true
 		case <-cancelled:
-			over, interrupted = true, true
+			over = true
+			interrupted = true
 		}
 	}
 }
@@ -216,12 +220,14 @@ func (w *world) check(ids []uint64) *storage.FetchResult {
 // read returns nil if the fetch must go on waiting.
 func (w *world) read(req *storage.FetchRequest, enough bool) (*storage.FetchResult, error) {
 	res := &storage.FetchResult{InSession: req.Session != nil && w.release != "0.1"}
-	session, positions := map[int32]*watched{}, slices.Clone(req.Partitions)
+	session := map[int32]*watched{}
+	positions := slices.Clone(req.Partitions)
 	if res.InSession {
 		if req.Session.Epoch == 0 {
 			w.sessions[req.Session.ID] = session
 		}
-		if session = w.sessions[req.Session.ID]; session == nil {
+		session = w.sessions[req.Session.ID]
+		if session == nil {
 			return nil, errors.New("the stream is broken")
 		}
 		for _, key := range req.Session.Forgotten {
@@ -268,7 +274,8 @@ func (l *modelLog) read(p storage.FetchPartition, isolation int8, maxBytes int, 
 	epochEnd := int64(slices.IndexFunc(l.batches[:l.end], isLater))
 	switch {
 	case p.CurrentLeaderEpoch >= 0 && p.CurrentLeaderEpoch < l.epoch:
-		out.Error, out.Leader.Epoch = errcode.FencedLeaderEpoch, l.epoch
+		out.Error = errcode.FencedLeaderEpoch
+		out.Leader.Epoch = l.epoch
 		return out
 	case p.LastFetchedEpoch >= 0 && epochEnd >= 0 && epochEnd < p.FetchOffset:
 		out.Diverging = storage.EpochEndOffset{Epoch: p.LastFetchedEpoch, EndOffset: epochEnd}
@@ -277,7 +284,8 @@ func (l *modelLog) read(p storage.FetchPartition, isolation int8, maxBytes int, 
 		out.Error = errcode.OffsetOutOfRange
 		return out
 	case l.remote && p.FetchOffset < l.rolledAt:
-		out.Tiered, out.LocalLogStart = true, l.rolledAt
+		out.Tiered = true
+		out.LocalLogStart = l.rolledAt
 		return out
 	}
 	out.InOlderSegment = p.FetchOffset < l.rolledAt
@@ -324,13 +332,18 @@ type consumer struct {
 func (w *world) consumer(isolation int8, inSession bool) *consumer {
 	c := &consumer{w: w, req: kmsg.NewPtrFetchRequest()}
 	c.info = inbound.Conn{NodeID: inbound.UnknownNode, Memory: w.pool.Open(memory.Owner{})}
-	c.req.Version, c.req.MinBytes, c.req.MaxBytes, c.req.IsolationLevel, c.req.SessionEpoch = 12, 1, 50<<20, isolation, -1
+	c.req.Version = 12
+	c.req.MinBytes = 1
+	c.req.MaxBytes = 50 << 20
+	c.req.IsolationLevel = isolation
+	c.req.SessionEpoch = -1
 	if inSession {
 		c.req.SessionEpoch = 0
 	}
 	for n := range int32(len(w.logs)) {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.PartitionMaxBytes = n, 1<<20
+		p.Partition = n
+		p.PartitionMaxBytes = 1 << 20
 		c.at = append(c.at, p)
 	}
 	return c
@@ -352,13 +365,16 @@ type answer struct {
 
 // fetch sends a fetch, checks that its records follow the positions, and moves those on.
 func (c *consumer) fetch(wait time.Duration) answer {
-	t, topic := c.w.t, kmsg.FetchRequestTopic{Topic: "t"}
+	t := c.w.t
+	topic := kmsg.FetchRequestTopic{Topic: "t"}
 	for i, p := range c.at {
 		if c.req.SessionEpoch <= 0 || p.FetchOffset != c.told[i].FetchOffset {
 			topic.Partitions = append(topic.Partitions, p)
 		}
 	}
-	c.req.MaxWaitMillis, c.req.Topics, c.told = int32(wait.Milliseconds()), []kmsg.FetchRequestTopic{topic}, slices.Clone(c.at)
+	c.req.MaxWaitMillis = int32(wait.Milliseconds())
+	c.req.Topics = []kmsg.FetchRequestTopic{topic}
+	c.told = slices.Clone(c.at)
 	r := &inbound.Request{Key: 1, Version: 12, Conn: &c.info, Body: c.req.AppendTo(nil), Records: &memory.Records{Account: c.info.Memory}}
 	m, err := c.w.handler.Serve(c.w.ctx, &c.conn, r)
 	if err != nil {

@@ -71,7 +71,8 @@ func (f *fetching) readNodes(ctx context.Context, partitions []int, wait time.Du
 		from := f.source(i)
 		k := slices.IndexFunc(calls, func(c nodeCall) bool { return c.from == from })
 		if k < 0 {
-			k, calls = len(calls), append(calls, nodeCall{from: from})
+			k = len(calls)
+			calls = append(calls, nodeCall{from: from})
 		}
 		p := f.position(i)
 		p.CountedBytes = f.watch.TakeUnsent(&p)
@@ -138,7 +139,8 @@ func (f *fetching) take(c nodeCall) {
 		at := &f.places[i]
 		at.progress = progress{read: true}
 		if c.err != nil || k >= len(c.res.Partitions) {
-			f.results[i], f.failed = failedResult(errcode.NotLeaderOrFollower), true
+			f.results[i] = failedResult(errcode.NotLeaderOrFollower)
+			f.failed = true
 			continue
 		}
 		f.takeResult(i, &c.res.Partitions[k])

@@ -61,7 +61,8 @@ func (f *fetching) redirect() (redirected bool) {
 		return false
 	}
 	for i := range f.results {
-		at, res := &f.places[i], &f.results[i]
+		at := &f.places[i]
+		res := &f.results[i]
 		if res.PreferredReadReplica >= 0 && res.Error == errcode.None {
 			at.node, _ = f.chooseReplica(i, at.topic.Partitions[f.reads[i].Partition], res.PreferredReadReplica)
 			redirected = true
@@ -96,14 +97,16 @@ func (f *fetching) turnToLeaders() (turned bool) {
 	}
 	for i := range f.results {
 		if at := &f.places[i]; at.node != noNode && !at.leaderOnly && f.needsLeader(i) {
-			at.leaderOnly, turned = true, true
+			at.leaderOnly = true
+			turned = true
 		}
 	}
 	return turned
 }
 
 func (f *fetching) needsLeader(i int) bool {
-	at, res := &f.places[i], &f.results[i]
+	at := &f.places[i]
+	res := &f.results[i]
 	switch {
 	case res.Error == errcode.OffsetOutOfRange, res.Diverging != storage.NoDivergence, res.PreferredReadReplica >= 0:
 		// These move the client's position. Even the leader of the image may be a follower by now.
@@ -179,7 +182,8 @@ func (s *recent) first(now time.Time, key kafka.TopicIDPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.partitions == nil || now.Sub(s.since) >= recentInterval {
-		s.since, s.partitions = now, map[kafka.TopicIDPartition]bool{}
+		s.since = now
+		s.partitions = map[kafka.TopicIDPartition]bool{}
 	}
 	known := s.partitions[key]
 	s.partitions[key] = true

@@ -21,7 +21,9 @@ func (f *fetching) awaitRoom(ctx context.Context) bool {
 	ok := f.r.Records.AwaitRoom(ctx)
 	f.r.Waited += f.h.Now().Sub(began)
 	if reserved := f.r.Records.ReservedBytes(); reserved > 0 {
-		f.q.maxWaitMs, f.q.maxBytes, f.owed = 0, min(f.q.maxBytes, reserved), f.conn.lacking.Load()
+		f.q.maxWaitMs = 0
+		f.q.maxBytes = min(f.q.maxBytes, reserved)
+		f.owed = f.conn.lacking.Load()
 	}
 	return ok
 }

@@ -31,7 +31,8 @@ const maxWaitWithRecords = 50 * time.Millisecond
 // readTier reads the partitions that the nodes have marked.
 func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	var cold []int
-	left, leads := int(maxBytes), false
+	left := int(maxBytes)
+	leads := false
 	for i := range f.results {
 		res := &f.results[i]
 		if res.Tiered && res.Error == errcode.None {
@@ -82,7 +83,8 @@ type coldPart struct {
 }
 
 func (f *fetching) coldPosition(i int) (kafka.TopicIDPartition, coldPosition) {
-	res, read := &f.results[i], &f.reads[i]
+	res := &f.results[i]
+	read := &f.reads[i]
 	return f.key(i), coldPosition{read.FetchOffset, res.TieredEpoch, res.TieredLeaderEpoch, f.q.isolation == storage.ReadCommitted}
 }
 
@@ -90,7 +92,10 @@ func (f *fetching) coldPosition(i int) (kafka.TopicIDPartition, coldPosition) {
 func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duration) {
 	partition, at := f.coldPosition(p.index)
 	allowed := p.allowed
-	h, reads, account, local := f.h, &f.conn.coldReads, f.r.Conn.Memory, f.results[p.index]
+	h := f.h
+	reads := &f.conn.coldReads
+	account := f.r.Conn.Memory
+	local := f.results[p.index]
 	req := &tieringv1.ReadRequest{
 		TopicId: partition.TopicID[:], Partition: partition.Partition, FetchOffset: at.offset, Epoch: at.epoch, LeaderEpoch: at.leaderEpoch,
 		MaxBytes: p.maxBytes, MinOne: p.minOne, LimitOffset: local.LocalLogStart, ReadCommitted: at.readCommitted, Timed: f.r.Trace != nil,
@@ -127,7 +132,8 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 			h.Load.ReadFromTier(call)
 		}
 		if err == nil && got.WithheldBytes > 0 {
-			if read.room = account.ReserveAhead(ctx, got.WithheldBytes); read.room != nil {
+			read.room = account.ReserveAhead(ctx, got.WithheldBytes)
+			if read.room != nil {
 				req.MaxFirstBatchBytes = got.WithheldBytes
 				got, err = reads.limiter.Read(ctx, h.tiering, req)
 			}
@@ -152,7 +158,8 @@ func (f *fetching) awaitCold(ctx context.Context, parts []coldPart, hasRecords b
 			switch p := &parts[i]; {
 			case p.read == nil, p.arrived:
 			case p.read.finished.Load():
-				p.arrived, hasRecords = true, hasRecords || p.read.bytes > 0
+				p.arrived = true
+				hasRecords = hasRecords || p.read.bytes > 0
 				if got := p.read.result.Load(); got != nil || p.read.err != nil {
 					f.traceColdRead(called, p.index, got, p.read.err)
 				}
@@ -190,15 +197,18 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 			continue
 		}
 		size := p.read.bytes
-		room, leads = room-size, leads && size == 0
-		res, got := &f.results[p.index], p.read.result.Swap(nil)
+		room = room - size
+		leads = leads && size == 0
+		res := &f.results[p.index]
+		got := p.read.result.Swap(nil)
 		if got != nil || p.read.err != nil { // Otherwise the pacer has refused it, and it is still its turn.
 			f.conn.coldReads.served(p.read.partition)
 		}
 		if p.read.room != nil {
 			f.r.Records.TakeOver(p.read.room)
 		}
-		switch p.read.drop(); {
+		p.read.drop()
+		switch {
 		case p.read.fault != "":
 			panic(p.read.fault) //nolint:forbidigo // the read has panicked, and here that costs one connection
 		case p.read.err != nil:
@@ -223,7 +233,8 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 // to the local log. kafka-go does not advance past a response without a record.
 func (f *fetching) readAfterGap(ctx context.Context, i int, maxBytes int32, minOne bool) bool {
 	p := f.position(i)
-	p.FetchOffset, p.LastFetchedEpoch = f.results[i].LocalLogStart, -1
+	p.FetchOffset = f.results[i].LocalLogStart
+	p.LastFetchedEpoch = -1
 	if !f.readsInZone() {
 		p.Rack = "" // the replica has been chosen
 	}

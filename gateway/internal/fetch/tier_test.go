@@ -71,12 +71,16 @@ func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...in
 		read.Partition = int32(i)
 		res := storage.FetchPartitionResult{HighWatermark: 1000, LastStableOffset: 1000, LocalLogStart: 500}
 		if n < 0 {
-			res.Tiered, res.TieredEpoch, res.TieredLeaderEpoch = true, 3, 5
+			res.Tiered = true
+			res.TieredEpoch = 3
+			res.TieredLeaderEpoch = 5
 			res.AbortedTransactions = []storage.AbortedTransaction{{ProducerID: 1, FirstOffset: 5}, {ProducerID: 2, FirstOffset: 150}}
 		} else {
 			res.Records = records(n, &freed{})
 		}
-		f.reads, f.places, f.results = append(f.reads, read), append(f.places, place{topic: &metadata.Topic{ID: uuid.UUID{7}}}), append(f.results, res)
+		f.reads = append(f.reads, read)
+		f.places = append(f.places, place{topic: &metadata.Topic{ID: uuid.UUID{7}}})
+		f.results = append(f.results, res)
 	}
 	return f
 }
@@ -151,7 +155,8 @@ func TestShortColdPartitionsLeaveTheirRoomToOthers(t *testing.T) {
 		return &storagerpc.TierRead{Records: records(100, &freed{}), EndOffset: q.GetLimitOffset()}, nil
 	}}
 	f := tierFetch(tier, storage.ReadUncommitted, 1<<20, slices.Repeat([]int{-1}, 10)...)
-	if f.readTier(t.Context(), 3<<20); f.recordBytes() != 1000 {
+	f.readTier(t.Context(), 3<<20)
+	if f.recordBytes() != 1000 {
 		t.Errorf("got %d bytes, want the 1000 of all partitions", f.recordBytes())
 	}
 }
@@ -167,7 +172,8 @@ func TestAStuckColdReadTakesNoRoom(t *testing.T) {
 		f := tierFetch(tier, storage.ReadUncommitted, 1000, -1, -1)
 		f.h.maxBytes = 1 << 20
 		f.readTier(t.Context(), 1000)
-		if f.readTier(t.Context(), 1000); f.results[1].Records.Len() != 1000 {
+		f.readTier(t.Context(), 1000)
+		if f.results[1].Records.Len() != 1000 {
 			t.Errorf("the other partition got %d bytes, want 1000", f.results[1].Records.Len())
 		}
 	})
@@ -215,7 +221,8 @@ func TestColdAnswers(t *testing.T) {
 				f := tierFetch(tier, storage.ReadUncommitted, 5000, 100, -1)
 				began := time.Now()
 				f.readTier(t.Context(), 1000)
-				res, took := &f.results[1], time.Since(began)
+				res := &f.results[1]
+				took := time.Since(began)
 				time.Sleep(time.Minute)
 				synctest.Wait()
 				if res.Error != tt.code || res.Records.Len() != tt.bytes || pool.n != tt.freed || took != tt.took {
@@ -310,7 +317,8 @@ func TestFailedColdReadsAreHeld(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tier := &fakeTier{answer: func(context.Context, *tieringv1.ReadRequest) (*storagerpc.TierRead, error) { return nil, tt.code.Err() }}
-			f, began := tierFetch(tier, storage.ReadUncommitted, 5000, tt.local...), time.Now()
+			f := tierFetch(tier, storage.ReadUncommitted, 5000, tt.local...)
+			began := time.Now()
 			f.readTier(t.Context(), 1000)
 			f.holdFailedColdReads(t.Context(), began.Add(5*time.Second))
 			if got := time.Since(began); got != tt.want {
@@ -367,7 +375,8 @@ func TestColdReadsUseASlowLink(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			link := &sharedLink{bytesPerSecond: tt.bytesPerSecond, turn: make(chan struct{}, 1)}
 			delivered := float64(consume(t.Context(), &fakeTier{answer: link.read}, tt.partitions, tt.duration))
-			share, overhead := delivered/tt.duration.Seconds()/float64(tt.bytesPerSecond), float64(link.carried.Load())/delivered
+			share := delivered / tt.duration.Seconds() / float64(tt.bytesPerSecond)
+			overhead := float64(link.carried.Load()) / delivered
 			if share < 0.7 || overhead > 1.1 {
 				t.Errorf("%+v: got %.2f of the link's rate and %.2f bytes sent for each delivered, want at least 0.7 and at most 1.1", tt, share, overhead)
 			}
@@ -401,7 +410,8 @@ func TestLateColdReadIsNotDeliveredAfterASeek(t *testing.T) {
 		f := tierFetch(tier, storage.ReadUncommitted, 5000, -1)
 		f.readTier(t.Context(), 1000)
 		f.reads[0].FetchOffset = 7
-		if f.readTier(t.Context(), 1000); f.results[0].Records.Len() != 7 {
+		f.readTier(t.Context(), 1000)
+		if f.results[0].Records.Len() != 7 {
 			t.Errorf("got the records of offset %d, want 7", f.results[0].Records.Len())
 		}
 	})

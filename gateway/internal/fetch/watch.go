@@ -47,7 +47,8 @@ func (f *fetching) parks() bool {
 
 // takeWatch takes over the watch of the connection's previous fetch, or starts one.
 func (f *fetching) takeWatch(ctx context.Context) {
-	if f.watch = f.conn.watch.Swap(nil); f.watch == nil || !f.watch.Begin() {
+	f.watch = f.conn.watch.Swap(nil)
+	if f.watch == nil || !f.watch.Begin() {
 		f.watch = &watch{Reader: f.h.tails.NewReader(ctx, f.r.Conn.Memory), topics: map[uuid.UUID]*metadata.Topic{}}
 	}
 	if !f.parks() || f.session.Watch != any(f.watch.turn) {
@@ -81,7 +82,10 @@ func (f *fetching) checkWatch(img metadata.Reader) {
 			stale = stale || img.Topic(id) != topic || f.r.Access.DeniesTopic(topic, "")
 		}
 	}
-	if w.terms, w.imageOffset, w.aclOffset = terms, img.Offset(), f.r.Access.MetadataOffset(); stale {
+	w.terms = terms
+	w.imageOffset = img.Offset()
+	w.aclOffset = f.r.Access.MetadataOffset()
+	if stale {
 		f.wakeAll()
 	}
 }
@@ -108,13 +112,15 @@ func (f *fetching) wakeAll() {
 
 // wake adds a parked partition to the fetch.
 func (f *fetching) wake(p kafka.TopicIDPartition, node int32) {
-	topic, key := f.watch.topics[p.TopicID], fetchsession.Key{TopicID: p.TopicID, Partition: p.Partition}
+	topic := f.watch.topics[p.TopicID]
+	key := fetchsession.Key{TopicID: p.TopicID, Partition: p.Partition}
 	if f.r.Version < 13 {
 		key = fetchsession.Key{Topic: topic.Name, Partition: p.Partition}
 	}
 	if f.session.Wake(key) {
 		f.grow()
 		i := len(f.reads) - 1
-		f.places[i], f.results[i] = place{topic: topic, node: node}, failedResult(errcode.None)
+		f.places[i] = place{topic: topic, node: node}
+		f.results[i] = failedResult(errcode.None)
 	}
 }

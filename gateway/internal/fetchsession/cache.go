@@ -121,7 +121,8 @@ func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Ke
 func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	prefix, longest := tenant.PrefixOfPrincipal(owner), longestName(reads)
+	prefix := tenant.PrefixOfPrincipal(owner)
+	longest := longestName(reads)
 	if weight(len(reads), longest) > maxWeight || c.Usage.Of(prefix).Check(tenant.FetchSessions, 1) != nil {
 		return NoSession
 	}
@@ -136,7 +137,9 @@ func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, ou
 	c.slots.Add(prefix, 1)
 	c.Usage.Of(prefix).Add(tenant.FetchSessions, 1)
 	s := newSession(c.newID(), usesIDs, now, len(reads))
-	s.owner, s.tenant, s.longestName = owner, prefix, longest
+	s.owner = owner
+	s.tenant = prefix
+	s.longestName = longest
 	for i, r := range reads {
 		s.add(&entry{read: r, highWatermark: outcomes[i].HighWatermark, logStartOffset: outcomes[i].LogStartOffset})
 	}
@@ -219,13 +222,15 @@ func (c *Cache) touch(s *session, now time.Time, size int) {
 	if s.older != nil {
 		s.older.newer, s.newer.older = s.newer, s.older
 	}
-	s.older, s.newer = c.order.older, &c.order
+	s.older = c.order.older
+	s.newer = &c.order
 	s.older.newer, c.order.older = s, s
 	s.lastUsed = now
 	c.partitions += size - s.size
 	w := weight(size, s.longestName)
 	c.weights.Add(s.tenant, w-s.weight)
-	s.size, s.weight = size, w
+	s.size = size
+	s.weight = w
 }
 
 // weight counts a partition several times if names take more memory than the rest of it.

@@ -109,7 +109,8 @@ func (s *session) pushBack(e *entry) {
 		ring = &s.ring
 		s.awake++
 	}
-	e.previous, e.next = ring.previous, ring
+	e.previous = ring.previous
+	e.next = ring
 	e.previous.next, ring.previous = e, e
 }
 
@@ -125,7 +126,8 @@ func (s *session) unlink(e *entry) {
 		s.awake--
 	}
 	e.previous.next, e.next.previous = e.next, e.previous
-	e.previous, e.next = nil, nil
+	e.previous = nil
+	e.next = nil
 }
 
 // update takes over what a request says about the session's partitions.
@@ -153,7 +155,8 @@ func (s *session) update(wanted []Read, forgotten []Key) {
 func (e *entry) mustInclude(o Outcome) bool {
 	include := o.Bytes > 0 || o.Failed || o.Preferred || o.Diverging ||
 		e.highWatermark != o.HighWatermark || e.logStartOffset != o.LogStartOffset
-	e.highWatermark, e.logStartOffset = o.HighWatermark, o.LogStartOffset
+	e.highWatermark = o.HighWatermark
+	e.logStartOffset = o.LogStartOffset
 	if o.Failed {
 		// Forces the partition into the response once the error clears.
 		e.highWatermark = -1

@@ -83,7 +83,8 @@ func TestErrorsAreToldAgain(t *testing.T) {
 
 func TestEviction(t *testing.T) {
 	c := NewCache(2, time.Minute)
-	a, b := open(t, c, start, 5), open(t, c, start.Add(time.Second), 2)
+	a := open(t, c, start, 5)
+	b := open(t, c, start.Add(time.Second), 2)
 	if id := open(t, c, start.Add(2*time.Second), 9); id != NoSession {
 		t.Error("a session in use had to go")
 	}
@@ -153,14 +154,18 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				var reads []Read
 				var forget []Key
 				for range rapid.IntRange(0, 4).Draw(t, "reads") {
-					p, o := rapid.Int32Range(0, 5).Draw(t, "partition"), rapid.Int64Range(0, 9).Draw(t, "offset")
+					p := rapid.Int32Range(0, 5).Draw(t, "partition")
+					o := rapid.Int64Range(0, 9).Draw(t, "offset")
 					reads = append(reads, read(p, o))
 				}
 				if id != NoSession && rapid.Bool().Draw(t, "forget") {
 					forget = append(forget, Key{Topic: "a", Partition: rapid.Int32Range(0, 5).Draw(t, "forgotten")})
 				}
 				if id == NoSession || rapid.IntRange(0, 9).Draw(t, "full") == 0 {
-					epoch, wants, known, forget = InitialEpoch, map[int32]int64{}, map[int32]int64{}, nil
+					epoch = InitialEpoch
+					wants = map[int32]int64{}
+					known = map[int32]int64{}
+					forget = nil
 				}
 				f, code := c.Begin(now, "", id, epoch, false, append([]Read{}, reads...), forget)
 				if code != errcode.None {

@@ -60,7 +60,8 @@ func (a *altered) set(key, value string) {
 
 // checkAltered returns an error for each invalid resource, by index.
 func (h *Handlers) checkAltered(ctx context.Context, r *Request, resources []altered, loggers bool) map[int]outcome {
-	out, times := map[int]outcome{}, map[configResource]int{}
+	out := map[int]outcome{}
+	times := map[configResource]int{}
 	for _, x := range resources {
 		times[x.configResource]++
 	}
@@ -245,13 +246,15 @@ func alterResults[R kmsg.AlterConfigsResponseResource | kmsg.IncrementalAlterCon
 	for i, x := range resources {
 		o, known := outcomes[i]
 		if !known {
-			if o, known = answered[x.configResource]; !known {
+			o, known = answered[x.configResource]
+			if !known {
 				o = missing
 			}
 		}
 		out := kmsg.AlterConfigsResponseResource{ResourceType: kmsg.ConfigResourceType(x.kind), ResourceName: x.name}
 		if o.code != errcode.None {
-			out.ErrorCode, out.ErrorMessage = int16(o.code), &o.text
+			out.ErrorCode = int16(o.code)
+			out.ErrorMessage = &o.text
 		}
 		results = append(results, R(out))
 	}

@@ -31,7 +31,8 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 		}
 	}
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-	index, answered := map[string]int{}, map[kafka.TopicPartition]bool{}
+	index := map[string]int{}
+	answered := map[kafka.TopicPartition]bool{}
 	for _, d := range q.Dirs {
 		for _, t := range d.Topics {
 			i, ok := index[t.Topic]

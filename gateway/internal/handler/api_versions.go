@@ -42,13 +42,15 @@ func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVe
 	if req.Version >= 5 && req.ClusterID != nil {
 		if !inCluster(r.Conn, img, *req.ClusterID) || img.Broker(req.NodeID) == nil {
 			// Java's client does not close the connection to its group's coordinator after this answer, and never uses it again.
-			resp.ErrorCode, r.CloseReason = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
+			resp.ErrorCode = int16(errcode.RebootstrapRequired)
+			r.CloseReason = errcode.RebootstrapRequired.Err()
 			return resp, nil
 		}
 		r.Conn.NodeID = req.NodeID
 	}
 	if req.Version >= 3 {
-		r.Conn.SoftwareName, r.Conn.SoftwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
+		r.Conn.SoftwareName = req.ClientSoftwareName
+		r.Conn.SoftwareVersion = req.ClientSoftwareVersion
 		r.Conn.Workarounds.Introduce(req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 	for i := range h.apis {

@@ -61,7 +61,8 @@ func (c *topicCreation) end(names []string) {
 		close(c.inFlight[n])
 		delete(c.inFlight, n)
 		owner := tenant.PrefixOf(n)
-		if c.counts[owner]--; c.counts[owner] == 0 {
+		c.counts[owner]--
+		if c.counts[owner] == 0 {
 			delete(c.counts, owner)
 		}
 	}
@@ -138,10 +139,13 @@ func (h *Handlers) createFor(ctx context.Context, cause *Request, q *kmsg.Create
 // this gateway's where the controllers' files have none.
 func (h *Handlers) autoTopic(name string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
+	t.Topic = name
+	t.NumPartitions = -1
+	t.ReplicationFactor = -1
 	node := h.Configs()
 	if spec, ok := internaltopic.For(name, node); ok {
-		t.NumPartitions, t.ReplicationFactor = spec.Partitions, spec.ReplicationFactor
+		t.NumPartitions = spec.Partitions
+		t.ReplicationFactor = spec.ReplicationFactor
 		for _, key := range slices.Sorted(maps.Keys(spec.Configs)) {
 			value := spec.Configs[key]
 			t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})

@@ -77,7 +77,8 @@ func callService(
 func callServices(
 	ctx context.Context, r *Request, e *commonv1.Envelope, send func() ([]*commonv1.EnvelopeReply, error),
 ) ([]*commonv1.EnvelopeReply, error) {
-	spec, room := api.Lookup(e.GetApiKey()), int64(smallReplyBytes+replyFactor*len(e.GetBody()))
+	spec := api.Lookup(e.GetApiKey())
+	room := int64(smallReplyBytes + replyFactor*len(e.GetBody()))
 	for {
 		if err := r.Memory.Err(); err != nil {
 			return nil, err
@@ -125,7 +126,8 @@ func scanning(handle handleFunc) handleFunc {
 
 // refuse answers a request for which there is no memory. It closes the connection if the response could not say so.
 func (h *Handlers) refuse(r *Request, reason error) (*wire.Message, error) {
-	a, limit := h.byKey[r.Key], r.Memory.LimitBytes()
+	a := h.byKey[r.Key]
+	limit := r.Memory.LimitBytes()
 	h.refusals.Add(1)
 	if suppressed, ok := h.refusalLog.Allow(h.Now(), time.Second, refusalLogBurst); ok {
 		h.Logger.Warn("refusing a request for lack of memory; see queued.max.request.bytes", "reason", reason, "limit_bytes", limit, "api", a.Name,

@@ -29,14 +29,16 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		if err == nil && c.Action == mirror.Promote && h.CheckPromotion != nil {
 			err = h.CheckPromotion(ctx, c.Topic)
 		}
-		if errs[i] = err; err != nil {
+		errs[i] = err
+		if err != nil {
 			continue
 		}
 		resource := q.Resources[i]
 		if c.Action == mirror.RestoreTopic {
 			resource = mirror.Request(false, c).Resources[0]
 		}
-		allowed.Resources, places = append(allowed.Resources, resource), append(places, i)
+		allowed.Resources = append(allowed.Resources, resource)
+		places = append(places, i)
 	}
 	for i, err := range h.forwardMirrorChanges(ctx, allowed) {
 		errs[places[i]] = err
@@ -45,7 +47,8 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 	for i, x := range q.Resources {
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: x.ResourceType, ResourceName: x.ResourceName}
 		if errs[i] != nil {
-			out.ErrorCode, out.ErrorMessage = int16(errcode.Of(errs[i])), new(errcode.Text(errs[i]))
+			out.ErrorCode = int16(errcode.Of(errs[i]))
+			out.ErrorMessage = new(errcode.Text(errs[i]))
 		}
 		resp.Resources = append(resp.Resources, out)
 	}

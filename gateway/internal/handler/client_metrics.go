@@ -21,7 +21,8 @@ func (h *Handlers) getTelemetrySubscriptions(_ context.Context, r *Request, q *k
 }
 
 func (h *Handlers) pushTelemetry(_ context.Context, r *Request, q *kmsg.PushTelemetryRequest) (kmsg.Response, error) {
-	img, resp := h.Image(), kmsg.NewPtrPushTelemetryResponse()
+	img := h.Image()
+	resp := kmsg.NewPtrPushTelemetryResponse()
 	resp.ErrorCode = int16(h.ClientMetrics.Push(r.Arrived, img, &r.Conn.Telemetry, metricsClient(r, img), q))
 	return resp, nil
 }

@@ -42,7 +42,8 @@ func (h *Handlers) passOn(r *Request, body []byte) *wire.Message {
 // encode builds the response frame, which stays without a body if there is no memory for it.
 func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 	resp.SetVersion(r.Version)
-	m, size := h.NewMessage(r), api.SizeOf(resp, r.Memory.LimitBytes()).EncodedBytes
+	m := h.NewMessage(r)
+	size := api.SizeOf(resp, r.Memory.LimitBytes()).EncodedBytes
 	if r.Memory.Reach(r.Ctx, r.BuiltBytes+size) == nil {
 		m.B = api.AppendResponse(slices.Grow(m.B, int(size)), resp)
 	}

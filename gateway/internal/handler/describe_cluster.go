@@ -36,7 +36,8 @@ func (h *Handlers) describeCluster(ctx context.Context, r *Request, req *kmsg.De
 	default:
 		return api.ErrorResponse(req, errcode.UnsupportedEndpointType.Errorf("Unsupported endpoint type %d", req.EndpointType)), nil
 	}
-	img, resp := h.Image(), kmsg.NewPtrDescribeClusterResponse()
+	img := h.Image()
+	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.ClusterID = img.ClusterID()
 	nodes := h.Addresses.Nodes(img, r.Conn.Listener, h.Client(r), req.Version >= 2 && req.IncludeFencedBrokers)
 	for _, n := range nodes {

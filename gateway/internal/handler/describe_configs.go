@@ -56,10 +56,12 @@ func (h *Handlers) describeConfigs(ctx context.Context, r *Request, q *kmsg.Desc
 
 func (h *Handlers) describeResource(ctx context.Context, r *Request, img metadata.Reader, q *kmsg.DescribeConfigsRequest, x *kmsg.DescribeConfigsRequestResource) kmsg.DescribeConfigsResponseResource {
 	out := kmsg.NewDescribeConfigsResponseResource()
-	out.ResourceType, out.ResourceName = x.ResourceType, x.ResourceName
+	out.ResourceType = x.ResourceType
+	out.ResourceName = x.ResourceName
 	// Kafka's text for "no error", and for topics that do not exist, is an empty one, not null.
 	out.ErrorMessage = new("")
-	kind, name := metadata.ResourceType(x.ResourceType), x.ResourceName
+	kind := metadata.ResourceType(x.ResourceType)
+	name := x.ResourceName
 	layers := metadata.Layers(img, h.NodeConfig(img, r), kind, name)
 	shared := img.SharedWith(r.Conn.Tenant).Named(name)
 	var err error
@@ -115,7 +117,8 @@ func (h *Handlers) describeAtNode(ctx context.Context, r *Request, q kmsg.Descri
 	if err != nil {
 		return err
 	}
-	q.Resources, q.UnknownTags = []kmsg.DescribeConfigsRequestResource{*x}, kmsg.Tags{}
+	q.Resources = []kmsg.DescribeConfigsRequestResource{*x}
+	q.UnknownTags = kmsg.Tags{}
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	if err := h.askNode(ctx, r, node, &q, resp); err != nil || len(resp.Resources) != 1 {
 		return cmp.Or(err, errcode.UnknownServerError.Err())

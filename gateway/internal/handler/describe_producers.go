@@ -34,7 +34,8 @@ func (h *Handlers) describeProducers(ctx context.Context, r *Request, q *kmsg.De
 			}
 			if img.SharedWith(r.Conn.Tenant).Named(t.Topic) != nil {
 				// None of the producers is the reader's. It could not look their transactions up, and would take them for hanging.
-				place.ErrorCode, place.ErrorMessage = 0, nil
+				place.ErrorCode = 0
+				place.ErrorMessage = nil
 				continue
 			}
 			places[node] = append(places[node], place)
@@ -68,7 +69,8 @@ func nodeOf(img metadata.Reader, topic string, partition int32, choose func(*met
 
 func failProducers(place *kmsg.DescribeProducersResponseTopicPartition, code errcode.Code) {
 	text := code.Message()
-	place.ErrorCode, place.ErrorMessage = int16(code), &text
+	place.ErrorCode = int16(code)
+	place.ErrorMessage = &text
 }
 
 func (h *Handlers) describeProducersAt(ctx context.Context, r *Request, node int32, q *kmsg.DescribeProducersRequest, places []*kmsg.DescribeProducersResponseTopicPartition) {

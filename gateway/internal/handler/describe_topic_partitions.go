@@ -20,7 +20,8 @@ import (
 
 func (h *Handlers) describeTopicPartitions(_ context.Context, r *Request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
 	img := r.Topics(h.Image())
-	from, names := "", make([]string, 0, len(req.Topics))
+	from := ""
+	names := make([]string, 0, len(req.Topics))
 	if req.Cursor != nil {
 		from = req.Cursor.Topic
 	}
@@ -70,7 +71,9 @@ func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 		return false
 	}
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	out.Topic, out.IsInternal, out.AuthorizedOperations = &name, internaltopic.Is(name), acl.TopicOperations
+	out.Topic = &name
+	out.IsInternal = internaltopic.Is(name)
+	out.AuthorizedOperations = acl.TopicOperations
 	t := p.img.TopicByName(name)
 	if t == nil {
 		if onlyExisting {
@@ -99,11 +102,14 @@ func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 
 func (p *partitionsPage) describe(part *metadata.Partition, i int32) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	d := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	d.Partition, d.LeaderID, d.LeaderEpoch = i, part.Leader, part.LeaderEpoch
+	d.Partition = i
+	d.LeaderID = part.Leader
+	d.LeaderEpoch = part.LeaderEpoch
 	if p.img.Broker(part.Leader) == nil {
 		d.LeaderID = -1
 	}
-	d.Replicas, d.ISR = part.Replicas, part.ISR
+	d.Replicas = part.Replicas
+	d.ISR = part.ISR
 	// These two may be null in the schema; Kafka gives empty ones.
 	d.EligibleLeaderReplicas = append([]int32{}, part.ELR...)
 	d.LastKnownELR = append([]int32{}, part.LastKnownELR...)

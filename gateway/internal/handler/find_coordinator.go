@@ -41,7 +41,10 @@ func (h *Handlers) findCoordinator(ctx context.Context, r *Request, req *kmsg.Fi
 	}
 	if req.Version < 4 {
 		c := &resp.Coordinators[0]
-		resp.NodeID, resp.Host, resp.Port, resp.ErrorCode = c.NodeID, c.Host, c.Port, c.ErrorCode
+		resp.NodeID = c.NodeID
+		resp.Host = c.Host
+		resp.Port = c.Port
+		resp.ErrorCode = c.ErrorCode
 		resp.ErrorMessage = kmsg.StringPtr(errcode.Code(c.ErrorCode).Message())
 		if c.ErrorCode == 0 {
 			resp.ErrorMessage = kmsg.StringPtr(errcode.None.Name())
@@ -54,7 +57,9 @@ func (h *Handlers) findCoordinator(ctx context.Context, r *Request, req *kmsg.Fi
 // coordinatorOf finds the coordinator of one key.
 func (h *Handlers) coordinatorOf(ctx context.Context, r *Request, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
 	out := kmsg.NewFindCoordinatorResponseCoordinator()
-	out.Key, out.NodeID, out.Port = key, -1, -1
+	out.Key = key
+	out.NodeID = -1
+	out.Port = -1
 	out.ErrorMessage = kmsg.StringPtr("")
 	node, code := h.coordinatorNode(ctx, r, kind, key)
 	if code != errcode.None {
@@ -64,7 +69,9 @@ func (h *Handlers) coordinatorOf(ctx context.Context, r *Request, kind int8, key
 		}
 		return out
 	}
-	out.NodeID, out.Host, out.Port = node.ID, node.Host, node.Port
+	out.NodeID = node.ID
+	out.Host = node.Host
+	out.Port = node.Port
 	return out
 }
 
@@ -73,15 +80,18 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 	var place func(n int) int32
 	switch kind {
 	case groupKey:
-		shard, place = metadata.GroupShard, func(n int) int32 { return hash.GroupPartition(key, n) }
+		shard = metadata.GroupShard
+		place = func(n int) int32 { return hash.GroupPartition(key, n) }
 	case transactionKey:
-		shard, place = metadata.TransactionShard, func(n int) int32 { return hash.TransactionPartition(key, n) }
+		shard = metadata.TransactionShard
+		place = func(n int) int32 { return hash.TransactionPartition(key, n) }
 	case shareKey:
 		group, topic, partition, ok := parseShareKey(key)
 		if !ok || r.Version < 6 {
 			return routing.Node{}, errcode.InvalidRequest
 		}
-		shard, place = metadata.ShareShard, func(n int) int32 { return hash.OfShareGroup(group).Partition(topic, partition, n) }
+		shard = metadata.ShareShard
+		place = func(n int) int32 { return hash.OfShareGroup(group).Partition(topic, partition, n) }
 	default:
 		return routing.Node{}, errcode.InvalidRequest
 	}

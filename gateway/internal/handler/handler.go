@@ -183,12 +183,14 @@ func New(config Config, deps Deps) *Handlers {
 	}
 	for spec := range api.On(api.Broker) {
 		if a, ok := handlers[kmsg.Key(spec.Key)]; ok {
-			a.Spec, a.managesTokens = spec, delegation.NotAllowed(kmsg.RequestForKey(spec.Key), "") != nil
+			a.Spec = spec
+			a.managesTokens = delegation.NotAllowed(kmsg.RequestForKey(spec.Key), "") != nil
 			h.apis = append(h.apis, a)
 		}
 	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)
-	h.creating.inFlight, h.creating.counts = map[string]chan struct{}{}, map[tenant.Prefix]int{}
+	h.creating.inFlight = map[string]chan struct{}{}
+	h.creating.counts = map[tenant.Prefix]int{}
 	h.byKey = make(map[int16]*API, len(h.apis))
 	for i := range h.apis {
 		h.byKey[h.apis[i].Key] = &h.apis[i]

@@ -45,7 +45,10 @@ type leaderCall[Q any, R leaderResult] struct {
 }
 
 // answer ends a call.
-func (c *leaderCall[Q, R]) answer(code errcode.Code) { c.code, c.pending = code, false }
+func (c *leaderCall[Q, R]) answer(code errcode.Code) {
+	c.code = code
+	c.pending = false
+}
 
 func (c *leaderCall[Q, R]) topicName() string { return c.topic }
 
@@ -110,7 +113,8 @@ func routeCalls[Q any, R leaderResult](img metadata.Reader, conn *inbound.Conn, 
 		case c.invalidEpoch:
 			c.code = errcode.FencedLeaderEpoch
 		case c.nodeOf(conn, partition) < 0:
-			c.code, c.leader = errcode.NotLeaderOrFollower, metadata.NoLeader
+			c.code = errcode.NotLeaderOrFollower
+			c.leader = metadata.NoLeader
 		default:
 			c.topicID, c.leader = topic.ID, c.nodeOf(conn, partition)
 			routes[c.leader] = append(routes[c.leader], c)
@@ -126,12 +130,14 @@ func askLeaders[Q any, R leaderResult](
 	routes := routeCalls(img, r.Conn, calls)
 	ids := slices.Collect(maps.Keys(routes))
 	workers.Each(len(ids), maxFanOut, func(k int) {
-		id, own := ids[k], routes[ids[k]]
+		id := ids[k]
+		own := routes[ids[k]]
 		var results []R
 		node, err := h.Storage(id)
 		if err == nil {
 			called := r.Trace.Now()
-			if results, err = ask(ctx, node, img.Offset(), own); err == nil && len(results) != len(own) {
+			results, err = ask(ctx, node, img.Offset(), own)
+			if err == nil && len(results) != len(own) {
 				err = errcode.UnknownServerError.Errorf("a leader's answer has %d partitions, not %d", len(results), len(own))
 			}
 			r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
@@ -140,7 +146,8 @@ func askLeaders[Q any, R leaderResult](
 			h.Logger.Debug("request to a partition leader failed", "node", id, "error", err)
 		}
 		for i, c := range own {
-			if c.code = errcode.NotLeaderOrFollower; err == nil {
+			c.code = errcode.NotLeaderOrFollower
+			if err == nil {
 				c.result = results[i]
 				c.answer(errcode.Code(c.result.GetErrorCode()))
 			}

@@ -22,6 +22,7 @@ func upgrade(r *Request) error {
 		return wire.ErrMalformed
 	}
 	q.Version++
-	r.Version, r.Body = q.Version, q.AppendTo(nil)
+	r.Version = q.Version
+	r.Body = q.AppendTo(nil)
 	return nil
 }

@@ -29,7 +29,8 @@ func (h *Handlers) listGroups(ctx context.Context, r *Request, req *kmsg.ListGro
 	addressed := h.addressedShards(r, topic)
 	for _, part := range parts {
 		if part.ErrorCode != 0 {
-			resp.ErrorCode, resp.Groups = part.ErrorCode, nil
+			resp.ErrorCode = part.ErrorCode
+			resp.Groups = nil
 			return resp, nil
 		}
 		for _, g := range part.Groups {

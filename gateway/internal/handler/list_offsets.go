@@ -95,10 +95,14 @@ func listOffsetsResponse(calls []offsetCall, version int16) *kmsg.ListOffsetsRes
 				call.code = errcode.LeaderNotAvailable // older clients do not know that they may retry the other
 			}
 			p := kmsg.NewListOffsetsResponseTopicPartition()
-			p.Partition, p.ErrorCode = call.partition, int16(call.code)
-			p.Timestamp, p.Offset, p.LeaderEpoch = -1, -1, -1
+			p.Partition = call.partition
+			p.ErrorCode = int16(call.code)
+			p.Timestamp = -1
+			p.Offset = -1
+			p.LeaderEpoch = -1
 			if res := call.result; res != nil && call.code == errcode.None {
-				p.Timestamp, p.Offset = res.GetTimestamp(), res.GetOffset()
+				p.Timestamp = res.GetTimestamp()
+				p.Offset = res.GetOffset()
 				if version >= 4 {
 					p.LeaderEpoch = res.GetLeaderEpoch()
 				}

@@ -21,7 +21,8 @@ const maxTimestamp = -3
 func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest, calls []offsetCall) {
 	var cold []*offsetCall
 	for i := range calls {
-		res, code := calls[i].result, calls[i].code
+		res := calls[i].result
+		code := calls[i].code
 		byTime := res.GetSearchTier() && (code == errcode.None || code == errcode.OffsetNotAvailable)
 		largest := calls[i].asked.Timestamp == maxTimestamp && code == errcode.None && res.GetLocalLogStartOffset() > res.GetLogStartOffset()
 		if byTime || largest {
@@ -35,18 +36,21 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
 	}
-	turn, began := h.RemoteFetchMaxWait(r)/2, h.Now()
+	turn := h.RemoteFetchMaxWait(r) / 2
+	began := h.Now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	workers.Each(len(cold), maxFanOut, func(k int) {
-		c, res := cold[k], cold[k].result
+		c := cold[k]
+		res := cold[k].result
 		q := &tieringv1.FindOffsetRequest{
 			TopicId: res.GetTopicId(), Partition: res.GetPartition(), TimestampMs: c.asked.Timestamp, LeaderEpoch: res.GetCurrentLeaderEpoch(),
 			LogStartOffset: res.GetLogStartOffset(), LocalLogStartOffset: res.GetLocalLogStartOffset(),
 		}
 		if q.TimestampMs == maxTimestamp {
 			// Not paced: the segments' metadata answers it, unless the newest record is remote.
-			q.TimestampMs, q.MaxTimestampAtLeastMs = math.MaxInt64, new(res.GetTimestamp())
+			q.TimestampMs = math.MaxInt64
+			q.MaxTimestampAtLeastMs = new(res.GetTimestamp())
 		} else {
 			h.awaitTurn(ctx, turn)
 		}
@@ -62,7 +66,9 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 			}
 			c.answer(code)
 		case found.GetFound():
-			res.Offset, res.Timestamp, res.LeaderEpoch = found.GetOffset(), found.GetTimestampMs(), found.GetLeaderEpoch()
+			res.Offset = found.GetOffset()
+			res.Timestamp = found.GetTimestampMs()
+			res.LeaderEpoch = found.GetLeaderEpoch()
 			c.answer(errcode.None)
 		}
 	})

@@ -44,7 +44,8 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 			continue
 		}
 		unknown := kmsg.NewMetadataResponseTopic()
-		unknown.ErrorCode, unknown.TopicID = int16(errcode.UnknownTopicId), id
+		unknown.ErrorCode = int16(errcode.UnknownTopicId)
+		unknown.TopicID = id
 		resp.Topics = append(resp.Topics, unknown)
 	}
 	operations := r.Version >= 8 && req.IncludeTopicAuthorizedOperations
@@ -82,7 +83,8 @@ func wantedOf(req *kmsg.MetadataRequest) (wantedTopics, errcode.Code) {
 			w.ids = append(w.ids, id)
 		}
 	}
-	w.names, w.ids = unique(w.names), unique(w.ids)
+	w.names = unique(w.names)
+	w.ids = unique(w.ids)
 	if len(w.ids) > 0 {
 		// A request that names any topic by id is about ids alone, as with Kafka.
 		w.names = nil
@@ -115,7 +117,8 @@ func describeNamed(img metadata.Reader, name string, version int16) kmsg.Metadat
 		return describeTopic(img, t, version)
 	}
 	unknown := kmsg.NewMetadataResponseTopic()
-	unknown.Topic, unknown.IsInternal = &name, internaltopic.Is(name)
+	unknown.Topic = &name
+	unknown.IsInternal = internaltopic.Is(name)
 	unknown.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 	if kafka.CheckTopicName(name) != nil {
 		unknown.ErrorCode = int16(errcode.InvalidTopicException)
@@ -125,23 +128,30 @@ func describeNamed(img metadata.Reader, name string, version int16) kmsg.Metadat
 
 func describeTopic(img metadata.Reader, t *metadata.Topic, version int16) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
-	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, internaltopic.Is(t.Name)
+	out.Topic = &t.Name
+	out.TopicID = t.ID
+	out.IsInternal = internaltopic.Is(t.Name)
 	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i, p := range t.Partitions {
 		d := &out.Partitions[i]
 		d.Default()
-		d.Partition, d.Leader, d.LeaderEpoch = int32(i), p.Leader, p.LeaderEpoch
-		d.Replicas, d.ISR = p.Replicas, p.ISR
+		d.Partition = int32(i)
+		d.Leader = p.Leader
+		d.LeaderEpoch = p.LeaderEpoch
+		d.Replicas = p.Replicas
+		d.ISR = p.ISR
 		if version == 0 {
 			// Version 0 has no other way to say which replicas are offline.
-			d.Replicas, d.ISR = liveOf(img, p.Replicas), liveOf(img, p.ISR)
+			d.Replicas = liveOf(img, p.Replicas)
+			d.ISR = liveOf(img, p.ISR)
 		}
 		if version >= 5 {
 			d.OfflineReplicas = offlineReplicas(img, p)
 		}
 		switch {
 		case img.Broker(p.Leader) == nil:
-			d.ErrorCode, d.Leader = int16(errcode.LeaderNotAvailable), -1
+			d.ErrorCode = int16(errcode.LeaderNotAvailable)
+			d.Leader = -1
 		case len(d.Replicas) < len(p.Replicas) || len(d.ISR) < len(p.ISR):
 			d.ErrorCode = int16(errcode.ReplicaNotAvailable)
 		}

@@ -22,7 +22,8 @@ func (h *Handlers) callNode(ctx context.Context, r *Request, id int32, q kmsg.Re
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()
 	e := h.envelope(r, q.AppendTo(nil))
-	e.ApiKey, e.ApiVersion = int32(q.Key()), int32(q.GetVersion())
+	e.ApiKey = int32(q.Key())
+	e.ApiVersion = int32(q.GetVersion())
 	called := r.Trace.Now()
 	reply, err := callService(ctx, r, e, func() (*commonv1.EnvelopeReply, error) {
 		got, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})

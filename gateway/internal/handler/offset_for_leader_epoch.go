@@ -39,10 +39,13 @@ func (h *Handlers) offsetForLeaderEpoch(ctx context.Context, r *Request, req *km
 		out := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 		for range t.Partitions {
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
-			p.Partition, p.ErrorCode = calls[i].partition, int16(calls[i].code)
-			p.LeaderEpoch, p.EndOffset = -1, -1
+			p.Partition = calls[i].partition
+			p.ErrorCode = int16(calls[i].code)
+			p.LeaderEpoch = -1
+			p.EndOffset = -1
 			if res := calls[i].result; calls[i].code == errcode.None && res != nil {
-				p.LeaderEpoch, p.EndOffset = res.GetLeaderEpoch(), res.GetEndOffset()
+				p.LeaderEpoch = res.GetLeaderEpoch()
+				p.EndOffset = res.GetEndOffset()
 			}
 			out.Partitions = append(out.Partitions, p)
 			i++

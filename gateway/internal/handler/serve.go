@@ -14,7 +14,8 @@ import (
 // Serve runs a batch: requests of one connection, API, version and client id. Only a Batched API gets more than one.
 // Each request is passed to done exactly once; for Produce that may be after Serve has returned. Serve overwrites the slice.
 func (h *Handlers) Serve(ctx context.Context, state *ConnState, rs []*Request, done inbound.Done) {
-	a, passed := h.byKey[rs[0].Key], rs[:0]
+	a := h.byKey[rs[0].Key]
+	passed := rs[:0]
 	refused := admit(ctx, a, rs)
 	for i, r := range rs {
 		r.Ctx = ctx
@@ -111,7 +112,8 @@ func (h *Handlers) auditRefusal(r *Request, err error) {
 // answer stores the outcome of a request, after the edits that screen has asked for; or the refusal, if memory ran out.
 func (h *Handlers) answer(r *Request, m *wire.Message, err error) {
 	for i := len(r.Edits) - 1; i >= 0 && m != nil && r.Memory.Err() == nil; i-- {
-		if err = r.Edits[i](m); err != nil {
+		err = r.Edits[i](m)
+		if err != nil {
 			m.Release()
 			m = nil
 		}
@@ -123,5 +125,6 @@ func (h *Handlers) answer(r *Request, m *wire.Message, err error) {
 		}
 		m, err = h.refuse(r, reason)
 	}
-	r.Response, r.Err = m, err
+	r.Response = m
+	r.Err = err
 }

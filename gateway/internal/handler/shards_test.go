@@ -193,7 +193,8 @@ func (c *lookUpCluster) current() metadata.Reader {
 func (c *lookUpCluster) await(ctx context.Context, offset int64) error {
 	for {
 		c.mu.Lock()
-		image, moved := c.image, c.moved
+		image := c.image
+		moved := c.moved
 		c.mu.Unlock()
 		if image.offset >= offset {
 			return nil
@@ -259,7 +260,8 @@ func (c *lookUpCluster) askAs(t *testing.T, req kmsg.Request, version int16, nod
 		Conn: &inbound.Conn{SoftwareName: "apache-kafka-java", Listener: "PLAINTEXT", NodeID: node}}
 	r.Conn.Workarounds.Introduce(4, r.Conn.SoftwareName, "4.4.0")
 	serve(t.Context(), c.handlers, r)
-	m, err := r.Response, r.Err
+	m := r.Response
+	err := r.Err
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,7 +296,8 @@ func listOffsetsOf(timestamp int64, topics map[string][]int32) *kmsg.ListOffsets
 		topic.Topic = name
 		for _, p := range topics[name] {
 			part := kmsg.NewListOffsetsRequestTopicPartition()
-			part.Partition, part.Timestamp = p, timestamp
+			part.Partition = p
+			part.Timestamp = timestamp
 			topic.Partitions = append(topic.Partitions, part)
 		}
 		req.Topics = append(req.Topics, topic)
@@ -476,7 +479,8 @@ func TestProducerIDs(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			resp := kmsg.NewPtrAllocateProducerIDsResponse()
-			resp.ProducerIDStart, resp.ProducerIDLen = 1000+10*blocks, 10
+			resp.ProducerIDStart = 1000 + 10*blocks
+			resp.ProducerIDLen = 10
 			blocks++
 			return reply(resp, e.GetApiVersion())
 		}
@@ -506,7 +510,8 @@ func TestInitProducerIDErrors(t *testing.T) {
 	c.controller = func(*commonv1.Envelope) (*commonv1.EnvelopeReply, error) { return nil, errcode.RequestTimedOut.Err() }
 	c.coordinator = func(_ int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		resp := kmsg.NewPtrInitProducerIDResponse()
-		resp.ProducerID, resp.ProducerEpoch = 77, 1
+		resp.ProducerID = 77
+		resp.ProducerEpoch = 1
 		return reply(resp, e.GetApiVersion())
 	}
 	text := func(s string) *string { return &s }
@@ -525,7 +530,9 @@ func TestInitProducerIDErrors(t *testing.T) {
 		"id and epoch, and no id": {nil, 5, 5, errcode.CoordinatorLoadInProgress, -1},
 	} {
 		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID, req.ProducerID, req.ProducerEpoch = q.txn, q.id, q.epoch
+		req.TransactionalID = q.txn
+		req.ProducerID = q.id
+		req.ProducerEpoch = q.epoch
 		if resp := c.ask(t, req, 4).(*kmsg.InitProducerIDResponse); resp.ErrorCode != int16(q.code) || resp.ProducerID != q.got {
 			t.Errorf("%s: got %+v, want %s and producer id %d", name, resp, q.code.Name(), q.got)
 		}
@@ -554,7 +561,9 @@ func TestFindCoordinator(t *testing.T) {
 			}
 			c := newLookUpCluster(map[string][]int32{"__consumer_offsets": {2, 2}, "__transaction_state": {1}, "__share_group_state": {1}})
 			req := kmsg.NewPtrFindCoordinatorRequest()
-			req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = q.kind, q.key, []string{q.key}
+			req.CoordinatorType = q.kind
+			req.CoordinatorKey = q.key
+			req.CoordinatorKeys = []string{q.key}
 			resp := c.ask(t, req, version).(*kmsg.FindCoordinatorResponse)
 			got := kmsg.FindCoordinatorResponseCoordinator{Key: q.key, NodeID: resp.NodeID, Host: resp.Host, Port: resp.Port, ErrorCode: resp.ErrorCode}
 			if version >= 4 {
@@ -827,17 +836,20 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 	want := map[int32]int{}
 	for _, name := range names {
 		req := filled(kmsg.NewPtrOffsetCommitRequest()).(*kmsg.OffsetCommitRequest)
-		req.Version, req.Group = 7, name
+		req.Version = 7
+		req.Group = name
 		rs = append(rs, &Request{Key: req.Key(), Version: 7, Body: req.AppendTo(nil), Conn: &inbound.Conn{}})
 		want[hash.GroupPartition(name, shards)] = 1
 	}
 	commit := func(rs []*Request) (messages []*wire.Message, err error) {
 		for _, r := range rs {
-			r.Response, r.Err = nil, nil
+			r.Response = nil
+			r.Err = nil
 		}
 		serve(t.Context(), c.handlers, rs...)
 		for _, r := range rs {
-			if err = r.Err; err == nil {
+			err = r.Err
+			if err == nil {
 				messages = append(messages, r.Response)
 			}
 		}

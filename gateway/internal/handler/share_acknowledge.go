@@ -47,7 +47,8 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, r *Request, q *kmsg.Sha
 			}
 		}
 	}
-	if s.ref, err = h.shareSessions.Acknowledge(&s.session); err != nil {
+	s.ref, err = h.shareSessions.Acknowledge(&s.session)
+	if err != nil {
 		return api.ErrorResponse(q, err), nil
 	}
 	s.acknowledge(ctx)
@@ -78,7 +79,8 @@ func (s *shareRequest) ackOf(key kafka.TopicIDPartition) *shareAck {
 			s.ackIndex = map[kafka.TopicIDPartition]int{}
 		}
 		i = len(s.acks)
-		s.ackIndex[key], s.acks = i, append(s.acks, shareAck{key: key})
+		s.ackIndex[key] = i
+		s.acks = append(s.acks, shareAck{key: key})
 	}
 	return &s.acks[i]
 }
@@ -101,7 +103,8 @@ func (s *shareRequest) acknowledge(ctx context.Context) {
 	for i := range s.acks {
 		var leader int32
 		a := &s.acks[i]
-		if leader, a.code = s.route(a.key); a.code == errcode.None && len(a.batches) > 0 {
+		leader, a.code = s.route(a.key)
+		if a.code == errcode.None && len(a.batches) > 0 {
 			byLeader[leader] = append(byLeader[leader], a)
 		}
 	}
@@ -123,7 +126,8 @@ func (s *shareRequest) acknowledgeAt(ctx context.Context, leader int32, acks []*
 	for i, a := range acks {
 		a.code = errcode.NotLeaderOrFollower
 		if i < len(results) {
-			a.code, a.message = errcode.Code(results[i].GetErrorCode()), results[i].GetErrorMessage()
+			a.code = errcode.Code(results[i].GetErrorCode())
+			a.message = results[i].GetErrorMessage()
 		}
 	}
 }

@@ -211,11 +211,13 @@ func (f *shareFetching) routePartitions() {
 		leader, code := f.route(p.TopicIDPartition)
 		if code == errcode.None {
 			if p.Leader != sharesession.Unknown && p.Leader != leader {
-				code, f.moved = errcode.NotLeaderOrFollower, true
+				code = errcode.NotLeaderOrFollower
+				f.moved = true
 			}
 			p.Leader = leader
 		}
-		if f.results[i] = (shareResult{key: p.TopicIDPartition, code: code, report: p.Report}); code != errcode.None {
+		f.results[i] = (shareResult{key: p.TopicIDPartition, code: code, report: p.Report})
+		if code != errcode.None {
 			continue
 		}
 		at := slices.IndexFunc(f.nodes, func(n shareNode) bool { return n.id == leader })
@@ -317,11 +319,14 @@ func (f *shareFetching) take(n shareNode, res *storage.FetchResult) {
 			got = &res.Partitions[k]
 		}
 		out := &f.results[i]
-		out.code, out.records, out.acquired = survivable(got.Error), got.Records, got.Acquired
+		out.code = survivable(got.Error)
+		out.records = got.Records
+		out.acquired = got.Acquired
 		f.failed = f.failed || out.code != errcode.None
 		f.bytes += got.Records.Len()
 		if got.WithheldBytes > memory.OrdinaryBatchBytes { // A smaller batch needs no room, only its turn to be the first.
-			f.partitions[i].Withheld, f.withheldBytes = true, max(f.withheldBytes, got.WithheldBytes)
+			f.partitions[i].Withheld = true
+			f.withheldBytes = max(f.withheldBytes, got.WithheldBytes)
 		}
 		if got.Tiered {
 			f.coldBytes += got.Records.Len()

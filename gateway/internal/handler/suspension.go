@@ -51,7 +51,8 @@ func (h *Handlers) refuseWhole(r *Request, reason error) (*wire.Message, error) 
 	if create, ok := q.(*kmsg.CreateDelegationTokenRequest); ok {
 		// The usual response names an anonymous owner, who is not the tenant's and so cannot be translated.
 		resp := delegation.NewCreateResponse(create, r.Conn.Principal)
-		resp.Version, resp.ErrorCode = r.Version, int16(errcode.Of(reason))
+		resp.Version = r.Version
+		resp.ErrorCode = int16(errcode.Of(reason))
 		return h.encode(r, resp), nil
 	}
 	return h.encode(r, api.ErrorResponse(q, reason)), nil

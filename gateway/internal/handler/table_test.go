@@ -97,7 +97,9 @@ func TestEveryVersionIsAnsweredInThatVersion(t *testing.T) {
 			req := kmsg.RequestForKey(a.Key)
 			req.SetVersion(v)
 			if q, ok := req.(*kmsg.DescribeACLsRequest); ok {
-				q.ResourceType, q.Operation, q.PermissionType = kmsg.ACLResourceTypeAny, kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+				q.ResourceType = kmsg.ACLResourceTypeAny
+				q.Operation = kmsg.ACLOperationAny
+				q.PermissionType = kmsg.ACLPermissionTypeAny
 			}
 			if p, ok := req.(*kmsg.ProduceRequest); ok {
 				p.Acks = -1

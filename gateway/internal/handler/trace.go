@@ -11,7 +11,8 @@ import (
 
 // DescribeForTrace says what a request was and who sent it. Later requests may be running, so it reads only what the login fixed.
 func (h *Handlers) DescribeForTrace(r *Request) trace.Request {
-	img, c := h.Image(), r.Conn
+	img := h.Image()
+	c := r.Conn
 	return trace.Request{API: h.byKey[r.Key].Name, ClusterID: img.ClusterID(), Arrived: r.Arrived, Attributes: []string{
 		"messaging.system", "kafka", "messaging.client.id", r.ClientIDString(), "client.address", strings.TrimPrefix(c.Host, "/"),
 		"chancery.api.version", strconv.Itoa(int(r.Version)), "chancery.correlation.id", strconv.Itoa(int(r.CorrelationID)),

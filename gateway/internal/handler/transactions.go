@@ -73,7 +73,8 @@ func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.Lis
 	for _, part := range parts {
 		resp.UnknownStateFilters = unique(part.UnknownStateFilters)
 		if part.ErrorCode != 0 {
-			resp.ErrorCode, resp.TransactionStates = part.ErrorCode, nil
+			resp.ErrorCode = part.ErrorCode
+			resp.TransactionStates = nil
 			return resp, nil
 		}
 		for _, t := range part.TransactionStates {

@@ -80,7 +80,8 @@ func TestTxnOffsetCommitGoesToTheGroup(t *testing.T) {
 			return nil, errcode.CoordinatorLoadInProgress.Err()
 		}
 		req := kmsg.NewPtrTxnOffsetCommitRequest()
-		req.TransactionalID, req.Group = "tx", "g"
+		req.TransactionalID = "tx"
+		req.Group = "g"
 		req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "a", TopicID: topicIDOf("a"), Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Partition: 1}}}}
 		r := c.ask(t, req, version).(*kmsg.TxnOffsetCommitResponse)
 		if p := r.Topics[0].Partitions[0]; p.Partition != 1 || errcode.Code(p.ErrorCode) != errcode.CoordinatorLoadInProgress {

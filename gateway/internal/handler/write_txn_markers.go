@@ -39,18 +39,21 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, r *Request, q *kmsg.Writ
 	img := h.Image()
 	parts := map[markerTarget]*markerPart{}
 	for i := range q.Markers {
-		m, out := &q.Markers[i], &resp.Markers[i]
+		m := &q.Markers[i]
+		out := &resp.Markers[i]
 		out.Default()
 		out.ProducerID = m.ProducerID
 		out.Topics = make([]kmsg.WriteTxnMarkersResponseMarkerTopic, len(m.Topics))
 		for j, t := range m.Topics {
 			topic := &out.Topics[j]
-			topic.Topic, topic.Partitions = t.Topic, make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(t.Partitions))
+			topic.Topic = t.Topic
+			topic.Partitions = make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(t.Partitions))
 			for k, p := range t.Partitions {
 				place := &topic.Partitions[k]
 				place.Partition = p
 				target, code := markerTargetOf(img, t.Topic, p)
-				if place.ErrorCode = int16(code); code != errcode.None {
+				place.ErrorCode = int16(code)
+				if code != errcode.None {
 					continue
 				}
 				if parts[target] == nil {

@@ -145,7 +145,9 @@ type Request struct {
 func (r *Request) DropFrame() {
 	if r.Frame != nil {
 		r.Frame.Free()
-		r.Frame, r.Body, r.AdmittedBody = nil, nil, nil
+		r.Frame = nil
+		r.Body = nil
+		r.AdmittedBody = nil
 	}
 }
 

@@ -155,6 +155,7 @@ func (c *calls) delayed(interval time.Duration) bool {
 }
 
 func (c *calls) meanOfSlow() Stages {
-	sum, n := c.slow, c.slowCount
+	sum := c.slow
+	n := c.slowCount
 	return Stages{Total: sum.Total / n, Turn: sum.Turn / n, Leader: sum.Leader / n, Followers: sum.Followers / n}
 }

@@ -101,7 +101,8 @@ func (m *Monitor) judgeInterval(began, ended reading) {
 		add(s, Delay{Slow: c.meanOfSlow(), BytesPerSecond: c.bytes / length.Seconds(), Usage: inProgress})
 	}
 	m.delays = next
-	m.ticks, m.memoryTicks = 0, 0
+	m.ticks = 0
+	m.memoryTicks = 0
 	clear(m.calls)
 }
 

@@ -146,7 +146,8 @@ func TestTheHeaviestTenantIsTheOneWithTheBacklog(t *testing.T) {
 }
 
 func TestWhatIsNoOverload(t *testing.T) {
-	slow, quick := appending(1, 0, time.Second, 0, 0), appending(1000, 0, 5*ms, 0, 0)
+	slow := appending(1, 0, time.Second, 0, 0)
+	quick := appending(1000, 0, 5*ms, 0, 0)
 	for name, play := range map[string]func(w *world, check activity){
 		"a burst of 15 s": func(w *world, check activity) {
 			w.run(8*time.Second, quick)
@@ -221,7 +222,10 @@ func TestARemoteReadThatOutlastsIntervalsIsADelay(t *testing.T) {
 
 func TestLoginsAreNamedAndNoTenantIsBlamed(t *testing.T) {
 	w := newWorld()
-	w.run(time.Minute, computing, func(w *world) { w.loginCores, w.totals.Requests = 4, 0 })
+	w.run(time.Minute, computing, func(w *world) {
+		w.loginCores = 4
+		w.totals.Requests = 0
+	})
 	cause := Explain(Facts{Delays: w.delaysNow()})[0]
 	if who, _ := cause.Heaviest(); who != "" || !regexp.MustCompile("80% is TLS handshakes").MatchString(cause.Evidence[0]) {
 		t.Errorf("got the tenant %q and %q, want none and the share of logins", who, cause.Evidence)

@@ -121,7 +121,8 @@ type Account struct {
 func (p *Pool) Open(key Owner) *Account {
 	limitBytes := p.gateway.limitBytes / clientDivisor
 	if key.Tenant != "" {
-		key, limitBytes = Owner{Tenant: key.Tenant}, TenantBytes(p.gateway.limitBytes)
+		key = Owner{Tenant: key.Tenant}
+		limitBytes = TenantBytes(p.gateway.limitBytes)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,7 +142,8 @@ func (a *Account) OpenShared() *Account { return a.pool.Open(Owner{Tenant: a.key
 func (a *Account) Close() {
 	a.pool.mu.Lock()
 	defer a.pool.mu.Unlock()
-	if a.owner.accounts--; a.owner.accounts == 0 {
+	a.owner.accounts--
+	if a.owner.accounts == 0 {
 		delete(a.pool.owners, a.key)
 	}
 }

@@ -33,7 +33,8 @@ func tryRead(a *Account, r Request) *Lease {
 }
 
 func TestAFloodLeavesRoomForABystander(t *testing.T) {
-	client, member := func(int) Owner { return Owner{Host: "h"} }, func(int) Owner { return Owner{Tenant: "t"} }
+	client := func(int) Owner { return Owner{Host: "h"} }
+	member := func(int) Owner { return Owner{Tenant: "t"} }
 	hosts := func(i int) Owner { return Owner{Host: strconv.Itoa(i)} }
 	tenants := func(i int) Owner { return Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 8))} }
 	for name, c := range map[string]struct {
@@ -61,7 +62,8 @@ func TestAFloodLeavesRoomForABystander(t *testing.T) {
 				var leases []*Lease
 				for i := range 2000 {
 					if l := tryRead(p.Open(c.owner(i)), c.flood); l != nil {
-						if leases = append(leases, l); c.queues {
+						leases = append(leases, l)
+						if c.queues {
 							l.Queue()
 						}
 					}
@@ -87,7 +89,8 @@ func TestAFloodLeavesRoomForABystander(t *testing.T) {
 
 func TestASlowNodeLetsItsLineInOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, read := NewPool(poolBytes), make(chan *Lease, 1000)
+		p := NewPool(poolBytes)
+		read := make(chan *Lease, 1000)
 		for range cap(read) {
 			go func() {
 				if l := new(Lease); p.Open(Owner{}).Acquire(t.Context(), sized(mib, 1), l) == nil {
@@ -100,7 +103,8 @@ func TestASlowNodeLetsItsLineInOneByOne(t *testing.T) {
 		full := p.Stats().RequestBytes
 		for range cap(read) {
 			(<-read).Release()
-			if synctest.Wait(); p.Stats().RequestBytes > full+mib {
+			synctest.Wait()
+			if p.Stats().RequestBytes > full+mib {
 				t.Fatalf("the node's requests hold %d MiB, want at most %d", p.Stats().RequestBytes/mib, full/mib+1)
 			}
 		}
@@ -109,7 +113,8 @@ func TestASlowNodeLetsItsLineInOneByOne(t *testing.T) {
 
 func TestAConnectionsWindowOutlastsItsBytes(t *testing.T) {
 	p := NewPool(poolBytes)
-	a, unanswered := p.Open(Owner{}), 0
+	a := p.Open(Owner{})
+	unanswered := 0
 	for l := tryRead(a, sized(mib, 1)); l != nil; l = tryRead(a, sized(mib, 1)) {
 		l.Free()
 		unanswered++
@@ -152,7 +157,8 @@ func TestAllRequestsAndFetchesEndWithinTheBudget(t *testing.T) {
 			})
 		}
 		for i := range 40 {
-			random, a := rand.New(rand.NewPCG(1, uint64(i))), p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 4))})
+			random := rand.New(rand.NewPCG(1, uint64(i)))
+			a := p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 4))})
 			all.Go(func() {
 				request(a, sized(random.Int64N(100*mib)+1, int32(i%3)))
 				for chunks, tries := 1+random.IntN(100), 0; !fetchChunks(t, a, chunks, hold); tries++ {
@@ -165,7 +171,8 @@ func TestAllRequestsAndFetchesEndWithinTheBudget(t *testing.T) {
 		}
 		all.Wait()
 		over.Store(true)
-		if busy.Wait(); p.Stats() != (Stats{}) {
+		busy.Wait()
+		if p.Stats() != (Stats{}) {
 			t.Errorf("afterwards: %+v, want an empty pool", p.Stats())
 		}
 	})

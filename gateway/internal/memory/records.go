@@ -86,7 +86,9 @@ func (p *Pool) mostRecordBytes() int64 { return p.gateway.limitBytes / 4 * 3 }
 // lackingLevel returns the level that has no room for the fetch to hold bytes, or nil. A fetch must leave room for smaller ones, and
 // for the excess of other owners.
 func (r *Records) lackingLevel(bytes int64) *level {
-	owner, gateway, part := r.Account.owner, r.Account.pool.gateway, r.ownersPart(bytes)
+	owner := r.Account.owner
+	gateway := r.Account.pool.gateway
+	part := r.ownersPart(bytes)
 	left := gateway.freeBytes() + r.heldBytes - min(bytes, r.Account.pool.mostRecordBytes())
 	otherExcess := owner.excessBytes - (r.heldBytes - r.ownerBytes)
 	switch {
@@ -101,15 +103,18 @@ func (r *Records) lackingLevel(bytes int64) *level {
 }
 
 func (r *Records) set(bytes int64) {
-	a, part := r.Account, r.ownersPart(bytes)
-	more, ownerMore := bytes-r.heldBytes, part-r.ownerBytes
+	a := r.Account
+	part := r.ownersPart(bytes)
+	more := bytes - r.heldBytes
+	ownerMore := part - r.ownerBytes
 	if !r.ahead {
 		a.unsent.Add(more)
 	}
 	a.pool.gateway.unsent.Add(more)
 	a.owner.unsent.Add(ownerMore)
 	a.owner.excessBytes += more - ownerMore
-	r.heldBytes, r.ownerBytes = bytes, part
+	r.heldBytes = bytes
+	r.ownerBytes = part
 }
 
 // Lacked notes how much room the fetch would have needed to drop nothing.

@@ -118,16 +118,21 @@ func (l *level) headroom(bytes int64) int64 {
 func (a *Account) Acquire(ctx context.Context, r Request, l *Lease) (err error) {
 	p := a.pool
 	window, ok := a.window.TryAcquire(r.Bytes)
-	if l.Delayed = !ok; l.Delayed {
+	l.Delayed = !ok
+	if l.Delayed {
 		p.waiting.Add(1)
 		window, err = a.window.Acquire(ctx, r.Bytes)
-		if p.waiting.Add(-1); err != nil {
+		p.waiting.Add(-1)
+		if err != nil {
 			return err
 		}
 	}
-	l.account, l.windowBytes, l.wholeBytes = a, window, r.BufferBytes
+	l.account = a
+	l.windowBytes = window
+	l.wholeBytes = r.BufferBytes
 	p.requests.Lock()
-	l.owner, l.gateway = a.owner.charge(r), p.gateway.charge(r)
+	l.owner = a.owner.charge(r)
+	l.gateway = p.gateway.charge(r)
 	line := l.owner.share
 	if len(line.waiters) == 0 && !l.queueIsFull() && l.lackingLevel() == nil {
 		l.take()
@@ -191,7 +196,8 @@ func (l *Lease) setLacks(lacks *level) {
 	if l.lacks != nil {
 		l.lacks.lacking--
 	}
-	if l.lacks = lacks; lacks != nil {
+	l.lacks = lacks
+	if lacks != nil {
 		lacks.lacking++
 	}
 }
@@ -227,7 +233,8 @@ func (p *Pool) admitRequests() {
 	for i := 0; i < len(p.lines); {
 		if l := p.lines[i].next(); l != nil {
 			p.leaveLine(l)
-			if l.take(); l.behindQueue && !l.Spare {
+			l.take()
+			if l.behindQueue && !l.Spare {
 				// Otherwise one free place would let the whole line in. It counts only in part, because its upload may be slow.
 				l.setQueued(l.wholeBytes, shortQueueDivisor)
 			}
@@ -244,7 +251,8 @@ func (s *share) next() *Lease {
 		return nil
 	}
 	for _, l := range s.waiters {
-		if l.setLacks(l.lackingLevel()); l.lacks == nil {
+		l.setLacks(l.lackingLevel())
+		if l.lacks == nil {
 			return l
 		}
 	}

@@ -117,7 +117,8 @@ func (w *Work) Shrink(bytes int64) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.neededBytes = min(w.neededBytes, bytes); w.heldBytes <= bytes {
+	w.neededBytes = min(w.neededBytes, bytes)
+	if w.heldBytes <= bytes {
 		return
 	}
 	p := w.Account.pool
@@ -184,11 +185,13 @@ func (p *Pool) hold(ctx context.Context, w *Work, bytes int64) error {
 // fitsShared reports whether work may grow without becoming wide. An owner never gets more than it leaves free, so however many
 // owners take all they can, there is some for the next.
 func (p *Pool) fitsShared(w *Work, bytes int64) bool {
-	a, more := w.Account, bytes-w.heldBytes
+	a := w.Account
+	more := bytes - w.heldBytes
 	if a.workBytes+more <= ownWorkBytes {
 		return true
 	}
-	own, free := a.owner.sharedBytes+more, p.gateway.limitBytes/2-p.gateway.sharedBytes-more
+	own := a.owner.sharedBytes + more
+	free := p.gateway.limitBytes/2 - p.gateway.sharedBytes - more
 	return own <= free && own+a.owner.encodedBytes <= a.owner.limitBytes/2 && p.gateway.encodedBytes < p.gateway.limitBytes
 }
 
@@ -221,7 +224,9 @@ func (p *Pool) admitWaiters() {
 		p.setHeld(w, 0)
 		p.gateway.wide++
 		p.gateway.lastWide++
-		w.wide, w.Account.owner.wide, w.Account.owner.lastWide = true, 1, p.gateway.lastWide
+		w.wide = true
+		w.Account.owner.wide = 1
+		w.Account.owner.lastWide = p.gateway.lastWide
 	}
 }
 

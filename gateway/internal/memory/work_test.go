@@ -23,7 +23,8 @@ func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
 		p := NewPool(poolBytes)
 		var all sync.WaitGroup
 		for i := range 300 {
-			random, w := rand.New(rand.NewPCG(1, uint64(i))), workOf(p, strconv.Itoa(i%6))
+			random := rand.New(rand.NewPCG(1, uint64(i)))
+			w := workOf(p, strconv.Itoa(i%6))
 			all.Go(func() {
 				defer w.Release()
 				for range 4 {
@@ -37,7 +38,8 @@ func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
 				}
 			})
 		}
-		if all.Wait(); p.Stats() != (Stats{}) || p.gateway.sharedBytes != 0 || p.gateway.wide != 0 {
+		all.Wait()
+		if p.Stats() != (Stats{}) || p.gateway.sharedBytes != 0 || p.gateway.wide != 0 {
 			t.Errorf("afterwards: %+v and %+v, want an empty pool", p.Stats(), p.gateway.workLevel)
 		}
 	})

@@ -64,7 +64,9 @@ func byType(x *Exchange, v reflect.Value) bool {
 // hideLogDir replaces the path with a stable alias, and drops the volume's sizes, which would show how much others write.
 func (x *Exchange) hideLogDir(dir *kmsg.DescribeLogDirsResponseDir) {
 	sum := sha256.Sum256([]byte(x.image.ClusterID() + string(x.tenant.Prefix) + dir.Dir))
-	dir.Dir, dir.TotalBytes, dir.UsableBytes = fmt.Sprintf("/log-dir-%x", sum[:6]), -1, -1
+	dir.Dir = fmt.Sprintf("/log-dir-%x", sum[:6])
+	dir.TotalBytes = -1
+	dir.UsableBytes = -1
 }
 
 func isNode[T ~int8](kind T) bool {

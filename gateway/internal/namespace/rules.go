@@ -86,12 +86,14 @@ func (x *Exchange) hideTopicID(id *[16]byte) bool {
 		return true
 	}
 	if x.aliases == nil {
-		x.aliases, x.originals = map[uuid.UUID]uuid.UUID{}, map[uuid.UUID]uuid.UUID{}
+		x.aliases = map[uuid.UUID]uuid.UUID{}
+		x.originals = map[uuid.UUID]uuid.UUID{}
 	}
 	alias, ok := x.aliases[*id]
 	if !ok {
 		_, _ = rand.Read(alias[:]) // never fails
-		x.aliases[*id], x.originals[alias] = alias, *id
+		x.aliases[*id] = alias
+		x.originals[alias] = *id
 	}
 	*id = alias
 	return true

@@ -72,7 +72,8 @@ func compileSchema(fields map[string]string) (*Schema, error) {
 		request := c.compile(reflect.TypeOf(kmsg.RequestForKey(spec.Key)), "")
 		c.response = true
 		response := c.compile(reflect.TypeOf(kmsg.ResponseForKey(spec.Key)), "")
-		if errs = append(errs, c.errs...); c.errs == nil {
+		errs = append(errs, c.errs...)
+		if c.errs == nil {
 			s.apis[spec.Key] = messages{request, response}
 		}
 	}

@@ -45,8 +45,11 @@ func New(node *configdef.Node, signal Signal, logger *slog.Logger) (*Exporter, e
 			return nil, fmt.Errorf("otlp.endpoint: %w; credentials go into otlp.headers", err)
 		}
 		target = base.JoinPath("v1", string(signal)).String()
-	} else if target = env.endpoint(); target == "" {
-		return nil, nil
+	} else {
+		target = env.endpoint()
+		if target == "" {
+			return nil, nil
+		}
 	}
 	headers, err := parseHeaders(node.String("otlp.headers"))
 	if err != nil {
@@ -159,7 +162,8 @@ func (e environment) headers() http.Header {
 
 func (e environment) gzip() bool {
 	name, value := e.lookup("COMPRESSION")
-	if value = strings.ToLower(value); value != "" && value != "none" && value != "gzip" {
+	value = strings.ToLower(value)
+	if value != "" && value != "none" && value != "gzip" {
 		e.ignore(name, "expected gzip or none")
 	}
 	return value == "gzip"

@@ -69,7 +69,8 @@ func (e *Exporter) Export(item []byte) {
 		e.dropped.Add(1)
 		return
 	}
-	e.queue, e.bytes = append(e.queue, item), e.bytes+len(item)
+	e.queue = append(e.queue, item)
+	e.bytes = e.bytes + len(item)
 	lifecycle.Wake(e.wake)
 }
 
@@ -100,7 +101,8 @@ func (e *Exporter) run(ctx context.Context) {
 		}
 		for full := true; full; {
 			var batch [][]byte
-			if batch, full = e.take(); len(batch) > 0 {
+			batch, full = e.take()
+			if len(batch) > 0 {
 				e.deliver(ctx, batch)
 			}
 		}
@@ -163,7 +165,8 @@ func (e *Exporter) accepted(items int64, response []byte) {
 	if proto.Unmarshal(response, &parsed) != nil {
 		parsed.Reset()
 	}
-	points, message := max(0, parsed.GetPartialSuccess().GetRejectedSpans()), Text(parsed.GetPartialSuccess().GetErrorMessage())
+	points := max(0, parsed.GetPartialSuccess().GetRejectedSpans())
+	message := Text(parsed.GetPartialSuccess().GetErrorMessage())
 	// The collector does not say which items lost something, so count as many as may have.
 	rejected := min(items, points)
 	e.sent.Add(items - rejected)

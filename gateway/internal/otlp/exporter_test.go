@@ -94,7 +94,8 @@ func TestStopFlushesOverMutualTLS(t *testing.T) {
 	}
 	e.Start()
 	e.Export([]byte("a"))
-	if e.Stop(); e.sent.Load() != 1 {
+	e.Stop()
+	if e.sent.Load() != 1 {
 		t.Errorf("sent %d items, want 1", e.sent.Load())
 	}
 }
@@ -227,7 +228,8 @@ func TestProxyFromTheEnvironment(t *testing.T) {
 			t.Setenv(variable, proxy.URL)
 			t.Setenv("NO_PROXY", "elsewhere.invalid")
 			e, _ := exporterWith(map[string]string{"otlp.endpoint": c.endpoint})
-			if e.post(t.Context(), nil); got.Load() != c.want {
+			e.post(t.Context(), nil)
+			if got.Load() != c.want {
 				t.Errorf("the proxy got %v, want %s", got.Load(), c.want)
 			}
 		})

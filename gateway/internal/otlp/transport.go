@@ -62,7 +62,8 @@ func (t *transport) build() {
 
 // RoundTrip starts over with new connections when the CAs have changed, because a tls.Config cannot be altered.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if t.trust.Reload(t.logger); t.trust.Roots() != t.roots {
+	t.trust.Reload(t.logger)
+	if t.trust.Roots() != t.roots {
 		t.CloseIdleConnections()
 		t.build()
 	}

@@ -19,7 +19,8 @@ func (p *produce) admit(img metadata.Reader) {
 		part.knownTopic, part.knownPartition = p.find(img, part)
 		if p.r.Version >= 13 && !p.r.Conn.Sees(part.knownTopic) {
 			p.refuseShared(img, part)
-			part.knownTopic, part.knownPartition = nil, nil
+			part.knownTopic = nil
+			part.knownPartition = nil
 			continue
 		}
 		if part.state != partPending || part.admitted {
@@ -27,10 +28,13 @@ func (p *produce) admit(img metadata.Reader) {
 		}
 		if code, message := p.refusal(img, part); code != errcode.None {
 			p.fail(part, code)
-			part.state, part.result.ErrorMessage = partRefused, message
+			part.state = partRefused
+			part.result.ErrorMessage = message
 		} else if faults, err := p.validate(img, part); err != nil {
 			p.fail(part, errcode.Of(err))
-			part.state, part.result.ErrorMessage, part.result.RecordErrors = partRefused, errcode.Text(err), faults
+			part.state = partRefused
+			part.result.ErrorMessage = errcode.Text(err)
+			part.result.RecordErrors = faults
 		} else if part.knownPartition != nil {
 			part.admitted = true
 			p.h.NoteUse(p.r, part.knownTopic.ID, topicusage.Write)
@@ -45,7 +49,8 @@ func (p *produce) refuseShared(img metadata.Reader, part *producePart) {
 	}
 	if shared := img.SharedWith(p.r.Conn.Tenant).Topic(part.knownTopic.ID); shared != nil && p.r.Access.DeniesTopic(shared, "") {
 		p.fail(part, errcode.TopicAuthorizationFailed)
-		part.state, part.result.ErrorMessage = partRefused, "The topic is shared with this tenant, which can only read it."
+		part.state = partRefused
+		part.result.ErrorMessage = "The topic is shared with this tenant, which can only read it."
 	}
 }
 

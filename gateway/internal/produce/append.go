@@ -95,7 +95,8 @@ func (ps produces) partsOf(node int32) iter.Seq2[*produce, *producePart] {
 }
 
 func (ps produces) appendRequest(now time.Time, node int32) *storage.AppendRequest {
-	first, n := ps[0], 0
+	first := ps[0]
+	n := 0
 	for range ps.partsOf(node) {
 		n++
 	}
@@ -137,7 +138,8 @@ func (ps produces) take(node int32, results []storage.PartitionAppendResult) {
 		if len(results) == 0 {
 			return
 		}
-		part.result, results = results[0], results[1:]
+		part.result = results[0]
+		results = results[1:]
 		p.h.referenceAnswered(node, part)
 		if p.r.Version < 13 {
 			part.result.Error = inbound.ByName(part.result.Error)
@@ -193,11 +195,14 @@ func (h *Handler) tracedAppend(
 	req.Timed = true
 	began := t.Now()
 	return func(res *storage.AppendResult) {
-		call, topicID := trace.Call{Service: trace.Storage, Node: node}, uuid.Zero
+		call := trace.Call{Service: trace.Storage, Node: node}
+		topicID := uuid.Zero
 		for i := range res.Partitions {
 			p := &res.Partitions[i]
 			if p.Times.TotalUs() >= call.Append.TotalUs() {
-				call.Append, call.Partition, topicID = p.Times, p.Partition, p.TopicID
+				call.Append = p.Times
+				call.Partition = p.Partition
+				topicID = p.TopicID
 			}
 			if p.Error != errcode.None {
 				call.Err = p.Error.Err()

@@ -22,7 +22,8 @@ func (h *Handler) Destination(conn *Conn, prefix tenant.Prefix, version int16, t
 	case conn.spread:
 		return severalLeaders
 	}
-	in, flexible := wire.NewReader(topics), version >= 9
+	in := wire.NewReader(topics)
+	flexible := version >= 9
 	skipCount := func() { // Count would fail, because the entries have not arrived.
 		if flexible {
 			in.Uvarint()

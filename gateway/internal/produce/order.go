@@ -55,7 +55,8 @@ func (o *produceOrder) begin(p *produce, img metadata.Reader) bool {
 		return false
 	}
 	if o.running == 0 {
-		o.routedBy, o.chain = img, 0
+		o.routedBy = img
+		o.chain = 0
 	}
 	o.chain = p.joinChain(o.chain)
 	o.running++

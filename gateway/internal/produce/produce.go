@@ -161,7 +161,11 @@ func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, 
 		if p == nil {
 			p = new(produce)
 		}
-		p.h, p.conn, p.r, p.ctx, p.done = h, conn, r, ctx, done
+		p.h = h
+		p.conn = conn
+		p.r = r
+		p.ctx = ctx
+		p.done = done
 		if !p.prepare() {
 			h.recycle(p)
 			inbound.FailAll(rs[i:], wire.ErrMalformed, done)
@@ -179,7 +183,8 @@ func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, 
 
 // dispatch sends consecutive requests of a connection, or queues them behind earlier ones. It reuses the slice.
 func (ps produces) dispatch(img metadata.Reader) {
-	order, unsent := &ps[0].conn.order, ps[:0]
+	order := &ps[0].conn.order
+	unsent := ps[:0]
 	for _, p := range ps {
 		due := order.begin(p, img)
 		if due {
@@ -224,7 +229,8 @@ func (p *produce) decode(r *inbound.Request) bool {
 	if len(id) > 0 {
 		p.transactionalID = r.Conn.Tenant.Add(string(id))
 	}
-	p.acks, p.timeoutMs = in.Int16(), in.Int32()
+	p.acks = in.Int16()
+	p.timeoutMs = in.Int32()
 	for range in.Count(flexible, 2) {
 		t := p.conn.decodeTopic(&in, r.Conn.Tenant, r.Version)
 		t.parts = in.Count(flexible, 5)
@@ -370,7 +376,9 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}
 	default:
 		part.result.TopicID = part.knownTopic.ID
-		part.node, part.attempt, part.state = partition.Leader, p.attempts, partSent
+		part.node = partition.Leader
+		part.attempt = p.attempts
+		part.state = partSent
 		if p.target == nil {
 			p.target = partition
 		} else if !p.mixed {

@@ -17,7 +17,9 @@ import (
 func FuzzDecodeProduce(f *testing.F) {
 	for v := int16(3); v <= 13; v++ {
 		req := kmsg.NewPtrProduceRequest()
-		req.Version, req.Acks, req.TimeoutMillis = v, -1, 7
+		req.Version = v
+		req.Acks = -1
+		req.TimeoutMillis = 7
 		req.Topics = []kmsg.ProduceRequestTopic{
 			{Topic: "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 1, Records: []byte("abc")}, {Partition: 2}}},
 			{Topic: "bb", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 3, Records: make([]byte, 70)}}},
@@ -75,7 +77,8 @@ func TestTopicAskedByName(t *testing.T) {
 // TestTopicConfigsCostNoAllocation: they are resolved for each batch of a tenant, and at a gateway with a relay.
 func TestTopicConfigsCostNoAllocation(t *testing.T) {
 	h := New(inbound.Gateway{Node: configdef.NewNode(nil)}, nil)
-	img, topic := metadata.Empty("c"), &metadata.Topic{Name: "a"}
+	img := metadata.Empty("c")
+	topic := &metadata.Topic{Name: "a"}
 	if n := testing.AllocsPerRun(100, func() { h.enabled(img, topic, "remote.storage.enable") }); n > 0 {
 		t.Errorf("%v allocations, want none", n)
 	}

@@ -110,7 +110,8 @@ func (h *Handler) planUploads(img metadata.Reader, ps []*produce) (uploads []*up
 // planUpload adds a batch to the last upload or to a new one, if a replica in another zone can get it from the relay.
 func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPart) []*upload {
 	partition := r.part.knownPartition
-	own, leader := h.zone, img.Broker(partition.Leader)
+	own := h.zone
+	leader := img.Broker(partition.Leader)
 	var zones []string
 	crosses := false
 	for _, id := range partition.ISR {
@@ -143,7 +144,8 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 		uploads = append(uploads, &upload{})
 	}
 	u := uploads[len(uploads)-1]
-	u.parts, u.bytes = append(u.parts, r), u.bytes+r.part.size
+	u.parts = append(u.parts, r)
+	u.bytes = u.bytes + r.part.size
 	for _, zone := range zones {
 		if !slices.Contains(u.zones, zone) {
 			u.zones = append(u.zones, zone)
@@ -156,7 +158,8 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 func (h *Handler) upload(u *upload) relayOutcome {
 	first := u.parts[0].p
 	req := &storagerpc.RelayBytes{Zones: u.zones}
-	references, position := make([]storage.Reference, len(u.parts)), 0
+	references := make([]storage.Reference, len(u.parts))
+	position := 0
 	for i, r := range u.parts {
 		req.Payload = append(req.Payload, r.p.records(r.part))
 		references[i] = storage.Reference{Position: int32(position), Length: int32(r.part.size), CRC32C: storage.Checksum(req.Payload[i:])}
@@ -185,7 +188,8 @@ func (h *Handler) upload(u *upload) relayOutcome {
 	for i, r := range u.parts {
 		references[i].Object = object
 		references[i].Position += resp.GetPosition()
-		r.part.reference, r.part.resolver = &references[i], r.resolver
+		r.part.reference = &references[i]
+		r.part.resolver = r.resolver
 	}
 	return relayStored
 }
@@ -216,7 +220,8 @@ type relayWait struct {
 
 // awaitRelay reports whether it has taken the requests, to dispatch them later.
 func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
-	q, r := &ps[0].conn.relayed, ps[0].r
+	q := &ps[0].conn.relayed
+	r := ps[0].r
 	if r.Lease.Delayed && q.relayedLast {
 		// The client sends more than may wait for the relay, and the rest would pile up in its socket.
 		q.pausedUntil = r.Arrived.Add(h.relayTimeout)
@@ -228,7 +233,8 @@ func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
 	}
 	now := h.Now()
 	for _, p := range ps {
-		p.sentAt, p.delayed = now, true
+		p.sentAt = now
+		p.delayed = true
 	}
 	w := &relayWait{requests: ps, uploads: len(uploads) + 1}
 	q.length.Add(int32(len(ps)))

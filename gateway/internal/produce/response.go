@@ -66,7 +66,8 @@ func (p *produce) nameLeader(part *producePart) {
 		res.Leader = storage.NoLeader
 		return
 	}
-	res.Error, res.BaseOffset = errcode.NotLeaderOrFollower, -1
+	res.Error = errcode.NotLeaderOrFollower
+	res.BaseOffset = -1
 	if _, partition := p.find(p.h.Image(), part); partition != nil && partition.LeaderEpoch >= res.Leader.Epoch {
 		res.Leader = storage.CurrentLeader{ID: partition.Leader, Epoch: partition.LeaderEpoch}
 	}

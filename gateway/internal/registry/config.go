@@ -40,7 +40,8 @@ func readSites(node *configdef.Node, listeners []*listener.Local, container bool
 			at.scheme = "https"
 		}
 		if scheme, address, ok := strings.Cut(at.address, "://"); ok {
-			at.scheme, at.address = scheme, address
+			at.scheme = scheme
+			at.address = address
 		} else if at.auto {
 			at.address = autoAddress
 		}

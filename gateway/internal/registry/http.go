@@ -109,7 +109,8 @@ func (r *Registry) handler(at *site) http.HandlerFunc {
 			send(r.turnAway(u, req, err))
 			return
 		}
-		u.principal, u.groups = login.Principal, login.Groups
+		u.principal = login.Principal
+		u.groups = login.Groups
 		r.serve(u, req, send)
 	}
 }

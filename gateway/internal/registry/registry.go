@@ -145,7 +145,10 @@ func (r *Registry) Collect(to *telemetry.Scrape) {
 			r.responses[class].Load(), "status", fmt.Sprint(class, "xx"))
 	}
 	var versions, bytes int64
-	r.sizes(func(_ string, v, b int64) { versions, bytes = versions+v, bytes+b })
+	r.sizes(func(_ string, v, b int64) {
+		versions = versions + v
+		bytes = bytes + b
+	})
 	to.Gauge("chancery_gateway_schema_versions", "Versions of subjects in memory, of all tenants.", versions)
 	to.Gauge("chancery_gateway_schema_bytes", "Their size, as max.schema.bytes counts it.", bytes)
 	to.Counter("chancery_gateway_schema_changes_total", "Changes that this gateway has written to a registry.", r.changes.Load())

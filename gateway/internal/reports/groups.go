@@ -31,7 +31,8 @@ func lagHistory(ctx context.Context, r request) (out report.Result[report.LagSer
 		out.Rows = keep(out.Rows, func(s *report.LagSeries) bool { return useOwnersName(image, s.Group, &s.Topic) })
 	}
 	out.Rows = merge(out.Rows, func(s *report.LagSeries) string { return s.Topic }, func(into, from *report.LagSeries) {
-		into.Samples, into.IntervalMs = append(into.Samples, from.Samples...), max(into.IntervalMs, from.IntervalMs)
+		into.Samples = append(into.Samples, from.Samples...)
+		into.IntervalMs = max(into.IntervalMs, from.IntervalMs)
 	})
 	out.Rows = keep(out.Rows, func(s *report.LagSeries) bool {
 		slices.SortStableFunc(s.Samples, func(a, b report.LagSample) int { return cmp.Compare(a.TimeMs, b.TimeMs) })

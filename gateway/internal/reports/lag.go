@@ -63,7 +63,8 @@ const LagRoute = "GET /api/v1/groups/{group}/lag"
 // ServeLag serves a group's lag to autoscalers. It fails rather than return a partial sum, on which they would scale down.
 func ServeLag(from *reportrpc.Gatherer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		group, params := r.PathValue("group"), r.URL.Query()
+		group := r.PathValue("group")
+		params := r.URL.Query()
 		q := report.Query{Groups: []string{group}, Topics: params["topic"], Partitions: params.Get("partitions") == "true", WholeTopics: true}
 		result := lag(r.Context(), request{from: from, query: q})
 		switch found := len(result.Rows) > 0; {

@@ -34,7 +34,8 @@ func tryLink[T any](ctx context.Context, r request, kind report.Kind[T]) (out re
 	if link == nil {
 		return out, errcode.InvalidRequest.Errorf("This report needs a proposed link.")
 	}
-	link.Prefix, link.SourceClusterID = "", ""
+	link.Prefix = ""
+	link.SourceClusterID = ""
 	old := r.from.Image().Mirrors().Link(link.Name)
 	link.OnlyOwn = old == nil || old.OnlyOwn
 	if err := link.Check(); err != nil {
@@ -64,7 +65,8 @@ func linkCheck(ctx context.Context, r request) (report.Result[report.Round], err
 		return out, report.ErrUnsupported
 	}
 	for i := range out.Rows {
-		row, link := &out.Rows[i], r.query.ProposedLink
+		row := &out.Rows[i]
+		link := r.query.ProposedLink
 		row.UsersWithoutLogin = withoutLogin(r.from.Image(), link, row.UsersWithoutLogin)
 		if len(link.ACLs.Include) > 0 && metadata.Configs(r.from.Image(), r.from.Node).String("authorizer.class.name") == "" {
 			const why = "this cluster has no authorizer.class.name, so it would not enforce them"
@@ -75,7 +77,8 @@ func linkCheck(ctx context.Context, r request) (report.Result[report.Round], err
 }
 
 func linkRounds(ctx context.Context, r request) (report.Result[report.Round], error) {
-	out, seen := report.Result[report.Round]{Rows: []report.Round{}}, map[string]bool{}
+	out := report.Result[report.Round]{Rows: []report.Round{}}
+	seen := map[string]bool{}
 	for _, m := range mirrorsInImage(r) {
 		seen[m.Link] = true
 	}
@@ -108,7 +111,8 @@ func linkRounds(ctx context.Context, r request) (report.Result[report.Round], er
 }
 
 func revocations(_ context.Context, r request) (report.Result[report.Revoked], error) {
-	out, image := report.Result[report.Revoked]{Rows: []report.Revoked{}}, r.from.Image()
+	out := report.Result[report.Revoked]{Rows: []report.Revoked{}}
+	image := r.from.Image()
 	tookOver := map[string]bool{}
 	oldest := map[string]*mirror.Topic{}
 	for _, state := range image.Mirrors().Topics() {
@@ -124,7 +128,8 @@ func revocations(_ context.Context, r request) (report.Result[report.Revoked], e
 		row := report.Revoked{SourceClusterID: link.SourceClusterID, Taken: map[string]string{}, OldestMirror: oldest[link.Name]}
 		for key, value := range image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name)) {
 			b, isACL := mirror.ParseACLKey(key)
-			switch key = link.Prefix.CutFromText(key); {
+			key = link.Prefix.CutFromText(key)
+			switch {
 			case !isACL || image.ACLIndex().Contains(b):
 				row.Taken[key] = value
 			case b.Permission == acl.Allow && value != mirror.ACLCreating:

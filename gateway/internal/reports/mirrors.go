@@ -36,7 +36,8 @@ func fromInstances[T any](ctx context.Context, r request, kind report.Kind[T], q
 }
 
 func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLink], error) {
-	out, image := report.Result[report.MirrorLink]{Rows: []report.MirrorLink{}}, r.from.Image()
+	out := report.Result[report.MirrorLink]{Rows: []report.MirrorLink{}}
+	image := r.from.Image()
 	links := slices.DeleteFunc(image.Mirrors().Links(), func(l *mirror.Link) bool { return cmp.Or(r.query.Link, l.Name) != l.Name })
 	if len(links) == 0 {
 		return out, nil
@@ -85,7 +86,9 @@ func mirrors(ctx context.Context, r request) (report.Result[report.Mirror], erro
 
 // mirrorsInImage returns a row for each topic that the client may see, under its stored name and without progress.
 func mirrorsInImage(r request) []report.Mirror {
-	image, selects, rows := r.from.Image(), r.query.Selects(r.query.Topics), []report.Mirror{}
+	image := r.from.Image()
+	selects := r.query.Selects(r.query.Topics)
+	rows := []report.Mirror{}
 	for id, state := range image.Mirrors().Topics() {
 		t := image.Topic(id)
 		if t == nil || state.Restore != nil && state.State != mirror.Fenced {
@@ -127,7 +130,8 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 	for _, link := range links {
 		for _, e := range link.Endings {
 			if row := byName[e.Topic]; row != nil && row.Link == link.Name {
-				row.WaitsFor, row.SourceGrewBy = e.WaitsFor, e.SourceGrewBy
+				row.WaitsFor = e.WaitsFor
+				row.SourceGrewBy = e.SourceGrewBy
 			}
 		}
 	}
@@ -165,7 +169,8 @@ func checkCompared(r request, right acl.Operation) error {
 	if len(r.query.Topics) != 1 {
 		return errcode.InvalidRequest.Errorf("This report is about one topic, but the query names %d.", len(r.query.Topics))
 	}
-	image, name := r.from.Image(), r.query.Topics[0]
+	image := r.from.Image()
+	name := r.query.Topics[0]
 	if r.Access.Denies(right, acl.Topic, name) {
 		return errcode.TopicAuthorizationFailed.Errorf("This report needs %s permission on the topic.", right)
 	}

@@ -8,7 +8,8 @@ import (
 )
 
 func TestWithoutAnAuthorizerOnlyALocalClientUsesCredentials(t *testing.T) {
-	open, withLogin := &mirror.Link{}, &mirror.Link{Credentials: "old"}
+	open := &mirror.Link{}
+	withLogin := &mirror.Link{Credentials: "old"}
 	for _, c := range []struct {
 		viewer  Viewer
 		link    *mirror.Link

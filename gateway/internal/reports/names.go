@@ -12,7 +12,8 @@ import (
 )
 
 func tenantDirectory(_ context.Context, r request) (out report.Result[report.Directory], _ error) {
-	image, name := r.from.Image(), r.query.TenantName
+	image := r.from.Image()
+	name := r.query.TenantName
 	mayList := r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
 	hasListeners := len(r.from.Node.List("tenant.listener.names")) > 0
 	d := report.Directory{Prefixes: map[string]tenant.Prefix{}, ForTenants: hasListeners || len(image.Tenants().All()) > 0}

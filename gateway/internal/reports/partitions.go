@@ -26,9 +26,11 @@ func gatherPartitions[T any, P partitionRow[T]](ctx context.Context, r request, 
 func revealPartitions[T any, P partitionRow[T]](r request, out report.Result[T], op acl.Operation) report.Result[T] {
 	out.Rows = keep(out.Rows, func(row *T) bool { return r.reveal(op, acl.Topic, &P(row).Subject().Topic) })
 	var left, right T // Declared once, because they escape.
-	a, b := P(&left).Subject(), P(&right).Subject()
+	a := P(&left).Subject()
+	b := P(&right).Subject()
 	slices.SortFunc(out.Rows, func(x, y T) int {
-		left, right = x, y
+		left = x
+		right = y
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out
@@ -96,7 +98,9 @@ func laggingReplicas(ctx context.Context, r request) (report.Result[report.Repli
 		if into.Leader == metadata.NoLeader {
 			*into, *from = *from, *into
 		}
-		into.CopiedPerSecond, into.Failure, into.Throttled = from.CopiedPerSecond, from.Failure, into.Throttled || from.Throttled
+		into.CopiedPerSecond = from.CopiedPerSecond
+		into.Failure = from.Failure
+		into.Throttled = into.Throttled || from.Throttled
 		into.StalledSeconds = max(into.StalledSeconds, from.StalledSeconds)
 		into.Truncating = from.Truncating
 	})

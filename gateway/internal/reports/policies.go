@@ -40,7 +40,8 @@ func policies(r request, image metadata.Reader) (map[tenant.Prefix]policy, tenan
 		}
 		return map[tenant.Prefix]policy{selected: {r.query.TenantName, []*topicpolicy.Compiled{rule}}}, selected, r.needOperator()
 	}
-	all, cache := map[tenant.Prefix]policy{}, topicpolicy.Cache{}
+	all := map[tenant.Prefix]policy{}
+	cache := topicpolicy.Cache{}
 	for _, t := range append([]*tenant.Tenant{{}}, image.Tenants().All()...) {
 		if t.Prefix == "" || selected.Owns(string(t.Prefix)) {
 			all[t.Prefix] = policy{t.Name, cache.Rules(image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix)))}
@@ -70,7 +71,8 @@ func violations(ctx context.Context, r request) (out report.Result[report.Violat
 	if err != nil {
 		return out, err
 	}
-	node, topics := metadata.Configs(image, r.from.Node), image.Topics()
+	node := metadata.Configs(image, r.from.Node)
+	topics := image.Topics()
 	if selected != "" {
 		topics = image.TopicsOf(selected)
 	}
@@ -107,7 +109,8 @@ func breaks(rule *topicpolicy.Compiled, topic topicpolicy.Topic, partitions []*m
 	}
 	for _, p := range partitions {
 		topic.Replicas = len(p.Replicas) - len(p.RemovingReplicas)
-		if value, broken = rule.Broken(topic); broken {
+		value, broken = rule.Broken(topic)
+		if broken {
 			break
 		}
 	}

@@ -64,7 +64,8 @@ func bill(_ context.Context, r request) (report.Result[report.BillLine], error) 
 
 // ofTenants answers from this gateway alone. The source confines the rows to the query's tenant.
 func ofTenants[T any](r request, source func(metadata.Reader, report.Query) ([]T, error)) (out report.Result[T], err error) {
-	if err = r.needCluster(acl.DescribeConfigs); err == nil {
+	err = r.needCluster(acl.DescribeConfigs)
+	if err == nil {
 		out.Rows, err = source(r.from.Image(), r.query)
 	}
 	return out, err

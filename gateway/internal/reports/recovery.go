@@ -22,7 +22,8 @@ import (
 // restorable joins the points' topics with the restores and purges that tiering instances work on. The states are this gateway's,
 // which has seen what its client has asked for.
 func restorable(ctx context.Context, r request) (report.Result[report.RestorableTopic], error) {
-	out, image := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Restorable, r.query), r.from.Image()
+	out := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Restorable, r.query)
+	image := r.from.Image()
 	// The instance that writes the points adds a row without a topic.
 	if !slices.ContainsFunc(out.Rows, func(t report.RestorableTopic) bool { return t.Topic == "" }) {
 		if !slices.ContainsFunc(image.Services(metadata.Tiering), func(s *metadata.Service) bool { return s.Supports(metadata.KeepsPoints) }) {
@@ -36,8 +37,11 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 		}
 	}
 	out.Rows = merge(out.Rows, func(t *report.RestorableTopic) string { return t.TopicID + t.Topic }, func(into, from *report.RestorableTopic) {
-		into.From, into.To = cmp.Or(into.From, from.From), cmp.Or(into.To, from.To)
-		into.Percent, into.Failure, into.Notes = max(into.Percent, from.Percent), cmp.Or(into.Failure, from.Failure), append(into.Notes, from.Notes...)
+		into.From = cmp.Or(into.From, from.From)
+		into.To = cmp.Or(into.To, from.To)
+		into.Percent = max(into.Percent, from.Percent)
+		into.Failure = cmp.Or(into.Failure, from.Failure)
+		into.Notes = append(into.Notes, from.Notes...)
 		into.KeptUntil = cmp.Or(into.KeptUntil, from.KeptUntil)
 		into.AwaitsUploads = into.AwaitsUploads || from.AwaitsUploads
 	})
@@ -99,7 +103,8 @@ func restorePreview(ctx context.Context, r request) (out report.Result[report.To
 	out, _ = reportrpc.AskOne(ctx, r.from, mtls.Tiering, report.RestorePreview, r.query)
 	for i := range out.Rows {
 		p := &out.Rows[i]
-		p.Refusal, p.Damage = r.Tenant.CutFromText(p.Refusal), r.Tenant.CutFromText(p.Damage)
+		p.Refusal = r.Tenant.CutFromText(p.Refusal)
+		p.Damage = r.Tenant.CutFromText(p.Damage)
 		p.NoRoom = r.tenantsRoom(p)
 		if p.Doubt != "" && !r.isOperator() {
 			p.Doubt = "a partition or a coordinator could not take part in its cut" // The reason may name another tenant's topic.

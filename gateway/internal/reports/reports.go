@@ -18,7 +18,8 @@ import (
 // table lists the reports, with the rights that they need as a whole. Those that depend on the query or on a row are checked there.
 func table() []row {
 	describer := func(r request) error { return r.needCluster(acl.Describe) }
-	operator, oneGroup := request.needOperator, request.needOneGroup
+	operator := request.needOperator
+	oneGroup := request.needOneGroup
 	return []row{
 		serve(report.Lag, clientsLag),
 		serve(report.LagHistory, lagHistory, oneGroup),

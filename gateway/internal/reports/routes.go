@@ -89,7 +89,8 @@ func (a Routes) serveChange(w http.ResponseWriter, r *http.Request) {
 func (a Routes) change(r *http.Request) ([]report.AdminTenant, error) {
 	changes, malformed := url.ParseQuery(r.URL.RawQuery)
 	q, err := tenant.Request(r.PathValue("name"), tenant.Action(r.PathValue("action")), changes)
-	if err = cmp.Or(malformed, err); err != nil {
+	err = cmp.Or(malformed, err)
+	if err != nil {
 		return nil, errcode.InvalidRequest.Errorf("%v", err)
 	}
 	if err := a.forward(r.Context(), q); err != nil {

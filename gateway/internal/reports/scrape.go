@@ -82,7 +82,8 @@ func (s *Scrapes) Serve(kafka *listener.Local, origin listener.Origin, w http.Re
 		http.Error(w, reason, http.StatusForbidden)
 		return
 	}
-	client.Tenant, client.Principal = t.Name, t.Prefix.AddToPrincipal(t.Prefix.CutFromPrincipal(login.Principal))
+	client.Tenant = t.Name
+	client.Principal = t.Prefix.AddToPrincipal(t.Prefix.CutFromPrincipal(login.Principal))
 	access := s.acls.In(image).Begin(image, scrapeAPI, authorizer.Client{Client: client, Groups: login.Groups, On: api.Broker})
 	s.respond(ctx, w, t, Viewer{Principal: client.Principal, Tenant: t.Prefix, Access: access})
 }

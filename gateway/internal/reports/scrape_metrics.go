@@ -18,7 +18,8 @@ func (s *survey) collect(to *telemetry.Scrape, v Viewer, image metadata.Reader) 
 		t.collect(to)
 	}
 	for topic := range image.TopicsOf(v.Tenant) {
-		name, rates := topic.Name, s.topics[topic.Name]
+		name := topic.Name
+		rates := s.topics[topic.Name]
 		if !v.reveal(acl.Describe, acl.Topic, &name) {
 			continue
 		}

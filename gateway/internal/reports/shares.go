@@ -17,12 +17,14 @@ func shares(_ context.Context, r request) (out report.Result[report.Share], _ er
 	image := r.from.Image()
 	for _, reader := range image.Tenants().All() {
 		for _, t := range image.SharedWith(reader.Prefix).All() {
-			owners, readers := image.Topic(t.ID).Name, t.Name
+			owners := image.Topic(t.ID).Name
+			readers := t.Name
 			switch {
 			case r.Tenant == "":
 				row := report.Share{Topic: owners, Reader: reader.Name, As: reader.Prefix.Cut(readers)}
 				if owner := image.Tenants().Get(tenant.PrefixOf(owners)); owner != nil {
-					row.Owner, row.Topic = owner.Name, owner.Prefix.Cut(owners)
+					row.Owner = owner.Name
+					row.Topic = owner.Prefix.Cut(owners)
 				}
 				out.Rows = append(out.Rows, row)
 			case r.reveal(acl.Describe, acl.Topic, &owners):
@@ -45,7 +47,8 @@ func sharedTopics(_ context.Context, r request) (out report.Result[string], _ er
 }
 
 func shareCounts(_ context.Context, r request) (out report.Result[report.ShareCount], _ error) {
-	image, readers := r.from.Image(), map[string]int{}
+	image := r.from.Image()
+	readers := map[string]int{}
 	for _, reader := range image.Tenants().All() {
 		for _, t := range image.SharedWith(reader.Prefix).All() {
 			readers[image.Topic(t.ID).Name]++

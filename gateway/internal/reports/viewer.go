@@ -96,7 +96,8 @@ func keep[T any](rows []T, test func(*T) bool) []T {
 
 // merge folds rows with the same key into the first of them.
 func merge[T any, K comparable](rows []T, key func(*T) K, add func(into, from *T)) []T {
-	out, index := rows[:0], make(map[K]int, len(rows))
+	out := rows[:0]
+	index := make(map[K]int, len(rows))
 	for i := range rows {
 		k := key(&rows[i])
 		if first, ok := index[k]; ok {

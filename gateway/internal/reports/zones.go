@@ -22,7 +22,8 @@ func crossZone(ctx context.Context, r request) (report.Result[report.ZoneFlow], 
 	parts := make([]report.Result[report.ZoneFlow], len(roles))
 	workers.Each(len(roles), len(roles), func(i int) { parts[i] = reportrpc.Gather(ctx, r.from, roles[i], report.CrossZone, r.query) })
 	for _, part := range parts {
-		out.Rows, out.Missing = append(out.Rows, part.Rows...), append(out.Missing, part.Missing...)
+		out.Rows = append(out.Rows, part.Rows...)
+		out.Missing = append(out.Missing, part.Missing...)
 	}
 	out.Rows = keep(out.Rows, func(f *report.ZoneFlow) bool { return r.reveal(acl.Describe, acl.Topic, &f.Topic) })
 	out.Rows = merge(out.Rows, func(f *report.ZoneFlow) report.ZoneFlow {

@@ -81,7 +81,8 @@ func assign(img metadata.Reader, candidates []candidate, client Client, includeF
 		n := Node{ID: b.ID, Rack: b.Rack, Fenced: b.Fenced}
 		if c := choose(candidates, b, base); c != nil {
 			address := c.addressOf(img, b.ID)
-			n.Host, n.Port = address.Host, address.Port
+			n.Host = address.Host
+			n.Port = address.Port
 			n.addressZone = zoneOfAddress(candidates, c.address)
 			if !b.Fenced {
 				c.taken++
@@ -103,7 +104,9 @@ func choose(candidates []candidate, b *metadata.Broker, base uint64) *candidate 
 		rack := c.sameRack(b)
 		score := mix(base ^ uint64(uint32(b.ID))<<32 ^ uint64(uint32(c.id())))
 		if best == nil || better(rack, bestRack, c.taken, best.taken, score, bestScore) {
-			best, bestRack, bestScore = c, rack, score
+			best = c
+			bestRack = rack
+			bestScore = score
 		}
 	}
 	return best

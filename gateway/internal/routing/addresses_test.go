@@ -102,7 +102,11 @@ func TestFencedMembersAreLeftOut(t *testing.T) {
 
 func TestNodesGetTheAddressesThatAllGatewaysOffer(t *testing.T) {
 	plain := metadata.Listener{Host: "lb", Port: 9092}
-	named, ports, fewer, moved, prefixed := plain, plain, plain, plain, plain
+	named := plain
+	ports := plain
+	fewer := plain
+	moved := plain
+	prefixed := plain
 	named.NodePorts = map[int32]int32{2: 9192}
 	ports.Ports = metadata.PortRange{First: 9200, Length: 10}
 	fewer.Ports = metadata.PortRange{First: 9200, Length: 3}

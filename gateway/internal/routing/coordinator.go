@@ -12,7 +12,8 @@ import (
 // fenced until its next metadata refresh. So if the leader had such a gateway's address, a node that did not stands in for it.
 func (a *Addresses) Coordinator(img metadata.Reader, listener string, client Client, leader int32) (Node, bool) {
 	view := a.View(img, listener, client)
-	live, safe := a.candidates(img, listener, client), view.Nodes
+	live := a.candidates(img, listener, client)
+	safe := view.Nodes
 	for _, s := range img.Services(metadata.Gateway) {
 		l, offered := s.Listener(listener)
 		lost := newCandidate(s, l, client)

@@ -13,7 +13,8 @@ func TestTheCoordinatorIsNotAtALostGatewaysAddress(t *testing.T) {
 	c := fake.NewCluster(1, 2, 3)
 	c.AddGateway(1, "", endpoint("gw1", 9092))
 	c.AddGateway(2, "", endpoint("gw2", 9092))
-	well, withdrawn := addresses(), addresses()
+	well := addresses()
+	withdrawn := addresses()
 	withdrawn.Omit(1, true)
 	for i := range 50 {
 		client := routing.Client{ID: fmt.Sprint(i)}

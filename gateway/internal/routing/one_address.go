@@ -66,7 +66,8 @@ func standIns(brokers []*metadata.Broker, gateways []candidate, client Client) [
 	var nodes []Node
 	several := slices.ContainsFunc(gateways, func(g candidate) bool { return g.address != gateways[0].address })
 	for _, g := range gateways {
-		s, zone := seed(g), ""
+		s := seed(g)
+		zone := ""
 		if several {
 			zone = zoneOfAddress(gateways, g.address)
 		}

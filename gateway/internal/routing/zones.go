@@ -15,8 +15,10 @@ func ReadReplica(img metadata.Reader, p *metadata.Partition, gateway int32, zone
 	if img.Broker(p.Leader).Zone() == zone {
 		return p.Leader, true
 	}
-	paths, self := img.Reachability(), metadata.Member{Kind: metadata.Gateway, ID: gateway}
-	found, ok := int32(0), false
+	paths := img.Reachability()
+	self := metadata.Member{Kind: metadata.Gateway, ID: gateway}
+	found := int32(0)
+	ok := false
 	for _, id := range p.Replicas {
 		if !servesZone(img, p, id, zone) || !paths.Usable(self, metadata.StorageNode(id)) {
 			continue
@@ -24,7 +26,8 @@ func ReadReplica(img metadata.Reader, p *metadata.Partition, gateway int32, zone
 		if !slices.Contains(p.RemovingReplicas, id) {
 			return id, true
 		}
-		found, ok = id, true
+		found = id
+		ok = true
 	}
 	return found, ok
 }
@@ -55,12 +58,14 @@ func (v View) PreferredReadReplica(p *metadata.Partition, zone string) (int32, b
 
 // zoneOfAddress returns the zone of the gateways at an address; empty if they are in several.
 func zoneOfAddress(gateways []candidate, address Address) string {
-	zone, first := "", true
+	zone := ""
+	first := true
 	for i := range gateways {
 		switch g := &gateways[i]; {
 		case g.address != address:
 		case first:
-			zone, first = g.service.Zone(), false
+			zone = g.service.Zone()
+			first = false
 		case g.service.Zone() != zone:
 			return ""
 		}

@@ -22,7 +22,8 @@ const NoIndex int32 = -1
 // addressedNode returns the node that the client's port or server name stands for. One that stands for no registered node is as good
 // as the listener's own address, so clients can bootstrap from it.
 func (c *conn) addressedNode() int32 {
-	port, image := c.s.config.Ports[c.client.Endpoint], c.s.deps.Handlers.Image()
+	port := c.s.config.Ports[c.client.Endpoint]
+	image := c.s.deps.Handlers.Image()
 	if port.Node != inbound.UnknownNode {
 		return port.Node
 	}
@@ -42,7 +43,8 @@ const maxAffectedClients = 10
 // AffectedClients returns some of a listener's clients that see the cluster differently because nodes share its address.
 func (s *Server) AffectedClients(listener string) (clients []report.AffectedClient) {
 	for _, c := range s.connections() {
-		effect, who := c.info.Workarounds.Effect(), c.meter.identity.Load()
+		effect := c.info.Workarounds.Effect()
+		who := c.meter.identity.Load()
 		if effect == "" || who == nil || c.client.Listener != listener {
 			continue
 		}

@@ -31,7 +31,8 @@ type batch struct {
 // readBatch reads the next request, and those behind it that have arrived already and are within the client's quotas.
 func (c *conn) readBatch(next head) (*batch, error) {
 	c.cpu.Wait(c.waits)
-	refused, limit := c.awaitTurn(next), 1
+	refused := c.awaitTurn(next)
+	limit := 1
 	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.Batched {
 		c.mu.Lock()
 		limit = min(maxBatch, c.openPlaces())
@@ -77,13 +78,15 @@ func (c *conn) readBatch(next head) (*batch, error) {
 func (f *frame) leaveToRequests() {
 	if f.buffer != nil {
 		f.buffer.Free()
-		f.buffer, f.data = nil, nil
+		f.buffer = nil
+		f.data = nil
 	}
 }
 
 // add parses the header of the request at a position in the frame.
 func (b *batch) add(at, size int, arrived time.Time) error {
-	c, data := b.conn, b.frame.data[at:at+size:at+size]
+	c := b.conn
+	data := b.frame.data[at : at+size : at+size]
 	key, version := wire.PeekKey(data)
 	api := c.s.deps.Handlers.API(key)
 	switch {
@@ -115,7 +118,8 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 
 // run starts a batch once the earlier requests allow it, and waits for it if it must run alone.
 func (b *batch) run() error {
-	c, first := b.conn, &b.exchanges[0]
+	c := b.conn
+	first := &b.exchanges[0]
 	order := first.api.OrderOf(&first.req)
 	if err := c.begin(order, b.exchanges); err != nil {
 		b.release()
@@ -136,7 +140,8 @@ func (b *batch) run() error {
 
 // serve calls the handler. A panic in it is a bug that must cost one connection, not all of them.
 func (b *batch) serve() {
-	c, first := b.conn, &b.exchanges[0]
+	c := b.conn
+	first := &b.exchanges[0]
 	defer func() {
 		if p := recover(); p != nil {
 			c.s.deps.Logger.Error("a request handler panicked", "api", first.api.Name, "version", first.req.Version, "panic", p,

@@ -112,9 +112,12 @@ func (c *conn) open() {
 	}
 	c.info.Gone = c.clientGone
 	c.reader = newFrameReader(c.client.Stream)
-	c.reader.chunks, c.reader.buffers, c.reader.arrived = &s.chunks, s.deps.Buffers, c.client.ReadArrived
+	c.reader.chunks = &s.chunks
+	c.reader.buffers = s.deps.Buffers
+	c.reader.arrived = c.client.ReadArrived
 	c.info.Memory = s.memory.Open(memory.Owner{Tenant: c.info.Tenant, Principal: c.info.Principal, Host: c.info.Host})
-	c.reader.max, c.reader.memory = s.config.MaxRequestBytes, c.info.Memory
+	c.reader.max = s.config.MaxRequestBytes
+	c.reader.memory = c.info.Memory
 	c.reader.received = func(n int) {
 		s.metrics.received.Add(int64(n))
 		c.meter.BytesIn.Add(int64(n))
@@ -164,7 +167,8 @@ func (c *conn) Serve() {
 	c.leaveReserve()
 	level := slog.LevelDebug
 	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errFrameSize) {
-		level, graceful = slog.LevelInfo, true
+		level = slog.LevelInfo
+		graceful = true
 	}
 	if reason, ok := errors.AsType[unsupportedVersion](err); ok {
 		c.noteUnsupported(reason)
@@ -189,7 +193,8 @@ func (c *conn) readRequests() error {
 		if err != nil {
 			return err
 		}
-		x, key := &b.exchanges[0], next.Key
+		x := &b.exchanges[0]
+		key := next.Key
 		rebalance := key == joinGroupKey || key == syncGroupKey
 		if rebalance {
 			c.rebalancing.Store(true)
@@ -241,7 +246,8 @@ func (c *conn) begin(order handler.Order, xs []exchange) error {
 	if c.head > 0 && len(c.queue)+len(xs) > cap(c.queue) {
 		n := copy(c.queue, c.queue[c.head:])
 		clear(c.queue[n:])
-		c.queue, c.head = c.queue[:n], 0
+		c.queue = c.queue[:n]
+		c.head = 0
 	}
 	for i := range xs {
 		xs[i].begun = now

@@ -30,7 +30,9 @@ func (x *exchange) settle(m *wire.Message, err error) bool {
 	if x.settled.Swap(true) {
 		return false
 	}
-	if x.message, x.err = m, err; err != nil {
+	x.message = m
+	x.err = err
+	if err != nil {
 		x.failed.Store(true)
 	}
 	return true

@@ -7,10 +7,13 @@ import (
 
 func TestABatchIsChargedItsTimeOnce(t *testing.T) {
 	for _, requests := range []int{1, maxBatch} {
-		b, sum := &batch{exchanges: make([]exchange, requests)}, time.Duration(0)
+		b := &batch{exchanges: make([]exchange, requests)}
+		sum := time.Duration(0)
 		for i := range b.exchanges {
 			x := &b.exchanges[i]
-			x.batch, x.ended, x.req.Waited = b, x.begun.Add(5*time.Millisecond), 3*time.Millisecond
+			x.batch = b
+			x.ended = x.begun.Add(5 * time.Millisecond)
+			x.req.Waited = 3 * time.Millisecond
 			sum += x.worked()
 		}
 		if sum != 2*time.Millisecond {

@@ -7,8 +7,12 @@ import (
 
 // identify passes on to the handlers who the client is. No request may be running.
 func (c *conn) identify() {
-	c.info.Host, c.info.Principal, c.info.TokenRequests = "/"+c.client.Address.String(), c.client.Principal, c.client.TokenRequests
-	c.info.Tenant, c.info.TenantHost, c.info.Groups = c.client.Tenant, c.client.TenantHost, c.client.Groups
+	c.info.Host = "/" + c.client.Address.String()
+	c.info.Principal = c.client.Principal
+	c.info.TokenRequests = c.client.TokenRequests
+	c.info.Tenant = c.client.Tenant
+	c.info.TenantHost = c.client.TenantHost
+	c.info.Groups = c.client.Groups
 	c.info.ServerName = c.client.ServerName()
 	if peer, ok := c.client.Socket.RemoteAddr().(*net.TCPAddr); ok && peer.IP.Equal(c.client.Address.AsSlice()) {
 		c.info.SourcePort = uint16(peer.Port)
@@ -37,6 +41,8 @@ func (c *conn) reauthenticate(handshake []byte) error {
 	if err := c.client.Reauthenticate(handshake, c.reader); err != nil {
 		return err
 	}
-	c.info.TokenRequests, c.info.Groups = c.client.TokenRequests, c.client.Groups // The principal cannot change.
+	// The principal cannot change.
+	c.info.TokenRequests = c.client.TokenRequests
+	c.info.Groups = c.client.Groups
 	return nil
 }

@@ -108,7 +108,8 @@ func newFrameReader(nc net.Conn) *frameReader {
 	r := &frameReader{nc: nc}
 	if sc, ok := nc.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
-			r.raw, r.ready = raw, r.readReady
+			r.raw = raw
+			r.ready = r.readReady
 		}
 	}
 	return r
@@ -160,7 +161,8 @@ func (r *frameReader) peek(previous *string) (head, error) {
 	}
 	b = (*r.chunk)[r.from+sizeLength : r.from+n]
 	h := head{size: size}
-	if h.Header, err = wire.ParseHeader(b, false, previous); err == nil && key == produceKey {
+	h.Header, err = wire.ParseHeader(b, false, previous)
+	if err == nil && key == produceKey {
 		h.readProduce(b[h.Size:], version >= firstFlexibleProduce)
 	}
 	return h, err
@@ -187,7 +189,9 @@ func (h *head) readProduce(b []byte, flexible bool) {
 	in.SkipTags(flexible)
 	in.NullableString(flexible)
 	if acks, timeoutMs := in.Int16(), in.Int32(); !in.Failed() {
-		h.unacknowledged, h.timeoutMs, h.topics = acks == 0, timeoutMs, b[in.Offset():]
+		h.unacknowledged = acks == 0
+		h.timeoutMs = timeoutMs
+		h.topics = b[in.Offset():]
 	}
 }
 
@@ -202,22 +206,28 @@ func (r *frameReader) next(ctx context.Context, f *frame, party memory.Party, li
 	buffered := (*r.chunk)[r.from:r.to]
 	key, _ := wire.PeekKey(buffered)
 	following, count := r.following(buffered, int(size), limit)
-	f.size, f.count = int(size), count
+	f.size = int(size)
+	f.count = count
 	length := f.size + len(following)
 	request := memory.Request{Party: party, Bytes: int64(length), BufferBytes: int64(length)}
 	if key == produceKey {
 		least := count * transport.MinBufferBytes // It covers the state of each request too.
-		request.Bytes, request.BufferBytes = int64(max(length, least)), int64(max(transport.BufferBytes(length), least))
+		request.Bytes = int64(max(length, least))
+		request.BufferBytes = int64(max(transport.BufferBytes(length), least))
 	}
-	if err = r.memory.Acquire(ctx, request, &f.lease); err != nil {
+	err = r.memory.Acquire(ctx, request, &f.lease)
+	if err != nil {
 		return err
 	}
 	r.receiving.begin()
 	defer r.receiving.end()
 	if key == produceKey {
 		err = r.pooledBody(f, following)
-	} else if f.data, err = r.body(f.size); err == nil {
-		f.data = append(f.data, following...)
+	} else {
+		f.data, err = r.body(f.size)
+		if err == nil {
+			f.data = append(f.data, following...)
+		}
 	}
 	if err != nil {
 		f.lease.Release()
@@ -233,9 +243,11 @@ func (r *frameReader) following(b []byte, size, limit int) (requests []byte, cou
 		return nil, 1
 	}
 	const keyAndVersion = 4
-	idEnd, end := clientIDAt+int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:])))), size
+	idEnd := clientIDAt + int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:]))))
+	end := size
 	for count = 1; count < limit && end+sizeLength <= len(b); count++ {
-		next, n := b[end+sizeLength:], int(int32(binary.BigEndian.Uint32(b[end:])))
+		next := b[end+sizeLength:]
+		n := int(int32(binary.BigEndian.Uint32(b[end:])))
 		if n < idEnd || n > min(len(next), int(r.max)) || !bytes.Equal(next[:keyAndVersion], b[:keyAndVersion]) ||
 			!bytes.Equal(next[wire.MinHeaderSize:idEnd], b[wire.MinHeaderSize:idEnd]) {
 			break
@@ -268,7 +280,8 @@ func (r *frameReader) pooledBody(f *frame, following []byte) error {
 		return err
 	}
 	f.BufferPool = r.buffers
-	f.buffer, f.data = mem.NewBuffer(b, f), *b
+	f.buffer = mem.NewBuffer(b, f)
+	f.data = *b
 	f.lease.Queue()
 	return nil
 }
@@ -302,7 +315,9 @@ func (r *frameReader) drain(b []byte) int {
 func (r *frameReader) release() {
 	if r.chunk != nil && r.from == r.to {
 		r.chunks.put(r.chunk)
-		r.chunk, r.from, r.to = nil, 0, 0
+		r.chunk = nil
+		r.from = 0
+		r.to = 0
 	}
 }
 
@@ -362,7 +377,8 @@ func (r *frameReader) readStream(limit int) (n int, err error) {
 
 // readRaw waits for the socket and reads from it: into p, or into the chunk up to limit when p is nil.
 func (r *frameReader) readRaw(limit int) (int, error) {
-	r.n, r.err = limit, nil
+	r.n = limit
+	r.err = nil
 	if err := r.raw.Read(r.ready); err != nil {
 		r.release()
 		return 0, err
@@ -389,7 +405,8 @@ func (r *frameReader) readReady(fd uintptr) bool {
 		}
 		return false
 	}
-	r.n, r.err = n, err
+	r.n = n
+	r.err = err
 	return true
 }
 

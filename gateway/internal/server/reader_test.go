@@ -35,7 +35,10 @@ func (p *pieces) Read(b []byte) (int, error) {
 
 func testReader(nc net.Conn, max int32) *frameReader {
 	r := newFrameReader(nc)
-	r.chunks, r.buffers, r.max, r.memory = new(chunkPool), transport.NewDebugPool(), max, memory.NewPool(1<<30).Open(memory.Owner{})
+	r.chunks = new(chunkPool)
+	r.buffers = transport.NewDebugPool()
+	r.max = max
+	r.memory = memory.NewPool(1 << 30).Open(memory.Owner{})
 	r.received = func(int) {}
 	return r
 }
@@ -76,7 +79,8 @@ func FuzzFrames(f *testing.F) {
 					t.Fatal("another API or version in a batch")
 				}
 				length := 4 + int(binary.BigEndian.Uint32(others))
-				if others = others[length:]; n < got.count/2 {
+				others = others[length:]
+				if n < got.count/2 {
 					r.skip(length)
 					rest = rest[length:]
 				}

@@ -54,7 +54,8 @@ func (c *conn) end(xs []*exchange) {
 		c.writing = true
 	}
 	// A produce request ends on a goroutine of its storage node, which must not wait for the client.
-	here, pipelined := c.order != handler.Produces, c.running >= gatherFrom
+	here := c.order != handler.Produces
+	pipelined := c.running >= gatherFrom
 	c.changed.Broadcast()
 	c.mu.Unlock()
 	switch {
@@ -96,7 +97,8 @@ func (c *conn) takeDone(xs []*exchange) []*exchange {
 		c.head++
 	}
 	if c.head == len(c.queue) {
-		c.queue, c.head = c.queue[:0], 0
+		c.queue = c.queue[:0]
+		c.head = 0
 	}
 	if len(xs) == 0 {
 		c.writing = false
@@ -150,7 +152,8 @@ func (c *conn) noteSent(xs []*exchange) {
 	c.info.Memory.AddUnsent(-bytes)
 	c.s.metrics.inFlight.Add(-int64(len(xs)))
 	for len(xs) > 0 {
-		x, n := xs[0], 1
+		x := xs[0]
+		n := 1
 		for n < len(xs) && x.timedAlike(xs[n]) {
 			n++
 		}

@@ -47,7 +47,8 @@ func (w *responseWriter) writeMore() error {
 // sendfile has the kernel send a region of a file. The offset is given with each call, so that many may send from
 // the same open file.
 func (w *responseWriter) sendfile(f *storage.FileRegion) error {
-	offset, left := f.Offset, f.Length
+	offset := f.Offset
+	left := f.Length
 	var err error
 	waitErr := w.raw.Write(func(fd uintptr) bool {
 		for left > 0 {

@@ -121,7 +121,8 @@ func turns(conns []*conn, period time.Duration) map[*conn]time.Duration {
 		owners[c] = *cmp.Or(c.meter.identity.Load(), &report.Identity{})
 	}
 	sorted := slices.SortedFunc(slices.Values(conns), func(a, b *conn) int {
-		x, y := owners[a], owners[b]
+		x := owners[a]
+		y := owners[b]
 		return cmp.Or(cmp.Compare(x.Host, y.Host), cmp.Compare(x.Principal, y.Principal), cmp.Compare(x.ClientID, y.ClientID),
 			cmp.Compare(a.opened, b.opened))
 	})

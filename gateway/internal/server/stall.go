@@ -32,7 +32,8 @@ func (t *transfer) begin() {
 }
 
 func (t *transfer) advance(bytes int) {
-	if t.bytes += bytes; t.bytes >= stallBytes {
+	t.bytes += bytes
+	if t.bytes >= stallBytes {
 		t.bytes = 0
 		t.steps.Add(1)
 	}
@@ -46,7 +47,8 @@ func (t *transfer) stalled(now time.Duration) bool {
 		return false
 	}
 	if steps := t.steps.Load(); steps != t.seenSteps {
-		t.seenSteps, t.seenAt = steps, now
+		t.seenSteps = steps
+		t.seenAt = now
 	}
 	return now-t.seenAt >= stallTimeout
 }

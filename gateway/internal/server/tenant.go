@@ -30,7 +30,8 @@ func (c *conn) joinTenant() error {
 	}
 	err := c.s.takeShare(c.info.Tenant)
 	if err == nil {
-		if err = tally.Acquire(c.waits, tenant.Connections); err != nil {
+		err = tally.Acquire(c.waits, tenant.Connections)
+		if err != nil {
 			c.s.returnShare(c.info.Tenant)
 		}
 	}

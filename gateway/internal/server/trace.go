@@ -9,7 +9,11 @@ func (c *conn) finishTrace(x *exchange, written time.Time) {
 		return
 	}
 	r := c.s.deps.Handlers.DescribeForTrace(&x.req)
-	r.Reason, r.Begun, r.Ended, r.Written, r.Err = reason, x.begun, x.ended, written, x.err
+	r.Reason = reason
+	r.Begun = x.begun
+	r.Ended = x.ended
+	r.Written = written
+	r.Err = x.err
 	span := c.s.deps.Tracer.Export(x.req.Trace, r)
 	m := c.s.metrics.api(x.req.Key)
 	m.queue.SetExemplar(x.begun.Sub(r.Arrived), written, span)

@@ -25,7 +25,8 @@ type metered struct {
 
 func (c *conn) openMeter() {
 	c.publishIdentity()
-	opened, address := c.s.deps.Now(), c.client.Address.String()
+	opened := c.s.deps.Now()
+	address := c.client.Address.String()
 	// Behind a PROXY header the socket's port is the balancer's.
 	if peer, err := netip.ParseAddrPort(c.client.Socket.RemoteAddr().String()); err == nil && peer.Addr().Unmap() == c.client.Address {
 		address = peer.String()
@@ -45,7 +46,8 @@ func (c *conn) refreshIdentity() {
 }
 
 func (c *conn) publishIdentity() {
-	c.meter.clientID, c.meter.software = c.clientID, c.info.SoftwareName
+	c.meter.clientID = c.clientID
+	c.meter.software = c.info.SoftwareName
 	who := &report.Identity{
 		Principal: c.info.Principal, Host: strings.TrimPrefix(c.info.Host, "/"),
 		SoftwareName: clientquota.Shorten(c.info.SoftwareName), SoftwareVersion: clientquota.Shorten(c.info.SoftwareVersion),

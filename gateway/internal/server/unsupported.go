@@ -58,7 +58,8 @@ func (u *unsupportedClients) note(owner tenant.Prefix, client report.Unsupported
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.forget(now)
-	known, entry := u.byTenant[owner], unsupportedClient{UnsupportedClient: client}
+	known := u.byTenant[owner]
+	entry := unsupportedClient{UnsupportedClient: client}
 	if i := slices.IndexFunc(known, func(c unsupportedClient) bool { return c.UnsupportedClient == client }); i >= 0 {
 		entry = known[i]
 		known = slices.Delete(known, i, i+1)

@@ -166,7 +166,9 @@ func (w *responseWriter) write(more bool) error {
 // reset forgets what was collected.
 func (w *responseWriter) reset() {
 	clear(w.vector)
-	w.vector, w.bytes, w.used = w.vector[:0], 0, 0
+	w.vector = w.vector[:0]
+	w.bytes = 0
+	w.used = 0
 	for _, b := range w.scratch {
 		w.chunks.put(b)
 	}

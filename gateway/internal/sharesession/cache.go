@@ -235,7 +235,11 @@ func (c *Cache) open(q *Request, s *session) *session {
 		q.Conn.sessions = map[*session]bool{}
 	}
 	q.Conn.sessions[s] = true
-	s.conn, s.node, s.nextEpoch, s.partitions, s.index = q.Conn, q.Node, 1, nil, map[kafka.TopicIDPartition]int{}
+	s.conn = q.Conn
+	s.node = q.Node
+	s.nextEpoch = 1
+	s.partitions = nil
+	s.index = map[kafka.TopicIDPartition]int{}
 	return s
 }
 
@@ -268,7 +272,8 @@ func (c *Cache) update(s *session, added, forgotten []kafka.TopicIDPartition) bo
 	for _, key := range forgotten {
 		if i, ok := s.index[key]; ok {
 			last := s.partitions[len(s.partitions)-1]
-			s.partitions[i], s.index[last.TopicIDPartition] = last, i
+			s.partitions[i] = last
+			s.index[last.TopicIDPartition] = i
 			s.partitions = s.partitions[:len(s.partitions)-1]
 			delete(s.index, key)
 			c.partitions.Add(s.tenant, -1)

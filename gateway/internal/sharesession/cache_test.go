@@ -52,8 +52,11 @@ func TestEpochs(t *testing.T) {
 			var err error
 			if !s.fetch {
 				_, err = cache.Acknowledge(q)
-			} else if ref, _, err = cache.Fetch(q, keys(0), nil, 2); err == nil {
-				cache.Fetched(ref, nil, 2)
+			} else {
+				ref, _, err = cache.Fetch(q, keys(0), nil, 2)
+				if err == nil {
+					cache.Fetched(ref, nil, 2)
+				}
 			}
 			if got := errcode.Of(err); got != s.want {
 				t.Errorf("%s, step %d: %s, want %s", name, i, got, s.want)

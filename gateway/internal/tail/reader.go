@@ -130,7 +130,8 @@ func (r *Reader) free() {
 		r.drop(c)
 	}
 	r.account.ReleaseKept(r.keptBytes)
-	r.cursors, r.subscribers = nil, nil
+	r.cursors = nil
+	r.subscribers = nil
 }
 
 func (r *Reader) drop(c *cursor) {

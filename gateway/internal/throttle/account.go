@@ -106,7 +106,8 @@ func (a *Account) Impose(now time.Time, d time.Duration) {
 	for _, f := range a.all() {
 		if f.resource == Mutations {
 			f.mu.Lock()
-			f.chargedAt, f.until = now, now.Add(d)
+			f.chargedAt = now
+			f.until = now.Add(d)
 			f.owes.Store(true)
 			f.mu.Unlock()
 		}
@@ -136,8 +137,10 @@ func (a *Account) longest(now time.Time, of Set) (worst *flow, wait, tell time.D
 			continue
 		}
 		w, t := f.delay(now, a.m)
-		if tell = max(tell, t); w > wait {
-			worst, wait = f, w
+		tell = max(tell, t)
+		if w > wait {
+			worst = f
+			wait = w
 		}
 	}
 	return worst, wait, tell

@@ -101,7 +101,8 @@ func (m *Manager) History(_ context.Context, q report.Query) report.Result[repor
 
 // HistoryOf returns the usage that a valid proposal would cover.
 func (m *Manager) HistoryOf(p clientquota.Proposal, viewer tenant.Prefix) report.History {
-	image, proposed := m.deps.Image(), map[string]float64{p.Quota: p.Value}
+	image := m.deps.Image()
+	proposed := map[string]float64{p.Quota: p.Value}
 	lookup := func(e metadata.QuotaEntity) map[string]float64 {
 		if e == p.Entity {
 			return proposed
@@ -112,7 +113,8 @@ func (m *Manager) HistoryOf(p clientquota.Proposal, viewer tenant.Prefix) report
 		match, ok := clientquota.Resolve(lookup, p.Quota, who.User, who.ClientID)
 		return clientquota.Describe(seenBy(viewer, match.Group, false)), ok && match.Entity == p.Entity && viewer.Owns(string(who.Tenant))
 	})
-	h.Gateway, h.ClusterScope = m.gatewayID, m.clusterScope(m.deps.Image())
+	h.Gateway = m.gatewayID
+	h.ClusterScope = m.clusterScope(m.deps.Image())
 	return h
 }
 

@@ -37,12 +37,14 @@ type slot struct {
 }
 
 func (h *history) open(now time.Time, who Identity) *usage {
-	who.User, who.ClientID = clientquota.Shorten(who.User), clientquota.Shorten(who.ClientID)
+	who.User = clientquota.Shorten(who.User)
+	who.ClientID = clientquota.Shorten(who.ClientID)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	u := h.clients[who]
 	if u == nil {
-		if u = new(usage); len(h.clients) < maxHistories {
+		u = new(usage)
+		if len(h.clients) < maxHistories {
 			h.clients[who] = u
 		} else {
 			h.overflowedAt = now
@@ -87,7 +89,8 @@ func (h *history) read(now time.Time, r Resource, groupOf func(Identity) (string
 		unsampled int64
 	}
 	h.mu.Lock()
-	clients, current := make(map[Identity]snapshot, len(h.clients)), slotStart(h.sampledAt)
+	clients := make(map[Identity]snapshot, len(h.clients))
+	current := slotStart(h.sampledAt)
 	for who, u := range h.clients {
 		clients[who] = snapshot{u.slots, u.unsampled[r].Load()}
 	}

@@ -93,7 +93,8 @@ func newLimiter(now time.Time, limit Limit, span time.Duration) *limiter {
 	}
 	if limit.Cluster {
 		sum := sha256.Sum256([]byte(limit.Quota + " " + limit.clients()))
-		l.id, l.pace = binary.BigEndian.Uint64(sum[:]), quotashare.NewPace(now, math.MaxFloat64)
+		l.id = binary.BigEndian.Uint64(sum[:])
+		l.pace = quotashare.NewPace(now, math.MaxFloat64)
 		l.scheduler = l.pace
 	}
 	return l
@@ -104,7 +105,9 @@ func (l *limiter) update(now time.Time, limit Limit, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if offset >= l.offset {
-		l.value, l.entity, l.offset = limit.PerSecond, limit.Entity, offset
+		l.value = limit.PerSecond
+		l.entity = limit.Entity
+		l.offset = offset
 		l.perSecond = min(max(limit.PerSecond*l.resource.unit(), 1e-3), ratelimit.Unlimited)
 		l.scheduler.SetRate(now, l.perSecond)
 		l.large.Store(int64(math.Ceil(l.perSecond * quotashare.LargeSeconds)))
@@ -118,7 +121,8 @@ func (l *limiter) sample(now time.Time, span time.Duration) (logDue, expired boo
 	if elapsed := now.Sub(l.sampledAt).Seconds(); elapsed > 0 {
 		weight := min(1, elapsed/min(now.Sub(l.createdAt), rateSmoothing).Seconds())
 		l.rate += (l.unsampled/elapsed - l.rate) * weight
-		l.unsampled, l.sampledAt = 0, now
+		l.unsampled = 0
+		l.sampledAt = now
 	}
 	throttling := l.throttledAt.After(l.loggedAt) && now.Sub(l.throttledAt) < rateSmoothing
 	unused := l.connections.Load() == 0 && now.Sub(l.usedAt) > span
@@ -138,7 +142,8 @@ func (l *limiter) status(gatewayID int32, viewer tenant.Prefix) report.Throttle 
 		ThrottleMs: l.lastThrottle.Milliseconds(), LastThrottled: l.throttledAt, ThrottledSeconds: l.waitedSeconds,
 	}
 	if l.pace != nil {
-		s.Scope, s.ClusterRate = "cluster", round(l.clusterLoad*l.perSecond)
+		s.Scope = "cluster"
+		s.ClusterRate = round(l.clusterLoad * l.perSecond)
 	}
 	return s
 }
@@ -151,7 +156,8 @@ func (f *flow) charge(now time.Time, cost float64, m *Manager) {
 		f.users++
 		f.started.Store(true)
 	}
-	f.chargedAt, f.usedAt = now, now
+	f.chargedAt = now
+	f.usedAt = now
 	f.lastCost.Store(int64(cost))
 	f.unsampled += cost
 	if f.resource == Mutations {
@@ -186,7 +192,8 @@ func (f *flow) join(m *Manager) {
 func (f *flow) close(now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.closed = true; f.counted {
+	f.closed = true
+	if f.counted {
 		f.users--
 	}
 	if f.joined {
@@ -207,15 +214,18 @@ func (f *flow) delay(now time.Time, m *Manager) (wait, tell time.Duration) {
 	if f.resource == RequestTime && wait > 0 {
 		wait = max(0, min(wait, m.window, m.window-now.Sub(f.chargedAt)))
 	}
-	if tell = wait; f.pace != nil && wait > time.Second && f.lastCost.Load() < f.large.Load() {
+	tell = wait
+	if f.pace != nil && wait > time.Second && f.lastCost.Load() < f.large.Load() {
 		// The share may rise, and a client would sit out the old estimate. The wait after a large request allows for that already.
 		tell = max(time.Second, wait/2)
 	}
 	if f.until.After(now) {
-		wait, tell = f.until.Sub(now), f.until.Sub(now)
+		wait = f.until.Sub(now)
+		tell = f.until.Sub(now)
 	}
 	if wait > 0 && f.chargedAt.After(f.throttledAt) {
-		f.throttledAt, f.lastThrottle = f.chargedAt, wait
+		f.throttledAt = f.chargedAt
+		f.lastThrottle = wait
 	}
 	f.owes.Store(wait > 0)
 	return wait, tell

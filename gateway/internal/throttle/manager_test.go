@@ -20,7 +20,8 @@ func newManager(scope string) (m *Manager, now *time.Time, log *strings.Builder)
 	c.AddGateway(1, "")
 	c.AddGateway(2, "")
 	c.Apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user"}}, Key: "producer_byte_rate", Value: 1000})
-	now, log = new(time.Unix(1e9, 0)), new(strings.Builder)
+	now = new(time.Unix(1e9, 0))
+	log = new(strings.Builder)
 	return New(1, configdef.NewNode(map[string]string{"quota.scope": scope}),
 		Deps{Image: c.Image, Now: func() time.Time { return *now }, Logger: slog.New(slog.NewTextHandler(log, nil))}), now, log
 }
@@ -55,7 +56,8 @@ func TestThrottlingIsLoggedOnceAndForgotten(t *testing.T) {
 		t.Errorf("got the history %v, want three slots of 20000", rates)
 	}
 	a.Close()
-	if m.sample(now.Add(2 * time.Hour)); len(m.limiters)+len(m.history.clients) > 0 {
+	m.sample(now.Add(2 * time.Hour))
+	if len(m.limiters)+len(m.history.clients) > 0 {
 		t.Errorf("got %d limiters and %d histories after two hours, want none", len(m.limiters), len(m.history.clients))
 	}
 }
@@ -84,7 +86,8 @@ func TestStatusFollowsChangesWithoutRequests(t *testing.T) {
 	m, _, _ := newManager("broker")
 	m.Bind(nil, Identity{User: "u"}).Close()
 	c := fake.NewCluster(1)
-	if m.deps.Image = c.Image; len(m.Matching("", nil, nil)) > 0 {
+	m.deps.Image = c.Image
+	if len(m.Matching("", nil, nil)) > 0 {
 		t.Errorf("got %+v, want no row for a removed quota", m.Matching("", nil, nil))
 	}
 	c.Apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user"}}, Key: "producer_byte_rate", Value: 5})

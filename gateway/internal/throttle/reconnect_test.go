@@ -87,7 +87,8 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			managers, who := runManagers(t, c.gateways, c.scope, perSecond)
-			ctx, used := t.Context(), make([]atomic.Int64, c.reconnecting+c.staying)
+			ctx := t.Context()
+			used := make([]atomic.Int64, c.reconnecting+c.staying)
 			// Clients that join together read together, so the interval must span many rounds.
 			measured := 20*time.Second + 30*time.Second*time.Duration(len(used))*time.Duration(c.cost)/perSecond
 			from := time.Now().Add(warmUp)
@@ -95,13 +96,15 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 				go func() {
 					var a *Account
 					for lifecycle.Sleep(ctx, 5*time.Millisecond+time.Duration(i)*time.Microsecond) == nil {
-						if a = managers[i%c.gateways].Bind(a, who); a.TakesTurns(Arrival{}) {
+						a = managers[i%c.gateways].Bind(a, who)
+						if a.TakesTurns(Arrival{}) {
 							a, _ = a.AwaitTurn(ctx, Arrival{})
 						}
 						if c.resource == ColdRead && a.AwaitColdRead(ctx, 250*time.Millisecond) == 0 {
 							continue
 						}
-						if a.Charge(time.Now(), c.resource, c.cost); time.Now().After(from) {
+						a.Charge(time.Now(), c.resource, c.cost)
+						if time.Now().After(from) {
 							used[i].Add(c.cost)
 						}
 						if i < c.reconnecting {
@@ -115,10 +118,12 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 				}()
 			}
 			time.Sleep(warmUp + measured)
-			total, least := 0.0, 1.0
+			total := 0.0
+			least := 1.0
 			for i := range used {
 				part := float64(used[i].Load()) / measured.Seconds() / perSecond
-				total, least = total+part, min(least, part*float64(len(used)))
+				total = total + part
+				least = min(least, part*float64(len(used)))
 			}
 			t.Logf("%+v: %.3f of the limit", c, total)
 			if math.Abs(total-1) > 0.05 || least < 0.25 {

@@ -38,10 +38,12 @@ func (m *Manager) report(ctx context.Context) {
 			m.deps.Logger.Warn("cannot report quota usage to the active controller; keeping the last shares", "error", err)
 		}
 	}
-	if m.unallocated = err != nil || resp.GetLearning(); m.unallocated {
+	m.unallocated = err != nil || resp.GetLearning()
+	if m.unallocated {
 		return
 	}
-	m.grants, m.grantedAt = make(map[uint64]*controllerv1.QuotaGrant, len(resp.GetGrants())), m.deps.Now()
+	m.grants = make(map[uint64]*controllerv1.QuotaGrant, len(resp.GetGrants()))
+	m.grantedAt = m.deps.Now()
 	for _, g := range resp.GetGrants() {
 		m.grants[g.GetId()] = g
 	}
@@ -75,7 +77,9 @@ func (m *Manager) applyGrant(l *limiter, gateways int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g := m.grants[l.id]
-	if l.share, l.clusterLoad = 1, float64(g.GetRate()); g.GetShare() > 0 {
+	l.share = 1
+	l.clusterLoad = float64(g.GetRate())
+	if g.GetShare() > 0 {
 		l.share = float64(g.GetShare())
 	}
 	l.pace.SetShare(m.grantedAt, l.share, cmp.Or(float64(g.GetSteadyShare()), l.share))

@@ -48,17 +48,20 @@ func TestReportsBeginWithTheFirstTenant(t *testing.T) {
 		m, _, _ := newManager("broker")
 		c := fake.NewCluster(1)
 		var reports atomic.Int64
-		m.deps.Image, m.deps.Now = c.Image, time.Now
+		m.deps.Image = c.Image
+		m.deps.Now = time.Now
 		m.deps.Allocator = func(context.Context, *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
 			reports.Add(1)
 			return nil, nil
 		}
 		go m.Run(t.Context())
-		if pass(5 * time.Second); reports.Load() != 0 {
+		pass(5 * time.Second)
+		if reports.Load() != 0 {
 			t.Errorf("got %d reports without a cluster-wide limit, want none", reports.Load())
 		}
 		c.Apply(tenantConfig("prefix", "_t4k3x9q-"))
-		if pass(2 * sampleInterval); reports.Load() == 0 {
+		pass(2 * sampleInterval)
+		if reports.Load() == 0 {
 			t.Error("got no report from a gateway without clients, want it to ask for the tenant's shares")
 		}
 	})

@@ -29,13 +29,15 @@ func TestReconnectingStaysWithinLimits(t *testing.T) {
 	for _, limit := range []string{"produce.byte.rate", "request.rate", "broker", "cluster"} {
 		synctest.Test(t, func(t *testing.T) {
 			m, _, _ := newManager(limit)
-			connect, want := func() *Account { return m.Bind(nil, Identity{User: "u"}) }, 1000.0
+			connect := func() *Account { return m.Bind(nil, Identity{User: "u"}) }
+			want := 1000.0
 			if limit == "cluster" {
 				want /= 2 // There are two gateways and no allocator.
 			} else if limit != "broker" {
 				connect, _ = tenantWith(t, limit)
 			}
-			began, sent := time.Unix(1e9, 0), 0.0
+			began := time.Unix(1e9, 0)
+			sent := 0.0
 			time.Sleep(time.Until(began))
 			for connect().m.deps.Now = time.Now; time.Since(began) < 30*time.Second && sent < 60_000; sent++ {
 				a, _ := connect().AwaitTurn(t.Context(), Arrival{ProduceBytes: 1})

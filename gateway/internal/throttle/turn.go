@@ -74,7 +74,8 @@ func (a *Account) TakesTurns(r Arrival) bool {
 
 // AwaitTurn waits until such a request may run, but no longer than its client would. It also returns what Bind would.
 func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Outcome) {
-	deadline, result := a.m.deps.Now().Add(r.maxWait()), AtOnce
+	deadline := a.m.deps.Now().Add(r.maxWait())
+	result := AtOnce
 	for _, f := range a.flows {
 		cost := f.turnCost(r)
 		if cost == 0 {
@@ -83,7 +84,8 @@ func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Outcome) 
 		if f.resource == RequestTime {
 			f.join(a.m) // Its cost is unknown, and its waits are capped.
 			for a.Pause(ctx, 1<<RequestTime) {
-				a, result = a.m.Bind(a, a.who), AfterWait
+				a = a.m.Bind(a, a.who)
+				result = AfterWait
 			}
 			continue
 		}
@@ -123,7 +125,8 @@ func (f *flow) turn(began, now time.Time) time.Duration {
 	}
 	wait := f.scheduler.Turn(now, &f.place)
 	if wait > 0 {
-		f.throttledAt, f.lastThrottle = now, now.Sub(began)+wait
+		f.throttledAt = now
+		f.lastThrottle = now.Sub(began) + wait
 	}
 	return wait
 }

@@ -32,7 +32,8 @@ func TestConsumersWhoseFirstFetchIsRefused(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				managers, who := runManagers(t, 1, "cluster", c.perSecond)
-				used, began := make([]atomic.Int64, len(c.batches)), time.Now()
+				used := make([]atomic.Int64, len(c.batches))
+				began := time.Now()
 				for i, batch := range c.batches {
 					go consume(t, managers[0], who, batch, &used[i])
 					time.Sleep(time.Millisecond)
@@ -64,7 +65,8 @@ func consume(t *testing.T, m *Manager, who Identity, batchBytes int64, used *ato
 	var a *Account
 	for lifecycle.Sleep(t.Context(), roundTrip) == nil {
 		turn := AtOnce
-		if a = m.Bind(a, who); a.TakesTurns(Arrival{Fetch: true}) {
+		a = m.Bind(a, who)
+		if a.TakesTurns(Arrival{Fetch: true}) {
 			a, turn = a.AwaitTurn(t.Context(), Arrival{Fetch: true})
 		}
 		if a.FetchBytes() > 0 && turn != Refused {
@@ -109,7 +111,8 @@ func produce(t *testing.T, m *Manager, who Identity, r Arrival, got *answers) {
 	var a *Account
 	for lifecycle.Sleep(t.Context(), roundTrip) == nil {
 		turn := AtOnce
-		if a = m.Bind(a, who); a.TakesTurns(r) {
+		a = m.Bind(a, who)
+		if a.TakesTurns(r) {
 			a, turn = a.AwaitTurn(t.Context(), r)
 		}
 		if turn == Refused {

@@ -33,7 +33,8 @@ func (tr *Tracer) Export(t *Trace, r Request) telemetry.SpanRef {
 	b := builder{request: r, traceID: randomID(16)}
 	gateway := b.process("gateway", tr.gatewayID)
 	root := b.span(gateway, nil, r.API, r.Arrived, r.Written.Sub(r.Arrived))
-	root.Kind, root.Status = tracepb.Span_SPAN_KIND_SERVER, statusOf(r.Err)
+	root.Kind = tracepb.Span_SPAN_KIND_SERVER
+	root.Status = statusOf(r.Err)
 	root.Attributes = append(otlp.Attributes(r.Attributes...), otlp.Attributes("chancery.trace.reason", string(r.Reason))...)
 	if t.omitted > 0 {
 		root.Attributes = append(root.Attributes, otlp.Attributes("chancery.omitted_calls", strconv.Itoa(t.omitted))...)
@@ -81,7 +82,9 @@ func (b *builder) span(in *tracepb.ScopeSpans, parent *tracepb.Span, name string
 // call adds the gateway's side of a call and, if it was timed, the receiver's.
 func (b *builder) call(gateway *tracepb.ScopeSpans, root *tracepb.Span, c *Call) {
 	client := b.span(gateway, root, "call "+string(c.Service), c.began, c.took)
-	client.Kind, client.Status, client.Attributes = tracepb.Span_SPAN_KIND_CLIENT, statusOf(c.Err), c.attributes()
+	client.Kind = tracepb.Span_SPAN_KIND_CLIENT
+	client.Status = statusOf(c.Err)
+	client.Attributes = c.attributes()
 	timing := c.timing()
 	if timing == nil {
 		return

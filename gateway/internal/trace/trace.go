@@ -69,7 +69,8 @@ func (t *Trace) Add(began time.Time, c Call) {
 	if t == nil {
 		return
 	}
-	c.began, c.took = began, t.now().Sub(began)
+	c.began = began
+	c.took = t.now().Sub(began)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.calls) == maxCalls {

@@ -33,7 +33,8 @@ func TestChoose(t *testing.T) {
 }
 
 func TestSlowTracesAreLimitedPerSecond(t *testing.T) {
-	tr, kept := New(configdef.NewNode(map[string]string{"trace.max.per.second": "5"}), 1, time.Now, nil), 0
+	tr := New(configdef.NewNode(map[string]string{"trace.max.per.second": "5"}), 1, time.Now, nil)
+	kept := 0
 	for ms := range int64(3000) {
 		if _, keep := tr.Choose(tr.Begin(), time.UnixMilli(0), time.UnixMilli(1000+ms)); keep {
 			kept++

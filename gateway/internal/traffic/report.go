@@ -31,7 +31,8 @@ func selects(q *report.Query, who report.Identity) bool {
 
 func (r *Registry) connections(q report.Query, gateway int32) (out report.Result[report.Connection]) {
 	r.each(func(c report.Connection, open bool) {
-		if c.Gateway = gateway; open && selects(&q, c.Identity) {
+		c.Gateway = gateway
+		if open && selects(&q, c.Identity) {
 			out.Rows = append(out.Rows, c)
 		}
 	})
@@ -53,9 +54,11 @@ func (r *Registry) clients(q report.Query, key func(report.Identity) report.Iden
 		i, ok := index[who]
 		if !ok {
 			i = len(rows)
-			index[who], rows = i, append(rows, report.Client{Identity: who})
+			index[who] = i
+			rows = append(rows, report.Client{Identity: who})
 		}
-		if rows[i].Add(c.Traffic); open {
+		rows[i].Add(c.Traffic)
+		if open {
 			rows[i].Connections++
 		}
 	})

@@ -91,7 +91,8 @@ func (r *Registry) Close(m *Meter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.open, m)
-	if m.flush(r.slot); m.recent == nil {
+	m.flush(r.slot)
+	if m.recent == nil {
 		return
 	}
 	who := m.describe().Identity
@@ -108,7 +109,8 @@ func (r *Registry) Close(m *Meter) {
 func (r *Registry) Tick() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, next := r.now(), (r.slot+1)%windowSlots
+	now := r.now()
+	next := (r.slot + 1) % windowSlots
 	if now.Sub(r.began[r.slot]) < report.SampleInterval {
 		return
 	}
@@ -117,12 +119,14 @@ func (r *Registry) Tick() {
 		return *w == recentUsage{}
 	}
 	for m := range r.open {
-		if m.flush(r.slot); m.recent != nil && expire(m.recent) {
+		m.flush(r.slot)
+		if m.recent != nil && expire(m.recent) {
 			m.recent = nil
 		}
 	}
 	maps.DeleteFunc(r.departed, func(_ report.Identity, w *recentUsage) bool { return expire(w) })
-	r.slot, r.began[next] = next, now
+	r.slot = next
+	r.began[next] = now
 }
 
 // each visits the open connections, and the sum of each identity's closed ones.
@@ -132,7 +136,8 @@ func (r *Registry) each(visit func(c report.Connection, open bool)) {
 	seconds := max(1, r.now().Sub(r.began[(r.slot+1)%windowSlots]).Seconds())
 	for m := range r.open {
 		c := m.describe()
-		if m.flush(r.slot); m.recent != nil {
+		m.flush(r.slot)
+		if m.recent != nil {
 			c.Traffic = m.recent.over(seconds)
 		}
 		visit(c, true)

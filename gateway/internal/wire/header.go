@@ -30,7 +30,9 @@ func PeekKey(b []byte) (key, version int16) {
 func ParseHeader(b []byte, flexible bool, previous *string) (Header, error) {
 	var h Header
 	r := NewReader(b)
-	h.Key, h.Version, h.CorrelationID = r.Int16(), r.Int16(), r.Int32()
+	h.Key = r.Int16()
+	h.Version = r.Int16()
+	h.CorrelationID = r.Int32()
 	if n := r.Int16(); n >= 0 {
 		id := r.Bytes(int(n))
 		if r.Failed() {

@@ -105,7 +105,8 @@ func (m *Message) Release() {
 		m.cuts[i] = cut{}
 	}
 	p := m.pool
-	m.cuts, m.records = m.cuts[:0], 0
+	m.cuts = m.cuts[:0]
+	m.records = 0
 	if cap(m.B) <= maxKept {
 		p.messages.Put(m)
 	}

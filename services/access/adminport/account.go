@@ -28,7 +28,8 @@ func accountOf(r *http.Request) (uid int, err error) {
 	if local == nil || err != nil {
 		return 0, errNoSocket
 	}
-	from, to := unmapped(caller), unmapped(local.AddrPort())
+	from := unmapped(caller)
+	to := unmapped(local.AddrPort())
 	if runtime.GOOS != "linux" {
 		return ownerByLsof(r.Context(), from, to)
 	}

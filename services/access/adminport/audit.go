@@ -54,8 +54,11 @@ func (a *Server) audit(r *http.Request, w *auditedWriter) {
 	if w.dryRun {
 		return
 	}
-	caller, status := callerOf(r), w.status
-	request, params, result := audit.Text("request", r.Method+" "+r.URL.Path), r.URL.Query(), audit.Status(status)
+	caller := callerOf(r)
+	status := w.status
+	request := audit.Text("request", r.Method+" "+r.URL.Path)
+	params := r.URL.Query()
+	result := audit.Status(status)
 	if len(params) == 0 || status == http.StatusForbidden || status == http.StatusBadRequest {
 		a.config.Audit.Change(caller, auditedAPI, result, request)
 		return

@@ -78,7 +78,8 @@ func (a *Server) isLocal(r *http.Request) bool {
 // isRebound reports whether a request may be a web page's whose name resolves to loopback (DNS rebinding). Such a request has no
 // Origin. Where other hosts can reach the port, the page learns nothing that they could not; otherwise it must not get their rights.
 func (a *Server) isRebound(r *http.Request) bool {
-	host, bound := hostOf(r.Host), hostOf(a.config.Address)
+	host := hostOf(r.Host)
+	bound := hostOf(a.config.Address)
 	onlyLocal := strings.EqualFold(bound, "localhost") || net.ParseIP(bound).IsLoopback()
 	return onlyLocal && net.ParseIP(host) == nil && !a.isOwnName(host)
 }

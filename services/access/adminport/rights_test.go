@@ -44,10 +44,12 @@ func TestRightsWithoutCertificate(t *testing.T) {
 		})
 		a := New(c.config)
 		serve := func(path string) *httptest.ResponseRecorder {
-			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
+			w := httptest.NewRecorder()
+			r := httptest.NewRequest(http.MethodGet, path, nil)
 			name, value, _ := strings.Cut(c.header, ": ")
 			r.Header.Set(name, value)
-			r.RemoteAddr, r.Host = c.peer, cmp.Or(r.Header.Get("Host"), "localhost:9644")
+			r.RemoteAddr = c.peer
+			r.Host = cmp.Or(r.Header.Get("Host"), "localhost:9644")
 			a.mux.ServeHTTP(w, r)
 			return w
 		}

@@ -75,7 +75,8 @@ func New(config Config) *Server {
 	a.mux = mux
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", a.readyz)
-	full, anonymous := config.Metrics.Handler(), config.Metrics.HandlerWithout(nameLabels)
+	full := config.Metrics.Handler()
+	anonymous := config.Metrics.HandlerWithout(nameLabels)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		if !a.allows(r, Observe) {
 			anonymous.ServeHTTP(w, r)
@@ -189,11 +190,14 @@ func (a *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		writeText(w, http.StatusBadRequest, "the parameter stopping must be an HTTP status from 200 to 599, such as 404")
 		return
 	}
-	status, text := http.StatusOK, "ok"
+	status := http.StatusOK
+	text := "ok"
 	if err := a.config.Ready(); errors.Is(err, ErrStopping) {
-		status, text = whileStopping, err.Error()
+		status = whileStopping
+		text = err.Error()
 	} else if err != nil {
-		status, text = http.StatusServiceUnavailable, err.Error()
+		status = http.StatusServiceUnavailable
+		text = err.Error()
 	}
 	if a.config.Warning != nil {
 		if err := a.config.Warning(); err != nil && !strings.Contains(text, err.Error()) {

@@ -125,7 +125,8 @@ func TestEveryChangeSaysWhatAndHowItEnded(t *testing.T) {
 }
 
 func TestEachItemHasItsOwnResult(t *testing.T) {
-	c, denied := connection{t: t}, int16(errcode.TopicAuthorizationFailed)
+	c := connection{t: t}
+	denied := int16(errcode.TopicAuthorizationFailed)
 	c.want(&kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("a")}, {TopicID: ordersID}}},
 		&kmsg.DeleteTopicsResponse{Topics: []kmsg.DeleteTopicsResponseTopic{
 			{Topic: new("orders"), TopicID: ordersID}, {Topic: new("a"), ErrorCode: denied},

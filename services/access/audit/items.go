@@ -91,7 +91,8 @@ func (w walker) entry(v reflect.Value, it item, visit func(item)) {
 		}
 	}
 	if it.depth == 0 {
-		it.id, it.outer = 0, len(it.fields)
+		it.id = 0
+		it.outer = len(it.fields)
 	}
 	if len(nested) == 0 {
 		visit(it)
@@ -99,7 +100,8 @@ func (w walker) entry(v reflect.Value, it item, visit func(item)) {
 	for _, field := range nested {
 		for i, element := range v.FieldByIndex(field.Index).Seq2() {
 			inner := it
-			if inner.depth++; w.byPosition && inner.depth == 1 {
+			inner.depth++
+			if w.byPosition && inner.depth == 1 {
 				inner.id = uint64(i.Int())
 			}
 			if element.Kind() == reflect.Struct {
@@ -138,7 +140,8 @@ func (w walker) add(it *item, key, field string, v reflect.Value) {
 
 // text formats the value of a field; false if it is null or an empty list.
 func (w walker) text(field string, v reflect.Value) (string, bool) {
-	if v = reflect.Indirect(v); !v.IsValid() || v.Kind() == reflect.Slice && v.Len() == 0 {
+	v = reflect.Indirect(v)
+	if !v.IsValid() || v.Kind() == reflect.Slice && v.Len() == 0 {
 		return "", false
 	}
 	var parts []string

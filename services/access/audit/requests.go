@@ -94,7 +94,8 @@ func (p *Pending) End(responseBody []byte) {
 	if p == nil || p.request == nil {
 		return
 	}
-	q, name := p.request, api.Lookup(p.request.Key()).Name
+	q := p.request
+	name := api.Lookup(p.request.Key()).Name
 	p.request = nil
 	prepareConfigs(q)
 	w := walker{image: p.image, byPosition: answersInOrder(q)}
@@ -126,7 +127,8 @@ func (p *Pending) End(responseBody []byte) {
 		case !answered:
 			p.log.Change(p.client, name, Unknown, it.fields...)
 		case code != errcode.None:
-			if failures++; failures <= MaxFailures {
+			failures++
+			if failures <= MaxFailures {
 				p.log.Change(p.client, name, resultOf(code), it.fields...)
 			}
 		case kmsg.Key(q.Key()) != kmsg.DeleteACLs: // Its lines are about the ACLs that the filters have matched.

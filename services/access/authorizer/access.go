@@ -58,7 +58,8 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 	shutOut := c.Principal == principal.Anonymous && slices.Contains(z.closed, c.Listener)
 	a := &Access{z: z, client: c, subject: subject, super: super && !shutOut, shutOut: shutOut, spec: spec, image: image}
 	if reader := tenant.PrefixOfPrincipal(c.Principal); spec.Needs.Topic != 0 {
-		a.image, a.shared = metadata.ReadBy(image, reader), image.SharedWith(reader)
+		a.image = metadata.ReadBy(image, reader)
+		a.shared = image.SharedWith(reader)
 	}
 	return a
 }
@@ -83,7 +84,8 @@ func (a *Access) demand(op acl.Operation, resource acl.ResourceType, name string
 	if x := (action{op, resource, name}); x != a.last {
 		d := a.decide(x)
 		a.record(x, d)
-		a.last, a.lastAllowed = x, d.Allowed
+		a.last = x
+		a.lastAllowed = d.Allowed
 	}
 	return a.lastAllowed
 }

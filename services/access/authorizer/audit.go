@@ -12,11 +12,13 @@ import (
 
 // record counts a decision and writes its line to the audit log.
 func (a *Access) record(x action, d acl.Decision) {
-	message, wanted := "access granted", a.z.auditGrants
+	message := "access granted"
+	wanted := a.z.auditGrants
 	if !d.Allowed {
 		a.z.denials.Add(1)
 		a.denials++
-		message, wanted = "access denied", a.denials <= audit.MaxFailures
+		message = "access denied"
+		wanted = a.denials <= audit.MaxFailures
 	}
 	if !wanted {
 		return

@@ -51,7 +51,8 @@ func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, is
 		audit: audit.New(node, logger), auditGrants: node.String("authorizer.audit") == "all", denials: new(atomic.Int64),
 	}
 	for user := range strings.SplitSeq(properties["super.users"], ";") {
-		switch user = strings.TrimSpace(user); {
+		user = strings.TrimSpace(user)
+		switch {
 		case strings.Contains(user, ":"):
 			z.superUsers[user] = true
 		case user != "" && isOn:

@@ -41,7 +41,8 @@ func newFixture(t testing.TB, settings map[string]string, records ...metarecord.
 	f := &fixture{image: d.Image()}
 	properties := map[string]string{"authorizer.class.name": StandardAuthorizer, "super.users": "User:admin; User:CN=ops,O=x;"}
 	maps.Copy(properties, settings)
-	if f.Authorizer, _, err = parse(properties, slog.New(slog.NewJSONHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelError}))); err != nil {
+	f.Authorizer, _, err = parse(properties, slog.New(slog.NewJSONHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelError})))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return f

@@ -22,7 +22,8 @@ func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Ver
 		return Verdict{}
 	}
 	resp := delegation.NewCreateResponse(q, a.client.Principal)
-	resp.Version, resp.ErrorCode = q.Version, int16(errcode.DelegationTokenAuthorizationFailed)
+	resp.Version = q.Version
+	resp.ErrorCode = int16(errcode.DelegationTokenAuthorizationFailed)
 	return Verdict{Response: resp}
 }
 
@@ -37,6 +38,7 @@ func (a *Access) seesToken(id string) bool {
 	if a.may(acl.Describe, acl.DelegationToken, id) {
 		return true
 	}
-	t, me := a.image.DelegationToken(id), a.client.Principal
+	t := a.image.DelegationToken(id)
+	me := a.client.Principal
 	return t != nil && (t.Owner == me || t.Requester == me || slices.Contains(t.Renewers, me) || a.may(acl.DescribeTokens, acl.User, t.Owner))
 }

@@ -37,7 +37,8 @@ func (a *Access) metadata(q *kmsg.MetadataRequest) Verdict {
 }
 
 func deniedMetadata(t kmsg.MetadataResponseTopic) kmsg.MetadataResponseTopic {
-	t.ErrorCode, t.AuthorizedOperations = int16(errcode.TopicAuthorizationFailed), api.OperationsOmitted
+	t.ErrorCode = int16(errcode.TopicAuthorizationFailed)
+	t.AuthorizedOperations = api.OperationsOmitted
 	return t
 }
 
@@ -122,7 +123,9 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
 		for i := range r.Topics {
 			t := &r.Topics[i]
 			if t.ErrorCode == 0 && !a.may(acl.DescribeConfigs, acl.Topic, t.Topic) {
-				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor = int16(errcode.TopicAuthorizationFailed), -1, -1
+				t.ConfigErrorCode = int16(errcode.TopicAuthorizationFailed)
+				t.NumPartitions = -1
+				t.ReplicationFactor = -1
 				t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 			}
 			if t.ErrorMessage != nil {

@@ -38,7 +38,8 @@ func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Verdict {
 		for i := range t.Partitions {
 			switch p := &t.Partitions[i]; {
 			case denied:
-				p.ErrorCode, v.Response = int16(errcode.TopicAuthorizationFailed), resp
+				p.ErrorCode = int16(errcode.TopicAuthorizationFailed)
+				v.Response = resp
 			case known == nil || a.image.Partition(known.ID, p.Partition) == nil:
 				p.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 			}

@@ -21,7 +21,9 @@ func mskLogin(module Properties) (sasl.Mechanism, error) {
 	if profile := module.Get("awsProfileName"); profile != "" {
 		options = append(options, config.WithSharedConfigProfile(profile))
 	}
-	role, id, secret := module.Get("awsRoleArn"), module.Get("awsRoleAccessKeyId"), module.Get("awsRoleSecretAccessKey")
+	role := module.Get("awsRoleArn")
+	id := module.Get("awsRoleAccessKeyId")
+	secret := module.Get("awsRoleSecretAccessKey")
 	if (id == "") != (secret == "") || id != "" && role == "" {
 		return nil, errors.New("sasl.jaas.config: expected awsRoleAccessKeyId and awsRoleSecretAccessKey together, and with awsRoleArn")
 	}

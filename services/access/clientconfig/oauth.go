@@ -61,7 +61,8 @@ func (p Properties) oauth(module Properties) (sasl.Mechanism, error) {
 		return nil, errors.New("OAUTHBEARER needs sasl.oauthbearer.client.credentials.client.id and .client.secret; for other grants, put a token into a file:// endpoint")
 	}
 	if strings.EqualFold(own.Get("header.urlencode"), "true") {
-		source.id, source.secret = url.QueryEscape(source.id), url.QueryEscape(source.secret)
+		source.id = url.QueryEscape(source.id)
+		source.secret = url.QueryEscape(source.secret)
 	}
 	extensions := module.Below("extension_")
 	for pair := range strings.SplitSeq(own.Get("extensions"), ",") {
@@ -114,6 +115,7 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s: %s", resp.Status, cmp.Or(body.Error, "no access_token in the response"))
 	}
 	seconds, _ := body.ExpiresIn.Int64() // without a lifetime, each connection gets its own token
-	s.token, s.renew = body.AccessToken, time.Now().Add(time.Duration(seconds)*time.Second/2)
+	s.token = body.AccessToken
+	s.renew = time.Now().Add(time.Duration(seconds) * time.Second / 2)
 	return s.token, nil
 }

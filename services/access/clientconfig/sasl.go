@@ -18,11 +18,13 @@ func (p Properties) Login() (sasl.Mechanism, error) {
 	var module jaas.Entry
 	if text := p.Get("sasl.jaas.config"); text != "" {
 		var err error
-		if module, err = jaas.Parse(strings.TrimSuffix(text, ";") + ";"); err != nil {
+		module, err = jaas.Parse(strings.TrimSuffix(text, ";") + ";")
+		if err != nil {
 			return nil, fmt.Errorf("sasl.jaas.config: %w", err)
 		}
 	}
-	user, password := cmp.Or(p.Get("sasl.username"), module.Options["username"]), cmp.Or(p.Get("sasl.password"), module.Options["password"])
+	user := cmp.Or(p.Get("sasl.username"), module.Options["username"])
+	password := cmp.Or(p.Get("sasl.password"), module.Options["password"])
 	auth := scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(module.Options["tokenauth"], "true")}
 	var mechanism sasl.Mechanism
 	switch name := p.Get("sasl.mechanism", "sasl.mechanisms"); strings.ToUpper(name) {

@@ -43,7 +43,8 @@ func (a *accounts) finder(m scram.Mechanism, decoySecret string) sasl.Accounts {
 		if token {
 			return a.token(m, name)
 		}
-		if c = image.ScramCredential(name, int8(m)); c != nil {
+		c = image.ScramCredential(name, int8(m))
+		if c != nil {
 			return c, sasl.Identity{Principal: principal.User(name), Account: name, Revocation: metadata.LastRevocation(image, name)}, nil
 		}
 		if decoySecret != "" {

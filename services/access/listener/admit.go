@@ -16,7 +16,9 @@ const (
 
 // awaitRoom blocks the accept loop for the limits of the process and the listener. It returns false after StopAccepting.
 func (s *Server) awaitRoom(c *Conn) bool {
-	t, l, now := s.connections, s.currentLimits(), s.deps.Now()
+	t := s.connections
+	l := s.currentLimits()
+	now := s.deps.Now()
 	delay := max(t.take(now, rateKey{}, l.process.perSecond, t.burst), t.take(now, rateKey{listener: c.Listener}, l.listeners[c.Listener].perSecond, t.burst))
 	if delay > 0 {
 		c.listener.stats.Delayed.Add(1)
@@ -43,9 +45,12 @@ func (s *Server) awaitRoom(c *Conn) bool {
 
 // admit applies the limits that depend on the client's address. The caller passes the delay of a refusal to closeAfter.
 func (s *Server) admit(c *Conn) (delay time.Duration, ok bool) {
-	t, l := s.connections, s.currentLimits()
-	rate, count := forAddress(l.ratePerIP, c.Address), forAddress(l.countPerIP, c.Address)
-	switch delay = t.take(s.deps.Now(), rateKey{address: c.Address}, rate, 0); {
+	t := s.connections
+	l := s.currentLimits()
+	rate := forAddress(l.ratePerIP, c.Address)
+	count := forAddress(l.countPerIP, c.Address)
+	delay = t.take(s.deps.Now(), rateKey{address: c.Address}, rate, 0)
+	switch {
 	case delay > 0:
 		c.logRefusal("connection refused", fmt.Sprintf("the address is over connection_creation_rate=%d", rate))
 	case !t.charge(c, count):

@@ -94,7 +94,8 @@ func (t *connections) remove(c *Conn) {
 	}
 	delete(t.open, c)
 	if address != nil {
-		if t.perIP[*address]--; t.perIP[*address] == 0 {
+		t.perIP[*address]--
+		if t.perIP[*address] == 0 {
 			delete(t.perIP, *address)
 		}
 	}

@@ -54,7 +54,8 @@ func Endpoints(node *configdef.Node, kind api.Listeners) ([]Endpoint, error) {
 		return nil, err
 	}
 	for i, e := range endpoints {
-		if endpoints[i].Protocol, err = protocolOf(node, e.Name, kind); err != nil {
+		endpoints[i].Protocol, err = protocolOf(node, e.Name, kind)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -138,7 +139,8 @@ func (e *Endpoint) completeAdvertised(bound net.Addr) (err error) {
 		e.Advertised.Port = cmp.Or(e.Advertised.Port, uint16(tcp.Port))
 	}
 	if host := e.Advertised.Host; host == "" || net.ParseIP(host).IsUnspecified() {
-		if e.Advertised.Host, err = os.Hostname(); err != nil {
+		e.Advertised.Host, err = os.Hostname()
+		if err != nil {
 			return fmt.Errorf("%w; set advertised.listeners", err)
 		}
 	}

@@ -40,12 +40,15 @@ func forAddress(values map[netip.Addr]int, a netip.Addr) int {
 func (s *Server) currentLimits() *limits {
 	s.limitsMu.Lock()
 	defer s.limitsMu.Unlock()
-	old, image := s.limits, s.deps.Image()
+	old := s.limits
+	image := s.deps.Image()
 	if image == old.image {
 		return old
 	}
 	next := *old
-	next.image, next.cluster, next.broker = image, image.Config(metadata.ResourceBroker, ""), s.dynamicConfigs(hasLimits)
+	next.image = image
+	next.cluster = image.Config(metadata.ResourceBroker, "")
+	next.broker = s.dynamicConfigs(hasLimits)
 	if !image.SameClientQuotas(old.image) || !maps.Equal(next.cluster, old.cluster) || !maps.Equal(next.broker, old.broker) {
 		if err := s.readLimits(&next); err != nil {
 			s.deps.Logger.Warn("ignoring some connection limits", "error", err)
@@ -71,7 +74,8 @@ func (s *Server) readLimits(l *limits) error {
 	read := func(get func(string) int) limit {
 		return limit{count: get("max.connections"), perSecond: max(1, get("max.connection.creation.rate"))}
 	}
-	l.process, l.listeners = read(node.Int), map[string]limit{}
+	l.process = read(node.Int)
+	l.listeners = map[string]limit{}
 	for name := range s.listeners {
 		l.listeners[name] = read(node.ForListener(name, "").Int)
 	}
@@ -80,12 +84,15 @@ func (s *Server) readLimits(l *limits) error {
 	defer cancel()
 	var errs []error
 	cached := l.hosts
-	l.hosts, l.countPerIP, l.ratePerIP = map[string][]netip.Addr{}, map[netip.Addr]int{{}: node.Int("max.connections.per.ip")}, map[netip.Addr]int{}
+	l.hosts = map[string][]netip.Addr{}
+	l.countPerIP = map[netip.Addr]int{{}: node.Int("max.connections.per.ip")}
+	l.ratePerIP = map[netip.Addr]int{}
 	set := func(values map[netip.Addr]int, key, host string, value int) {
 		addresses, ok := cached[host]
 		if !ok {
 			var err error
-			if addresses, err = clientquota.Addresses(ctx, host); err != nil {
+			addresses, err = clientquota.Addresses(ctx, host)
+			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", key, err))
 			}
 		}

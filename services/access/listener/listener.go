@@ -55,7 +55,8 @@ func newListener(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix, a
 		failureDelay:       own.Duration("connection.failed.authentication.delay.ms"),
 		maxLoginFrameBytes: own.Int("sasl.server.max.receive.size"),
 	}
-	if l.proxies, err = parseNetworks(own.List(proxySourcesKey)); err != nil {
+	l.proxies, err = parseNetworks(own.List(proxySourcesKey))
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", proxySourcesKey, err)
 	}
 	if e.Protocol == Plaintext {
@@ -65,7 +66,8 @@ func newListener(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix, a
 		return nil, err
 	}
 	if e.Protocol != SASLPlaintext {
-		if l.tls, err = newTLSServer(own, e, prefix); err != nil {
+		l.tls, err = newTLSServer(own, e, prefix)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -112,7 +112,8 @@ func (l *Local) conn(o Origin, user string) *Conn {
 
 // Authenticate tries each of the clients whose mechanism is enabled, until one succeeds.
 func (l *Local) Authenticate(ctx context.Context, o Origin, clients ...saslclient.Mechanism) (Login, error) {
-	c, began := l.conn(o, principal.Anonymous), l.server.deps.Now()
+	c := l.conn(o, principal.Anonymous)
+	began := l.server.deps.Now()
 	var causes []string
 	for _, m := range c.mechanisms() {
 		i := slices.IndexFunc(clients, func(client saslclient.Mechanism) bool { return client.Name() == m.Name })
@@ -140,7 +141,8 @@ func converse(ctx context.Context, client saslclient.Mechanism, server sasl.Exch
 	session, message, err := client.Authenticate(ctx, "")
 	for err == nil {
 		var id *sasl.Identity
-		if message, id, err = server(message, now); err != nil || id != nil {
+		message, id, err = server(message, now)
+		if err != nil || id != nil {
 			return id, err
 		}
 		_, message, err = session.Challenge(message)
@@ -181,13 +183,15 @@ func (l *Local) Tenant(o Origin, user string) (string, error) {
 
 // Dial opens a connection for a principal that the caller has authenticated. It must not be called before Serve.
 func (l *Local) Dial(o Origin, user string, groups principal.Groups) (net.Conn, error) {
-	s, c := l.server, l.conn(o, user)
+	s := l.server
+	c := l.conn(o, user)
 	c.Groups = groups
 	if err := c.enter(); err != nil {
 		return nil, err
 	}
 	near, far := net.Pipe()
-	c.Stream, c.Socket = localSocket{far}, localSocket{far}
+	c.Stream = localSocket{far}
+	c.Socket = localSocket{far}
 	s.dialing.RLock()
 	defer s.dialing.RUnlock()
 	l.listener.stats.Accepted.Add(1)

@@ -75,7 +75,8 @@ func (c *Conn) runLogin(from io.Reader, failures *atomic.Int64, steps func(*logi
 			err = fmt.Errorf("authentication panicked: %v", p)
 		}
 	}()
-	switch err = steps(l); {
+	err = steps(l)
+	switch {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -160,7 +161,9 @@ func (l *login) exchange(frames io.Reader) error {
 			return err
 		}
 		if id, done := l.session.Identity(); done {
-			l.Principal, l.Groups, l.TokenRequests = id.Principal, id.Groups, !id.Token
+			l.Principal = id.Principal
+			l.Groups = id.Groups
+			l.TokenRequests = !id.Token
 			return nil
 		}
 	}
@@ -194,7 +197,8 @@ func (c *Conn) Admit(key int16) (reauthenticate bool, err error) {
 	if c.session == nil {
 		return false, nil
 	}
-	if reauthenticate, err = c.session.Admit(key, c.server.deps.Now()); err != nil {
+	reauthenticate, err = c.session.Admit(key, c.server.deps.Now())
+	if err != nil {
 		c.listener.stats.ExpiredSessions.Add(1)
 		c.logRefusal("closing a connection with an expired session", err)
 	}

@@ -70,12 +70,14 @@ func (c *optionalProxyConn) readHeader() {
 	// A timer, because the deadlines belong to the server above.
 	defer time.AfterFunc(proxyHeaderTimeout, func() { _ = c.Close() }).Stop()
 	start, err := c.in.Peek(len(proxyV1Signature))
-	if c.err = err; err != nil || string(start) != proxyV1Signature && !strings.HasPrefix(proxyV2Signature, string(start)) {
+	c.err = err
+	if err != nil || string(start) != proxyV1Signature && !strings.HasPrefix(proxyV2Signature, string(start)) {
 		return
 	}
 	var client netip.Addr
 	// What comes through a proxy must never pass for a caller on this host.
-	if client, c.err = readProxyHeader(c.in); !client.IsValid() || client.IsLoopback() {
+	client, c.err = readProxyHeader(c.in)
+	if !client.IsValid() || client.IsLoopback() {
 		client = netip.IPv4Unspecified()
 	}
 	c.peer = net.TCPAddrFromAddrPort(netip.AddrPortFrom(client, 0))
@@ -89,7 +91,8 @@ func (c *optionalProxyConn) RemoteAddr() net.Addr {
 
 // Read implements net.Conn.
 func (c *optionalProxyConn) Read(p []byte) (int, error) {
-	if c.once.Do(c.readHeader); c.err != nil {
+	c.once.Do(c.readHeader)
+	if c.err != nil {
 		return 0, c.err
 	}
 	return c.in.Read(p)

@@ -93,12 +93,14 @@ func New(config Config, deps Deps) (s *Server, err error) {
 		accounts:    &accounts{image: deps.Image, secret: delegation.SecretOf(config.Node), derived: map[tokenKey]derivation{}},
 		largeLogins: make(chan struct{}, maxLargeLogins), failed: make(chan error, 1), logins: newLoginQueue(),
 	}
-	s.connections, s.limits = newConnections(config.Node), new(limits)
+	s.connections = newConnections(config.Node)
+	s.limits = new(limits)
 	for _, e := range config.Endpoints {
 		if s.listeners[e.Name] != nil {
 			continue
 		}
-		if s.listeners[e.Name], err = newListener(config.Node, e, config.HostPrefixes[e.Name], s.accounts); err != nil {
+		s.listeners[e.Name], err = newListener(config.Node, e, config.HostPrefixes[e.Name], s.accounts)
+		if err != nil {
 			return nil, fmt.Errorf("listeners: listener %s: %w", e.Name, err)
 		}
 		if t := s.listeners[e.Name].tls; t != nil {

@@ -35,7 +35,8 @@ func (c *Conn) NamedNode() (int32, bool) {
 // checkServerName refuses a name that is one tenant's own and also that of a broker of another: a guess could put records into the
 // wrong tenant.
 func (c *Conn) checkServerName() error {
-	name, tenants := c.sentName(), c.server.deps.Image().Tenants()
+	name := c.sentName()
+	tenants := c.server.deps.Image().Tenants()
 	_, host, named := c.server.config.HostPrefixes[c.Listener].Cut(name)
 	if !named {
 		return nil

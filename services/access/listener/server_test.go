@@ -108,7 +108,8 @@ func verdict(c net.Conn, send []byte) string {
 
 func TestPrincipals(t *testing.T) {
 	ca := pki.New(t)
-	bob, stranger := ca.Issue("Bob").TLS, pki.New(t).Issue("Bob").TLS
+	bob := ca.Issue("Bob").TLS
+	stranger := pki.New(t).Issue("Bob").TLS
 	const anonymous, alice = "User:ANONYMOUS from 127.0.0.1, tokens false", "User:alice from 127.0.0.1, tokens true"
 	for name, c := range map[string]struct {
 		protocol    Protocol
@@ -182,7 +183,8 @@ func TestNoRefusalWithoutOAuthKeys(t *testing.T) {
 	defer provider.Close()
 	s := mustServer(t, SASLPlaintext, "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url="+provider.URL,
 		"sasl.oauthbearer.expected.audience="+pki.Audience, "sasl.oauthbearer.expected.issuer="+pki.Issuer)
-	c, token := dial(t, s), "n,,\x01auth=Bearer "+pki.New(t).Token("alice", nil)+"\x01\x01"
+	c := dial(t, s)
+	token := "n,,\x01auth=Bearer " + pki.New(t).Token("alice", nil) + "\x01\x01"
 	frames := kmsg.NewRequestFormatter()
 	c.Write(frames.AppendRequest(nil, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "OAUTHBEARER"}, 1))
 	if _, err := ReadFrame(c, 0, 1<<10); err != nil {
@@ -250,7 +252,8 @@ func TestLoginLimits(t *testing.T) {
 func TestLargeLoginsAreLimitedAndDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := mustServer(t, SASLPlaintext, plainEnabled, plainUsers)
-		unfinished, consumed := append([]byte{0, 8, 0, 0}, make([]byte, 100<<10)...), make(chan bool, 2*maxLargeLogins)
+		unfinished := append([]byte{0, 8, 0, 0}, make([]byte, 100<<10)...)
+		consumed := make(chan bool, 2*maxLargeLogins)
 		for range cap(consumed) {
 			go func() {
 				pipe(s).Write(unfinished)

@@ -45,7 +45,8 @@ func newTLSServer(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix) 
 	if err := setCipherSuites(t.base, node.List("ssl.cipher.suites")); err != nil {
 		return nil, fmt.Errorf("ssl.cipher.suites: %w", err)
 	}
-	if t.rules, err = principal.ParseRules(node.String("ssl.principal.mapping.rules")); err != nil {
+	t.rules, err = principal.ParseRules(node.String("ssl.principal.mapping.rules"))
+	if err != nil {
 		return nil, fmt.Errorf("ssl.principal.mapping.rules: %w", err)
 	}
 	if !node.Bool("ssl.allow.san.changes") {
@@ -85,8 +86,10 @@ func (t *tlsServer) checkHosts(old, next *x509.Certificate) error {
 
 // config returns the configuration for one handshake, with the current certificates.
 func (t *tlsServer) config() *tls.Config {
-	c, store := t.base.Clone(), t.store.Load()
-	c.GetCertificate, c.ClientCAs = store.CertificateFor, store.Roots()
+	c := t.base.Clone()
+	store := t.store.Load()
+	c.GetCertificate = store.CertificateFor
+	c.ClientCAs = store.Roots()
 	return c
 }
 
@@ -103,7 +106,8 @@ func (t *tlsServer) principalOf(c *x509.Certificate) (string, error) {
 }
 
 func setVersions(c *tls.Config, names []string) error {
-	c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS13
+	c.MinVersion = tls.VersionTLS12
+	c.MaxVersion = tls.VersionTLS13
 	for _, name := range names {
 		// Old configurations still list the last two. Java accepts the names and disables the protocols, and so do we.
 		if !slices.Contains([]string{"TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1"}, name) {
@@ -129,7 +133,8 @@ func narrowVersions(c *tls.Config, keep12, keep13 bool) bool {
 
 // setCipherSuites restricts the suites. Go cannot choose among those of TLS 1.3: naming one enables all three.
 func setCipherSuites(c *tls.Config, names []string) error {
-	suites, tls13 := tls.CipherSuites(), false
+	suites := tls.CipherSuites()
+	tls13 := false
 	var supported []string
 	for _, s := range suites {
 		supported = append(supported, s.Name)

@@ -71,7 +71,8 @@ func (s *tlsSocket) Read(p []byte) (int, error) {
 		s.recordLeft = recordHeaderBytes + int(binary.BigEndian.Uint16(s.unread[3:]))
 	}
 	n := copy(p, s.unread[:min(len(s.unread), s.recordLeft)])
-	s.unread, s.recordLeft = s.unread[n:], s.recordLeft-n
+	s.unread = s.unread[n:]
+	s.recordLeft = s.recordLeft - n
 	if len(s.unread) < recordHeaderBytes {
 		s.Reclaim()
 	}
@@ -89,7 +90,8 @@ func (s *tlsSocket) Write(p []byte) (int, error) {
 // fill appends to unread, which has less than a header.
 func (s *tlsSocket) fill() (err error) {
 	var n int
-	switch s.Reclaim(); {
+	s.Reclaim()
+	switch {
 	case s.login != nil:
 		n, err = s.login.Read(s.small[len(s.unread):])
 	case s.bare != nil:
@@ -97,7 +99,8 @@ func (s *tlsSocket) fill() (err error) {
 	default:
 		n, err = s.Conn.Read(s.Lend())
 	}
-	if s.unread = s.unread[:len(s.unread)+n]; n > 0 {
+	s.unread = s.unread[:len(s.unread)+n]
+	if n > 0 {
 		return nil
 	}
 	return err
@@ -105,7 +108,8 @@ func (s *tlsSocket) fill() (err error) {
 
 // Lend implements socket.Lender. It moves unread to the start of a pooled buffer, and returns the rest of that.
 func (s *tlsSocket) Lend() []byte {
-	if s.large, _ = s.buffers.read.Get().(*[batchBytes]byte); s.large == nil {
+	s.large, _ = s.buffers.read.Get().(*[batchBytes]byte)
+	if s.large == nil {
 		s.large = new([batchBytes]byte)
 	}
 	s.unread = s.large[:copy(s.large[:], s.unread)]
@@ -114,7 +118,8 @@ func (s *tlsSocket) Lend() []byte {
 
 // Reclaim implements socket.Lender. It moves unread to the start of small.
 func (s *tlsSocket) Reclaim() {
-	if s.unread = s.small[:copy(s.small[:], s.unread)]; s.large != nil {
+	s.unread = s.small[:copy(s.small[:], s.unread)]
+	if s.large != nil {
 		s.buffers.read.Put(s.large)
 		s.large = nil
 	}
@@ -127,7 +132,8 @@ func (s *tlsSocket) readArrived(conn *tls.Conn, p []byte) (total int) {
 	defer func() { s.onlyArrived = false }()
 	for total < len(p) {
 		n, err := conn.Read(p[total:])
-		if total += n; err != nil {
+		total += n
+		if err != nil {
 			if !errors.Is(err, os.ErrDeadlineExceeded) {
 				s.failed = err
 			}

@@ -109,7 +109,8 @@ func sealer(t *testing.T, keyLog string) func(contentType byte, content string) 
 	gcm, _ := cipher.NewGCM(block)
 	var sequence byte
 	return func(contentType byte, content string) []byte {
-		nonce, header := expand("tls13 iv", 12), []byte{23, 3, 3, 0, byte(len(content) + 1 + gcm.Overhead())}
+		nonce := expand("tls13 iv", 12)
+		header := []byte{23, 3, 3, 0, byte(len(content) + 1 + gcm.Overhead())}
 		nonce[11] ^= sequence
 		sequence++
 		return gcm.Seal(bytes.Clone(header), nonce, append([]byte(content), contentType), header)

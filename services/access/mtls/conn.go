@@ -50,10 +50,12 @@ func (c *Conn) Handshake() (Role, error) {
 		// A timer, because the deadlines belong to the server above.
 		defer time.AfterFunc(handshakeTimeout, func() { _ = c.Close() }).Stop()
 		first := make([]byte, 1)
-		if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {
+		_, c.err = io.ReadFull(c.Conn, first)
+		if c.err != nil {
 			return // A port probe is not worth a warning.
 		}
-		if c.err = c.handshake(first); c.err != nil {
+		c.err = c.handshake(first)
+		if c.err != nil {
 			c.role = ""
 			c.id.Warn("refused a connection", "listener", c.LocalAddr().String(), "peer", c.RemoteAddr().String(), "error", c.err)
 		}

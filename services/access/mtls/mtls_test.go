@@ -45,7 +45,8 @@ func connect(t *testing.T, server *mtls.Identity, client *tls.Config) (mtls.Role
 }
 
 func TestHandshake(t *testing.T) {
-	pki, foreign := mtlstest.Issue(t), mtlstest.Issue(t)
+	pki := mtlstest.Issue(t)
+	foreign := mtlstest.Issue(t)
 	holding := func(keystore string) *tls.Config {
 		c, err := tls.LoadX509KeyPair(keystore, keystore)
 		if err != nil {

@@ -89,7 +89,8 @@ func (x *Exchange) createACLs(q *kmsg.CreateACLsRequest) {
 			x.refuse(err)
 		}
 		c.Principal = b.Principal
-		c.ResourceName, c.ResourcePatternType = b.Name, b.PatternType
+		c.ResourceName = b.Name
+		c.ResourcePatternType = b.PatternType
 	}
 }
 
@@ -109,7 +110,8 @@ func (x *Exchange) resolveFilter(f *acl.Filter) {
 		return f.Matches(&stored)
 	}
 	if meant, _ := x.resolveResource(b); meant != b && !slices.ContainsFunc(x.onSameName(b), matches) {
-		f.ResourceName, f.ResourcePatternType = &meant.Name, meant.PatternType
+		f.ResourceName = &meant.Name
+		f.ResourcePatternType = meant.PatternType
 	}
 }
 
@@ -127,7 +129,8 @@ func (x *Exchange) describeACLs(q *kmsg.DescribeACLsRequest) {
 	}
 	x.resolveFilter(&f)
 	q.Principal = f.Principal
-	q.ResourceName, q.ResourcePatternType = f.ResourceName, f.ResourcePatternType
+	q.ResourceName = f.ResourceName
+	q.ResourcePatternType = f.ResourcePatternType
 	if written == nil {
 		return
 	}

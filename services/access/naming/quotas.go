@@ -98,7 +98,8 @@ func (x *Exchange) describeQuotas(q *kmsg.DescribeClientQuotasRequest) {
 	meant := x.entityToFind(written)
 	for i, c := range q.Components {
 		if name, isSet := meant[c.EntityType]; isSet {
-			q.Components[i].Match, q.Components[i].MatchType = name, matchTypeOf(name)
+			q.Components[i].Match = name
+			q.Components[i].MatchType = matchTypeOf(name)
 		}
 	}
 	x.restore = func(resp kmsg.Response) {

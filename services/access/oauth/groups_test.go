@@ -45,7 +45,8 @@ func TestGroups(t *testing.T) {
 		var got string
 		if err == nil {
 			groups, readErr := claim.read(claims)
-			got, err = strings.Join(slices.Collect(groups.All()), "|"), readErr
+			got = strings.Join(slices.Collect(groups.All()), "|")
+			err = readErr
 		}
 		if cause, fails := strings.CutPrefix(c.want, "error: "); fails != (err != nil) || fails && !strings.Contains(err.Error(), cause) ||
 			!fails && got != c.want {

@@ -109,7 +109,8 @@ func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		logged, s.err = skipped, err
+		logged = skipped
+		s.err = err
 		return err
 	}
 	err := refresh()
@@ -172,7 +173,8 @@ func (s *keySet) load(ctx context.Context) (skipped []skippedKey, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// An empty set revokes the previous keys all the same.
-	if s.keys = keys; len(keys) == 0 {
+	s.keys = keys
+	if len(keys) == 0 {
 		err = errors.New("the key set has no RSA, EC or Ed25519 signing key")
 		if len(skipped) > 0 {
 			err = fmt.Errorf("%w; key %.100q: %s", err, skipped[0].id, skipped[0].reason)

@@ -51,7 +51,8 @@ func New(node *configdef.Node, providerTLS tlsconfig.Settings) (*Validator, erro
 		scopeClaim:   node.String("sasl.oauthbearer.scope.claim.name"),
 		skew:         time.Duration(node.Int("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
 	}
-	if v.groups, err = newGroupsClaim(node); err != nil {
+	v.groups, err = newGroupsClaim(node)
+	if err != nil {
 		return nil, err
 	}
 	if len(v.audiences) == 0 && !node.Bool("sasl.oauthbearer.allow.unverified.audience") {
@@ -132,7 +133,8 @@ func (v *Validator) verify(token string, claims ...any) error {
 	}
 	err = errors.New("the provider's key set has no such key")
 	for _, k := range candidates(keys, header.KeyID, header.Algorithm) {
-		if err = parsed.Claims(k.public, claims...); err == nil {
+		err = parsed.Claims(k.public, claims...)
+		if err == nil {
 			return nil
 		}
 	}
@@ -145,7 +147,8 @@ func validScope(claim any) bool {
 	seen := make(map[string]bool, len(list))
 	for _, entry := range list {
 		scope, _ := entry.(string)
-		if scope = strings.TrimSpace(scope); scope == "" || seen[scope] {
+		scope = strings.TrimSpace(scope)
+		if scope == "" || seen[scope] {
 			return false
 		}
 		seen[scope] = true

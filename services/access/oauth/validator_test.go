@@ -38,10 +38,12 @@ func fromFile(t testing.TB, provider *pki.Authority) (*Validator, string) {
 }
 
 func TestValidate(t *testing.T) {
-	provider, now := pki.New(t), time.Now()
+	provider := pki.New(t)
+	now := time.Now()
 	v, _ := fromFile(t, provider)
 	with := func(claim string, value any) string { return provider.Token("alice", map[string]any{claim: value}) }
-	alice, admin := strings.Split(with("x", 1), "."), strings.Split(with("sub", "admin"), ".")
+	alice := strings.Split(with("x", 1), ".")
+	admin := strings.Split(with("sub", "admin"), ".")
 	for i, c := range [][2]string{
 		{with("scope", "a b"), "alice"},
 		{with("aud", []string{"x", pki.Audience}), "alice"},

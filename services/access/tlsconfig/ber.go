@@ -28,11 +28,14 @@ func readBER(in []byte, depth int) (v asn1.RawValue, rest []byte, err error) {
 		return v, nil, errDamagedASN1
 	}
 	v = asn1.RawValue{Class: int(in[0] >> 6), IsCompound: in[0]&bitConstructed != 0, Tag: int(in[0] & 0x1f)}
-	length, indefinite, rest := int(in[1]), in[1] == 0x80, in[2:]
+	length := int(in[1])
+	indefinite := in[1] == 0x80
+	rest = in[2:]
 	if length >= 0x80 {
 		digits := length - 0x80
 		for length = 0; digits > 0 && len(rest) > 0 && length <= len(in); digits-- {
-			length, rest = length<<8|int(rest[0]), rest[1:]
+			length = length<<8 | int(rest[0])
+			rest = rest[1:]
 		}
 	}
 	if length > len(rest) || indefinite && !v.IsCompound {
@@ -40,10 +43,12 @@ func readBER(in []byte, depth int) (v asn1.RawValue, rest []byte, err error) {
 	}
 	content := rest
 	if !indefinite {
-		content, rest = rest[:length], rest[length:]
+		content = rest[:length]
+		rest = rest[length:]
 	}
 	if !v.IsCompound {
-		v.Bytes, content = content, nil
+		v.Bytes = content
+		content = nil
 	}
 	inPieces := v.Class == asn1.ClassUniversal && v.Tag == asn1.TagOctetString
 	for indefinite || len(content) > 0 {
@@ -52,7 +57,8 @@ func readBER(in []byte, depth int) (v asn1.RawValue, rest []byte, err error) {
 			break
 		}
 		var child asn1.RawValue
-		if child, content, err = readBER(content, depth-1); err != nil {
+		child, content, err = readBER(content, depth-1)
+		if err != nil {
 			return v, nil, err
 		}
 		if inPieces {

@@ -90,7 +90,8 @@ func decrypt(algorithm pkix.AlgorithmIdentifier, data []byte, password string) (
 		Iterations int
 	}
 	_, err = asn1.Unmarshal(algorithm.Parameters.FullBytes, &p)
-	if err = cmp.Or(err, checkIterations(p.Iterations)); err != nil {
+	err = cmp.Or(err, checkIterations(p.Iterations))
+	if err != nil {
 		return nil, fmt.Errorf("parameters of the cipher %s: %w", algorithm.Algorithm, err)
 	}
 	switch oid := algorithm.Algorithm.String(); {
@@ -107,7 +108,8 @@ func decrypt(algorithm pkix.AlgorithmIdentifier, data []byte, password string) (
 		return s.decrypt(derivePKCS12(sha1.New, secret, p.Salt, p.Iterations, forKey, s.keyBytes),
 			derivePKCS12(sha1.New, secret, p.Salt, p.Iterations, forIV, des.BlockSize), data)
 	}
-	if plain, err = with(utf16BE(password + "\x00")); err != nil && password == "" {
+	plain, err = with(utf16BE(password + "\x00"))
+	if err != nil && password == "" {
 		return with(nil) // Writers disagree on whether the empty password has a terminator.
 	}
 	return plain, err

@@ -27,7 +27,8 @@ func decodeJKS(data []byte, password string) (*entries, error) {
 	if len(data) < sha1.Size {
 		return nil, errTruncatedJKS
 	}
-	body, digest := data[:len(data)-sha1.Size], data[len(data)-sha1.Size:]
+	body := data[:len(data)-sha1.Size]
+	digest := data[len(data)-sha1.Size:]
 	// Like Java, skip the integrity check when there is no password.
 	if password != "" && !bytes.Equal(digest, sum(sha1.New, utf16BE(password), []byte("Mighty Aphrodite"), body)) {
 		return nil, errors.New("wrong password or damaged JKS file")
@@ -64,7 +65,8 @@ func (r *jksReader) number(size int) (n int) {
 }
 
 func (r *jksReader) entry() {
-	kind, alias := r.number(4), string(r.bytes(r.number(2)))
+	kind := r.number(4)
+	alias := string(r.bytes(r.number(2)))
 	r.bytes(8) // the time of creation
 	switch kind {
 	case jksCertificate:
@@ -106,7 +108,8 @@ func (r *jksReader) skipSealedObject() {
 	const cipher, referenceBytes = "PBEWithMD5AndTripleDES", 5
 	field := slices.Concat(binary.BigEndian.AppendUint16([]byte{'t'}, uint16(len(cipher))), []byte(cipher))
 	_, rest, _ := bytes.Cut(r.in, field)
-	if r.in = rest; bytes.HasPrefix(rest, field) {
+	r.in = rest
+	if bytes.HasPrefix(rest, field) {
 		r.bytes(len(field))
 	} else {
 		r.bytes(referenceBytes)
@@ -118,7 +121,9 @@ func decryptJKSKey(data []byte, password string) ([]byte, error) {
 	if len(data) < 2*sha1.Size {
 		return nil, errTruncatedJKS
 	}
-	secret, pad, end := utf16BE(password), data[:sha1.Size], len(data)-sha1.Size
+	secret := utf16BE(password)
+	pad := data[:sha1.Size]
+	end := len(data) - sha1.Size
 	plain := slices.Clone(data[sha1.Size:end])
 	for block := range slices.Chunk(plain, sha1.Size) {
 		pad = sum(sha1.New, secret, pad)

@@ -88,7 +88,8 @@ func deriveKey(kdf pkix.AlgorithmIdentifier, password string, size int) ([]byte,
 		}
 		_, err := asn1.Unmarshal(kdf.Parameters.FullBytes, &p)
 		newHash, hashErr := hashOf(p.HMAC)
-		if err = cmp.Or(err, hashErr, checkIterations(p.Iterations)); err != nil {
+		err = cmp.Or(err, hashErr, checkIterations(p.Iterations))
+		if err != nil {
 			return nil, fmt.Errorf("PBKDF2: %w", err)
 		}
 		return pbkdf2.Key(newHash, password, p.Salt, p.Iterations, min(cmp.Or(size, p.Size), maxKeyBytes))

@@ -27,7 +27,8 @@ func decodePEM(data []byte) (*entries, error) {
 	}
 	e := new(entries)
 	for i, block := range blocks {
-		kind, body := string(block[1]), string(block[2])
+		kind := string(block[1])
+		body := string(block[2])
 		name := fmt.Sprintf("PEM block %d, %s", i+1, kind)
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(pemHeader.ReplaceAllString(body, "")), ""))
 		if err != nil {

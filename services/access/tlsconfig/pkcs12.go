@@ -116,13 +116,15 @@ func (m macData) verify(content []byte, password string) (err error) {
 		if _, err := asn1.Unmarshal(algorithm.Parameters.FullBytes, &p); err != nil {
 			return fmt.Errorf("PBMAC1: %w", err)
 		}
-		if key, err = deriveKey(p.KDF, password, 0); err != nil {
+		key, err = deriveKey(p.KDF, password, 0)
+		if err != nil {
 			return err
 		}
 		algorithm = p.MAC
 	}
 	newHash, err := hashOf(algorithm)
-	if err = cmp.Or(err, checkIterations(m.Iterations)); err != nil {
+	err = cmp.Or(err, checkIterations(m.Iterations))
+	if err != nil {
 		return err
 	}
 	if key == nil {
@@ -192,7 +194,8 @@ func entriesOf(bags []bag, storePassword string) (*entries, error) {
 			_, err := asn1.Unmarshal(b.Value.Bytes, &value)
 			der, octetsErr := value.octets()
 			c, addErr := e.addCertificate(name, der)
-			if err = cmp.Or(err, octetsErr, addErr); err != nil {
+			err = cmp.Or(err, octetsErr, addErr)
+			if err != nil {
 				return nil, fmt.Errorf("damaged PKCS12 file: %w", err)
 			}
 			if b.attribute(oidTrustedByJava).FullBytes != nil {
@@ -233,7 +236,9 @@ type certificateBag struct {
 
 // certificateOf returns the certificate that has the key's id and alias, or else its id, or else its alias; nil if there is none.
 func certificateOf(key bag, candidates []certificateBag) (best *x509.Certificate) {
-	id, alias, bestScore := key.attribute(oidLocalKeyID).Bytes, key.alias(), 0
+	id := key.attribute(oidLocalKeyID).Bytes
+	alias := key.alias()
+	bestScore := 0
 	for _, c := range candidates {
 		score := 0
 		if len(id) > 0 && bytes.Equal(id, c.attribute(oidLocalKeyID).Bytes) {
@@ -243,7 +248,8 @@ func certificateOf(key bag, candidates []certificateBag) (best *x509.Certificate
 			score++
 		}
 		if score > bestScore {
-			best, bestScore = c.certificate, score
+			best = c.certificate
+			bestScore = score
 		}
 	}
 	return best

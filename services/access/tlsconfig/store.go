@@ -156,7 +156,8 @@ func (s *Store) Err() error {
 func (s *Store) Reload(logger *slog.Logger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	oldKeys, oldTrust := s.keys.Load(), s.trust.Load()
+	oldKeys := s.keys.Load()
+	oldTrust := s.trust.Load()
 	err := errors.Join(s.loadKeys(), s.loadTrust())
 	if s.keys.Load() != oldKeys || s.trust.Load() != oldTrust {
 		logger.Info("reloaded TLS stores", "keystore", s.settings.KeystoreLocation, "truststore", s.settings.TruststoreLocation)
@@ -177,13 +178,15 @@ func (s *Store) Watch(ctx context.Context, logger *slog.Logger) {
 
 // loadKeys and loadTrust compare bytes, not times: Kubernetes updates secrets by swapping a symlink.
 func (s *Store) loadKeys() error {
-	from, old := s.settings.keystore(), s.keys.Load()
+	from := s.settings.keystore()
+	old := s.keys.Load()
 	file, err := from.read()
 	if err != nil || bytes.Equal(file, old.file) {
 		return from.wrap(err)
 	}
 	next := &keys{file: file}
-	if next.certificates, next.skipped, err = decodeKeystore(file, s.settings.KeystorePassword, s.settings.KeyPassword); err != nil {
+	next.certificates, next.skipped, err = decodeKeystore(file, s.settings.KeystorePassword, s.settings.KeyPassword)
+	if err != nil {
 		return from.wrap(err)
 	}
 	if old.file != nil {

@@ -80,7 +80,8 @@ func TestBadSettings(t *testing.T) {
 func TestWatchKeepsTheLastGoodCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := pki.New(t)
-		first, second := ca.Issue("first"), ca.Issue("second")
+		first := ca.Issue("first")
+		second := ca.Issue("second")
 		store, err := Open(Settings{KeystoreLocation: first.File})
 		if err != nil {
 			t.Fatal(err)
@@ -121,14 +122,16 @@ func TestWhatIsNotTrustedIsLogged(t *testing.T) {
 		"both.jceks":  {[]string{"ca", "leaf"}, "a symmetric key"},
 		"bundle.pem":  {[]string{"ca", "negative"}, "(CN=brainpool): x509: unsupported elliptic curve"},
 	} {
-		store, log := mustOpen(t, Settings{TruststoreLocation: file, TruststorePassword: "secret"}), new(strings.Builder)
+		store := mustOpen(t, Settings{TruststoreLocation: file, TruststorePassword: "secret"})
+		log := new(strings.Builder)
 		trusted, _, _ := decodeTruststore(store.trust.Load().file, "secret")
 		var names []string
 		for _, c := range trusted {
 			names = append(names, c.Subject.CommonName)
 		}
 		store.LogSkipped(slog.New(slog.NewTextHandler(log, nil)))
-		if slices.Sort(names); !slices.Equal(names, c.trusted) || !strings.Contains(log.String(), c.logged) {
+		slices.Sort(names)
+		if !slices.Equal(names, c.trusted) || !strings.Contains(log.String(), c.logged) {
 			t.Errorf("%s: got %v and the log %s, want %v and %s", file, names, log, c.trusted, c.logged)
 		}
 	}

@@ -111,7 +111,8 @@ func (c *avroCodec) decode(payload []byte) (string, error) {
 
 // appendJSON writes records in the schema's order, and unions as the value of their branch.
 func (c *avroCodec) appendJSON(dst []byte, n *avro.SchemaNode, value any) (_ []byte, err error) {
-	switch n = c.Resolve(n); v := value.(type) {
+	n = c.Resolve(n)
+	switch v := value.(type) {
 	case map[string]any:
 		return c.appendObject(dst, n, v)
 	case []any:
@@ -120,7 +121,8 @@ func (c *avroCodec) appendJSON(dst []byte, n *avro.SchemaNode, value any) (_ []b
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			if dst, err = c.appendJSON(dst, n.Items, item); err != nil {
+			dst, err = c.appendJSON(dst, n.Items, item)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -173,9 +175,11 @@ func (c *avroCodec) appendObject(dst []byte, n *avro.SchemaNode, object map[stri
 		if keys != nil {
 			name = keys[i]
 		} else {
-			name, inner = n.Fields[i].Name, &n.Fields[i].Type
+			name = n.Fields[i].Name
+			inner = &n.Fields[i].Type
 		}
-		if dst, err = c.appendJSON(append(appendString(dst, name), ':'), inner, object[name]); err != nil {
+		dst, err = c.appendJSON(append(appendString(dst, name), ':'), inner, object[name])
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -31,7 +31,8 @@ func (c *avroCodec) encoder(context.Context, string) (encodeFunc, error) {
 	return func(dst, text []byte) ([]byte, error) {
 		input, err := schema.Unmarshal(string(text))
 		if _, quoted := input.(string); !quoted && c.Root.Type == "string" && utf8.Valid(text) { // Keys are mostly given bare.
-			input, err = string(text), nil
+			input = string(text)
+			err = nil
 		}
 		if err != nil {
 			return nil, err
@@ -63,7 +64,8 @@ type avroFitter struct {
 }
 
 func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *schema.FieldError) {
-	f.steps, f.depth = f.steps-1, f.depth+1
+	f.steps = f.steps - 1
+	f.depth = f.depth + 1
 	defer func() { f.depth-- }()
 	if f.steps < 0 || f.depth > 3*schema.MaxNesting { // A level can be a record, a union and an array.
 		f.steps = -1
@@ -111,7 +113,8 @@ func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *sc
 			return nil, &schema.FieldError{Path: []string{name}, Reason: fmt.Sprintf("%s has no such field, only %.300s", n.Name, strings.Join(names, ", "))}
 		}
 	}
-	values, inDefault := map[string]any{}, f.inDefault
+	values := map[string]any{}
+	inDefault := f.inDefault
 	for i, name := range names {
 		field := &n.Fields[i]
 		input, given := object[name]
@@ -120,7 +123,8 @@ func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *sc
 			f.inDefault = true
 		}
 		value, misfit := f.fit(&field.Type, input)
-		if f.inDefault = inDefault; misfit != nil && !given {
+		f.inDefault = inDefault
+		if misfit != nil && !given {
 			return nil, &schema.FieldError{Path: []string{name}, Reason: "it is missing and has no valid default: expected " + f.describe(&field.Type)}
 		} else if misfit != nil {
 			return nil, misfit.Below(name)

@@ -43,14 +43,16 @@ func diffLines(a, b []string) (lines []string) {
 	for ; len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1]; a, b = a[:len(a)-1], b[:len(b)-1] {
 		tail = append(tail, " "+a[len(a)-1])
 	}
-	small, width := max(len(a), len(b)) <= maxDiffLines, len(b)+1
+	small := max(len(a), len(b)) <= maxDiffLines
+	width := len(b) + 1
 	var common []int16
 	if small {
 		common = make([]int16, (len(a)+1)*width)
 	}
 	for i := len(a) - 1; small && i >= 0; i-- {
 		for j := len(b) - 1; j >= 0; j-- {
-			if common[i*width+j] = max(common[(i+1)*width+j], common[i*width+j+1]); a[i] == b[j] {
+			common[i*width+j] = max(common[(i+1)*width+j], common[i*width+j+1])
+			if a[i] == b[j] {
 				common[i*width+j] = common[(i+1)*width+j+1] + 1
 			}
 		}
@@ -58,11 +60,15 @@ func diffLines(a, b []string) (lines []string) {
 	for i, j := 0, 0; i < len(a) || j < len(b); {
 		switch {
 		case i < len(a) && j < len(b) && a[i] == b[j]:
-			lines, i, j = append(lines, " "+a[i]), i+1, j+1
+			lines = append(lines, " "+a[i])
+			i = i + 1
+			j = j + 1
 		case j == len(b) || i < len(a) && (!small || common[(i+1)*width+j] >= common[i*width+j+1]):
-			lines, i = append(lines, "-"+a[i]), i+1
+			lines = append(lines, "-"+a[i])
+			i = i + 1
 		default:
-			lines, j = append(lines, "+"+b[j]), j+1
+			lines = append(lines, "+"+b[j])
+			j = j + 1
 		}
 	}
 	slices.Reverse(tail)

@@ -36,7 +36,8 @@ func ParseCursor(text string) (Cursor, error) {
 		if err != nil || s.Partition < 0 || s.Next < 0 || s.End < s.Next || seen[s.Partition] || (Cursor{s}).String() != field {
 			return nil, fmt.Errorf("%q is not part of a cursor: expected PARTITION:FROM-TO, once for each partition", field)
 		}
-		c, seen[s.Partition] = append(c, s), true
+		c = append(c, s)
+		seen[s.Partition] = true
 	}
 	return c, nil
 }

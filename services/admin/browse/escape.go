@@ -46,7 +46,8 @@ func AppendSafeJSON(dst, encoded []byte) []byte {
 		}
 		r, size := utf8.DecodeRune(encoded[i:])
 		if hidden(r) {
-			dst, start = append(dst, encoded[start:i]...), i+size
+			dst = append(dst, encoded[start:i]...)
+			start = i + size
 			for _, unit := range utf16.AppendRune(nil, r) {
 				dst = fmt.Appendf(dst, `\u%04x`, unit)
 			}
@@ -78,10 +79,12 @@ func unescapeJSON(text string) string {
 		}
 		b.WriteString(text[:i])
 		text = text[i:]
-		r, size := unit(text), unitBytes
+		r := unit(text)
+		size := unitBytes
 		if utf16.IsSurrogate(r) {
 			if pair := utf16.DecodeRune(r, unit(text[size:])); pair != utf8.RuneError {
-				r, size = pair, 2*unitBytes
+				r = pair
+				size = 2 * unitBytes
 			}
 		}
 		if hidden(r) || utf16.IsSurrogate(r) || r == '"' || r == '\\' {

@@ -75,7 +75,8 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	}
 	s := owner.schema(ctx, id)
 	var d Decoded
-	if err = s.err; err == nil {
+	err = s.err
+	if err == nil {
 		d.Format = s.format()
 		d.Text, err = s.decode(payload)
 	}
@@ -83,7 +84,8 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 		d = Decode(b)
 		d.Err = fmt.Errorf("schema %s: %w", id, err)
 	}
-	d.SchemaID, d.SchemaGUID = id.Number, id.GUID
+	d.SchemaID = id.Number
+	d.SchemaGUID = id.GUID
 	return d
 }
 
@@ -135,7 +137,8 @@ func (e *Encoder) Encode(r *kgo.Record) error {
 		return fmt.Errorf("the %s does not fit schema %d: %w", e.part, e.id, err)
 	}
 	// Readers would prefer the schema in the header to that in the prefix.
-	*b, r.Headers = encoded, slices.DeleteFunc(r.Headers, e.part.isIDHeader)
+	*b = encoded
+	r.Headers = slices.DeleteFunc(r.Headers, e.part.isIDHeader)
 	return nil
 }
 

@@ -104,7 +104,8 @@ func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []Im
 		return nil, errors.Join(append(conflicts[:min(len(conflicts), 20)], errors.New("nothing was changed; import into an empty registry"))...)
 	}
 	slices.Reverse(deletions)
-	if steps, err = r.inImportMode(ctx, append(steps, deletions...)); err != nil {
+	steps, err = r.inImportMode(ctx, append(steps, deletions...))
+	if err != nil {
 		return nil, err
 	}
 	configs, err := r.planConfigs(ctx, source, slices.Sorted(maps.Keys(subjects)))
@@ -167,7 +168,8 @@ func Import(ctx context.Context, steps []ImportStep, progress func(done int)) er
 	for i := range steps {
 		step := &steps[i]
 		err := step.do(ctx)
-		if step.Done = err == nil; err != nil {
+		step.Done = err == nil
+		if err != nil {
 			errs = append(errs, fmt.Errorf("%s %q (%s): %w", step.Action, step.Subject, step.Detail, err))
 		}
 		if _, refused := errors.AsType[*RefusalError](err); err != nil && (!refused || step.Action != "configure") {

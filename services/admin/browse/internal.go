@@ -38,15 +38,20 @@ func internalRecord(topic string, k, v []byte) (key, value any, ok bool) {
 		key := map[string]any{"Type": r.Type, "Group": r.Group}
 		switch {
 		case r.Entry != nil:
-			key["Group"], key["Name"], value = r.Entry.Group, r.Entry.Name, r.Entry.Value
+			key["Group"] = r.Entry.Group
+			key["Name"] = r.Entry.Name
+			value = r.Entry.Value
 		case r.Type == grouprecord.TypeOffsetCommit:
-			key["Topic"], key["Partition"], value = r.Topic, r.Partition, r.Offset
+			key["Topic"] = r.Topic
+			key["Partition"] = r.Partition
+			value = r.Offset
 		default:
 			value = r.Metadata
 		}
 		return key, value, err == nil
 	case internaltopic.TransactionShard:
-		key, value := new(kmsg.TxnMetadataKey), new(kmsg.TxnMetadataValue)
+		key := new(kmsg.TxnMetadataKey)
+		value := new(kmsg.TxnMetadataValue)
 		return key, value, key.ReadFrom(k) == nil && (v == nil || value.ReadFrom(v) == nil)
 	case internaltopic.ShareShard:
 		r, known, err := sharestate.DecodeRecord(k, v)

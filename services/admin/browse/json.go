@@ -73,14 +73,16 @@ func appendString(dst []byte, text string) []byte {
 
 func appendQuoted(dst, b []byte) []byte {
 	dst = append(dst, '"')
-	start, ascii := 0, true
+	start := 0
+	ascii := true
 	flush := func(end int) {
 		if ascii {
 			dst = append(dst, b[start:end]...)
 		} else {
 			dst = AppendSafeJSON(dst, b[start:end])
 		}
-		start, ascii = end+1, true
+		start = end + 1
+		ascii = true
 	}
 	for i, c := range b {
 		switch {

@@ -62,7 +62,8 @@ func (m *matches) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	if !ok {
 		return types.NewErr("matches needs a record")
 	}
-	p, err := m.compiled, ctx.Err()
+	p := m.compiled
+	err := ctx.Err()
 	if p == nil && err == nil {
 		p, err = compilePattern(args[1])
 	}

@@ -63,7 +63,8 @@ func (o *outcomes) ask(ctx context.Context, r *kgo.Record) Outcome {
 	if o.isOpen(ctx, r) {
 		return Open
 	}
-	p, oneBatch := o.partition, kafkaadmin.FetchOptions{Isolation: kafkaadmin.ReadCommitted, PartitionMaxBytes: 1}
+	p := o.partition
+	oneBatch := kafkaadmin.FetchOptions{Isolation: kafkaadmin.ReadCommitted, PartitionMaxBytes: 1}
 	fetched := kafkaadmin.New(o.client).Fetch(ctx, []kafkaadmin.Partition{p}, kafkaadmin.Offsets{p.TopicPartition: r.Offset}, oneBatch)
 	switch records, next, err := fetched[0].Records(); {
 	case err != nil || next <= r.Offset:

@@ -75,7 +75,8 @@ func appendByNumber(dst []byte, message protoreflect.MessageDescriptor, b []byte
 			inner, _ := protowire.ConsumeBytes(b[tag:])
 			whole = appendByNumber(slices.Clone(whole[:size-len(inner)]), field.Message(), inner)
 		}
-		fields[number], b = append(fields[number], whole...), b[size:]
+		fields[number] = append(fields[number], whole...)
+		b = b[size:]
 	}
 	for _, number := range slices.Sorted(maps.Keys(fields)) {
 		dst = append(dst, fields[number]...)
@@ -97,7 +98,8 @@ func protoMisfit(text []byte, err error) error {
 	offset := len(text)
 	for i, r := range string(text) {
 		if line == 1 {
-			if column--; column == 0 {
+			column--
+			if column == 0 {
 				offset = i
 				break
 			}
@@ -122,7 +124,8 @@ func pathAt(d *json.Decoder, offset int64) (path []string, found bool) {
 			token, _ := d.Token()
 			name = fmt.Sprint(token)
 		}
-		if path, found = pathAt(d, offset); found {
+		path, found = pathAt(d, offset)
+		if found {
 			return append([]string{name}, path...), true
 		}
 	}
@@ -164,7 +167,8 @@ func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, err
 
 // wrapUnknownAny gives such an Any the value that anyResolver promises.
 func (p *Protos) wrapUnknownAny(m protoreflect.Message, depth int) {
-	url, value := m.Descriptor().Fields().ByName("type_url"), m.Descriptor().Fields().ByName("value")
+	url := m.Descriptor().Fields().ByName("type_url")
+	value := m.Descriptor().Fields().ByName("value")
 	if m.Descriptor().FullName() == "google.protobuf.Any" && url != nil && value != nil && value.Kind() == protoreflect.BytesKind && m.Has(value) {
 		b := m.Get(value).Bytes()
 		if known, err := p.types.FindMessageByURL(m.Get(url).String()); err != nil || depth > schema.MaxNesting {
@@ -238,7 +242,8 @@ func (w *protoRewriter) container(open json.Delim, message protoreflect.MessageD
 			}
 			name, _ := token.(string)
 			w.out = append(appendString(w.out, name), ':')
-			if inner = nil; field != nil && field.IsMap() {
+			inner = nil
+			if field != nil && field.IsMap() {
 				inner = field.MapValue()
 			} else if message != nil && message.FullName().Parent() != "google.protobuf" { // Those have a JSON of their own.
 				inner = message.Fields().ByTextName(name)

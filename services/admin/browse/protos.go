@@ -58,7 +58,8 @@ var protoImport = regexp.MustCompile(`\bimport\s*(?:public|weak)?\s*["']([^"'\n]
 
 // underImportedNames renames the files that others import by another path. Under two names, a file's messages would clash.
 func underImportedNames(files map[string]string) map[string]string {
-	names, imported := slices.Sorted(maps.Keys(files)), map[string]bool{}
+	names := slices.Sorted(maps.Keys(files))
+	imported := map[string]bool{}
 	for _, text := range files {
 		for _, match := range protoImport.FindAllStringSubmatch(text, -1) {
 			imported[match[1]] = true
@@ -139,7 +140,8 @@ func (p *Protos) decoder(name string) (Decoder, error) {
 	return Decoder{string(message.FullName()), func(b []byte) (Decoded, error) {
 		// No message starts with a zero byte, so this is the prefix of a registry's serializer.
 		if id, rest, err := schema.Unframe(b, nil); err == nil && id.GUID == "" {
-			if _, rest, err = schema.MessagePath(rest); err == nil {
+			_, rest, err = schema.MessagePath(rest)
+			if err == nil {
 				b = rest
 			}
 		}

@@ -48,7 +48,9 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("cursor %q became %q", text, c)
 		}
 		if r, err := ParseJSON([]byte(text)); err == nil {
-			r.Topic, r.Partition, r.Timestamp = "t", 0, time.UnixMilli(0)
+			r.Topic = "t"
+			r.Partition = 0
+			r.Timestamp = time.UnixMilli(0)
 			if again, err := ParseJSON(NewRecord(r, nil).AppendJSON(t.Context(), nil)); err != nil || !bytes.Equal(again.Value, r.Value) {
 				t.Errorf("%q became %+v, %v", text, again, err)
 			}
@@ -83,7 +85,8 @@ func TestFilter(t *testing.T) {
 		`record.key == alice`:                                                                  "text goes in quotes",
 		`record.value.many.all(a, record.value.many.all(b, !record.value_text.contains("x")))`: "cost limit",
 	} {
-		got, match := "miss", false
+		got := "miss"
+		match := false
 		f, err := NewFilter(expression, "AMOUNT")
 		if err == nil {
 			match, err = f.Match(t.Context(), r)

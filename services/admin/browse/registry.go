@@ -94,7 +94,8 @@ func NewRegistry(c RegistryConfig) (*Registry, error) {
 		if user, password, ok := strings.Cut(c.UserInfo, ":"); ok {
 			base.User = url.UserPassword(user, password)
 		}
-		urls, hosts = append(urls, base.String()), append(hosts, base.Host)
+		urls = append(urls, base.String())
+		hosts = append(hosts, base.Host)
 	}
 	if c.Transport == nil {
 		c.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, IdleConnTimeout: failureMaxAge}
@@ -180,7 +181,8 @@ func (r *Registry) schema(ctx context.Context, id schemaID) cachedSchema {
 		return s
 	}
 	s.codec, _, s.err = r.load(ctx, func(ctx context.Context) (Version, error) { return r.byID(ctx, id) })
-	if s.fetched = time.Now(); ctx.Err() != nil {
+	s.fetched = time.Now()
+	if ctx.Err() != nil {
 		return s
 	}
 	r.mu.Lock()
@@ -209,7 +211,8 @@ func (r *Registry) load(ctx context.Context, fetch func(context.Context) (Versio
 		// Confluent's registry serves text that protoc refuses, and can compile it for us.
 		ctx = sr.WithParams(ctx, sr.Format("serialized"))
 		if compiled, failure := fetch(ctx); failure == nil {
-			if parsed, failure = r.Parse(ctx, compiled, nil); failure == nil {
+			parsed, failure = r.Parse(ctx, compiled, nil)
+			if failure == nil {
 				err = nil
 			}
 		}
@@ -232,7 +235,8 @@ func (r *Registry) byID(ctx context.Context, id schemaID) (s Version, err error)
 		// SchemaByID would drop the subject from the answer.
 		path := "/schemas/ids/" + id.String()
 		scoped = sr.WithParams(ctx, sr.Subject(id.subject))
-		if err = r.client.Do(scoped, http.MethodGet, path, nil, &s); isRefusal(err) { // The subject need not be named after the topic.
+		err = r.client.Do(scoped, http.MethodGet, path, nil, &s)
+		if isRefusal(err) { // The subject need not be named after the topic.
 			scoped = ctx
 			err = r.client.Do(ctx, http.MethodGet, path, nil, &s)
 		}

@@ -110,7 +110,8 @@ type scan struct {
 // fetch response. If emit fails, Rest starts at that record.
 func Scan(ctx context.Context, client *kgo.Client, q Query, emit func(*Record) error) (Progress, error) {
 	s := &scan{Query: q, admin: kafkaadmin.New(client), emit: emit, stuckSince: map[int32]time.Time{}}
-	s.Patience, s.begun = cmp.Or(q.Patience, 30*time.Second), map[int32]bool{}
+	s.Patience = cmp.Or(q.Patience, 30*time.Second)
+	s.begun = map[int32]bool{}
 	s.aligned = map[int32]bool{}
 	if q.TableBytes > 0 {
 		return s.runForTable(ctx)
@@ -144,13 +145,15 @@ func (s *scan) dropFinished() {
 func (s *scan) plan(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
-	if s.partitions, err = s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic}); err != nil {
+	s.partitions, err = s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic})
+	if err != nil {
 		return err
 	}
 	s.refreshed = time.Now()
 	ids := s.Partitions
 	if len(s.Resume) > 0 {
-		s.Rest, ids = slices.Clone(s.Resume), lists.Map(s.Resume, func(span Span) int32 { return span.Partition })
+		s.Rest = slices.Clone(s.Resume)
+		ids = lists.Map(s.Resume, func(span Span) int32 { return span.Partition })
 	}
 	selected, err := kafkaadmin.Selection{Topic: s.Topic, Partitions: ids}.Of(s.partitions)
 	if err != nil || len(s.Resume) > 0 {
@@ -160,7 +163,8 @@ func (s *scan) plan(ctx context.Context) (err error) {
 	for _, stretch := range stretches {
 		span := Span{stretch.Partition, stretch.From, math.MaxInt64}
 		if !s.Follow {
-			span.End, s.Unstable = stretch.To, s.Unstable+stretch.Unstable
+			span.End = stretch.To
+			s.Unstable = s.Unstable + stretch.Unstable
 		}
 		s.Rest = append(s.Rest, span)
 	}
@@ -198,7 +202,8 @@ func (s *scan) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	spans, advanced := map[int32]*Span{}, map[int32]int{}
+	spans := map[int32]*Span{}
+	advanced := map[int32]int{}
 	for i := range fetched {
 		spans[s.Rest[i].Partition] = &s.Rest[i]
 	}
@@ -217,7 +222,8 @@ func (s *scan) round(ctx context.Context) error {
 	// Partitions that were not asked, or did not fit into the response, go first next time.
 	s.Rest = slices.Concat(s.Rest[len(fetched):], s.Rest[:len(fetched)])
 	slices.SortStableFunc(s.Rest, func(a, b Span) int { return advanced[a.Partition] - advanced[b.Partition] })
-	if s.busy = len(advanced) > 0; s.busy && !failed {
+	s.busy = len(advanced) > 0
+	if s.busy && !failed {
 		clear(s.stuckSince)
 	}
 	if failed {
@@ -242,11 +248,13 @@ func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 	from := kafkaadmin.Offsets{}
 	for _, span := range s.Rest[:min(len(s.Rest), partitionsPerRound)] {
 		p := s.partitions[span.Partition]
-		ask, from[p.TopicPartition] = append(ask, p), span.Next
+		ask = append(ask, p)
+		from[p.TopicPartition] = span.Next
 	}
 	o := kafkaadmin.FetchOptions{Isolation: s.Isolation(), PartitionMaxBytes: partitionMaxBytes, MaxWait: fetchWait}
 	if s.Follow { // a round lasts as long as its idlest node waits
-		if o.MaxWait = followWait; s.busy {
+		o.MaxWait = followWait
+		if s.busy {
 			o.MaxWait = 0
 		}
 	}
@@ -370,6 +378,7 @@ func (s *scan) skipDeleted(ctx context.Context, f *kafkaadmin.Fetched, span *Spa
 		return cmp.Or(context.Cause(ctx), err, fmt.Errorf("offset %d: %w", span.Next, f.Err))
 	}
 	s.Deleted += start - span.Next
-	span.Next, s.aligned[f.Partition] = start, false
+	span.Next = start
+	s.aligned[f.Partition] = false
 	return nil
 }

@@ -122,8 +122,10 @@ func (r *Registry) list(ctx context.Context, query url.Values) (all []Version, e
 			return nil, err
 		}
 		for _, v := range page {
-			if v.Format = cmp.Or(v.Format, schema.Avro); !seen[v.String()] {
-				seen[v.String()], all = true, append(all, v)
+			v.Format = cmp.Or(v.Format, schema.Avro)
+			if !seen[v.String()] {
+				seen[v.String()] = true
+				all = append(all, v)
 			}
 		}
 	}
@@ -133,7 +135,8 @@ func (r *Registry) list(ctx context.Context, query url.Values) (all []Version, e
 
 // Versions returns the numbers of a subject's versions, in order; none for a subject that does not exist.
 func (r *Registry) Versions(ctx context.Context, subject string) (numbers []int, err error) {
-	if err = r.call(ctx, http.MethodGet, below("/subjects", subject)+"/versions", nil, nil, &numbers); isMissing(err) {
+	err = r.call(ctx, http.MethodGet, below("/subjects", subject)+"/versions", nil, nil, &numbers)
+	if isMissing(err) {
 		return nil, nil
 	}
 	slices.Sort(numbers)
@@ -149,7 +152,8 @@ func (r *Registry) Version(ctx context.Context, subject string, version int) (v 
 
 // Lookup returns the version of a draft's subject that is the same schema; its number is 0 if there is none.
 func (r *Registry) Lookup(ctx context.Context, draft Version) (v Version, err error) {
-	if err = r.call(ctx, http.MethodPost, below("/subjects", draft.Subject), nil, draft.body(), &v); isMissing(err) {
+	err = r.call(ctx, http.MethodPost, below("/subjects", draft.Subject), nil, draft.body(), &v)
+	if isMissing(err) {
 		return Version{}, nil
 	}
 	v.Format = cmp.Or(v.Format, schema.Avro)
@@ -188,7 +192,8 @@ const levelField = "compatibilityLevel"
 
 // config returns what is set for a subject, or for the registry.
 func (r *Registry) config(ctx context.Context, subject string) (config map[string]any, err error) {
-	if err = r.call(ctx, http.MethodGet, below("/config", subject), nil, nil, &config); isMissing(err) {
+	err = r.call(ctx, http.MethodGet, below("/config", subject), nil, nil, &config)
+	if isMissing(err) {
 		return nil, nil
 	}
 	return config, err
@@ -218,7 +223,8 @@ func (r *Registry) SetLevel(ctx context.Context, subject, level string) error {
 	if err == nil {
 		err = r.call(ctx, http.MethodDelete, below("/config", subject), nil, nil, nil)
 	}
-	if delete(others, levelField); err != nil || len(others) == 0 {
+	delete(others, levelField)
+	if err != nil || len(others) == 0 {
 		return err
 	}
 	if err := r.call(ctx, http.MethodPut, below("/config", subject), nil, others, nil); err != nil {
@@ -231,10 +237,12 @@ func (r *Registry) SetLevel(ctx context.Context, subject, level string) error {
 // Parse fetches all that a schema depends on. Drafts, by subject, stand in for the latest versions.
 func (r *Registry) Parse(ctx context.Context, root Version, drafts map[string]Version) (*schema.Schema, error) {
 	source := schema.Source{Format: root.Format, Text: root.Text, Stored: root.ID != 0 || root.GUID != ""}
-	seen, size := map[string]bool{}, 0
+	seen := map[string]bool{}
+	size := 0
 	var visit func(v Version) error
 	visit = func(v Version) (err error) {
-		if size += len(v.Text); size > schema.MaxTotalBytes || len(seen) > schema.MaxImports {
+		size += len(v.Text)
+		if size > schema.MaxTotalBytes || len(seen) > schema.MaxImports {
 			return fmt.Errorf("the schema has more than %d references, or more than %d bytes with them", schema.MaxImports, schema.MaxTotalBytes)
 		}
 		for _, ref := range v.References {
@@ -246,7 +254,8 @@ func (r *Registry) Parse(ctx context.Context, root Version, drafts map[string]Ve
 			inner, drafted := drafts[subject]
 			if !drafted || ref.Version != Latest {
 				// A schema goes on using a version that was soft-deleted.
-				if inner, err = r.byVersion(ctx, subject, ref.Version, ref.Version != Latest); err != nil {
+				inner, err = r.byVersion(ctx, subject, ref.Version, ref.Version != Latest)
+				if err != nil {
 					return fmt.Errorf("reference to %q: %w", strings.TrimSuffix(fmt.Sprint(subject, "@", ref.Version), "@-1"), err)
 				}
 			}

@@ -102,7 +102,9 @@ func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error)
 	}
 	slices.Sort(g.unchecked)
 	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
-	d.Lags, d.Loads, d.Examined = g.groups, g.loads, g.topics
+	d.Lags = g.groups
+	d.Loads = g.loads
+	d.Examined = g.topics
 	d.RemoteCheck = report.SummarizeChecks(g.tiers)
 	d.Partitions = lists.Sum(g.topics, func(t kafkaadmin.Topic) int { return len(t.Partitions) })
 	return d, nil

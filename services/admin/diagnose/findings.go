@@ -65,9 +65,11 @@ func (c *findings) add(f Finding, noun, format string, args ...any) *draft {
 	d := c.byCause[key]
 	if d == nil {
 		d = &draft{Finding: f, noun: noun}
-		c.all, c.byCause[key] = append(c.all, d), d
+		c.all = append(c.all, d)
+		c.byCause[key] = d
 	}
-	if d.count++; d.count <= maxListed {
+	d.count++
+	if d.count <= maxListed {
 		d.Proof = append(d.Proof, tenantname.Textf(format, args...).Show(c.tenants))
 		for _, command := range f.Commands {
 			d.Commands = include(d.Commands, command)

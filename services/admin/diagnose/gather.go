@@ -38,7 +38,8 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if g.topics, err = g.admin.Topics(ctx); err != nil && len(g.topics) == 0 {
+	g.topics, err = g.admin.Topics(ctx)
+	if err != nil && len(g.topics) == 0 {
 		return err
 	}
 	g.skip("topics", err)
@@ -72,7 +73,8 @@ func (g *gatherer) refreshMetadata(ctx context.Context) {
 	}
 	topics := probe(ctx, g, "topics", func(ctx context.Context) ([]kafkaadmin.Topic, error) { return g.admin.Topics(ctx) })
 	if nodes := probe(ctx, g, "nodes", g.admin.Cluster).Nodes; topics != nil && nodes != nil {
-		g.topics, g.nodes = topics, nodes
+		g.topics = topics
+		g.nodes = nodes
 		g.narrow()
 	}
 }
@@ -100,7 +102,8 @@ func probe[T any](ctx context.Context, g *gatherer, what string, ask func(contex
 
 func (g *gatherer) timedOut(what string) {
 	text := fmt.Sprintf("%s: no answer within %s", what, probeTimeout)
-	g.unchecked, g.unanswered = append(g.unchecked, text), append(g.unanswered, text)
+	g.unchecked = append(g.unchecked, text)
+	g.unanswered = append(g.unanswered, text)
 }
 
 // newReports are those that some releases do not have.
@@ -228,7 +231,8 @@ func (g *gatherer) gatherFromController(ctx context.Context) {
 	g.quorum = probe(ctx, g, "controllers", func(limited context.Context) ([]kafkaadmin.QuorumMember, error) {
 		quorum, err := g.settledQuorum(limited)
 		if err != nil && ctx.Err() == nil && (limited.Err() != nil && !g.brokerHangs || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kerr.NotController)) {
-			g.quorumFailure, err = fmt.Sprintf("DescribeQuorum failed within %s: %s", probeTimeout, plain(err.Error())), nil
+			g.quorumFailure = fmt.Sprintf("DescribeQuorum failed within %s: %s", probeTimeout, plain(err.Error()))
+			err = nil
 		}
 		return quorum, err
 	})

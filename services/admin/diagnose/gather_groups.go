@@ -22,7 +22,8 @@ const (
 
 // gatherGroups also finds out whether the broker provides reports.
 func (g *gatherer) gatherGroups(ctx context.Context) error {
-	before, q := len(g.unchecked), report.Query{Groups: g.Groups, Partitions: len(g.Groups) > 0}
+	before := len(g.unchecked)
+	q := report.Query{Groups: g.Groups, Partitions: len(g.Groups) > 0}
 	if len(g.Groups) == 0 {
 		q.Topics = g.Topics
 	}
@@ -45,7 +46,9 @@ func (g *gatherer) detailSuspects(ctx context.Context, q report.Query) {
 	index := map[string]int{}
 	for i, l := range g.groups {
 		if l.Members > 0 && g.tooLong(l.Seconds) && len(index) < maxDetailedGroups {
-			index[l.Group], q.Groups, q.Partitions = i, append(q.Groups, l.Group), true
+			index[l.Group] = i
+			q.Groups = append(q.Groups, l.Group)
+			q.Partitions = true
 		}
 	}
 	if len(index) == 0 {
@@ -98,7 +101,10 @@ func (g *gatherer) lagOf(group kafkaadmin.Group) report.GroupLag {
 		if o.Lag == nil || o.StartOffset == nil || o.EndOffset == nil {
 			p.Unknown = 1
 		} else {
-			p.LogStart, p.End, p.Records, p.Expired = *o.StartOffset, *o.EndOffset, *o.Lag, max(0, *o.StartOffset-p.Committed)
+			p.LogStart = *o.StartOffset
+			p.End = *o.EndOffset
+			p.Records = *o.Lag
+			p.Expired = max(0, *o.StartOffset-p.Committed)
 		}
 		if o.LagSeconds != nil {
 			p.Seconds = float64(*o.LagSeconds)
@@ -107,7 +113,8 @@ func (g *gatherer) lagOf(group kafkaadmin.Group) report.GroupLag {
 			l.Topics = append(l.Topics, report.TopicLag{Topic: o.Topic, Unsubscribed: l.State == "Stable"})
 		}
 		t := &l.Topics[len(l.Topics)-1]
-		t.Partitions, t.Unsubscribed = append(t.Partitions, p), t.Unsubscribed && len(o.Members) == 0
+		t.Partitions = append(t.Partitions, p)
+		t.Unsubscribed = t.Unsubscribed && len(o.Members) == 0
 		t.Add(p.Backlog)
 		l.Add(p.Backlog)
 	}

@@ -69,7 +69,8 @@ func (g *gatherer) findOwners(ctx context.Context, open []report.OpenTransaction
 			return x.ProducerID == o.ProducerID && x.Open() && x.Started != nil
 		})
 		if i >= 0 && !t.hanging {
-			t.owner, t.AgeSeconds = &owners[i], time.Since(*owners[i].Started).Seconds()
+			t.owner = &owners[i]
+			t.AgeSeconds = time.Since(*owners[i].Started).Seconds()
 		}
 		// The others have ended meanwhile.
 		if t.hanging || t.owner != nil && (t.Late || g.tooLong(t.AgeSeconds)) || t.owner == nil && err != nil {

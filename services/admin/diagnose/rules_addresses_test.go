@@ -28,7 +28,8 @@ func TestSharedAddresses(t *testing.T) {
 	} {
 		f := busy()
 		for gateway := range int32(2) {
-			c.row.Gateway, c.row.Listener = gateway, "L"
+			c.row.Gateway = gateway
+			c.row.Listener = "L"
 			f.addresses = append(f.addresses, c.row)
 		}
 		var got []string

@@ -13,9 +13,11 @@ import (
 
 // checkRacks needs only metadata, so it works against any Kafka.
 func checkRacks(f *facts, c *findings) {
-	racks, usable := map[int32]string{}, map[string]bool{}
+	racks := map[int32]string{}
+	usable := map[string]bool{}
 	for _, n := range f.nodes {
-		if racks[n.ID] = n.Rack; n.Rack != "" && !n.Fenced && !f.leaving(n.ID) {
+		racks[n.ID] = n.Rack
+		if n.Rack != "" && !n.Fenced && !f.leaving(n.ID) {
 			usable[n.Rack] = true
 		}
 	}
@@ -55,7 +57,8 @@ func checkBalancer(f *facts, c *findings) {
 		if o.Lack == balance.Waiting {
 			continue
 		} else if o.Lack == balance.Pinned || o.Lack == balance.Oversized {
-			finding.Severity, finding.Next = Info, "Nothing needs doing if that is intended."
+			finding.Severity = Info
+			finding.Next = "Nothing needs doing if that is intended."
 		}
 		c.add(finding, "", "%s", cmp.Or(f.examplesText(o), "lacking: "+plain(string(o.Lack))))
 	}
@@ -84,10 +87,14 @@ func checkAdvice(f *facts, c *findings) {
 			Commands: []string{"chancery balancer plan", "chancery nodes balance --execute"},
 		}
 		if b.Paused {
-			finding.Cause, finding.Next, finding.Commands = "The balancer is paused.", "Resume it.", []string{"chancery balancer resume"}
+			finding.Cause = "The balancer is paused."
+			finding.Next = "Resume it."
+			finding.Commands = []string{"chancery balancer resume"}
 		}
 		if evens {
-			finding.Severity, finding.Check, finding.Summary = Info, "uneven", "The nodes are unevenly loaded"
+			finding.Severity = Info
+			finding.Check = "uneven"
+			finding.Summary = "The nodes are unevenly loaded"
 		}
 		c.add(finding, "", "%s of %s would %s", counted(int64(t.Waiting), "move"), bytesText(t.Bytes), goalText(t.Goal))
 	}

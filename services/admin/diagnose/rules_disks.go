@@ -25,7 +25,8 @@ func checkHungDisks(f *facts, c *findings) {
 			Next:  "Check the device, its mount and the kernel's log. The replicas return by themselves once it answers.",
 		}
 		if f.holdsLeader(d.Node, d.Path) {
-			finding.Severity, finding.Cause = Critical, "Operations on the log directory hang, and it still holds the leaders of some partitions."
+			finding.Severity = Critical
+			finding.Cause = "Operations on the log directory hang, and it still holds the leaders of some partitions."
 		}
 		c.add(finding, "disk", "node %d, %s: a %s has been waiting for %s", d.Node, plain(d.Path), plain(d.Operation), durationText(d.Seconds))
 	}
@@ -56,8 +57,11 @@ func checkDamages(f *facts, c *findings) {
 		}
 		if d.NoCopy {
 			loss := configdef.Loss{FirstOffset: d.StartOffset, LastOffset: d.EndOffset - 1}
-			loss.Topic, loss.Partition = d.Topic, d.Partition
-			finding.Severity, finding.Check, finding.Summary = Critical, "damaged-no-copy", "of offsets without an intact copy"
+			loss.Topic = d.Topic
+			loss.Partition = d.Partition
+			finding.Severity = Critical
+			finding.Check = "damaged-no-copy"
+			finding.Summary = "of offsets without an intact copy"
 			finding.Cause = "A segment is damaged on disk, and no replica or remote tier that answers has its records. Readers stop there."
 			finding.Next = "Bring back any replica that is down. Otherwise tell the owners of the topic, and give the offsets up."
 			if d.Failure != "" {

@@ -50,7 +50,8 @@ type groupSummary struct {
 
 func summarize(g report.GroupLag) groupSummary {
 	s := groupSummary{GroupLag: g}
-	s.Backlog, s.Topics = report.Backlog{}, slices.DeleteFunc(slices.Clone(g.Topics), func(t report.TopicLag) bool { return t.Unsubscribed })
+	s.Backlog = report.Backlog{}
+	s.Topics = slices.DeleteFunc(slices.Clone(g.Topics), func(t report.TopicLag) bool { return t.Unsubscribed })
 	for _, t := range s.Topics {
 		s.Add(t.Backlog)
 		s.partitions += len(t.Partitions)
@@ -62,7 +63,8 @@ func (s *groupSummary) findWorst(measure func(report.PartitionLag) float64) {
 	for _, t := range s.Topics {
 		for _, p := range t.Partitions {
 			if measure(p) > measure(s.worst) {
-				s.worst, s.worstTopic = p, t.Topic
+				s.worst = p
+				s.worstTopic = t.Topic
 			}
 		}
 	}
@@ -83,7 +85,8 @@ func whyStuck(f *facts, s groupSummary, blocking map[string]*transaction) (out F
 		return whyStarved(f, s, blocking, out)
 	}
 	// Kafka does not say when an offset last moved, and a share group has none to move.
-	stalled, dated := f.tooLong(s.StalledSeconds), f.reports && s.Type != "share"
+	stalled := f.tooLong(s.StalledSeconds)
+	dated := f.reports && s.Type != "share"
 	if stalled {
 		s.findWorst(func(p report.PartitionLag) float64 { return p.StalledSeconds })
 		proof = fmt.Sprintf("%s, unchanged for %s", &s, durationText(s.StalledSeconds))
@@ -93,24 +96,34 @@ func whyStuck(f *facts, s groupSummary, blocking map[string]*transaction) (out F
 	}
 	switch {
 	case s.Members == 0 && (stalled || !dated):
-		out.Severity, out.Cause, out.Next = f.ifAsked(), "The group has no members.", "Start its consumers, or delete it if it is obsolete."
+		out.Severity = f.ifAsked()
+		out.Cause = "The group has no members."
+		out.Next = "Start its consumers, or delete it if it is obsolete."
 	case s.Members == 0:
 		return behindWithoutMembers(out, f.ifAsked()), proof
 	case s.State != "Stable" && (stalled || !dated):
 		out.Cause = "The group is waiting for a rebalance to finish."
 		out.Next = "Restart or remove the member that holds it up; usually its poll loop is blocked."
-		if proof += "; state " + plain(s.State); len(s.WaitingFor) > 0 {
+		proof += "; state " + plain(s.State)
+		if len(s.WaitingFor) > 0 {
 			proof += fmt.Sprintf(", waiting for %.200q", s.WaitingFor)
 		}
 	case stalled:
 		out.Cause = "Members are connected, but their offset does not advance."
 		out.Next = "Read the log of the partition's consumer: it is blocked, fails on one record, or does not commit."
 	case dominates(float64(s.worst.Records)/float64(s.Records), s.partitions):
-		out.Severity, out.Check, out.Summary, out.Runbook = f.ifAsked(), "group-behind", "behind", "hot-partition"
-		out.Cause, out.Next = "Most of the lag is in one partition.", "Check that partition's consumer and keys; more consumers will not help."
+		out.Severity = f.ifAsked()
+		out.Check = "group-behind"
+		out.Summary = "behind"
+		out.Runbook = "hot-partition"
+		out.Cause = "Most of the lag is in one partition."
+		out.Next = "Check that partition's consumer and keys; more consumers will not help."
 	default:
-		out.Severity, out.Check, out.Summary = f.ifAsked(), "group-behind", "behind"
-		out.Cause, out.Next = "The consumers are slower than the producers, or are replaying old records.", "If the lag does not shrink, check or add consumers."
+		out.Severity = f.ifAsked()
+		out.Check = "group-behind"
+		out.Summary = "behind"
+		out.Cause = "The consumers are slower than the producers, or are replaying old records."
+		out.Next = "If the lag does not shrink, check or add consumers."
 		if !dated {
 			out.Cause = "The consumers are blocked or slow, or are replaying old records."
 		}
@@ -130,7 +143,9 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 		}
 		atIt := func(p report.PartitionLag) bool { return p.Partition == t.Partition && p.Committed <= t.StartOffset }
 		if topic.Blocked > 0 || slices.ContainsFunc(topic.Partitions, atIt) {
-			out.Cause, out.Next, out.Runbook = "An open transaction hides the records after it.", "End the transaction; its own finding says how.", "hanging-transaction"
+			out.Cause = "An open transaction hides the records after it."
+			out.Next = "End the transaction; its own finding says how."
+			out.Runbook = "hanging-transaction"
 			return out, fmt.Sprintf("in %s:%d %s", f.shown(t.Topic), t.Partition, t.Show(f.Tenants))
 		}
 	}
@@ -138,11 +153,15 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 	case len(f.Groups) == 0:
 	// The lag is also unknown while a leader runs release 0.1.
 	case s.Unknown > 0 && slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool { return t.Offline > 0 }):
-		out.Cause, out.Next = "Partitions that the group reads are unavailable.", "Restore their leaders."
+		out.Cause = "Partitions that the group reads are unavailable."
+		out.Next = "Restore their leaders."
 		return out, "no leader answered for " + counted(int64(s.Unknown), "partition")
 	case len(s.Topics) == 0:
-		out.Severity, out.Check, out.Summary = Info, "no-offsets", "with an unknown lag"
-		out.Cause, out.Next = "The group has not committed an offset for its topics.", "Check that its consumers receive records and commit."
+		out.Severity = Info
+		out.Check = "no-offsets"
+		out.Summary = "with an unknown lag"
+		out.Cause = "The group has not committed an offset for its topics."
+		out.Next = "Check that its consumers receive records and commit."
 		return out, counted(int64(s.Members), "member") + ", state " + plain(s.State)
 	case s.Members == 0 && s.Records > 0:
 		return behindWithoutMembers(out, Info), s.String()
@@ -152,7 +171,10 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 
 // behindWithoutMembers is for a group whose offsets have moved lately: its consumers have just stopped, or never join.
 func behindWithoutMembers(out Finding, severity Severity) Finding {
-	out.Severity, out.Check, out.Summary = severity, "group-behind", "behind"
-	out.Cause, out.Next = "The group has no members at the moment.", "Start its consumers, unless they assign partitions themselves."
+	out.Severity = severity
+	out.Check = "group-behind"
+	out.Summary = "behind"
+	out.Cause = "The group has no members at the moment."
+	out.Next = "Start its consumers, unless they assign partitions themselves."
 	return out
 }

@@ -25,7 +25,8 @@ func (g *gatherer) gatherMirrors(ctx context.Context) {
 	supported := true
 	g.mirrors = probe(ctx, g, "mirrors", func(ctx context.Context) ([]kafkaadmin.Mirror, error) {
 		mirrors, missing, err := g.admin.Mirrors(ctx, "", g.scope...)
-		if supported = !errors.Is(err, report.ErrUnsupported); !supported {
+		supported = !errors.Is(err, report.ErrUnsupported)
+		if !supported {
 			return nil, nil
 		}
 		g.addMissing(missing)
@@ -55,11 +56,15 @@ func checkMirrorLinks(f *facts, c *findings) {
 		}
 		switch {
 		case f.lacks("mirroring instance"):
-			finding.Check, finding.Summary, finding.Cause = "no-mirroring", "not served", "No mirroring instance is running."
+			finding.Check = "no-mirroring"
+			finding.Summary = "not served"
+			finding.Cause = "No mirroring instance is running."
 			finding.Next = "Start a mirroring process; it needs no data of its own."
 			c.add(finding, "link", "%s has no instance", plain(l.Name))
 		case l.Error != "":
-			finding.Check, finding.Summary, finding.Cause = "source-unreachable", "without contact to the source", plain(l.Error)
+			finding.Check = "source-unreachable"
+			finding.Summary = "without contact to the source"
+			finding.Cause = plain(l.Error)
 			finding.Next = "Check the source, the network and the credentials. If the source is lost, fail over. Delete the link only if it will not come back."
 			contact := "has not answered this instance yet"
 			if l.ContactMs > 0 {
@@ -68,8 +73,11 @@ func checkMirrorLinks(f *facts, c *findings) {
 			c.add(finding, "link", "%s: the source %s", plain(l.Name), contact)
 		default:
 			checkStaleGroups(f, c, l)
-			finding.Severity, finding.Check, finding.Summary = Info, "mirror-left-out", "left out by a link"
-			finding.Cause, finding.Next = "A link selects them, but cannot mirror them.", "Remove the obstacle, or exclude them from the link."
+			finding.Severity = Info
+			finding.Check = "mirror-left-out"
+			finding.Summary = "left out by a link"
+			finding.Cause = "A link selects them, but cannot mirror them."
+			finding.Next = "Remove the obstacle, or exclude them from the link."
 			for _, s := range l.Skipped {
 				if s.Kind == "topic" && !f.narrowed() {
 					c.add(finding, "topic", "%s: %s", tenantname.Name(plain(s.Name)), tenantname.Message(plain(s.Reason)))
@@ -188,11 +196,14 @@ func mirrorBehind(m *kafkaadmin.Mirror) (finding Finding, proof string) {
 		proof = counted(*m.LagRecords, "record") + " and " + proof
 	}
 	if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Error != "" }); i >= 0 {
-		finding.Cause, finding.Next = "Copying fails, and is retried.", "Remove the cause of the error."
+		finding.Cause = "Copying fails, and is retried."
+		finding.Next = "Remove the cause of the error."
 		return finding, proof + "; " + plain(m.Copies[i].Error)
 	}
 	if m.CatchUpSeconds != nil && *m.CatchUpSeconds > 0 {
-		finding.Severity, finding.Cause, finding.Next = Info, "The mirror is catching up.", "Wait."
+		finding.Severity = Info
+		finding.Cause = "The mirror is catching up."
+		finding.Next = "Wait."
 		proof += ", about " + durationText(*m.CatchUpSeconds) + " to go"
 	}
 	return finding, proof

@@ -13,9 +13,14 @@ import (
 
 func TestMirrorFindings(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
-	upToDate, behind := report.Copy{EndOffset: 9, SourceEnd: 9}, report.Copy{EndOffset: 1, SourceEnd: 9, LagMs: 600_000, CatchUpMs: -1}
-	catchingUp, failing, stopped := behind, behind, upToDate
-	catchingUp.CatchUpMs, failing.Error, stopped.Stop = 90_000, "the source refuses", &mirror.Stop{Reason: mirror.Diverged, Detail: "from offset 4"}
+	upToDate := report.Copy{EndOffset: 9, SourceEnd: 9}
+	behind := report.Copy{EndOffset: 1, SourceEnd: 9, LagMs: 600_000, CatchUpMs: -1}
+	catchingUp := behind
+	failing := behind
+	stopped := upToDate
+	catchingUp.CatchUpMs = 90_000
+	failing.Error = "the source refuses"
+	stopped.Stop = &mirror.Stop{Reason: mirror.Diverged, Detail: "from offset 4"}
 	for _, c := range []struct {
 		what       string
 		state      mirror.State

@@ -79,7 +79,8 @@ func assignments(r report.NamedRule) []string {
 // correction returns the commands that remove what is stored, and then store what was meant. The other order would not do, because
 // 'acls delete' matches both spellings of a tenant's resource.
 func correction(l report.LiteralName) (commands [][]string) {
-	stored, keys := identifiers(l.Kind, l.Stored), slices.Sorted(maps.Keys(l.Stored.Values))
+	stored := identifiers(l.Kind, l.Stored)
+	keys := slices.Sorted(maps.Keys(l.Stored.Values))
 	run := func(words string, args ...[]string) {
 		commands = append(commands, append(strings.Fields(words), slices.Concat(args...)...))
 	}

@@ -57,7 +57,9 @@ func checkDisks(f *facts, c *findings) {
 		Commands: []string{"chancery nodes log-dirs"},
 	}
 	for _, d := range f.fullDisks {
-		finding.Severity, finding.Check, finding.Summary = Critical, "disk-full", "full"
+		finding.Severity = Critical
+		finding.Check = "disk-full"
+		finding.Summary = "full"
 		if d.Inodes > 0 && d.FreeBytes > 2*d.MinFreeBytes {
 			finding.Cause = "The volume is short of inodes or over its quota, so new replicas are offline or produce is refused."
 			c.add(finding, "disk", "node %d, %s: %d of %d inodes free", d.Node, plain(d.Path), d.FreeInodes, d.Inodes)
@@ -76,7 +78,9 @@ func checkDisks(f *facts, c *findings) {
 			}, "disk", "node %d, %s: %s", d.Node, plain(d.Path), plain(d.Error))
 		case slices.ContainsFunc(f.fullDisks, func(full report.FullDisk) bool { return full.Node == d.Node && full.Path == d.Path }):
 		case d.NearlyFull():
-			finding.Severity, finding.Check, finding.Summary = Warning, "disk-low", "nearly full"
+			finding.Severity = Warning
+			finding.Check = "disk-low"
+			finding.Summary = "nearly full"
 			finding.Cause = fmt.Sprintf("Less than %.0f%% of the volume is free.", 100*kafkaadmin.LowDiskShare)
 			c.add(finding, "disk", "node %d, %s: %s of %s free; replicas take %s",
 				d.Node, plain(d.Path), bytesText(*d.FreeBytes), bytesText(*d.TotalBytes), bytesText(d.SizeBytes))

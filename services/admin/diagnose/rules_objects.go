@@ -79,25 +79,29 @@ func explainFault(t report.TierState, fault report.RemoteFault, outlook string) 
 	case fault.PointsOnly:
 		return Finding{}
 	case fault.Kind == report.ObjectArchived:
-		out.Check, out.Summary = "remote-unreadable", "with archived remote segments"
+		out.Check = "remote-unreadable"
+		out.Summary = "with archived remote segments"
 		out.Cause = "A lifecycle rule has probably moved objects into the store's archive, where consumers cannot read them."
 		out.Next = "Remove the rule, restore the objects, and copy them back into a storage class that can be read."
 	case !fault.Kind.IsLoss():
-		out.Check, out.Summary = "remote-unreadable", "with unreadable remote segments"
+		out.Check = "remote-unreadable"
+		out.Summary = "with unreadable remote segments"
 		out.Cause = "The store refuses to serve objects. Their encryption key may be revoked, or a policy may deny the access."
 		out.Next = "Restore the key or the permission; `chancery tiering check` tries the credentials."
 	case t.NotOwner != "":
 		out.Cause = "This cluster does not own the store, and repairs nothing. The owner may have deleted these objects by its own retention."
 		out.Next = "In a drill, do nothing. Otherwise run `chancery tiering take-over`, and then diagnose again."
 	case fault.Local || fault.Index && t.Check.RepairFailure == "":
-		out.Check, out.Summary = "remote-repairing", "with lost objects that the cluster can write again"
+		out.Check = "remote-repairing"
+		out.Summary = "with lost objects that the cluster can write again"
 		out.Cause = "Objects are missing or damaged, but their records are not lost. Replicas keep their copies until the repair."
 		out.Next = "Remove any failure that the proof names, and find the lifecycle rule or the program that changes the bucket." + outlook
 		if t.Check.LostAgain {
 			out.Cause = "The store also loses the objects that were uploaded again, probably by a lifecycle rule. Repairs pause, and the disks fill up."
 		}
 	default:
-		out.Severity, out.Cause = Critical, likelyCause(t, fault)+" No replica that answers has all the records, so consumers stop there."
+		out.Severity = Critical
+		out.Cause = likelyCause(t, fault) + " No replica that answers has all the records, so consumers stop there."
 		out.Next = fmt.Sprintf("Remove the cause, and put the objects back from their versions or a backup. "+
 			"If that is impossible, `chancery tiering fsck --forget-%s` discards the records for good.", forgetFlag(fault))
 		if fault.Index {

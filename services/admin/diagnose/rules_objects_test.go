@@ -20,19 +20,31 @@ func TestFaultsOfObjectsAreExplained(t *testing.T) {
 	}{
 		"in the middle": {func(*tier, *fault) {}, "critical remote-lost", "orders:0: offsets 10-29 from 1970-01-01T00:00:01Z until 1970-01-01T00:00:09Z"},
 		"the oldest":    {func(_ *tier, f *fault) { f.Oldest = true }, "critical remote-lost", "A lifecycle rule"},
-		"all":           {func(_ *tier, f *fault) { f.Oldest, f.Segments = true, 9 }, "critical remote-lost", "emptied or replaced"},
-		"damaged":       {func(_ *tier, f *fault) { f.Kind = report.ObjectDamaged }, "critical remote-lost", "--forget-damaged"},
-		"archived":      {func(_ *tier, f *fault) { f.Kind = report.ObjectArchived }, "warning remote-unreadable", "archive"},
-		"refused":       {func(_ *tier, f *fault) { f.Kind = report.ObjectUnreadable }, "warning remote-unreadable", "revoked"},
-		"on a replica":  {func(_ *tier, f *fault) { f.Local = true }, "warning remote-repairing", "ended at 1970-01-01T00:15:00Z"},
-		"lost again":    {func(t *tier, f *fault) { f.Local, t.Check.LostAgain = true, true }, "warning remote-repairing", "Repairs pause"},
-		"an index":      {func(t *tier, f *fault) { f.Index, t.Check.RepairFailure = true, "it lacks some" }, "critical remote-lost", "it lacks some"},
+		"all": {func(_ *tier, f *fault) {
+			f.Oldest = true
+			f.Segments = 9
+		}, "critical remote-lost", "emptied or replaced"},
+		"damaged":      {func(_ *tier, f *fault) { f.Kind = report.ObjectDamaged }, "critical remote-lost", "--forget-damaged"},
+		"archived":     {func(_ *tier, f *fault) { f.Kind = report.ObjectArchived }, "warning remote-unreadable", "archive"},
+		"refused":      {func(_ *tier, f *fault) { f.Kind = report.ObjectUnreadable }, "warning remote-unreadable", "revoked"},
+		"on a replica": {func(_ *tier, f *fault) { f.Local = true }, "warning remote-repairing", "ended at 1970-01-01T00:15:00Z"},
+		"lost again": {func(t *tier, f *fault) {
+			f.Local = true
+			t.Check.LostAgain = true
+		}, "warning remote-repairing", "Repairs pause"},
+		"an index": {func(t *tier, f *fault) {
+			f.Index = true
+			t.Check.RepairFailure = "it lacks some"
+		}, "critical remote-lost", "it lacks some"},
 		"of points":     {func(_ *tier, f *fault) { f.PointsOnly = true }, "warning restore-blocked", "earlier recovery points"},
 		"met by a read": {func(t *tier, _ *fault) { t.UnreadableSegments = 1 }, "warning remote-unreadable", "Reads from the object store fail"},
-		"given up":      {func(t *tier, _ *fault) { t.Check.Faults, t.LostOffsets = nil, 20 }, "warning remote-gap", "20 offsets"},
-		"repaired":      {func(t *tier, _ *fault) { t.Check = report.RemoteCheck{Repaired: 2} }, "info remote-repaired", "2 objects"},
-		"overdue":       {func(t *tier, _ *fault) { t.Check = report.RemoteCheck{Overdue: true, Unchecked: "timeout"} }, "warning remote-unchecked", "timeout"},
-		"two ranges":    {func(t *tier, f *fault) { t.Check.Faults = append(t.Check.Faults, *f) }, "critical remote-lost", "1 partition with"},
+		"given up": {func(t *tier, _ *fault) {
+			t.Check.Faults = nil
+			t.LostOffsets = 20
+		}, "warning remote-gap", "20 offsets"},
+		"repaired":   {func(t *tier, _ *fault) { t.Check = report.RemoteCheck{Repaired: 2} }, "info remote-repaired", "2 objects"},
+		"overdue":    {func(t *tier, _ *fault) { t.Check = report.RemoteCheck{Overdue: true, Unchecked: "timeout"} }, "warning remote-unchecked", "timeout"},
+		"two ranges": {func(t *tier, f *fault) { t.Check.Faults = append(t.Check.Faults, *f) }, "critical remote-lost", "1 partition with"},
 	} {
 		f := busy()
 		f.tiers = []tier{{TopicPartition: orders0, RemoteSegments: 9, Check: report.RemoteCheck{Ended: time.Unix(900, 0), Faults: []fault{

@@ -53,15 +53,19 @@ func checkRefusals(f *facts, c *findings) {
 			if r.Recovered || len(f.services) > 0 && !f.diskFull(r.Node) {
 				continue
 			}
-			finding.Severity, finding.Runbook = Critical, "disk-full"
-			finding.Cause, finding.Next = fmt.Sprintf("A disk of the leader, node %d, is full.", r.Node), "Free space on it; writes then resume."
+			finding.Severity = Critical
+			finding.Runbook = "disk-full"
+			finding.Cause = fmt.Sprintf("A disk of the leader, node %d, is full.", r.Node)
+			finding.Next = "Free space on it; writes then resume."
 		case errcode.MessageTooLarge.Name(), errcode.RecordListTooLarge.Name():
-			finding.Cause, finding.Next = "Batches are larger than the topic allows.", "Send smaller batches, or raise max.message.bytes and segment.bytes."
+			finding.Cause = "Batches are larger than the topic allows."
+			finding.Next = "Send smaller batches, or raise max.message.bytes and segment.bytes."
 		case errcode.InvalidTimestamp.Name():
 			finding.Cause = "Timestamps are too far from the broker's clock."
 			finding.Next = "Correct the producer's clock or unit, or raise message.timestamp.before.max.ms or message.timestamp.after.max.ms."
 		case errcode.InvalidRecord.Name():
-			finding.Cause, finding.Next = "Records fail validation.", "Correct the producer. The usual mistake is a record without a key in a compacted topic."
+			finding.Cause = "Records fail validation."
+			finding.Next = "Correct the producer. The usual mistake is a record without a key in a compacted topic."
 		}
 		if finding.Severity == Critical || r.Count >= persistentRefusals || f.narrowed() {
 			c.partition(finding, r.TopicPartition, "%s, the last %s ago: %s", counted(r.Count, "refusal"), durationText(r.AgeSeconds), plain(cmp.Or(r.Message, r.Error)))
@@ -89,7 +93,9 @@ func checkHotPartitions(f *facts, c *findings) {
 func checkThrottles(f *facts, c *findings) {
 	names := report.NamesOf(f.services)
 	for _, t := range f.throttles {
-		used, delay, since := max(t.Rate, t.ClusterRate), time.Duration(t.ThrottleMs)*time.Millisecond, f.now.Sub(t.LastThrottled)
+		used := max(t.Rate, t.ClusterRate)
+		delay := time.Duration(t.ThrottleMs) * time.Millisecond
+		since := f.now.Sub(t.LastThrottled)
 		low := used < heldAtLimit*t.Limit
 		if since > report.RateWindow || low && delay < noticeableDelay || !f.concerns(f.ownerOf(t)) {
 			continue
@@ -107,7 +113,8 @@ func checkThrottles(f *facts, c *findings) {
 			finding.Next = "Delete some of the tenant's records, or raise the limit that 'chancery tenants usage' shows."
 		}
 		if low && since > delay && t.Quota != tenant.NearlyFullQuota {
-			finding.Severity, finding.Summary = Info, "Clients were delayed after a burst"
+			finding.Severity = Info
+			finding.Summary = "Clients were delayed after a burst"
 			finding.Cause = fmt.Sprintf("They exceeded %s=%s, which is set on %s, and are well below it now.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), f.said(t.Entity))
 			finding.Next = "If such bursts must not wait, raise the limit."
 		}

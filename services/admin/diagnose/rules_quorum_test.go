@@ -9,7 +9,8 @@ import (
 )
 
 func TestMissingVoters(t *testing.T) {
-	f, offset := busy(), new(int64(9))
+	f := busy()
+	offset := new(int64(9))
 	f.quorum = []kafkaadmin.QuorumMember{
 		{ID: 1, Role: "leader", EndOffset: offset}, {ID: 2, Role: "follower", EndOffset: offset, Silence: time.Second},
 		{ID: 3, Role: "follower", EndOffset: offset, Silence: time.Minute}, {ID: 4, Role: "follower"}, {ID: 5, Role: "observer"},

@@ -21,10 +21,15 @@ func checkLinks(f *facts, c *findings) {
 		proof := "%s cannot reach %s"
 		switch {
 		case l.State == report.PathOnProbation:
-			finding.Severity, finding.Check, finding.Summary, proof = Info, "link-recovered", "working again", "%s reaches %s again"
-			finding.Cause, finding.Next = "A link must work for a while before it is relied on.", "Wait. That takes longer each time that it fails."
+			finding.Severity = Info
+			finding.Check = "link-recovered"
+			finding.Summary = "working again"
+			proof = "%s reaches %s again"
+			finding.Cause = "A link must work for a while before it is relied on."
+			finding.Next = "Wait. That takes longer each time that it fails."
 		case l.To == report.ObjectStore:
-			finding.Cause, finding.Runbook = "A tiering instance cannot use the object store.", "store-away"
+			finding.Cause = "A tiering instance cannot use the object store."
+			finding.Runbook = "store-away"
 			finding.Next = "The instance's log has the store's answer, if there was one."
 		case f.isFencedNode(l.From), f.isFencedNode(l.To):
 			finding.Cause = "A storage node at one end is fenced: it has died, hangs, or cannot reach the controller either."
@@ -65,7 +70,8 @@ func (f *facts) isCalledInVain(node int32) bool {
 
 // replicationPath returns the state of the link on which a follower fetches, or "" if it is up.
 func (f *facts) replicationPath(follower, leader int32) string {
-	from, to := nodeName(follower), nodeName(leader)
+	from := nodeName(follower)
+	to := nodeName(leader)
 	if i := slices.IndexFunc(f.paths, func(l report.Path) bool { return l.From == from && l.To == to }); i >= 0 {
 		return f.paths[i].State
 	}

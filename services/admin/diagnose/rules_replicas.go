@@ -80,7 +80,8 @@ func checkTruncations(f *facts, c *findings) {
 			finding.Next = "They are copied again if another replica has them. Otherwise tell the owners of the topics."
 		}
 		if t.AgeSeconds > recentTruncationSeconds {
-			finding.Severity, finding.Cause = f.ifAsked(), finding.Cause+" That was over an hour ago."
+			finding.Severity = f.ifAsked()
+			finding.Cause = finding.Cause + " That was over an hour ago."
 		}
 		c.add(finding, "replica", "%s:%d: node %d lost offsets %d to %d, %s ago",
 			tenantname.Name(t.Topic), t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds)).about(t.Topic)
@@ -105,7 +106,8 @@ func checkReplicas(f *facts, c *findings) {
 			finding, detail := whyOutOfSync(f, p, id, lag)
 			if slices.Contains(p.AddingReplicas, id) {
 				hindered := f.down(id) || slices.Contains(p.OfflineReplicas, id) || f.diskHangs(id) || f.diskFull(id) || lag != nil && (lag.Failure != "" || isLosing(lag))
-				finding, detail = asMove(finding, id, reasons[name] != "" || !hindered), cmp.Or(reasons[name], detail)
+				finding = asMove(finding, id, reasons[name] != "" || !hindered)
+				detail = cmp.Or(reasons[name], detail)
 			}
 			if finding.Severity == Info && stalled[replicaOn{name, id}] {
 				continue // It would say to wait.
@@ -118,7 +120,9 @@ func checkReplicas(f *facts, c *findings) {
 // asMove restates a finding for a replica that a reassignment is adding, whose partition lacks nothing. checkStalls judges the
 // balancer's moves, which may wait for an upload or their turn.
 func asMove(out Finding, id int32, fine bool) Finding {
-	out.Check, out.Summary, out.Commands = "reassignment-stuck", "not getting to new nodes", append(out.Commands, "chancery nodes reassignments")
+	out.Check = "reassignment-stuck"
+	out.Summary = "not getting to new nodes"
+	out.Commands = append(out.Commands, "chancery nodes reassignments")
 	if !fine {
 		return out
 	}
@@ -135,7 +139,10 @@ func isLosing(lag *report.ReplicaLag) bool {
 // whyOutOfSync explains one replica; lag is nil if its leader has not reported it.
 func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.ReplicaLag) (out Finding, detail string) {
 	out = Finding{Severity: Warning, Check: "under-replicated", Summary: "under-replicated", Runbook: "lagging-replica"}
-	because := func(cause, next string) { out.Cause, out.Next = fmt.Sprintf(cause, id), next }
+	because := func(cause, next string) {
+		out.Cause = fmt.Sprintf(cause, id)
+		out.Next = next
+	}
 	known := lag != nil
 	if known {
 		detail = progressText(lag)

@@ -56,7 +56,8 @@ func checkTenantLimits(f *facts, c *findings) {
 			finding.Commands = append(finding.Commands, "chancery clients list --by connections")
 		}
 		if u.Used >= u.Limit {
-			finding.Summary, finding.Cause = "at "+key, key+" is reached, so "+effect+"."
+			finding.Summary = "at " + key
+			finding.Cause = key + " is reached, so " + effect + "."
 		}
 		if f.narrowed() && u.Used < u.Limit {
 			finding.Severity = Info // It does not affect the topic or group yet.

@@ -52,21 +52,32 @@ func TestRules(t *testing.T) {
 	var p *kafkaadmin.Partition
 	var g *report.GroupLag
 	behind := func(l report.ReplicaLag) {
-		l.TopicPartition, l.Follower, l.Records = orders0, 3, 6000
-		p.ISR, f.replicas = p.ISR[:2], []report.ReplicaLag{l}
+		l.TopicPartition = orders0
+		l.Follower = 3
+		l.Records = 6000
+		p.ISR = p.ISR[:2]
+		f.replicas = []report.ReplicaLag{l}
 	}
-	stall := func() { g.Topics[0].Seconds, g.Topics[0].StalledSeconds = 900, 600 }
+	stall := func() {
+		g.Topics[0].Seconds = 900
+		g.Topics[0].StalledSeconds = 600
+	}
 	open := func(hanging bool, timeoutMs int32) {
-		f.tiers, f.transactions = nil, []transaction{{
+		f.tiers = nil
+		f.transactions = []transaction{{
 			report.OpenTransaction{TopicPartition: orders0, ProducerID: 7, StartOffset: 42, AgeSeconds: 600}, hanging,
 			&kafkaadmin.Transaction{ID: "checkout", TimeoutMs: timeoutMs},
 		}}
 	}
 	// Each key has one line for each finding.
 	for want, change := range map[string]func(){
-		`(healthy){0}`:                    func() {},
-		`(only metadata){0}`:              func() { *f = facts{Options: f.Options, topics: f.topics} },
-		`(an older leader){0}`:            func() { g.Topics[0].Unknown, f.Groups, f.refusals = 1, []string{"billing"}, nil },
+		`(healthy){0}`:       func() {},
+		`(only metadata){0}`: func() { *f = facts{Options: f.Options, topics: f.topics} },
+		`(an older leader){0}`: func() {
+			g.Topics[0].Unknown = 1
+			f.Groups = []string{"billing"}
+			f.refusals = nil
+		},
 		`(a tiering instance of 0.8){0}`:  func() { f.stores = []report.Store{{Unconverted: true}, {Instance: 1}} },
 		`info .*grows with the history.*`: func() { f.stores = []report.Store{{Unconverted: true}, {Instance: 1, Unconverted: true}} },
 		`warning .*cannot be deleted.*4 segments.*AccessDenied.*`: func() {
@@ -79,13 +90,22 @@ func TestRules(t *testing.T) {
 				p.ISR = p.ISR[:2]
 			}
 		},
-		`critical .*Without nodes 2, 3 .*\nwarning .*Node 2 is up.*\nwarning .*directory of node 3.*`: func() { p.ISR, p.OfflineReplicas = p.ISR[:1], []int32{3} },
-		`critical .*Every replica is down.*node 4.*`:                                                  func() { p.Leader, p.Replicas = -1, []int32{4} },
-		`critical .*Only out-of-sync.*loses records.*`:                                                func() { p.Leader, p.Replicas = -1, []int32{4, 1} },
-		`warning .*catching up.*in about 1m0s.*`:                                                      func() { behind(report.ReplicaLag{CopiedPerSecond: 150, ProducedPerSecond: 50}) },
-		`warning .*more slowly.*never in sync.*`:                                                      func() { behind(report.ReplicaLag{CopiedPerSecond: 50, ProducedPerSecond: 150}) },
-		`warning .*cannot fetch.*"refused\\x1b".*`:                                                    func() { behind(report.ReplicaLag{Failure: "refused\x1b"}) },
-		`warning .*does not fetch.*40s ago.*`:                                                         func() { behind(report.ReplicaLag{LastFetchSeconds: 40}) },
+		`critical .*Without nodes 2, 3 .*\nwarning .*Node 2 is up.*\nwarning .*directory of node 3.*`: func() {
+			p.ISR = p.ISR[:1]
+			p.OfflineReplicas = []int32{3}
+		},
+		`critical .*Every replica is down.*node 4.*`: func() {
+			p.Leader = -1
+			p.Replicas = []int32{4}
+		},
+		`critical .*Only out-of-sync.*loses records.*`: func() {
+			p.Leader = -1
+			p.Replicas = []int32{4, 1}
+		},
+		`warning .*catching up.*in about 1m0s.*`:   func() { behind(report.ReplicaLag{CopiedPerSecond: 150, ProducedPerSecond: 50}) },
+		`warning .*more slowly.*never in sync.*`:   func() { behind(report.ReplicaLag{CopiedPerSecond: 50, ProducedPerSecond: 150}) },
+		`warning .*cannot fetch.*"refused\\x1b".*`: func() { behind(report.ReplicaLag{Failure: "refused\x1b"}) },
+		`warning .*does not fetch.*40s ago.*`:      func() { behind(report.ReplicaLag{LastFetchSeconds: 40}) },
 		`info 1 partition being moved.*`: func() {
 			behind(report.ReplicaLag{Throttled: true})
 			p.AddingReplicas = []int32{3}
@@ -108,10 +128,18 @@ func TestRules(t *testing.T) {
 			f.balancer.Running = []balance.Running{{Move: balance.Move{Topic: "orders", From: []int32{1, 2}, To: []int32{1, 3}}, StalledSeconds: 180}}
 		},
 		`warning 1 partition with all replicas in one rack.*orders:0: replicas 1, 2 are in rack a.*`: func() {
-			f.nodes[0].Rack, f.nodes[1].Rack, f.nodes[2].Rack = "a", "a", "b"
-			p.Replicas, p.ISR = p.Replicas[:2], p.ISR[:2]
+			f.nodes[0].Rack = "a"
+			f.nodes[1].Rack = "a"
+			f.nodes[2].Rack = "b"
+			p.Replicas = p.Replicas[:2]
+			p.ISR = p.ISR[:2]
 		},
-		`(the other rack is down){0}`: func() { f.nodes[0].Rack, f.nodes[1].Rack, f.nodes[2].Rack, f.nodes[3].Rack = "a", "a", "a", "b" },
+		`(the other rack is down){0}`: func() {
+			f.nodes[0].Rack = "a"
+			f.nodes[1].Rack = "a"
+			f.nodes[2].Rack = "a"
+			f.nodes[3].Rack = "b"
+		},
 		`warning The balancer cannot empty a leaving node.*rack c.*2 partitions, such as orders-0.*\ninfo .*by hand.*`: func() {
 			f.balancer.Obstacles = []balance.Obstacle{
 				{Goal: balance.Drain, Lack: balance.LackRack, Text: "add a node to rack c", Partitions: 2, Examples: []string{"orders-0"}},
@@ -123,13 +151,18 @@ func TestRules(t *testing.T) {
 			f.balancer.Planned = []balance.Total{{Goal: balance.Rebuild, Moves: 3, Waiting: 3, Bytes: 1024}, {Goal: balance.Even, Moves: 1, Waiting: 1}}
 		},
 		`(an imbalance that has not lasted yet){0}`: func() {
-			f.balancer.Mode, f.balancer.Planned = balance.Full, []balance.Total{{Goal: balance.Even, Moves: 1, Waiting: 1}}
+			f.balancer.Mode = balance.Full
+			f.balancer.Planned = []balance.Total{{Goal: balance.Even, Moves: 1, Waiting: 1}}
 		},
-		`warning .*Node 2 is in the ISR.*8s.*`:       func() { f.ackWaits[0].PendingMs = 8000 },
-		`warning 1 node not answering.*node 3.*`:     func() { f.dirs, f.unanswered = f.dirs[:4], []string{"node 3"} },
+		`warning .*Node 2 is in the ISR.*8s.*`: func() { f.ackWaits[0].PendingMs = 8000 },
+		`warning 1 node not answering.*node 3.*`: func() {
+			f.dirs = f.dirs[:4]
+			f.unanswered = []string{"node 3"}
+		},
 		`warning .*does not answer.*coordinator 1.*`: func() { f.unanswered = []string{"coordinator 1 " + report.TimedOut} },
 		`warning 1 link down.*work of gateway 7.*gateway 7 cannot reach node 3.*`: func() {
-			f.dirs, f.unanswered = f.dirs[:4], []string{"node 3"}
+			f.dirs = f.dirs[:4]
+			f.unanswered = []string{"node 3"}
 			f.paths = []report.Path{{From: "gateway 7", To: "node 3", State: report.PathDown, Avoided: "gateway 7"}}
 		},
 		`critical 1 range .*node 2: UNSUPPORTED_VERSION.*finish the upgrade.*only if they are gone for good.*`: func() {
@@ -146,10 +179,12 @@ func TestRules(t *testing.T) {
 			f.paths = []report.Path{{From: "gateway 0", To: "node 3", State: report.PathDown, Avoided: "gateway 0"}}
 		},
 		`warning 1 link down.*\nwarning .*Node 3 cannot reach the leader.*`: func() {
-			p.ISR, f.paths = p.ISR[:2], []report.Path{{From: "node 3", To: "node 1", State: report.PathDown}}
+			p.ISR = p.ISR[:2]
+			f.paths = []report.Path{{From: "node 3", To: "node 1", State: report.PathDown}}
 		},
 		`warning 1 link down.*\nwarning 1 range.*\nwarning .*Node 3 cannot reach the leader.*\nwarning .*not tiered.*`: func() {
-			p.ISR, f.paths = p.ISR[:2], []report.Path{{From: "node 3", To: "node 1", State: report.PathDown}}
+			p.ISR = p.ISR[:2]
+			f.paths = []report.Path{{From: "node 3", To: "node 1", State: report.PathDown}}
 			f.damages = []report.Damage{{TopicPartition: topicPartition(p.TopicPartition), Node: 2, EndOffset: 1}}
 		},
 		`warning .*tenant=acme has nearly reached a limit on its stored bytes.*`: func() {
@@ -160,25 +195,52 @@ func TestRules(t *testing.T) {
 		`warning 1 disk nearly full.*1 GiB.*`:                 func() { f.dirs[1].FreeBytes = new(int64(1 << 30)) },
 		`critical 1 disk full.*\ncritical .*leader, node 1.*`: func() { f.fullDisks = []report.FullDisk{{Node: 1}} },
 		`critical 1 disk full.*/small.*\ncritical .*\nwarning 1 disk nearly full.*/data.*`: func() {
-			f.fullDisks, f.dirs[1].FreeBytes = []report.FullDisk{{Node: 1, Path: "/small"}}, new(int64(1<<30))
+			f.fullDisks = []report.FullDisk{{Node: 1, Path: "/small"}}
+			f.dirs[1].FreeBytes = new(int64(1 << 30))
 		},
-		`warning .*larger than the topic allows.*`:                               func() { f.refusals[1].Count = 10 },
-		`warning .*producer_byte_rate=1000000, which is set on user=<default>.*`: func() { f.throttles[0].LastThrottled, f.throttles[0].ClusterRate = f.now, 9e5 },
-		`info .*90% of a topic with 8.*`:                                         func() { f.loads[0].TopicShare = 0.9 },
-		`warning .*does not advance.*unchanged for 10m0s.*`:                      stall,
-		`info .*no members.*`:                                                    func() { stall(); g.Members = 0 },
-		`warning .*no members.*`:                                                 func() { stall(); g.Members, f.Groups, f.refusals = 0, []string{"billing"}, nil },
-		`warning .*max.message.bytes of __consumer_offsets.*2000000 bytes.*`:     func() { g.RefusedAssignmentBytes = 2_000_000 },
-		`warning .*rebalance.*"app at 10.0.0.7".*`:                               func() { stall(); g.State, g.WaitingFor = "PreparingRebalance", []string{"app at 10.0.0.7"} },
-		`info 1 group behind: The group has no members at the moment.*`:          func() { g.Topics[0].Seconds, g.Members, g.State = 1e6, 0, "Empty" },
-		`(a short delay at 1 % of the limit){0}`:                                 func() { f.throttles[0].LastThrottled, f.throttles[0].Rate, f.throttles[0].ThrottleMs = f.now, 1e4, 3 },
+		`warning .*larger than the topic allows.*`: func() { f.refusals[1].Count = 10 },
+		`warning .*producer_byte_rate=1000000, which is set on user=<default>.*`: func() {
+			f.throttles[0].LastThrottled = f.now
+			f.throttles[0].ClusterRate = 9e5
+		},
+		`info .*90% of a topic with 8.*`:                    func() { f.loads[0].TopicShare = 0.9 },
+		`warning .*does not advance.*unchanged for 10m0s.*`: stall,
+		`info .*no members.*`:                               func() { stall(); g.Members = 0 },
+		`warning .*no members.*`: func() {
+			stall()
+			g.Members = 0
+			f.Groups = []string{"billing"}
+			f.refusals = nil
+		},
+		`warning .*max.message.bytes of __consumer_offsets.*2000000 bytes.*`: func() { g.RefusedAssignmentBytes = 2_000_000 },
+		`warning .*rebalance.*"app at 10.0.0.7".*`: func() {
+			stall()
+			g.State = "PreparingRebalance"
+			g.WaitingFor = []string{"app at 10.0.0.7"}
+		},
+		`info 1 group behind: The group has no members at the moment.*`: func() {
+			g.Topics[0].Seconds = 1e6
+			g.Members = 0
+			g.State = "Empty"
+		},
+		`(a short delay at 1 % of the limit){0}`: func() {
+			f.throttles[0].LastThrottled = f.now
+			f.throttles[0].Rate = 1e4
+			f.throttles[0].ThrottleMs = 3
+		},
 		`info Clients were delayed after a burst.*well below.*`: func() {
-			f.throttles[0].LastThrottled, f.throttles[0].Rate, f.throttles[0].ThrottleMs = f.now.Add(-30*time.Second), 1e4, 2000
+			f.throttles[0].LastThrottled = f.now.Add(-30 * time.Second)
+			f.throttles[0].Rate = 1e4
+			f.throttles[0].ThrottleMs = 2000
 		},
-		`warning Clients are throttled.*delayed by 50s.*`: func() { f.throttles[0].LastThrottled, f.throttles[0].ThrottleMs = f.now.Add(-30*time.Second), 50_000 },
-		`info 1 group behind: .*replaying.*`:              func() { g.Topics[0].Seconds = 1e6 },
+		`warning Clients are throttled.*delayed by 50s.*`: func() {
+			f.throttles[0].LastThrottled = f.now.Add(-30 * time.Second)
+			f.throttles[0].ThrottleMs = 50_000
+		},
+		`info 1 group behind: .*replaying.*`: func() { g.Topics[0].Seconds = 1e6 },
 		`info .*in one partition.*orders:2 .*`: func() {
-			g.Topics[0].Seconds, g.Topics[0].Partitions = 900, []report.PartitionLag{2: {Partition: 2, Backlog: report.Backlog{Records: 990}}}
+			g.Topics[0].Seconds = 900
+			g.Topics[0].Partitions = []report.PartitionLag{2: {Partition: 2, Backlog: report.Backlog{Records: 990}}}
 		},
 		`warning 1 tenant near max.acls.*acme: 80 of 100.*usage acme.*\nwarning 1 tenant at max.local.bytes.*globex: 2 KiB of 1 KiB.*`: func() {
 			f.tenantUsage = []report.Usage{
@@ -195,13 +257,18 @@ func TestRules(t *testing.T) {
 			f.tiers[0].NotOwner = "it was restored"
 		},
 		`warning 1 partition with remote segments, although tiering is off.*`: func() { f.tiers[0].Reason = report.UntieredReason },
-		`warning 1 partition not tiered.*__remote_log_metadata.*`:             func() { f.tiers[0].CopyLagSegments, f.tiers[0].Failures = 1, 3 },
+		`warning 1 partition not tiered.*__remote_log_metadata.*`: func() {
+			f.tiers[0].CopyLagSegments = 1
+			f.tiers[0].Failures = 3
+		},
 		`warning 1 partition not tiered.*node 2 is full in about 1m0s.*`: func() {
-			f.tiers[0].StoreUnavailable, f.dirs[3].Replicas = true, []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
+			f.tiers[0].StoreUnavailable = true
+			f.dirs[3].Replicas = []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
 		},
 	} {
 		f = busy()
-		p, g = &f.topics[0].Partitions[0], &f.groups[0]
+		p = &f.topics[0].Partitions[0]
+		g = &f.groups[0]
 		change()
 		var lines []string
 		for _, x := range judge(f) {

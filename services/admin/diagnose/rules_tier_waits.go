@@ -17,7 +17,8 @@ func checkTierWaits(f *facts, c *findings) {
 	var lost []report.TierWait
 	outlook := diskOutlook(f)
 	for _, w := range f.tierWaits {
-		waited, reason := durationText(w.Seconds), plain(cmp.Or(w.Reason, "no reason is known"))
+		waited := durationText(w.Seconds)
+		reason := plain(cmp.Or(w.Reason, "no reason is known"))
 		switch {
 		case !w.Recovering:
 			c.add(Finding{

@@ -10,7 +10,8 @@ import (
 )
 
 func TestFindingsAboutWaitsForTheRemoteTier(t *testing.T) {
-	name, offsets := topicPartition{Topic: "t"}, report.OffsetRange{Start: 4, End: 9}
+	name := topicPartition{Topic: "t"}
+	offsets := report.OffsetRange{Start: 4, End: 9}
 	for want, f := range map[string]*facts{
 		"warning remote-unconfirmed []":     {tierWaits: []report.TierWait{{TopicPartition: name, Offsets: offsets}}},
 		"critical leader-awaits-index []":   {tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, Offsets: offsets, Reason: report.RebuildingIndex}}},

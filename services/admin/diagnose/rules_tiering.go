@@ -51,7 +51,8 @@ func checkTiering(f *facts, c *findings) {
 func checkRecovery(f *facts, c *findings) {
 	finding := Finding{Severity: Warning, Check: "recovery-point-old", Runbook: "recovery-point-old"}
 	if len(f.recovery) == 0 && slices.ContainsFunc(f.services, func(s report.Service) bool { return s.KeepsPoints }) {
-		finding.Summary, finding.Cause = "No recovery points are written", "No tiering instance has loaded the first shard of __remote_log_metadata."
+		finding.Summary = "No recovery points are written"
+		finding.Cause = "No tiering instance has loaded the first shard of __remote_log_metadata."
 		finding.Next = "Start a tiering instance, and see that the topic has its leaders."
 		c.add(finding, "", "no instance reports on the points")
 	}
@@ -64,25 +65,33 @@ func checkRecovery(f *facts, c *findings) {
 		}
 		switch {
 		case s.Stage.IsPending():
-			finding.Summary, finding.Cause = "The restore of this cluster is not confirmed", "It writes no recovery points, and tiers and expires nothing."
-			finding.Next, finding.Commands = "Confirm it, unless it is a drill.", []string{"chancery recovery confirm"}
+			finding.Summary = "The restore of this cluster is not confirmed"
+			finding.Cause = "It writes no recovery points, and tiers and expires nothing."
+			finding.Next = "Confirm it, unless it is a drill."
+			finding.Commands = []string{"chancery recovery confirm"}
 			c.add(finding, "", "it was restored from the point of %s", s.RestoredPoint.Format(time.RFC3339))
 		case s.IsOld(s.AtomicAgeSeconds):
-			finding.Summary, finding.Cause = "The newest atomic recovery point is old", "A restore would lose everything since then, or tear transactions."
-			finding.Next, finding.Commands = "Remove the failure that the proof names; the next point follows by itself.", []string{"chancery recovery status"}
+			finding.Summary = "The newest atomic recovery point is old"
+			finding.Cause = "A restore would lose everything since then, or tear transactions."
+			finding.Next = "Remove the failure that the proof names; the next point follows by itself."
+			finding.Commands = []string{"chancery recovery status"}
 			c.add(finding, "", "it is %.0f s old, and the newest of all %.0f s: %s", s.AtomicAgeSeconds, s.AgeSeconds,
 				plain(cmp.Or(s.Failure, s.Doubt, "a point takes longer than its interval")))
 		}
 		// Deletions run beside the points, so their troubles are findings of their own.
 		switch {
 		case strings.HasPrefix(s.Failure, report.CannotDelete):
-			finding.Summary, finding.Cause = "Recovery points cannot be deleted", "The bucket keeps growing, and no purge ends."
-			finding.Next, finding.Commands = "Remove the refusal that the proof names.", []string{"chancery recovery status"}
+			finding.Summary = "Recovery points cannot be deleted"
+			finding.Cause = "The bucket keeps growing, and no purge ends."
+			finding.Next = "Remove the refusal that the proof names."
+			finding.Commands = []string{"chancery recovery status"}
 			finding.Runbook = "deletions-blocked"
 			c.add(finding, "", "%s", plain(s.Failure))
 		case s.KeptFor != "":
-			finding.Summary, finding.Cause = "A restore keeps expired recovery points", "Until it ends, the bucket keeps all that was deleted since."
-			finding.Next, finding.Commands = "Remove what holds the restore up, or delete its topic.", []string{"chancery recovery list"}
+			finding.Summary = "A restore keeps expired recovery points"
+			finding.Cause = "Until it ends, the bucket keeps all that was deleted since."
+			finding.Next = "Remove what holds the restore up, or delete its topic."
+			finding.Commands = []string{"chancery recovery list"}
 			c.add(finding, "", "topic %s is still being restored", plain(s.KeptFor))
 		}
 	}
@@ -93,17 +102,22 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	proof = fmt.Sprintf("%s (%s) waiting", counted(t.CopyLagSegments, "segment"), bytesText(t.CopyLagBytes))
 	switch {
 	case t.NotOwner != "":
-		out.Check, out.Summary, out.Runbook = "store-not-owned", "in an object store that this cluster does not own", "restore-from-backup"
+		out.Check = "store-not-owned"
+		out.Summary = "in an object store that this cluster does not own"
+		out.Runbook = "restore-from-backup"
 		out.Cause = "This cluster is a copy, was restored, or was replaced: " + plain(t.NotOwner) + "."
 		out.Next = "In a drill, do nothing. If this cluster is to own the store, see in `chancery tiering status` what its retention " +
 			"would delete, and run `chancery tiering take-over`." + outlook
 	case t.Reason == report.UntieredReason:
-		out.Check, out.Summary, out.Runbook = "remote-untiered", "with remote segments, although tiering is off", "metadata-backup"
+		out.Check = "remote-untiered"
+		out.Summary = "with remote segments, although tiering is off"
+		out.Runbook = "metadata-backup"
 		out.Cause = "Nobody has asked to delete them. The metadata may have been restored from before the topic became tiered."
 		out.Next = "Set the topic's retention and remote.storage.enable=true again, or remote.log.delete.on.disable=true to delete them."
 		proof = counted(t.RemoteSegments, "segment")
 	case !t.StoreUnavailable && t.CopyLagSegments > 0 && f.damaged(t.TopicPartition):
-		out.Cause, out.Next = "A damaged segment is not copied.", "See the finding about the damage; copying then resumes."
+		out.Cause = "A damaged segment is not copied."
+		out.Next = "See the finding about the damage; copying then resumes."
 		out.Runbook = "damaged-records"
 	case !t.StoreUnavailable && t.CopyLagSegments > 0 && t.Failures >= persistentFailures:
 		out.Cause = "Copies fail. Segments stay on the local disks until they are copied."
@@ -112,8 +126,11 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
 		out.Next = "Restore the store or the access to it; copying then resumes." + outlook
 	case t.UnreadableSegments > 0: // Scripts know this check, so it also stands beside remote-lost.
-		out.Check, out.Summary, out.Cause = "remote-unreadable", "with unreadable remote segments", "Reads from the object store fail."
-		out.Next, proof = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones.", counted(int64(t.UnreadableSegments), "segment")
+		out.Check = "remote-unreadable"
+		out.Summary = "with unreadable remote segments"
+		out.Cause = "Reads from the object store fail."
+		out.Next = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones."
+		proof = counted(int64(t.UnreadableSegments), "segment")
 		if len(t.Check.Faults) > 0 {
 			out.Runbook = "remote-lost"
 		}
@@ -125,13 +142,20 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		}
 		proof = counted(t.DeleteLagSegments, "segment")
 	case t.CopyLagSegments > 0 && held != nil:
-		out.Severity, out.Cause = f.ifAsked(), "Only segments below the last stable offset are copied, and a transaction holds it back."
-		out.Next, out.Runbook, proof = "End the transaction; its own finding says how.", "hanging-transaction", proof+"; "+held.Show(f.Tenants)
+		out.Severity = f.ifAsked()
+		out.Cause = "Only segments below the last stable offset are copied, and a transaction holds it back."
+		out.Next = "End the transaction; its own finding says how."
+		out.Runbook = "hanging-transaction"
+		proof = proof + "; " + held.Show(f.Tenants)
 	case !slices.Contains(f.Topics, t.Topic):
 	case t.CopyLagSegments > 0:
-		out.Severity, out.Cause, out.Next = Info, "The tiering instance reports: "+plain(t.Reason)+".", "Wait, or change the setting that it names."
+		out.Severity = Info
+		out.Cause = "The tiering instance reports: " + plain(t.Reason) + "."
+		out.Next = "Wait, or change the setting that it names."
 	case t.RemoteSegments == 0:
-		out.Severity, out.Cause, out.Next = Info, "Only closed segments are copied, and none has been closed yet.", "Wait, or lower segment.bytes or segment.ms."
+		out.Severity = Info
+		out.Cause = "Only closed segments are copied, and none has been closed yet."
+		out.Next = "Wait, or lower segment.bytes or segment.ms."
 		proof = fmt.Sprintf("segment.bytes=%s, segment.ms=%s", f.config(t.Topic, "segment.bytes"), f.config(t.Topic, "segment.ms"))
 	}
 	if t.Failure != "" {

@@ -18,14 +18,17 @@ func checkTransactions(f *facts, c *findings) {
 			finding.Next = "Abort it, as a user who may describe all transactional ids."
 			finding.Commands = command(fmt.Sprintf("transactions abort --partition %d --start-offset %d --topic", t.Partition, t.StartOffset), t.Topic)
 		case t.owner == nil:
-			finding.Severity, finding.Cause = Warning, "A transaction is open, and its coordinator did not answer or may not show it to you."
+			finding.Severity = Warning
+			finding.Cause = "A transaction is open, and its coordinator did not answer or may not show it to you."
 			finding.Next = "Ask as a user who may describe all transactional ids. Check the coordinators and the partitions of __transaction_state."
 		case t.AgeSeconds > float64(t.owner.TimeoutMs)/1000+abortGraceSeconds:
 			finding.Cause = "A transaction has timed out, but its coordinator cannot write the markers."
 			finding.Next = "Restore the leaders and ISRs of its partitions and of __transaction_state."
 			finding.Commands = command("transactions describe", t.owner.ID)
 		default:
-			finding.Severity, finding.Check, finding.Cause = f.ifAsked(), "long-transaction", "A producer keeps its transaction open."
+			finding.Severity = f.ifAsked()
+			finding.Check = "long-transaction"
+			finding.Cause = "A producer keeps its transaction open."
 			finding.Next = "Wait for its timeout or, if the producer is dead, terminate the transaction, which discards its records."
 			finding.Commands = command("transactions terminate", t.owner.ID)
 		}

@@ -37,7 +37,8 @@ func checkZones(f *facts, c *findings) {
 			continue
 		}
 		if finding := whyItCrosses(f, flow, byName[flow.Topic], zones); finding.Cause != "" {
-			finding.Severity, finding.Check = Info, "cross-zone"
+			finding.Severity = Info
+			finding.Check = "cross-zone"
 			c.add(finding, "", "%s: %s/s between %q and %q",
 				tenantname.Name(flow.Topic), bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
 		}
@@ -76,23 +77,30 @@ func whyItCrosses(f *facts, flow report.ZoneFlow, topic *kafkaadmin.Topic, zones
 		out.Cause, out.Next = whyConsumersCross(f, flow.Zone, topic, zones)
 	case report.ZoneClient:
 		out.Summary = "Consumers use a gateway in another zone"
-		out.Cause, out.Next = "Their client.rack names a zone that has a gateway, but their address does not lead to it.",
-			"Make the address prefer the client's zone (trafficDistribution in Kubernetes), as docs/production/zones.md describes."
+		out.Cause = "Their client.rack names a zone that has a gateway, but their address does not lead to it."
+		out.Next = "Make the address prefer the client's zone (trafficDistribution in Kubernetes), as docs/production/zones.md describes."
 		if !f.runsIn(gatewayKind, flow.PeerZone) {
-			out.Cause, out.Next = fmt.Sprintf("Their zone %q has no gateway.", flow.PeerZone), "Run a gateway there."
+			out.Cause = fmt.Sprintf("Their zone %q has no gateway.", flow.PeerZone)
+			out.Next = "Run a gateway there."
 		}
 	case report.ZoneCopy, report.ZoneColdRead:
-		zone, work := flow.Zone, "reads"
-		if out.Summary = "Remote records are read through another zone"; flow.Purpose == report.ZoneCopy {
-			out.Summary, zone, work = "Segments are copied through another zone", flow.PeerZone, "copies"
+		zone := flow.Zone
+		work := "reads"
+		out.Summary = "Remote records are read through another zone"
+		if flow.Purpose == report.ZoneCopy {
+			out.Summary = "Segments are copied through another zone"
+			zone = flow.PeerZone
+			work = "copies"
 		}
 		out.Cause = fmt.Sprintf("The tiering instances of zone %q leave the %s to others: they fail, or are older than release 0.5.", zone, work)
 		out.Next = "Read their logs, or finish the upgrade."
 		if !f.runsIn(tieringKind, zone) {
-			out.Cause, out.Next = fmt.Sprintf("Zone %q has no tiering instance for the %s.", zone, work), "Run one there; it needs no data of its own."
+			out.Cause = fmt.Sprintf("Zone %q has no tiering instance for the %s.", zone, work)
+			out.Next = "Run one there; it needs no data of its own."
 		}
 	case report.ZoneShare:
-		out.Summary, out.Cause = "Share groups are served from another zone", "Only a partition's leader holds the record locks."
+		out.Summary = "Share groups are served from another zone"
+		out.Cause = "Only a partition's leader holds the record locks."
 		out.Next = "Where records need no acknowledgement of their own, a consumer group reads them in its zone."
 	default:
 	}
@@ -128,14 +136,16 @@ func checkRelay(f *facts, c *findings) {
 		case len(f.configs[busy.Topic]) == 0:
 			continue
 		case !on:
-			finding.Summary, finding.Cause = "that the relay would make cheaper", "Records cross zones on their way to the leader and to the followers."
+			finding.Summary = "that the relay would make cheaper"
+			finding.Cause = "Records cross zones on their way to the leader and to the followers."
 			finding.Next = "If its producers can wait half a second longer, send the records through the object store. " +
 				"docs/production/relay.md has the conditions, which also matter if log.relay.enable is set already."
 			for _, line := range command("configs set topic", busy.Topic) {
 				finding.Commands = append(finding.Commands, line+" "+relayKey+"=true")
 			}
 		default:
-			finding.Summary, finding.Cause = "whose records bypass the relay", "The relay is on, but records are sent as bytes."
+			finding.Summary = "whose records bypass the relay"
+			finding.Cause = "The relay is on, but records are sent as bytes."
 			finding.Next = "Check the object store, that each zone has a tiering instance, and the size of the batches; see docs/production/relay.md."
 		}
 		c.add(finding, "topic", "%s: %s/s between zones", tenantname.Name(busy.Topic), bytesText(busy.BytesPerSecond)).about(busy.Topic)

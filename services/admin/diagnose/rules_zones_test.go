@@ -34,15 +34,18 @@ func TestZoneRules(t *testing.T) {
 			crosses(report.ZoneConsume, "c", "a", 1<<20)
 			f.topics[0].Partitions[3].Replicas = []int32{1, 2}
 		},
-		`.*zone "c" are out of sync.*`:                                 func() { crosses(report.ZoneConsume, "c", "a", 1<<20); f.topics[0].Partitions[3].ISR = []int32{1, 2} },
-		`.*"d" has a gateway, but no storage.*`:                        func() { crosses(report.ZoneConsume, "d", "a", 1<<20) },
-		`.*trafficDistribution.*`:                                      func() { crosses(report.ZoneClient, "a", "c", 1<<20) },
-		`1 zone without a gateway.*\n.*"c" has no gateway.*`:           func() { crosses(report.ZoneClient, "a", "c", 1<<20); f.services[gatewayOfC].Fenced = true },
-		`.*"c" has no tiering instance for the copies.*`:               func() { crosses(report.ZoneCopy, "a", "c", 1<<20); f.services[tieringOfC].Fenced = true },
-		`.*"c" has no tiering instance for the reads.*`:                func() { crosses(report.ZoneColdRead, "c", "a", 1<<20); f.services[tieringOfC].Fenced = true },
-		`.*zone "c" leave the reads to others.*`:                       func() { crosses(report.ZoneColdRead, "c", "a", 1<<20) },
-		`Share groups.*`:                                               func() { crosses(report.ZoneShare, "c", "a", 1<<20) },
-		`1 instance without a zone.*tiering instance 2.*`:              func() { f.services[tieringOfC].Rack, f.usesTiering = "", true },
+		`.*zone "c" are out of sync.*`:                       func() { crosses(report.ZoneConsume, "c", "a", 1<<20); f.topics[0].Partitions[3].ISR = []int32{1, 2} },
+		`.*"d" has a gateway, but no storage.*`:              func() { crosses(report.ZoneConsume, "d", "a", 1<<20) },
+		`.*trafficDistribution.*`:                            func() { crosses(report.ZoneClient, "a", "c", 1<<20) },
+		`1 zone without a gateway.*\n.*"c" has no gateway.*`: func() { crosses(report.ZoneClient, "a", "c", 1<<20); f.services[gatewayOfC].Fenced = true },
+		`.*"c" has no tiering instance for the copies.*`:     func() { crosses(report.ZoneCopy, "a", "c", 1<<20); f.services[tieringOfC].Fenced = true },
+		`.*"c" has no tiering instance for the reads.*`:      func() { crosses(report.ZoneColdRead, "c", "a", 1<<20); f.services[tieringOfC].Fenced = true },
+		`.*zone "c" leave the reads to others.*`:             func() { crosses(report.ZoneColdRead, "c", "a", 1<<20) },
+		`Share groups.*`:                                     func() { crosses(report.ZoneShare, "c", "a", 1<<20) },
+		`1 instance without a zone.*tiering instance 2.*`: func() {
+			f.services[tieringOfC].Rack = ""
+			f.usesTiering = true
+		},
 		`1 topic that the relay .*9 MiB/s.*orders relay.enable=true.*`: func() { relay("") },
 		`1 topic whose records bypass the relay.*`:                     func() { relay("true") },
 	} {
@@ -72,7 +75,8 @@ func TestRelayInTrouble(t *testing.T) {
 		"1 instance that cannot delete the relay's objects":        {Undeleted: "denied"},
 		"1 instance whose relay leaves old versions in the bucket": {KeptVersions: "denied"},
 	} {
-		f, got := busy(), ""
+		f := busy()
+		got := ""
 		f.relays = []report.Relay{state}
 		for _, x := range judge(f) {
 			if x.Check == "relay" && x.Severity == Warning {

@@ -44,7 +44,8 @@ func durationText(seconds float64) string {
 }
 
 func bytesText[N int64 | float64](n N) string {
-	size, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	size := float64(n)
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	for ; size >= 1024 && len(units) > 1; units = units[1:] {
 		size /= 1024
 	}
@@ -55,7 +56,8 @@ func unprintable(r rune) bool { return !unicode.IsPrint(r) || r == unicode.Repla
 
 // plain shortens a broker's message, and quotes it if it could control a terminal.
 func plain(text string) string {
-	if text = fmt.Sprintf("%.500s", text); strings.ContainsFunc(text, unprintable) {
+	text = fmt.Sprintf("%.500s", text)
+	if strings.ContainsFunc(text, unprintable) {
 		return strconv.Quote(text)
 	}
 	return text

@@ -55,7 +55,8 @@ func Reached(change balance.Change, status *balance.Status) (bool, error) {
 		if !slices.Contains(change.Drain, n.ID) || n.Now.Replicas == 0 {
 			continue
 		}
-		if done = false; n.State != balance.NodeLeaving {
+		done = false
+		if n.State != balance.NodeLeaving {
 			return false, fmt.Errorf("node %d is no longer leaving: somebody has undrained it", n.ID)
 		}
 	}
@@ -133,7 +134,9 @@ func (a *Admin) addReasons(ctx context.Context, moves []Move) {
 	running := lists.Index(status.Running, func(r balance.Running) (TopicPartition, balance.Running) { return partitionOf(&r.Move), r })
 	for i := range moves {
 		if r, ok := running[moves[i].key()]; ok && r.Dir == nil {
-			moves[i].Reason, moves[i].BytesLeft, moves[i].balancers = r.Reason, &r.BytesLeft, true
+			moves[i].Reason = r.Reason
+			moves[i].BytesLeft = &r.BytesLeft
+			moves[i].balancers = true
 		}
 	}
 }

@@ -9,7 +9,8 @@ import (
 )
 
 func TestReached(t *testing.T) {
-	drain, grow := balance.Change{Drain: []int32{4}}, balance.Change{Replicas: map[string]int{"t": 3}}
+	drain := balance.Change{Drain: []int32{4}}
+	grow := balance.Change{Replicas: map[string]int{"t": 3}}
 	fourth := func(state balance.NodeState, replicas int) balance.Plan {
 		return balance.Plan{Nodes: []balance.NodeBalance{{ID: 1, Now: balance.Load{Replicas: 9}}, {ID: 4, State: state, Now: balance.Load{Replicas: replicas}}}}
 	}

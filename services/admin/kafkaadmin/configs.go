@@ -274,7 +274,8 @@ func (a *Admin) AlterConfigsOf(ctx context.Context, kind string, validateOnly bo
 func chunks(names []string, changes func(name string) int) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		for len(names) > 0 {
-			n, total := 1, changes(names[0])
+			n := 1
+			total := changes(names[0])
 			for ; n < len(names) && total+changes(names[n]) <= maxChangesPerRequest; n++ {
 				total += changes(names[n])
 			}

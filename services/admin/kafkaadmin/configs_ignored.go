@@ -87,7 +87,8 @@ func (a *Admin) prerequisites(ctx context.Context, alterations []Alteration) map
 		topic := c.Resource.Name
 		byTopic[topic] = append(byTopic[topic], configdef.Alteration{Name: c.Name, Op: configdef.Op(c.Op), Value: &c.Value})
 		if needed, ok := configcheck.TopicPrerequisite(c.Name); ok {
-			names, keys = append(names, topic), append(keys, needed.Key)
+			names = append(names, topic)
+			keys = append(keys, needed.Key)
 		}
 	}
 	names = lists.Distinct(names)

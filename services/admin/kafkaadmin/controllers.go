@@ -31,7 +31,8 @@ func (a *Admin) CheckControllerRemoval(ctx context.Context, id int32) (voter Quo
 		case m.ID == id:
 			voter = m
 		case m.Silent():
-			others, silent = append(others, m.ID), append(silent, m.ID)
+			others = append(others, m.ID)
+			silent = append(silent, m.ID)
 		default:
 			others = append(others, m.ID)
 		}
@@ -55,7 +56,8 @@ func (a *Admin) RemoveController(ctx context.Context, voter QuorumMember) error 
 		if err != nil {
 			return fmt.Errorf("set kraft.version=1: %w", withMessage(err, ""))
 		}
-		if voter, err = a.CheckControllerRemoval(ctx, voter.ID); err != nil {
+		voter, err = a.CheckControllerRemoval(ctx, voter.ID)
+		if err != nil {
 			return err
 		}
 	}

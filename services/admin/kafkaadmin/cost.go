@@ -192,7 +192,8 @@ func (a *Admin) MayDescribeCluster(ctx context.Context) (clusterID string, may b
 
 // lookUp asks once for each timestamp that losses name.
 func (a *Admin) lookUp(ctx context.Context, losses []Loss, partitions map[string][]Partition) map[int64]Offsets {
-	asked, found := map[int64][]Partition{}, map[int64]Offsets{}
+	asked := map[int64][]Partition{}
+	found := map[int64]Offsets{}
 	for _, l := range losses {
 		for _, timestamp := range l.before {
 			asked[timestamp] = append(asked[timestamp], partitions[l.Topic]...)
@@ -234,7 +235,8 @@ func weigh(l Loss, partitions []Partition, found map[int64]Offsets, groups posit
 		}
 		share := 1.0
 		if all := *p.EndOffset - *p.StartOffset; lost.to-lost.from < all {
-			share, t.partly = float64(lost.to-lost.from)/float64(all), true
+			share = float64(lost.to-lost.from) / float64(all)
+			t.partly = true
 		}
 		*t.records += lost.to - lost.from
 		t.localBytes = sum(t.localBytes, scaled(p.SizeBytes, share))

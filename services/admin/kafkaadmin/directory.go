@@ -87,7 +87,8 @@ func (a *Admin) askForDirectory(ctx context.Context, tenantName string) (d Direc
 	if d.denied || lacksReport(err) {
 		return d, nil
 	}
-	d.Prefixes, d.ForTenants = map[string]tenant.Prefix{}, len(tenants.Rows) > 0
+	d.Prefixes = map[string]tenant.Prefix{}
+	d.ForTenants = len(tenants.Rows) > 0
 	for _, t := range tenants.Rows {
 		if prefix := t.Configs[tenant.PrefixKey]; prefix != "" {
 			d.Prefixes[t.Name] = tenant.Prefix(prefix)

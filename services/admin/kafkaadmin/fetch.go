@@ -58,8 +58,12 @@ func (a *Admin) Fetch(ctx context.Context, partitions []Partition, from Offsets,
 
 func (a *Admin) fetchFrom(ctx context.Context, leader int32, partitions []Partition, from Offsets, o FetchOptions) []Fetched {
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.SessionEpoch, req.IsolationLevel = -1, -1, int8(o.Isolation)
-	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1, maxFetchBytes, int32(o.MaxWait.Milliseconds())
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.IsolationLevel = int8(o.Isolation)
+	req.MinBytes = 1
+	req.MaxBytes = maxFetchBytes
+	req.MaxWaitMillis = int32(o.MaxWait.Milliseconds())
 	names := map[[16]byte]string{}
 	for i, p := range partitions {
 		if i == 0 || partitions[i-1].Topic != p.Topic {
@@ -67,7 +71,10 @@ func (a *Admin) fetchFrom(ctx context.Context, leader int32, partitions []Partit
 			names[p.TopicID] = p.Topic
 		}
 		rp := kmsg.NewFetchRequestTopicPartition()
-		rp.Partition, rp.CurrentLeaderEpoch, rp.FetchOffset, rp.PartitionMaxBytes = p.Partition, p.LeaderEpoch, from[p.key()], o.PartitionMaxBytes
+		rp.Partition = p.Partition
+		rp.CurrentLeaderEpoch = p.LeaderEpoch
+		rp.FetchOffset = from[p.key()]
+		rp.PartitionMaxBytes = o.PartitionMaxBytes
 		rt := &req.Topics[len(req.Topics)-1]
 		rt.Partitions = append(rt.Partitions, rp)
 	}
@@ -127,7 +134,9 @@ func (f *Fetched) StableOffset() int64 { return f.response.LastStableOffset }
 // inOrder returns the batches before the first one whose offsets cannot be right. No checksum covers a batch's base offset, and a
 // client that believes a wrong one skips records without an error.
 func (f *Fetched) inOrder() ([]byte, error) {
-	batches, next, previous := f.response.RecordBatches, int64(0), 0
+	batches := f.response.RecordBatches
+	next := int64(0)
+	previous := 0
 	for it := recordbatch.Iterate(batches); it.Next() && it.Header().Magic() == recordbatch.Magic; {
 		switch h := it.Header(); {
 		case h.BaseOffset() < next: // Either of the two may be the wrong one.
@@ -137,7 +146,8 @@ func (f *Fetched) inOrder() ([]byte, error) {
 			return batches[:it.Position()], fmt.Errorf("the log is damaged: a read from offset %d of %d returns a batch at offset %d",
 				f.offset, f.response.HighWatermark, h.BaseOffset())
 		default:
-			next, previous = h.NextOffset(), it.Position()
+			next = h.NextOffset()
+			previous = it.Position()
 		}
 	}
 	return batches, nil

@@ -83,7 +83,8 @@ func (g *Group) setOffsets(committed []GroupOffset) {
 	for _, m := range g.Members {
 		for _, tp := range m.Assigned {
 			o := index[tp]
-			o.TopicPartition, o.Members = tp, append(o.Members, m.ID)
+			o.TopicPartition = tp
+			o.Members = append(o.Members, m.ID)
 			index[tp] = o
 		}
 	}
@@ -99,9 +100,14 @@ func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error 
 		for i := range g.Offsets {
 			o := &g.Offsets[i]
 			if p, ok := reported[groupPartition{g.Name, o.key()}]; ok {
-				o.Committed, o.StartOffset, o.EndOffset, o.Lag, o.LagSeconds = known(p.Committed), known(p.LogStart), known(p.End), nil, nil
+				o.Committed = known(p.Committed)
+				o.StartOffset = known(p.LogStart)
+				o.EndOffset = known(p.End)
+				o.Lag = nil
+				o.LagSeconds = nil
 				if p.Unknown == 0 {
-					o.Lag, o.LagSeconds = new(p.Records), new(int64(p.Seconds))
+					o.Lag = new(p.Records)
+					o.LagSeconds = new(int64(p.Seconds))
 				}
 			} else {
 				rest = append(rest, o)
@@ -187,7 +193,8 @@ func (a *Admin) skipMarkers(ctx context.Context, partitions []Partition, ends, f
 		var ask []Partition
 		for _, p := range partitions {
 			if floor, ok := floors[p.key()]; ok && ends[p.key()] > floor {
-				ask, from[p.key()] = append(ask, p), ends[p.key()]-1
+				ask = append(ask, p)
+				from[p.key()] = ends[p.key()] - 1
 			}
 		}
 		partitions = nil
@@ -202,10 +209,12 @@ func (a *Admin) skipMarkers(ctx context.Context, partitions []Partition, ends, f
 
 // addAges reads the first unread record of each partition that lags.
 func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []*GroupOffset) {
-	from, waiting := Offsets{}, map[TopicPartition]*GroupOffset{}
+	from := Offsets{}
+	waiting := map[TopicPartition]*GroupOffset{}
 	for _, o := range offsets {
 		if deref(o.Lag) > 0 && o.LagSeconds == nil {
-			from[o.key()], waiting[o.key()] = o.position(), o
+			from[o.key()] = o.position()
+			waiting[o.key()] = o
 		}
 	}
 	options := FetchOptions{PartitionMaxBytes: 16 << 10, MaxWait: 500 * time.Millisecond}
@@ -227,7 +236,8 @@ func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []*
 }
 
 func (g *Group) sumLag() {
-	lag, seconds := new(int64), new(int64)
+	lag := new(int64)
+	seconds := new(int64)
 	for _, o := range g.Offsets {
 		if o.Committed == nil {
 			continue
@@ -236,6 +246,7 @@ func (g *Group) sumLag() {
 		if seconds != nil && (o.LagSeconds == nil || *o.LagSeconds > *seconds) {
 			seconds = o.LagSeconds
 		}
-		g.Lag, g.LagSeconds = lag, seconds
+		g.Lag = lag
+		g.LagSeconds = seconds
 	}
 }

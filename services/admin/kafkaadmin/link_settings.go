@@ -57,12 +57,14 @@ func SetLinkSetting(l *mirror.Link, key string, texts []string, now time.Time) (
 	case "from":
 		l.StartMs, err = parseLinkStart(text, now)
 	case "rate":
-		if l.BytesPerSec = 0; text != "0" {
+		l.BytesPerSec = 0
+		if text != "0" {
 			l.BytesPerSec, err = ParseRate(text)
 		}
 	case "replication-factor":
 		n, err := strconv.ParseUint(text, 10, 15)
-		if l.ReplicationFactor = int16(n); err != nil {
+		l.ReplicationFactor = int16(n)
+		if err != nil {
 			return errors.New("expected a number of replicas")
 		}
 	default:

@@ -38,7 +38,8 @@ func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.R
 	q := report.Query{ProposedLink: &link}
 	rounds, err := whole(report.LinkCheck.Get(ctx, gateway, q))
 	for err == nil && len(rounds) > 0 && rounds[0].Unfinished {
-		if rounds, err = whole(report.LinkCheck.Get(ctx, gateway, q)); ctx.Err() != nil {
+		rounds, err = whole(report.LinkCheck.Get(ctx, gateway, q))
+		if ctx.Err() != nil {
 			return round, fmt.Errorf("the source is slow or silent, and its check needs a longer --timeout: %w", ctx.Err())
 		}
 	}

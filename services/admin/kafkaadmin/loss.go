@@ -45,7 +45,8 @@ func spanLosses[T partitioned](all []T, spanOf func(T) span) (losses []Loss) {
 		l := Loss{Selection: Selection{Topic: topic}, spans: map[int32]span{}}
 		for _, p := range topics[topic] {
 			if s := spanOf(p); s.from < s.to {
-				l.Partitions, l.spans[p.key().Partition] = append(l.Partitions, p.key().Partition), s
+				l.Partitions = append(l.Partitions, p.key().Partition)
+				l.spans[p.key().Partition] = s
 			}
 		}
 		if len(l.spans) > 0 {
@@ -60,7 +61,8 @@ func spanLosses[T partitioned](all []T, spanOf func(T) span) (losses []Loss) {
 func AbandonLosses(partitions []Partition, cause string) []Loss {
 	losses := spanLosses(partitions, func(Partition) span { return span{0, math.MaxInt64} })
 	for i := range losses {
-		losses[i].Cause, losses[i].unknown = cause, true
+		losses[i].Cause = cause
+		losses[i].unknown = true
 	}
 	return losses
 }
@@ -70,7 +72,8 @@ func (l Loss) spanIn(p Partition, found map[int64]Offsets) (span, bool) {
 	if l.unknown || p.StartOffset == nil || p.EndOffset == nil {
 		return span{}, false
 	}
-	start, end := *p.StartOffset, *p.EndOffset
+	start := *p.StartOffset
+	end := *p.EndOffset
 	lost := l.spans[p.Partition]
 	if l.all {
 		lost.to = end

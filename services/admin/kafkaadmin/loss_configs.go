@@ -69,7 +69,8 @@ func (c Alteration) Concerns(topic string) bool {
 // loss of unknown size. The error means that the topics which inherit a changed default could not be listed.
 func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteration) (losses []Loss, err error) {
 	var names []string
-	inherited, now := false, time.Now()
+	inherited := false
+	now := time.Now()
 	for _, c := range alterations {
 		switch {
 		case c.keepingKey() == "":
@@ -85,8 +86,10 @@ func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteratio
 		names = append(names, TopicNames(topics)...)
 	}
 	return a.lossesOf(ctx, lists.Distinct(names), func(name string, configs layers) Loss {
-		before, ownBefore := configs.alter(name, given), configs.ownRetention()
-		after, ownAfter := configs.alter(name, alterations), configs.ownRetention()
+		before := configs.alter(name, given)
+		ownBefore := configs.ownRetention()
+		after := configs.alter(name, alterations)
+		ownAfter := configs.ownRetention()
 		l := configLoss(before, after, now)
 		if len(ownAfter) < len(ownBefore) {
 			return a.archiveLoss(ctx, name, ownBefore, ownAfter, l)
@@ -111,7 +114,8 @@ func (a *Admin) archiveLoss(ctx context.Context, topic string, before, after map
 func (m *Mirror) historyLoss() Loss {
 	l := Loss{Cause: "it is no longer an archive, and keeps only what its source has", spans: map[int32]span{}}
 	for _, c := range m.Copies {
-		l.spans[c.Number], l.unknown = span{0, deref(c.SourceStart)}, l.unknown || c.SourceStart == nil
+		l.spans[c.Number] = span{0, deref(c.SourceStart)}
+		l.unknown = l.unknown || c.SourceStart == nil
 	}
 	return l
 }
@@ -121,7 +125,8 @@ func (a *Admin) RetentionCost(ctx context.Context, topics []string) Cost {
 	now := time.Now()
 	losses := a.lossesOf(ctx, topics, func(name string, configs layers) Loss {
 		unlimited := configs.alter(name, nil)
-		unlimited["retention.ms"], unlimited["retention.bytes"] = "-1", "-1"
+		unlimited["retention.ms"] = "-1"
+		unlimited["retention.bytes"] = "-1"
 		return configLoss(unlimited, configs.alter(name, nil), now)
 	})
 	return a.Cost(ctx, losses...)
@@ -152,7 +157,8 @@ func (a *Admin) lossesOf(ctx context.Context, topics []string, judge func(topic 
 		if configs, answered := described[name]; answered {
 			l = judge(name, configs)
 		}
-		if l.Topic = name; l.Cause != "" {
+		l.Topic = name
+		if l.Cause != "" {
 			losses = append(losses, l)
 		}
 	}
@@ -199,7 +205,8 @@ func (l layers) alter(topic string, alterations []Alteration) map[string]string 
 		if sources == nil || err != nil {
 			continue
 		}
-		old, items := configdef.SplitList(effective(sources)), configdef.SplitList(value)
+		old := configdef.SplitList(effective(sources))
+		items := configdef.SplitList(value)
 		switch c.Op {
 		case kmsg.IncrementalAlterConfigOpDelete:
 			delete(sources, c.Resource.Kind)
@@ -242,7 +249,8 @@ func effective(sources map[string]string) string {
 func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 	var causes []string
 	falls := func(policy, key string) (int64, bool) {
-		from, to := keepingLimit(before, policy, key), keepingLimit(after, policy, key)
+		from := keepingLimit(before, policy, key)
+		to := keepingLimit(after, policy, key)
 		if to < from {
 			causes = append(causes, key+" becomes "+units.Readable(key, after[key]))
 		}
@@ -255,7 +263,8 @@ func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 		l.keepBytes = &bytes
 	}
 	if hasPolicy(after, "compact") && !hasPolicy(before, "compact") {
-		l.all, causes = true, append(causes, "compaction keeps only the last record of each key")
+		l.all = true
+		causes = append(causes, "compaction keeps only the last record of each key")
 	} else {
 		_, recordsSooner := falls("compact", "min.compaction.lag.ms")
 		_, tombstonesSooner := falls("compact", "delete.retention.ms")
@@ -265,10 +274,13 @@ func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 		l.all = recordsSooner || tombstonesSooner
 	}
 	if strings.EqualFold(before[tieringKey], "true") && strings.EqualFold(after[tieringKey], "false") {
-		l.before, causes = append(l.before, earliestLocalTimestamp), append(causes, "its remote tier is deleted")
+		l.before = append(l.before, earliestLocalTimestamp)
+		causes = append(causes, "its remote tier is deleted")
 	}
 	if len(causes) == 0 && strings.EqualFold(before[uncleanKey], "false") && strings.EqualFold(after[uncleanKey], "true") {
-		l.unknown, l.onlyOffline, causes = true, true, append(causes, UncleanCause)
+		l.unknown = true
+		l.onlyOffline = true
+		causes = append(causes, UncleanCause)
 	}
 	l.Cause = strings.Join(causes, " and ")
 	return l

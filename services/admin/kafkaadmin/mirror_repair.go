@@ -107,7 +107,8 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 			break
 		}
 		var more []report.Comparison
-		left, q.Positions = len(q.Positions), q.Positions[:min(len(q.Positions), comparisonsAtOnce)]
+		left = len(q.Positions)
+		q.Positions = q.Positions[:min(len(q.Positions), comparisonsAtOnce)]
 		more, err = whole(report.MirrorComparisons.Get(ctx, a.client, q))
 		for _, row := range more {
 			if row.Partition >= 0 && int(row.Partition) < len(rows) {
@@ -163,14 +164,17 @@ func (p *RepairPlan) align(c report.Comparison) {
 		DropFrom: c.CommonOffset, DropTo: c.EndOffset, Skipped: next - cut, ToCopy: max(c.SourceEnd-next, 0),
 	}
 	if end := c.SourceEnded; end != nil && c.CommonOffset <= end.Offset { // Otherwise this log has those aborts already.
-		repair.aborted, repair.allAborted = end.Aborted, end.AbortedCount <= len(end.Aborted)
+		repair.aborted = end.Aborted
+		repair.allAborted = end.AbortedCount <= len(end.Aborted)
 	}
 	change := mirror.PartitionChange{Number: c.Partition}
 	if p.Change.Action == mirror.Reverse {
-		repair.fork, change.StartOffset = c.CommonOffset, min(c.SkippedBelow, cut)
+		repair.fork = c.CommonOffset
+		change.StartOffset = min(c.SkippedBelow, cut)
 	}
 	if repair.Skipped > 0 {
-		repair.Remedy, change.StartOffset = Skip, next
+		repair.Remedy = Skip
+		change.StartOffset = next
 		if !c.KeepsOlder {
 			repair.DropFrom = min(c.StartOffset, c.CommonOffset)
 		}
@@ -180,9 +184,11 @@ func (p *RepairPlan) align(c report.Comparison) {
 	}
 	// Transaction markers can still extend the log of a fenced topic, so a reversal always cuts.
 	if repair.Remedy == Truncate || p.Change.Action == mirror.Reverse {
-		change.CutOffset, change.Recopy = &cut, cut < c.CommonOffset
+		change.CutOffset = &cut
+		change.Recopy = cut < c.CommonOffset
 	}
-	p.Repairs, p.Change.Partitions = append(p.Repairs, repair), append(p.Change.Partitions, change)
+	p.Repairs = append(p.Repairs, repair)
+	p.Change.Partitions = append(p.Change.Partitions, change)
 }
 
 // PlanReverse compares an ordinary topic with the one that has taken over from it at a link's source, and plans to make it a
@@ -256,7 +262,8 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		var left int64
 		for _, t := range totals {
 			if (t.Offset != t.EndOffset || t.KeysRunning) && t.Difference+t.Error == "" {
-				open, left = append(open, t.Position), left+max(t.EndOffset-t.Offset, 0)
+				open = append(open, t.Position)
+				left = left + max(t.EndOffset-t.Offset, 0)
 			}
 		}
 		if len(open) == 0 {
@@ -288,8 +295,11 @@ func addChecks(totals, checks []report.Check) (advanced bool) {
 			c.Offset = min(c.Offset, c.EndOffset)
 		}
 		before := totals[i]
-		c.Batches, c.Bytes, c.Uncompared = c.Batches+before.Batches, c.Bytes+before.Bytes, c.Uncompared+before.Uncompared
-		totals[i], advanced = c, advanced || c != before || c.KeysRunning
+		c.Batches = c.Batches + before.Batches
+		c.Bytes = c.Bytes + before.Bytes
+		c.Uncompared = c.Uncompared + before.Uncompared
+		totals[i] = c
+		advanced = advanced || c != before || c.KeysRunning
 	}
 	return advanced
 }

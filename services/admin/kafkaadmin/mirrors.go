@@ -33,7 +33,9 @@ func SummarizeMirror(row report.Mirror) Mirror {
 	if !row.IsMirror() {
 		return m
 	}
-	m.LagRecords, m.LagSeconds, m.CatchUpSeconds = new(int64), new(float64), new(float64)
+	m.LagRecords = new(int64)
+	m.LagSeconds = new(float64)
+	m.CatchUpSeconds = new(float64)
 	longest := func(seconds *float64, ms int64) *float64 {
 		if seconds == nil || ms < 0 {
 			return nil
@@ -41,7 +43,8 @@ func SummarizeMirror(row report.Mirror) Mirror {
 		return new(max(*seconds, float64(ms)/1000))
 	}
 	for _, c := range row.Copies {
-		m.LagRecords, m.LagSeconds = sum(m.LagRecords, known(c.LagRecords())), longest(m.LagSeconds, c.LagMs)
+		m.LagRecords = sum(m.LagRecords, known(c.LagRecords()))
+		m.LagSeconds = longest(m.LagSeconds, c.LagMs)
 		if c.LagRecords() != 0 {
 			m.CatchUpSeconds = longest(m.CatchUpSeconds, c.CatchUpMs)
 		}
@@ -132,7 +135,8 @@ func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ..
 	}
 	errs, err := mirror.Refusals(req, resp)
 	for i, refusal := range errs {
-		if errs[i] = about("topic", changes[i].Topic, refusal); refusal == nil {
+		errs[i] = about("topic", changes[i].Topic, refusal)
+		if refusal == nil {
 			accepted = append(accepted, changes[i].Topic)
 		}
 	}
@@ -184,7 +188,10 @@ func (m *Mirror) Losses() []FailoverLoss {
 	for i, c := range m.Copies {
 		l := FailoverLoss{TopicPartition: TopicPartition{m.Name, c.Number}, EndOffset: known(c.EndOffset), NotCopied: known(c.LagRecords())}
 		if c.End != nil {
-			l.EndOffset, l.NotCopied, l.Aborted, l.AbortedCount = &c.End.Offset, nil, c.End.Aborted, c.End.AbortedCount
+			l.EndOffset = &c.End.Offset
+			l.NotCopied = nil
+			l.Aborted = c.End.Aborted
+			l.AbortedCount = c.End.AbortedCount
 			if m.State == mirror.Promoted {
 				l.NotCopied = new(int64)
 			} else if c.SourceEndOffset != nil {

@@ -86,12 +86,14 @@ func TestPlanReverse(t *testing.T) {
 		{report.Comparison{SourceRetention: []string{"retention.ms"}}, "cut 100, start 0, copy 50, saves false from 100, keeps true false"},
 		{report.Comparison{SourceRetention: []string{"cleanup.policy"}}, "cut 100, start 0, copy 50, saves false from 100, keeps true true"},
 	} {
-		c.CommonOffset, c.SourceEnd = 100, 150
+		c.CommonOffset = 100
+		c.SourceEnd = 150
 		plan, err := planReverse("t", "l", []report.Comparison{c.Comparison})
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, p := plan.Repairs[0], plan.Change.Partitions[0]
+		r := plan.Repairs[0]
+		p := plan.Change.Partitions[0]
 		got := fmt.Sprintf("cut %d, start %d, copy %d, saves %v from %d, keeps %v %v",
 			*p.CutOffset, p.StartOffset, r.ToCopy, r.LosesAny(), r.LostFrom(), plan.Change.KeepHistory, plan.Change.KeepPolicy)
 		if p.Recopy != (c.CopyFrom != nil) {

@@ -74,7 +74,9 @@ func (a *Admin) Nodes(ctx context.Context) ([]Node, error) {
 		return nil, err
 	}
 	topics, err := a.Topics(ctx)
-	leaders, replicas, outOfSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
+	leaders := map[int32]int{}
+	replicas := map[int32]int{}
+	outOfSync := map[int32]int{}
 	for _, p := range partitionsOf(topics) {
 		leaders[p.Leader]++
 		for _, id := range p.Replicas {
@@ -86,7 +88,9 @@ func (a *Admin) Nodes(ctx context.Context) ([]Node, error) {
 	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
-		n.Leaders, n.Replicas, n.OutOfSync = leaders[n.ID], replicas[n.ID], outOfSync[n.ID]
+		n.Leaders = leaders[n.ID]
+		n.Replicas = replicas[n.ID]
+		n.OutOfSync = outOfSync[n.ID]
 	}
 	return c.Nodes, err
 }
@@ -159,13 +163,15 @@ func (a *Admin) logDirs(ctx context.Context, only kadm.TopicsSet) ([]LogDir, err
 	if err != nil {
 		return nil, err
 	}
-	dirs, errs := make([][]LogDir, len(c.Nodes)), make([]error, len(c.Nodes))
+	dirs := make([][]LogDir, len(c.Nodes))
+	errs := make([]error, len(c.Nodes))
 	var wg sync.WaitGroup
 	for i, n := range c.Nodes {
 		if !n.Fenced {
 			wg.Go(func() {
 				found, err := a.logDirsOf(ctx, n.ID, only)
-				dirs[i], errs[i] = found, about("node", fmt.Sprint(n.ID), err)
+				dirs[i] = found
+				errs[i] = about("node", fmt.Sprint(n.ID), err)
 			})
 		}
 	}

@@ -141,7 +141,8 @@ func ParseIDs(text string) ([]int32, error) {
 // Partitions returns the placement of the selected partitions, which must exist, or of all without a selection.
 func (a *Admin) Partitions(ctx context.Context, selections ...Selection) ([]Partition, error) {
 	topics, refused, err := a.metadata(ctx, lists.Map(selections, func(s Selection) string { return s.Topic }))
-	if err = errors.Join(append(refused, err)...); err != nil || len(selections) == 0 {
+	err = errors.Join(append(refused, err)...)
+	if err != nil || len(selections) == 0 {
 		return partitionsOf(topics), err
 	}
 	all := byTopic(partitionsOf(topics))
@@ -196,7 +197,8 @@ func (a *Admin) lookUpOffsets(ctx context.Context, partitions []Partition, times
 		rt := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, p := range partitions {
 			rp := kmsg.NewListOffsetsRequestTopicPartition()
-			rp.Partition, rp.Timestamp = p.Partition, timestamp
+			rp.Partition = p.Partition
+			rp.Timestamp = timestamp
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		req.Topics = append(req.Topics, rt)

@@ -105,7 +105,8 @@ func TimeReading(text string, now time.Time) string {
 		return ""
 	}
 	const layout = "2006-01-02 15:04:05 MST"
-	local, utc := t.In(now.Location()).Format(layout), t.UTC().Format(layout)
+	local := t.In(now.Location()).Format(layout)
+	utc := t.UTC().Format(layout)
 	reading := strings.TrimSpace(text) + " is read as " + local
 	if local != utc {
 		reading += ", which is " + utc
@@ -134,12 +135,14 @@ func (a *Admin) Resolve(ctx context.Context, partitions []Partition, bounds Boun
 	offsets := make(Offsets, len(partitions))
 	if at.kind == atTime {
 		var err error
-		if offsets, err = a.listOffsets(ctx, partitions, at.n, ReadUncommitted); err != nil {
+		offsets, err = a.listOffsets(ctx, partitions, at.n, ReadUncommitted)
+		if err != nil {
 			return nil, err
 		}
 	}
 	for _, p := range partitions {
-		offset, end := offsets[p.key()], bounds.End[p.key()]
+		offset := offsets[p.key()]
+		end := bounds.End[p.key()]
 		switch {
 		case at.kind == unset:
 			return nil, fmt.Errorf("no position given: expected %s", PositionForms)

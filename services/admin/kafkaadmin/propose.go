@@ -92,7 +92,8 @@ func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []planner.No
 	var nodes []planner.Node
 	listed := map[int32]bool{}
 	for _, n := range registered {
-		node, usable := planner.Node{ID: n.ID, Rack: n.Rack, Down: n.Fenced}, false
+		node := planner.Node{ID: n.ID, Rack: n.Rack, Down: n.Fenced}
+		usable := false
 		for _, d := range dirs {
 			if d.Node == n.ID && d.Error == "" {
 				node.Dirs = append(node.Dirs, planner.Dir{Path: d.Path, TotalBytes: deref(d.TotalBytes), FreeBytes: deref(d.FreeBytes), Cordoned: d.Cordoned})
@@ -100,12 +101,14 @@ func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []planner.No
 			}
 		}
 		node.Cordoned = len(node.Dirs) > 0 && !usable
-		nodes, listed[n.ID] = append(nodes, node), true
+		nodes = append(nodes, node)
+		listed[n.ID] = true
 	}
 	for _, p := range partitionsOf(topics) {
 		for _, id := range p.Replicas {
 			if !listed[id] {
-				nodes, listed[id] = append(nodes, planner.Node{ID: id, Down: true, Unregistered: true}), true
+				nodes = append(nodes, planner.Node{ID: id, Down: true, Unregistered: true})
+				listed[id] = true
 			}
 		}
 	}
@@ -114,7 +117,8 @@ func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []planner.No
 }
 
 func plannerTopics(topics []Topic, running []Move, dirs []LogDir, loads []report.PartitionLoad) []planner.Topic {
-	moves, sizes := indexOf(running), sizesOf(dirs)
+	moves := indexOf(running)
+	sizes := sizesOf(dirs)
 	rates := lists.Index(loads, func(l report.PartitionLoad) (TopicPartition, report.Rates) {
 		return TopicPartition(l.TopicPartition), l.Rates
 	})
@@ -122,7 +126,8 @@ func plannerTopics(topics []Topic, running []Move, dirs []LogDir, loads []report
 	for i, t := range topics {
 		out[i] = planner.Topic{Name: t.Name, Internal: t.Internal}
 		for _, p := range t.Partitions {
-			m, rate := moves[p.key()], rates[p.key()]
+			m := moves[p.key()]
+			rate := rates[p.key()]
 			out[i].Partitions = append(out[i].Partitions, planner.Partition{
 				Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, Adding: without(m.To, m.From), Removing: without(m.From, m.To),
 				SizeBytes: sizes[replicaKey{p.key(), p.Leader}], InBytesPerSec: rate.BytesInPerSecond, OutBytesPerSec: rate.BytesOutPerSecond,

@@ -83,7 +83,8 @@ func (a *Admin) planMoves(ctx context.Context, selections []Selection, plan func
 
 func (a *Admin) addBytesLeft(ctx context.Context, moves []Move) error {
 	partitions, err := a.existing(ctx, setOf(moves))
-	sizes, index := a.replicaSizes(ctx, partitions), indexOf(partitions)
+	sizes := a.replicaSizes(ctx, partitions)
+	index := indexOf(partitions)
 	for i := range moves {
 		m := &moves[i]
 		p := index[m.key()]
@@ -128,7 +129,8 @@ func (a *Admin) MovesLeft(ctx context.Context, started []Move) ([]Move, error) {
 		return nil, err
 	}
 	index := indexOf(started)
-	if running = slices.DeleteFunc(running, func(m Move) bool { return index[m.key()].To == nil }); len(running) > 0 {
+	running = slices.DeleteFunc(running, func(m Move) bool { return index[m.key()].To == nil })
+	if len(running) > 0 {
 		return running, a.addBytesLeft(ctx, running)
 	}
 	partitions, err := a.existing(ctx, setOf(started))

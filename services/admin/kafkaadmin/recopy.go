@@ -38,7 +38,8 @@ func (a *Admin) PlanRecopy(ctx context.Context, node int32, selections ...Select
 }
 
 func checkRecopy(p Partition, node int32, rows map[int32]report.ReplicaContents, damages []report.Damage) error {
-	own, leader := rows[node], rows[p.Leader]
+	own := rows[node]
+	leader := rows[p.Leader]
 	switch behind := without(p.OutOfSync(), []int32{node}); {
 	case !slices.Contains(p.Replicas, node):
 		return fmt.Errorf("node %d has no replica of it; they are on the nodes %v", node, p.Replicas)

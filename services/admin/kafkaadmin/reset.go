@@ -71,13 +71,16 @@ func (a *Admin) PlanReset(ctx context.Context, r Reset) (ResetPlan, error) {
 	}
 	targets := Offsets{}
 	if r.To.kind != unset || r.Shift == 0 {
-		if targets, err = a.Resolve(ctx, partitions, bounds, r.To); err != nil {
+		targets, err = a.Resolve(ctx, partitions, bounds, r.To)
+		if err != nil {
 			return ResetPlan{}, err
 		}
 	}
-	plan, current := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}, indexOf(g.Offsets)
+	plan := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}
+	current := indexOf(g.Offsets)
 	for _, p := range partitions {
-		old, target := current[p.key()], targets[p.key()]
+		old := current[p.key()]
+		target := targets[p.key()]
 		switch {
 		case r.To.kind == unset && old.Committed == nil:
 			continue
@@ -97,7 +100,9 @@ func (a *Admin) PlanReset(ctx context.Context, r Reset) (ResetPlan, error) {
 func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []Partition, bounds Bounds, err error) {
 	g, err = a.findGroup(ctx, r.Group)
 	if errors.Is(err, kerr.GroupIDNotFound) && len(r.Topics) > 0 {
-		g.Name, g.Type, err = r.Group, cmp.Or(r.Type, ClassicGroup), nil
+		g.Name = r.Group
+		g.Type = cmp.Or(r.Type, ClassicGroup)
+		err = nil
 	}
 	if err != nil {
 		return g, nil, bounds, err
@@ -111,7 +116,8 @@ func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []
 	if err := a.checkTenantsTopics(ctx, g, r.Topics); err != nil {
 		return g, nil, bounds, err
 	}
-	if partitions, err = a.Partitions(ctx, r.Topics...); err == nil {
+	partitions, err = a.Partitions(ctx, r.Topics...)
+	if err == nil {
 		bounds, err = a.Bounds(ctx, partitions, ReadUncommitted)
 	}
 	return g, partitions, bounds, err
@@ -144,7 +150,8 @@ func offsetChange(tp TopicPartition, old GroupOffset, target *int64, bounds Boun
 	c.Clamped = *c.New != *target
 	if c.Old != nil {
 		moved := *c.New - bounds.clamp(tp, *c.Old)
-		c.Replayed, c.Skipped = max(0, -moved), max(0, moved)
+		c.Replayed = max(0, -moved)
+		c.Skipped = max(0, moved)
 	}
 	return c
 }
@@ -174,7 +181,8 @@ func (a *Admin) PlanRestore(ctx context.Context, saved SavedOffsets) (ResetPlan,
 	if err != nil {
 		return ResetPlan{}, err
 	}
-	plan, current := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}, indexOf(g.Offsets)
+	plan := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}
+	current := indexOf(g.Offsets)
 	for _, o := range saved.Offsets {
 		c := offsetChange(o.key(), current[o.key()], known(*o.Offset), bounds)
 		c.newMetadata = o.Metadata

@@ -88,9 +88,11 @@ func (a *Admin) oneGateway(ctx context.Context) (_ kmsg.Requestor, err error) {
 	// Brokers refuse the request without these, and the client fills them in only if it chooses the broker itself.
 	software := a.client.OptValues(kgo.SoftwareNameAndVersion)
 	greeting := kmsg.NewPtrApiVersionsRequest()
-	greeting.ClientSoftwareName, greeting.ClientSoftwareVersion = fmt.Sprint(software[0]), fmt.Sprint(software[1])
+	greeting.ClientSoftwareName = fmt.Sprint(software[0])
+	greeting.ClientSoftwareVersion = fmt.Sprint(software[1])
 	for _, seed := range a.client.SeedBrokers() {
-		if _, err = seed.Request(ctx, greeting); err == nil {
+		_, err = seed.Request(ctx, greeting)
+		if err == nil {
 			return seed, nil
 		}
 	}

@@ -33,7 +33,8 @@ type Token struct {
 
 func tokenOf(d kadm.DelegationToken) Token {
 	t := Token{ID: d.TokenID, Owner: d.Owner.Type + ":" + d.Owner.Name, Issued: d.IssueTimestamp, hmac: d.HMAC}
-	t.Expires, t.Ends = knownTime(d.ExpiryTimestamp.UnixMilli()), knownTime(d.MaxTimestamp.UnixMilli())
+	t.Expires = knownTime(d.ExpiryTimestamp.UnixMilli())
+	t.Ends = knownTime(d.MaxTimestamp.UnixMilli())
 	t.requester = d.TokenRequesterPrincipal.Type + ":" + d.TokenRequesterPrincipal.Name
 	t.Renewers = lists.Map(d.Renewers, func(r kadm.Principal) string { return r.Type + ":" + r.Name })
 	return t

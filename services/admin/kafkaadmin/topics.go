@@ -157,14 +157,17 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) {
 	remote := a.RemoteSizes(ctx, topics)
 	for i := range topics {
 		t := &topics[i]
-		t.Records, t.SizeBytes, t.RemoteBytes = new(int64), new(int64), new(int64)
+		t.Records = new(int64)
+		t.SizeBytes = new(int64)
+		t.RemoteBytes = new(int64)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			p.StartOffset, p.EndOffset = lookup(bounds.Start, p.key()), lookup(bounds.End, p.key())
 			p.SizeBytes = lookup(sizes, replicaKey{p.key(), p.Leader})
 			t.Records = sum(t.Records, sum(p.EndOffset, new(-deref(p.StartOffset))))
 			p.RemoteBytes = lookup(remote, p.key())
-			t.SizeBytes, t.RemoteBytes = sum(t.SizeBytes, p.SizeBytes), sum(t.RemoteBytes, p.RemoteBytes)
+			t.SizeBytes = sum(t.SizeBytes, p.SizeBytes)
+			t.RemoteBytes = sum(t.RemoteBytes, p.RemoteBytes)
 		}
 	}
 }
@@ -248,7 +251,8 @@ func (a *Admin) CreateEach(ctx context.Context, specs map[string]TopicSpec, vali
 		req.ValidateOnly = validateOnly
 		for _, name := range names {
 			topic, err := specs[name].request(name)
-			if refused.add(name, err); err == nil {
+			refused.add(name, err)
+			if err == nil {
 				req.Topics = append(req.Topics, topic)
 			}
 		}
@@ -257,7 +261,8 @@ func (a *Admin) CreateEach(ctx context.Context, specs map[string]TopicSpec, vali
 			return created, refused, err
 		}
 		for _, t := range resp.Topics {
-			if refused.add(t.Topic, topicError(t.Topic, kerr.ErrorForCode(t.ErrorCode), deref(t.ErrorMessage))); t.ErrorCode == 0 {
+			refused.add(t.Topic, topicError(t.Topic, kerr.ErrorForCode(t.ErrorCode), deref(t.ErrorMessage)))
+			if t.ErrorCode == 0 {
 				created = append(created, CreatedTopic{t.Topic, t.NumPartitions, t.ReplicationFactor})
 			}
 		}

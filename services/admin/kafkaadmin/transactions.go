@@ -241,7 +241,8 @@ func (a *Admin) Terminate(ctx context.Context, id string) error {
 		return cmp.Or[error](err, kerr.TransactionalIDNotFound)
 	}
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &id, min(found[0].TimeoutMs, int32(time.Minute.Milliseconds()))
+	req.TransactionalID = &id
+	req.TransactionTimeoutMillis = min(found[0].TimeoutMs, int32(time.Minute.Milliseconds()))
 	for {
 		resp, err := req.RequestWith(ctx, a.client)
 		if err != nil {

@@ -114,16 +114,20 @@ func (c *comparison) begin(rows map[int32]report.ReplicaContents, first bool) (s
 	retained := int64(math.MaxInt64)
 	for _, r := range c.all {
 		if row := rows[r.Node]; failureOf(rows, r.Node) == "" {
-			retained, c.byKey = min(retained, row.RetainedOffset), c.byKey || row.Compacted
+			retained = min(retained, row.RetainedOffset)
+			c.byKey = c.byKey || row.Compacted
 			if first {
-				c.end, c.committed = max(c.end, row.StableOffset), max(c.committed, row.HighWatermark)
+				c.end = max(c.end, row.StableOffset)
+				c.committed = max(c.committed, row.HighWatermark)
 			}
 		}
 	}
 	settled = true
 	for _, r := range c.all {
 		row := rows[r.Node]
-		r.Error, r.Difference, r.readable = failureOf(rows, r.Node), "", false
+		r.Error = failureOf(rows, r.Node)
+		r.Difference = ""
+		r.readable = false
 		switch {
 		case r.Error != "":
 			continue
@@ -134,7 +138,8 @@ func (c *comparison) begin(rows map[int32]report.ReplicaContents, first bool) (s
 		case row.StartOffset > retained:
 			r.Difference = fmt.Sprintf("lacks the offsets %d to %d, which another replica retains", retained, row.StartOffset-1)
 		default:
-			r.readable, c.start = true, max(c.start, row.LocalStartOffset)
+			r.readable = true
+			c.start = max(c.start, row.LocalStartOffset)
 		}
 		settled = settled && r.readable
 	}
@@ -145,7 +150,8 @@ func (c *comparison) begin(rows map[int32]report.ReplicaContents, first bool) (s
 func (c *comparison) positions() map[int32]int64 {
 	from := map[int32]int64{}
 	for _, r := range c.all {
-		if r.next = max(r.next, c.start); r.readable && !r.done {
+		r.next = max(r.next, c.start)
+		if r.readable && !r.done {
 			from[r.Node] = r.next
 		}
 	}
@@ -160,17 +166,20 @@ func (c *comparison) take(rows map[int32]report.ReplicaContents) (left int64) {
 		}
 		row := rows[r.Node]
 		stuck := row.NextOffset <= r.next && r.next < c.end
-		if r.Error = failureOf(rows, r.Node); r.Error == "" && (stuck || len(row.Digests)%report.DigestBytes != 0) {
+		r.Error = failureOf(rows, r.Node)
+		if r.Error == "" && (stuck || len(row.Digests)%report.DigestBytes != 0) {
 			r.Error = fmt.Sprintf("it gives no records from offset %d on", r.next)
 		}
-		if r.readable = r.Error == ""; !r.readable {
+		r.readable = r.Error == ""
+		if !r.readable {
 			continue
 		}
 		for b := range slices.Chunk(row.Digests, report.DigestBytes) {
 			c.add(r, report.DigestOf(b))
 		}
 		// A compacted log is read to its present end, where the records are for which it has dropped others.
-		r.next, r.done = row.NextOffset, row.NextOffset >= c.end && (!c.byKey || row.NextOffset >= row.StableOffset)
+		r.next = row.NextOffset
+		r.done = row.NextOffset >= c.end && (!c.byKey || row.NextOffset >= row.StableOffset)
 		left = max(left, c.end-r.next)
 	}
 	return left
@@ -230,14 +239,17 @@ func (c *comparison) describe(r, reference *replicaState) string {
 	first := c.end
 	for key, v := range r.values {
 		if theirs, ok := reference.values[key]; !ok {
-			extra, first = extra+1, min(first, v.offset)
+			extra = extra + 1
+			first = min(first, v.offset)
 		} else if theirs != v {
-			other, first = other+1, min(first, v.offset)
+			other = other + 1
+			first = min(first, v.offset)
 		}
 	}
 	for key, v := range reference.values {
 		if _, ok := r.values[key]; !ok {
-			lacking, first = lacking+1, min(first, v.offset)
+			lacking = lacking + 1
+			first = min(first, v.offset)
 		}
 	}
 	return fmt.Sprintf("its keys differ from those of node %d: %d more, %d fewer, %d with another value; the first is at offset %d",

@@ -92,7 +92,10 @@ func TestRecopyKeepsWhatMayBeTheLastCopy(t *testing.T) {
 		damages []report.Damage
 	}
 	for want, change := range map[string]func(*state){
-		"":                       func(s *state) { s.p.ISR, s.damages = []int32{1, 2}, []report.Damage{{Node: 3}} },
+		"": func(s *state) {
+			s.p.ISR = []int32{1, 2}
+			s.damages = []report.Damage{{Node: 3}}
+		},
 		"has no replica":         func(s *state) { s.p.Replicas = []int32{1, 2} },
 		"only replica":           func(s *state) { s.p.Replicas = []int32{3} },
 		"no leader":              func(s *state) { s.p.Leader = -1 },

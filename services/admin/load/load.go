@@ -82,7 +82,8 @@ func (l Load) produce(ctx context.Context, run uint64, observe Observer) error {
 		binary.BigEndian.PutUint64(value[8:], run)
 		client.Produce(running, &kgo.Record{Value: value}, acknowledged)
 	}
-	if _ = client.Flush(running); ctx.Err() != nil { // Flush fails only with its context.
+	_ = client.Flush(running)
+	if ctx.Err() != nil { // Flush fails only with its context.
 		return nil
 	}
 	return context.Cause(running)

@@ -16,7 +16,8 @@ func TestQuantilesAreWithinOnePercent(t *testing.T) {
 		var m Meter
 		var all Figures
 		for i, latency := range latencies {
-			if m.Observe(10, time.Duration(latency)); i%7 == 0 {
+			m.Observe(10, time.Duration(latency))
+			if i%7 == 0 {
 				all.Add(m.Take())
 			}
 		}

@@ -21,7 +21,9 @@ type Figures struct {
 
 // Add counts other records too.
 func (f *Figures) Add(other *Figures) {
-	f.Records, f.Bytes, f.Max = f.Records+other.Records, f.Bytes+other.Bytes, max(f.Max, other.Max)
+	f.Records = f.Records + other.Records
+	f.Bytes = f.Bytes + other.Bytes
+	f.Max = max(f.Max, other.Max)
 	for i, n := range other.counts {
 		f.counts[i] += n
 	}
@@ -31,7 +33,8 @@ func (f *Figures) Add(other *Figures) {
 func (f *Figures) Quantile(share float64) time.Duration {
 	left := int64(math.Ceil(share * float64(f.Records)))
 	for i, n := range f.counts[:buckets-1] {
-		if left -= n; left <= 0 {
+		left -= n
+		if left <= 0 {
 			return min(f.Max, time.Duration(math.Ceil(math.Pow(bucketGrowth, float64(i+1))*float64(time.Microsecond))))
 		}
 	}
@@ -50,7 +53,9 @@ func (m *Meter) Observe(bytes int, latency time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f := &m.figures
-	f.Records, f.Bytes, f.Max = f.Records+1, f.Bytes+int64(bytes), max(f.Max, latency)
+	f.Records = f.Records + 1
+	f.Bytes = f.Bytes + int64(bytes)
+	f.Max = max(f.Max, latency)
 	f.counts[bucket]++
 }
 

@@ -57,9 +57,12 @@ func (p *parser) acls(n *yaml.Node) {
 	}
 	mistakes := len(p.errs)
 	o := p.object(n, what, known...)
-	permission, pattern := o.choice("permission", "allow", "deny"), o.choice("pattern", "literal", "prefixed")
-	operations, roles := o.choices("operations", kafkaadmin.OperationNames()...), o.choices("role", "producer", "consumer")
-	principals, hosts := o.names("principal"), o.names("host", anyHost)
+	permission := o.choice("permission", "allow", "deny")
+	pattern := o.choice("pattern", "literal", "prefixed")
+	operations := o.choices("operations", kafkaadmin.OperationNames()...)
+	roles := o.choices("role", "producer", "consumer")
+	principals := o.names("principal")
+	hosts := o.names("host", anyHost)
 	var targets []kafkaadmin.ACL
 	for _, r := range aclResources {
 		for _, name := range o.names(r.key) {
@@ -118,7 +121,8 @@ func (p *parser) combine(n *yaml.Node, rule kafkaadmin.ACL, principals, hosts []
 				}
 				rule.Principal = kafkaadmin.Principal(principal)
 				r := p.declared.add(ACL, aclName(rule))
-				r.acl, r.at = rule, cmp.Or(r.at, p.place(n))
+				r.acl = rule
+				r.at = cmp.Or(r.at, p.place(n))
 			}
 		}
 	}

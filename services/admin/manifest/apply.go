@@ -57,7 +57,8 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 	var errs []error
 	for _, batch := range batches(checkable) {
 		refused, err := r.send(ctx, batch)
-		if errs = append(errs, located(batch, refused), err); err != nil {
+		errs = append(errs, located(batch, refused), err)
+		if err != nil {
 			break
 		}
 	}
@@ -67,14 +68,16 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 // Apply carries out a plan and sets the status of its changes. It stops after the first request that fails, because later changes
 // may rest on it. Applying the files again continues from there.
 func (t Target) Apply(ctx context.Context, changes []Change, readSecret ReadSecret, progress func(done int)) error {
-	r, done := run{Target: t, readSecret: readSecret}, 0
+	r := run{Target: t, readSecret: readSecret}
+	done := 0
 	for _, batch := range batches(changes) {
 		if err := t.resolveAwaited(ctx, batch); err != nil {
 			return err
 		}
 		refused, err := r.send(ctx, batch)
 		for _, c := range batch {
-			if c.Status = Done; err != nil || refused[c.Name] != nil {
+			c.Status = Done
+			if err != nil || refused[c.Name] != nil {
 				c.Status = Failed
 			}
 		}
@@ -108,13 +111,15 @@ func (t Target) Await(ctx context.Context, m *Manifest, prune bool) error {
 // batches groups the planned changes that one request can make.
 func batches(changes []Change) (all [][]*Change) {
 	for i := range changes {
-		c, last := &changes[i], len(all)-1
+		c := &changes[i]
+		last := len(all) - 1
 		if c.Status != Planned {
 			continue
 		}
 		if last < 0 || singly[c.Kind] != nil || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind ||
 			all[last][0].Action != c.Action || all[last][0].resource.acl.Permission != c.resource.acl.Permission {
-			all, last = append(all, nil), last+1
+			all = append(all, nil)
+			last = last + 1
 		}
 		all[last] = append(all[last], c)
 	}
@@ -126,10 +131,12 @@ func located(batch []*Change, refused kafkaadmin.Refusals) error {
 	var errs []error
 	for _, c := range batch {
 		if err := refused[c.Name]; err != nil {
-			at, longest := c.resource.at, 0
+			at := c.resource.at
+			longest := 0
 			for _, s := range c.Settings {
 				if v := c.resource.settings[s.Key]; len(s.Key) > longest && strings.Contains(err.Error(), s.Key) {
-					at, longest = cmp.Or(v.at, at), len(s.Key)
+					at = cmp.Or(v.at, at)
+					longest = len(s.Key)
 				}
 			}
 			errs = append(errs, at.errorf("%w", err))
@@ -154,7 +161,8 @@ func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refu
 		err = r.deleteTopics(step, batch)
 	default:
 		// Replicas are added before min.insync.replicas may rise, and removed after it has fallen.
-		if err = r.replicas(ctx, batch, 1); err == nil {
+		err = r.replicas(ctx, batch, 1)
+		if err == nil {
 			refused, err = r.configs(ctx, batch)
 		}
 		if err == nil && len(refused) == 0 {
@@ -213,7 +221,8 @@ func (r run) deleteTopics(ctx context.Context, batch []*Change) error {
 
 // configs sets and unsets configs, and adds partitions.
 func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals, error) {
-	refused, changes := kafkaadmin.Refusals{}, map[string][]kafkaadmin.ConfigChange{}
+	refused := kafkaadmin.Refusals{}
+	changes := map[string][]kafkaadmin.ConfigChange{}
 	for _, c := range batch {
 		for _, s := range c.Settings {
 			var err error
@@ -222,7 +231,8 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 			case s.To == nil:
 				change.Op = kmsg.IncrementalAlterConfigOpDelete
 			case isShape(c.Kind, s.Key):
-				if change.Name = ""; s.Key == partitionsKey {
+				change.Name = ""
+				if s.Key == partitionsKey {
 					err = r.step(ctx, func(ctx context.Context) error {
 						return r.Admin.GrowTopic(ctx, c.Name, int32(atoi(s.value)), r.checkOnly)
 					})
@@ -268,7 +278,8 @@ func (r run) acls(ctx context.Context, batch []*Change) (err error) {
 func (r run) quota(ctx context.Context, c *Change) error {
 	values := map[string]*float64{}
 	for _, s := range c.Settings {
-		if values[s.Key] = nil; s.To != nil {
+		values[s.Key] = nil
+		if s.To != nil {
 			limit, _ := strconv.ParseFloat(s.value, 64) // The parser has checked it.
 			values[s.Key] = &limit
 		}

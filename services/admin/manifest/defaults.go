@@ -14,8 +14,10 @@ func orderDefaults(changes []Change, loses func(Change) bool) []Change {
 			others = append(others, c)
 			continue
 		}
-		stays, moves := c, c
-		stays.Settings, moves.Settings = nil, nil
+		stays := c
+		moves := c
+		stays.Settings = nil
+		moves.Settings = nil
 		for _, s := range c.Settings {
 			one := c
 			one.Settings = []Setting{s}

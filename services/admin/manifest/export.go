@@ -124,7 +124,8 @@ func (r *resource) format(w *bytes.Buffer) {
 		return
 	case Topic, Link:
 		fmt.Fprintf(w, "  %s:\n%s", scalar(r.name), strings.Join(own, ""))
-		if indent += "  "; len(keys) > 0 {
+		indent += "  "
+		if len(keys) > 0 {
 			w.WriteString("    configs:\n")
 		}
 	case Schema:
@@ -158,7 +159,8 @@ func formatACLs(w *bytes.Buffer, all []*resource) {
 	operations := map[kafkaadmin.ACL][]string{}
 	for _, r := range all {
 		target := r.acl
-		if target.Operation = 0; operations[target] == nil {
+		target.Operation = 0
+		if operations[target] == nil {
 			targets = append(targets, target)
 		}
 		operations[target] = append(operations[target], kafkaadmin.Word(r.acl.Operation))

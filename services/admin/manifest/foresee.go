@@ -81,7 +81,8 @@ func (t Target) foreseeTenants(ctx context.Context, planned []Change) (f kafkaad
 
 // foreseeGrowth subtracts nothing, because a plan makes all its additions before its removals.
 func (t Target) foreseeGrowth(ctx context.Context, planned []Change) kafkaadmin.Forecast {
-	growth, tenants := kafkaadmin.Growth{}, map[string]kafkaadmin.PlannedTenant{}
+	growth := kafkaadmin.Growth{}
+	tenants := map[string]kafkaadmin.PlannedTenant{}
 	counted := map[Kind]tenant.Limit{
 		Topic: tenant.Topics, User: tenant.Users, ACL: tenant.ACLs, Quota: tenant.Quotas, Group: tenant.GroupConfigs,
 	}

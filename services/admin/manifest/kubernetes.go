@@ -63,7 +63,8 @@ func (p *parser) kubernetes(n *yaml.Node) {
 func (p *parser) kubernetesObject(o object) {
 	o.need("apiVersion", "kind")
 	k := kubernetesObject{object: o, place: p.place(o.node), meta: o.child("metadata"), kind: o.text("kind")}
-	k.name, k.namespace = k.meta.text("name"), k.meta.text("namespace")
+	k.name = k.meta.text("name")
+	k.namespace = k.meta.text("namespace")
 	k.what = fmt.Sprintf("%s %q", k.kind, k.name)
 	switch {
 	case k.kind == "Secret":

@@ -82,23 +82,29 @@ func (r run) link(ctx context.Context, c *Change) error {
 	link := kafkaadmin.NewLink(c.Name)
 	if c.Action != Create {
 		old, _, err := r.Admin.Link(ctx, c.Name)
-		if link = old.Link; err != nil {
+		link = old.Link
+		if err != nil {
 			return err
 		}
 	}
 	if c.Action == Delete {
 		return r.Admin.ChangeLink(ctx, mirror.DeleteLink, link, r.checkOnly)
 	}
-	wanted, configs := kafkaadmin.LinkSettings(*c.resource.link), map[string]string{}
+	wanted := kafkaadmin.LinkSettings(*c.resource.link)
+	configs := map[string]string{}
 	maps.Copy(configs, link.Configs)
 	for _, s := range c.Settings {
 		if texts, own := wanted[s.Key]; own {
 			_ = kafkaadmin.SetLinkSetting(&link, s.Key, texts, time.Now()) // The parser has checked it.
-		} else if configs[s.Key] = s.value; s.To == nil {
-			delete(configs, s.Key)
+		} else {
+			configs[s.Key] = s.value
+			if s.To == nil {
+				delete(configs, s.Key)
+			}
 		}
 	}
-	if link.Configs = configs; r.checkOnly && r.created[id{Tenant, link.Tenant}] {
+	link.Configs = configs
+	if r.checkOnly && r.created[id{Tenant, link.Tenant}] {
 		return nil // It cannot be checked yet.
 	}
 	action := map[bool]mirror.Action{true: mirror.CreateLink, false: mirror.AlterLink}[c.Action == Create]

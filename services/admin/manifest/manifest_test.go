@@ -102,7 +102,8 @@ func TestExportAppliesWithoutChange(t *testing.T) {
 		live.add(User, "u"+name.Draw(t, "user")).settings[scramSHA512] = value{text: "8192"}
 		entity := kafkaadmin.QuotaEntity{"client-id": new(name.Draw(t, "client")), "user": nil}
 		quota := live.add(Quota, entity.String())
-		quota.entity, quota.settings["request_percentage"] = entity, value{text: formatQuota(rapid.Float64Range(1e-9, 1e18).Draw(t, "limit"))}
+		quota.entity = entity
+		quota.settings["request_percentage"] = value{text: formatQuota(rapid.Float64Range(1e-9, 1e18).Draw(t, "limit"))}
 		for _, r := range aclResources {
 			a := kafkaadmin.ACL{
 				Principal: "User:" + name.Draw(t, "principal"), Host: name.Draw(t, "host"), ResourceType: r.kind, ResourceName: name.Draw(t, "name"),
@@ -115,10 +116,13 @@ func TestExportAppliesWithoutChange(t *testing.T) {
 			live.add(ACL, aclName(a)).acl = a
 		}
 		link := kafkaadmin.NewLink("l")
-		link.Source, link.Configs = []string{"[::1]:1", "a:2"}, map[string]string{"retention.ms": "60000"}
-		link.StartMs, link.BytesPerSec = rapid.Int64Range(-2, 1<<42).Draw(t, "start"), rapid.Int64Range(0, 1<<40).Draw(t, "rate")
+		link.Source = []string{"[::1]:1", "a:2"}
+		link.Configs = map[string]string{"retention.ms": "60000"}
+		link.StartMs = rapid.Int64Range(-2, 1<<42).Draw(t, "start")
+		link.BytesPerSec = rapid.Int64Range(0, 1<<40).Draw(t, "rate")
 		expressions := rapid.SliceOfN(rapid.SampledFrom([]string{".*", "a{1,2}", "null", "a b"}), 0, 2)
-		link.Topics.Include, link.Groups.Include = expressions.Draw(t, "topics"), expressions.Draw(t, "groups")
+		link.Topics.Include = expressions.Draw(t, "topics")
+		link.Groups.Include = expressions.Draw(t, "groups")
 		live.addLink(link)
 		for _, rule := range append(topicpolicy.ForNewTenants(), topicpolicy.Rule{Subject: "retention.ms", Max: "-1", Message: name.Draw(t, "message")},
 			topicpolicy.Rule{Subject: "cleanup.policy", Allowed: []string{""}}, topicpolicy.Rule{Subject: "name", Pattern: "[a-z]{1,9}"}) {

@@ -14,7 +14,8 @@ import (
 func (m *Manifest) leaveOthersACLs(live resources) (left []string) {
 	// Files that give a principal rights on a resource say which rights those are.
 	grant := func(a kafkaadmin.ACL) kafkaadmin.ACL {
-		a.Operation, a.Host = 0, ""
+		a.Operation = 0
+		a.Host = ""
 		return a
 	}
 	granted := lists.Index(m.declared.of(ACL), func(r *resource) (kafkaadmin.ACL, bool) { return grant(r.acl), true })

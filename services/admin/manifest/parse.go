@@ -44,7 +44,8 @@ type parser struct {
 func Parse(files []File) (*Manifest, error) {
 	size := 0
 	for _, f := range files {
-		if size += len(f.Data); size > MaxBytes {
+		size += len(f.Data)
+		if size > MaxBytes {
 			return nil, fmt.Errorf("with %s, the files are larger than %d MiB; split them, and apply each part by itself", f.Name, MaxBytes>>20)
 		}
 	}
@@ -230,7 +231,8 @@ func (p *parser) secret(n *yaml.Node, what string) *Secret {
 	} else {
 		for e := range p.entries(n, what) {
 			into := map[string]*string{"env": &s.Env, "file": &s.File}[e.name]
-			if sources++; into == nil {
+			sources++
+			if into == nil {
 				sources++
 			} else {
 				*into = p.text(e.value, what)

@@ -136,7 +136,8 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 			return nil, nil, err
 		}
 	}
-	if spared, err = t.leaveMirrors(ctx, m, live); err != nil {
+	spared, err = t.leaveMirrors(ctx, m, live)
+	if err != nil {
 		return nil, nil, fmt.Errorf("read the cluster's mirrors: %w", err)
 	}
 	spared = append(spared, m.leaveOthersACLs(live)...)
@@ -160,7 +161,8 @@ func (t Target) foreseeReplicas(ctx context.Context, declared, live resources) {
 	}
 	status, _ := t.Admin.Balancer(ctx, nil, 1)
 	for name, target := range status.Targets {
-		want, have := declared[id{Topic, name}], live[id{Topic, name}]
+		want := declared[id{Topic, name}]
+		have := live[id{Topic, name}]
 		if want != nil && have != nil && have.settings[replicasKey].text == want.settings[replicasKey].text {
 			have.settings[replicasKey] = value{text: strconv.Itoa(target)}
 		}
@@ -225,7 +227,8 @@ func (all resources) rankDenials(rank int) {
 func compare(want, have *resource, o Options) (set, unset Change) {
 	set = Change{Action: Update, Kind: want.kind, Name: want.name, Source: want.at.String(), Status: Planned, resource: want}
 	unset = set
-	if unset.Action = Unset; !o.Prune {
+	unset.Action = Unset
+	if !o.Prune {
 		unset.Status = Kept
 	}
 	set.isNew = have == nil || (want.kind.onlyConfigs() && len(have.settings) == 0)

@@ -36,7 +36,8 @@ func (p *parser) policy(r *resource, e entry) {
 	if err != nil && len(p.errs) == mistakes {
 		p.fail(e.key, "%s: %v", r, err)
 	}
-	r.rule, r.settings[ruleKey] = rule, value{text: formatRule(rule), at: r.at}
+	r.rule = rule
+	r.settings[ruleKey] = value{text: formatRule(rule), at: r.at}
 }
 
 func formatRule(r topicpolicy.Rule) string {

@@ -69,7 +69,8 @@ func (t Target) read(ctx context.Context, live resources, kind Kind, s selection
 	var names []string
 	for _, r := range found.of(kind) {
 		if s.has(r) {
-			live[r.id], names = r, append(names, r.name)
+			live[r.id] = r
+			names = append(names, r.name)
 		}
 	}
 	for chunk := range slices.Chunk(names, namesPerRequest) {
@@ -171,7 +172,8 @@ func (t Target) listAccess(ctx context.Context, found resources, kind Kind, s se
 		quotas, err := t.Admin.Quotas(ctx, nil)
 		for _, q := range quotas {
 			r := found.add(kind, q.Entity.String())
-			r.entity, r.settings[q.Key] = q.Entity, value{text: formatQuota(q.Value)}
+			r.entity = q.Entity
+			r.settings[q.Key] = value{text: formatQuota(q.Value)}
 		}
 		return err
 	default:

@@ -28,10 +28,12 @@ var errNoRegistry = errors.New("the cluster serves no schema registry: set schem
 
 func (p *parser) schema(r *resource, n *yaml.Node) {
 	o := p.object(n, r.String(), "file", schemaKey, "format", levelKey, "references")
-	r.schema, r.schemaFile = browse.Version{Subject: r.name, Text: o.text(schemaKey)}, o.text("file")
+	r.schema = browse.Version{Subject: r.name, Text: o.text(schemaKey)}
+	r.schemaFile = o.text("file")
 	r.settings[schemaKey] = value{text: cmp.Or(r.schemaFile, "inline"), at: r.at}
 	var err error
-	if r.schema.Format, err = browse.FormatOf(o.text("format"), r.schemaFile); (r.schema.Text == "") == (r.schemaFile == "") {
+	r.schema.Format, err = browse.FormatOf(o.text("format"), r.schemaFile)
+	if (r.schema.Text == "") == (r.schemaFile == "") {
 		err = errors.New("expected either a file, or the text as schema")
 	}
 	if err != nil {
@@ -65,7 +67,8 @@ func (t Target) listSchemas(ctx context.Context, found resources, s selection) e
 				v.References[i].Version = browse.Latest
 			}
 		}
-		r.schema, r.settings[schemaKey] = v, value{text: fmt.Sprint("version ", v.Version)}
+		r.schema = v
+		r.settings[schemaKey] = value{text: fmt.Sprint("version ", v.Version)}
 		level, err := t.Registry.Level(ctx, v.Subject)
 		if err != nil {
 			return err
@@ -106,7 +109,8 @@ func (t Target) matchSchemas(ctx context.Context, declared, live resources) erro
 	for _, r := range declared.of(Schema) {
 		err := t.step(ctx, func(ctx context.Context) (err error) {
 			if r.schema.Text == "" {
-				if r.schema.Text, err = t.ReadFile(Secret{File: r.schemaFile, At: r.at}); err != nil {
+				r.schema.Text, err = t.ReadFile(Secret{File: r.schemaFile, At: r.at})
+				if err != nil {
 					return err
 				}
 			}

@@ -133,13 +133,15 @@ func (p *parser) strimziLogin(k kubernetesObject, login object) string {
 		return "CN=" + k.name
 	}
 	r := p.declare(User, k.name, k.node)
-	r.password, r.settings[scramSHA512] = &Secret{At: r.at}, value{at: r.at}
+	r.password = &Secret{At: r.at}
+	r.settings[scramSHA512] = value{at: r.at}
 	// Strimzi keeps a password that it has generated in a Secret with the user's name.
 	from := passwordSource{r, k.name, k.namespace, "password"}
 	if login.has("password") {
 		ref := login.child("password", "valueFrom").child("valueFrom", "secretKeyRef").child("secretKeyRef", "name", "key", "optional")
 		ref.need("name", "key")
-		from.secret, from.key = ref.text("name"), ref.text("key")
+		from.secret = ref.text("name")
+		from.key = ref.text("key")
 	}
 	p.passwords = append(p.passwords, from)
 	return k.name
@@ -152,7 +154,8 @@ func (p *parser) strimziACL(principal string, o object) {
 	rule.ResourceType, _ = kmsg.ParseACLResourceType(target.choice("type", "topic", "group", "cluster", "transactionalId"))
 	rule.Permission, _ = kmsg.ParseACLPermissionType(cmp.Or(o.choice("type", "allow", "deny"), "allow"))
 	if rule.ResourceType != kmsg.ACLResourceTypeCluster {
-		if rule.ResourceName = target.text("name"); rule.ResourceName == "" {
+		rule.ResourceName = target.text("name")
+		if rule.ResourceName == "" {
 			target.fail("name", "it needs a name")
 		}
 		if target.choice("patternType", "literal", "prefix") == "prefix" {

@@ -74,7 +74,8 @@ metadata: {resourceVersion: ""}
 }
 
 func TestStrimziMistakesNameTheirCause(t *testing.T) {
-	user, topic := strimzi(kafkaUser, "u", scramUser)+"---\n", strimzi(kafkaTopic, "a", "{}")
+	user := strimzi(kafkaUser, "u", scramUser) + "---\n"
+	topic := strimzi(kafkaTopic, "a", "{}")
 	labelled := func(name string) string {
 		return strimzi(kafkaTopic, name+", labels: {strimzi.io/cluster: "+name+"}", "{}")
 	}

@@ -126,7 +126,8 @@ func (x *resolution) resource(ctx context.Context, written *resource) (*resource
 		}
 	}
 	if awaited != "" {
-		r.id, r.settings = written.id, written.settings
+		r.id = written.id
+		r.settings = written.settings
 		r.awaits = awaited
 	}
 	return r, refusal
@@ -186,7 +187,8 @@ func (x *resolution) tenant(ctx context.Context, written *resource) (*resource, 
 
 func (r *resource) clone() *resource {
 	c := *r
-	c.settings, c.original = maps.Clone(r.settings), r
+	c.settings = maps.Clone(r.settings)
+	c.original = r
 	return &c
 }
 
@@ -238,7 +240,8 @@ func (t Target) resolveAwaited(ctx context.Context, batch []*Change) error {
 		if err != nil {
 			return r.at.errorf("%w", err)
 		}
-		c.resource, c.Name = r, r.name
+		c.resource = r
+		c.Name = r.name
 		for i, s := range c.Settings {
 			if s.Key == configdef.DeadLetterTopicConfig {
 				c.Settings[i].value = r.settings[s.Key].text

@@ -94,10 +94,12 @@ func marks(data []byte) (n int) {
 
 // syntaxError adds the usual causes to the library's message.
 func (r *reader) syntaxError(data []byte, err error) {
-	at, message := &yaml.Node{Line: 1}, err.Error()
+	at := &yaml.Node{Line: 1}
+	message := err.Error()
 	if m := yamlError.FindStringSubmatch(message); m != nil {
 		at.Line, _ = strconv.Atoi(m[1])
-		at.Line, message = max(1, at.Line), m[2]
+		at.Line = max(1, at.Line)
+		message = m[2]
 	}
 	lines := bytes.SplitN(data, []byte("\n"), at.Line+2)
 	near := string(bytes.Join(lines[min(at.Line-1, len(lines)):min(at.Line+1, len(lines))], []byte("\n")))

@@ -72,8 +72,11 @@ func (s shelf) load(ctx context.Context, stable bool) (all bookmark, err error) 
 		if err != nil {
 			return all, fmt.Errorf("read the progress from group %q: %w", s.group(i), err)
 		}
-		all.Placement, all.Next, more = part.Placement, append(all.Next, part.Next...), part.More
-		all.From, all.Choice = append(all.From, part.From...), part.Choice
+		all.Placement = part.Placement
+		all.Next = append(all.Next, part.Next...)
+		more = part.More
+		all.From = append(all.From, part.From...)
+		all.Choice = part.Choice
 	}
 	return all, nil
 }
@@ -105,13 +108,15 @@ func (s shelf) fetch(ctx context.Context, group string, stable bool) (metadata s
 // save adds a bookmark to the client's open transaction.
 func (s shelf) save(ctx context.Context, b bookmark) error {
 	id, epoch, err := s.client.ProducerID(ctx)
-	parts, from := slices.Collect(slices.Chunk(b.Next, offsetsPerGroup)), slices.Collect(slices.Chunk(b.From, offsetsPerGroup))
+	parts := slices.Collect(slices.Chunk(b.Next, offsetsPerGroup))
+	from := slices.Collect(slices.Chunk(b.From, offsetsPerGroup))
 	if text, _ := json.Marshal(b.Choice); len(text) > maxChoiceBytes {
 		b.Choice = choice{}
 	}
 	for i := 0; err == nil && i < len(parts); i++ {
 		text, _ := json.Marshal(bookmark{b.Placement, parts[i], from[i], b.Choice, nil, i+1 < len(parts)}) // It holds only strings and numbers.
-		if err = s.commit(ctx, id, epoch, s.group(i), string(text)); err != nil {
+		err = s.commit(ctx, id, epoch, s.group(i), string(text))
+		if err != nil {
 			err = fmt.Errorf("save the progress in group %q: %w", s.group(i), err)
 		}
 	}
@@ -128,7 +133,10 @@ func (s shelf) commit(ctx context.Context, id int64, epoch int16, group, metadat
 		return err
 	}
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()
-	commit.TransactionalID, commit.ProducerID, commit.ProducerEpoch, commit.Group = s.id, id, epoch, group
+	commit.TransactionalID = s.id
+	commit.ProducerID = id
+	commit.ProducerEpoch = epoch
+	commit.Group = group
 	commit.Topics = []kmsg.TxnOffsetCommitRequestTopic{{
 		Topic: s.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: -1, LeaderEpoch: -1, Metadata: &metadata}},
 	}}

@@ -72,7 +72,9 @@ func (p *Plan) Run(ctx context.Context, progress func(copied int64)) (copied int
 		}
 		c.advance(rest, scanned.Rest)
 		committed, commitErr := c.commit(context.WithoutCancel(ctx))
-		copied, deleted, rest = copied+committed, deleted+scanned.Deleted, scanned.Rest
+		copied = copied + committed
+		deleted = deleted + scanned.Deleted
+		rest = scanned.Rest
 		if commitErr != nil || err != nil && !errors.Is(err, errTransactionFull) {
 			return copied, cmp.Or(commitErr, err)
 		}
@@ -108,7 +110,8 @@ func (p *Plan) newCopier(ctx context.Context) (*copier, error) {
 	ctx, cancel := p.step(ctx)
 	defer cancel()
 	var latest bookmark
-	if _, _, err = client.ProducerID(ctx); err == nil {
+	_, _, err = client.ProducerID(ctx)
+	if err == nil {
 		latest, err = p.shelf(client).load(ctx, true)
 	}
 	if err == nil && !slices.Equal(latest.Next, p.saved.Next) && !p.request.Again {
@@ -166,8 +169,10 @@ func (c *copier) send(ctx context.Context, r *kgo.Record) error {
 		}
 	}
 	c.unflushed[tp] += size
-	c.records, c.bytes = c.records+1, c.bytes+int64(size)
-	partition, offset := r.Partition, r.Offset
+	c.records = c.records + 1
+	c.bytes = c.bytes + int64(size)
+	partition := r.Partition
+	offset := r.Offset
 	c.client.Produce(ctx, out, func(_ *kgo.Record, err error) {
 		if err != nil {
 			_ = c.fail(fmt.Errorf("%s:%d@%d: %w", c.request.Query.Topic, partition, offset, err))
@@ -198,7 +203,8 @@ func (c *copier) commit(ctx context.Context) (int64, error) {
 		return 0, nil
 	}
 	records := c.records
-	c.records, c.bytes = 0, 0
+	c.records = 0
+	c.bytes = 0
 	err := c.flush(ctx)
 	ctx, cancel := c.step(ctx)
 	defer cancel()

@@ -68,7 +68,8 @@ func NewDestination(topic string, partitions int, configs map[string]string) *De
 		compacted: slices.Contains(policies, "compact"), retentionMs: math.MaxInt64, beforeMs: math.MaxInt64, afterMs: math.MaxInt64,
 	}
 	if configs["message.timestamp.type"] != "LogAppendTime" {
-		d.beforeMs, d.afterMs = limit("message.timestamp.before.max.ms", d.beforeMs), limit("message.timestamp.after.max.ms", d.afterMs)
+		d.beforeMs = limit("message.timestamp.before.max.ms", d.beforeMs)
+		d.afterMs = limit("message.timestamp.after.max.ms", d.afterMs)
 		if slices.Contains(policies, "delete") {
 			d.retentionMs = limit("retention.ms", d.retentionMs)
 		}

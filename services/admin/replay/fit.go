@@ -221,9 +221,11 @@ func (f *Fit) misses(tombstone *kgo.Record, partition int32) bool {
 // misplaced goes by where the key was seen, or else by where the topic's producers would put it.
 func (f *Fit) misplaced(key []byte, partition int32, what string) []Misfit {
 	placement := f.placement()
-	homes, verb := f.holdersOf(key), "is"
+	homes := f.holdersOf(key)
+	verb := "is"
 	if len(homes) == 0 && placement != "" {
-		homes, verb = []int32{placement.Of(key, f.topic.Partitions)}, "belongs"
+		homes = []int32{placement.Of(key, f.topic.Partitions)}
+		verb = "belongs"
 	}
 	other, found := lists.Find(homes, func(home int32) bool { return home != partition })
 	if !found {

@@ -69,7 +69,8 @@ func (delay slowRegistry) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func TestAScriptHardlyWaitsForTheRegistry(t *testing.T) {
 	const ms = time.Millisecond
-	plain, encoded := []byte("x"), schema.Frame(1)
+	plain := []byte("x")
+	encoded := schema.Frame(1)
 	for name, row := range map[string]struct {
 		script          bool
 		data            []byte
@@ -87,7 +88,8 @@ func TestAScriptHardlyWaitsForTheRegistry(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			began, record := time.Now(), &kgo.Record{Key: row.data, Value: row.data}
+			began := time.Now()
+			record := &kgo.Record{Key: row.data, Value: row.data}
 			f := NewFit(t.Context(), nil, registry, &Destination{Topic: "orders"})
 			f.Sparing = row.script
 			f.CheckSchemas(record)

@@ -54,7 +54,8 @@ func (c *KeyCensus) Add(key []byte, partition int32, n int) {
 	if len(key) == 0 { // librdkafka spreads empty keys at random.
 		return
 	}
-	if c.Keys++; c.strays == nil {
+	c.Keys++
+	if c.strays == nil {
 		c.strays = map[Placement]int64{}
 	}
 	for _, p := range hashes() {

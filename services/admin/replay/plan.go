@@ -140,7 +140,8 @@ func (p *Plan) shelf(client *kgo.Client) shelf {
 
 // prepare finds the topics, the bookmark and the offsets.
 func (p *Plan) prepare(ctx context.Context) error {
-	r, source := p.request, kafkaadmin.New(p.request.Source)
+	r := p.request
+	source := kafkaadmin.New(p.request.Source)
 	all, err := source.Partitions(ctx, kafkaadmin.Selection{Topic: r.Query.Topic})
 	if err != nil {
 		return err
@@ -158,7 +159,8 @@ func (p *Plan) prepare(ctx context.Context) error {
 		}
 	}
 	if !p.Creates {
-		if p.saved, err = p.shelf(r.Target).load(ctx, false); err != nil {
+		p.saved, err = p.shelf(r.Target).load(ctx, false)
+		if err != nil {
 			return err
 		}
 	}
@@ -176,7 +178,8 @@ func (p *Plan) prepare(ctx context.Context) error {
 }
 
 func (p *Plan) findTarget(ctx context.Context, sourceCluster string, source []kafkaadmin.Partition) error {
-	r, target := p.request, kafkaadmin.New(p.request.Target)
+	r := p.request
+	target := kafkaadmin.New(p.request.Target)
 	cluster, err := target.Cluster(ctx)
 	if err != nil {
 		return err
@@ -205,7 +208,8 @@ func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, 
 	delete(configs, mirror.MinISRConfig)
 	// A partition that is moving has more replicas.
 	settled := slices.MinFunc(source, func(a, b kafkaadmin.Partition) int { return cmp.Compare(len(a.Replicas), len(b.Replicas)) })
-	p.Creates, p.SourceReplication = true, &Replication{len(settled.Replicas), minISR}
+	p.Creates = true
+	p.SourceReplication = &Replication{len(settled.Replicas), minISR}
 	p.spec = kafkaadmin.TopicSpec{Partitions: int32(p.sourceWidth), Configs: configs}
 	p.planReplication(ctx, nodes)
 	return nil
@@ -221,7 +225,8 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 			p.Deleted += max(0, min(s.From, s.To)-p.saved.Next[s.Partition])
 		}
 		p.rest = append(p.rest, browse.Span{Partition: s.Partition, Next: s.From, End: max(s.To, s.From)})
-		p.from[s.Partition], p.Unstable = s.From, p.Unstable+s.Unstable
+		p.from[s.Partition] = s.From
+		p.Unstable = p.Unstable + s.Unstable
 	}
 	// With a registry, the same filter selects other records than without one.
 	if p.Resumed && p.saved.Choice == p.choice {
@@ -233,7 +238,9 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 // scan reads a part of the source.
 func (p *Plan) scan(ctx context.Context, part browse.Cursor, onProgress func(browse.Progress) error, emit func(*browse.Record) error) (browse.Progress, error) {
 	q := p.request.Query
-	q.Resume, q.OnProgress, q.From = part, onProgress, kafkaadmin.Position{}
+	q.Resume = part
+	q.OnProgress = onProgress
+	q.From = kafkaadmin.Position{}
 	return browse.Scan(ctx, p.request.Source, q, func(r *browse.Record) error {
 		if sent, err := p.sentBefore(ctx, r); sent || err != nil {
 			return err
@@ -256,7 +263,8 @@ func (p *Plan) findEarlier(ctx context.Context) error {
 		if err != nil && !errors.Is(err, kerr.GroupAuthorizationFailed) {
 			return err
 		}
-		if b.filter, err = browse.NewFilter(b.Choice.Filter, b.Choice.Grep); err == nil && b.Choice.Route == p.choice.Route {
+		b.filter, err = browse.NewFilter(b.Choice.Filter, b.Choice.Grep)
+		if err == nil && b.Choice.Route == p.choice.Route {
 			p.earlier = append(p.earlier, b)
 		}
 	}
@@ -294,10 +302,12 @@ func (p *Plan) outgoing(ctx context.Context, r *kgo.Record) (_ *kgo.Record, _ *D
 				return nil, nil, err
 			}
 		}
-		if topic = id.Topic; !ok || p.destinations[topic] == nil {
+		topic = id.Topic
+		if !ok || p.destinations[topic] == nil {
 			return nil, nil, nil
 		}
-		if r, err = p.origins.restore(ctx, r, id); r == nil {
+		r, err = p.origins.restore(ctx, r, id)
+		if r == nil {
 			return nil, nil, err
 		}
 	}
@@ -321,8 +331,10 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 	var census KeyCensus
 	var offered int64
 	var bytesByCodec [8]int64
-	targets, problems := map[string]*Target{}, map[string]*Problem{}
-	keeps, now := p.keepsPartitions(), time.Now()
+	targets := map[string]*Target{}
+	problems := map[string]*Problem{}
+	keeps := p.keepsPartitions()
+	now := time.Now()
 	report := func(scanned browse.Progress) error { progress(scanned); return nil }
 	scanned, err := p.scan(ctx, p.rest, report, func(r *browse.Record) error {
 		offered++
@@ -355,7 +367,9 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 		}
 		return nil
 	})
-	p.Scanned, p.Unfiltered, p.FilterError = scanned.Scanned, scanned.FilterFailures, scanned.FilterError
+	p.Scanned = scanned.Scanned
+	p.Unfiltered = scanned.FilterFailures
+	p.FilterError = scanned.FilterError
 	p.CopiedBefore = scanned.Matched - offered
 	p.Targets = slices.SortedFunc(maps.Values(targets), func(a, b *Target) int { return cmp.Compare(a.Topic, b.Topic) })
 	p.Problems = slices.SortedFunc(maps.Values(problems), func(a, b *Problem) int { return cmp.Compare(a.Text, b.Text) })
@@ -366,7 +380,8 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 	case p.Resumed:
 		p.Placement = p.saved.Placement
 	default:
-		p.Placement, p.UnknownHash = placement, !known
+		p.Placement = placement
+		p.UnknownHash = !known
 	}
 	return err
 }

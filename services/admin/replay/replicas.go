@@ -26,18 +26,23 @@ func (p *Plan) planReplication(ctx context.Context, nodes int) {
 		}
 		return max(int(created[0].ReplicationFactor), int(spec.ReplicationFactor))
 	}
-	source, target := *p.SourceReplication, Replication{Replicas: accepted(p.spec)}
+	source := *p.SourceReplication
+	target := Replication{Replicas: accepted(p.spec)}
 	for n := min(source.Replicas, nodes); n > target.Replicas; n-- {
 		more := p.spec
-		if more.ReplicationFactor = int16(n); accepted(more) > 0 {
-			p.spec, target.Replicas = more, n
+		more.ReplicationFactor = int16(n)
+		if accepted(more) > 0 {
+			p.spec = more
+			target.Replicas = n
 		}
 	}
 	if minISR := mirror.MinISR(source.MinISR, source.Replicas, target.Replicas); minISR > 1 {
 		safer := p.spec
 		safer.Configs = maps.Clone(safer.Configs)
-		if safer.Configs[mirror.MinISRConfig] = strconv.Itoa(minISR); accepted(safer) > 0 {
-			p.spec, target.MinISR = safer, minISR
+		safer.Configs[mirror.MinISRConfig] = strconv.Itoa(minISR)
+		if accepted(safer) > 0 {
+			p.spec = safer
+			target.MinISR = minISR
 		}
 	}
 	p.TargetReplication = &target

@@ -10,7 +10,8 @@ import (
 )
 
 func TestFilesUsedInTurnMostlyStayOpen(t *testing.T) {
-	b, path := New(250, slog.New(slog.DiscardHandler)), filepath.Join(t.TempDir(), "file")
+	b := New(250, slog.New(slog.DiscardHandler))
+	path := filepath.Join(t.TempDir(), "file")
 	files := make([]vfs.File, 2*b.capacity)
 	for i := range files {
 		f, err := b.FS(vfs.OS{}).OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)

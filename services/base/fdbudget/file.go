@@ -77,7 +77,8 @@ func (f *file) open(flag int, perm os.FileMode) (h vfs.File, err error) {
 	defer f.mu.Unlock()
 	f.handle, f.entry = h, b.cache.PushBack(f)
 	if f.evicted {
-		if b.reopened++; b.reopened%admitEvery != 0 {
+		b.reopened++
+		if b.reopened%admitEvery != 0 {
 			b.cache.MoveToFront(f.entry)
 		}
 	}
@@ -90,7 +91,8 @@ func (f *file) detach() vfs.File {
 	h := f.handle
 	if h != nil {
 		f.fs.budget.cache.Remove(f.entry)
-		f.handle, f.entry = nil, nil
+		f.handle = nil
+		f.entry = nil
 	}
 	return h
 }
@@ -101,7 +103,8 @@ func (f *file) Close() error {
 	defer f.changing.Unlock()
 	b.mu.Lock()
 	f.mu.Lock()
-	h, err := f.detach(), f.err
+	h := f.detach()
+	err := f.err
 	f.err = fs.ErrClosed
 	f.mu.Unlock()
 	b.mu.Unlock()
@@ -175,7 +178,8 @@ func (f *file) Unpin() {
 	defer f.mu.Unlock()
 	f.handle.Unpin()
 	f.users--
-	if f.pins--; f.pins == 0 {
+	f.pins--
+	if f.pins == 0 {
 		f.fs.budget.unhold(Pinned)
 	}
 }

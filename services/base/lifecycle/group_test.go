@@ -77,7 +77,8 @@ func TestFailedStartStopsThoseBefore(t *testing.T) {
 }
 
 func TestFirstFailureIsTheGroups(t *testing.T) {
-	a, b := &fake{name: "a", failed: make(chan error, 1)}, &fake{name: "b"}
+	a := &fake{name: "a", failed: make(chan error, 1)}
+	b := &fake{name: "b"}
 	g, _ := group(a, b)
 	if err := g.Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -92,12 +93,15 @@ func TestFirstFailureIsTheGroups(t *testing.T) {
 }
 
 func TestReadyNamesWhoIsNot(t *testing.T) {
-	a, b, c := &fake{name: "a"}, &fake{name: "b", readyErr: errors.New("fenced")}, &fake{name: "c", readyErr: errors.New("loading")}
+	a := &fake{name: "a"}
+	b := &fake{name: "b", readyErr: errors.New("fenced")}
+	c := &fake{name: "c", readyErr: errors.New("loading")}
 	g, _ := group(a, b, c)
 	if got := strings.Split(g.Ready().Error(), "\n"); !slices.Equal(got, []string{"b: fenced", "c: loading"}) {
 		t.Fatalf("got %q, want the reasons of b and c", got)
 	}
-	b.readyErr, c.readyErr = nil, nil
+	b.readyErr = nil
+	c.readyErr = nil
 	if err := g.Ready(); err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +145,8 @@ func TestBlockedServiceIsAbandoned(t *testing.T) {
 
 func TestFailureInterruptsTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, want := &fake{name: "a", failed: make(chan error, 1)}, errors.New("disk full")
+		a := &fake{name: "a", failed: make(chan error, 1)}
+		want := errors.New("disk full")
 		a.failed <- want
 		g, _ := group(a)
 		g.Add("waits for a", &blocked{step: "start", release: t.Context().Done()})

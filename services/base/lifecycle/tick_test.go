@@ -33,7 +33,8 @@ func TestLoopsThatBeginApartWakeTogether(t *testing.T) {
 		defer cancel()
 		var mu sync.Mutex
 		var loops sync.WaitGroup
-		wakeUps, turns := map[int64]bool{}, 0
+		wakeUps := map[int64]bool{}
+		turns := 0
 		for _, interval := range []time.Duration{500 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second} {
 			time.Sleep(37 * time.Millisecond)
 			loops.Go(func() {

@@ -40,7 +40,8 @@ func (b *Bucket) Take(at time.Time, n int64) {
 		return
 	}
 	if at.After(b.asOf) {
-		b.debt, b.asOf = max(0, b.debt-b.perSecond*at.Sub(b.asOf).Seconds()), at
+		b.debt = max(0, b.debt-b.perSecond*at.Sub(b.asOf).Seconds())
+		b.asOf = at
 	}
 	b.debt = max(0, b.debt+float64(n))
 }

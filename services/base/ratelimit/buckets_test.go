@@ -6,7 +6,8 @@ import (
 )
 
 func TestBucketsKeepOnlyDebtors(t *testing.T) {
-	s, now := new(Buckets[int]), time.Unix(1e9, 0)
+	s := new(Buckets[int])
+	now := time.Unix(1e9, 0)
 	s.Get(now, -1, 1, 0).Take(now, 1001)
 	for key := range 1000 {
 		s.Get(now, key, 1, 0).Take(now, 1)

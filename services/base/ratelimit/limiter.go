@@ -43,7 +43,8 @@ func (l *Limiter) Wait(ctx context.Context, n int64) error {
 	for {
 		l.mu.Lock()
 		now := time.Now()
-		delay, changed := l.bucket.Delay(now), l.changed
+		delay := l.bucket.Delay(now)
+		changed := l.changed
 		if delay == 0 {
 			l.bucket.Take(now, n)
 			l.mu.Unlock()

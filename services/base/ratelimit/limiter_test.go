@@ -44,7 +44,8 @@ func TestLargePiecesKeepTheRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, size = 1000, 100_000
 		l := ratelimit.NewLimiter(limit, 10*time.Second)
-		began, moved := time.Now(), int64(0)
+		began := time.Now()
+		moved := int64(0)
 		for time.Since(began) < 20*time.Minute {
 			if err := l.Wait(t.Context(), size); err != nil {
 				t.Fatal(err)

@@ -23,6 +23,7 @@ func (l *Log) Allow(now time.Time, interval time.Duration, burst int) (suppresse
 		return 0, false
 	}
 	l.paidAt = now.Add(debt + interval)
-	suppressed, l.suppressed = l.suppressed, 0
+	suppressed = l.suppressed
+	l.suppressed = 0
 	return suppressed, true
 }

@@ -7,7 +7,8 @@ import (
 
 func TestLogCountsWhatItSuppresses(t *testing.T) {
 	for _, burst := range []int{1, 100} {
-		l, now := new(Log), time.Unix(1e9, 0)
+		l := new(Log)
+		now := time.Unix(1e9, 0)
 		for range 1000 {
 			l.Allow(now, time.Second, burst)
 		}

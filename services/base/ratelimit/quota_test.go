@@ -45,7 +45,8 @@ func TestTheRateStaysNearTheBound(t *testing.T) {
 		q := ratelimit.NewQuota(11, time.Second)
 		q.SetBound(bound)
 		now := time.Unix(0, 0)
-		sent, end := int64(0), now.Add(60*time.Second)
+		sent := int64(0)
+		end := now.Add(60 * time.Second)
 		for now.Before(end) {
 			if w := q.Wait(now); w > 0 {
 				now = now.Add(w)

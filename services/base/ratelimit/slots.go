@@ -28,8 +28,10 @@ func NewSlots(size, ownerSize int) *Slots {
 // Acquire waits for a slot, and returns the function that frees it. It fails only if ctx is done first.
 func (s *Slots) Acquire(ctx context.Context, owner string) (release func(), err error) {
 	own := s.addCallers(owner, 1)
-	if err = own.Acquire(ctx); err == nil {
-		if err = s.all.Acquire(ctx); err == nil {
+	err = own.Acquire(ctx)
+	if err == nil {
+		err = s.all.Acquire(ctx)
+		if err == nil {
 			return func() { s.all.Release(); own.Release(); s.addCallers(owner, -1) }, nil
 		}
 		own.Release()
@@ -57,7 +59,8 @@ func (s *Slots) addCallers(owner string, n int) *Semaphore {
 		own = &ownerSlots{Semaphore: NewSemaphore(s.ownerSize)}
 		s.owners[owner] = own
 	}
-	if own.callers += n; own.callers == 0 {
+	own.callers += n
+	if own.callers == 0 {
 		delete(s.owners, owner)
 	}
 	return own.Semaphore

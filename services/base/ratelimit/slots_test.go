@@ -9,7 +9,9 @@ import (
 func TestSlotsLeaveRoomForOtherOwners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		s, started, finish := NewSlots(3, 2), make(chan rune, 10), make(chan struct{})
+		s := NewSlots(3, 2)
+		started := make(chan rune, 10)
+		finish := make(chan struct{})
 		for _, owner := range "aaaaabc" {
 			go s.Do(ctx, string(owner), func() { started <- owner; <-finish })
 			synctest.Wait()

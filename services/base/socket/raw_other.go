@@ -13,7 +13,8 @@ func read(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p) }
 
 func write(fd uintptr, pieces [][]byte) (int, error) {
 	const maxJoinedBytes = 64 << 10
-	n, size := 1, len(pieces[0])
+	n := 1
+	size := len(pieces[0])
 	for ; n < len(pieces) && size+len(pieces[n]) <= maxJoinedBytes; n++ {
 		size += len(pieces[n])
 	}

@@ -40,7 +40,8 @@ func Of(conn net.Conn) *Conn {
 		return nil
 	}
 	c := &Conn{raw: raw}
-	c.onReadable, c.onWritable = c.tryRead, c.tryWrite
+	c.onReadable = c.tryRead
+	c.onWritable = c.tryWrite
 	return c
 }
 
@@ -68,7 +69,8 @@ func (c *Conn) ReadLent(l Lender) (int, error) {
 
 func (c *Conn) read() (int, error) {
 	err := c.raw.Read(c.onReadable)
-	c.into, c.lender = nil, nil
+	c.into = nil
+	c.lender = nil
 	switch {
 	case err != nil:
 		return 0, err
@@ -83,8 +85,11 @@ func (c *Conn) read() (int, error) {
 func (c *Conn) tryRead(fd uintptr) bool {
 	if c.lender == nil {
 		c.readBytes, c.readErr = ReadNow(fd, c.into)
-	} else if c.readBytes, c.readErr = ReadNow(fd, c.lender.Lend()); c.readBytes == 0 {
-		c.lender.Reclaim()
+	} else {
+		c.readBytes, c.readErr = ReadNow(fd, c.lender.Lend())
+		if c.readBytes == 0 {
+			c.lender.Reclaim()
+		}
 	}
 	return !errors.Is(c.readErr, syscall.EAGAIN)
 }
@@ -102,7 +107,8 @@ func ReadNow(fd uintptr, p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (int, error) {
 	c.one[0] = p
 	err := c.WriteAll(c.one[:])
-	if c.one[0] = nil; err != nil {
+	c.one[0] = nil
+	if err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -110,7 +116,8 @@ func (c *Conn) Write(p []byte) (int, error) {
 
 // WriteAll writes all pieces. It may modify the slice.
 func (c *Conn) WriteAll(pieces [][]byte) error {
-	c.unwritten, c.writeErr = pieces, nil
+	c.unwritten = pieces
+	c.writeErr = nil
 	err := c.raw.Write(c.onWritable)
 	c.unwritten = nil
 	if err != nil {

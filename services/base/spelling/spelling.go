@@ -3,10 +3,12 @@ package spelling
 
 // Nearest returns the name that a mistyped key most likely means; empty if none is close.
 func Nearest(key string, names []string) string {
-	best, bestDistance := "", max(2, len(key)/4)+1
+	best := ""
+	bestDistance := max(2, len(key)/4) + 1
 	for _, name := range names {
 		if distance := editDistance(key, name, bestDistance); distance < bestDistance {
-			best, bestDistance = name, distance
+			best = name
+			bestDistance = distance
 		}
 	}
 	return best

@@ -56,7 +56,8 @@ func TestLogger(t *testing.T) {
 		t.Errorf("logged %q, want only the warning, as JSON", s)
 	}
 	level.Set(slog.LevelInfo)
-	if log.Info("heard"); !strings.Contains(out.String(), "heard") {
+	log.Info("heard")
+	if !strings.Contains(out.String(), "heard") {
 		t.Error("the level cannot be changed")
 	}
 	for _, bad := range [][2]string{{"verbose", "text"}, {"info", "xml"}} {

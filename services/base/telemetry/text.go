@@ -16,7 +16,8 @@ var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 // Text returns the counters and gauges in Prometheus's text format, for a scrape that is not the process's own.
 func (s *Scrape) Text() (text []byte) {
 	for _, name := range slices.Sorted(maps.Keys(s.families)) {
-		f, kind := s.families[name], "gauge"
+		f := s.families[name]
+		kind := "gauge"
 		if f.counter {
 			kind = "counter"
 		}

@@ -114,7 +114,8 @@ var (
 // Plain turns a value with a unit into the number that the config takes. It returns every other text unchanged, for the
 // config's own check to judge.
 func Plain(key, text string) (string, error) {
-	u, rest := Of(key), strings.TrimSpace(text)
+	u := Of(key)
+	rest := strings.TrimSpace(text)
 	if _, err := strconv.ParseFloat(rest, 64); err == nil || u == None {
 		return text, nil
 	}

@@ -15,7 +15,8 @@ func Space(path string) (total, free int64, err error) {
 	if err := unix.Statfs(path, &st); err != nil {
 		return 0, 0, fmt.Errorf("free space of %s: %w", path, err)
 	}
-	block, usable := blockBytes(&st), st.Blocks-min(st.Bfree, st.Blocks)+st.Bavail
+	block := blockBytes(&st)
+	usable := st.Blocks - min(st.Bfree, st.Blocks) + st.Bavail
 	return int64(min(min(usable, st.Blocks)*block, math.MaxInt64)), int64(min(st.Bavail*block, math.MaxInt64)), nil
 }
 

@@ -127,7 +127,8 @@ func WriteFileAtomically(fsys FS, name string, data []byte, sync bool) error {
 	if err == nil && sync {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err
 	}
 	if err := fsys.Rename(tmp, name); err != nil {

@@ -13,11 +13,13 @@ func TestEachIsBounded(t *testing.T) {
 		var started atomic.Int64
 		proceed := make(chan struct{})
 		go Each(100, 4, func(int) { started.Add(1); <-proceed })
-		if synctest.Wait(); started.Load() != 4 {
+		synctest.Wait()
+		if started.Load() != 4 {
 			t.Errorf("%d tasks run at a time, want 4", started.Load())
 		}
 		close(proceed)
-		if synctest.Wait(); started.Load() != 100 {
+		synctest.Wait()
+		if started.Load() != 100 {
 			t.Errorf("%d tasks have run, want 100", started.Load())
 		}
 	})

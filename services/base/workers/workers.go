@@ -61,5 +61,6 @@ func (p *Pool) Close() {
 	for _, inbox := range p.idle {
 		close(inbox)
 	}
-	p.keep, p.idle = 0, nil
+	p.keep = 0
+	p.idle = nil
 }

@@ -25,14 +25,16 @@ type Client struct {
 
 // Ask calls a route and decodes its response, or copies it if into is an io.Writer.
 func (c Client) Ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
-	scheme, transport := "http://", &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial}
+	scheme := "http://"
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial}
 	if c.Keystore != "" {
 		id, err := mtls.Load(mtls.Config{Keystore: c.Keystore, Truststore: c.Truststore, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return err
 		}
 		// A process that runs everything may hold any service's certificate.
-		scheme, transport = "https://", &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}
+		scheme = "https://"
+		transport = &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}
 	}
 	client := &http.Client{Transport: transport}
 	defer client.CloseIdleConnections()

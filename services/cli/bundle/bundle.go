@@ -91,7 +91,8 @@ func (c *collector) add(name string, data []byte, failure error) {
 	if err == nil {
 		_, err = w.Write(data)
 	}
-	c.summary.Files, c.err = append(c.summary.Files, name), err
+	c.summary.Files = append(c.summary.Files, name)
+	c.err = err
 }
 
 func (c *collector) addJSON(name string, value any, failure error) {

@@ -75,7 +75,8 @@ func (c *collector) logs() {
 			data, err = tailOfFile(path)
 		}
 		if segment.MatchString(filepath.Base(path)) || bytes.Contains(data[:min(len(data), 1024)], []byte{0}) {
-			data, err = nil, errors.New("left out: it is not a text file, and may hold records")
+			data = nil
+			err = errors.New("left out: it is not a text file, and may hold records")
 		}
 		c.add(name, []byte(c.scrubber.scrub(string(data))), err)
 	}
@@ -116,7 +117,8 @@ func (c *collector) disks(ctx context.Context) {
 		dirs := map[string]usage{}
 		var failure error
 		err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
-			if failure = cmp.Or(failure, err); err == nil && entry.Type().IsRegular() {
+			failure = cmp.Or(failure, err)
+			if err == nil && entry.Type().IsRegular() {
 				if info, err := entry.Info(); err == nil { // retention may have deleted it
 					u := dirs[filepath.Dir(path)]
 					dirs[filepath.Dir(path)] = usage{u.Files + 1, u.Bytes + info.Size()}

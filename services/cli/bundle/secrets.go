@@ -69,7 +69,8 @@ func (s *scrubber) learn(settings map[string]string) {
 		if module, err := jaas.Parse(value); err == nil {
 			s.learn(module.Options)
 		}
-		if value = strings.TrimSpace(value); len(value) >= shortest && s.secretKey.MatchString(key) {
+		value = strings.TrimSpace(value)
+		if len(value) >= shortest && s.secretKey.MatchString(key) {
 			quoted := strconv.Quote(value)
 			s.secrets = append(s.secrets, value, quoted[1:len(quoted)-1])
 		}

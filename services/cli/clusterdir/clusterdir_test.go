@@ -242,14 +242,18 @@ func TestRenewalChangesOnlyKeyStores(t *testing.T) {
 
 func TestKeysChangeOnlyInSteps(t *testing.T) {
 	const key, trusted, recovery = "secrets/ca-key.pem", "secrets/ca.pem", "secrets/recovery.key"
-	f, other := newFolder(t), newFolder(t).files
+	f := newFolder(t)
+	other := newFolder(t).files
 	old := maps.Clone(f.files)
-	f.files[key], f.files[trusted] = other[key], other[trusted]
+	f.files[key] = other[key]
+	f.files[trusted] = other[trusted]
 	f.wantRefusal("would not trust")
-	f.files[key], f.files[trusted] = old[key], bytes.ReplaceAll(append(old[trusted], other[trusted]...), []byte("\n"), []byte("\r\n"))
+	f.files[key] = old[key]
+	f.files[trusted] = bytes.ReplaceAll(append(old[trusted], other[trusted]...), []byte("\n"), []byte("\r\n"))
 	f.want(f.run(plan.Request{}), "replace certs/ca.pem")
 	both := f.files[trusted]
-	f.files[key], f.files[trusted] = other[key], other[trusted]
+	f.files[key] = other[key]
+	f.files[trusted] = other[trusted]
 	f.wantRefusal("former CA")
 	f.files[trusted] = both
 	f.want(f.run(plan.Request{}), "(?s)replace certs/storaged.pem.*every client must trust")

@@ -167,7 +167,8 @@ func overlay(given Properties, name string, getenv func(string) string) (Target,
 	if err != nil {
 		return Target{}, err
 	}
-	if name = cmp.Or(name, contexts.CurrentName(getenv)); name == "" {
+	name = cmp.Or(name, contexts.CurrentName(getenv))
+	if name == "" {
 		return Target{Properties: given}, nil
 	}
 	c, err := contexts.Find(name)

@@ -57,7 +57,8 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	defer cancel()
 	defer c.whenGivenUp(cancel)()
 	var err error
-	if c.Conn, err = new(net.Dialer).DialContext(ctx, network, address); err != nil {
+	c.Conn, err = new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
 		c.end(nil)
 		return nil, cmp.Or(c.verdict(), err)
 	}
@@ -182,7 +183,8 @@ func (c *watchedConn) whenGivenUp(f func()) (stop func() bool) {
 
 func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.end(nil); err != nil {
+	c.end(nil)
+	if err != nil {
 		err = cmp.Or(c.verdict(), err)
 	}
 	return n, err

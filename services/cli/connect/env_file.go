@@ -63,9 +63,11 @@ func translateVariables(p Properties, path string, file []byte, withServer bool)
 	if connectionProperty.MatchString(text) {
 		return nil
 	}
-	own, source := maps.Clone(p), map[string]string{}
+	own := maps.Clone(p)
+	source := map[string]string{}
 	for _, m := range assignment.FindAllStringSubmatch(text, -1) {
-		name, key := m[1], propertyOf(m[1])
+		name := m[1]
+		key := propertyOf(m[1])
 		if key == "" || (key == bootstrapKey && !withServer) {
 			continue
 		}
@@ -80,7 +82,8 @@ func translateVariables(p Properties, path string, file []byte, withServer bool)
 		if earlier := source[key]; earlier != "" && earlier != name && p[key] != value {
 			return fmt.Errorf("%s: %s and %s both stand for %s, and differ: remove one of them", path, earlier, name, key)
 		}
-		p[key], source[key] = value, name
+		p[key] = value
+		source[key] = name
 	}
 	return nil
 }

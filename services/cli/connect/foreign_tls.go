@@ -54,7 +54,8 @@ func checkTLSKeys(p Properties) error {
 		"ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem") != ""
 	p = withTLSSection(p)
 	for _, key := range slices.Sorted(maps.Keys(p)) {
-		name, value := dotted(key), strings.ToLower(bare(p.Get(key)))
+		name := dotted(key)
+		value := strings.ToLower(bare(p.Get(key)))
 		namesFile := tlsFileKey.MatchString(name)
 		namesProtocol := protocolKey.MatchString(name) && strings.HasSuffix(value, "ssl") && p.Get(clientconfig.ProtocolKey) == ""
 		switch {

@@ -15,7 +15,8 @@ import (
 
 // Registry returns the schema registry at address, or else the one of the properties; nil if there is none.
 func (t Target) Registry(address string) (*browse.Registry, error) {
-	if address = cmp.Or(address, t.Get("schema.registry.url")); address == "" {
+	address = cmp.Or(address, t.Get("schema.registry.url"))
+	if address == "" {
 		return nil, nil
 	}
 	return t.registry(browse.RegistryConfig{URL: address}, t.Below("schema.registry."), false)
@@ -43,12 +44,14 @@ func (t Target) mechanism() string {
 func (t Target) registry(c browse.RegistryConfig, trust clientconfig.Properties, inherit bool) (_ *browse.Registry, err error) {
 	c.UserInfo = t.Get("schema.registry.basic.auth.user.info", "basic.auth.user.info")
 	c.BearerToken = t.Get("bearer.auth.token")
-	if c.TLS, err = trust.TLS(); err != nil {
+	c.TLS, err = trust.TLS()
+	if err != nil {
 		return nil, fmt.Errorf("schema registry: %w", err)
 	}
 	inherit = inherit || strings.EqualFold(t.Get("basic.auth.credentials.source"), "SASL_INHERIT")
 	if inherit && t.LogsIn() && c.UserInfo+c.BearerToken == "" {
-		if c.Authorize, err = t.httpLogin(); err != nil {
+		c.Authorize, err = t.httpLogin()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -12,7 +12,8 @@ import (
 // A playground follows its command line, but a cluster keeps its authorizer and a longer retention until the default is written out.
 func withRestoredDefaults(properties map[string]string, p processPlan) map[string]string {
 	restored := map[string]string{}
-	before, now := configdef.NewNode(p.formerProperties()), configdef.NewNode(p.properties)
+	before := configdef.NewNode(p.formerProperties())
+	now := configdef.NewNode(p.properties)
 	for _, s := range configdef.ClusterSettings() {
 		former := s.LineOf(before)
 		wasRestored := string(former) == s.Name+"="+s.Text("") // That start may have failed.

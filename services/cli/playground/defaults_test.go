@@ -19,7 +19,8 @@ func TestAStartWritesOutTheDefaultsThatTheClusterWouldNotTake(t *testing.T) {
 		{false, nil, defaults},
 		{true, map[string]string{"log.retention.hours": "4320"}, map[string]string{"authorizer.class.name": standardAuthorizer}},
 	} {
-		c.Tenants, c.Overrides = start.tenants, start.set
+		c.Tenants = start.tenants
+		c.Overrides = start.set
 		s, err := newSupervisor(c, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)

@@ -217,7 +217,8 @@ func plan(c Config, r resized) []processPlan {
 	gateways = slices.DeleteFunc(gateways, func(p processPlan) bool { return slices.Contains(r.RemovedGateways, p.id) })
 	addFrontEnds(c, gateways)
 
-	all, common := slices.Concat(controllers, storage, stateless, mirroring, gateways), sharedProperties(c, controllers)
+	all := slices.Concat(controllers, storage, stateless, mirroring, gateways)
+	common := sharedProperties(c, controllers)
 	for i := range all {
 		completeProperties(c, &all[i], common)
 	}
@@ -308,7 +309,8 @@ func sharedProperties(c Config, controllers []processPlan) map[string]string {
 		"controller.quorum.bootstrap.servers": strings.Join(bootstrap, ","),
 		"controller.listener.names":           "CONTROLLER",
 	}
-	replicas, minISR := strconv.Itoa(min(3, c.Storage)), strconv.Itoa(min(2, c.Storage))
+	replicas := strconv.Itoa(min(3, c.Storage))
+	minISR := strconv.Itoa(min(2, c.Storage))
 	for key, value := range map[string]string{
 		"offsets.topic.replication.factor":                 replicas,
 		"transaction.state.log.replication.factor":         replicas,

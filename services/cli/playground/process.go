@@ -90,14 +90,18 @@ func (c *child) start() error {
 	}
 	defer log.Close() // The child has its own copy.
 	cmd := exec.Command(c.binary, c.plan.service, "--config", c.configPath)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	tieToParent(cmd)
-	started, exited := make(chan error), make(chan struct{})
+	started := make(chan error)
+	exited := make(chan struct{})
 	go c.run(cmd, started, exited)
 	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", c.plan.name, err)
 	}
-	c.cmd, c.exited, c.state = cmd, exited, Running
+	c.cmd = cmd
+	c.exited = exited
+	c.state = Running
 	go c.changed()
 	return nil
 }
@@ -131,7 +135,9 @@ func (c *child) end(ctx context.Context, signal syscall.Signal, state State) err
 		defer c.mu.Unlock()
 		return fmt.Errorf("%s does not run: it is %s", c.plan.name, c.state)
 	}
-	paused, process, exited := c.state == Paused, c.cmd.Process, c.exited
+	paused := c.state == Paused
+	process := c.cmd.Process
+	exited := c.exited
 	c.state = state
 	c.mu.Unlock()
 	if paused && signal != syscall.SIGKILL {

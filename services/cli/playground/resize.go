@@ -108,7 +108,8 @@ func Remove(ctx context.Context, dir, name, binary string, out io.Writer) error 
 		args = append(args, "--command-config", filepath.Join(dir, clientsDir, SuperUser+".properties"))
 	}
 	drain := exec.CommandContext(ctx, binary, args...)
-	drain.Stdout, drain.Stderr = out, out
+	drain.Stdout = out
+	drain.Stderr = out
 	if err := drain.Run(); err != nil {
 		return fmt.Errorf("%s was not removed, because it could not be drained: %w", name, err)
 	}
@@ -151,7 +152,8 @@ func (s *supervisor) startAdded(service, zone string) (*child, error) {
 	if err := writeJSON(filepath.Join(s.config.Dir, resizedFile), grown); err != nil {
 		return nil, err
 	}
-	s.resized, s.children = grown, slices.Insert(slices.Clone(s.children), at, c)
+	s.resized = grown
+	s.children = slices.Insert(slices.Clone(s.children), at, c)
 	return c, c.start()
 }
 
@@ -209,6 +211,7 @@ func (s *supervisor) remove(name string) error {
 	if err := writeJSON(filepath.Join(s.config.Dir, resizedFile), shrunk); err != nil {
 		return err
 	}
-	s.resized, s.children = shrunk, slices.DeleteFunc(slices.Clone(s.children), func(other *child) bool { return other == c })
+	s.resized = shrunk
+	s.children = slices.DeleteFunc(slices.Clone(s.children), func(other *child) bool { return other == c })
 	return os.RemoveAll(c.plan.dir)
 }

@@ -50,7 +50,8 @@ func Roll(ctx context.Context, dir string, o RollOptions, out io.Writer) error {
 		}
 	}
 	if o.Binary != "" {
-		if o.Binary, err = filepath.Abs(o.Binary); err != nil {
+		o.Binary, err = filepath.Abs(o.Binary)
+		if err != nil {
 			return err
 		}
 		if text, err := exec.CommandContext(ctx, o.Binary, "version").Output(); err != nil || !bytes.HasPrefix(text, []byte("chancery ")) {

@@ -70,7 +70,8 @@ func prepareSecrets(c Config) (Secrets, error) {
 		s = Secrets{Passwords: map[string]string{SuperUser: rand.Text(), PlainUser: rand.Text()}, DelegationTokenKey: rand.Text()}
 	}
 	files := s.clientFiles(Certificates(c.Dir))
-	if files[secretsFile], err = json.Marshal(s); err != nil {
+	files[secretsFile], err = json.Marshal(s)
+	if err != nil {
 		return s, err
 	}
 	if err := addTokens(files); err != nil {

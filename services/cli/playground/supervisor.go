@@ -64,7 +64,8 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 		return err
 	}
 	var err error
-	if c.Dir, err = filepath.Abs(c.Dir); err != nil {
+	c.Dir, err = filepath.Abs(c.Dir)
+	if err != nil {
 		return err
 	}
 	unlock, err := lockDir(c.Dir)
@@ -73,7 +74,8 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	}
 	defer unlock()
 
-	if c.secrets, err = prepareSecrets(c); err != nil {
+	c.secrets, err = prepareSecrets(c)
+	if err != nil {
 		return err
 	}
 	s, err := newSupervisor(c, logger)
@@ -149,7 +151,9 @@ func (s *supervisor) listen() (*http.Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for commands: %w", err)
 	}
-	s.state.PID, s.state.Control, s.state.Secret = os.Getpid(), l.Addr().String(), rand.Text()
+	s.state.PID = os.Getpid()
+	s.state.Control = l.Addr().String()
+	s.state.Secret = rand.Text()
 	server := &http.Server{Handler: s.controlHandler(s.state.Secret), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -324,7 +328,8 @@ func (s *supervisor) endAll() error {
 		for _, c := range children[first:] {
 			g.Go(c.endSoon)
 		}
-		errs, children = append(errs, g.Wait()), children[:first]
+		errs = append(errs, g.Wait())
+		children = children[:first]
 	}
 	return errors.Join(errs...)
 }

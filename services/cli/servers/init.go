@@ -41,7 +41,8 @@ and shows what changes and what must restart.`,
 			if err != nil {
 				return err
 			}
-			o.Out, o.Warnings = c.OutOrStdout(), c.ErrOrStderr()
+			o.Out = c.OutOrStdout()
+			o.Warnings = c.ErrOrStderr()
 			return cli.Failed(clusterdir.Run(o))
 		},
 	}

@@ -84,7 +84,8 @@ func runPlayground(c *cobra.Command, shape playground.Config, flags settingFlags
 	if err != nil {
 		return err
 	}
-	shape.Properties, shape.Overrides = file.Map(), sets.Map()
+	shape.Properties = file.Map()
+	shape.Overrides = sets.Map()
 	if shape.Binary == "" {
 		shape.Binary, err = os.Executable()
 	} else {

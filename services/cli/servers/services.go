@@ -113,7 +113,8 @@ func allCommand(version string) *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
-			all.DirGiven, all.KafkaListenGiven = c.Flags().Changed("data"), c.Flags().Changed("kafka-listen")
+			all.DirGiven = c.Flags().Changed("data")
+			all.KafkaListenGiven = c.Flags().Changed("kafka-listen")
 			if container {
 				all.ContainerRoot = "/"
 			}
@@ -136,7 +137,8 @@ func allCommand(version string) *cobra.Command {
 
 // run runs a target until the command's context ends, and prints one line when it is ready.
 func run(c *cobra.Command, options app.Options, dir string) error {
-	target, settings := options.Target, options.Settings
+	target := options.Target
+	settings := options.Settings
 	node := settings.Node()
 	logger, level, err := telemetry.NewLogger(c.ErrOrStderr(), node.String("log.level"), node.String("log.format"))
 	if err != nil {
@@ -149,7 +151,8 @@ func run(c *cobra.Command, options app.Options, dir string) error {
 	}
 	heaptuning.KeepHeapFloor()
 	app.FitMemory(target, settings, heaptuning.FollowMemoryLimit(c.Context(), logger))
-	options.Logger, options.LogLevel = logger, level
+	options.Logger = logger
+	options.LogLevel = level
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		if err := serveHealth(c.Context(), os.Getenv(healthVariable), p.Ready); err != nil {
 			logger.Warn("'chancery health' will fail; set "+healthVariable+" to a path that this user can create", "error", err)

@@ -103,7 +103,10 @@ func tieringCheckCommand() *cobra.Command {
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
 	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {
-			o.Repair, o.ForgetMissing, o.ForgetDamaged, o.ForgetOrphans = false, false, false, false
+			o.Repair = false
+			o.ForgetMissing = false
+			o.ForgetDamaged = false
+			o.ForgetOrphans = false
 		}
 		return tieringadmin.Check(ctx, out, of, o)
 	})

@@ -51,11 +51,13 @@ func TakeOver(ctx context.Context, out io.Writer, of Instances, warn func(text s
 		}
 	}
 	var reports []tieringclient.TakeOverReport
-	shards, all := 0, 0
+	shards := 0
+	all := 0
 	err := askAll(ctx, of, http.MethodPost, tieringclient.TakeOverPath, nil, func(address string, r tieringclient.TakeOverReport) {
 		r.Instance = address
 		reports = append(reports, r)
-		shards, all = shards+r.Shards, max(all, r.ShardsInAll)
+		shards = shards + r.Shards
+		all = max(all, r.ShardsInAll)
 	})
 	if err := errors.Join(err, show(out, of, reports, printTakeOvers)); err != nil {
 		return err

@@ -39,7 +39,8 @@ func askAll[T any](ctx context.Context, of Instances, method, path string, q url
 	for _, address := range of.Addresses {
 		var answer T
 		err := c.Ask(ctx, method, address, path, q, &answer)
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			each(address, answer)
 		}
 	}
@@ -169,10 +170,13 @@ func Check(ctx context.Context, out io.Writer, of Instances, o tieringclient.Che
 
 // summary counts the differences that are left, and says what was not compared.
 func summary(reports []tieringclient.CheckReport) (left int, err error) {
-	failures, shards, all := 0, 0, 0
+	failures := 0
+	shards := 0
+	all := 0
 	for _, r := range reports {
 		failures += len(r.Errors)
-		shards, all = shards+r.Shards, max(all, r.ShardsInAll)
+		shards = shards + r.Shards
+		all = max(all, r.ShardsInAll)
 		if r.NotOwner != "" {
 			left++
 		}

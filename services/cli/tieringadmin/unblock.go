@@ -43,7 +43,8 @@ func Unblock(ctx context.Context, out io.Writer, of Instances, o UnblockOptions)
 
 func askToUnblock(ctx context.Context, of Instances, method string, q url.Values) ([]tieringclient.UnblockReport, error) {
 	var reports []tieringclient.UnblockReport
-	shards, all := 0, 0
+	shards := 0
+	all := 0
 	err := askAll(ctx, of, method, tieringclient.UnblockPath, q, func(address string, r tieringclient.UnblockReport) {
 		r.Instance = address
 		reports = append(reports, r)

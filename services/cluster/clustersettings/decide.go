@@ -69,7 +69,8 @@ func (c *Cluster) decide(at Moment) (records []metarecord.Record, changes []Chan
 		var decided bool
 		switch {
 		case stored:
-			after, decided = c.follow(s, before, at.Steady), true
+			after = c.follow(s, before, at.Steady)
+			decided = true
 		case c.founded():
 			after, decided = c.firstValue(s)
 		case mayAdopt:

@@ -18,7 +18,8 @@ func PointKey(image metadata.Reader) string {
 }
 
 func (c *Cluster) decidePointKey(at Moment) (records []metarecord.Record) {
-	current, next := PointKey(c.image), c.nextPointKey(at.Controller)
+	current := PointKey(c.image)
+	next := c.nextPointKey(at.Controller)
 	if next == current {
 		return nil
 	}

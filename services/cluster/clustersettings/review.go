@@ -26,7 +26,8 @@ func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
 		dynamic, isDynamic := c.dynamic(s)
 		switch {
 		case isDynamic:
-			row.Value, row.Source = dynamic, report.FromDynamicConfig
+			row.Value = dynamic
+			row.Source = report.FromDynamicConfig
 		case !stored && len(c.disputes(s)) > 0:
 			row.Source = report.FromDifferentFiles
 		case line == "":
@@ -105,13 +106,15 @@ func (c *Cluster) deviations(s configdef.ClusterSetting, line configdef.Line) (a
 	d := report.Disagreement{Key: s.Name, Service: s.Files.String(), Other: theCluster, OtherValue: show(s, line)}
 	if c.isKept(s, line) {
 		d.Kind = report.Kept
-		d.Process, d.Value = c.processes.of(s.Files)[0].String(), show(s, "")
+		d.Process = c.processes.of(s.Files)[0].String()
+		d.Value = show(s, "")
 		all = append(all, d)
 	}
 	for _, p := range c.processes.of(s.ReadBy) {
 		if p.File == nil && !p.fenced && s.Weakens(line, "") {
 			d.Kind = report.OlderRelease
-			d.Process, d.Value = p.String(), "the value of its own file"
+			d.Process = p.String()
+			d.Value = "the value of its own file"
 			all = append(all, d)
 		}
 	}
@@ -132,7 +135,8 @@ func (c *Cluster) deviations(s configdef.ClusterSetting, line configdef.Line) (a
 		if s.Weakens(own, line) {
 			d.Kind = report.Unprotected
 		}
-		d.Process, d.Value = p.String(), show(s, own)
+		d.Process = p.String()
+		d.Value = show(s, own)
 		all = append(all, d)
 	}
 	return all

@@ -69,7 +69,8 @@ type Clock struct {
 
 // NewClock returns a clock that begins with the system's time, unconfirmed.
 func NewClock() *Clock {
-	c, now := new(Clock), time.Now()
+	c := new(Clock)
+	now := time.Now()
 	c.state.Store(&state{reading: reading{now, now}})
 	return c
 }
@@ -131,7 +132,8 @@ func (c *Clock) Disagreements() []report.Disagreement {
 func (c *Clock) Take(a Answer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, next := time.Now(), *c.state.Load()
+	now := time.Now()
+	next := *c.state.Load()
 	if a.Confirmed || !next.confirmed {
 		next.reading = reading{a.Time, now}
 		next.confirmed = a.Confirmed

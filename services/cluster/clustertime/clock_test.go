@@ -57,7 +57,8 @@ func (c *cluster) expect(ahead time.Duration, inDoubt bool, kinds ...report.Disa
 	for _, d := range c.member.Disagreements() {
 		reported = append(reported, d.Kind)
 	}
-	got, want := fmt.Sprint(time.Until(c.member.Now()), c.member.InDoubt(), reported), fmt.Sprint(ahead, inDoubt, kinds)
+	got := fmt.Sprint(time.Until(c.member.Now()), c.member.InDoubt(), reported)
+	want := fmt.Sprint(ahead, inDoubt, kinds)
 	if got != want {
 		c.t.Errorf("the time's lead, the doubt and the reports: got %s, want %s", got, want)
 	}
@@ -155,7 +156,8 @@ func TestAllClocks(t *testing.T) {
 
 func TestOneProcessThatResumesWaitsForNoComparison(t *testing.T) {
 	inCluster(t, "after a day", func(c *cluster) {
-		c.tally.SingleProcess, c.member = true, c.tally.Clock
+		c.tally.SingleProcess = true
+		c.member = c.tally.Clock
 		c.run(Interval, -day) // The system's clock is a day ahead of this last reading.
 		c.expect(0, true)
 		c.run(Interval, 0)
@@ -167,7 +169,8 @@ func TestOneProcessThatResumesWaitsForNoComparison(t *testing.T) {
 
 func TestAStartWithTheWrongTimeIsDoubtedOnceTheClockIsCorrected(t *testing.T) {
 	inCluster(t, "of one process", func(c *cluster) {
-		c.tally.SingleProcess, c.member = true, c.tally.Clock
+		c.tally.SingleProcess = true
+		c.member = c.tally.Clock
 		c.run(Interval, year)
 		c.run(Interval, 0)
 		c.expect(year, true, report.WrongClock)

@@ -44,7 +44,8 @@ func parse(data []byte) ([]property, error) {
 	for _, l := range logicalLines(text) {
 		rawKey, rawValue := splitProperty(l.text)
 		if match := exported.FindStringSubmatch(l.text); match != nil {
-			rawKey, rawValue = "export "+match[1], match[2]
+			rawKey = "export " + match[1]
+			rawValue = match[2]
 		}
 		key, err := unescape(rawKey)
 		if err != nil {

@@ -37,7 +37,8 @@ func (s *Settings) Resolve(keys ...string) error {
 		text := s.values[key]
 		s.values[key] = variable.ReplaceAllStringFunc(text, func(v string) string {
 			parts := variable.FindStringSubmatch(v)
-			value, err := v, error(nil)
+			value := v
+			err := error(nil)
 			if name := parts[1]; slices.Contains(declared, name) {
 				value, err = s.provide(name, parts[2], parts[3])
 				s.unresolved[key] = text

@@ -18,7 +18,8 @@ func (p *Partition) SettledReplicas() []int32 { return balance.Settled(p.Replica
 // BalancerMove returns the mark of the move that the balancer is running for a partition, or nil. A stored mark counts only while
 // it matches the partition: it outlives its move by a moment, and controllers of older releases neither clear nor replace it.
 func BalancerMove(image Reader, k kafka.TopicIDPartition) *balance.Mark {
-	marks, p := image.Config(ResourceBalancer, balance.MovesResource), image.Partition(k.TopicID, k.Partition)
+	marks := image.Config(ResourceBalancer, balance.MovesResource)
+	p := image.Partition(k.TopicID, k.Partition)
 	if len(marks) == 0 || p == nil {
 		return nil
 	}

@@ -78,7 +78,8 @@ func (d *Delta) Apply(offset int64, epoch int32, records ...metarecord.Record) e
 	if err := d.checkPartitions(records); err != nil {
 		return fmt.Errorf("%w: batch that ends at offset %d: %w", ErrReplay, offset, err)
 	}
-	d.next.offset, d.next.epoch = offset, epoch
+	d.next.offset = offset
+	d.next.epoch = epoch
 	return nil
 }
 
@@ -105,8 +106,13 @@ func (d *Delta) Image() *Image {
 	if !d.sealed {
 		d.sealed = true
 		n := d.next
-		n.topics, n.names, n.configs = d.topics.shardMap, d.names.shardMap, d.configs.shardMap
-		n.acls, n.scram, n.tokens, n.quotas = d.acls.shardMap, d.scram.shardMap, d.tokens.shardMap, d.quotas.shardMap
+		n.topics = d.topics.shardMap
+		n.names = d.names.shardMap
+		n.configs = d.configs.shardMap
+		n.acls = d.acls.shardMap
+		n.scram = d.scram.shardMap
+		n.tokens = d.tokens.shardMap
+		n.quotas = d.quotas.shardMap
 		tenants := map[string]map[string]string{}
 		for r := range d.configs.touched {
 			if r.Type == ResourceTenant {
@@ -154,7 +160,8 @@ func (c TopicChange) Name() string { return cmp.Or(c.New, c.Old).Name }
 func (c TopicChange) Partitions() iter.Seq[PartitionChange] {
 	return func(yield func(PartitionChange) bool) {
 		for p := int32(0); ; p++ {
-			before, after := c.Old.partition(p), c.New.partition(p)
+			before := c.Old.partition(p)
+			after := c.New.partition(p)
 			if before == nil && after == nil {
 				return
 			}

@@ -112,7 +112,8 @@ func (a *applier) handle(ctx context.Context, e event) {
 		return
 	}
 	if a.session != e.session {
-		a.session, a.acked = e.session, -1
+		a.session = e.session
+		a.acked = -1
 	}
 	var err error
 	switch m := e.message.GetEvent().(type) {
@@ -139,7 +140,8 @@ func (a *applier) addBatch(b *controllerv1.Batch, records []metarecord.Record) e
 	}
 	if err := a.loader.Add(b.GetBaseOffset(), b.GetEpoch(), records); err != nil {
 		// A partially applied batch must not become visible, so reset the loader.
-		a.loader, a.unusable = NewLoader(a.loader.Image()), true
+		a.loader = NewLoader(a.loader.Image())
+		a.unusable = true
 		return err
 	}
 	a.timestampMs = b.GetTimestampMs()
@@ -184,7 +186,8 @@ func (a *applier) endSnapshot(ctx context.Context) error {
 	}
 	a.session.snapshot = nil
 	a.logger.Info("metadata snapshot loaded", "offset", b.offset, "controller_epoch", b.epoch)
-	a.unusable, a.timestampMs = false, 0
+	a.unusable = false
+	a.timestampMs = 0
 	// The snapshot includes everything added before it.
 	a.loader.Take()
 	a.publishSnapshot(ctx, b.delta.Image())
@@ -266,5 +269,6 @@ func (a *applier) acknowledge() {
 		return
 	}
 	s.acknowledge(applied)
-	a.acked, a.lastAck = applied, time.Now()
+	a.acked = applied
+	a.lastAck = time.Now()
 }

@@ -47,7 +47,8 @@ type Charge struct {
 
 func chargeOf(p tenant.Prefix, l tenant.Limit, bytes int) Charge {
 	c := Charge{Tenant: p}
-	c.Amounts[l], c.Amounts[tenant.MetadataBytes] = 1, int64(bytes)
+	c.Amounts[l] = 1
+	c.Amounts[tenant.MetadataBytes] = int64(bytes)
 	return c
 }
 
@@ -63,7 +64,8 @@ func ConfigCharge(r ConfigResource, configs map[string]string) (c Charge) {
 	if r.Type != ResourceTopic && r.Type != ResourceGroup && r.Type != ResourceClientMetrics {
 		return c
 	}
-	if c.Tenant = tenant.PrefixOf(r.Name); c.Tenant == "" || len(configs) == 0 {
+	c.Tenant = tenant.PrefixOf(r.Name)
+	if c.Tenant == "" || len(configs) == 0 {
 		return c
 	}
 	for key, value := range configs {

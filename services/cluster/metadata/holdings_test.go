@@ -16,7 +16,8 @@ var holders = []tenant.Prefix{"_t1aaaaa-", "_t2bbbbb-", ""}
 // drawHeld returns records that create, change or remove one entry.
 func drawHeld(t *rapid.T, i *Image, serial *byte) []metarecord.Record {
 	name := rapid.SampledFrom(holders).Draw(t, "tenant").Add(rapid.SampledFrom([]string{"a", "bb"}).Draw(t, "name"))
-	remove, key := rapid.Bool().Draw(t, "remove"), rapid.SampledFrom([]string{"x", "yy"}).Draw(t, "key")
+	remove := rapid.Bool().Draw(t, "remove")
+	key := rapid.SampledFrom([]string{"x", "yy"}).Draw(t, "key")
 	*serial++
 	one := func(r metarecord.Record) []metarecord.Record { return []metarecord.Record{r} }
 	switch topic, kind := i.TopicByName(name), rapid.IntRange(0, 5).Draw(t, "kind"); {
@@ -56,7 +57,8 @@ func TestHoldingsFollowEveryChange(t *testing.T) {
 		var serial byte
 		image := Empty("c")
 		for range rapid.IntRange(1, 12).Draw(t, "deltas") {
-			before, delta := image, NewDelta(image)
+			before := image
+			delta := NewDelta(image)
 			for range rapid.IntRange(1, 6).Draw(t, "changes") {
 				records := drawHeld(t, image, &serial)
 				step, err := image.Apply(image.Offset()+1, 1, records...)
@@ -94,7 +96,8 @@ func checkHoldings(t *rapid.T, got, loaded *Image) {
 			want = append(want, r.Name)
 		}
 	}
-	if slices.Sort(want); !slices.Equal(got.ConfigResources(ResourceClientMetrics), want) {
+	slices.Sort(want)
+	if !slices.Equal(got.ConfigResources(ResourceClientMetrics), want) {
 		t.Fatalf("got the subscriptions %v, want %v", got.ConfigResources(ResourceClientMetrics), want)
 	}
 }

@@ -53,13 +53,21 @@ func TestPartitionChange(t *testing.T) {
 		{"the same leader", func(r *metarecord.PartitionChangeRecord) { r.Leader = 1 },
 			Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, Directories: make([]uuid.UUID, 3), Leader: 1, LeaderEpoch: 1, PartitionEpoch: 1}},
 		{"no leader, empty ISR, ELR", func(r *metarecord.PartitionChangeRecord) {
-			r.Leader, r.ISR, r.EligibleLeaderReplicas, r.LastKnownELR = NoLeader, []int32{}, []int32{1, 2}, []int32{3}
+			r.Leader = NoLeader
+			r.ISR = []int32{}
+			r.EligibleLeaderReplicas = []int32{1, 2}
+			r.LastKnownELR = []int32{3}
 		}, Partition{Replicas: []int32{1, 2, 3}, ELR: []int32{1, 2}, LastKnownELR: []int32{3}, Directories: make([]uuid.UUID, 3), Leader: NoLeader, LeaderEpoch: 1, PartitionEpoch: 1}},
 		{"unclean", func(r *metarecord.PartitionChangeRecord) {
-			r.Leader, r.ISR, r.LeaderRecoveryState = 3, []int32{3}, metarecord.Recovering
+			r.Leader = 3
+			r.ISR = []int32{3}
+			r.LeaderRecoveryState = metarecord.Recovering
 		}, Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{3}, Directories: make([]uuid.UUID, 3), Leader: 3, LeaderEpoch: 1, PartitionEpoch: 1, RecoveringUnclean: true}},
 		{"reassignment", func(r *metarecord.PartitionChangeRecord) {
-			r.Replicas, r.AddingReplicas, r.RemovingReplicas, r.Directories = []int32{1, 4}, []int32{4}, []int32{2, 3}, dirs
+			r.Replicas = []int32{1, 4}
+			r.AddingReplicas = []int32{4}
+			r.RemovingReplicas = []int32{2, 3}
+			r.Directories = dirs
 		}, Partition{Replicas: []int32{1, 4}, ISR: []int32{1, 2, 3}, AddingReplicas: []int32{4}, RemovingReplicas: []int32{2, 3}, Directories: dirs, Leader: 1, PartitionEpoch: 1}},
 	} {
 		r := metarecord.NewPartitionChange(id(1), 0)
@@ -75,7 +83,8 @@ func TestPartitionChange(t *testing.T) {
 	}
 	// The recovery state and the ELR end when a record says so, and only then.
 	r := metarecord.NewPartitionChange(id(1), 0)
-	r.LeaderRecoveryState, r.EligibleLeaderReplicas = metarecord.Recovering, []int32{2}
+	r.LeaderRecoveryState = metarecord.Recovering
+	r.EligibleLeaderReplicas = []int32{2}
 	recovering := apply(t, base, r).Image()
 	still := apply(t, recovering, metarecord.NewPartitionChange(id(1), 0)).Image().Partition(id(1), 0)
 	r = metarecord.NewPartitionChange(id(1), 0)
@@ -338,7 +347,8 @@ func TestImagesAreImmutableAndEqualTheirSnapshots(t *testing.T) {
 			}
 			checkSnapshot(t, next)
 			checkDiff(t, d)
-			images, before = append(images, next), append(before, contents(next))
+			images = append(images, next)
+			before = append(before, contents(next))
 		}
 		for n, i := range images {
 			if !reflect.DeepEqual(contents(i), before[n]) {
@@ -416,7 +426,9 @@ func TestLoaderTransactions(t *testing.T) {
 	feature := func(name string) metarecord.Record {
 		return &metarecord.FeatureLevelRecord{Name: name, FeatureLevel: 1}
 	}
-	begin, end, abort := &metarecord.BeginTransactionRecord{}, &metarecord.EndTransactionRecord{}, &metarecord.AbortTransactionRecord{}
+	begin := &metarecord.BeginTransactionRecord{}
+	end := &metarecord.EndTransactionRecord{}
+	abort := &metarecord.AbortTransactionRecord{}
 	l := NewLoader(Empty("c"))
 	step := func(wantOffset int64, wantFeatures string, records ...metarecord.Record) {
 		t.Helper()

@@ -12,7 +12,8 @@ func TestAListenerSurvivesItsRegistration(t *testing.T) {
 		"PORTS":  {Host: "b", Port: 9093, NodePorts: map[int32]int32{0: 9192, 1001: 9193}, Ports: PortRange{First: 9200, Length: 1}},
 		"PORTS2": {Host: "c", Port: 9094, HostPrefix: "b{id}-"},
 	}
-	names, gateway := []string{"PLAIN", "PORTS", "PORTS2"}, new(Service)
+	names := []string{"PLAIN", "PORTS", "PORTS2"}
+	gateway := new(Service)
 	for _, name := range names {
 		gateway.Endpoints = append(gateway.Endpoints, listeners[name].Endpoints(name)...)
 	}

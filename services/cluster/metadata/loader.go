@@ -48,7 +48,8 @@ func (l *Loader) Add(baseOffset int64, epoch int32, records []metarecord.Record)
 	if err != nil {
 		return err
 	}
-	l.next, l.epoch = baseOffset+int64(len(records)), epoch
+	l.next = baseOffset + int64(len(records))
+	l.epoch = epoch
 	if end < 0 {
 		return nil
 	}
@@ -80,7 +81,8 @@ func (l *Loader) split(baseOffset int64, records []metarecord.Record) (visible [
 			if _, commit := r.(*metarecord.EndTransactionRecord); commit {
 				visible = append(visible, l.held...)
 			}
-			l.inTransaction, l.held = false, nil
+			l.inTransaction = false
+			l.held = nil
 			end = offset
 		default:
 			if l.inTransaction {

@@ -51,7 +51,8 @@ func (d *Deletions) Note(delta *Delta) {
 	}
 	for c := range delta.Topics() {
 		if c.New == nil {
-			d.seen[c.Old.ID], d.order = true, append(d.order, c.Old.ID)
+			d.seen[c.Old.ID] = true
+			d.order = append(d.order, c.Old.ID)
 		}
 	}
 	excess := max(0, len(d.order)-MaxDeletedTopics)

@@ -109,7 +109,8 @@ func ReachabilityRecords(image Reader, paths Reachability, controllerEpoch int32
 	}
 	wanted := map[string]string{}
 	for p, state := range paths.States {
-		from, to := p.Caller, p.Callee
+		from := p.Caller
+		to := p.Callee
 		wanted[fmt.Sprintf(pathKeyFormat, from.Kind, from.ID, epoch(from), to.Kind, to.ID, epoch(to))] = pathValues[state]
 	}
 	for m := range paths.Avoided {

@@ -160,7 +160,8 @@ func (d *Delta) clearElr(id uuid.UUID) {
 	for i, p := range d.topics.get(id).Partitions {
 		if p != nil && (p.ELR != nil || p.LastKnownELR != nil) {
 			n := *p
-			n.ELR, n.LastKnownELR = nil, nil
+			n.ELR = nil
+			n.LastKnownELR = nil
 			n.PartitionEpoch++
 			d.ownTopic(id).Partitions[i] = &n
 		}

@@ -78,7 +78,8 @@ func (e *shardMapEditor[K, V]) own(k K) map[K]V {
 		if e.shards != nil {
 			*shards = *e.shards
 		}
-		e.shards, e.touched = shards, map[K]bool{}
+		e.shards = shards
+		e.touched = map[K]bool{}
 	}
 	e.touched[k] = true
 	i := shardOf(k)

@@ -141,19 +141,22 @@ func (c *core[C, R, A]) tell(t Ticket, o outcome[A]) {
 
 // enqueue puts records into the open batch, or into a new one where that is being appended or too full for them.
 func (c *core[C, R, A]) enqueue(now time.Time, records []R, split bool) {
-	c.scratch, c.spans = c.scratch[:0], c.spans[:0]
+	c.scratch = c.scratch[:0]
+	c.spans = c.spans[:0]
 	for _, r := range records {
 		at := len(c.scratch)
 		var s span
 		c.scratch, s.value, s.hasValue = c.codec.Encode(c.scratch, r)
-		s.key, s.end = at, len(c.scratch)
+		s.key = at
+		s.end = len(c.scratch)
 		c.spans = append(c.spans, s)
 	}
 	whole := len(c.scratch) + len(records)*maxRecordOverhead
 	split = split && recordbatch.HeaderSize+whole > c.maxBatchBytes()
 	var b *batch[R, A]
 	for i, r := range records {
-		s, frame := c.spans[i], c.frameOf(r)
+		s := c.spans[i]
+		frame := c.frameOf(r)
 		switch {
 		case split:
 			b = c.openBatch(now, s.end-s.key+maxRecordOverhead, frame)
@@ -202,8 +205,10 @@ func (c *core[C, R, A]) openBatch(now time.Time, room int, frame Frame) *batch[R
 func (c *core[C, R, A]) takeBuilder(frame Frame) *recordbatch.Builder {
 	options := c.batchOptions
 	if frame != plainFrame {
-		options.ProducerID, options.ProducerEpoch = frame.ProducerID, frame.ProducerEpoch
-		options.Transactional, options.Control = true, frame.Control
+		options.ProducerID = frame.ProducerID
+		options.ProducerEpoch = frame.ProducerEpoch
+		options.Transactional = true
+		options.Control = frame.Control
 		if frame.Control {
 			options.Codec = recordbatch.None
 		} else {
@@ -298,7 +303,9 @@ func (c *core[C, R, A]) refused(now time.Time, reason errcode.Code) {
 		c.failAnswers(b, own, others)
 		c.release(b)
 	}
-	c.batches, c.inFlight, c.queuedBytes = nil, 0, 0
+	c.batches = nil
+	c.inFlight = 0
+	c.queuedBytes = 0
 	c.stats.Rollbacks.Add(1)
 	c.machine.Rollback(now, records, reasons, &c.effects)
 	c.carryOut(now)

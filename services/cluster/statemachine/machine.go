@@ -161,5 +161,8 @@ func (e *Effects[R, A]) Reset() {
 	clear(e.records)
 	clear(e.after)
 	clear(e.now)
-	e.records, e.after, e.now, e.split = e.records[:0], e.after[:0], e.now[:0], false
+	e.records = e.records[:0]
+	e.after = e.after[:0]
+	e.now = e.now[:0]
+	e.split = false
 }

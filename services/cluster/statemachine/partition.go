@@ -283,12 +283,14 @@ func (p *Partition) loadFromLeader(ctx context.Context, l *load) error {
 	if err != nil {
 		return err
 	}
-	if l.end, err = p.listOffset(ctx, node, epoch, latestTimestamp, true); err != nil {
+	l.end, err = p.listOffset(ctx, node, epoch, latestTimestamp, true)
+	if err != nil {
 		return err
 	}
 	if !l.started {
 		// The log may not begin at 0.
-		if l.next, err = p.listOffset(ctx, node, epoch, earliestTimestamp, false); err != nil {
+		l.next, err = p.listOffset(ctx, node, epoch, earliestTimestamp, false)
+		if err != nil {
 			return err
 		}
 		l.started = true

@@ -59,7 +59,8 @@ func (n *fakeNode) append(req *storage.AppendRequest, p *storage.PartitionAppend
 	r := storage.PartitionAppendResult{TopicID: p.TopicID, Partition: p.Partition, BaseOffset: -1}
 	switch {
 	case len(n.fail) > 0:
-		r, n.fail = n.fail[0], n.fail[1:]
+		r = n.fail[0]
+		n.fail = n.fail[1:]
 	case n.epoch < 0:
 		r.Error = errcode.NotLeaderOrFollower
 	case req.WriterEpoch < n.writer:
@@ -178,7 +179,8 @@ func (f *fakeImages) Image() metadata.Reader {
 func (f *fakeImages) Await(ctx context.Context, offset int64) error {
 	for {
 		f.mu.Lock()
-		at, moved := f.image.Offset(), f.moved
+		at := f.image.Offset()
+		moved := f.moved
 		f.mu.Unlock()
 		if at >= offset {
 			return nil
@@ -225,7 +227,8 @@ func newTestPartition(t *testing.T, nodes ...*fakeNode) (*Partition, *fakeImages
 // loadAll loads a partition and returns the values of its records with their offsets.
 func loadAll(ctx context.Context, p *Partition) (values []string, offsets []int64, end int64, err error) {
 	end, err = p.Load(ctx, func(_ recordbatch.Header, r *recordbatch.Record) error {
-		values, offsets = append(values, string(r.Value)), append(offsets, r.Offset)
+		values = append(values, string(r.Value))
+		offsets = append(offsets, r.Offset)
 		return nil
 	})
 	return values, offsets, end, err
@@ -269,7 +272,8 @@ func TestLoadWaitsForTheHighWatermark(t *testing.T) {
 
 func TestLoadFollowsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first, second := &fakeNode{epoch: 3, maxFetch: 1}, &fakeNode{epoch: -1}
+		first := &fakeNode{epoch: 3, maxFetch: 1}
+		second := &fakeNode{epoch: -1}
 		for _, n := range []*fakeNode{first, second} {
 			n.write(batchOf(t, "a"))
 			n.write(batchOf(t, "b"))
@@ -278,7 +282,8 @@ func TestLoadFollowsTheLeader(t *testing.T) {
 		p, images := newTestPartition(t, first, second)
 		first.onFetch = func(fetch int) {
 			if fetch == 2 {
-				first.epoch, second.epoch = -1, 4
+				first.epoch = -1
+				second.epoch = 4
 				go images.lead(t, 2)
 			}
 		}
@@ -299,8 +304,10 @@ func TestLoadOfALogThatBeginsLater(t *testing.T) {
 			t.Fatalf("got %v, %v, %v, %v, want b and c from offset 1, and the end 3", values, offsets, end, err)
 		}
 		// A batch that compaction has taken from the end.
-		n.end, n.highWatermark = 5, 5
-		if _, _, end, err = loadAll(t.Context(), p); err != nil || end != 5 {
+		n.end = 5
+		n.highWatermark = 5
+		_, _, end, err = loadAll(t.Context(), p)
+		if err != nil || end != 5 {
 			t.Fatalf("got %v, %v, want no error, end 5", end, err)
 		}
 	})
@@ -355,7 +362,8 @@ func TestLoadEndsWithItsContext(t *testing.T) {
 func TestLoadsAreBoundedButDoNotHoldEachOtherUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slots := make(chan struct{}, 1)
-		most, reading := 0, 0
+		most := 0
+		reading := 0
 		var mu sync.Mutex
 		results := make(chan error, 10)
 		load := func(n *fakeNode) {
@@ -398,7 +406,8 @@ func TestLoadsAreBoundedButDoNotHoldEachOtherUp(t *testing.T) {
 		}
 		for _, n := range []*fakeNode{stuck, away} {
 			n.mu.Lock()
-			n.epoch, n.highWatermark = 3, n.end
+			n.epoch = 3
+			n.highWatermark = n.end
 			n.mu.Unlock()
 			if err := <-results; err != nil {
 				t.Fatal(err)
@@ -455,7 +464,8 @@ func TestAppendOutcomes(t *testing.T) {
 
 func TestAppendFollowsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first, second := &fakeNode{epoch: -1}, &fakeNode{epoch: 4}
+		first := &fakeNode{epoch: -1}
+		second := &fakeNode{epoch: 4}
 		p, images := newTestPartition(t, first, second)
 		time.AfterFunc(time.Second, func() { images.lead(t, 2) })
 		if _, err := appendTo(t, p, 0); err != nil || len(second.batches) != 1 {

@@ -188,7 +188,8 @@ func (s *Shard[C, R, A]) DoEach(ctx context.Context, commands []C) (replies []A,
 	watch.Lap("prepare")
 	defer watch.Lap("commit")
 	calls := s.Begin(commands, watch)
-	replies, errs = make([]A, len(commands)), make([]error, len(commands))
+	replies = make([]A, len(commands))
+	errs = make([]error, len(commands))
 	for i, call := range calls {
 		replies[i], errs[i] = call.Wait(ctx)
 	}
@@ -210,7 +211,8 @@ func (c Call[A]) Wait(ctx context.Context) (reply A, err error) {
 
 // Begin is DoEach without the wait, so that one goroutine can keep several shards busy. The watch may be nil.
 func (s *Shard[C, R, A]) Begin(commands []C, watch *stopwatch.Watch) []Call[A] {
-	calls, requests := make([]Call[A], len(commands)), make([]request[C, A], len(commands))
+	calls := make([]Call[A], len(commands))
+	requests := make([]request[C, A], len(commands))
 	for i, c := range commands {
 		calls[i].outcome = make(chan outcome[A], 1)
 		requests[i] = request[C, A]{command: c, caller: calls[i].outcome}
@@ -265,11 +267,13 @@ func (s *Shard[C, R, A]) enter(st state) bool {
 		s.mu.Unlock()
 		return false
 	}
-	s.state, s.settled = st, nil
+	s.state = st
+	s.settled = nil
 	var refused []request[C, A]
 	err := s.refusal()
 	if err != nil {
-		refused, s.inbox = s.inbox, nil
+		refused = s.inbox
+		s.inbox = nil
 	}
 	s.mu.Unlock()
 	s.refuse(refused, err)
@@ -448,7 +452,8 @@ func (s *Shard[C, R, A]) append(base int64, err error) {
 func (s *Shard[C, R, A]) takeResult() (result *settled, leaving bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	result, s.settled = s.settled, nil
+	result = s.settled
+	s.settled = nil
 	return result, s.state != serving
 }
 
@@ -456,7 +461,9 @@ func (s *Shard[C, R, A]) takeResult() (result *settled, leaving bool) {
 func (s *Shard[C, R, A]) take() (requests []request[C, A]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	requests, s.inbox, s.spare = s.inbox, s.spare[:0], nil
+	requests = s.inbox
+	s.inbox = s.spare[:0]
+	s.spare = nil
 	return requests
 }
 

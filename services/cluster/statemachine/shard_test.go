@@ -687,7 +687,8 @@ func TestCommandsTogether(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
-		if replies, errs = s.DoEach(ctx, []add{{by: 4}, {park: true}}); replies[0] != 10 || errs[0] != nil || !errors.Is(errs[1], context.Canceled) {
+		replies, errs = s.DoEach(ctx, []add{{by: 4}, {park: true}})
+		if replies[0] != 10 || errs[0] != nil || !errors.Is(errs[1], context.Canceled) {
 			t.Fatalf("DoEach: got %v, %v, want the sum 10 for the first command, and the second cancelled", replies, errs)
 		}
 		s.Stop(t.Context())

@@ -26,7 +26,8 @@ func (s *Checksummer) Write(p []byte) (int, error) {
 		p = p[k:]
 		if s.inBlock == BlockBytes {
 			s.blocks = append(s.blocks, s.block)
-			s.inBlock, s.block = 0, 0
+			s.inBlock = 0
+			s.block = 0
 		}
 	}
 	return n, nil

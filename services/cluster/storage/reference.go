@@ -130,7 +130,8 @@ func (r *RelayedBatch) Append(b []byte) []byte { return r.Reference.Append(appen
 
 // ParseRelayedBatch decodes what Append wrote.
 func ParseRelayedBatch(b []byte) (r RelayedBatch, err error) {
-	if r.Reference, err = ParseReference(b[copy(r.Header[:], b):]); err != nil {
+	r.Reference, err = ParseReference(b[copy(r.Header[:], b):])
+	if err != nil {
 		return RelayedBatch{}, err
 	}
 	if size := recordbatch.Header(r.Header[:]).Size(); size != int(r.Reference.Length) {
@@ -153,7 +154,8 @@ func (r *FetchPartitionResult) Join(resolved []Buffers) (rest []Buffers) {
 		}
 		resolved[i].Free()
 	}
-	rest, r.Relayed = resolved[len(r.Relayed):], nil
+	rest = resolved[len(r.Relayed):]
+	r.Relayed = nil
 	return rest
 }
 

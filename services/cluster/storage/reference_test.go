@@ -43,7 +43,8 @@ func TestJoin(t *testing.T) {
 			var pieces storage.Buffers
 			for rest := sent; len(rest) > 0; {
 				n := rapid.IntRange(1, len(rest)).Draw(t, "piece")
-				pieces, rest = append(pieces, mem.SliceBuffer(rest[:n])), rest[n:]
+				pieces = append(pieces, mem.SliceBuffer(rest[:n]))
+				rest = rest[n:]
 			}
 			b := storage.RelayedBatch{Reference: storage.Reference{Length: int32(len(sent)), CRC32C: storage.Checksum(storage.Buffers{mem.SliceBuffer(sent)})}}
 			copy(b.Header[:], rapid.SliceOfN(rapid.Byte(), recordbatch.HeaderSize, recordbatch.HeaderSize).Draw(t, "header"))
@@ -52,7 +53,8 @@ func TestJoin(t *testing.T) {
 			if intact, wrong := b.Reference.Check(pieces), b.Reference.Check(storage.Buffers{mem.SliceBuffer(damaged)}); intact != nil || !errors.Is(wrong, storage.ErrRelayMismatch) {
 				t.Fatalf("got %v for the batch and %v for a damaged one", intact, wrong)
 			}
-			res.Relayed, resolved = append(res.Relayed, b), append(resolved, pieces)
+			res.Relayed = append(res.Relayed, b)
+			resolved = append(resolved, pieces)
 			want = append(append(want, b.Header[:]...), sent[recordbatch.HeaderSize:]...)
 		}
 		rest := res.Join(append(resolved, nil))

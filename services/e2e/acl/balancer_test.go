@@ -14,7 +14,9 @@ import (
 
 func TestOnlyOperatorsUseTheBalancer(t *testing.T) {
 	slots.Parallel(t)
-	alter, configs, describe := right{acl.Alter, acl.Cluster}, right{acl.AlterConfigs, acl.Cluster}, right{acl.Describe, acl.Cluster}
+	alter := right{acl.Alter, acl.Cluster}
+	configs := right{acl.AlterConfigs, acl.Cluster}
+	describe := right{acl.Describe, acl.Cluster}
 	allow := func(rights ...right) []entry { return entries(kmsg.ACLPermissionTypeAllow, "", rights...) }
 	c := start(t, map[string][]entry{"alter": allow(alter), "configs": allow(configs), "both": allow(alter, configs), "viewer": allow(describe)})
 	acme, _ := c.tenant("acme")

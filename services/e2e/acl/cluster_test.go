@@ -43,7 +43,8 @@ func entries(permission kmsg.ACLPermissionType, prefix string, rights ...right) 
 		if r.on == acl.Cluster {
 			e.ResourceName = acl.ClusterName
 		} else if prefix != "" {
-			e.ResourceName, e.ResourcePatternType = prefix, acl.Prefixed
+			e.ResourceName = prefix
+			e.ResourcePatternType = acl.Prefixed
 		}
 		list = append(list, e)
 	}
@@ -67,7 +68,8 @@ func start(t *testing.T, users map[string][]entry) *secured {
 	for user := range users {
 		jaas += fmt.Sprintf(" %q=%q", "user_"+user, password)
 	}
-	broker, controller := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	broker := testkit.FreeAddress(t)
+	controller := testkit.FreeAddress(t)
 	c := &secured{t: t, addresses: map[api.Listeners]string{api.Broker: broker, api.Controller: controller}, conns: map[string]net.Conn{}}
 	properties := map[string]string{
 		"listeners":                                       "CLIENT://" + broker + ",CONTROLLER://" + controller,
@@ -86,7 +88,8 @@ func start(t *testing.T, users map[string][]entry) *secured {
 		"share.coordinator.state.topic.num.partitions":    "2",
 		"group.streams.initial.rebalance.delay.ms":        "0",
 	}
-	c.tenantAddresses, properties["tenant.listener.names"] = map[string]string{}, strings.Join(tenantNames, ",")
+	c.tenantAddresses = map[string]string{}
+	properties["tenant.listener.names"] = strings.Join(tenantNames, ",")
 	for _, name := range tenantNames {
 		c.tenantAddresses[name] = testkit.FreeAddress(t)
 		properties["listeners"] += "," + strings.ToUpper(name) + "://" + c.tenantAddresses[name]
@@ -97,7 +100,8 @@ func start(t *testing.T, users map[string][]entry) *secured {
 	// No timer may write to the logs, in which the tests look for the effects of denied requests.
 	for _, group := range []string{"group.consumer.", "group.share.", "group.streams."} {
 		properties[group+"assignment.interval.ms"] = "0"
-		properties[group+"session.timeout.ms"], properties[group+"max.session.timeout.ms"] = "600000", "600000"
+		properties[group+"session.timeout.ms"] = "600000"
+		properties[group+"max.session.timeout.ms"] = "600000"
 	}
 	c.All = testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	c.Cluster = testkit.Connect(t, []string{broker}, loginAs(superUser))
@@ -163,7 +167,8 @@ func (c *secured) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) 
 		if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
 			c.t.Fatalf("%s v%d as %s: got %v, want a response", spec.Name, req.GetVersion(), user, err)
 		}
-		frame, header := make([]byte, size), 4
+		frame := make([]byte, size)
+		header := 4
 		_, err := io.ReadFull(conn, frame)
 		testkit.Must(c.t, err)
 		if spec.FlexibleResponseHeader(req.GetVersion()) {

@@ -176,8 +176,10 @@ func TestEveryAPIWorksWithExactlyItsRights(t *testing.T) {
 		}
 		var want []string
 		for j, user := range askers(x) {
-			n, own := shared, fmt.Sprintf("n%d-%d", i, j)
-			n.group, n.transaction = own, own
+			n := shared
+			own := fmt.Sprintf("n%d-%d", i, j)
+			n.group = own
+			n.transaction = own
 			if x.is(kmsg.CreateTopics) {
 				n.topic = own
 			} else if x.is(kmsg.DeleteTopics, kmsg.CreatePartitions) {
@@ -199,11 +201,13 @@ func TestEveryAPIWorksWithExactlyItsRights(t *testing.T) {
 // join adds to a request the items of another one that differs in one name, and reports whether that name is in a list.
 func join(req, other reflect.Value) (joined bool) {
 	for _, field := range []string{"Topics", "TopicNames", "Resources", "Groups", "GroupIDs", "CoordinatorKeys", "TransactionalIDs"} {
-		list, more := req.FieldByName(field), other.FieldByName(field)
+		list := req.FieldByName(field)
+		more := other.FieldByName(field)
 		if !list.IsValid() || reflect.DeepEqual(list.Interface(), more.Interface()) {
 			continue
 		}
-		if joined = true; field != "Groups" || list.Index(0).Kind() != reflect.Struct || !join(list.Index(0), more.Index(0)) {
+		joined = true
+		if field != "Groups" || list.Index(0).Kind() != reflect.Struct || !join(list.Index(0), more.Index(0)) {
 			list.Set(reflect.AppendSlice(more, list))
 		}
 	}
@@ -224,7 +228,8 @@ func TestDeniedItemsDoNotAffectTheOthers(t *testing.T) {
 			own = c.names(fmt.Sprint("own", i))[0]
 		}
 		foreignTopic := own
-		foreignTopic.topic, foreignTopic.topicID = all[1].topic, all[1].topicID
+		foreignTopic.topic = all[1].topic
+		foreignTopic.topicID = all[1].topicID
 		req := x.request(own)
 		if !slices.ContainsFunc([]names{foreignTopic, all[1]}, func(n names) bool {
 			return join(reflect.ValueOf(req).Elem(), reflect.ValueOf(x.request(n)).Elem())
@@ -265,7 +270,8 @@ func TestNoResponseShowsAHiddenName(t *testing.T) {
 		everything := x
 		everything.fields = func(names) values { return values{"Topics": nil, "Users": nil, "ResponsePartitionLimit": 6} }
 		for _, req := range []kmsg.Request{x.request(x.groupFor(n)), everything.request(x.groupFor(n))} {
-			sent, got := req.AppendTo(nil), c.ask(x.on, user, req).AppendTo(nil)
+			sent := req.AppendTo(nil)
+			got := c.ask(x.on, user, req).AppendTo(nil)
 			for _, s := range secrets {
 				if bytes.Contains(got, []byte(s)) && !bytes.Contains(sent, []byte(s)) {
 					found = append(found, s)

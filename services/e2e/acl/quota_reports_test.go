@@ -23,10 +23,12 @@ import (
 func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, map[string][]entry{"nobody": nil})
-	views, prefixes := map[string]*secured{"operator": c}, []string{}
+	views := map[string]*secured{"operator": c}
+	prefixes := []string{}
 	for _, name := range tenantNames {
 		in, prefix := c.tenant(name)
-		views[name], prefixes = in, append(prefixes, prefix)
+		views[name] = in
+		prefixes = append(prefixes, prefix)
 		c.changeTenant(name + "/alter?request.rate=100000")
 	}
 	for name, in := range views {
@@ -43,7 +45,9 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 		result, err := report.Kind[json.RawMessage](name).Get(t.Context(), client, q)
 		return fmt.Appendf(nil, "%s", result.Rows), err
 	}
-	operator, acme, nobody := c.client(superUser), views["acme"].client(superUser), views["acme"].client("nobody")
+	operator := c.client(superUser)
+	acme := views["acme"].client(superUser)
+	nobody := views["acme"].client("nobody")
 	for _, name := range []string{"throttles", "quota-history", "tenants", "tenant-usage", "bill"} {
 		wait.For(c.t, "both tenants in the operator's "+name, func() bool {
 			body, err := ask(operator, name, report.Query{})
@@ -52,7 +56,8 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 			return name == "quota-history" || bytes.Contains(body, []byte("acme")) && bytes.Contains(body, []byte("globex"))
 		})
 		body, err := ask(acme, name, report.Query{})
-		if c.lacks(name, body, append(prefixes, "globex", "operator", "super.users")...); !bytes.Contains(body, []byte("acme")) {
+		c.lacks(name, body, append(prefixes, "globex", "operator", "super.users")...)
+		if !bytes.Contains(body, []byte("acme")) {
 			t.Errorf("%s in a tenant: got %s and %v, want its own rows", name, body, err)
 		}
 		body, _ = ask(acme, name, report.Query{TenantName: "globex", User: prefixes[1] + superUser})
@@ -79,7 +84,8 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 
 func TestOnlyOperatorsChangeTenants(t *testing.T) {
 	slots.Parallel(t)
-	alter, configs := right{acl.Alter, acl.Cluster}, right{acl.AlterConfigs, acl.Cluster}
+	alter := right{acl.Alter, acl.Cluster}
+	configs := right{acl.AlterConfigs, acl.Cluster}
 	allow := func(rights ...right) []entry { return entries(kmsg.ACLPermissionTypeAllow, "", rights...) }
 	c := start(t, map[string][]entry{"alter": allow(alter), "configs": allow(configs), "both": allow(alter, configs)})
 	acme, _ := c.tenant("acme")

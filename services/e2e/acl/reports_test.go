@@ -27,7 +27,8 @@ func (c *secured) report(user, name, query string) []byte {
 
 func TestReportsShowOnlyWhatTheClientMaySee(t *testing.T) {
 	slots.Parallel(t)
-	groups, topics := right{acl.Describe, acl.Group}, right{acl.Describe, acl.Topic}
+	groups := right{acl.Describe, acl.Group}
+	topics := right{acl.Describe, acl.Topic}
 	c := start(t, map[string][]entry{
 		"team": entries(kmsg.ACLPermissionTypeAllow, "mine", groups, topics), "grouper": entries(kmsg.ACLPermissionTypeAllow, "mine", groups),
 	})
@@ -66,8 +67,10 @@ func TestReportsShowOnlyWhatTheClientMaySee(t *testing.T) {
 		{a, superUser, "strays", "", denied},
 		{a, superUser, "services", "", denied},
 	} {
-		got, what := x.in.report(x.user, x.name, x.query), fmt.Sprintf("%s {%s} as %s", x.name, x.query, x.user)
-		if c.lacks(what, got, prefixA, prefixB, "private", "GLOBEX", "__consumer_offsets", "omitted"); !bytes.Contains(got, []byte(x.want)) {
+		got := x.in.report(x.user, x.name, x.query)
+		what := fmt.Sprintf("%s {%s} as %s", x.name, x.query, x.user)
+		c.lacks(what, got, prefixA, prefixB, "private", "GLOBEX", "__consumer_offsets", "omitted")
+		if !bytes.Contains(got, []byte(x.want)) {
 			t.Errorf("%s: got %s, want %s", what, got, x.want)
 		}
 	}

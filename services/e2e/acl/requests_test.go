@@ -59,7 +59,8 @@ func calls() (all []call) {
 func (x call) variants() []call {
 	with := func(fields values, needs ...right) call {
 		y := x
-		y.needs, y.fields = needs, func(names) values { return fields }
+		y.needs = needs
+		y.fields = func(names) values { return fields }
 		return y
 	}
 	clusterAction := right{acl.ClusterAction, acl.Cluster}
@@ -144,7 +145,8 @@ func fill(v reflect.Value, name string, layers []values) {
 	given := false
 	for _, layer := range layers {
 		if x, ok := layer[name]; ok {
-			value, given = reflect.ValueOf(x), true
+			value = reflect.ValueOf(x)
+			given = true
 		}
 	}
 	switch kind := v.Kind(); {
@@ -173,7 +175,10 @@ func batch(transactional bool) []byte {
 		NumRecords: 1, Records: (&kmsg.Record{Length: 6}).AppendTo(nil),
 	}
 	if transactional {
-		b.Attributes, b.ProducerID, b.ProducerEpoch, b.FirstSequence = 1<<4, 1<<40, 0, 0
+		b.Attributes = 1 << 4
+		b.ProducerID = 1 << 40
+		b.ProducerEpoch = 0
+		b.FirstSequence = 0
 	}
 	raw := b.AppendTo(nil)
 	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-12))
@@ -183,7 +188,8 @@ func batch(transactional bool) []byte {
 
 // numbers returns the values of the fields with a name, at any depth.
 func numbers(v reflect.Value, name string) (found []int64) {
-	switch v = reflect.Indirect(v); v.Kind() {
+	v = reflect.Indirect(v)
+	switch v.Kind() {
 	case reflect.Slice:
 		for i := range v.Len() {
 			found = append(found, numbers(v.Index(i), name)...)

@@ -65,7 +65,8 @@ func TestPartialRights(t *testing.T) {
 		"proxy":   entries(acl.Allow, "", right{acl.ClusterAction, acl.Cluster}),
 	})
 	all := c.names("own", "foreign")
-	own, foreign := all[0], all[1]
+	own := all[0]
+	foreign := all[1]
 	c.populate(own)
 	run := func(name string, test func(*testing.T)) {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +134,8 @@ func TestPartialRights(t *testing.T) {
 		}
 	})
 	run("pipelined commits are checked one by one", func(t *testing.T) {
-		allowed, other := request(kmsg.OffsetCommit, own, nil), request(kmsg.OffsetCommit, foreign, nil)
+		allowed := request(kmsg.OffsetCommit, own, nil)
+		other := request(kmsg.OffsetCommit, foreign, nil)
 		mixed := request(kmsg.OffsetCommit, own, nil)
 		join(reflect.ValueOf(mixed).Elem(), reflect.ValueOf(other).Elem())
 		want := [][]string{{groupDenied}, nil, {topicDenied}, {groupDenied}, nil}
@@ -148,7 +150,8 @@ func TestPartialRights(t *testing.T) {
 		fields := values{"Group": "own-regex", "SubscribedTopicNames": nil, "SubscribedTopicRegex": ".*"}
 		wait.For(c.t, "an assignment", func() bool {
 			resp := c.must("reader", request(kmsg.ConsumerGroupHeartbeat, own, fields)).(*kmsg.ConsumerGroupHeartbeatResponse)
-			fields["MemberEpoch"], body = resp.MemberEpoch, resp.AppendTo(nil)
+			fields["MemberEpoch"] = resp.MemberEpoch
+			body = resp.AppendTo(nil)
 			return bytes.Contains(body, own.topicID[:])
 		})
 		if bytes.Contains(body, foreign.topicID[:]) {

@@ -58,7 +58,8 @@ func (c *secured) convertClassicGroup(n names) {
 	}
 	rejoin := func(when string) {
 		joined := c.must(superUser, latest(kmsg.JoinGroup).with(fields).request(n)).(*kmsg.JoinGroupResponse)
-		fields["MemberID"], fields["Generation"] = joined.MemberID, joined.Generation
+		fields["MemberID"] = joined.MemberID
+		fields["Generation"] = joined.Generation
 		if got := c.must(superUser, latest(kmsg.SyncGroup).with(fields).request(n)).(*kmsg.SyncGroupResponse).MemberAssignment; !bytes.Equal(got, assignment) {
 			c.t.Errorf("%s: got the assignment %q, want %q", when, got, assignment)
 		}
@@ -73,7 +74,8 @@ func TestTenantDeadLettersStayInside(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefix := c.tenant("acme")
-	n, dlq := a.names("same")[0], a.names("dlq")[0]
+	n := a.names("same")[0]
+	dlq := a.names("dlq")[0]
 	group := latest(kmsg.ShareFetch).groupFor(n).group
 	for _, fields := range []values{
 		{"Name": "errors.deadletterqueue.group.enable", "Value": "true"},

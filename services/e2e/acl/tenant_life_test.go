@@ -132,7 +132,8 @@ func TestATenantIsSuspendedScrapedAndDeleted(t *testing.T) {
 	p := startPlatform(t)
 	const admin = "@acme/admin"
 	p.run("topics create @acme/acme.jobs @acme/acme.results @globex/private -p 1")
-	own, other := p.idle(p.SASL, scram.Auth{User: admin, Pass: password}), p.idle(p.SASL, scram.Auth{User: "@globex/admin", Pass: password})
+	own := p.idle(p.SASL, scram.Auth{User: admin, Pass: password})
+	other := p.idle(p.SASL, scram.Auth{User: "@globex/admin", Pass: password})
 	p.run("tenants suspend acme --dry-run")
 	p.wantServed(own)
 	testkit.SuspendedCopier{Tenant: "acme", Login: p.as(admin), Operate: func(line string) { p.run(line) }, Meanwhile: func() {

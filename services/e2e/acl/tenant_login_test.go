@@ -39,7 +39,8 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 	check := func(address, serverName, user, password, want string) {
 		t.Helper()
 		config := l.TLS()
-		config.ServerName, config.InsecureSkipVerify = serverName, true
+		config.ServerName = serverName
+		config.InsecureSkipVerify = true
 		opts := []kgo.Opt{kgo.SeedBrokers(address), kgo.RequestRetries(0), kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
 		})}
@@ -102,7 +103,8 @@ func TestReauthenticationStaysInTheTenant(t *testing.T) {
 			&kmsg.MetadataRequest{Version: 2},
 		} {
 			var size int32
-			if conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, q, 1)); binary.Read(conn, binary.BigEndian, &size) != nil {
+			conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, q, 1))
+			if binary.Read(conn, binary.BigEndian, &size) != nil {
 				return nil
 			}
 			body = make([]byte, size)

@@ -161,8 +161,10 @@ func (x *ruleTrial) superUser() {
 }
 
 func (x *ruleTrial) deadLetters() {
-	a, alter := x.acme, latest(kmsg.IncrementalAlterConfigs)
-	dlq, group := a.names("dlq." + x.user)[0], latest(kmsg.ShareFetch).groupFor(x.names).group
+	a := x.acme
+	alter := latest(kmsg.IncrementalAlterConfigs)
+	dlq := a.names("dlq." + x.user)[0]
+	group := latest(kmsg.ShareFetch).groupFor(x.names).group
 	a.must(superUser, alter.with(values{"Name": "errors.deadletterqueue.group.enable", "Value": "true"}).request(dlq))
 	written := x.form + group
 	if x.author == a {
@@ -216,14 +218,17 @@ func TestAcceptedRulesTakeEffect(t *testing.T) {
 	}
 	var seed uint64
 	for _, x := range []ruleTrial{{author: c, on: api.Broker}, {author: c, on: api.Controller}, {author: acme, on: api.Broker}} {
-		x.t, x.operator = t, c
-		x.acme, x.prefix = acme, prefix
+		x.t = t
+		x.operator = c
+		x.acme = acme
+		x.prefix = prefix
 		for _, x.form = range []string{"@acme/", prefix} {
 			for _, kind := range kinds {
 				for range kind.seeds {
 					seed++
 					t.Logf("seed %d: %s for %s, sent to %s", seed, kind.name, x.form, x.author.addresses[x.on])
-					x.random, x.user = rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("user", seed)
+					x.random = rand.New(rand.NewPCG(seed, 0))
+					x.user = fmt.Sprint("user", seed)
 					x.names = acme.names(x.user)[0]
 					acme.must(superUser, passwordFor(x.user, password))
 					acme.must(superUser, latest(kmsg.CreateACLs).with(values{"Principal": "User:" + x.user, "Operation": acl.Write}).request(x.names))

@@ -40,7 +40,8 @@ func TestASharedTopicIsReadOnlyInEveryAPI(t *testing.T) {
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")
 	owners := b.furnish("private")
-	shared, own := c.share(owners, "shared"), a.names("own")[0]
+	shared := c.share(owners, "shared")
+	own := a.names("own")[0]
 	a.must(superUser, latest(kmsg.Produce).request(own))
 	state := func() (all [][]byte) {
 		for _, key := range []kmsg.Key{kmsg.Fetch, kmsg.DescribeConfigs, kmsg.Metadata, kmsg.DescribeProducers, kmsg.OffsetFetch} {
@@ -101,7 +102,8 @@ func TestTheLifeOfAShare(t *testing.T) {
 	c := start(t, users{"alice": nil})
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")
-	owners, own := b.furnish("private"), a.names("own")[0]
+	owners := b.furnish("private")
+	own := a.names("own")[0]
 	b.names("second")
 	shared := c.share(owners, "shared")
 	for query, want := range map[string]string{
@@ -193,8 +195,10 @@ func TestTheOperatorNamesASharedTopicAsItsOwnerDoes(t *testing.T) {
 	owners := b.furnish("private")
 	shared := c.share(owners, "shared")
 	operators := names{topic: prefixB + owners.topic, group: prefixA + shared.group}
-	commit, fetch := latest(kmsg.OffsetCommit), latest(kmsg.OffsetFetch)
-	commit.version, fetch.version = 7, 7
+	commit := latest(kmsg.OffsetCommit)
+	fetch := latest(kmsg.OffsetFetch)
+	commit.version = 7
+	fetch.version = 7
 	hasOffset := func(in *secured, n names) bool {
 		return numbers(reflect.ValueOf(in.must(superUser, fetch.request(n))), "Offset")[0] >= 0
 	}

@@ -131,7 +131,9 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")
 	c.furnish("private") // first, so that it takes the producer id 0 that requests default to
-	nc, na, nb := c.furnish("same"), a.furnish("same"), b.furnish("same")
+	nc := c.furnish("same")
+	na := a.furnish("same")
+	nb := b.furnish("same")
 	private := b.furnish("private")
 	c.share(b.furnish("private.shared"), "borrowed")
 	logDir := func(in *secured) kmsg.DescribeLogDirsResponseDir {
@@ -145,7 +147,8 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 		string(nc.topicID[:]), string(nb.topicID[:]), string(private.topicID[:]),
 	}
 	for what, body := range a.listings() {
-		if c.lacks(what, body, secrets...); !bytes.Contains(body, []byte("same")) {
+		c.lacks(what, body, secrets...)
+		if !bytes.Contains(body, []byte("same")) {
 			t.Errorf("%s: got %q, want the tenant's own names", what, body)
 		}
 	}
@@ -164,7 +167,8 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 			}
 			return in.try(x, superUser, n)
 		}
-		want, resp := []string{"CLUSTER_AUTHORIZATION_FAILED"}, try(a, na)
+		want := []string{"CLUSTER_AUTHORIZATION_FAILED"}
+		resp := try(a, na)
 		if !x.forOperator() {
 			want = errorsIn(try(c, nc))
 		}
@@ -210,7 +214,8 @@ func TestTenantCannotReachAnotherByStoredNameOrID(t *testing.T) {
 			continue // these would wait for a rebalance, or create topics in the background
 		}
 		foreign := names{prefix + n.topic, prefix + n.group, prefix + n.transaction, n.topicID}
-		got, want := errorsIn(a.try(x, superUser, foreign)), errorsIn(a.try(x, superUser, names{"none", "none", "none", [16]byte{9}}))
+		got := errorsIn(a.try(x, superUser, foreign))
+		want := errorsIn(a.try(x, superUser, names{"none", "none", "none", [16]byte{9}}))
 		if !slices.Equal(got, want) && !x.is(kmsg.AlterUserSCRAMCredentials) {
 			t.Errorf("%s: got errors %v, want %v as for names that do not exist", x, got, want)
 		}

@@ -96,7 +96,8 @@ func prepareHistory(ctx context.Context, to target) error {
 		err := await(ctx, what, func(ctx context.Context) error {
 			listed, err := list(ctx, coldTopic)
 			found, ok := listed.Lookup(coldTopic, 0)
-			if offset = found.Offset; err == nil && (!ok || offset < least) {
+			offset = found.Offset
+			if err == nil && (!ok || offset < least) {
 				err = fmt.Errorf("it is at %d, want %d", offset, least)
 			}
 			return errors.Join(err, found.Err)

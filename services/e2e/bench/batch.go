@@ -26,7 +26,8 @@ func buildBatch(batchBytes, recordBytes int) []byte {
 	for ; len(b.Records)+recordBytes+16 <= batchBytes || b.NumRecords == 0; b.NumRecords++ {
 		record := kmsg.Record{OffsetDelta: b.NumRecords, Value: generator.Text(rng, recordBytes)}
 		record.Length = int32(len(record.AppendTo(nil)) - 1) // A length of 0 takes one byte.
-		b.Records, b.LastOffsetDelta = record.AppendTo(b.Records), record.OffsetDelta
+		b.Records = record.AppendTo(b.Records)
+		b.LastOffsetDelta = record.OffsetDelta
 	}
 	return seal(b.AppendTo(nil))
 }

@@ -65,9 +65,11 @@ func BenchmarkBystanders(b *testing.B) {
 		run(b, bystanding{c.target, c.pids, c.pids[1]})
 	})
 	b.Run("chancery", func(b *testing.B) {
-		settings["fetch.file.passing.enable"], settings["tenant.listener.names"] = "false", "PLAINTEXT"
+		settings["fetch.file.passing.enable"] = "false"
+		settings["tenant.listener.names"] = "PLAINTEXT"
 		p := testkit.StartPlayground(b, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: settings})
-		gateway, to := p.Process("gateway-1"), targetAt(b, p.Bootstrap)
+		gateway := p.Process("gateway-1")
+		to := targetAt(b, p.Bootstrap)
 		testkit.CreateTenant(b, gateway.Addresses["admin"], tenant, "listeners=PLAINTEXT")
 		testkit.Must(b, awaitBrokers(b.Context(), to, 2))
 		run(b, bystanding{to, []int{gateway.PID}, p.Process("storage-2").PID})
@@ -144,7 +146,9 @@ func timeWrite(b *testing.B, c *conn, request []byte) time.Duration {
 // hungNode reports the longest write to one node while producers send 130 MB to the other, which is paused.
 func (c bystanding) hungNode(b *testing.B) {
 	places := c.newTopic(b)
-	bystander, small, large := places[0].connect(b.Context(), b), places[0].record(100), places[1].record(100_000)
+	bystander := places[0].connect(b.Context(), b)
+	small := places[0].record(100)
+	large := places[1].record(100_000)
 	var longest time.Duration
 	for b.Loop() {
 		ctx, cancel := context.WithCancel(b.Context())
@@ -171,7 +175,9 @@ func (c bystanding) hungNode(b *testing.B) {
 // slowUpload reports how long a record of 3 MB takes while one of 50 MB arrives at 2 MB/s.
 func (c bystanding) slowUpload(b *testing.B) {
 	at := c.newTopic(b)[0]
-	bystander, large, huge := at.connect(b.Context(), b), at.record(3_000_000), at.record(hugeRecordBytes)
+	bystander := at.connect(b.Context(), b)
+	large := at.record(3_000_000)
+	huge := at.record(hugeRecordBytes)
 	var longest time.Duration
 	for b.Loop() {
 		ctx, cancel := context.WithCancel(b.Context())
@@ -222,7 +228,8 @@ func (c bystanding) peakMiB(b *testing.B) (peak float64) {
 // wideGroup reports how long a classic group takes until all its members have partitions.
 func (c bystanding) wideGroup(b *testing.B) {
 	const members = 80
-	ctx, topics := b.Context(), make([]string, 500)
+	ctx := b.Context()
+	topics := make([]string, 500)
 	for i := range topics {
 		topics[i] = fmt.Sprintf("production.warehouse-eu-central.inventory.public.table_%05d", i)
 	}

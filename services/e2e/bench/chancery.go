@@ -73,7 +73,8 @@ func (c *deployment) startPlayground(ctx context.Context, binary string, port in
 	if c.secure {
 		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
 	}
-	if c.bootstrap, err = c.spawnAndWait(ctx, binary, append(args, setFlags(settings)...)...); err != nil {
+	c.bootstrap, err = c.spawnAndWait(ctx, binary, append(args, setFlags(settings)...)...)
+	if err != nil {
 		return err
 	}
 	var processes []playground.Process
@@ -84,9 +85,12 @@ func (c *deployment) startPlayground(ctx context.Context, binary string, port in
 	if err != nil {
 		return fmt.Errorf("playground status: %w", err)
 	}
-	c.pids, c.admins = nil, map[string]string{} // The supervisor does not count.
+	// The supervisor does not count.
+	c.pids = nil
+	c.admins = map[string]string{}
 	for _, p := range processes {
-		c.pids, c.admins[p.Name] = append(c.pids, p.PID), p.Addresses["admin"]
+		c.pids = append(c.pids, p.PID)
+		c.admins[p.Name] = p.Addresses["admin"]
 	}
 	if c.platform {
 		return c.createPlatformTenants(ctx)
@@ -104,7 +108,8 @@ func (c *deployment) createTenant(ctx context.Context, binary string) error {
 		return err
 	}
 	pki := certificatesIn(c.dir)
-	if c.adminTLS, err = tlsConfig(pki, pki.Role(mtls.Admin)); err != nil {
+	c.adminTLS, err = tlsConfig(pki, pki.Role(mtls.Admin))
+	if err != nil {
 		return err
 	}
 	command := func(args ...string) error {

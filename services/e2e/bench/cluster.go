@@ -41,7 +41,8 @@ func (c *deployment) spawn(server *exec.Cmd) error {
 	if err := server.Start(); err != nil {
 		return err
 	}
-	c.servers, c.pids = append(c.servers, server), append(c.pids, server.Process.Pid)
+	c.servers = append(c.servers, server)
+	c.pids = append(c.pids, server.Process.Pid)
 	return nil
 }
 
@@ -81,7 +82,8 @@ func (c *deployment) stop() (err error) {
 func startAll(ctx context.Context, o options, shapes []shape, dir string, settings []string) (clusters []*deployment, err error) {
 	for _, s := range shapes {
 		c, failure := s.start(ctx, o, dir, settings)
-		if err = errors.Join(err, failure); failure == nil {
+		err = errors.Join(err, failure)
+		if failure == nil {
 			clusters = append(clusters, c)
 		}
 	}

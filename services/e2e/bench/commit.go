@@ -86,7 +86,8 @@ func (l commitLoad) commit(ctx context.Context, c *conn, request []byte, t *tall
 	var expected []byte
 	err := await(ctx, "the coordinator to load", func(context.Context) error {
 		f, err := c.roundTrip(request)
-		if expected = bytes.Clone(f); err != nil {
+		expected = bytes.Clone(f)
+		if err != nil {
 			return err
 		}
 		return kerr.ErrorForCode(commitError(f))

@@ -81,7 +81,8 @@ func (c *conn) exchange(req kmsg.Request, resp kmsg.Response) error {
 		return err
 	}
 	header := correlationBytes
-	if resp.SetVersion(req.GetVersion()); resp.IsFlexible() {
+	resp.SetVersion(req.GetVersion())
+	if resp.IsFlexible() {
 		header = flexibleResponseHeader
 	}
 	return resp.ReadFrom(f[min(header, len(f)):])
@@ -121,7 +122,8 @@ func (p pipeline) send(ctx context.Context, c *conn, sent chan<- time.Time) {
 		}
 		f := p.frames[i%len(p.frames)]
 		binary.BigEndian.PutUint32(f[correlationAt:], uint32(i))
-		if _, _ = out.Write(f); !p.gathered || len(sent) == cap(sent) {
+		_, _ = out.Write(f)
+		if !p.gathered || len(sent) == cap(sent) {
 			out.Flush()
 		}
 	}

@@ -36,7 +36,8 @@ func (c *deployment) startFloor(ctx context.Context) error {
 		return err
 	}
 	port, err := ports.FreeRun(floorPorts)
-	if c.floorNodes = c.nodes; err == nil && c.secure {
+	c.floorNodes = c.nodes
+	if err == nil && c.secure {
 		err = certificatesIn(c.dir).Issue(certs.Options{})
 	}
 	if err == nil && c.secure {
@@ -86,11 +87,13 @@ func acceptAll(ctx context.Context, l net.Listener, serve func(context.Context, 
 func serveFloorConn(c net.Conn, log *floorLog) error {
 	defer log.trim(0)
 	in := newConn(c, 8<<10)
-	responses, records := bufio.NewWriter(c), bufio.NewWriter(log)
+	responses := bufio.NewWriter(c)
+	records := bufio.NewWriter(log)
 	var response []byte
 	return in.each(func(request []byte) (err error) {
 		if response == nil {
-			if response, err = floorResponse(request); err != nil {
+			response, err = floorResponse(request)
+			if err != nil {
 				return err
 			}
 		}

@@ -44,7 +44,8 @@ func (buffersCodec) Unmarshal(data mem.BufferSlice, v any) error {
 }
 
 func serveGRPCFloor(ctx context.Context, dir string, firstPort, process int, ready func(address string)) error {
-	node, address := hostPort(loopback, firstPort), hostPort(loopback, firstPort+process)
+	node := hostPort(loopback, firstPort)
+	address := hostPort(loopback, firstPort+process)
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
@@ -93,7 +94,8 @@ func serveResponses(ctx context.Context, l net.Listener, path string, ready func
 	server := grpc.NewServer(grpc.ForceServerCodecV2(buffersCodec{}), grpc.WriteBufferSize(grpcFloorBufferBytes),
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) (err error) {
 			for i := 0; err == nil; i++ {
-				if err = stream.RecvMsg(new(mem.BufferSlice)); err == nil {
+				err = stream.RecvMsg(new(mem.BufferSlice))
+				if err == nil {
 					b := pool.Get(len(response))
 					_, err = file.ReadAt(*b, int64(i%grpcFloorResponses*len(response)))
 					err = errors.Join(err, stream.SendMsg(&mem.BufferSlice{mem.NewBuffer(b, pool)}))

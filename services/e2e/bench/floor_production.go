@@ -37,20 +37,25 @@ func (p *floorProcess) followerAddress(node int) string {
 }
 
 func serveProductionFloor(ctx context.Context, dir string, firstPort, number int, ready func(address string)) (err error) {
-	p, pki := &floorProcess{number: number, firstPort: firstPort}, certificatesIn(dir)
-	if p.front, err = tlsConfig(pki, pki.Listener()); err != nil {
+	p := &floorProcess{number: number, firstPort: firstPort}
+	pki := certificatesIn(dir)
+	p.front, err = tlsConfig(pki, pki.Listener())
+	if err != nil {
 		return err
 	}
 	p.front.DynamicRecordSizingDisabled = true
 	p.mutual = p.front.Clone()
-	p.mutual.ClientAuth, p.mutual.ServerName = tls.RequireAndVerifyClientCert, loopback
+	p.mutual.ClientAuth = tls.RequireAndVerifyClientCert
+	p.mutual.ServerName = loopback
 	for range topicPartitions {
 		p.logs = append(p.logs, &floorLog{dir: dir, retained: retainedBytes / segmentBytes})
 	}
 	gateway := hostPort(loopback, firstPort)
-	config, roles := p.front, map[string]func(context.Context, *link) error{gateway: p.forward}
+	config := p.front
+	roles := map[string]func(context.Context, *link) error{gateway: p.forward}
 	if number != floorGateway {
-		config, roles = p.mutual, map[string]func(context.Context, *link) error{p.leaderAddress(number): p.lead, p.followerAddress(number): p.follow}
+		config = p.mutual
+		roles = map[string]func(context.Context, *link) error{p.leaderAddress(number): p.lead, p.followerAddress(number): p.follow}
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for address, role := range roles {
@@ -123,7 +128,8 @@ func (p *floorProcess) lead(ctx context.Context, gateway *link) error {
 	}
 	var followers [floorReplicas - 1]*link
 	for i := range followers {
-		if followers[i], err = p.dial(ctx, p.followerAddress((p.number+1+i)%floorReplicas)); err != nil {
+		followers[i], err = p.dial(ctx, p.followerAddress((p.number+1+i)%floorReplicas))
+		if err != nil {
 			return err
 		}
 		followers[i].whenDrained(gateway.flush)

@@ -34,7 +34,8 @@ func (l *floorLog) Write(p []byte) (int, error) {
 			return 0, err
 		}
 		l.trim(l.retained)
-		l.segments, l.roomBytes = append(l.segments, f), segmentBytes
+		l.segments = append(l.segments, f)
+		l.roomBytes = segmentBytes
 	}
 	l.roomBytes -= len(p)
 	return l.segments[len(l.segments)-1].Write(p)
@@ -82,7 +83,8 @@ func eachBatch(request []byte, use func(partition int, batch []byte) error) erro
 	r.Span(requestHeaderBytes + 1 + 2 + 4 + 1) // No transactional id, acks, the timeout, one topic.
 	r.CompactBytes()                           // Its name.
 	for range r.CompactArrayLen() {
-		partition, batch := int(r.Int32()), r.CompactBytes()
+		partition := int(r.Int32())
+		batch := r.CompactBytes()
 		if r.Uvarint() != 0 || partition < 0 || partition >= topicPartitions || len(batch) < batchHeaderBytes {
 			return errBadRequest
 		}

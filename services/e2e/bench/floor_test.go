@@ -35,12 +35,14 @@ func productionFloor(t *testing.T) (*conn, string) {
 				t.Error(err)
 			}
 		})
-		if gateway = <-ready; gateway == "" {
+		gateway = <-ready
+		if gateway == "" {
 			t.FailNow()
 		}
 	}
 	var to target
-	if to.tls, err = tlsConfig(certificatesIn(dir), ""); err != nil {
+	to.tls, err = tlsConfig(certificatesIn(dir), "")
+	if err != nil {
 		t.Fatal(err)
 	}
 	c, err := to.dial(t.Context(), gateway)

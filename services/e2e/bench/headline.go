@@ -104,12 +104,14 @@ func measureHeadline(ctx context.Context, o options, dir string) (rows []row, er
 	}
 	for _, t := range headline() {
 		works, shapes, failure := t.selected(o)
-		if err = errors.Join(err, failure); len(works) == 0 || ctx.Err() != nil {
+		err = errors.Join(err, failure)
+		if len(works) == 0 || ctx.Err() != nil {
 			continue
 		}
 		clusters, notStarted := startAll(ctx, o, shapes, dir, t.settings)
 		got, failure := measureInTurns(ctx, o, clusters, works...)
-		rows, err = append(rows, got...), errors.Join(err, notStarted, failure, stopAll(clusters))
+		rows = append(rows, got...)
+		err = errors.Join(err, notStarted, failure, stopAll(clusters))
 	}
 	return rows, errors.Join(err, ctx.Err())
 }

@@ -39,9 +39,11 @@ const kafkaWithoutSecurity = "listener.security.protocol.map=CLIENT:PLAINTEXT,BR
 // kafkaProperties are those of a node, counted from 0. The first is also the only controller, as the playgrounds have one.
 func kafkaProperties(node, nodes, firstPort int, dir string) []string {
 	address := func(node, listener int) string { return hostPort(loopback, firstPort+node*kafkaPorts+listener) }
-	roles, listeners := "broker", "CLIENT://"+address(node, 0)+",BROKER://"+address(node, 1)
+	roles := "broker"
+	listeners := "CLIENT://" + address(node, 0) + ",BROKER://" + address(node, 1)
 	if node == 0 {
-		roles, listeners = roles+",controller", listeners+",CONTROLLER://"+address(node, 2)
+		roles = roles + ",controller"
+		listeners = listeners + ",CONTROLLER://" + address(node, 2)
 	}
 	return []string{
 		"process.roles=" + roles, fmt.Sprint("node.id=", node+1), "listeners=" + listeners, "log.dirs=" + dir,
@@ -62,9 +64,11 @@ func (c *deployment) startKafka(ctx context.Context, o options, settings []strin
 		jvm := []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-cp", filepath.Join(o.kafkaJars, "*")}
 		return exec.CommandContext(ctx, "java", append(jvm, args...)...)
 	}
-	security, format := kafkaWithoutSecurity, []string{"kafka.tools.StorageTool", "format", "--cluster-id", "YmVuY2gtYXBhY2hlLWthZg"}
+	security := kafkaWithoutSecurity
+	format := []string{"kafka.tools.StorageTool", "format", "--cluster-id", "YmVuY2gtYXBhY2hlLWthZg"}
 	if c.secure {
-		pki, password := certificatesIn(c.dir), rand.Text()
+		pki := certificatesIn(c.dir)
+		password := rand.Text()
 		if err := pki.Issue(certs.Options{}); err != nil {
 			return err
 		}

@@ -65,7 +65,8 @@ func (l produceLoad) run(ctx context.Context, to target, t *tally) error {
 
 // frames are built once: the partitions repeat after as many.
 func (l produceLoad) frames(batch []byte, partitions []int32) [][]byte {
-	frames, next := make([][]byte, len(partitions)), 0
+	frames := make([][]byte, len(partitions))
+	next := 0
 	for i := range frames {
 		topic := kmsg.ProduceRequestTopic{Topic: l.topic}
 		for range min(l.partitionsPerRequest, len(partitions)) {
@@ -119,12 +120,18 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 	}
 	for round := 0; ; round++ {
 		req := kmsg.NewPtrFetchRequest()
-		req.Version, req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, -1, 500, 1, 50<<20
+		req.Version = 12
+		req.ReplicaID = -1
+		req.MaxWaitMillis = 500
+		req.MinBytes = 1
+		req.MaxBytes = 50 << 20
 		topic := kmsg.FetchRequestTopic{Topic: l.topic}
 		for j := range min(l.partitionsPerRequest, len(partitions)) {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = partitions[(round*l.partitionsPerRequest+j)%len(partitions)]
-			p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = -1, offsets[p.Partition], int32(cmp.Or(l.bytesPerPartition, 1<<20))
+			p.CurrentLeaderEpoch = -1
+			p.FetchOffset = offsets[p.Partition]
+			p.PartitionMaxBytes = int32(cmp.Or(l.bytesPerPartition, 1<<20))
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		req.Topics = append(req.Topics, topic)
@@ -141,7 +148,8 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 					offsets[p.Partition] += 1000 // Retention has moved the start, and the error does not say where.
 					continue
 				}
-				if t.check(p.ErrorCode); p.ErrorCode != 0 {
+				t.check(p.ErrorCode)
+				if p.ErrorCode != 0 {
 					continue
 				}
 				t.bytes.Add(int64(len(p.RecordBatches)))

@@ -16,7 +16,8 @@ func expectAnswers(t *testing.T, to target, w work) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	counted, done := tally{latencies: map[string][]time.Duration{}}, make(chan error, 1)
+	counted := tally{latencies: map[string][]time.Duration{}}
+	done := make(chan error, 1)
 	counted.counting.Store(true)
 	go func() { done <- w.run(ctx, to, &counted) }()
 	wait.For(t, w.name+" to be answered", func() bool {

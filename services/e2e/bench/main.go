@@ -122,7 +122,8 @@ func measureAll(ctx context.Context, o options, dir string) (rows []row, err err
 		if o.work.MatchString(w.name) {
 			suited := slices.DeleteFunc(slices.Clone(clusters), func(c *deployment) bool { return !w.runsOn(c.shape) })
 			got, failure := measureInTurns(ctx, o, suited, w)
-			rows, err = append(rows, got...), errors.Join(err, failure)
+			rows = append(rows, got...)
+			err = errors.Join(err, failure)
 		}
 	}
 	return rows, errors.Join(err, ctx.Err(), stopAll(clusters))
@@ -130,7 +131,8 @@ func measureAll(ctx context.Context, o options, dir string) (rows []row, err err
 
 // chosenShapes are those of --only. --release and --kafka-jars add theirs, unless --only names some of them.
 func chosenShapes(o options) (chosen []shape, err error) {
-	if chosen, err = shapesNamed(cmp.Or(o.only, defaultShapes)); err != nil {
+	chosen, err = shapesNamed(cmp.Or(o.only, defaultShapes))
+	if err != nil {
 		return nil, err
 	}
 	if o.release != "" && !strings.Contains(o.only, releaseSuffix) {
@@ -151,7 +153,8 @@ func chosenShapes(o options) (chosen []shape, err error) {
 func dataDir(o options) (string, error) {
 	base := o.dataDir
 	if base == "" {
-		if base = "/dev/shm"; o.headline || strings.Contains(o.only, productionShape) {
+		base = "/dev/shm"
+		if o.headline || strings.Contains(o.only, productionShape) {
 			base = "/var/tmp"
 		}
 		if _, err := os.Stat(base); err != nil {

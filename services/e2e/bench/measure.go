@@ -31,7 +31,8 @@ func measureInTurns(ctx context.Context, o options, clusters []*deployment, work
 					continue
 				}
 				got, failure := takeTurn(ctx, o, c, w, round)
-				if rows = append(rows, got...); ctx.Err() != nil {
+				rows = append(rows, got...)
+				if ctx.Err() != nil {
 					return rows, err
 				}
 				if failure != nil {
@@ -87,10 +88,16 @@ func read(c *deployment, t *tally) reading {
 
 // since gives the figures of the time between two readings, apart from latencies.
 func (r reading) since(before reading) figures {
-	f, seconds, cpu := noFigures(), r.at.Sub(before.at).Seconds(), r.cpuSeconds-before.cpuSeconds
-	bytes, requests := float64(r.bytes-before.bytes), float64(r.requests-before.requests)
-	f[mibPerSecond], f[requestsPerSecond] = bytes/seconds/(1<<20), requests/seconds
-	f[cores], f[rssMiB], f[privateMiB] = cpu/seconds, r.rssMiB, r.privateMiB
+	f := noFigures()
+	seconds := r.at.Sub(before.at).Seconds()
+	cpu := r.cpuSeconds - before.cpuSeconds
+	bytes := float64(r.bytes - before.bytes)
+	requests := float64(r.requests - before.requests)
+	f[mibPerSecond] = bytes / seconds / (1 << 20)
+	f[requestsPerSecond] = requests / seconds
+	f[cores] = cpu / seconds
+	f[rssMiB] = r.rssMiB
+	f[privateMiB] = r.privateMiB
 	f[busyShare] = (cpu + r.clientCPUSeconds - before.clientCPUSeconds) / seconds / float64(runtime.NumCPU())
 	if requests > 0 {
 		f[cpuPerRequest] = cpu * 1e6 / requests
@@ -154,7 +161,8 @@ func measure(ctx context.Context, o options, c *deployment, w work, round int) (
 	defer t.mu.Unlock()
 	var rows []row
 	for _, step := range slices.Sorted(maps.Keys(t.latencies)) {
-		f[p50], f[p99] = quantile(t.latencies[step], 0.50), quantile(t.latencies[step], 0.99)
+		f[p50] = quantile(t.latencies[step], 0.50)
+		f[p99] = quantile(t.latencies[step], 0.99)
 		f[p999] = quantile(t.latencies[step], 0.999)
 		rows = append(rows, row{cell{w.name, c.name, step}, round, f, cold})
 		f = noFigures() // Steps have only latencies.

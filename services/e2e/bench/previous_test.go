@@ -174,9 +174,11 @@ func printComparison(out io.Writer, works []work, situations []situation, rows [
 		for _, s := range situations {
 			of := cell{work: w.name, shape: s.shapeOf("new")}
 			to := cell{work: w.name, shape: s.shapeOf("old")}
-			rate, unit := requestsPerSecond, "1/s"
+			rate := requestsPerSecond
+			unit := "1/s"
 			if summaryOf(rows, to, mibPerSecond).most > 0 {
-				rate, unit = mibPerSecond, "MiB/s"
+				rate = mibPerSecond
+				unit = "MiB/s"
 			}
 			rates := ratio{figure: rate, of: of, to: to}.summary(rows)
 			note := ""

@@ -100,7 +100,8 @@ func (l *queueLoad) prepare(ctx context.Context, to target) error {
 
 // newGroup creates a share group that starts at offset 0 of some partitions.
 func (l *queueLoad) newGroup(ctx context.Context, adm *kadm.Client, partitions []int32) (string, error) {
-	group, offsets := fmt.Sprint("bench-", rand.Uint64()), kadm.Offsets{}
+	group := fmt.Sprint("bench-", rand.Uint64())
+	offsets := kadm.Offsets{}
 	for _, p := range partitions {
 		offsets.AddOffset(l.topic, p, 0, -1)
 	}
@@ -145,7 +146,8 @@ type queueConsumer struct {
 func (c *queueConsumer) drain(ctx context.Context, to target, address string) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if c.conn, err = to.dial(ctx, address); err != nil {
+	c.conn, err = to.dial(ctx, address)
+	if err != nil {
 		return err
 	}
 	group, err := c.newGroup(ctx, to.admin(), c.own)
@@ -176,7 +178,8 @@ func (c *queueConsumer) drain(ctx context.Context, to target, address string) (e
 func (c *queueConsumer) call(req kmsg.Request, resp kmsg.Response) error {
 	began := time.Now()
 	err := c.conn.exchange(req, resp)
-	if c.tally.requests.Add(1); c.bytesPerSecond == 0 {
+	c.tally.requests.Add(1)
+	if c.bytesPerSecond == 0 {
 		c.tally.step("", time.Since(began))
 	}
 	return err
@@ -189,17 +192,20 @@ func (c *queueConsumer) shareFetch() (records int64, err error) {
 	}
 	c.fetch.ShareSessionEpoch++
 	next := &c.fetch.Topics[0]
-	if next.Partitions = next.Partitions[:0]; len(resp.Topics) == 0 {
+	next.Partitions = next.Partitions[:0]
+	if len(resp.Topics) == 0 {
 		return 0, kerr.ErrorForCode(resp.ErrorCode)
 	}
 	for _, p := range resp.Topics[0].Partitions {
-		if c.tally.check(p.ErrorCode, p.AcknowledgeErrorCode); c.bytesPerSecond > 0 {
+		c.tally.check(p.ErrorCode, p.AcknowledgeErrorCode)
+		if c.bytesPerSecond > 0 {
 			err = errors.Join(err, c.noteDelays(p.Records))
 		}
 		acks := kmsg.ShareFetchRequestTopicPartition{Partition: p.Partition}
 		for _, a := range p.AcquiredRecords {
 			n := a.LastOffset - a.FirstOffset + 1
-			if records += n; c.ackEach {
+			records += n
+			if c.ackEach {
 				err = errors.Join(err, c.acknowledgeEach(p.Partition, a.FirstOffset, a.LastOffset))
 				continue
 			}
@@ -221,7 +227,9 @@ func (c *queueConsumer) acknowledgeEach(partition int32, first, last int64) erro
 		TopicID: c.topicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: partition, AcknowledgementBatches: batch}},
 	}}}
 	for offset := first; offset <= last; offset++ {
-		batch[0].FirstOffset, batch[0].LastOffset, req.ShareSessionEpoch = offset, offset, c.fetch.ShareSessionEpoch
+		batch[0].FirstOffset = offset
+		batch[0].LastOffset = offset
+		req.ShareSessionEpoch = c.fetch.ShareSessionEpoch
 		c.fetch.ShareSessionEpoch++
 		var resp kmsg.ShareAcknowledgeResponse
 		if err := c.call(req, &resp); err != nil || resp.ErrorCode != 0 {

@@ -46,7 +46,8 @@ func headlineRatios() []ratio {
 		shapes("2,000 records a second, p99", p99, pacedWork, productionShape, base)
 	}
 	for _, s := range []string{tieredShape, tieredShape + releaseSuffix} {
-		beside, alone := cell{backfillBesideWork, s, producerStep}, cell{work: producerAloneWork, shape: s}
+		beside := cell{backfillBesideWork, s, producerStep}
+		alone := cell{work: producerAloneWork, shape: s}
 		between("backfill, MiB/s in "+s+": beside the producer / alone", mibPerSecond, cell{work: backfillBesideWork, shape: s}, cell{work: backfillAloneWork, shape: s})
 		between("producer, p99 in "+s+": beside the backfill / alone", p99, beside, alone)
 		all = append(all, ratio{"producer, p99 in " + s + ": ms more beside the backfill", p99, beside, alone, true})

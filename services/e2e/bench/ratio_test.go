@@ -11,14 +11,17 @@ import (
 func rowsOf(c cell, f figure, busy float64, values ...float64) (rows []row) {
 	for round, v := range values {
 		r := row{cell: c, round: round, figures: noFigures()}
-		r.figures[f], r.figures[busyShare] = v, busy
+		r.figures[f] = v
+		r.figures[busyShare] = busy
 		rows = append(rows, r)
 	}
 	return rows
 }
 
 func TestRatiosAreComputedRoundByRound(t *testing.T) {
-	a, b, none := cell{work: "w", shape: "a"}, cell{work: "w", shape: "b"}, math.NaN()
+	a := cell{work: "w", shape: "a"}
+	b := cell{work: "w", shape: "b"}
+	none := math.NaN()
 	for _, c := range []struct {
 		name       string
 		of, to     []float64
@@ -40,7 +43,8 @@ func TestRatiosAreComputedRoundByRound(t *testing.T) {
 }
 
 func TestTablesHaveRangesAndCaveats(t *testing.T) {
-	a, b := cell{work: "w", shape: "a"}, cell{work: "w", shape: "b"}
+	a := cell{work: "w", shape: "a"}
+	b := cell{work: "w", shape: "b"}
 	rows := slices.Concat(rowsOf(a, cores, 0.95, 1.5, 1.25, 1.75), rowsOf(b, cores, 0.5, 0.5, 0.25))
 	rows[3].cold = true
 	var out strings.Builder

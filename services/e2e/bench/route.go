@@ -26,7 +26,8 @@ func spread(leaders []route, connections int) []route {
 		own := make([]route, min((connections+len(leaders)-1)/len(leaders), len(leader.partitions)))
 		for i, p := range leader.partitions {
 			r := &own[i%len(own)]
-			r.address, r.partitions = leader.address, append(r.partitions, p)
+			r.address = leader.address
+			r.partitions = append(r.partitions, p)
 		}
 		routes = append(routes, own...)
 	}
@@ -39,14 +40,16 @@ func (to target) routes(ctx context.Context, topic string, connections int) ([]r
 		leaders := make([]route, to.floorNodes)
 		for p := range topicPartitions {
 			r := &leaders[p%len(leaders)]
-			r.address, r.partitions = to.bootstrap[0], append(r.partitions, int32(p))
+			r.address = to.bootstrap[0]
+			r.partitions = append(r.partitions, int32(p))
 		}
 		return spread(leaders, connections), nil
 	}
 	var leaders []route
 	err := await(ctx, "the leaders of "+topic, func(ctx context.Context) error {
 		metadata, err := to.admin().Metadata(ctx, topic)
-		if err = cmp.Or(err, metadata.Topics.Error()); err == nil {
+		err = cmp.Or(err, metadata.Topics.Error())
+		if err == nil {
 			leaders, err = leadersIn(metadata.Brokers, metadata.Topics[topic].Partitions.Sorted())
 		}
 		return err

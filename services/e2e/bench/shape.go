@@ -116,14 +116,16 @@ func shapeNames() string {
 func shapesNamed(names string) (found []shape, err error) {
 	for name := range strings.SplitSeq(names, ",") {
 		s, unknown := shapeNamed(name)
-		found, err = append(found, s), errors.Join(err, unknown)
+		found = append(found, s)
+		err = errors.Join(err, unknown)
 	}
 	return found, err
 }
 
 // inRelease is the same shape with the binary of --release.
 func (s shape) inRelease() shape {
-	s.name, s.released = s.name+releaseSuffix, true
+	s.name = s.name + releaseSuffix
+	s.released = true
 	return s
 }
 

@@ -57,14 +57,16 @@ func printTable(out io.Writer, rows []row, cells []cell) {
 	}
 	fmt.Fprintf(tw, "\t%s\trounds\t\n", strings.Join(line, "\t"))
 	for _, c := range cells {
-		name, rounds := c.shape, 0
+		name := c.shape
+		rounds := 0
 		if c.step != "" {
 			name = "  of which " + c.step
 		}
 		line = []string{name}
 		for _, col := range shown {
 			s := summaryOf(rows, c, col.figure)
-			if rounds = max(rounds, s.rounds); !col.ranged {
+			rounds = max(rounds, s.rounds)
+			if !col.ranged {
 				s.rounds = min(s.rounds, 1)
 			}
 			line = append(line, s.String())

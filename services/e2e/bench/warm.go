@@ -23,7 +23,8 @@ func isWarm(costs []float64) bool {
 	if len(costs) < warmUpWindows {
 		return false
 	}
-	earlier, latest := costs[:len(costs)-2], costs[len(costs)-2:]
+	earlier := costs[:len(costs)-2]
+	latest := costs[len(costs)-2:]
 	return slices.Min(latest) >= stillFalling*slices.Min(earlier) && !math.IsInf(slices.Max(latest), 0)
 }
 
@@ -40,7 +41,8 @@ func warmUp(ctx context.Context, o options, c *deployment, w work, round int, t 
 		}
 	}
 	if o.warmsJVM(c, round) {
-		if cold, err = warmJVM(ctx, o.firstWarmUp, c, t, done); err != nil {
+		cold, err = warmJVM(ctx, o.firstWarmUp, c, t, done)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -59,7 +61,8 @@ func warmJVM(ctx context.Context, least time.Duration, c *deployment, t *tally, 
 		if math.IsNaN(cost) { // No request was finished.
 			cost = math.Inf(1)
 		}
-		costs, before = append(costs, cost), now
+		costs = append(costs, cost)
+		before = now
 	}
 	fmt.Fprintf(os.Stderr, "warmed %s up for %s; CPU µs for a request went %.0f\n", c.name, least/warmUpWindows*time.Duration(len(costs)), costs)
 	return !isWarm(costs), nil

@@ -91,19 +91,24 @@ func compressionWorks(l produceLoad) []work {
 		name  string
 		codec kgo.CompressionCodec
 	}{{"lz4", kgo.Lz4Compression()}, {"snappy", kgo.SnappyCompression()}, {"zstd", kgo.ZstdCompression()}, {"gzip", kgo.GzipCompression()}} {
-		l.topic, l.codec = "bench-"+c.name, c.codec
+		l.topic = "bench-" + c.name
+		l.codec = c.codec
 		all = append(all,
 			work{name: "compression: produce " + c.name, prepare: l.prepare, run: l.run},
 			work{name: "compression: fetch " + c.name, run: l.readBack().run})
 	}
-	l.topic, l.codec, l.storedAs = "bench-recompressed", kgo.Lz4Compression(), "zstd"
+	l.topic = "bench-recompressed"
+	l.codec = kgo.Lz4Compression()
+	l.storedAs = "zstd"
 	return append(all, work{name: "compression: produce lz4, stored as zstd", prepare: l.prepare, run: l.run})
 }
 
 // durableWorks produce to topics with flush.messages=1. They say nothing unless --data is on a disk.
 func durableWorks(bulk, small produceLoad) []work {
-	bulk.topic, bulk.synced = "bench-durable-bulk", true
-	small.topic, small.synced = "bench-durable-small", true
+	bulk.topic = "bench-durable-bulk"
+	bulk.synced = true
+	small.topic = "bench-durable-small"
+	small.synced = true
 	return []work{
 		{name: "flush.messages=1, 64 KiB batches", prepare: bulk.prepare, run: bulk.run, replicated: true},
 		{name: "flush.messages=1, one 100 B record a request", prepare: small.prepare, run: small.run, replicated: true},

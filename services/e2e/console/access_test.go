@@ -36,7 +36,8 @@ func TestOpenConsoleRefusesOtherSites(t *testing.T) {
 func TestDefaultConsole(t *testing.T) {
 	slots.Parallel(t)
 	auto := properties{"console.listeners": "auto"}
-	open, secured := start(t, auto), start(t, testkit.NewLogins(t).Properties, auto)
+	open := start(t, auto)
+	secured := start(t, testkit.NewLogins(t).Properties, auto)
 	visit(t, "http://"+open.Admin, nil).get("/console").want(200, "No topics yet")
 	visit(t, "http://"+secured.Admin, nil).get("/console").want(200, loginPage)
 }
@@ -70,7 +71,8 @@ func TestRestrictedModes(t *testing.T) {
 
 func TestPasswordLoginAndRights(t *testing.T) {
 	slots.Parallel(t)
-	l, byCertificate := testkit.NewLogins(t), "https://"+testkit.FreeAddress(t)
+	l := testkit.NewLogins(t)
+	byCertificate := "https://" + testkit.FreeAddress(t)
 	c := startSecure(t, l, nil, properties{
 		"console.listeners": "https://" + testkit.FreeAddress(t) + "," + byCertificate, "console.listener.names": "SASL,SSL", "console.trusted.proxies": "127.0.0.1/32",
 	})
@@ -172,7 +174,8 @@ func TestGatewaysShareSessionsAndSignOuts(t *testing.T) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 2, Controllers: 1, Coordinators: 1, Secure: true, Properties: properties{"console.listeners": "auto", "console.session.secret": sessionSecret},
 	})
-	login, v := testkit.LoginFor(p.Bootstrap), visit(t, "", nil)
+	login := testkit.LoginFor(p.Bootstrap)
+	v := visit(t, "", nil)
 	v.url = consoleOf(t, p, "gateway-1")
 	v.post("/login", "user", login.User, "password", login.Password).want(200, "Sign out")
 	copied := v.copy()

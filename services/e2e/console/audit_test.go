@@ -48,7 +48,9 @@ func callRegistry(t *testing.T, url, method, body string, authorize func(*http.R
 
 func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	slots.Parallel(t)
-	l, registry, ctx := testkit.NewLogins(t), "http://"+testkit.FreeAddress(t), t.Context()
+	l := testkit.NewLogins(t)
+	registry := "http://" + testkit.FreeAddress(t)
+	ctx := t.Context()
 	c := startSecure(t, l, nil, properties{
 		"schema.registry.listeners": registry, "connections.max.reauth.ms": "0", "tenant.listener.names": "SSL",
 	})

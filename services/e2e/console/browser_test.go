@@ -19,7 +19,8 @@ import (
 func runScript(t *testing.T, script, console string) {
 	cmd := exec.CommandContext(t.Context(), "node", script)
 	cmd.Env = append(os.Environ(), "CONSOLE="+console, "NODE_PATH="+filepath.Join(testkit.Root(t), ".bin/browser/node_modules"))
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	check(t, cmd.Run())
 }
 

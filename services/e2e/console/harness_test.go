@@ -72,7 +72,8 @@ func startSecure(t *testing.T, l *testkit.Logins, token func() string, more prop
 // startProvider runs an OpenID provider that checks the client's secret and PKCE. Its host name makes it another site.
 func startProvider(t *testing.T, token func() string) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		base, proof := "http://"+r.Host, sha256.Sum256([]byte(r.FormValue("code_verifier")))
+		base := "http://" + r.Host
+		proof := sha256.Sum256([]byte(r.FormValue("code_verifier")))
 		switch _, secret, _ := r.BasicAuth(); {
 		case r.URL.Path == "/.well-known/openid-configuration":
 			json.NewEncoder(w).Encode(properties{"issuer": base, "authorization_endpoint": base + "/authorize", "token_endpoint": base + "/token"})
@@ -168,7 +169,8 @@ func (v *visitor) do(method, target, body string) *response {
 	}
 	req, err := http.NewRequestWithContext(v.t.Context(), method, target, strings.NewReader(body))
 	check(v.t, err)
-	req.Header, req.Host = v.header.Clone(), v.header.Get("Host")
+	req.Header = v.header.Clone()
+	req.Host = v.header.Get("Host")
 	req.Header.Set("Content-Type", cmp.Or(v.header.Get("Content-Type"), "application/x-www-form-urlencoded"))
 	resp, err := v.Do(req)
 	check(v.t, err)

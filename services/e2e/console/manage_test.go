@@ -87,7 +87,8 @@ func TestManagingBelowAPath(t *testing.T) {
 	c.tier("archive")
 	c.Commit("billing", "orders", 1)
 	c.Commit("billing", "secret", 0)
-	alice, bob := c.signIn(l, "alice", "alice-secret"), c.signIn(l, "bob", "bob")
+	alice := c.signIn(l, "alice", "alice-secret")
+	bob := c.signIn(l, "bob", "bob")
 
 	// Every link stays below the path.
 	outside := regexp.MustCompile(`(href|src|action|hx-get)="/[^k][^"]*`)

@@ -94,7 +94,8 @@ func TestRecords(t *testing.T) {
 	}
 	c.topic("t", 3, records...)
 	for _, first := range []string{"/topics/t/records", "/topics/t/records?from=start"} {
-		seen, rows := map[string]bool{}, 0
+		seen := map[string]bool{}
+		rows := 0
 		for path := first; path != ""; {
 			page := v.get(path).want(200)
 			for _, key := range regexp.MustCompile(`key-\d+`).FindAllString(page.text, -1) {

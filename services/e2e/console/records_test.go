@@ -127,7 +127,8 @@ func TestExport(t *testing.T) {
 			path = page.attribute(`rel="next" href`)
 		}
 		all := slices.Sorted(strings.Lines(v.get(v.get(first).links("JSON lines")[1]).body))
-		if slices.Sort(lines); len(all) != len(records) || !slices.Equal(lines, all) {
+		slices.Sort(lines)
+		if len(all) != len(records) || !slices.Equal(lines, all) {
 			t.Errorf("%s: the pages have %d lines and the whole has %d, want the same %d", first, len(lines), len(all), len(records))
 		}
 	}
@@ -159,7 +160,8 @@ func TestSearchFromTheNewest(t *testing.T) {
 	for i := range 6000 {
 		records = append(records, kgo.StringRecord("hay"))
 		if i >= 2000 && i < 2900 || i%1000 == 999 && i > 4000 {
-			records[i].Value, want = []byte("needle"), append(want, fmt.Sprint(i))
+			records[i].Value = []byte("needle")
+			want = append(want, fmt.Sprint(i))
 		}
 	}
 	slices.Reverse(want)

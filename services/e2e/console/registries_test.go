@@ -24,7 +24,8 @@ func TestEachTenantHasItsOwnRegistry(t *testing.T) {
 		return server
 	}
 	logins := testkit.NewLogins(t)
-	shared, acme := registry("salary", "Bearer shared"), registry("anvil", "")
+	shared := registry("salary", "Bearer shared")
+	acme := registry("anvil", "")
 	shared.Start()
 	acme.TLS = &tls.Config{Certificates: []tls.Certificate{logins.Server.TLS}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: logins.TLS().RootCAs}
 	acme.StartTLS()

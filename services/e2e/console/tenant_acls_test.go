@@ -15,7 +15,8 @@ import (
 
 func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	slots.Parallel(t)
-	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	open := testkit.FreeAddress(t)
+	own := testkit.FreeAddress(t)
 	c := start(t, testkit.CommandProperties(), properties{
 		"listeners":                      "PLAINTEXT://" + open + ",ACME://" + own,
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",

@@ -16,7 +16,8 @@ import (
 
 // startTenant starts a cluster in which tenant acme and the operator each have a topic orders and a group billing.
 func startTenant(t *testing.T) *consoleServer {
-	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	open := testkit.FreeAddress(t)
+	own := testkit.FreeAddress(t)
 	c := start(t, properties{
 		"listeners":                      "PLAINTEXT://" + open + ",ACME://" + own + ",SHARED://" + testkit.FreeAddress(t),
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT,SHARED:SASL_PLAINTEXT",

@@ -30,7 +30,8 @@ func (v *visitor) awaitPlot(path, title string, cause func()) {
 func TestManagingATenant(t *testing.T) {
 	slots.Parallel(t)
 	c := startTenant(t)
-	v, adminPort := visit(t, c.url, nil), visit(t, "http://"+c.Admin, nil)
+	v := visit(t, c.url, nil)
+	adminPort := visit(t, "http://"+c.Admin, nil)
 	adminPort.post("/tenants/new/create").want(200)
 	v.get("/").want(200, "Topics 2 Partitions 2 Groups 2")
 
@@ -76,7 +77,8 @@ func TestManagingATenant(t *testing.T) {
 func TestManyTenants(t *testing.T) {
 	slots.Parallel(t)
 	c := startTenant(t)
-	v, adminPort := visit(t, c.url, nil), visit(t, "http://"+c.Admin, nil)
+	v := visit(t, c.url, nil)
+	adminPort := visit(t, "http://"+c.Admin, nil)
 	for i := range *scale {
 		adminPort.post(fmt.Sprintf("/tenants/a%03d/create", i)).want(200)
 	}

@@ -24,7 +24,9 @@ import (
 
 func TestGroupsOfATokenHaveRights(t *testing.T) {
 	slots.Parallel(t)
-	l, registry, ctx := testkit.NewLogins(t), "http://"+testkit.FreeAddress(t), t.Context()
+	l := testkit.NewLogins(t)
+	registry := "http://" + testkit.FreeAddress(t)
+	ctx := t.Context()
 	c := startSecure(t, l, nil, properties{ //nolint:gosec // A claim's name is no credential.
 		"sasl.oauthbearer.groups.claim.name": "$.realm.roles", "super.users": "User:ANONYMOUS;Group:root",
 		"schema.registry.listeners": registry,
@@ -108,7 +110,8 @@ func TestGroupsOfATokenHaveRights(t *testing.T) {
 			_, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, q, 1))
 			var size int32
 			check(t, errors.Join(err, binary.Read(conn, binary.BigEndian, &size)))
-			frame, resp := make([]byte, size), q.ResponseKind()
+			frame := make([]byte, size)
+			resp := q.ResponseKind()
 			_, err = io.ReadFull(conn, frame)
 			check(t, errors.Join(err, resp.ReadFrom(frame[4:])))
 			return resp
@@ -122,7 +125,8 @@ func TestGroupsOfATokenHaveRights(t *testing.T) {
 			Topic: "payroll", Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 1, CurrentLeaderEpoch: -1,
 				PartitionMaxBytes: 1 << 20}},
 		}}}
-		fetch.SessionID, fetch.Topics = ask(fetch).(*kmsg.FetchResponse).SessionID, nil
+		fetch.SessionID = ask(fetch).(*kmsg.FetchResponse).SessionID
+		fetch.Topics = nil
 		for range 3 {
 			fetch.SessionEpoch++
 			ask(fetch)

@@ -160,8 +160,10 @@ func (r *tourReader) start(pattern string) (output func() string) {
 	check(r.t, err)
 	defer terminal.Close()
 	cmd := exec.Command("sh", "-c", "exec "+r.next())
-	cmd.Dir, cmd.Env = r.shell.Dir, r.shell.Env
-	cmd.Stdout, cmd.Stderr = terminal, terminal
+	cmd.Dir = r.shell.Dir
+	cmd.Env = r.shell.Env
+	cmd.Stdout = terminal
+	cmd.Stderr = terminal
 	check(r.t, cmd.Start())
 	r.t.Cleanup(func() {
 		cmd.Process.Signal(syscall.SIGINT)

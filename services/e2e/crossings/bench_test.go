@@ -82,7 +82,8 @@ func BenchmarkZones(b *testing.B) {
 	before := c.store.Stats().Requests
 	relayed, took = c.produce(b, "relayed", access{}, steady, append(relayOptions, kgo.WithHooks(&requests))...)
 	after := c.store.Stats().Requests
-	puts, gets := float64(after["put"]-before["put"]), float64(after["get"]-before["get"])
+	puts := float64(after["put"] - before["put"])
+	gets := float64(after["get"] - before["get"])
 	row(fmt.Sprintf("produce with the relay, %.1f PUTs a second and %.2f GETs for each", puts/steady.time.Seconds(), gets/puts), relayed, took)
 	timing("  its requests alone", &requests.latencies)
 	c.CreateTopic("plain", partitions, zones)
@@ -113,7 +114,8 @@ func (c *threeZones) quietTopic(b *testing.B) (leader, followers *latencies) {
 	}
 	clients, closeAll := c.eachZone(b, access{rack: true}, kgo.ConsumeTopics(topic), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0))
 	defer closeAll()
-	leader, followers = &latencies{}, &latencies{}
+	leader = &latencies{}
+	followers = &latencies{}
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	for i := range records + 1 {

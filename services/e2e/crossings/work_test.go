@@ -61,7 +61,8 @@ func (c *threeZones) produce(t testing.TB, topic string, a access, l load, opts 
 		var pending sync.WaitGroup
 		tick := time.NewTicker(time.Millisecond)
 		defer tick.Stop()
-		began, records := time.Now(), l.recordsPerZone()
+		began := time.Now()
+		records := l.recordsPerZone()
 		for i := range records {
 			due := began.Add(l.time / time.Duration(records) * time.Duration(i))
 			for time.Now().Before(due) {

@@ -16,7 +16,8 @@ const (
 
 func TestChartRefusesMistakes(t *testing.T) {
 	locked := values("locked-down") + " "
-	ports, eks := withBrokerPorts+",gateway.brokerPorts.", strings.Join(inCloud("eks", withTenants, withBrokerPorts), " ")
+	ports := withBrokerPorts + ",gateway.brokerPorts."
+	eks := strings.Join(inCloud("eks", withTenants, withBrokerPorts), " ")
 	for flags, want := range map[string]string{
 		ports + "maxNodes=2":                              "need 3 ports",
 		ports + "first.internal=9050":                     "range 9050-9099 of first.internal contains port",

@@ -100,7 +100,8 @@ func spawn(cmd *exec.Cmd, log string) (*process, error) {
 		return nil, err
 	}
 	defer f.Close()
-	cmd.Stdout, cmd.Stderr = f, f
+	cmd.Stdout = f
+	cmd.Stderr = f
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,9 @@ const containerAddress = "127.78.0.1"
 // create returns a container with a writable copy of the image, and with what an engine adds to that.
 func (i image) create(t *testing.T, variables ...string) container {
 	c := i.container
-	c.Root, c.Writable, c.Env = i.newVolume(t, "/"), true, slices.Concat(c.Env, variables)
+	c.Root = i.newVolume(t, "/")
+	c.Writable = true
+	c.Env = slices.Concat(c.Env, variables)
 	c.Mounts = map[string]string{"/dev/shm": i.newVolume(t, "/tmp")}
 	host, err := os.Hostname()
 	check(t, errors.Join(err, setHosts(c.Root, containerAddress+" kafka "+host+"\n")))
@@ -67,7 +69,8 @@ func TestTestcontainers(t *testing.T) {
 	format := func(options string) string {
 		return "echo 'kafka-storage format --ignore-formatted -c /etc/kafka/kafka.properties " + options + "' >> " + dir + "configure"
 	}
-	i, ca := pullImage(t, "dev.oci.tar"), pki.New(t)
+	i := pullImage(t, "dev.oci.tar")
+	ca := pki.New(t)
 	for name, m := range map[string]struct {
 		variables, interpreter, path, log string
 		script                            []string

@@ -44,7 +44,8 @@ func pullImage(t *testing.T, extension string) image {
 	const registry, name = "127.0.0.1:5000", "127.0.0.1:5000/chancery"
 	defer start(t, "registry", exec.Command("crane", "registry", "serve", "--address", registry)).kill()
 	wait.Until(t, "the registry", func() error { _, err := get(http.DefaultClient, "http://"+registry+"/v2/"); return err })
-	layout, root := t.TempDir(), t.TempDir()
+	layout := t.TempDir()
+	root := t.TempDir()
 	run(t, "tar", "-xf", artifact(t, extension), "-C", layout)
 	run(t, "crane", "push", "--index", layout, name+"-layout")
 	run(t, "crane", "push", artifact(t, extension), name)
@@ -111,7 +112,9 @@ func TestCompose(t *testing.T) {
 			}
 		}
 	}](t, run(t, "docker-compose", "-f", repository+"/deploy/compose.yaml", "config", "--format=json")).Services
-	i, hosts, published := pullImage(t, "oci.tar"), "", map[string]string{}
+	i := pullImage(t, "oci.tar")
+	hosts := ""
+	published := map[string]string{}
 	for n, name := range slices.Sorted(maps.Keys(services)) {
 		ip := fmt.Sprint("127.78.0.", n+1)
 		hosts += ip + " " + name + "\n"
@@ -120,11 +123,13 @@ func TestCompose(t *testing.T) {
 		}
 	}
 	check(t, setHosts(i.Root, hosts))
-	processes, containers := map[string]*process{}, map[string]container{}
+	processes := map[string]*process{}
+	containers := map[string]container{}
 	for name, s := range services {
 		contains(t, "the archive's tags", run(t, "tar", "-xOf", artifact(t, "oci.tar"), "manifest.json"), strconv.Quote(s.Image))
 		c := i.container
-		c.Args, c.Mounts = append(c.Args, s.Command...), map[string]string{"/dev/shm": i.newVolume(t, "/tmp")}
+		c.Args = append(c.Args, s.Command...)
+		c.Mounts = map[string]string{"/dev/shm": i.newVolume(t, "/tmp")}
 		for _, v := range s.Volumes {
 			c.Mounts[v.Target] = i.newVolume(t, v.Target)
 		}

@@ -169,12 +169,16 @@ func (k *kubelet) setStatus(p *pod, ready bool) {
 
 // prepare fills a pod's volumes and returns its container.
 func (k *kubelet) prepare(p *pod) (container, error) {
-	spec, security := p.Spec.Containers[0], p.Spec.SecurityContext
+	spec := p.Spec.Containers[0]
+	security := p.Spec.SecurityContext
 	i, ok := k.images[spec.Image]
 	err := expect(ok, "there is no image %s", spec.Image)
 	c := i.container
-	c.Args, c.Mounts = append(c.Args, spec.Args...), map[string]string{}
-	c.UID, c.GID, c.Groups = security.RunAsUser, security.RunAsGroup, []int{security.FSGroup}
+	c.Args = append(c.Args, spec.Args...)
+	c.Mounts = map[string]string{}
+	c.UID = security.RunAsUser
+	c.GID = security.RunAsGroup
+	c.Groups = []int{security.FSGroup}
 	for _, e := range spec.Env {
 		c.Env = append(c.Env, e.Name+"="+e.Value+p.field(e.ValueFrom.FieldRef))
 	}

@@ -166,7 +166,8 @@ func testResize(t *testing.T, r release) {
 		r.awaitRollout()
 		wait.Until(t, fmt.Sprint("the replicas to be spread over ", want, " nodes"), func() error {
 			cluster, err := admin.ListTopicsWithInternal(t.Context())
-			replicas, total := map[int32]int{}, 0
+			replicas := map[int32]int{}
+			total := 0
 			cluster.EachPartition(func(p kadm.PartitionDetail) {
 				err = cmp.Or(err, expect(len(p.Replicas) == 3 && len(p.ISR) == 3, "%+v is not on three nodes", p))
 				for _, id := range p.Replicas {
@@ -257,7 +258,8 @@ func testLarge(t *testing.T, r release) {
 		for _, id := range p.Replicas {
 			zones = append(zones, racks[id])
 		}
-		if slices.Sort(zones); !slices.Equal(zones, []string{"zone-0", "zone-1", "zone-2"}) {
+		slices.Sort(zones)
+		if !slices.Equal(zones, []string{"zone-0", "zone-1", "zone-2"}) {
 			t.Fatalf("%s-%d is in the zones %q, want a replica in each", p.Topic, p.Partition, zones)
 		}
 	})

@@ -88,7 +88,8 @@ func underLoad(t *testing.T, options []kgo.Opt, disturb func()) {
 	defer producer.Close()
 	created, err := kadm.NewClient(producer).CreateTopic(t.Context(), loadPartitions, 3, map[string]*string{"min.insync.replicas": new("2")}, topic)
 	check(t, err)
-	consumer, prober := newClient(t, options, kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic)), newClient(t, options)
+	consumer := newClient(t, options, kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic))
+	prober := newClient(t, options)
 	defer consumer.Close()
 	defer prober.Close()
 
@@ -115,7 +116,8 @@ func underLoad(t *testing.T, options []kgo.Opt, disturb func()) {
 				if took := time.Since(begin); took > max(slowest+100*time.Millisecond, time.Second) {
 					t.Logf("a record sent at %s took %s", begin.Format(time.StampMilli), took)
 				}
-				acked, slowest = acked+1, max(slowest, time.Since(begin))
+				acked = acked + 1
+				slowest = max(slowest, time.Since(begin))
 			})
 		}
 	})

@@ -21,7 +21,8 @@ import (
 )
 
 func testLockedDown(t *testing.T, r release) {
-	dir, external := t.TempDir(), "chancery-external."+r.namespace+".svc.cluster.local"
+	dir := t.TempDir()
+	external := "chancery-external." + r.namespace + ".svc.cluster.local"
 	r.runManual(dir, "Create the first user")
 	r.install(values("locked-down"), withRegistry, "--set=gateway.external.enabled=true,gateway.external.host="+external)
 	issueCertificates(t, r.controlPlane, r.namespace)
@@ -61,7 +62,8 @@ func checkLockedDown(t *testing.T, r release, dir, ca string) kgo.Opt {
 	login := func(user, password string) kgo.Opt {
 		return kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())
 	}
-	config, admin := trusting(ca, r.host()), login("admin", strings.TrimSpace(readFile(t, dir+"/admin-password")))
+	config := trusting(ca, r.host())
+	admin := login("admin", strings.TrimSpace(readFile(t, dir+"/admin-password")))
 	roundTrip(t, r.clients(config, admin)...)
 
 	_, err := kadm.NewClient(newClient(t, r.clients(config, admin))).AlterUserSCRAMs(t.Context(), nil,
@@ -127,7 +129,8 @@ func checkMonitors(t *testing.T, r release) {
 			for _, p := range r.running(s.Spec.Selector) {
 				metrics, err := get(client, e.Scheme+"://"+p.address(e.Port)+"/metrics")
 				check(t, err)
-				if scrapes[p]++; p.component() == "storage" {
+				scrapes[p]++
+				if p.component() == "storage" {
 					contains(t, "metrics that need the monitor role", metrics, `topic="`+roundTripTopic)
 				}
 			}

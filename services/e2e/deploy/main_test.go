@@ -44,8 +44,10 @@ func TestMain(m *testing.M) {
 		cmd := isolated(asSandbox, os.Args[1:]...)
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWNET
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-		if err = cmd.Run(); errors.Is(err, syscall.EPERM) {
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
+		err = cmd.Run()
+		if errors.Is(err, syscall.EPERM) {
 			err = fmt.Errorf("these tests need root to create namespaces: %w", err)
 		}
 	}

@@ -26,7 +26,8 @@ func serveMetrics(t *testing.T, k *kubelet) {
 		}})
 	})
 	mux.HandleFunc("/apis/"+groupVersion+"/namespaces/"+k.namespace+"/pods", func(w http.ResponseWriter, r *http.Request) {
-		selector, before := map[string]string{}, map[*pod]time.Duration{}
+		selector := map[string]string{}
+		before := map[*pod]time.Duration{}
 		for term := range strings.SplitSeq(r.FormValue("labelSelector"), ",") {
 			key, value, _ := strings.Cut(term, "=")
 			selector[key] = value

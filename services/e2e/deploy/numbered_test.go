@@ -81,7 +81,8 @@ func (n *numberedTopic) consume(ctx context.Context, consumer *kgo.Client) {
 // during runs a step, and waits until all that was sent meanwhile has been read.
 func (n *numberedTopic) during(what string, step func()) {
 	n.t.Helper()
-	sent, read := n.sent.Load(), n.read.Load()
+	sent := n.sent.Load()
+	read := n.read.Load()
 	step()
 	n.t.Logf("during %s, %d records were sent and %d read", what, n.sent.Load()-sent, n.read.Load()-read)
 	n.awaitNewRecords()

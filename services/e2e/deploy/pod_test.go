@@ -107,7 +107,8 @@ func (p *pod) probe(ctx context.Context, spec probe, report func(error)) {
 		case <-time.After(seconds(wait)):
 		}
 		_, err := get(client, "http://"+p.address(spec.HTTPGet.Port)+spec.HTTPGet.Path)
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			failures = 0
 		}
 		if err == nil || failures >= spec.FailureThreshold {

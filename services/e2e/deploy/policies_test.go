@@ -64,9 +64,11 @@ var clientPorts = []string{"kafka", "external", "schemas", "ext-schemas"}
 // checkPolicies wants the locked-down policies to permit every connection that is open between pods, and outsiders only their ports.
 func checkPolicies(t *testing.T, k *kubelet) {
 	policies := list[policySpec](t, k.controlPlane, "/apis/networking.k8s.io/v1", k.namespace, "networkpolicies")
-	byPID, byIP := map[string]*pod{}, map[string]*pod{}
+	byPID := map[string]*pod{}
+	byIP := map[string]*pod{}
 	for _, p := range k.running(nil) {
-		byPID[strconv.Itoa(p.process.Load().cmd.Process.Pid)], byIP[p.ip] = p, p
+		byPID[strconv.Itoa(p.process.Load().cmd.Process.Pid)] = p
+		byIP[p.ip] = p
 		for _, port := range p.Spec.Containers[0].Ports {
 			for _, c := range []struct {
 				from endpoint
@@ -91,7 +93,8 @@ func checkPolicies(t *testing.T, k *kubelet) {
 			t.Errorf("%s may not connect to its advertised address, want that permitted", p.Metadata.Name)
 		}
 		job := maps.Clone(p.Metadata.Labels)
-		if job["app.kubernetes.io/component"] = "resize"; !permits(policies, "Ingress", p, endpoint{pod: job}, 9092) {
+		job["app.kubernetes.io/component"] = "resize"
+		if !permits(policies, "Ingress", p, endpoint{pod: job}, 9092) {
 			t.Errorf("the Job that empties nodes may not connect to %s, want that permitted", p.Metadata.Name)
 		}
 	}

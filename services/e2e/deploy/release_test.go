@@ -79,7 +79,8 @@ func (r release) awaitRollout() {
 			}
 			check(r.t, r.call("GET", "/apis/apps/v1/namespaces/"+r.namespace+"/"+kind, nil, &all))
 			for _, w := range all.Items {
-				s, want := w.Status, w.Spec.Replicas
+				s := w.Status
+				want := w.Spec.Replicas
 				total += want
 				err = errors.Join(err, expect(s.ObservedGeneration == w.Metadata.Generation && s.UpdatedReplicas == want && s.ReadyReplicas == want, "%+v", w))
 			}

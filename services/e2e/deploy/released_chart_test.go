@@ -75,7 +75,8 @@ func TestChartKeepsImmutableFields(t *testing.T) {
 }
 
 func checkImmutableFields(t *testing.T, revision string) {
-	released, reusing := releasedChart(t, revision), withReleasedDefaults(t, revision)
+	released := releasedChart(t, revision)
+	reusing := withReleasedDefaults(t, revision)
 	for _, files := range [][]string{{"values.yaml"}, {"values-small.yaml"}, {"values-large.yaml", "values-locked-down.yaml"}} {
 		render := func(chart string) map[string]string {
 			flags := []string{"--api-versions=monitoring.coreos.com/v1"}

@@ -23,7 +23,8 @@ func TestWrongClocksDeleteAndStopNothing(t *testing.T) {
 	roll := func(name, binary string) {
 		testkit.Run(t, "playground", "roll", name, "--data", p.Dir(), "--binary", binary)
 	}
-	prints, c := printsEventually(t, p), testkit.Connect(t, p.Bootstrap)
+	prints := printsEventually(t, p)
+	c := testkit.Connect(t, p.Bootstrap)
 	produce := func(topic string, age time.Duration) {
 		c.CreateTopic(topic, 1, 1, fmt.Sprint("message.timestamp.before.max.ms=", years.Milliseconds()))
 		c.Must(c.Client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("kept"), Timestamp: time.Now().Add(-age)}).FirstErr())

@@ -54,7 +54,10 @@ func connect(t testing.TB, bootstrap ...string) *diagnosed {
 
 // startProcesses runs one process of each service unless the options say otherwise.
 func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...string) *diagnosed {
-	o.Storage, o.Gateways, o.Coordinators, o.Controllers = max(1, o.Storage), max(1, o.Gateways), max(1, o.Coordinators), 1
+	o.Storage = max(1, o.Storage)
+	o.Gateways = max(1, o.Gateways)
+	o.Coordinators = max(1, o.Coordinators)
+	o.Controllers = 1
 	o.Properties = properties(settings...)
 	p := testkit.StartPlayground(t, o)
 	c := connect(t, p.Bootstrap...)

@@ -34,7 +34,8 @@ type shared struct {
 func startShared(t *testing.T, o testkit.PlaygroundOptions, settings ...string) shared {
 	slots.Parallel(t)
 	c := startProcesses(t, o, settings...)
-	heavy, light := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	heavy := testkit.FreeAddress(t)
+	light := testkit.FreeAddress(t)
 	c.RestartWith("gateway-1", "listeners=PLAINTEXT://"+c.bootstrap[0]+",HEAVY://"+heavy+",LIGHT://"+light, "tenant.listener.names=HEAVY,LIGHT",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,HEAVY:PLAINTEXT,LIGHT:PLAINTEXT")
 	testkit.Run(t, "tenants", "create", "flooder", "listeners=HEAVY", "-b", c.bootstrap[0])

@@ -28,7 +28,8 @@ func (c *diagnosed) run(commands ...string) string {
 	var all strings.Builder
 	for _, command := range commands {
 		cmd := exec.CommandContext(c.t.Context(), testkit.Binary(c.t), strings.Fields(command)[1:]...)
-		cmd.Dir, cmd.Env = c.Dir(), append(os.Environ(), "CHANCERY_BOOTSTRAP_SERVER="+c.bootstrap[0], "XDG_CONFIG_HOME="+c.Dir())
+		cmd.Dir = c.Dir()
+		cmd.Env = append(os.Environ(), "CHANCERY_BOOTSTRAP_SERVER="+c.bootstrap[0], "XDG_CONFIG_HOME="+c.Dir())
 		out, _ := cmd.CombinedOutput()
 		c.t.Logf("$ %s\n%.2500s", command, out)
 		fmt.Fprintf(&all, "%s exit %d\n", strings.Join(strings.Fields(string(out)), " "), cmd.ProcessState.ExitCode())
@@ -127,7 +128,8 @@ func (c *diagnosed) consume(poison int64) (stop func()) {
 		for stuck := false; ctx.Err() == nil; {
 			poll, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 			for _, r := range client.PollFetches(poll).Records() {
-				if stuck = stuck || r.Offset == poison; !stuck {
+				stuck = stuck || r.Offset == poison
+				if !stuck {
 					done = []*kgo.Record{r}
 				}
 			}
@@ -169,7 +171,10 @@ func TestStuckGroupRunbook(t *testing.T) {
 // hang writes a transactional batch of which no coordinator knows, as the delayed request of an older client does.
 func (c *diagnosed) hang(topic string, producerID int64) {
 	o := recordbatch.NewOptions()
-	o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = producerID, 0, 0, true
+	o.ProducerID = producerID
+	o.ProducerEpoch = 0
+	o.BaseSequence = 0
+	o.Transactional = true
 	builder := recordbatch.NewBuilder(recordbatch.NewCodecs(), o)
 	builder.Append(time.Now().UnixMilli(), nil, []byte("late"))
 	batch, err := builder.Build()

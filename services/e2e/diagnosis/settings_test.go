@@ -106,14 +106,16 @@ func TestOneProcessWithoutItsFileDeletesAndOpensNothing(t *testing.T) {
 func TestRunningProcessesTakeEditedSettings(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 2})
-	prints, c := printsEventually(t, p), testkit.Connect(t, p.Bootstrap)
+	prints := printsEventually(t, p)
+	c := testkit.Connect(t, p.Bootstrap)
 	// The ids fall into the shards of both coordinators.
 	expect := func(want error) {
 		t.Helper()
 		for i := range 8 {
 			wait.Until(t, "the answer to a transaction of ten minutes", func() error {
 				req := kmsg.NewPtrInitProducerIDRequest()
-				req.TransactionalID, req.TransactionTimeoutMillis = new(fmt.Sprint("id", i)), 600_000
+				req.TransactionalID = new(fmt.Sprint("id", i))
+				req.TransactionTimeoutMillis = 600_000
 				resp, err := req.RequestWith(t.Context(), c.Client)
 				if err == nil && !errors.Is(kerr.ErrorForCode(resp.ErrorCode), want) {
 					err = fmt.Errorf("got the code %d, want %s", resp.ErrorCode, fmt.Sprint(want))

@@ -14,7 +14,9 @@ import (
 
 func TestTieringInstancesWithDifferentStores(t *testing.T) {
 	slots.Parallel(t)
-	store, other, keys := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "keys")
+	store := t.TempDir()
+	other := t.TempDir()
+	keys := filepath.Join(t.TempDir(), "keys")
 	testkit.Must(t, os.WriteFile(keys, []byte(strings.Repeat("A", 43)+"=\n"), 0o600))
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 2, Zones: 2, Properties: map[string]string{
@@ -23,7 +25,8 @@ func TestTieringInstancesWithDifferentStores(t *testing.T) {
 			"rlmm.config.remote.log.metadata.topic.num.partitions": "2",
 		},
 	})
-	prints, c := printsEventually(t, p), testkit.Connect(t, p.Bootstrap)
+	prints := printsEventually(t, p)
+	c := testkit.Connect(t, p.Bootstrap)
 	// Each zone has one of the topic's partitions, so the writer of the points hands one to the other instance.
 	restores := func(topic string, times int) {
 		t.Helper()

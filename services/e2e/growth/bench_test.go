@@ -30,7 +30,8 @@ func BenchmarkFetch(b *testing.B) {
 
 func benchmarkFetch(b *testing.B, c *measured, partitions int) {
 	const records = 500
-	all, producer := c.create(partitions/100, 100, 1), c.dial()
+	all := c.create(partitions/100, 100, 1)
+	producer := c.dial()
 	latencies := make([][]time.Duration, 5)
 	var consumers sync.WaitGroup
 	epoch := time.Now()
@@ -53,7 +54,9 @@ func benchmarkFetch(b *testing.B, c *measured, partitions int) {
 			}
 		})
 	}
-	began, cpu, pace := time.Now(), c.cpuSeconds(), time.Tick(10*time.Millisecond)
+	began := time.Now()
+	cpu := c.cpuSeconds()
+	pace := time.Tick(10 * time.Millisecond)
 	for range records {
 		<-pace
 		ok(b, producer.produce(binary.BigEndian.AppendUint64(nil, uint64(time.Since(epoch))), all[rand.IntN(len(all))]))
@@ -69,7 +72,8 @@ func benchmarkFetch(b *testing.B, c *measured, partitions int) {
 func (c *measured) fill(all []partition, rounds, valueBytes int) {
 	var producers sync.WaitGroup
 	for share := range slices.Chunk(all, len(all)/4) {
-		producer, value := c.dial(), make([]byte, valueBytes)
+		producer := c.dial()
+		value := make([]byte, valueBytes)
 		producers.Go(func() {
 			for range rounds {
 				for some := range slices.Chunk(share, 20) {
@@ -92,7 +96,8 @@ func BenchmarkProduce(b *testing.B) {
 			c := startSingle(b)
 			all := c.create(partitions/100, 100, 1)
 			c.fill(all, 1, 100)
-			began, cpu := time.Now(), c.cpuSeconds()
+			began := time.Now()
+			cpu := c.cpuSeconds()
 			c.fill(all, batches/partitions, 4096)
 			b.ReportMetric(batches/time.Since(began).Seconds(), "batches/s")
 			b.ReportMetric(1e6*(c.cpuSeconds()-cpu)/batches, "cpu-us/batch")

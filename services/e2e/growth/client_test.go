@@ -102,9 +102,13 @@ type consumer struct {
 
 func (c *measured) consume(version int16, partitions []partition) *consumer {
 	s := &consumer{conn: c.dial(), req: kmsg.NewFetchRequest(), offsets: map[partition]int64{}, names: map[[16]byte]string{}, ids: map[string][16]byte{}}
-	s.req.Version, s.req.SessionEpoch, s.req.MinBytes, s.req.ReplicaID = version, 0, 1, -1
+	s.req.Version = version
+	s.req.SessionEpoch = 0
+	s.req.MinBytes = 1
+	s.req.ReplicaID = -1
 	for _, p := range partitions {
-		s.names[p.topicID], s.ids[p.topic] = p.topic, p.topicID
+		s.names[p.topicID] = p.topic
+		s.ids[p.topic] = p.topicID
 		s.seek(p, 0)
 	}
 	return s
@@ -112,7 +116,9 @@ func (c *measured) consume(version int16, partitions []partition) *consumer {
 
 func (s *consumer) seek(p partition, offset int64) {
 	at := kmsg.NewFetchRequestTopicPartition()
-	at.Partition, at.FetchOffset, at.PartitionMaxBytes = p.index, offset, 1<<20
+	at.Partition = p.index
+	at.FetchOffset = offset
+	at.PartitionMaxBytes = 1 << 20
 	s.req.Topics = append(s.req.Topics, kmsg.FetchRequestTopic{Topic: p.topic, TopicID: p.topicID, Partitions: []kmsg.FetchRequestTopicPartition{at}})
 	s.offsets[p] = offset
 }
@@ -126,8 +132,12 @@ func (s *consumer) poll(wait time.Duration) (fetched, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, got := answer.(*kmsg.FetchResponse), fetched{}
-	s.req.SessionID, s.req.SessionEpoch, s.req.Topics, s.req.ForgottenTopics = resp.SessionID, s.req.SessionEpoch+1, nil, nil
+	resp := answer.(*kmsg.FetchResponse)
+	got := fetched{}
+	s.req.SessionID = resp.SessionID
+	s.req.SessionEpoch = s.req.SessionEpoch + 1
+	s.req.Topics = nil
+	s.req.ForgottenTopics = nil
 	for _, topic := range resp.Topics {
 		if topic.Topic == "" {
 			topic.Topic = s.names[topic.TopicID]

@@ -34,7 +34,8 @@ func newBulk(s *single, name string, turnBytes int, value []byte, configs ...str
 }
 
 func (w *bulk) turn() {
-	sent, cpu := 0, w.server.cpuSeconds()
+	sent := 0
+	cpu := w.server.cpuSeconds()
 	for ; sent < w.turnBytes; sent += len(w.batch) * len(w.partitions) {
 		ok(w.server.t, w.conn.produceBatch(w.batch, w.partitions...))
 	}
@@ -59,8 +60,10 @@ func samples() (avro, protobuf, json sample) {
 		properties = append(properties, fmt.Sprintf(`"f%d":{"type":"string"}`, i))
 		members = append(members, fmt.Sprintf(`"f%d":%q`, i, text[:42]))
 	}
-	avro.format, avro.text = "AVRO", `{"type":"record","name":"R","fields":[`+strings.Join(avroFields, ",")+`]}`
-	protobuf.format, protobuf.text = "PROTOBUF", `syntax = "proto3"; message R {`+strings.Join(protoFields, "")+`}`
+	avro.format = "AVRO"
+	avro.text = `{"type":"record","name":"R","fields":[` + strings.Join(avroFields, ",") + `]}`
+	protobuf.format = "PROTOBUF"
+	protobuf.text = `syntax = "proto3"; message R {` + strings.Join(protoFields, "") + `}`
 	json = sample{"JSON", `{"type":"object","properties":{` + strings.Join(properties, ",") + `}}`, []byte("{" + strings.Join(members, ",") + "}")}
 	return avro, protobuf, json
 }
@@ -76,7 +79,8 @@ func BenchmarkValidation(b *testing.B) {
 		body := fmt.Sprintf(`{"schemaType":%q,"schema":%q}`, with.format, with.text)
 		resp, err := http.Post("http://"+registry+"/subjects/"+topic+"-value/versions", "application/json", strings.NewReader(body))
 		ok(b, err)
-		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
 			b.Fatalf("register the schema of %s: got %s, want 200", topic, resp.Status)
 		}
 		return append([]byte{0, 0, 0, 0, id}, with.payload...)

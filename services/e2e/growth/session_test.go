@@ -39,7 +39,9 @@ func TestIdlePartitionsOfASession(t *testing.T) {
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
 			"transaction.state.log.num.partitions": "1",
 		}}).Bootstrap)
-		all, ctx, producer := c.create(20, 1, 1), t.Context(), c.dial()
+		all := c.create(20, 1, 1)
+		ctx := t.Context()
+		producer := c.dial()
 		s := c.consume(version, all)
 		type result = kmsg.FetchResponseTopicPartition
 		expect := func(what string, p partition, wait time.Duration, met func(result) bool) {
@@ -79,7 +81,8 @@ func TestIdlePartitionsOfASession(t *testing.T) {
 		expect("the high watermark", all[3], 0, func(r result) bool { return r.HighWatermark == 1 && !records(r) })
 		s.req.IsolationLevel = 0
 		expect("uncommitted records", all[3], 0, records)
-		s.req.IsolationLevel, s.req.Topics = 1, nil
+		s.req.IsolationLevel = 1
+		s.req.Topics = nil
 		s.drain(t)
 		ok(t, txn.EndTransaction(ctx, kgo.TryCommit))
 		expect("committed records", all[3], timeout, records)

@@ -50,7 +50,8 @@ func BenchmarkTenants(b *testing.B) {
 
 // startForTenants also returns the address of the first tenant's listener.
 func startForTenants(t testing.TB) (*single, string) {
-	s, own := &single{measured: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t)}, testkit.FreeAddress(t)
+	s := &single{measured: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t)}
+	own := testkit.FreeAddress(t)
 	s.flags = []string{
 		"--set", "listeners=PLAINTEXT://" + s.address + ",OWN://" + own, "--set", "tenant.listener.names=OWN",
 		"--set", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OWN:PLAINTEXT",
@@ -62,7 +63,8 @@ func startForTenants(t testing.TB) (*single, string) {
 
 // createTenant returns the prefix of a new tenant.
 func (s *single) createTenant(number int) string {
-	name, settings := fmt.Sprint("tenant-", number), "max.local.bytes=10737418240&max.connections=1000&produce.byte.rate=104857600"
+	name := fmt.Sprint("tenant-", number)
+	settings := "max.local.bytes=10737418240&max.connections=1000&produce.byte.rate=104857600"
 	if number == 0 {
 		settings += "&listeners=OWN"
 	}
@@ -80,7 +82,8 @@ func (s *single) createTenant(number int) string {
 
 // reportLatency spreads its requests over several seconds, so that they meet the cluster's periodic work.
 func reportLatency(b *testing.B, name string, request func() error) {
-	latencies, pace := make([]time.Duration, 1000), time.Tick(5*time.Millisecond)
+	latencies := make([]time.Duration, 1000)
+	pace := time.Tick(5 * time.Millisecond)
 	for i := range latencies {
 		<-pace
 		began := time.Now()

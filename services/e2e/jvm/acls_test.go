@@ -58,8 +58,12 @@ func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
 		}
 		fmt.Fprint(kafka.stdin, acls)
 		for range 50 {
-			principal, host := drawn(r, "User:a", "User:ab", "Group:a"), drawn(r, "10.0.0.1", "10.0.0.2", "2001:db8::1", "2001:db9::1")
-			s, op, kind, resource := acl.NewSubject(principal, host, open), operation(), drawn(r, acl.Topic, acl.Group), name()
+			principal := drawn(r, "User:a", "User:ab", "Group:a")
+			host := drawn(r, "10.0.0.1", "10.0.0.2", "2001:db8::1", "2001:db9::1")
+			s := acl.NewSubject(principal, host, open)
+			op := operation()
+			kind := drawn(r, acl.Topic, acl.Group)
+			resource := name()
 			if resource[0] == '*' {
 				resource = "*" // Kafka overlooks wildcard ACLs for longer names that start with it
 			}
@@ -85,8 +89,10 @@ func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
 func TestACLCommandsOfTheManual(t *testing.T) {
 	const login = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 	const tool = "org.apache.kafka.tools.AclCommand"
-	k, dir := installTools(t), t.TempDir()
-	gateway, controller := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	k := installTools(t)
+	dir := t.TempDir()
+	gateway := testkit.FreeAddress(t)
+	controller := testkit.FreeAddress(t)
 	properties := map[string]string{
 		"listeners": "CLIENT://" + gateway + ",CONTROLLER://" + controller, "controller.listener.names": "CONTROLLER",
 		"listener.security.protocol.map": "CLIENT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN",

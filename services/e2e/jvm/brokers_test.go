@@ -146,7 +146,8 @@ func brokersView(ctx context.Context, client *kgo.Client) (string, error) {
 }
 
 func addAnswers(ctx context.Context, client *kgo.Client, id int32, add func(string, ...any)) error {
-	broker, admin := client.Broker(int(id)), kadm.NewClient(client)
+	broker := client.Broker(int(id))
+	admin := kadm.NewClient(client)
 	groups, err1 := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, broker)
 	transactions, err2 := kmsg.NewPtrListTransactionsRequest().RequestWith(ctx, broker)
 	dirs, err3 := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, broker)

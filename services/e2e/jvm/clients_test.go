@@ -98,7 +98,9 @@ func TestReadProcessWrite(t *testing.T) {
 }
 
 func copyWithFaults(t *testing.T, k *tools, p *testkit.Playground, suffix, protocol string) {
-	from, to, group := "from-"+suffix, "to-"+suffix, "copiers-"+suffix
+	from := "from-" + suffix
+	to := "to-" + suffix
+	group := "copiers-" + suffix
 	for _, topic := range []string{from, to} {
 		makeTopic(t, p.Bootstrap[0], topic, 3, 3, map[string]string{"min.insync.replicas": "2"})
 	}

@@ -20,8 +20,10 @@ import (
 func TestManualAddsAController(t *testing.T) {
 	k := installTools(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true})
-	dir, login := t.TempDir(), filepath.Join(p.Dir(), "clients", "admin.properties")
-	file, withLogin := filepath.Join(dir, "new.properties"), filepath.Join(dir, "tool.properties")
+	dir := t.TempDir()
+	login := filepath.Join(p.Dir(), "clients", "admin.properties")
+	file := filepath.Join(dir, "new.properties")
+	withLogin := filepath.Join(dir, "tool.properties")
 	local := strings.NewReplacer("/var/lib/chancery/metadata", dir, "ctl1:9090,ctl2:9090,ctl3:9090", p.Process("controller-1").Addresses["grpc"],
 		"ctl4:9090", testkit.FreeAddress(t), "ctl4:9093", testkit.FreeAddress(t), "ctl4:9099", testkit.FreeAddress(t),
 		" --command-config new.properties", "", "gateway:9092", p.Bootstrap[0]+" --command-config "+withLogin)

@@ -33,7 +33,8 @@ func installEarlier(t *testing.T, artifact, release string) *tools {
 // newEarlierKafka prepares a broker of an earlier release, and starts its ZooKeeper.
 func newEarlierKafka(t *testing.T, k *tools, properties ...string) *kafka {
 	t.Helper()
-	dir, zooKeeper := t.TempDir(), testkit.FreeAddress(t)
+	dir := t.TempDir()
+	zooKeeper := testkit.FreeAddress(t)
 	host, port, _ := net.SplitHostPort(zooKeeper)
 	s := &kafka{tools: k, config: filepath.Join(dir, "server.properties"), logDir: filepath.Join(dir, "data"), bootstrap: testkit.FreeAddress(t)}
 	zooConfig := filepath.Join(dir, "zoo.cfg")

@@ -54,7 +54,8 @@ func TestFetchModelIsKafkas(t *testing.T) {
 				MaxBytes: fetchmodel.Size(random, 18), Batches: sizes, InOlderSegment: int(offsets[i])+len(sizes) < batches,
 			}
 		}
-		f.MinBytes, f.MaxBytes = fetchmodel.Size(random, 19), fetchmodel.Size(random, 19)
+		f.MinBytes = fetchmodel.Size(random, 19)
+		f.MaxBytes = fetchmodel.Size(random, 19)
 		want := f.Answer()
 		wait := time.Minute // A slow machine does not make a prompt answer look like a wait.
 		if want.Waits {
@@ -80,11 +81,15 @@ func TestFetchModelIsKafkas(t *testing.T) {
 func fetchSizes(t *testing.T, client *kgo.Client, f fetchmodel.Fetch, offsets []int64, wait time.Duration) [][]int {
 	t.Helper()
 	req := kmsg.NewPtrFetchRequest()
-	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = int32(f.MinBytes), int32(f.MaxBytes), int32(wait.Milliseconds())
+	req.MinBytes = int32(f.MinBytes)
+	req.MaxBytes = int32(f.MaxBytes)
+	req.MaxWaitMillis = int32(wait.Milliseconds())
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: "limits"}}
 	for i, p := range f.Partitions {
 		q := kmsg.NewFetchRequestTopicPartition()
-		q.Partition, q.FetchOffset, q.PartitionMaxBytes = int32(i), offsets[i], int32(p.MaxBytes)
+		q.Partition = int32(i)
+		q.FetchOffset = offsets[i]
+		q.PartitionMaxBytes = int32(p.MaxBytes)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, q)
 	}
 	resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])

@@ -90,7 +90,8 @@ func (h *hanging) open(ctx context.Context, transactionalID *string) {
 	}
 	defer client.Close()
 	init := kmsg.NewPtrInitProducerIDRequest()
-	init.TransactionalID, init.TransactionTimeoutMillis = transactionalID, 60_000
+	init.TransactionalID = transactionalID
+	init.TransactionTimeoutMillis = 60_000
 	var producer *kmsg.InitProducerIDResponse
 	wait.For(h.t, "a producer id", func() bool {
 		producer, err = init.RequestWith(ctx, client)
@@ -102,7 +103,9 @@ func (h *hanging) open(ctx context.Context, transactionalID *string) {
 		name = *transactionalID
 	}
 	produce := kmsg.NewPtrProduceRequest()
-	produce.TransactionID, produce.Acks, produce.TimeoutMillis = &name, -1, 10_000
+	produce.TransactionID = &name
+	produce.Acks = -1
+	produce.TimeoutMillis = 10_000
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic = "hanging"
 	topic.Partitions = []kmsg.ProduceRequestTopicPartition{{Partition: 0, Records: lateBatch(producer)}}
@@ -172,9 +175,12 @@ var (
 
 // normal is a line of the tool in which the ids of the producers, times and durations are always the same.
 func (h *hanging) normal(words []string) string {
-	idColumn, durationColumn := 0, -1 // as in the table of describe-producers
+	// as in the table of describe-producers
+	idColumn := 0
+	durationColumn := -1
 	if len(words) > 0 && words[0] == "hanging" {
-		idColumn, durationColumn = 2, 7
+		idColumn = 2
+		durationColumn = 7
 	}
 	for i, word := range words {
 		switch {

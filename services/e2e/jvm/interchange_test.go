@@ -182,7 +182,8 @@ func awaitCleaner(t *testing.T, logDir string, topics []string) {
 func (in *interchange) remember(t *testing.T, bootstrap, logDir string) {
 	t.Helper()
 	if in.records == nil {
-		in.records, in.bytes = map[string]string{}, map[string][]byte{}
+		in.records = map[string]string{}
+		in.bytes = map[string][]byte{}
 	}
 	var fresh []string
 	for _, topic := range in.topics {
@@ -220,7 +221,8 @@ func (in *interchange) compare(t *testing.T, bootstrap, logDir string) {
 func movePartitions(t *testing.T, fromDir, toDir string, topics []string) {
 	t.Helper()
 	for _, topic := range topics {
-		from, to := filepath.Join(fromDir, topic+"-0"), filepath.Join(toDir, topic+"-0")
+		from := filepath.Join(fromDir, topic+"-0")
+		to := filepath.Join(toDir, topic+"-0")
 		metadata := filepath.Join(to, "partition.metadata")
 		id, err := os.ReadFile(metadata)
 		if err == nil {

@@ -39,7 +39,8 @@ type kafka struct {
 func newKafka(t *testing.T, k *tools, properties ...string) *kafka {
 	t.Helper()
 	dir := t.TempDir()
-	clients, controllers := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	clients := testkit.FreeAddress(t)
+	controllers := testkit.FreeAddress(t)
 	s := &kafka{tools: k, config: filepath.Join(dir, "server.properties"), logDir: filepath.Join(dir, "data"), bootstrap: clients, controller: controllers}
 	text := fmt.Sprintf("process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@%s\nlisteners=PLAINTEXT://%s,CONTROLLER://%s\n"+
 		"controller.listener.names=CONTROLLER\nlog.dirs=%s\n%s", controllers, clients, controllers, s.logDir, oneNodeProperties)

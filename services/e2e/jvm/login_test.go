@@ -14,7 +14,8 @@ import (
 )
 
 func TestToolsLogIn(t *testing.T) {
-	l, k := testkit.NewLogins(t), installTools(t)
+	l := testkit.NewLogins(t)
+	k := installTools(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	file := func(lines ...string) string {
 		path := filepath.Join(t.TempDir(), "file")

@@ -34,9 +34,11 @@ var scripts = map[string]string{
 // chancery, or another program.
 func (k *tools) runLine(t *testing.T, line string) result {
 	t.Helper()
-	args, stdin := strings.Fields(strings.ReplaceAll(line, "'", "")), ""
+	args := strings.Fields(strings.ReplaceAll(line, "'", ""))
+	stdin := ""
 	if args[0] == "echo" {
-		stdin, args = args[1]+"\n", args[3:]
+		stdin = args[1] + "\n"
+		args = args[3:]
 	}
 	if class, ok := scripts[args[0]]; ok {
 		return k.run(t, stdin, class, args[1:]...).ok()
@@ -54,7 +56,8 @@ func (k *tools) runLine(t *testing.T, line string) result {
 }
 
 func TestManualDeliversARecord(t *testing.T) {
-	k, s := installTools(t), startAll(t)
+	k := installTools(t)
+	s := startAll(t)
 	for _, lines := range [][]string{
 		testkit.ManualCommands(t, "README.md", "Run it")[1:], // the first starts the server
 		testkit.ManualCommands(t, "docs/tasks/queues.md", "A queue with a dead-letter topic"),
@@ -72,7 +75,9 @@ func TestManualDeliversARecord(t *testing.T) {
 
 func TestManualRunsConnect(t *testing.T) {
 	const page = "docs/tasks/streams-and-connect.md"
-	k, s, rest := installFrom(t, "connect/pom.xml"), startAll(t), testkit.FreeAddress(t)
+	k := installFrom(t, "connect/pom.xml")
+	s := startAll(t)
+	rest := testkit.FreeAddress(t)
 	shell := testkit.NewShell(t, s.bootstrap)
 	// The file connectors are on the class path here.
 	local := strings.NewReplacer("localhost:9092", s.bootstrap, "localhost:8083", rest, "plugin.path=", "#")

@@ -29,14 +29,21 @@ type threeBrokers struct {
 
 func startThreeBrokers(t *testing.T, k *tools, authority *pki.Authority) *threeBrokers {
 	t.Helper()
-	c, controller := &threeBrokers{}, testkit.FreeAddress(t)
+	c := &threeBrokers{}
+	controller := testkit.FreeAddress(t)
 	for id := 1; id <= 3; id++ {
-		dir, front := t.TempDir(), cutover.StartFront(t, io.Copy)
-		plain, secured, behind := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
-		roles, listeners := "broker", fmt.Sprintf("PLAINTEXT://%s,SSL://%s,APPS://", plain, secured)
+		dir := t.TempDir()
+		front := cutover.StartFront(t, io.Copy)
+		plain := testkit.FreeAddress(t)
+		secured := testkit.FreeAddress(t)
+		behind := testkit.FreeAddress(t)
+		roles := "broker"
+		listeners := fmt.Sprintf("PLAINTEXT://%s,SSL://%s,APPS://", plain, secured)
 		advertised := listeners + front.Address()
-		if listeners += behind; id == 1 {
-			roles, listeners = "broker,controller", listeners+",CONTROLLER://"+controller
+		listeners += behind
+		if id == 1 {
+			roles = "broker,controller"
+			listeners = listeners + ",CONTROLLER://" + controller
 		}
 		b := &kafka{tools: k, config: filepath.Join(dir, "server.properties"), bootstrap: plain}
 		pki.Write(t, b.config, []byte(strings.Join([]string{
@@ -49,7 +56,9 @@ func startThreeBrokers(t *testing.T, k *tools, authority *pki.Authority) *threeB
 		k.run(t, "", storageTool, "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", b.config).ok()
 		b.start(t)
 		front.SwitchTo(behind)
-		c.brokers, c.fronts, c.secured = append(c.brokers, b), append(c.fronts, front), append(c.secured, secured)
+		c.brokers = append(c.brokers, b)
+		c.fronts = append(c.fronts, front)
+		c.secured = append(c.secured, secured)
 	}
 	return c
 }
@@ -62,8 +71,10 @@ type connect struct {
 
 func startConnect(t *testing.T, k *tools, bootstrap string, more ...string) *connect {
 	t.Helper()
-	dir, rest := t.TempDir(), "http://"+testkit.FreeAddress(t)
-	services, config := filepath.Join(dir, "META-INF", "services"), filepath.Join(dir, "worker.properties")
+	dir := t.TempDir()
+	rest := "http://" + testkit.FreeAddress(t)
+	services := filepath.Join(dir, "META-INF", "services")
+	config := filepath.Join(dir, "worker.properties")
 	if err := os.MkdirAll(services, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +120,8 @@ func (c *connect) awaitMore(t *testing.T) {
 
 // TestMigrateKafkaConnect moves a running worker with both its connectors. Connect delivers at least once, so numbers may repeat.
 func TestMigrateKafkaConnect(t *testing.T) {
-	k, authority := installTools(t), pki.New(t)
+	k := installTools(t)
+	authority := pki.New(t)
 	source := startThreeBrokers(t, k, authority)
 	makeTopic(t, source.brokers[0].bootstrap, "numbers", 3, 3, nil)
 	m, p := startMirroring(t, strings.Join(source.secured, ",")+" --credentials old", 3, map[string]string{"default.replication.factor": "1"})

@@ -87,7 +87,8 @@ func (m *mirrored) migrate(heading string) (last result) {
 }
 
 func TestMigrateFromApacheKafka(t *testing.T) {
-	k, front := installTools(t), cutover.StartFront(t, io.Copy)
+	k := installTools(t)
+	front := cutover.StartFront(t, io.Copy)
 	behind := testkit.FreeAddress(t)
 	source := newKafka(t, k, "offsets.topic.num.partitions=2")
 	source.addListener(t, "PLAINTEXT", behind, front.Address())

@@ -31,7 +31,8 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	m, p := startMirroring(t, source.bootstrap, 1, map[string]string{
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
 	})
-	there, here := admin(t, m.source), admin(t, m.destination)
+	there := admin(t, m.source)
+	here := admin(t, m.destination)
 	for _, user := range []string{"mirror", "app"} {
 		altered, err := there.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
 		m.check(errors.Join(err, altered.Error()))

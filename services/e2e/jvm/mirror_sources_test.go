@@ -163,7 +163,8 @@ func (m *mirrored) read(address, topic string, isolation kgo.IsolationLevel) (re
 func (m *mirrored) awaitEqual(topic string) {
 	for _, isolation := range []kgo.IsolationLevel{kgo.ReadUncommitted(), kgo.ReadCommitted()} {
 		wait.Until(m.t, "equal records in "+topic, func() error {
-			got, want := m.read(m.destination, topic, isolation), m.read(m.source, topic, isolation)
+			got := m.read(m.destination, topic, isolation)
+			want := m.read(m.source, topic, isolation)
 			if topic == "compacted" { // The mirror may keep records that the source has removed since.
 				got = slices.DeleteFunc(got, func(r readRecord) bool { return !slices.Contains(want, r) })
 			}

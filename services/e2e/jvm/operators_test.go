@@ -71,15 +71,19 @@ func (o *operator) assign(t *testing.T, topic string, configs map[string]string,
 	t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	one := kmsg.NewCreateTopicsRequestTopic()
-	one.Topic, one.NumPartitions, one.ReplicationFactor = topic, -1, -1
+	one.Topic = topic
+	one.NumPartitions = -1
+	one.ReplicationFactor = -1
 	for i, replicas := range partitions {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = int32(i), replicas
+		a.Partition = int32(i)
+		a.Replicas = replicas
 		one.ReplicaAssignment = append(one.ReplicaAssignment, a)
 	}
 	for key, value := range configs {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = key, &value
+		c.Name = key
+		c.Value = &value
 		one.Configs = append(one.Configs, c)
 	}
 	req.Topics = append(req.Topics, one)
@@ -218,7 +222,8 @@ func (o *operator) dirs(node int) []string {
 func (o *operator) testDisks(t *testing.T) {
 	o.assign(t, "disks", nil, []int32{1})
 	o.fill(t, "disks", 2000)
-	from, to := o.dirs(1)[0], o.dirs(1)[1]
+	from := o.dirs(1)[0]
+	to := o.dirs(1)[1]
 	if _, err := os.Stat(filepath.Join(from, "disks-0")); err != nil {
 		to = from
 	}

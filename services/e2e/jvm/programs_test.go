@@ -112,7 +112,8 @@ func (p *program) output() []string {
 
 // count is how many lines match.
 func (p *program) count(pattern string) int {
-	match, n := regexp.MustCompile(pattern), 0
+	match := regexp.MustCompile(pattern)
+	n := 0
 	for _, line := range p.output() {
 		if match.MatchString(line) {
 			n++

@@ -24,7 +24,8 @@ import (
 // TestStreamsGoesOnInARestoredCluster restores a point that was cut while Kafka Streams counted words, on fewer nodes. Each word that the
 // point has must then be counted exactly once.
 func TestStreamsGoesOnInARestoredCluster(t *testing.T) {
-	k, key := installTools(t), filepath.Join(t.TempDir(), "key")
+	k := installTools(t)
+	key := filepath.Join(t.TempDir(), "key")
 	testkit.Must(t, os.WriteFile(key, []byte(rand.Text()+rand.Text()), 0o600))
 	shape := testkit.PlaygroundOptions{Controllers: 1, Gateways: 1, Tiering: 1, NoNodePorts: true, Properties: map[string]string{
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
@@ -38,9 +39,12 @@ func TestStreamsGoesOnInARestoredCluster(t *testing.T) {
 	for _, topic := range []string{linesTopic, countsTopic} {
 		makeTopic(t, old.Bootstrap[0], topic, 4, 3, map[string]string{"min.insync.replicas": "2"})
 	}
-	writer, before, application := writeLines(t, old.Bootstrap), newCounts(t, old.Bootstrap), run(old)
+	writer := writeLines(t, old.Bootstrap)
+	before := newCounts(t, old.Bootstrap)
+	application := run(old)
 	before.awaitMore(t, 1000)
-	since, cut := time.Now(), time.Time{}
+	since := time.Now()
+	cut := time.Time{}
 	wait.For(t, "an atomic recovery point", func() bool {
 		result, _ := report.Recovery.Get(t.Context(), before.client, report.Query{})
 		cut = cmp.Or(result.Rows...).NewestAtomic
@@ -53,18 +57,21 @@ func TestStreamsGoesOnInARestoredCluster(t *testing.T) {
 	}
 
 	shape.Storage = 2
-	shape.Properties["recovery.restore.nodes"], shape.Properties["recovery.restore.at"] = "2", cut.Format(time.RFC3339Nano)
+	shape.Properties["recovery.restore.nodes"] = "2"
+	shape.Properties["recovery.restore.at"] = cut.Format(time.RFC3339Nano)
 	restored := testkit.StartPlayground(t, shape)
 	written, total := wordsIn(t, restored.Bootstrap)
 	if total < before.total {
 		t.Fatalf("got %d words back, want at least the %d that were counted before the point", total, before.total)
 	}
 	// New words show that the restored state is right, also where the application had no backlog.
-	writer, after := writeLines(t, restored.Bootstrap), newCounts(t, restored.Bootstrap)
+	writer = writeLines(t, restored.Bootstrap)
+	after := newCounts(t, restored.Bootstrap)
 	application = run(restored)
 	after.awaitTotal(t, total+500)
 	for word, n := range writer.stop(t) {
-		written[word], total = written[word]+n, total+n
+		written[word] = written[word] + n
+		total = total + n
 	}
 	after.awaitTotal(t, total)
 	application.stop(t)
@@ -87,7 +94,8 @@ func wordsIn(t *testing.T, bootstrap []string) (words map[string]int, total int)
 	defer client.Close()
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, linesTopic)
 	testkit.Must(t, cmp.Or(err, ends.Error()))
-	lines, words := 0, map[string]int{}
+	lines := 0
+	words = map[string]int{}
 	ends.Each(func(end kadm.ListedOffset) { lines += int(end.Offset) })
 	for total < lines*wordsPerLine {
 		fetches := client.PollFetches(ctx)

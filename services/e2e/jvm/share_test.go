@@ -27,7 +27,8 @@ func TestShareConsumers(t *testing.T) {
 		}
 		produceAll(t, p.Bootstrap[0], records, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	}
-	adm, workers := admin(t, p.Bootstrap[0]), map[string]*program{}
+	adm := admin(t, p.Bootstrap[0])
+	workers := map[string]*program{}
 	for _, mode := range []string{"implicit", "explicit"} {
 		workers[mode] = k.start(t, "Worker", strings.Join(p.Bootstrap, ","), "jobs", mode, mode)
 	}

@@ -38,14 +38,17 @@ func TestStoresMeanTheSameAsToKafka(t *testing.T) {
 	w.openSSLStores()
 	w.keytoolStores()
 
-	properties, addresses, wanted := map[string]string{"ssl.client.auth": "requested"}, map[string]string{}, map[string]string{}
+	properties := map[string]string{"ssl.client.auth": "requested"}
+	addresses := map[string]string{}
+	wanted := map[string]string{}
 	var listeners, protocols []string
 	for _, file := range glob(t, w.dir, "*") {
 		if storeType(file) == "" {
 			continue
 		}
 		for _, use := range []string{"keystore", "truststore"} {
-			name, settings := filepath.Base(file)+" as "+use, storeSettings(file, use)
+			name := filepath.Base(file) + " as " + use
+			settings := storeSettings(file, use)
 			want, loads := kafkaOffers(w, settings)
 			_, err := tlsconfig.Open(tlsconfig.SettingsOf(func(key string) string { return settings[key] }))
 			switch {
@@ -57,22 +60,26 @@ func TestStoresMeanTheSameAsToKafka(t *testing.T) {
 				t.Errorf("%s: got %v, want as in Kafka: %s", name, err, want)
 			case want != "":
 				listener := fmt.Sprint("s", len(listeners))
-				addresses[name], wanted[name] = testkit.FreeAddress(t), want
-				listeners, protocols = append(listeners, listener+"://"+addresses[name]), append(protocols, listener+":SSL")
+				addresses[name] = testkit.FreeAddress(t)
+				wanted[name] = want
+				listeners = append(listeners, listener+"://"+addresses[name])
+				protocols = append(protocols, listener+":SSL")
 				for key, value := range settings {
 					properties["listener.name."+listener+"."+key] = value
 				}
 			}
 		}
 	}
-	properties["listeners"], properties["listener.security.protocol.map"] = strings.Join(listeners, ","), strings.Join(protocols, ",")
+	properties["listeners"] = strings.Join(listeners, ",")
+	properties["listener.security.protocol.map"] = strings.Join(protocols, ",")
 	testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if got := offered(addresses[name]); got != wanted[name] {
 			t.Errorf("%s: got %s, want as in Kafka: %s", name, got, wanted[name])
 		}
 	}
-	if t.Logf("compared %d uses of stores", len(wanted)); len(wanted) < 120 {
+	t.Logf("compared %d uses of stores", len(wanted))
+	if len(wanted) < 120 {
 		t.Errorf("Kafka took %d uses of stores, want at least 120", len(wanted))
 	}
 }
@@ -83,7 +90,8 @@ func storeSettings(file, use string) map[string]string {
 	settings := map[string]string{
 		"ssl.keystore.type": "PEM", "ssl.keystore.location": dir + "p256.pem", "ssl.truststore.type": "PEM", "ssl.truststore.location": dir + "clients.crt",
 	}
-	settings["ssl."+use+".type"], settings["ssl."+use+".location"] = storeType(file), file
+	settings["ssl."+use+".type"] = storeType(file)
+	settings["ssl."+use+".location"] = file
 	switch password := "ssl." + use + ".password"; {
 	case storeType(file) == "PEM":
 	case strings.HasPrefix(name, "nopass"):
@@ -135,14 +143,16 @@ func offered(address string) string {
 	for _, certificate := range c.ConnectionState().PeerCertificates {
 		chain = append(chain, fmt.Sprintf("%s#%x", certificate.Subject, certificate.SerialNumber))
 	}
-	if slices.Sort(trusted); len(trusted) == 0 {
+	slices.Sort(trusted)
+	if len(trusted) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("serves %v and trusts %v", chain, slices.Compact(trusted))
 }
 
 func TestKeySetsMeanTheSameAsToKafka(t *testing.T) {
-	k, now := installTools(t), time.Now()
+	k := installTools(t)
+	now := time.Now()
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +171,8 @@ func TestKeySetsMeanTheSameAsToKafka(t *testing.T) {
 		with(`,"alg":"RS512"`) + "," + with(`,"alg":"PS256"`), with(`,"alg":"RS512"`) + "," + with(`,"alg":"RS256"`),
 		with(`,"alg":"RS512"`) + `,{"kty":"new"}`,
 	} {
-		set, path := `{"keys":[`+keys+"]}", filepath.Join(t.TempDir(), "jwks.json")
+		set := `{"keys":[` + keys + "]}"
+		path := filepath.Join(t.TempDir(), "jwks.json")
 		pki.Write(t, path, []byte(set))
 		v, err := oauth.New(configdef.NewNode(map[string]string{
 			"sasl.oauthbearer.jwks.endpoint.url": "file:" + path, "sasl.oauthbearer.expected.audience": "k", "sasl.oauthbearer.expected.issuer": "i",

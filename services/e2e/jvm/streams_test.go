@@ -55,7 +55,8 @@ func testWordCount(t *testing.T, protocol string) {
 
 	writer := writeLines(t, p.Bootstrap)
 	counts := newCounts(t, p.Bootstrap)
-	first, second := run(), run()
+	first := run()
+	second := run()
 	// Every task must have committed state, whichever is restored later.
 	for len(counts.last) < differentWords {
 		counts.awaitMore(t, 1)

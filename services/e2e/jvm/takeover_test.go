@@ -217,8 +217,11 @@ func (g *movedGroups) work(want []int64, accept ...int64) {
 func (g *movedGroups) heartbeat(member string, epoch int32) *kmsg.StreamsGroupHeartbeatResponse {
 	req := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: member, MemberEpoch: epoch, RebalanceTimeoutMillis: 60000}
 	if epoch == 0 {
-		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
-		req.ProcessID, req.UserEndpoint = &member, &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: member, Port: 40000}
+		req.ActiveTasks = []kmsg.TaskIDs{}
+		req.StandbyTasks = []kmsg.TaskIDs{}
+		req.WarmupTasks = []kmsg.TaskIDs{}
+		req.ProcessID = &member
+		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: member, Port: 40000}
 		req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: "zone", Value: "a"}}
 		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{
 			SubtopologyID: "0", SourceTopics: []string{"jobs"},

@@ -10,7 +10,8 @@ import (
 )
 
 func TestManualCollectsClientMetrics(t *testing.T) {
-	k, collector := installTools(t), testkit.StartCollector(t)
+	k := installTools(t)
+	collector := testkit.StartCollector(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"otlp.endpoint": collector.URL}})
 	for _, line := range testkit.ManualCommands(t, "docs/tasks/opentelemetry.md", "Client metrics") {
 		k.runLine(t, strings.Replace(line, "30000", "200", 1)+" -b "+all.Bootstrap)

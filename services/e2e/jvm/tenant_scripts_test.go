@@ -36,7 +36,8 @@ type busyTenant struct {
 
 func startBusyTenant(t *testing.T, k *tools) busyTenant {
 	c := busyTenant{operator: testkit.FreeAddress(t), tenant: testkit.FreeAddress(t)}
-	other, sasl := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	other := testkit.FreeAddress(t)
+	sasl := testkit.FreeAddress(t)
 	properties := testkit.CommandProperties()
 	maps.Copy(properties, map[string]string{
 		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s,GLOBEX://%s,SASL://%s", c.operator, c.tenant, other, sasl),

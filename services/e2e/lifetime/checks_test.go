@@ -130,7 +130,8 @@ func (l *life) checkSites() {
 			for _, s := range standby[p] {
 				p.find(s.id).mirrored = true
 			}
-			got, want := p.values(standby[p]), p.values(primary[p])
+			got := p.values(standby[p])
+			want := p.values(primary[p])
 			switch {
 			case maps.Equal(got, want):
 			case t.shrunk || l.link.has(fromEnd):

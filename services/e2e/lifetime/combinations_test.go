@@ -116,8 +116,10 @@ func (l *life) traitsNow(t *topic) []string {
 
 // forecast returns the combinations that a plan would have if no step were skipped.
 func (p plan) forecast() combinations {
-	c, ofClusters := combinations{}, []string(nil)
-	created, topics := map[string][]string{}, map[string]topicState{}
+	c := combinations{}
+	ofClusters := []string(nil)
+	created := map[string][]string{}
+	topics := map[string]topicState{}
 	for _, s := range p {
 		switch s[0] {
 		case "check":
@@ -173,11 +175,13 @@ func newCoverage(ofFixed combinations) *coverage {
 func (c *coverage) choose(first uint64, excluded []exclusion) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	best, most := first, combinations{}
+	best := first
+	most := combinations{}
 	for i := range uint64(candidates) {
 		added := draw(first+i, excluded).forecast().without(c.ofFixed).without(c.planned)
 		if len(added) > len(most) {
-			best, most = first+i, added
+			best = first + i
+			most = added
 		}
 	}
 	maps.Copy(c.planned, most)

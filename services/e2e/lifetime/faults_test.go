@@ -103,7 +103,8 @@ func (s *site) pauseNode(node int32) {
 
 // failDisk leaves a node running on a log directory in which no file can be opened. It exits when it notices.
 func (s *site) failDisk(node int32) {
-	name, disk := nodeName(node), s.disk(node)
+	name := nodeName(node)
+	disk := s.disk(node)
 	s.Pause(name)
 	s.l.must("fail a disk", errors.Join(os.Rename(disk, disk+"-failed"), os.WriteFile(disk, nil, 0o644)))
 	s.Resume(name)
@@ -199,7 +200,8 @@ func damaging(suffixes ...string) func(*life, *topic, int) {
 				data = nil
 			} else {
 				at := l.random.IntN(len(data))
-				data[at], how = data[at]^1, fmt.Sprint("flipped a bit in byte ", at, " of")
+				data[at] = data[at] ^ 1
+				how = fmt.Sprint("flipped a bit in byte ", at, " of")
 			}
 			l.t.Log(how, strings.TrimPrefix(path, s.Dir()))
 			l.must("damage a file", os.WriteFile(path, data, 0o644))

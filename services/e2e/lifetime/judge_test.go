@@ -13,7 +13,9 @@ func history(now time.Time) *partition {
 		{key: "a", outcome: committed, tombstone: true}, {key: "b", outcome: committed}, {key: "d", outcome: open}, {key: "e", outcome: committed},
 	}}
 	for i, r := range p.records {
-		r.id, r.offset, r.timestamp = i, int64(i), now.Add(time.Duration(i-10)*time.Second)
+		r.id = i
+		r.offset = int64(i)
+		r.timestamp = now.Add(time.Duration(i-10) * time.Second)
 	}
 	return p
 }
@@ -124,7 +126,10 @@ func TestJudgeFindsWhatMustGo(t *testing.T) {
 }
 
 func TestJudgeFindsFaultsOfThePipeline(t *testing.T) {
-	a, b, c, other := input{0, 0, 1}, input{0, 1, 3}, input{0, 2, 4}, input{1, 0, 2}
+	a := input{0, 0, 1}
+	b := input{0, 1, 3}
+	c := input{0, 2, 4}
+	other := input{1, 0, 2}
 	fed := ledger{a, other, c} // The acknowledgement of b was cut off.
 	if wrong := fed.judge(ledger{other, a, b, c, {1, 1, 5}}); wrong != nil {
 		t.Errorf("a right output: got %v", wrong)

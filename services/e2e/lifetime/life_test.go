@@ -164,7 +164,8 @@ func play(t *testing.T, name string, p plan, total totals) (played plan, broken 
 		t.Cleanup(func() {
 			total.coverage.add(l)
 			t.Logf("excuses:%v", l.excuses)
-			if broken = l.broken; t.Failed() {
+			broken = l.broken
+			if t.Failed() {
 				if played[len(played)-1][0] != "check" {
 					played = append(played, step{"check"})
 				}
@@ -226,7 +227,8 @@ func (l *life) step(s step) {
 	switch s[0] {
 	case "cluster":
 		l.traits = s[1:]
-		if l.primary = startSite(l, "east"); l.has(mirrored) {
+		l.primary = startSite(l, "east")
+		if l.has(mirrored) {
 			l.standby = startSite(l, "west")
 		}
 		l.create(keptTopic, nil)

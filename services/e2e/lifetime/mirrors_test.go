@@ -52,7 +52,8 @@ func (l *life) createLink(traits []string) {
 	}
 	l.linkStandby(flags...)
 	if l.link.has(fromEnd) {
-		l.link.from, l.link.fromSite = time.Now(), l.standby.name
+		l.link.from = time.Now()
+		l.link.fromSite = l.standby.name
 	} else if l.has(validated) {
 		l.awaitSubjects()
 		l.checkSchemas(l.standby)
@@ -165,7 +166,8 @@ func (l *life) failover(*topic, int) {
 			l.strand(t, int32(number), end.Offset)
 		}
 		for _, r := range t.readers {
-			if clear(r.finished); r.kind == queue { // Its configs may not have followed yet, and by default it would begin at the end.
+			clear(r.finished)
+			if r.kind == queue { // Its configs may not have followed yet, and by default it would begin at the end.
 				s.configureQueue(r.group)
 			}
 		}
@@ -181,7 +183,8 @@ func (l *life) strand(t *topic, number int32, copiedEnd int64) {
 		}
 		return ids
 	}
-	readable, present := ids(kgo.ReadCommitted()), ids(kgo.ReadUncommitted())
+	readable := ids(kgo.ReadCommitted())
+	present := ids(kgo.ReadUncommitted())
 	t.allowRemovals()
 	for _, r := range t.partitions[number].records {
 		late := r.offset >= copiedEnd || r.transactional && present[r.id]
@@ -193,14 +196,16 @@ func (l *life) strand(t *topic, number int32, copiedEnd int64) {
 		}
 		if r.outcome == committed || r.offset >= copiedEnd {
 			l.excuses.add(excuseStranded)
-			r.wasAborted, r.outcome = r.outcome == aborted, stranded
+			r.wasAborted = r.outcome == aborted
+			r.outcome = stranded
 		}
 	}
 }
 
 // reverse makes the old primary the standby. It must save exactly the committed records that it drops.
 func (l *life) reverse() {
-	s, file := l.standby, filepath.Join(l.t.TempDir(), "surplus.jsonl")
+	s := l.standby
+	file := filepath.Join(l.t.TempDir(), "surplus.jsonl")
 	l.linkStandby()
 	if len(l.schemas) > 0 {
 		l.reverseSchemas()
@@ -243,7 +248,8 @@ func (l *life) reverse() {
 			l.fail(ruleLost, "the reversal has not saved %v", r)
 		}
 	}
-	l.link.switched, l.link.unsaved = false, nil
+	l.link.switched = false
+	l.link.unsaved = nil
 }
 
 func (l *life) readSaved(file string) map[int]bool {

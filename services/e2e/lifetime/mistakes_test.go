@@ -141,7 +141,8 @@ func (l *life) trimHistory(t *topic, n int) {
 	for range pointRetention/agingTime + 1 {
 		l.age(t, n)
 	}
-	at, end := s.awaitPoint(), t.partitions[0].stableEnd()
+	at := s.awaitPoint()
+	end := t.partitions[0].stableEnd()
 	l.await(ruleStuck, "the trim of "+t.name, func() error { return s.deleteRecords(t, end) })
 	s.awaitPoint() // Tiering gives the segments up meanwhile.
 	l.restoreCopyAt(t, at)
@@ -155,7 +156,8 @@ func (l *life) deleteIndexObjects(t *topic, n int) {
 		return
 	}
 	l.age(t, n)
-	l.faulted, l.spoiledStore = true, true
+	l.faulted = true
+	l.spoiledStore = true
 	objects, _ := filepath.Glob(filepath.Join(s.store(), "v1", "*", s.stored(t), "*", "*", "*.idx"))
 	l.skips(len(objects) == 0)
 	for _, object := range objects {

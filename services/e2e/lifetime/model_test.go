@@ -93,7 +93,8 @@ func (p *partition) stableEnd() int64 {
 // allowRemovals marks the records that a policy lets the cluster remove by now.
 func (p *partition) allowRemovals(by policy, now time.Time) {
 	// A marker may follow the last record.
-	end, superseded := p.end()+1, map[string]bool{}
+	end := p.end() + 1
+	superseded := map[string]bool{}
 	if by.compact {
 		p.compactedBelow = max(p.compactedBelow, end)
 	}
@@ -199,7 +200,9 @@ func (p *partition) withKey(key string) []*record {
 
 // judge compares everything that a read_committed consumer got from the partition with the model.
 func (p *partition) judge(read []sighting, v viewpoint, excuses *tally) *violation {
-	seen, newest, previous := map[*record]bool{}, map[string]*record{}, int64(-1)
+	seen := map[*record]bool{}
+	newest := map[string]*record{}
+	previous := int64(-1)
 	for _, s := range read {
 		r, wrong := p.identify(s)
 		if wrong != nil {
@@ -211,7 +214,9 @@ func (p *partition) judge(read []sighting, v viewpoint, excuses *tally) *violati
 		if s.offset != r.offset {
 			excuses.add(excuseRepeat)
 		}
-		seen[r], newest[r.key], previous = true, r, s.offset
+		seen[r] = true
+		newest[r.key] = r
+		previous = s.offset
 	}
 	owed := p.owed(v)
 	if len(owed) == 0 {

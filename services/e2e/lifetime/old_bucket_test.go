@@ -44,8 +44,10 @@ func (l *life) oldBucket(t *topic, n int) {
 	if l.skips(!l.mayLoseObjects(t)) {
 		return
 	}
-	l.faulted, l.spoiledStore = true, true
-	backup, newer := filepath.Join(l.t.TempDir(), "backup"), filepath.Join(l.t.TempDir(), "newer")
+	l.faulted = true
+	l.spoiledStore = true
+	backup := filepath.Join(l.t.TempDir(), "backup")
+	newer := filepath.Join(l.t.TempDir(), "newer")
 	l.age(t, n)
 	saved := s.finishedObjects(t, 0)
 	l.must("back the store up", copyObjects(s.store(), backup))
@@ -97,7 +99,8 @@ func (l *life) loseOtherObjects(t *topic, n int) {
 	if l.skips(!l.mayLoseObjects(t)) {
 		return
 	}
-	l.faulted, l.spoiledStore = true, true
+	l.faulted = true
+	l.spoiledStore = true
 	remove := func(pattern string) []string {
 		paths, _ := filepath.Glob(filepath.Join(s.store(), pattern))
 		for _, path := range paths {

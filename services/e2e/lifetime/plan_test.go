@@ -116,7 +116,8 @@ func draw(seed uint64, excluded []exclusion) plan {
 	}
 	if p.has(mirrored) {
 		link := step{"link"}
-		if link = append(link, p.maybe(25, fromEnd)...); len(link) == 1 {
+		link = append(link, p.maybe(25, fromEnd)...)
+		if len(link) == 1 {
 			link = append(link, p.maybe(20, archive)...)
 		}
 		p.add(append(link, p.maybe(10, defaultReplicas)...))
@@ -180,7 +181,8 @@ func (p *planner) maybe(percent int, trait string) []string {
 func (p *planner) topicTraits() []string {
 	traits := p.maybe(35, compacted)
 	if traits == nil {
-		if traits = p.maybe(65, tiered); traits != nil {
+		traits = p.maybe(65, tiered)
+		if traits != nil {
 			traits = append(traits, p.maybe(45, remoteOnly)...)
 		}
 	}
@@ -212,7 +214,8 @@ func (p *planner) withTrait(trait, preferred string) string {
 	found := preferred
 	for _, create := range p.topics {
 		if slices.Contains(create[2:], trait) {
-			if found = create[1]; found == preferred {
+			found = create[1]
+			if found == preferred {
 				break
 			}
 		}

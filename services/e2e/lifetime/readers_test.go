@@ -47,19 +47,25 @@ func (s scan) read() []sighting {
 
 // readWithSize also returns the bytes of the batches.
 func (s scan) readWithSize() (read []sighting, size int64) {
-	l, position, began := s.site.l, int64(0), time.Now()
+	l := s.site.l
+	position := int64(0)
+	began := time.Now()
 	l.await(ruleStuck, fmt.Sprintf("%s-%d to be read to offset %d in zone %s of %s", s.topic.name, s.partition, s.atLeast, s.zone, s.site.name), func() error {
 		for {
 			// Whoever takes longer than delete.retention.ms may miss tombstones and markers, as in Kafka.
 			if compacts := slices.ContainsFunc(s.topic.policies, func(p policy) bool { return p.compact }); compacts && time.Since(began) > deleteRetention {
-				read, position, began = nil, 0, time.Now()
+				read = nil
+				position = 0
+				began = time.Now()
 				size = 0
 				l.excuses.add(excuseSlowRead)
 			}
 			fetched, next, err := s.fetch(s.site.gateways[s.zone], position, 200)
 			if errors.Is(err, kerr.OffsetOutOfRange) {
-				if next, err = s.start(); err == nil && next > position {
-					read, position = nil, next
+				next, err = s.start()
+				if err == nil && next > position {
+					read = nil
+					position = next
 					size = 0
 					continue
 				}
@@ -94,9 +100,13 @@ type fetchResult struct {
 
 func (s scan) fetch(client *kgo.Client, offset int64, waitMs int32) (fetched fetchResult, next int64, err error) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition, offset, 1<<20
+	p.Partition = s.partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 << 20
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.SessionEpoch = waitMs, 1, -1
+	req.MaxWaitMillis = waitMs
+	req.MinBytes = 1
+	req.SessionEpoch = -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic.name, TopicID: s.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	if s.isolation == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
@@ -161,7 +171,9 @@ func (l *life) shareEnd(t *topic, n int) (readLate func(start int64)) {
 		})
 		return offset
 	}
-	first, second, from := s.dial(s.ZoneBootstrap(read.zone)), s.dial(s.ZoneBootstrap(read.zone)), end()
+	first := s.dial(s.ZoneBootstrap(read.zone))
+	second := s.dial(s.ZoneBootstrap(read.zone))
+	from := end()
 	defer first.Close()
 	for _, client := range []*kgo.Client{first, second, first, second} {
 		read.fetch(client, from, 0)
@@ -279,7 +291,9 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 			} else if r.seen[known] {
 				l.excuses.add(excuseRedelivery)
 			}
-			r.seen[known], got, reached[message.Partition] = true, append(got, known), message.Offset
+			r.seen[known] = true
+			got = append(got, known)
+			reached[message.Partition] = message.Offset
 			if r.kind == queue {
 				message.Ack(kgo.AckAccept)
 			}

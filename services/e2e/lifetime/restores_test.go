@@ -22,13 +22,15 @@ func (p *planner) withRestores() plan {
 	if p.maybe(40, recoverable) == nil {
 		return p.plan
 	}
-	drawn, begun := p.plan, false
+	drawn := p.plan
+	begun := false
 	p.plan = plan{append(drawn[0], recoverable)}
 	restores := slices.DeleteFunc(actions(), func(a action) bool { return a.class != restore || !p.pick(a.name) })
 	for _, s := range drawn[1:] {
 		a, _ := findAction(s[0])
 		begun = begun || a.class != frame
-		if p.add(s); begun && len(s) == 3 && len(restores) > 0 && p.random.IntN(len(drawn)) < 5 {
+		p.add(s)
+		if begun && len(s) == 3 && len(restores) > 0 && p.random.IntN(len(drawn)) < 5 {
 			p.act(restores[p.random.IntN(len(restores))].name, s[1])
 		}
 	}
@@ -167,7 +169,8 @@ func (l *life) restoreTopic(t *topic, _ int) {
 	s.mustRun("topics", "delete", s.stored(t))
 	s.restoreTopic(s.stored(t))
 	delete(t.readers, queue) // Queues begin again.
-	t.id, t.shrunk = l.nextID(), true
+	t.id = l.nextID()
+	t.shrunk = true
 }
 
 // restoreTopic names the topic's old limits, which lets the restored records expire as the model expects.

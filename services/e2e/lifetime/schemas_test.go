@@ -65,7 +65,8 @@ func (s *site) callRegistry(n int, line, body string) (got registryAnswer, found
 	var status int
 	var answer []byte
 	s.l.await(ruleStuck, line+" in "+s.name, func() (err error) {
-		if status, answer, err = s.askRegistry(n, line, body); status >= http.StatusInternalServerError {
+		status, answer, err = s.askRegistry(n, line, body)
+		if status >= http.StatusInternalServerError {
 			return fmt.Errorf("got %s", answer)
 		}
 		return err
@@ -117,7 +118,8 @@ func (l *life) approve(name string) {
 		l.primary.callRegistry(0, "POST /subjects/"+name+"-value/versions", fmt.Sprintf(`{"id":1,"schema":%q}`, valueSchema))
 		l.primary.callRegistry(0, "PUT /mode", `{"mode":"READWRITE"}`)
 	}
-	if l.addSchema(0, name+"-value", valueSchema); first {
+	l.addSchema(0, name+"-value", valueSchema)
+	if first {
 		l.primary.mustRun("configs", "set", "topic", l.primary.prefix+schemasTopic,
 			"segment.ms=400", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms="+millis(deleteRetention))
 	}

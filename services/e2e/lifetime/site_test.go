@@ -89,7 +89,9 @@ func startSite(l *life, name string) *site {
 		o.Storage = 4
 	}
 	if l.has(quorum) {
-		o.Controllers, o.Coordinators, o.Tiering = 3, 2, 2
+		o.Controllers = 3
+		o.Coordinators = 2
+		o.Tiering = 2
 	}
 	if l.has(mirrored) {
 		o.Mirroring = 1
@@ -149,7 +151,8 @@ func (s *site) createInternalTopics() {
 	for kind, key := range []string{"group", "transaction", "group:AAAAAAAAAAAAAAAAAAAAAQ:0"} {
 		s.l.await(ruleStuck, "a coordinator for "+key, func() error {
 			req := kmsg.NewPtrFindCoordinatorRequest()
-			req.CoordinatorType, req.CoordinatorKeys = int8(kind), []string{key}
+			req.CoordinatorType = int8(kind)
+			req.CoordinatorKeys = []string{key}
 			resp, err := req.RequestWith(s.l.context(), s.operator)
 			if err != nil {
 				return err
@@ -220,7 +223,8 @@ func (s *site) run(args ...string) result {
 	cmd := exec.CommandContext(ctx, testkit.Binary(s.l.t), args...)
 	cmd.Env = []string{"HOME=" + s.Dir(), "CHANCERY_CONTEXT=" + s.name}
 	var out, errs strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); !errors.As(err, new(*exec.ExitError)) {
 		s.l.must("run a command", err)
 	}
@@ -260,7 +264,8 @@ func (s *site) metadata() map[string]kmsg.MetadataResponseTopic {
 // describe waits until the site has all partitions of a topic, and returns them.
 func (s *site) describe(t *topic) (described kmsg.MetadataResponseTopic) {
 	s.l.await(ruleStuck, fmt.Sprintf("topic %s in %s", t.name, s.name), func() error {
-		if described = s.metadata()[s.stored(t)]; len(described.Partitions) != len(t.partitions) {
+		described = s.metadata()[s.stored(t)]
+		if len(described.Partitions) != len(t.partitions) {
 			return fmt.Errorf("got %d partitions, want %d", len(described.Partitions), len(t.partitions))
 		}
 		return nil

@@ -63,7 +63,8 @@ func (l *life) loseObject(t *topic, _ int) {
 		return
 	}
 	s.withoutBalancer(func() {
-		t.lostObject, l.spoiledStore = first, true
+		t.lostObject = first
+		l.spoiledStore = true
 		t.ruined = t.has(remoteOnly) || !slices.ContainsFunc(s.describe(t).Partitions[0].Replicas, func(node int32) bool {
 			_, err := os.Stat(filepath.Join(s.disk(node), s.stored(t)+"-0", filepath.Base(first)+".log"))
 			return err == nil
@@ -120,7 +121,8 @@ func (l *life) drill(*topic, int) {
 	}
 	swap := func() {
 		for _, disk := range s.disks() {
-			here, there := filepath.Join(s.Dir(), disk), filepath.Join(s.backup, disk)
+			here := filepath.Join(s.Dir(), disk)
+			there := filepath.Join(s.backup, disk)
 			l.must("swap a disk", errors.Join(os.Rename(here, here+"-aside"), os.Rename(there, here), os.Rename(here+"-aside", there)))
 		}
 	}

@@ -125,7 +125,8 @@ func (l *life) create(name string, traits []string) {
 		delete(configs, "retention.ms")
 	}
 	if t.has(tiered) && !p.compact {
-		t.tieredAt[l.primary.name], configs["remote.storage.enable"] = true, new("true")
+		t.tieredAt[l.primary.name] = true
+		configs["remote.storage.enable"] = new("true")
 	}
 	if t.has(remoteOnly) {
 		configs["local.retention.ms"] = new(millis(localRetention))
@@ -223,7 +224,8 @@ func (l *life) switchTiering(t *topic, _ int) {
 	if !on && t.has(remoteOnly) {
 		t.policies = append(t.policies, policy{retention: localRetention}, t.policy())
 	}
-	t.tieredAt[s.name], t.shrunk = on, true
+	t.tieredAt[s.name] = on
+	t.shrunk = true
 	l.await(ruleStuck, "the switch of tiering for "+t.name, func() error {
 		return l.configure(t, map[string]string{"remote.storage.enable": strconv.FormatBool(on), "remote.log.delete.on.disable": strconv.FormatBool(!on)})
 	})
@@ -235,7 +237,9 @@ func (l *life) switchHarmless(t *topic, n int) {
 		{"relay.enable", "true", "false"}, {"compression.type", "zstd", "producer"}, {"flush.messages", "1", "1000000"},
 		{"preallocate", "true", "false"}, {"deletion.protection.enable", "true", "false"}, {"remote.log.copy.disable", "true", "false"},
 	}
-	key, on, off := choices[n%len(choices)][0], choices[n%len(choices)][1], choices[n%len(choices)][2]
+	key := choices[n%len(choices)][0]
+	on := choices[n%len(choices)][1]
+	off := choices[n%len(choices)][2]
 	if l.skips((key == "remote.log.copy.disable" && t.has(remoteOnly)) || (key == "preallocate" && l.has(mirrored))) {
 		return // Kafka's rules forbid the first, and a mirror would preallocate segments of the default size.
 	}
@@ -259,7 +263,8 @@ func (l *life) trim(t *topic, n int) {
 		return
 	}
 	l.liftProtection(t)
-	p, readLate := t.partitions[0], l.shareEnd(t, n)
+	p := t.partitions[0]
+	readLate := l.shareEnd(t, n)
 	before := p.stableEnd() / int64(1+n%2)
 	t.trimmed(before)
 	l.await(ruleStuck, "the trim of "+t.name, func() error { return l.primary.deleteRecords(t, before) })

@@ -25,7 +25,8 @@ func (l *life) vanishObjects(t *topic, n int) {
 		l.age(t, n)
 		objects := s.finishedObjects(t, from)
 		if !l.skips(len(objects) == 0) {
-			l.faulted, l.spoiledStore = true, true
+			l.faulted = true
+			l.spoiledStore = true
 		}
 		for i, object := range objects {
 			if (n+i)%2 == 0 {

@@ -55,7 +55,8 @@ func (l *life) send(ctx context.Context, producer *kgo.Client, t *topic, templat
 			break
 		}
 		for _, r := range templates {
-			if r.id = l.nextID(); r.timestamp.IsZero() {
+			r.id = l.nextID()
+			if r.timestamp.IsZero() {
 				r.timestamp = time.Now()
 			}
 			r.timestamp = r.timestamp.Truncate(time.Millisecond)
@@ -63,15 +64,19 @@ func (l *life) send(ctx context.Context, producer *kgo.Client, t *topic, templat
 				Topic: t.name, Partition: int32(number), Key: []byte(r.key), Value: r.value(), Timestamp: r.timestamp,
 				Headers: []kgo.RecordHeader{{Key: idHeader, Value: []byte(strconv.Itoa(r.id))}},
 			}
-			sent[message], batch, p.records = &r, append(batch, message), append(p.records, &r)
+			sent[message] = &r
+			batch = append(batch, message)
+			p.records = append(p.records, &r)
 		}
 	}
 	// An idempotent producer does not give up on a batch that it has sent.
 	defer context.AfterFunc(ctx, producer.Close)()
 	var failure error
 	for _, result := range producer.ProduceSync(ctx, batch...) {
-		r, p := sent[result.Record], t.partitions[result.Record.Partition]
-		if r.offset = result.Record.Offset; result.Err != nil {
+		r := sent[result.Record]
+		p := t.partitions[result.Record.Partition]
+		r.offset = result.Record.Offset
+		if result.Err != nil {
 			failure = cmp.Or(failure, fmt.Errorf("write to %s-%d: %w", t.name, result.Record.Partition, result.Err))
 			p.records = slices.DeleteFunc(p.records, func(other *record) bool { return other == r })
 		}
@@ -147,13 +152,17 @@ func (l *life) whileWriting(t *topic, n int, planned bool, event func()) {
 		event()
 		return
 	}
-	template, options := record{key: tickKey, outcome: committed}, []kgo.Opt(nil)
+	template := record{key: tickKey, outcome: committed}
+	options := []kgo.Opt(nil)
 	if planned && l.has(acksOne) {
-		template.mayRepeat, options = true, []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())}
+		template.mayRepeat = true
+		options = []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())}
 	}
 	producer := l.producer(n, options...)
 	defer producer.Close()
-	ctx, over, ended := l.context(), make(chan struct{}), make(chan error, 1)
+	ctx := l.context()
+	over := make(chan struct{})
+	ended := make(chan error, 1)
 	l.must("a producer", l.send(ctx, producer, t, template))
 	l.must("a producer", l.send(ctx, producer, kept, template))
 	go func() {
@@ -237,7 +246,8 @@ func (l *life) abort(t *topic, n int) { l.transact(t, n, aborted) }
 
 // transact writes a transaction, or ends the long one that is open.
 func (l *life) transact(t *topic, n int, o outcome) {
-	if l.writeInTransaction(t, n); t.transaction != nil {
+	l.writeInTransaction(t, n)
+	if t.transaction != nil {
 		l.endTransaction(t, o)
 	}
 }

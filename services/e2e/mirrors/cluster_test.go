@@ -49,7 +49,9 @@ func startOne(t *testing.T, properties map[string]string) *linkSide {
 // startProcesses runs a cluster of real processes behind one address, by default with one mirroring instance.
 func startProcesses(t *testing.T, o testkit.PlaygroundOptions) *linkSide {
 	t.Helper()
-	o.Properties, o.NoNodePorts, o.Mirroring = quick(o.Properties), true, max(o.Mirroring, 1)
+	o.Properties = quick(o.Properties)
+	o.NoNodePorts = true
+	o.Mirroring = max(o.Mirroring, 1)
 	p := testkit.StartPlayground(t, o)
 	if testkit.LoginFor(p.Bootstrap) != nil {
 		t.Skip("the links of these tests do not log in")

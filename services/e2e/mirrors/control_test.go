@@ -67,14 +67,17 @@ func readValues(t *testing.T, client *kgo.Client, count int) (values []string) {
 
 func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	slots.Parallel(t)
-	operator, inside := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	operator := testkit.FreeAddress(t)
+	inside := testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
 		"listeners":                      "PLAINTEXT://" + operator + ",ACME://" + inside,
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT", "tenant.listener.names": "ACME",
 	})})
-	source, c := startOne(t, nil), connectTo(t, operator)
+	source := startOne(t, nil)
+	c := connectTo(t, operator)
 	c.Run("tenants create acme listeners=ACME")
-	acme, prefix := connectTo(t, inside), c.prefixOf("acme")
+	acme := connectTo(t, inside)
+	prefix := c.prefixOf("acme")
 	for _, topic := range []string{"orders", "outside", "spare"} {
 		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a", "b")
@@ -166,7 +169,8 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 		t.Errorf("got %+v, want a new topic id", row)
 	}
 
-	owner, query := connect("owner", "another").Client, report.Query{Topics: []string{stored}}
+	owner := connect("owner", "another").Client
+	query := report.Query{Topics: []string{stored}}
 	pause := mirror.Change{Action: mirror.Pause, Topic: stored}
 	wantChange(t, owner, pause, errcode.TopicAuthorizationFailed)
 	if rows := wantReport(t, owner, report.Mirrors, report.Query{}, errcode.None); len(rows) > 0 {
@@ -240,7 +244,8 @@ func filesWith(t *testing.T, dir, text string) (paths []string) {
 
 func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
 	slots.Parallel(t)
-	source, c := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	c := startOne(t, nil)
 	source.CreateTopic("t", 1, -1)
 	source.write("t", 0, "a", "b")
 	c.Runf("links create old --source %s --topics t", source.address)
@@ -270,7 +275,8 @@ func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
 
 func TestAnOpenTransactionAtTheSourceDoesNotHoldAPromotion(t *testing.T) {
 	slots.Parallel(t)
-	source, c := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	c := startOne(t, nil)
 	source.CreateTopic("t", 1, -1)
 	producer := source.NewClient(kgo.TransactionalID("tx"), kgo.TransactionTimeout(15*time.Minute))
 	must(t, producer.BeginTransaction())
@@ -289,7 +295,8 @@ func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 }
 
 func takeBackTheController(t *testing.T, released string) {
-	source, c := startOne(t, nil), startProcesses(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
+	source := startOne(t, nil)
+	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
 	source.CreateTopic("t", 1, -1)
 	c.Runf("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)

@@ -56,7 +56,8 @@ func (c *linkSide) wantSameRecords(source *linkSide, topic string) (uncommitted,
 		if got, err := ends(c); err != nil || !slices.Equal(got, end) {
 			c.t.Fatalf("%s is readable up to %v (%v), want %v", topic, got, err, end)
 		}
-		want, got := source.readUpTo(topic, end[0], level), c.readUpTo(topic, end[0], level)
+		want := source.readUpTo(topic, end[0], level)
+		got := c.readUpTo(topic, end[0], level)
 		if !slices.Equal(got, want) {
 			c.t.Errorf("%s has\n%s\nwant\n%s", topic, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
@@ -77,7 +78,9 @@ func (c *linkSide) check(topic string) (total report.Check) {
 			c.t.Fatalf("the check of %s: %+v, %v", topic, result, err)
 		}
 		row := result.Rows[0]
-		row.Batches, row.Bytes, row.Uncompared = row.Batches+total.Batches, row.Bytes+total.Bytes, row.Uncompared+total.Uncompared
+		row.Batches = row.Batches + total.Batches
+		row.Bytes = row.Bytes + total.Bytes
+		row.Uncompared = row.Uncompared + total.Uncompared
 		total = row
 	}
 	return total
@@ -185,7 +188,8 @@ func (c *linkSide) awaitStop(topic string, reason mirror.Reason, detail string) 
 
 func TestSourceOutrunsTheMirror(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, map[string]string{"log.cleaner.backoff.ms": "100"}), startOne(t, nil)
+	source := startOne(t, map[string]string{"log.cleaner.backoff.ms": "100"})
+	here := startOne(t, nil)
 	topics := []string{"follows", "archive", "overtaken", "compacted", "recreated"}
 	for _, topic := range topics {
 		if topic == "compacted" {
@@ -223,7 +227,8 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 	here.awaitCopy(source, "archive")
 	for topic, want := range map[string]int{"archive": 4, "overtaken": 3, "recreated": 3} {
 		ends, err := here.EndOffsets(topic)
-		if must(t, err); ends[0] != int64(want) || len(here.readUpTo(topic, ends[0], kgo.ReadUncommitted())) != want {
+		must(t, err)
+		if ends[0] != int64(want) || len(here.readUpTo(topic, ends[0], kgo.ReadUncommitted())) != want {
 			t.Errorf("%s ends at %v, want all of its %d records", topic, ends, want)
 		}
 	}
@@ -243,7 +248,8 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	source := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
 		"default.replication.factor": "2", "min.insync.replicas": "1", "unclean.leader.election.enable": "true",
 	}})
-	here, chained := startOne(t, nil), startOne(t, nil)
+	here := startOne(t, nil)
+	chained := startOne(t, nil)
 	var nodes []string
 	for _, p := range source.playground.Processes() {
 		if p.Service == "storaged" {
@@ -298,7 +304,8 @@ func (c *linkSide) refuses(line, want string) {
 
 func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	here := startOne(t, nil)
 	for _, topic := range []string{"orders", "deleted"} {
 		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a")
@@ -323,7 +330,8 @@ func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 
 func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	here := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.writeLarge("orders", 2)
 	here.Run("tenants create acme max.local.bytes=1048576")

@@ -15,7 +15,8 @@ import (
 func TestCutoverUnderLoad(t *testing.T) {
 	slots.Parallel(t)
 	front := cutover.StartFront(t, io.Copy)
-	source, target := startProcesses(t, small), startProcesses(t, small)
+	source := startProcesses(t, small)
+	target := startProcesses(t, small)
 	front.SwitchTo(front.Attach(t, source.playground))
 	backend := front.Attach(t, target.playground)
 	source.CreateTopic(cutover.Topic, cutover.Partitions, -1)
@@ -35,7 +36,8 @@ func TestCutoverUnderLoad(t *testing.T) {
 
 func TestAQueueGoesOnAfterItsFinishedJobs(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	target := startOne(t, nil)
 	source.CreateTopic("jobs", 1, -1)
 	source.write("jobs", 0, "a", "b", "c")
 	source.Run("configs set group workers share.auto.offset.reset=earliest")

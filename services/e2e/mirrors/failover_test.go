@@ -59,7 +59,8 @@ var small = testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, C
 
 func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startProcesses(t, small), startOne(t, map[string]string{"mirroring.offsets.max.wait.ms": "0"})
+	source := startProcesses(t, small)
+	target := startOne(t, map[string]string{"mirroring.offsets.max.wait.ms": "0"})
 	for _, topic := range []string{"in", "out", "open"} {
 		source.CreateTopic(topic, 1, -1)
 	}
@@ -106,7 +107,8 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 
 func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	target := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	for i := range 40 {
 		value := make([]byte, 200_000)
@@ -134,7 +136,8 @@ func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 
 func TestFailBackTwice(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
 	b.Runf("links create a --source %s --topics orders", a.address)
@@ -142,7 +145,9 @@ func TestFailBackTwice(t *testing.T) {
 	for round := range 2 {
 		b.awaitCopy(a, "orders")
 		b.Run("mirrors failover orders --execute")
-		surplus, during, after := fmt.Sprint("surplus-", round), fmt.Sprint("during-", round), fmt.Sprint("after-", round)
+		surplus := fmt.Sprint("surplus-", round)
+		during := fmt.Sprint("during-", round)
+		after := fmt.Sprint("after-", round)
 		writeWith(t, a.NewClient(), "orders", 0, surplus, surplus, surplus)
 		a.commitOffset("billing", "orders", int64(len(want)), "")
 		a.commitOffset("only-at-a", "orders", int64(len(want)+1), "")
@@ -174,9 +179,12 @@ func TestFailBackTwice(t *testing.T) {
 
 func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
 	a.CreateTopic("orders", 1, -1, "deletion.protection.enable=true")
-	late, failing, open := beginTransaction(t, a, "late"), beginTransaction(t, a, "failing"), beginTransaction(t, a, "open")
+	late := beginTransaction(t, a, "late")
+	failing := beginTransaction(t, a, "failing")
+	open := beginTransaction(t, a, "open")
 	writeWith(t, late, "orders", 0, "copied")
 	must(t, late.EndTransaction(wait.Context(t), kgo.TryCommit))
 	must(t, late.BeginTransaction())
@@ -209,7 +217,9 @@ func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 
 func TestAChainOfThreeClusters(t *testing.T) {
 	slots.Parallel(t)
-	a, b, c := startOne(t, nil), startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
+	c := startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "a1", "a2")
 	a.commitOffset("billing", "orders", 1, "kept")

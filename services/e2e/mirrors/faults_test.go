@@ -48,7 +48,8 @@ func TestFaultsWhileCopying(t *testing.T) {
 		p.Restart(leader)
 		p.Restart("mirroring-1")
 		c.AwaitInSync(topic)
-		leader, controller := c.leaderOf(topic, int32((round+1)%3)), c.activeController()
+		leader = c.leaderOf(topic, int32((round+1)%3))
+		controller := c.activeController()
 		p.Pause(leader)
 		p.Pause("mirroring-2")
 		p.Kill(controller)
@@ -148,7 +149,8 @@ func (c *linkSide) awaitIdenticalReplicas(topic string, partitions int) {
 				names, _ := filepath.Glob(filepath.Join(c.playground.Dir(), fmt.Sprintf("storage-%d/data/%s-%d/*.log", i+1, topic, partition)))
 				for _, name := range names {
 					data, readErr := os.ReadFile(name)
-					logs[i], err = append(logs[i], data...), errors.Join(err, readErr)
+					logs[i] = append(logs[i], data...)
+					err = errors.Join(err, readErr)
 				}
 			}
 			if err != nil || len(logs[0]) == 0 || !bytes.Equal(logs[0], logs[1]) || !bytes.Equal(logs[0], logs[2]) {
@@ -163,7 +165,9 @@ func (c *linkSide) awaitIdenticalReplicas(topic string, partitions int) {
 func (c *linkSide) produceAs(id int64, epoch int16, topic, value string) {
 	c.t.Helper()
 	o := recordbatch.NewOptions()
-	o.ProducerID, o.ProducerEpoch, o.BaseSequence = id, epoch, 0
+	o.ProducerID = id
+	o.ProducerEpoch = epoch
+	o.BaseSequence = 0
 	builder := recordbatch.NewBuilder(nil, o)
 	builder.Append(time.Now().UnixMilli(), nil, []byte(value))
 	batch, err := builder.Build()
@@ -179,7 +183,8 @@ func (c *linkSide) produceAs(id int64, epoch int16, topic, value string) {
 		if err != nil {
 			return err
 		}
-		if err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); err != nil && !kerr.IsRetriable(err) {
+		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		if err != nil && !kerr.IsRetriable(err) {
 			c.t.Fatal(err)
 		}
 		return err

@@ -60,7 +60,8 @@ func (c *linkSide) awaitRounds(link string) {
 
 func TestTopicsAndConfigsFollow(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, map[string]string{"log.retention.hours": "1000"}), startOne(t, nil)
+	source := startOne(t, map[string]string{"log.retention.hours": "1000"})
+	target := startOne(t, nil)
 	for _, name := range []string{"kept", "deleted", "recreated", "taken"} {
 		source.CreateTopic(name, 1, -1, "cleanup.policy=compact")
 		source.write(name, 0, "a", "b")
@@ -114,7 +115,8 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 
 func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	target := startOne(t, nil)
 	began := time.Now().Add(-time.Hour)
 	for _, topic := range []string{"time", "future", "end"} {
 		source.CreateTopic(topic, 1, -1)
@@ -146,7 +148,8 @@ func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 
 func TestGroupOffsetsFollow(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	target := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a", "b", "c", "d")
 	source.commitOffset("billing", "orders", 2, "checkpoint 7")
@@ -238,7 +241,8 @@ func (c *linkSide) setQuota(user *string, value float64) {
 
 func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	slots.Parallel(t)
-	operator, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	operator := testkit.FreeAddress(t)
+	own := testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
 		"tenant.listener.names": "ACME", "super.users": "User:ANONYMOUS",

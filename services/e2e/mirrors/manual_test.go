@@ -34,7 +34,8 @@ func wantOutput(t *testing.T, output string, patterns ...string) {
 func TestThePageOnDisasterRecovery(t *testing.T) {
 	slots.Parallel(t)
 	const page = "tasks/disaster-recovery.md"
-	east, west := startOne(t, nil), startOne(t, nil)
+	east := startOne(t, nil)
+	west := startOne(t, nil)
 	addresses := strings.NewReplacer("east:9092", east.address, "west:9092", west.address)
 	east.CreateTopic("orders", 1, -1)
 	east.write("orders", 0, "a", "b")
@@ -103,7 +104,8 @@ func TestThePagesOnMirroring(t *testing.T) {
 
 func TestCommands(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	target := startOne(t, nil)
 	target.Shell().Env = append(target.Shell().Env, "SOURCE="+source.address, "NOBODY="+testkit.FreeAddress(t))
 	target.Shell().Replay("testdata/commands.txt")
 }

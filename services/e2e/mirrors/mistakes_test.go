@@ -20,7 +20,8 @@ func (c *linkSide) wantSaved(file string, want int) {
 
 func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	here := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a", "b", "c")
 	here.Runf("links create old --source %s --topics orders -c deletion.protection.enable=true", source.address)
@@ -41,7 +42,8 @@ func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 
 func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	here := startOne(t, nil)
 	source.CreateTopic("early", 1, -1)
 	source.write("early", 0, "old")
 	here.Runf("links create old --source %s --topics early --from end", source.address)
@@ -61,7 +63,8 @@ func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
 
 func TestALinkIsNotPromotedInPart(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, map[string]string{"mirroring.sync.interval.ms": "3600000"})
+	source := startOne(t, nil)
+	here := startOne(t, map[string]string{"mirroring.sync.interval.ms": "3600000"})
 	for _, topic := range []string{"orders", "taken", "excluded"} {
 		source.CreateTopic(topic, 1, -1)
 	}
@@ -90,7 +93,8 @@ func TestALinkIsNotPromotedInPart(t *testing.T) {
 
 func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
 	b.Runf("links create a --source %s --topics orders", a.address)
@@ -110,7 +114,8 @@ func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
 
 func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startProcesses(t, small), startOne(t, nil)
+	a := startProcesses(t, small)
+	b := startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
 	b.Runf("links create a --source %s --topics orders", a.address)
@@ -136,7 +141,8 @@ func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
 
 func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	here := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	here.Runf("links create old --source %s --topics orders --from -1h", source.address)
 	wantOutput(t, here.Runf("links create old --source %s --topics orders --from -1h", source.address), "keeps its start")
@@ -145,7 +151,8 @@ func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
 
 func TestADryRunNamesTheLimitsOfATenant(t *testing.T) {
 	slots.Parallel(t)
-	source, here := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	here := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a")
 	source.commitOffset("first", "orders", 1, "")

@@ -31,7 +31,8 @@ func (c *linkSide) ownerOf(link string) (name string) {
 		for _, p := range c.playground.Processes() {
 			metrics := testkit.Metrics(c.t, p.Addresses["admin"])
 			if strings.Contains(metrics, `chancery_mirroring_source_reachable{link="`+link+`"} 1`) {
-				name, owners = p.Name, owners+1
+				name = p.Name
+				owners = owners + 1
 			}
 		}
 		return owners == 1
@@ -41,7 +42,8 @@ func (c *linkSide) ownerOf(link string) (name string) {
 
 func TestPromotionAbortsTheTransactionOfAProducerThatHasMoved(t *testing.T) {
 	slots.Parallel(t)
-	source, target := startOne(t, nil), startOne(t, nil)
+	source := startOne(t, nil)
+	target := startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a")
 	open := beginTransaction(t, source, "moved")
@@ -82,7 +84,8 @@ func withoutReports(to io.Writer, from io.Reader) (int64, error) {
 
 func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	slots.Parallel(t)
-	f, backend := cutover.StartFront(t, withoutReports), testkit.FreeAddress(t)
+	f := cutover.StartFront(t, withoutReports)
+	backend := testkit.FreeAddress(t)
 	f.SwitchTo(backend)
 	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
@@ -93,7 +96,8 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	target := startOne(t, map[string]string{"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS"})
 	source.CreateTopic("fenced", 1, -1)
 	source.CreateTopic("unfenced", 1, -1)
-	moved, slow := beginTransaction(t, source, "moved"), beginTransaction(t, source, "slow")
+	moved := beginTransaction(t, source, "moved")
+	slow := beginTransaction(t, source, "slow")
 	writeWith(t, moved, "fenced", 0, "open")
 	writeWith(t, slow, "unfenced", 0, "open")
 	target.Runf("links create old --source %s --topics '.*' --acls '.*'", source.address)

@@ -17,7 +17,8 @@ import (
 
 func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
 	for _, topic := range []string{"ledger", "purged"} {
 		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
 		a.write(topic, 0, "a", "b")
@@ -45,7 +46,8 @@ func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
 
 func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
 	for _, topic := range []string{"shorter", "same", "trimmed"} {
 		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
 		a.write(topic, 0, "a", "b")
@@ -68,7 +70,8 @@ func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 
 func TestARetentionThatWasChangedAsThePrimaryHidesNoGap(t *testing.T) {
 	slots.Parallel(t)
-	a, b := startOne(t, nil), startOne(t, nil)
+	a := startOne(t, nil)
+	b := startOne(t, nil)
 	a.CreateTopic("orders", 1, -1, "retention.ms=-1")
 	a.write("orders", 0, "a", "b")
 	b.Runf("links create a --source %s --topics orders", a.address)

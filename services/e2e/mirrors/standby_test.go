@@ -32,7 +32,8 @@ func startOperatorsSite(t *testing.T) site {
 
 func startTenantsSite(t *testing.T) site {
 	t.Helper()
-	operator, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	operator := testkit.FreeAddress(t)
+	own := testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(withAuthorizer(map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
 		"tenant.listener.names": "ACME",
@@ -64,7 +65,8 @@ func TestATenantsDrillBringsNoRightAndNoTopicBack(t *testing.T) {
 
 func TestATenantMirrorsTheStandbysCopyOfTheOperatorsTopic(t *testing.T) {
 	slots.Parallel(t)
-	east, west := startTenantsSite(t), startOperatorsSite(t)
+	east := startTenantsSite(t)
+	west := startOperatorsSite(t)
 	east.operator.CreateTopic("orders", 1, -1)
 	east.operator.write("orders", 0, "a")
 	west.operator.Runf("links create east --source %s --topics orders", east.operator.address)
@@ -76,7 +78,8 @@ func TestATenantMirrorsTheStandbysCopyOfTheOperatorsTopic(t *testing.T) {
 
 func TestATrialRevokesOnlyTheRightsOnItsTopic(t *testing.T) {
 	slots.Parallel(t)
-	east, west := startTenantsSite(t), startTenantsSite(t)
+	east := startTenantsSite(t)
+	west := startTenantsSite(t)
 	east.owner.CreateTopic("orders", 1, -1)
 	east.owner.CreateTopic("invoices", 1, -1)
 	east.owner.Run("acls add --principal leaver --topic orders --operation read")

@@ -85,7 +85,9 @@ func (c *cluster) play(t *testing.T, lines []*line, version string) map[*line]ou
 		for name, place := range c.places {
 			shell.Env = append(shell.Env, name+"="+place)
 		}
-		shell.Stdout, shell.Stderr, shell.WaitDelay = &stdout, &stderr, 10*time.Second
+		shell.Stdout = &stdout
+		shell.Stderr = &stderr
+		shell.WaitDelay = 10 * time.Second
 		if err := shell.Run(); shell.ProcessState.ExitCode() < 0 {
 			t.Fatalf("%s: %v\n%s", l.text, err, &stderr)
 		}
@@ -150,7 +152,8 @@ func (c *cluster) tenants(t *testing.T) (facts []string) {
 // topics asks the one broker directly, because kadm may answer from cached metadata.
 func topics(t *testing.T, client *kgo.Client) (facts []string) {
 	const earliest, latest = -2, -1
-	ctx, broker := wait.Context(t), client.SeedBrokers()[0]
+	ctx := wait.Context(t)
+	broker := client.SeedBrokers()[0]
 	offsetAt := func(topic string, partition int32, timestamp int64) int64 {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
@@ -170,7 +173,8 @@ func topics(t *testing.T, client *kgo.Client) (facts []string) {
 		}
 		names = append(names, name)
 		for _, p := range topic.Partitions {
-			start, end := offsetAt(name, p.Partition, earliest), offsetAt(name, p.Partition, latest)
+			start := offsetAt(name, p.Partition, earliest)
+			end := offsetAt(name, p.Partition, latest)
 			facts = append(facts, fmt.Sprintf("partition %s:%d with offsets %d to %d", name, p.Partition, start, end))
 		}
 	}
@@ -188,7 +192,8 @@ func topics(t *testing.T, client *kgo.Client) (facts []string) {
 }
 
 func groups(t *testing.T, client *kgo.Client) (facts []string) {
-	ctx, admin := wait.Context(t), kadm.NewClient(client)
+	ctx := wait.Context(t)
+	admin := kadm.NewClient(client)
 	listed, err := admin.ListGroups(ctx)
 	testkit.Must(t, err)
 	for _, group := range listed.Groups() {
@@ -206,7 +211,8 @@ func groups(t *testing.T, client *kgo.Client) (facts []string) {
 
 // access describes the ACLs, quotas and users that a client sees.
 func access(t *testing.T, client *kgo.Client) (facts []string) {
-	ctx, admin := wait.Context(t), kadm.NewClient(client)
+	ctx := wait.Context(t)
+	admin := kadm.NewClient(client)
 	every := kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow().AllowHosts().Deny().DenyHosts()
 	results, err := admin.DescribeACLs(ctx, every)
 	testkit.Must(t, err)

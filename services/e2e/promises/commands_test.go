@@ -52,7 +52,8 @@ func readTable(t *testing.T) (lines []*line) {
 }
 
 func TestCommandLinesDoTheSame(t *testing.T) {
-	all, lines := releases(t), readTable(t)
+	all := releases(t)
+	lines := readTable(t)
 	slots.Serial(t)
 	var current map[*line]outcome
 	released := make([]map[*line]outcome, len(all))
@@ -82,7 +83,8 @@ func TestCommandLinesDoTheSame(t *testing.T) {
 			if !hasRun {
 				continue
 			}
-			found, intended := differences(want, got), l.intended[r.version]
+			found := differences(want, got)
+			intended := l.intended[r.version]
 			wrong := slices.Concat(onlyIn(found, intended, "  "), onlyIn(intended, found, "  listed, but not found: "))
 			if len(wrong) > 0 {
 				t.Errorf("%s:%d: %s\nunlike %s:\n%s\n%s", table, l.number, l.text, r.version, strings.Join(wrong, "\n"), got.messages)

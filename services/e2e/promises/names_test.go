@@ -60,7 +60,8 @@ func commandsAndFlags(t *testing.T, binary string) (names []string) {
 		command := strings.TrimSuffix(page.Name(), ".1")
 		names = append(names, command)
 		for _, match := range option.FindAllStringSubmatch(strings.ReplaceAll(read(t, dir, page.Name()), `\-`, "-"), -1) {
-			short, long := match[1], match[2]
+			short := match[1]
+			long := match[2]
 			names = append(names, command+" "+long)
 			if short != "" {
 				names = append(names, command+" "+short+long)
@@ -107,7 +108,9 @@ func effectiveKeys(page string) (names []string) {
 
 func metricsAndLabels(page string) (names []string) {
 	for _, row := range tableRow.FindAllStringSubmatch(page, -1) {
-		name, kind, labels := row[1], row[2], row[3]
+		name := row[1]
+		kind := row[2]
+		labels := row[3]
 		names = append(names, kind+" "+name)
 		for label := range strings.FieldsSeq(strings.ReplaceAll(labels, ",", "")) {
 			names = append(names, name+"{"+label+"}")

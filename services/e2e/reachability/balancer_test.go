@@ -16,10 +16,12 @@ const healthCheckInterval = 2 * time.Second
 // startBalancer forwards connections to the ready gateways in turn, and returns its address. As Kubernetes does, it leaves the
 // connections of a gateway that is not ready alone; it resets those of one that does not answer at all.
 func (c *bridgedHosts) startBalancer() string {
-	ctx, gateways := c.t.Context(), c.all("gateway")
+	ctx := c.t.Context()
+	gateways := c.all("gateway")
 	var running sync.WaitGroup
 	var mu sync.Mutex
-	ready, alive := map[*host]bool{}, map[*host]<-chan struct{}{}
+	ready := map[*host]bool{}
+	alive := map[*host]<-chan struct{}{}
 	for _, g := range gateways {
 		running.Go(func() {
 			for ctx.Err() == nil {
@@ -27,9 +29,11 @@ func (c *bridgedHosts) startBalancer() string {
 				for answered := true; answered; {
 					text, err := get(ctx, g, "/readyz")
 					mu.Lock()
-					ready[g], alive[g] = err == nil, answering.Done()
+					ready[g] = err == nil
+					alive[g] = answering.Done()
 					mu.Unlock()
-					if answered = text != ""; err != nil {
+					answered = text != ""
+					if err != nil {
 						pace(ctx, healthCheckInterval/10)
 					} else {
 						pace(ctx, healthCheckInterval)

@@ -98,7 +98,8 @@ func (c *clients) fillColdTopic(admin *kadm.Client) {
 	if _, err := admin.CreateTopic(c.ctx, partitions, 3, configs, coldTopic); err != nil {
 		c.t.Fatal(err)
 	}
-	client, value := c.dial("filler"), make([]byte, 30_000)
+	client := c.dial("filler")
+	value := make([]byte, 30_000)
 	_, _ = rand.Read(value) // It never fails.
 	for i := range int32(40 * partitions) {
 		if err := client.ProduceSync(c.ctx, &kgo.Record{Topic: coldTopic, Partition: i % partitions, Value: value}).FirstErr(); err != nil {
@@ -126,7 +127,8 @@ func (c *clients) repeat(name string, work func() error) {
 			err := work()
 			c.mu.Lock()
 			if err == nil {
-				c.longest[name], c.last[name] = max(c.longest[name], time.Since(c.last[name])), time.Now()
+				c.longest[name] = max(c.longest[name], time.Since(c.last[name]))
+				c.last[name] = time.Now()
 			}
 			if err != nil && c.ctx.Err() == nil {
 				c.failures = append(c.failures, fmt.Errorf("%s at %s: %w", name, time.Now().Format(time.TimeOnly), err))
@@ -138,7 +140,8 @@ func (c *clients) repeat(name string, work func() error) {
 }
 
 func (c *clients) produce(name string, partition int32) {
-	client, sequence := c.dial(name), 0
+	client := c.dial(name)
+	sequence := 0
 	c.repeat(name, func() error {
 		sequence++
 		value := name + " " + strconv.Itoa(sequence)
@@ -224,7 +227,8 @@ func (c *clients) longestOutage() (client string, outage time.Duration) {
 	defer c.mu.Unlock()
 	for name, at := range c.last {
 		if d := max(c.longest[name], time.Since(at)); d > outage {
-			client, outage = name, d
+			client = name
+			outage = d
 		}
 	}
 	return client, outage.Round(100 * time.Millisecond)
@@ -238,10 +242,12 @@ func (c *clients) finish() {
 	defer cancel()
 	reader := c.dial("checker", kgo.ConsumeTopics(liveTopic))
 	ends, err := kadm.NewClient(reader).ListEndOffsets(ctx, liveTopic)
-	if err = errors.Join(err, ends.Error()); err != nil {
+	err = errors.Join(err, ends.Error())
+	if err != nil {
 		c.t.Fatal(err)
 	}
-	left, copies := int64(0), map[string]int{}
+	left := int64(0)
+	copies := map[string]int{}
 	ends.Each(func(o kadm.ListedOffset) { left += o.Offset })
 	for left > 0 && ctx.Err() == nil {
 		reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) {

@@ -84,7 +84,8 @@ func startCluster(t *testing.T, number int, oneAddress, tiered bool) *bridgedHos
 }
 
 func (c *bridgedHosts) addHost(h *host) {
-	h.ip, h.holder = c.subnet+strconv.Itoa(10+len(c.hosts)), exec.Command("sleep", "infinity")
+	h.ip = c.subnet + strconv.Itoa(10+len(c.hosts))
+	h.holder = exec.Command("sleep", "infinity")
 	h.holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	c.background(h.holder)
 	outer := fmt.Sprintf("%s-%d", c.bridge, len(c.hosts))
@@ -97,7 +98,8 @@ func (c *bridgedHosts) addHost(h *host) {
 func (c *bridgedHosts) properties(h *host, oneAddress, tiered bool) []string {
 	var controllers, voters []string
 	for _, v := range c.all("controllerd") {
-		controllers, voters = append(controllers, v.ip+":9090"), append(voters, fmt.Sprintf("%d@%s:9093", v.id, v.ip))
+		controllers = append(controllers, v.ip+":9090")
+		voters = append(voters, fmt.Sprintf("%d@%s:9093", v.id, v.ip))
 	}
 	data := filepath.Join(c.dir, strconv.Itoa(h.id))
 	set := []string{
@@ -141,7 +143,8 @@ func (c *bridgedHosts) start(h *host, properties []string) {
 	}
 	defer log.Close()
 	cmd := command(h, args...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	c.background(cmd)
 	c.t.Cleanup(func() {
 		if c.t.Failed() {

@@ -66,7 +66,10 @@ type cut struct {
 }
 
 func cuts() []cut {
-	gateway, node, coordinator, tiering := nth("gateway", 0), nth("storaged", 0), nth("coordinatord", 0), nth("tiering", 0)
+	gateway := nth("gateway", 0)
+	node := nth("storaged", 0)
+	coordinator := nth("coordinatord", 0)
+	tiering := nth("tiering", 0)
 	members := every("gateway", "storaged", "coordinatord")
 	backends := every("controllerd", "storaged", "coordinatord")
 	client := func(c *bridgedHosts) []*host { return []*host{{name: "the clients", ip: c.subnet + "1"}} }
@@ -112,7 +115,8 @@ func TestLinks(t *testing.T) {
 				continue
 			}
 			number++
-			number, oneAddress := number, direction == "forth" || direction == "both" && i%2 == 0
+			number := number
+			oneAddress := direction == "forth" || direction == "both" && i%2 == 0
 			t.Run(fault.name+"/"+direction, func(t *testing.T) {
 				slots.Parallel(t)
 				fault.run(startCluster(t, number, oneAddress, fault.tiered), direction)
@@ -125,7 +129,8 @@ func (fault cut) run(c *bridgedHosts, direction string) {
 	t := c.t
 	work := startClients(t, c.bootstrap, fault.tiered)
 	var mends []func()
-	as, bs := fault.a(c), fault.b(c)
+	as := fault.a(c)
+	bs := fault.b(c)
 	for _, b := range slices.DeleteFunc(slices.Clone(bs), func(b *host) bool { return b == as[0] }) {
 		if direction != "back" {
 			mends = append(mends, c.drop(as[0], b))
@@ -143,7 +148,8 @@ func (fault cut) run(c *bridgedHosts, direction string) {
 	c.awaitWhole(kadm.NewClient(work.dial("admin")))
 	work.awaitServed(time.Now())
 	client, outage := work.longestOutage()
-	if t.Logf("longest outage: %s, of %s", outage, client); outage > maxOutage {
+	t.Logf("longest outage: %s, of %s", outage, client)
+	if outage > maxOutage {
 		t.Errorf("%s was not served for %s, want at most %s", client, outage, maxOutage)
 	}
 	work.finish()
@@ -164,7 +170,8 @@ func (fault cut) checkTruth(c *bridgedHosts, a, b *host) {
 	if fault.finding != "link-down" {
 		return
 	}
-	forth, back := a.name+" cannot reach "+b.name, b.name+" cannot reach "+a.name
+	forth := a.name + " cannot reach " + b.name
+	back := b.name + " cannot reach " + a.name
 	// The namespaces share one host name, so diagnose calls a gateway "host/id".
 	machine, _ := os.Hostname()
 	said := map[string]string{"diagnose": strings.ReplaceAll(text, "gateway "+machine+"/", "gateway ")}

@@ -95,7 +95,9 @@ func (s *site) shell(script string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.DefaultLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = s.dir, s.env, time.Second
+	cmd.Dir = s.dir
+	cmd.Env = s.env
+	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w\n%s", script, args, err, out)

@@ -47,7 +47,10 @@ func (c *registryServer) wantAudited(texts ...string) {
 
 func TestLoginsAndRightsAreKafkas(t *testing.T) {
 	slots.Parallel(t)
-	l, open, sasl, mutual := testkit.NewLogins(t), testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	l := testkit.NewLogins(t)
+	open := testkit.FreeAddress(t)
+	sasl := testkit.FreeAddress(t)
+	mutual := testkit.FreeAddress(t)
 	l.Properties["schema.registry.listeners"] = strings.Join([]string{open, sasl, mutual}, ",")
 	l.Properties["schema.registry.listener.names"] = "PLAINTEXT,SASL,SSL"
 	l.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -119,7 +122,8 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 		edit(req)
 		resp, err := http.DefaultClient.Do(req)
 		must(t, err)
-		if resp.Body.Close(); resp.StatusCode != http.StatusForbidden {
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusForbidden {
 			t.Errorf("with the headers %v: got %s, want 403", req.Header, resp.Status)
 		}
 	}
@@ -142,7 +146,9 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
 	})
 	c.connectTo(kafka[0])
-	operator, acme, globex := api{t: t, url: "http://" + web[0]}, api{t: t, url: "http://" + web[1]}, api{t: t, url: "http://" + web[2]}
+	operator := api{t: t, url: "http://" + web[0]}
+	acme := api{t: t, url: "http://" + web[1]}
+	globex := api{t: t, url: "http://" + web[2]}
 	acme.want("GET /subjects", "", "does not admit")
 	c.Run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.schemas=1 request.rate=1000")
 	c.Run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
@@ -209,7 +215,8 @@ func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
 	c.register("s", "first")
-	client, member := c.NewClient(), ""
+	client := c.NewClient()
+	member := ""
 	wait.Until(t, "a member of the group", func() error {
 		join := &kmsg.JoinGroupRequest{
 			Group: "schema-registry", ProtocolType: "sr", SessionTimeoutMillis: 60_000, RebalanceTimeoutMillis: 60_000, MemberID: member,

@@ -17,7 +17,8 @@ func TestNothingBringsRecordsUnderAnotherSchemaUnasked(t *testing.T) {
 	shell.Env = append(shell.Env, "SELF="+c.Bootstrap, "ADMIN="+c.Admin)
 	shell.MustRun(`set -e; for t in acme globex empty; do chancery tenants create $t; done
 		chancery topics create orders harmless @acme/orders @acme/by-record @acme/harmless @acme/later @globex/copy`)
-	acme, globex := api{t: t, url: c.url + "/tenants/acme"}, api{t: t, url: c.url + "/tenants/globex"}
+	acme := api{t: t, url: c.url + "/tenants/acme"}
+	globex := api{t: t, url: c.url + "/tenants/globex"}
 	for name, registry := range map[string]api{"operator": c.api, "acme": acme, "globex": globex} {
 		registry.importAs(1, "orders-value", name)
 		registry.importAs(2, "harmless-value", "common")

@@ -20,7 +20,8 @@ func (c *registryServer) shows(line string, texts ...string) {
 
 func TestAnImportKeepsIDsAndGoesOn(t *testing.T) {
 	slots.Parallel(t)
-	source, c := start(t, nil), start(t, nil)
+	source := start(t, nil)
+	c := start(t, nil)
 	source.register("orders-value", "first")
 	source.register("orders-value", "second")
 	source.register("a%2Fb", "third")
@@ -60,7 +61,8 @@ func TestAnImportNoticesAnIDWithOtherMessageIndexes(t *testing.T) {
 		text := `syntax = 'proto3'; message Payment { ` + notes + ` message Charge {} message Refund {} }`
 		c.want("POST /subjects/s/versions", `{"schemaType":"PROTOBUF","schema":"`+text+`"}`, `"id":1,`)
 	}
-	source, c := start(t, nil), start(t, nil)
+	source := start(t, nil)
+	c := start(t, nil)
 	register(source, "repeated NotesEntry notes = 1; message NotesEntry { option map_entry = true; string key = 1; string value = 2; }")
 	register(c, "map<string, string> notes = 1;")
 	c.shows("chancery schemas import "+source.url, "id 1 is s@1 here, and another schema", "[exit status 1]")

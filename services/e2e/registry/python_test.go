@@ -13,7 +13,9 @@ import (
 
 // TestPythonSerializers has a pipeline register schemas, and Confluent's serializers use them as a producer with default settings.
 func TestPythonSerializers(t *testing.T) {
-	l, open, sasl := testkit.NewLogins(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	l := testkit.NewLogins(t)
+	open := testkit.FreeAddress(t)
+	sasl := testkit.FreeAddress(t)
 	l.Properties["schema.registry.listeners"] = open + "," + sasl
 	l.Properties["schema.registry.listener.names"] = "PLAINTEXT,SASL"
 	l.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -26,7 +28,8 @@ func TestPythonSerializers(t *testing.T) {
 	cmd := exec.CommandContext(wait.Context(t), python, "-B", "testdata/serializers.py",
 		l.Open, "http://"+open, "https://"+sasl, l.CA.File, testkit.User+":"+testkit.Password)
 	out, err := cmd.CombinedOutput()
-	if t.Logf("%s", out); err != nil {
+	t.Logf("%s", out)
+	if err != nil {
 		t.Fatalf("%s: %v", cmd, err)
 	}
 }

@@ -26,7 +26,8 @@ func TestASharedTopicIsReadWithItsOwnersSchemas(t *testing.T) {
 		"schema.registry.listeners": strings.Join(web, ","), "schema.registry.listener.names": "PLAINTEXT,ACME,GLOBEX",
 	})
 	c.connectTo(kafka[0])
-	acme, globex := api{t: t, url: "http://" + web[1]}, api{t: t, url: "http://" + web[2]}
+	acme := api{t: t, url: "http://" + web[1]}
+	globex := api{t: t, url: "http://" + web[2]}
 	file := filepath.Join(t.TempDir(), "platform.yaml")
 	must(t, os.WriteFile(file, []byte(`
 tenants:

@@ -43,7 +43,9 @@ func send(t *testing.T, client *kgo.Client, topic string, batch []byte) kmsg.Pro
 func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
-	client, id, other := c.NewClient(), c.register("orders-value", "amount"), c.register("refunds-value", "other")
+	client := c.NewClient()
+	id := c.register("orders-value", "amount")
+	other := c.register("refunds-value", "other")
 	c.CreateTopic("orders", 1, 1, "value.payload.validation=true")
 	for _, codec := range []recordbatch.Compression{recordbatch.None, recordbatch.Gzip, recordbatch.Snappy, recordbatch.LZ4, recordbatch.Zstd} {
 		got := send(t, client, "orders", batchOf(t, codec, framed(id, 2), nil, []byte("text"), framed(other, 2), framed(id)))
@@ -81,7 +83,8 @@ func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
 func TestAnIdempotentProducerGoesOnAfterARefusal(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
-	client, id := c.NewClient(kgo.ConsumeTopics("orders")), c.register("orders-value", "amount")
+	client := c.NewClient(kgo.ConsumeTopics("orders"))
+	id := c.register("orders-value", "amount")
 	c.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")
 	for n := range byte(3) {
 		if err := produce(t, client, "orders", []byte("text")); !errors.Is(err, kerr.InvalidRecord) {
@@ -102,7 +105,8 @@ func TestAnIdempotentProducerGoesOnAfterARefusal(t *testing.T) {
 
 func TestAMirrorIsReadOnlyAndThenSkipsIDs(t *testing.T) {
 	slots.Parallel(t)
-	east, west := start(t, nil), start(t, nil)
+	east := start(t, nil)
+	west := start(t, nil)
 	id := east.register("orders-value", "copied")
 	east.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")
 	west.Run("links create east --topics orders --source " + east.Bootstrap)

@@ -61,7 +61,8 @@ func (g *group) say(line string) {
 func (g *group) takeSaid() (lines []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	lines, g.said = g.said, nil
+	lines = g.said
+	g.said = nil
 	return lines
 }
 
@@ -138,7 +139,8 @@ func newKafkaGo(t testing.TB, r *rehearsal) application {
 func (r *rehearsal) shareTopic(t testing.TB) {
 	g := withKafkaGo(newGroup(t, r, "shared"))
 	g.reader = r.bank.app
-	g.id, g.topic = "bank.reader", "bank.shared"
+	g.id = "bank.reader"
+	g.topic = "bank.shared"
 	r.operator.run(t, "tenants share @shop/%s --with bank --as %s", g.inputTopic, g.topic)
 	g.launch(t)
 	g.feed(t)

@@ -90,9 +90,14 @@ func (w *world) read(client *kgo.Client, topic string, number int32, from, atLea
 	wait.Until(w.t, fmt.Sprintf("%s:%d to be read to offset %d", topic, number, atLeast), func() error {
 		for {
 			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.PartitionMaxBytes = number, from, 1<<20
+			p.Partition = number
+			p.FetchOffset = from
+			p.PartitionMaxBytes = 1 << 20
 			req := kmsg.NewPtrFetchRequest()
-			req.IsolationLevel, req.SessionEpoch, req.MinBytes, req.MaxWaitMillis = 1, -1, 1, 200
+			req.IsolationLevel = 1
+			req.SessionEpoch = -1
+			req.MinBytes = 1
+			req.MaxWaitMillis = 200
 			req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: listed[topic].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 			resp, err := req.RequestWith(w.t.Context(), client.SeedBrokers()[0])
 			w.Must(err)

@@ -28,7 +28,11 @@ type site struct {
 }
 
 func startSite(t *testing.T, o testkit.PlaygroundOptions, more map[string]string) *site {
-	o.Storage, o.Gateways, o.Controllers, o.Coordinators, o.NoNodePorts = 1, 1, 1, 1, true
+	o.Storage = 1
+	o.Gateways = 1
+	o.Controllers = 1
+	o.Coordinators = 1
+	o.NoNodePorts = true
 	o.Properties = testkit.IgnoringDiskUsage(map[string]string{
 		"console.listeners": "", "auto.create.topics.enable": "false", "shutdown.delay.ms": "0", "min.insync.replicas": "1",
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",

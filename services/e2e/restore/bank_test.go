@@ -39,8 +39,8 @@ func openBank(ctx context.Context, s *site, prefix string, running *sync.WaitGro
 		context.AfterFunc(ctx, producer.Close)
 		running.Go(func() { b.transfer(ctx, producer, teller) })
 	}
-	counter, worker := s.NewClient(kgo.TransactionalID("counter"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeTopics("debits")),
-		s.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("credits"))
+	counter := s.NewClient(kgo.TransactionalID("counter"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeTopics("debits"))
+	worker := s.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("credits"))
 	context.AfterFunc(ctx, counter.Close)
 	running.Go(func() { b.count(ctx, counter) })
 	running.Go(func() { b.work(ctx, worker) })
@@ -73,7 +73,9 @@ func (b *bank) count(ctx context.Context, client *kgo.Client) {
 			continue
 		}
 		commit := kmsg.NewPtrTxnOffsetCommitRequest()
-		commit.TransactionalID, commit.Group, commit.Generation = "counter", "counter", -1
+		commit.TransactionalID = "counter"
+		commit.Group = "counter"
+		commit.Generation = -1
 		commit.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "debits"}}
 		var out []*kgo.Record
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -125,7 +127,8 @@ func keysOf(records []*kgo.Record) (keys []string) {
 // audit checks a restored cluster as its operator. It must have the transfers that were acknowledged before a time.
 func (b *bank) audit(s *site, hasBefore time.Time) {
 	s.t.Helper()
-	debits, credits := s.read(b.prefix+"debits"), s.read(b.prefix+"credits")
+	debits := s.read(b.prefix + "debits")
+	credits := s.read(b.prefix + "credits")
 	if got, want := keysOf(debits), keysOf(credits); !slices.Equal(got, want) {
 		s.t.Fatalf("got %d debits and %d credits, want the same transfers", len(got), len(want))
 	}
@@ -137,20 +140,23 @@ func (b *bank) audit(s *site, hasBefore time.Time) {
 			s.t.Fatalf("transfer %s is lost, which was committed %v before %v", id, hasBefore.Sub(at), hasBefore)
 		}
 	}
-	counts, total := s.table(b.prefix+"counts"), 0
+	counts := s.table(b.prefix + "counts")
+	total := 0
 	queue, err := s.AdminClient.DescribeShareGroupOffsets(s.t.Context(), b.prefix+"workers")
 	testkit.Must(s.t, err)
 	ends, err := s.AdminClient.ListEndOffsets(s.t.Context(), b.prefix+"debits", b.prefix+"credits")
 	testkit.Must(s.t, err)
 	for number := range int32(accounts) {
-		position, want := s.position(b.prefix+"counter", b.prefix+"debits", number), 0
+		position := s.position(b.prefix+"counter", b.prefix+"debits", number)
+		want := 0
 		for _, r := range debits {
 			if r.Partition == number && r.Offset < position {
 				want++
 			}
 		}
 		got, _ := strconv.Atoi(counts[fmt.Sprint(number)])
-		if total += got; got != want || position > ends[b.prefix+"debits"][number].Offset {
+		total += got
+		if got != want || position > ends[b.prefix+"debits"][number].Offset {
 			s.t.Fatalf("the counter is at offset %d of debits-%d with the count %d, want %d", position, number, got, want)
 		}
 		start := queue[b.prefix+"workers"].Offsets[b.prefix+"credits"][number].StartOffset

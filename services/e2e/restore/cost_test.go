@@ -24,7 +24,8 @@ func TestRequestsDoNotGrowWithPartitions(t *testing.T) {
 	s, d, _ := newBucket(t).single()
 	perPoint := func(active int32) float64 {
 		s.awaitPoint()
-		requests, points := d.count("/recovery/|^list "), d.count("^put .*/points/")
+		requests := d.count("/recovery/|^list ")
+		points := d.count("^put .*/points/")
 		for range 4 {
 			var records []*kgo.Record
 			for number := range active {
@@ -127,8 +128,10 @@ func BenchmarkLatency(bench *testing.B) {
 	}
 	value := make([]byte, 1024)
 	for turn := range 2*turns + 2 {
-		i, ctx := turn%2, bench.Context()
-		plain, transactional := clients[i][0], clients[i][1]
+		i := turn % 2
+		ctx := bench.Context()
+		plain := clients[i][0]
+		transactional := clients[i][1]
 		for began, n := time.Now(), int32(0); time.Since(began) < turnTime; n++ {
 			first := time.Now()
 			testkit.Must(bench, plain.ProduceSync(ctx, &kgo.Record{Topic: "load", Partition: n % 12, Value: value}).FirstErr())
@@ -138,7 +141,8 @@ func BenchmarkLatency(bench *testing.B) {
 			transactional.Produce(ctx, &kgo.Record{Topic: "load", Partition: (n + 1) % 12, Value: value}, nil)
 			testkit.Must(bench, errors.Join(transactional.Flush(ctx), transactional.EndTransaction(ctx, kgo.TryCommit)))
 			if turn >= 2 {
-				produces[i], commits[i] = append(produces[i], second.Sub(first)), append(commits[i], time.Since(second))
+				produces[i] = append(produces[i], second.Sub(first))
+				commits[i] = append(commits[i], time.Since(second))
 			}
 		}
 	}

@@ -207,7 +207,8 @@ func TestALostKeyNamesTheLastPointOfTheOthers(t *testing.T) {
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.awaitPoint()
-	path, saved := b.settings["recovery.points.key.file"], t.TempDir()+"/saved"
+	path := b.settings["recovery.points.key.file"]
+	saved := t.TempDir() + "/saved"
 	testkit.Must(t, os.Link(path, saved))
 	testkit.Must(t, os.Rename(keyFile(t), path))
 	s.create("orders", 1)
@@ -226,7 +227,8 @@ func TestAClusterIsFoundByItsIDAlone(t *testing.T) {
 	s, _, process := b.single()
 	s.awaitPoint()
 	process.Stop()
-	at, entry := b.checked(), b.objects("/recovery/clusters/")[0].Key
+	at := b.checked()
+	entry := b.objects("/recovery/clusters/")[0].Key
 	b.remove(entry)
 	s.refuses(b.preview(at), "cluster.id")
 	s.run(b.preview(at, "cluster.id="+entry[strings.LastIndex(entry, "/")+1:])...)
@@ -244,7 +246,8 @@ func TestATopicIsRestoredFromAPointBeforeARepair(t *testing.T) {
 			return len(b.objects(".seg")) > i
 		})
 	}
-	at, want := s.awaitPoint(), len(s.read("history"))
+	at := s.awaitPoint()
+	want := len(s.read("history"))
 	lost := b.objects(".seg")[0].Key
 	b.remove(lost)
 	wait.Until(t, "the segment to be repaired", func() error {

@@ -14,7 +14,8 @@ import (
 func TestABucketOfRelease07IsRestoredAndContinued(t *testing.T) {
 	slots.Parallel(t)
 	dir := t.TempDir()
-	store, keys := filepath.Join(dir, "store"), filepath.Join(dir, "keys")
+	store := filepath.Join(dir, "store")
+	keys := filepath.Join(dir, "keys")
 	testkit.Must(t, os.CopyFS(filepath.Join(store, "copy"), os.DirFS("testdata/bucket-0.7")))
 	testkit.Must(t, os.WriteFile(keys, []byte("this-key-seals-nothing-but-test-data\n"), 0o600))
 	restore := func(at string) (*site, *testkit.All) {

@@ -90,7 +90,8 @@ func keyFile(t testing.TB) string {
 func (b *bucket) objects(part string) (objects []minio.ObjectInfo) {
 	options := minio.ListObjectsOptions{Prefix: b.settings["rsm.config.prefix"] + "/", Recursive: true}
 	for o := range b.client.ListObjects(b.t.Context(), b.settings["rsm.config.bucket"], options) {
-		if testkit.Must(b.t, o.Err); strings.Contains(o.Key, part) {
+		testkit.Must(b.t, o.Err)
+		if strings.Contains(o.Key, part) {
 			objects = append(objects, o)
 		}
 	}
@@ -214,7 +215,9 @@ func (b *bucket) single(more ...string) (*site, *door, *testkit.All) {
 // replicated starts a cluster of separate processes, whose topics have three replicas as with the Helm chart.
 func (b *bucket) replicated(shape testkit.PlaygroundOptions, more ...string) (*site, *door, *testkit.Playground) {
 	d, settings := b.open(append(more, "default.replication.factor=3", "min.insync.replicas=2")...)
-	shape.Properties, shape.Controllers, shape.NoNodePorts = settings, 1, true
+	shape.Properties = settings
+	shape.Controllers = 1
+	shape.NoNodePorts = true
 	p := testkit.StartPlayground(b.t, shape)
 	return siteAt(b.t, p.Bootstrap...), d, p
 }
@@ -260,7 +263,8 @@ func (s *site) awaitPoint() string {
 	var state report.RecoveryState
 	since := time.Now()
 	wait.Until(s.t, "a recovery point", func() error {
-		if state = s.state(); !state.NewestAtomic.After(since) {
+		state = s.state()
+		if !state.NewestAtomic.After(since) {
 			return fmt.Errorf("got %+v", state)
 		}
 		return nil
@@ -285,7 +289,8 @@ func (s *site) write(topic string, records ...string) {
 	for _, r := range records {
 		record := &kgo.Record{Topic: topic}
 		key, value, hasValue := strings.Cut(r, "=")
-		if record.Key = []byte(key); hasValue {
+		record.Key = []byte(key)
+		if hasValue {
 			record.Value = []byte(value)
 		}
 		batch = append(batch, record)
@@ -327,9 +332,14 @@ func (s *site) read(topic string) (records []*kgo.Record) {
 		wait.Until(s.t, fmt.Sprintf("%s-%d to be read", topic, number), func() error {
 			for offset < ends[topic][number].Offset {
 				p := kmsg.NewFetchRequestTopicPartition()
-				p.Partition, p.FetchOffset, p.PartitionMaxBytes = number, offset, 8<<20
+				p.Partition = number
+				p.FetchOffset = offset
+				p.PartitionMaxBytes = 8 << 20
 				req := kmsg.NewPtrFetchRequest()
-				req.MaxWaitMillis, req.MinBytes, req.SessionEpoch, req.IsolationLevel = 500, 1, -1, 1
+				req.MaxWaitMillis = 500
+				req.MinBytes = 1
+				req.SessionEpoch = -1
+				req.IsolationLevel = 1
 				req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: details[topic].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 				resp, err := req.RequestWith(s.t.Context(), s.Client.SeedBrokers()[0])
 				if err != nil {
@@ -340,7 +350,8 @@ func (s *site) read(topic string) (records []*kgo.Record) {
 				if fetched.Err != nil || next <= offset {
 					return fmt.Errorf("at offset %d of %d: %w", offset, ends[topic][number].Offset, fetched.Err)
 				}
-				records, offset = append(records, fetched.Records...), next
+				records = append(records, fetched.Records...)
+				offset = next
 			}
 			return nil
 		})
@@ -365,7 +376,8 @@ func (s *site) table(topic string) map[string]string {
 	s.t.Helper()
 	values := map[string]string{}
 	for _, r := range s.read(topic) {
-		if values[string(r.Key)] = string(r.Value); r.Value == nil {
+		values[string(r.Key)] = string(r.Value)
+		if r.Value == nil {
 			delete(values, string(r.Key))
 		}
 	}
@@ -398,7 +410,8 @@ func (s *site) tenants(p *testkit.Playground, names ...string) (sites []*site, p
 		s.run("policies", "remove", "segment.ms", "--tenant", name)
 		var described struct{ Configs map[string]string }
 		testkit.Must(s.t, json.Unmarshal([]byte(s.run("tenants", "describe", name, "-o", "json")), &described))
-		sites, prefixes = append(sites, siteAt(s.t, p.ZoneBootstrap(zone)...)), append(prefixes, described.Configs["prefix"])
+		sites = append(sites, siteAt(s.t, p.ZoneBootstrap(zone)...))
+		prefixes = append(prefixes, described.Configs["prefix"])
 	}
 	return sites, prefixes
 }

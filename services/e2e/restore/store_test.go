@@ -29,7 +29,8 @@ func TestARestoreFromACopyUsesOnlyTheCopy(t *testing.T) {
 	at := "recovery.restore.at=" + old.awaitPoint()
 	process.Stop()
 
-	copied, prefix := original.beside(), original.settings["rsm.config.prefix"]
+	copied := original.beside()
+	prefix := original.settings["rsm.config.prefix"]
 	copyAll := func(folder string) {
 		for _, o := range original.objects(folder) {
 			copied.write(copied.settings["rsm.config.prefix"]+strings.TrimPrefix(o.Key, prefix), original.read(o.Key))

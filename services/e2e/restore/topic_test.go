@@ -85,7 +85,8 @@ func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 	b := newBucket(t)
 	operator, _, p := b.replicated(testkit.PlaygroundOptions{Zones: 3, Coordinators: 1, Tiering: 2})
 	sites, prefixes := operator.tenants(p, "north", "south")
-	north, south := sites[0], sites[1]
+	north := sites[0]
+	south := sites[1]
 	for _, s := range sites {
 		s.create("keep", 1)
 		s.write("keep", "k=stays")

@@ -39,7 +39,8 @@ func TestSeparateServices(t *testing.T) {
 	_, err := admin.CreateTopic(ctx, 1, 3, map[string]*string{"remote.storage.enable": new("true"), "local.retention.ms": new("500")}, "orders")
 	check("create a topic", err)
 
-	plain, transactional := client(), client(kgo.TransactionalID("shop"))
+	plain := client()
+	transactional := client(kgo.TransactionalID("shop"))
 	check("produce", plain.ProduceSync(ctx, kgo.StringRecord("first")).FirstErr())
 	for _, value := range []string{"aborted", "committed"} {
 		check("begin a transaction", transactional.BeginTransaction())

@@ -35,7 +35,8 @@ type limitedTenant struct {
 
 func start(t *testing.T, more map[string]string, limits string) *limitedTenant {
 	slots.Parallel(t)
-	operator, c := testkit.FreeAddress(t), &limitedTenant{t: t, address: testkit.FreeAddress(t)}
+	operator := testkit.FreeAddress(t)
+	c := &limitedTenant{t: t, address: testkit.FreeAddress(t)}
 	properties := map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + c.address, "tenant.listener.names": "ACME",
 		"listener.security.protocol.map":       "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
@@ -112,7 +113,8 @@ func (c *limitedTenant) ask(req kmsg.Request) (err error) {
 }
 
 func firstError(v reflect.Value) error {
-	switch v = reflect.Indirect(v); {
+	v = reflect.Indirect(v)
+	switch {
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {
 			if err := firstError(v.Index(i)); err != nil {

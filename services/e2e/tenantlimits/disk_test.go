@@ -102,7 +102,11 @@ func TestRetryOfAStoredBatchIsAnsweredAtTheLimit(t *testing.T) {
 	c := startOnDisk(t, nil)
 	c.CreateTopic("orders", 1, 1)
 	numbered := func(sequence int32) kmsg.Request {
-		return produce("orders", 1, func(b *kmsg.RecordBatch) { b.ProducerID, b.ProducerEpoch, b.FirstSequence = 7, 0, sequence })
+		return produce("orders", 1, func(b *kmsg.RecordBatch) {
+			b.ProducerID = 7
+			b.ProducerEpoch = 0
+			b.FirstSequence = sequence
+		})
 	}
 	c.Must(c.ask(numbered(0)))
 	// A first refusal is not enough: writes count for more until they are measured, and then there may be room again.
@@ -140,7 +144,10 @@ func TestRecompressedBatchMustFit(t *testing.T) {
 	encoder, err := zstd.NewWriter(nil)
 	c.Must(err)
 	compressed := func(bytes int) kmsg.Request {
-		return produce("plain", bytes, func(b *kmsg.RecordBatch) { b.Attributes, b.Records = 4, encoder.EncodeAll(b.Records, nil) })
+		return produce("plain", bytes, func(b *kmsg.RecordBatch) {
+			b.Attributes = 4
+			b.Records = encoder.EncodeAll(b.Records, nil)
+		})
 	}
 	c.Must(c.ask(compressed(1 << 20)))
 	c.fill(func(int) kmsg.Request { return compressed(8 << 20) })

@@ -62,7 +62,11 @@ func keepers() map[string]func(name string) kmsg.Request {
 			return configure(kmsg.ConfigResourceTypeClientMetrics, name, "interval.ms", "60000")
 		},
 		"max.producer.ids": func(name string) kmsg.Request {
-			return produce("orders", 1, func(b *kmsg.RecordBatch) { b.ProducerID, b.ProducerEpoch, b.FirstSequence = int64(name[0]), 0, 0 })
+			return produce("orders", 1, func(b *kmsg.RecordBatch) {
+				b.ProducerID = int64(name[0])
+				b.ProducerEpoch = 0
+				b.FirstSequence = 0
+			})
 		},
 		"max.group.configs": groupConfig, "max.metadata.bytes": groupConfig,
 		"max.transactional.ids": initProducer, "max.transactional.id.bytes": initProducer,
@@ -79,7 +83,8 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 	c.CreateTopic("orders", 1, 1)
 	first := 'A'
 	for key, keep := range keepers() {
-		kept, next := string(first), string(first+1)
+		kept := string(first)
+		next := string(first + 1)
 		first += 2
 		if u := c.usage(key); u.Limit == 0 || !u.Default {
 			t.Errorf("got %+v, want a default", u)

@@ -29,7 +29,8 @@ func (s *server) expanding(name string, partitions int32, valueBytes int) kmsg.R
 func TestBatchesThatExpand(t *testing.T) {
 	slots.Parallel(t)
 	s := start(t)
-	c, other := s.dial(s.acme), s.dial(s.globex)
+	c := s.dial(s.acme)
+	other := s.dial(s.globex)
 	c.populate(100)
 	other.populate(1)
 	c.must(&kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{{
@@ -38,7 +39,9 @@ func TestBatchesThatExpand(t *testing.T) {
 	}}})
 	byTime := build(kmsg.ListOffsets).(*kmsg.ListOffsetsRequest)
 	byTime.Topics[0].Partitions[0].Timestamp = 1
-	huge, many, compacted := s.expanding(topic, 1, 200*mib), s.expanding(topic, 100, 16*mib), s.expanding("compacted", 1, 65*mib)
+	huge := s.expanding(topic, 1, 200*mib)
+	many := s.expanding(topic, 100, 16*mib)
+	compacted := s.expanding("compacted", 1, 65*mib)
 	peak, _ := s.watch(other, func() {
 		c.must(huge)
 		c.must(byTime)

@@ -63,14 +63,17 @@ func start(t *testing.T, settings ...string) *server {
 	s.ok(err)
 	cmd := exec.Command(testkit.Binary(t), args...)
 	// With little garbage, the heap shows what requests hold.
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, append(os.Environ(), "GOMEMLIMIT=900MiB", "GOGC=50")
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Env = append(os.Environ(), "GOMEMLIMIT=900MiB", "GOGC=50")
 	s.ok(cmd.Start())
 	s.process = cmd.Process
 	t.Cleanup(func() {
 		s.web.CloseIdleConnections()
 		cmd.Process.Kill()
 		cmd.Wait()
-		if log.Close(); t.Failed() {
+		log.Close()
+		if t.Failed() {
 			text := s.logged()
 			t.Log(text[max(0, len(text)-3000):])
 		}
@@ -213,7 +216,8 @@ func (c *conn) receive(q kmsg.Request) (kmsg.Response, error) {
 	if _, err := io.ReadFull(c.in, body); err != nil {
 		return nil, err
 	}
-	if body = body[4:]; api.Lookup(q.Key()).FlexibleResponseHeader(q.GetVersion()) {
+	body = body[4:]
+	if api.Lookup(q.Key()).FlexibleResponseHeader(q.GetVersion()) {
 		body = body[1:]
 	}
 	resp := q.ResponseKind()
@@ -246,14 +250,16 @@ func (c *conn) must(q kmsg.Request) kmsg.Response {
 func errorIn(resp kmsg.Response) errcode.Code {
 	var find func(v reflect.Value) int64
 	find = func(v reflect.Value) (code int64) {
-		switch v = reflect.Indirect(v); v.Kind() {
+		v = reflect.Indirect(v)
+		switch v.Kind() {
 		case reflect.Slice:
 			for i := 0; code == 0 && v.Type().Elem().Kind() == reflect.Struct && i < v.Len(); i++ {
 				code = find(v.Index(i))
 			}
 		case reflect.Struct:
 			for i := 0; code == 0 && i < v.NumField(); i++ {
-				if code = find(v.Field(i)); v.Field(i).Kind() == reflect.Int16 && strings.HasSuffix(v.Type().Field(i).Name, "ErrorCode") {
+				code = find(v.Field(i))
+				if v.Field(i).Kind() == reflect.Int16 && strings.HasSuffix(v.Type().Field(i).Name, "ErrorCode") {
 					code = v.Field(i).Int()
 				}
 			}

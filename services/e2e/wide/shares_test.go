@@ -35,7 +35,8 @@ func TestEachTenantHasAShareOfThePools(t *testing.T) {
 	slots.Parallel(t)
 	s := start(t, "group.share.max.share.sessions=200", "group.share.max.size=100",
 		"max.incremental.fetch.session.cache.slots=200", "max.connections=40")
-	acme, globex := s.dial(s.acme), s.dial(s.globex)
+	acme := s.dial(s.acme)
+	globex := s.dial(s.globex)
 	acme.populate(1)
 	globex.populate(1)
 	s.changeTenant("globex/alter?max.share.sessions=3&max.fetch.sessions=3")
@@ -69,12 +70,16 @@ func TestEachTenantHasAShareOfThePools(t *testing.T) {
 func TestCostlyRequestsAreRefused(t *testing.T) {
 	slots.Parallel(t)
 	s := start(t, "group.streams.initial.rebalance.delay.ms=0")
-	c, costly := s.dial(s.acme), strings.Repeat("(?:.*){1000}", 10)
+	c := s.dial(s.acme)
+	costly := strings.Repeat("(?:.*){1000}", 10)
 	c.populate(100)
 	topology := &kmsg.StreamsGroupHeartbeatRequestTopology{}
 	subtopology := build(kmsg.StreamsGroupHeartbeat).(*kmsg.StreamsGroupHeartbeatRequest).Topology.Subtopologies[0]
-	subtopology.SourceTopicRegex, subtopology.StateChangelogTopics, subtopology.CopartitionGroups = nil, nil, nil
-	subtopology.RepartitionSinkTopics, subtopology.RepartitionSourceTopics = nil, nil
+	subtopology.SourceTopicRegex = nil
+	subtopology.StateChangelogTopics = nil
+	subtopology.CopartitionGroups = nil
+	subtopology.RepartitionSinkTopics = nil
+	subtopology.RepartitionSourceTopics = nil
 	for i := range 2000 {
 		subtopology.SubtopologyID = fmt.Sprint(i)
 		topology.Subtopologies = append(topology.Subtopologies, subtopology)
@@ -117,7 +122,8 @@ func TestAClosedConnectionStopsCountingAtOnce(t *testing.T) {
 	first.populate(1)
 	s.changeTenant("acme/alter?max.connections=2")
 	poll := build(kmsg.Fetch).(*kmsg.FetchRequest)
-	poll.MinBytes, poll.MaxWaitMillis = 1, 60_000
+	poll.MinBytes = 1
+	poll.MaxWaitMillis = 60_000
 	for i := range 3 {
 		c := s.dial(s.acme)
 		if _, err := c.try(build(kmsg.Metadata)); err != nil {

@@ -83,7 +83,8 @@ func TestTheWidestRequestOfEveryAPI(t *testing.T) {
 
 // sendAllShapes widens each array in each way, and with tooWide also sends a request that must be refused.
 func (s *server) sendAllShapes(address string, b builder, other *conn, tooWide bool) {
-	costBytes, paths := int64(limitBytes/128), b.paths()
+	costBytes := int64(limitBytes / 128)
+	paths := b.paths()
 	if os.Getenv(widestEnv) != "" {
 		costBytes = limitBytes * 9 / 10
 	}
@@ -96,16 +97,19 @@ func (s *server) sendAllShapes(address string, b builder, other *conn, tooWide b
 		for _, b.path = range paths {
 			for _, b.shape = range []shape{repeated, distinct, longest, underLong, tagged} {
 				n := max(1, b.widest(costBytes))
-				q, began := b.request(n), time.Now()
+				q := b.request(n)
+				began := time.Now()
 				if code := s.send(address, q); time.Since(began) > longestTook {
-					longestTook, slowest = time.Since(began), fmt.Sprintf("%s, %d, %s: %s", b.path, n, b.shape, code.Name())
+					longestTook = time.Since(began)
+					slowest = fmt.Sprintf("%s, %d, %s: %s", b.path, n, b.shape, code.Name())
 				}
 			}
 		}
 		if !tooWide {
 			return
 		}
-		b.path, b.shape = paths[0], repeated
+		b.path = paths[0]
+		b.shape = repeated
 		// Arrays of single bytes and tagged arrays have no entries that count, and decode to no more than their size.
 		n := b.widest(limitBytes * 9 / 8)
 		if q := b.request(n); b.spec.MeasureRequest(b.version, q.AppendTo(nil)).Entries >= int64(n) {
@@ -133,7 +137,8 @@ func TestManyConnectionsOfATenantAtOnce(t *testing.T) {
 		var readers sync.WaitGroup
 		read := make(chan struct{})
 		for i := range connections {
-			c, q := s.dial(s.acme), []kmsg.Request{describe, fetch}[i%2]
+			c := s.dial(s.acme)
+			q := []kmsg.Request{describe, fetch}[i%2]
 			_, err := c.Write(frame(q))
 			s.ok(err)
 			readers.Go(func() {
@@ -175,7 +180,8 @@ func TestLimitsLieAboveRealUse(t *testing.T) {
 		var frames []byte
 		for range 100 {
 			commit.Group = fmt.Sprint("payments-service-production-", len(describe.Groups))
-			frames, describe.Groups = append(frames, frame(commit)...), append(describe.Groups, commit.Group)
+			frames = append(frames, frame(commit)...)
+			describe.Groups = append(describe.Groups, commit.Group)
 		}
 		_, err := c.Write(frames)
 		for i := 0; i < 100 && err == nil; i++ {

@@ -200,7 +200,8 @@ func (p *Plan) Reassignments() []Move {
 		case known:
 			all[i].To, all[i].Reason, all[i].Bytes = m.To, m.Reason, all[i].Bytes+m.Bytes
 		default:
-			index[key{m.Topic, m.Partition}], all = len(all), append(all, m)
+			index[key{m.Topic, m.Partition}] = len(all)
+			all = append(all, m)
 		}
 	}
 	return all

@@ -116,7 +116,8 @@ func SetOf(flags []bool) PartitionSet {
 		if length > 1 {
 			part += "-" + strconv.Itoa(first+length-1)
 		}
-		parts, first = append(parts, part), first+length
+		parts = append(parts, part)
+		first = first + length
 	}
 	return PartitionSet(strings.Join(parts, ","))
 }

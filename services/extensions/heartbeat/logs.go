@@ -59,7 +59,8 @@ func Logs(req *kmsg.BrokerHeartbeatRequest) (logs []Log, ok bool) {
 	if len(b) == 0 || b[0] != logsVersion {
 		return nil, false
 	}
-	b, ok = b[1:], true
+	b = b[1:]
+	ok = true
 	number := func(limit int64) int64 {
 		n, size := binary.Varint(b)
 		if size <= 0 || n < -1 || n > limit {
@@ -73,10 +74,14 @@ func Logs(req *kmsg.BrokerHeartbeatRequest) (logs []Log, ok bool) {
 	for ok && len(b) >= len(uuid.Zero) {
 		var l Log
 		b = b[copy(l.TopicID[:], b):]
-		l.Partition, l.LeaderEpoch, l.LastEpoch, l.HighestEpoch = small(), small(), small(), small()
+		l.Partition = small()
+		l.LeaderEpoch = small()
+		l.LastEpoch = small()
+		l.HighestEpoch = small()
 		l.EndOffset = number(math.MaxInt64)
 		flags := small()
-		l.Lost, l.Offline = flags&lostFlag != 0, flags&offlineFlag != 0
+		l.Lost = flags&lostFlag != 0
+		l.Offline = flags&offlineFlag != 0
 		logs = append(logs, l)
 	}
 	if !ok || len(b) > 0 {

@@ -130,7 +130,8 @@ const ChangeKey = "change"
 // topic or a link may appear only once.
 func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigsRequest {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Version, req.ValidateOnly = 1, validateOnly
+	req.Version = 1
+	req.ValidateOnly = validateOnly
 	for _, c := range changes {
 		text, _ := json.Marshal(c) // It holds only strings and integers.
 		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: ResourceType, ResourceName: c.Topic}

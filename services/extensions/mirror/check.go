@@ -77,9 +77,11 @@ func isAddress(s string) bool {
 	if colon < 1 || len(s) > maxAddressBytes {
 		return false
 	}
-	host, allowed := s[:colon], alphanumerics+"._-"
+	host := s[:colon]
+	allowed := alphanumerics + "._-"
 	if len(host) > 2 && host[0] == '[' && host[len(host)-1] == ']' {
-		host, allowed = host[1:len(host)-1], allowed+":%"
+		host = host[1 : len(host)-1]
+		allowed = allowed + ":%"
 	}
 	port, err := strconv.ParseUint(s[colon+1:], 10, 16)
 	return err == nil && port > 0 && strings.Trim(host, allowed) == ""

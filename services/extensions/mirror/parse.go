@@ -47,7 +47,8 @@ const maxObjects, maxValues = 100_000, 500_000
 
 // CheckSize refuses one resource of a client's Request that would take too much memory to decode.
 func CheckSize(r *kmsg.IncrementalAlterConfigsRequestResource) error {
-	objects, values := 0, 0
+	objects := 0
+	values := 0
 	for _, piece := range r.Configs {
 		if piece.Value != nil {
 			objects += strings.Count(*piece.Value, "{")

@@ -43,7 +43,8 @@ func (t *Topic) Retaining(config configdef.Topic, local map[string]string) confi
 	config.LocalRetentionMs, config.LocalRetentionBytes = config.LocalRetention()
 	if t.RestoresTopic() && config.RemoteStorageEnable {
 		// Months of records pass through the disk in hours. They wait neither for their upload, nor for their files' removal.
-		config.RemoteCopyLagMs, config.RemoteCopyLagBytes = 0, 0
+		config.RemoteCopyLagMs = 0
+		config.RemoteCopyLagBytes = 0
 		config.FileDeleteDelayMs = 0
 	}
 	if !t.Overrides(RetentionMs, local) {

@@ -35,7 +35,8 @@ type Matcher struct{ include, exclude []*pattern.Pattern }
 
 // Compile checks and compiles the expressions.
 func (s Selection) Compile() (m Matcher, err error) {
-	if m.include, err = compile(s.Include); err != nil {
+	m.include, err = compile(s.Include)
+	if err != nil {
 		return m, err
 	}
 	m.exclude, err = compile(s.Exclude)

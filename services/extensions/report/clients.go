@@ -81,7 +81,8 @@ type Traffic struct {
 func (t *Traffic) Add(o Traffic) {
 	t.BytesInPerSecond += o.BytesInPerSecond
 	t.BytesOutPerSecond += o.BytesOutPerSecond
-	if t.RequestsPerSecond += o.RequestsPerSecond; t.RequestsPerSecond > 0 {
+	t.RequestsPerSecond += o.RequestsPerSecond
+	if t.RequestsPerSecond > 0 {
 		t.MeanLatencyMs += (o.MeanLatencyMs - t.MeanLatencyMs) * o.RequestsPerSecond / t.RequestsPerSecond
 	}
 	t.MaxLatencyMs = max(t.MaxLatencyMs, o.MaxLatencyMs)

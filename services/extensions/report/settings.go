@@ -127,7 +127,8 @@ type Disagreement struct {
 
 // WithoutValues returns the disagreement for those who may not see its values.
 func (d Disagreement) WithoutValues() Disagreement {
-	d.Value, d.OtherValue = "one value", "another"
+	d.Value = "one value"
+	d.OtherValue = "another"
 	return d
 }
 

@@ -77,7 +77,8 @@ func WithinTenant(b acl.Binding) acl.Binding {
 	case b.Name != string(prefix): // The name must not become empty, which in a filter matches everything.
 		b.Name = prefix.Cut(b.Name)
 	case b.PatternType == acl.Prefixed:
-		b.Name, b.PatternType = acl.Wildcard, acl.Literal
+		b.Name = acl.Wildcard
+		b.PatternType = acl.Literal
 	}
 	return b
 }
@@ -136,7 +137,8 @@ func (resolve Func) Entity(written Entity) (Entity, error) {
 // CompleteEntity returns an entity in the form in which gateways look it up. If one part is a tenant's, both have its prefix, and
 // the bare prefix is its default. With an error the entity is unchanged.
 func CompleteEntity(e Entity) (Entity, error) {
-	user, id := *cmp.Or(e[UserPart], new("")), *cmp.Or(e[ClientIDPart], new(""))
+	user := *cmp.Or(e[UserPart], new(""))
+	id := *cmp.Or(e[ClientIDPart], new(""))
 	owner := cmp.Or(tenant.PrefixOf(id), tenant.PrefixOf(user))
 	if owner == "" {
 		return e, nil

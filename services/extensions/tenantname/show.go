@@ -37,7 +37,8 @@ type Name string
 // Show returns @acme/orders for _t4k3x9q-orders. A name that really begins with @acme/ gets another @, as Resolve expects.
 func (n Name) Show(t *Tenants) string {
 	stored := string(n)
-	prefix, lookalike := tenant.PrefixOf(stored), TenantIn(stored)
+	prefix := tenant.PrefixOf(stored)
+	lookalike := TenantIn(stored)
 	switch {
 	case t == nil:
 	case prefix != "" && t.names()[prefix] != "":

@@ -81,7 +81,8 @@ func (c *Compiled) Broken(t Topic) (text string, broken bool) {
 		return text, false
 	case c.Forbidden:
 		// Tools that copy or recreate a topic send back every value that DescribeConfigs has returned.
-		text, t.Configs.Resource = t.Configs.Resource[c.Subject], nil
+		text = t.Configs.Resource[c.Subject]
+		t.Configs.Resource = nil
 		return text, !v.equals(c.valueOf(t))
 	case c.pattern != nil:
 		return text, !c.pattern.MatchString(t.Name)
@@ -118,7 +119,8 @@ func (c *Compiled) noWorse(before, after Topic, text string) bool {
 		old, wasSet := before.Configs.Resource[c.Subject]
 		return wasSet && old == text
 	}
-	was, is := c.valueOf(before), c.valueOf(after)
+	was := c.valueOf(before)
+	is := c.valueOf(after)
 	change := is.number.compare(was.number)
 	return (!c.tooLow(is) || change >= 0) && (!c.tooHigh(is) || change <= 0) && !c.strays(is, was.entries)
 }

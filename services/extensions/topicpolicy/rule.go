@@ -123,10 +123,12 @@ func (c *Compiled) checkShape() error {
 }
 
 func (c *Compiled) compileBounds() (err error) {
-	if c.min, err = c.parseBound(c.Min); err != nil {
+	c.min, err = c.parseBound(c.Min)
+	if err != nil {
 		return err
 	}
-	if c.max, err = c.parseBound(c.Max); err != nil {
+	c.max, err = c.parseBound(c.Max)
+	if err != nil {
 		return err
 	}
 	if c.min != nil && c.max != nil && c.min.compare(*c.max) > 0 {

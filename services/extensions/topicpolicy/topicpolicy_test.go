@@ -21,8 +21,10 @@ func topic(configs string) Topic {
 
 func TestCheck(t *testing.T) {
 	const isNew = "new"
-	day, deleteOnly := Rule{Subject: "retention.ms", Max: "86400000"}, Rule{Subject: "cleanup.policy", Allowed: []string{"delete"}}
-	between, forbidden := Rule{Subject: "retention.ms", Min: "10", Max: "20"}, Rule{Subject: "segment.ms", Forbidden: true}
+	day := Rule{Subject: "retention.ms", Max: "86400000"}
+	deleteOnly := Rule{Subject: "cleanup.policy", Allowed: []string{"delete"}}
+	between := Rule{Subject: "retention.ms", Min: "10", Max: "20"}
+	forbidden := Rule{Subject: "segment.ms", Forbidden: true}
 	for _, c := range []struct {
 		rule          Rule
 		before, after string

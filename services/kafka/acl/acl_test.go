@@ -58,14 +58,18 @@ func TestTheIndexDecidesLikeAScan(t *testing.T) {
 		// Removing ACLs leaves the earlier versions as they were.
 		var versions []*Index
 		for _, b := range acls {
-			versions, index = append(versions, index), index.Without(b)
+			versions = append(versions, index)
+			index = index.Without(b)
 		}
 		if *index != (Index{}) {
 			t.Fatalf("got %+v after removing every ACL, want an empty index", *index)
 		}
 		for i, index := range versions {
-			principal, host, open := oneOf(t, "User:a", "User:ab", "User:c"), oneOf(t, "10.0.0.1", "10.0.0.2", "::1"), oneOf(t, false, true)
-			op, name := oneOf(t, Write, Describe, DescribeConfigs), anyName.Draw(t, "name")
+			principal := oneOf(t, "User:a", "User:ab", "User:c")
+			host := oneOf(t, "10.0.0.1", "10.0.0.2", "::1")
+			open := oneOf(t, false, true)
+			op := oneOf(t, Write, Describe, DescribeConfigs)
+			name := anyName.Draw(t, "name")
 			s := NewSubject(principal, "/"+host, open)
 			if got, want := index.Authorize(&s, op, Topic, name).Allowed, scan(acls[i:], principal, host, op, name, open); got != want {
 				t.Fatalf("%s on %q with ACLs from %d: got %v, want %v", op, name, i, got, want)
@@ -88,10 +92,12 @@ func aliceReads() Binding {
 
 func TestADenialBeatsAGrant(t *testing.T) {
 	wider := aliceReads()
-	wider.Pattern, wider.Principal = Pattern{Topic, "ord", Prefixed}, Everyone
+	wider.Pattern = Pattern{Topic, "ord", Prefixed}
+	wider.Principal = Everyone
 	alice := NewSubject("User:alice", "/10.0.0.1", true)
 	for _, pair := range [][2]Binding{{aliceReads(), aliceReads()}, {aliceReads(), wider}, {wider, aliceReads()}} {
-		grant, denial := pair[0], pair[1]
+		grant := pair[0]
+		denial := pair[1]
 		denial.Permission = Deny
 		for _, index := range []*Index{new(Index).With(grant).With(denial), new(Index).With(denial).With(grant)} {
 			if index.Authorize(&alice, Read, Topic, "orders").Allowed {
@@ -110,7 +116,8 @@ func TestHostsAreComparedAsAddresses(t *testing.T) {
 		{"fe80::/10", "/fe80::1%eth0", true}, {"::/0", "/10.0.0.1", false}, {"10.0.0.1", "/10.0.0.10", false},
 		{"localhost", "/127.0.0.1", false}, {"0.0.0.0/0", "", false}, {"*", "", true},
 	} {
-		b, s := aliceReads(), NewSubject("User:alice", c.client, false)
+		b := aliceReads()
+		s := NewSubject("User:alice", c.client, false)
 		b.Host = c.acl
 		if got := new(Index).With(b).Authorize(&s, Read, Topic, "orders").Allowed; got != c.want {
 			t.Errorf("host %q, client %q: got %v, want %v", c.acl, c.client, got, c.want)
@@ -150,19 +157,32 @@ func BenchmarkAuthorize(b *testing.B) {
 	topic := func(i int) string { return fmt.Sprintf("team-%d.%s%d", i%97, strings.Repeat("x", i%60), i) }
 	host := func(i int) string { return fmt.Sprintf("10.0.%d.%d", i/256, i%256) }
 	for name, vary := range map[string]func(*Binding, int){
-		"principals": func(a *Binding, i int) { a.Name, a.Principal = Wildcard, user(i) },
-		"topics":     func(a *Binding, i int) { a.Name = topic(i) },
-		"prefixes":   func(a *Binding, i int) { a.Name, a.PatternType = topic(i), Prefixed },
-		"hosts":      func(a *Binding, i int) { a.Host = host(i) },
-		"mixed":      func(a *Binding, i int) { a.Name, a.Principal, a.Host = topic(i), user(i%500), host(i)+"/24" },
+		"principals": func(a *Binding, i int) {
+			a.Name = Wildcard
+			a.Principal = user(i)
+		},
+		"topics": func(a *Binding, i int) { a.Name = topic(i) },
+		"prefixes": func(a *Binding, i int) {
+			a.Name = topic(i)
+			a.PatternType = Prefixed
+		},
+		"hosts": func(a *Binding, i int) { a.Host = host(i) },
+		"mixed": func(a *Binding, i int) {
+			a.Name = topic(i)
+			a.Principal = user(i % 500)
+			a.Host = host(i) + "/24"
+		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			var index *Index
-			subjects, names := make([]Subject, 10_000), make([]string, 10_000)
+			subjects := make([]Subject, 10_000)
+			names := make([]string, 10_000)
 			for i := range subjects {
 				a := aliceReads()
 				vary(&a, i)
-				index, subjects[i], names[i] = index.With(a), NewSubject(a.Principal, host(i), false), strings.Clone(a.Name)
+				index = index.With(a)
+				subjects[i] = NewSubject(a.Principal, host(i), false)
+				names[i] = strings.Clone(a.Name)
 			}
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i = (i + 7919) % len(names) {

@@ -167,7 +167,8 @@ func (x *Index) AuthorizeAny(s *Subject, op Operation, resource ResourceType) De
 	t := x.of(s.tenant, resource)
 	grants := func(hosts *hostTree, literal bool) bool {
 		var own Decision
-		if own.consider(hosts, s, op); own.Allowed {
+		own.consider(hosts, s, op)
+		if own.Allowed {
 			d = t.match(s, op, own.By.key(), literal)
 		}
 		return d.Allowed

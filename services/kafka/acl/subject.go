@@ -67,7 +67,8 @@ func hostKey(host string) string {
 func addressKey(addr netip.Addr, bits int) string {
 	const mappedPrefixBits = 96
 	if addr.Is4In6() && bits >= mappedPrefixBits {
-		addr, bits = addr.Unmap(), bits-mappedPrefixBits
+		addr = addr.Unmap()
+		bits = bits - mappedPrefixBits
 	}
 	raw := addr.AsSlice()
 	key := [1 + 128]byte{byte(len(raw))}

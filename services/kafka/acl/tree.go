@@ -28,7 +28,8 @@ func (s *byteSet) rank(b byte) (n int, member bool) {
 	for _, word := range s[:b/64] {
 		n += bits.OnesCount64(word)
 	}
-	word, bit := s[b/64], uint64(1)<<(b%64)
+	word := s[b/64]
+	bit := uint64(1) << (b % 64)
 	return n + bits.OnesCount64(word&(bit-1)), word&bit != 0
 }
 
@@ -100,10 +101,12 @@ func setBelow[V comparable](t *tree[V], key string, value V) {
 	var child *tree[V]
 	to := from
 	if found {
-		child, to = &t.children[from], from+1
+		child = &t.children[from]
+		to = from + 1
 	}
 	var replacement []tree[V]
-	if child = with(child, key, value); child != nil {
+	child = with(child, key, value)
+	if child != nil {
 		replacement = []tree[V]{*child}
 	}
 	if found != (child != nil) {

@@ -73,7 +73,8 @@ func (e *echo) appendAll(f failure, from, to reflect.Value) {
 	to.Grow(from.Len())
 	to.SetLen(first + from.Len())
 	for i := range from.Len() {
-		source, entry := from.Index(i), to.Index(first+i)
+		source := from.Index(i)
+		entry := to.Index(first + i)
 		entry.Set(e.blank)
 		if e.code != nil {
 			entry.FieldByIndex(e.code).SetInt(int64(f.code))

@@ -111,7 +111,8 @@ func (f failure) addSpecifics(req kmsg.Request, resp kmsg.Response) {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse:
 		q := req.(*kmsg.FetchRequest)
-		if r.SessionID = q.SessionID; q.Version < 13 {
+		r.SessionID = q.SessionID
+		if q.Version < 13 {
 			echo(q.Topics, &r.Topics)
 		}
 	case *kmsg.OffsetFetchResponse:
@@ -139,13 +140,19 @@ func (f failure) addSpecifics(req kmsg.Request, resp kmsg.Response) {
 	case *kmsg.AlterUserSCRAMCredentialsResponse:
 		echo(usersOf(req.(*kmsg.AlterUserSCRAMCredentialsRequest)), &r.Results)
 	case *kmsg.CreateDelegationTokenResponse:
-		r.PrincipalType, r.PrincipalName = "User", "ANONYMOUS"
-		r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName = "User", "ANONYMOUS"
-		r.IssueTimestamp, r.ExpiryTimestamp, r.MaxTimestamp = -1, -1, -1
+		r.PrincipalType = "User"
+		r.PrincipalName = "ANONYMOUS"
+		r.TokenRequesterPrincipalType = "User"
+		r.TokenRequesterPrincipalName = "ANONYMOUS"
+		r.IssueTimestamp = -1
+		r.ExpiryTimestamp = -1
+		r.MaxTimestamp = -1
 	case *kmsg.FindCoordinatorResponse:
-		r.NodeID, r.Port = -1, -1
+		r.NodeID = -1
+		r.Port = -1
 	case *kmsg.JoinGroupResponse:
-		if r.MemberID = req.(*kmsg.JoinGroupRequest).MemberID; r.Version < 7 {
+		r.MemberID = req.(*kmsg.JoinGroupRequest).MemberID
+		if r.Version < 7 {
 			r.Protocol = new("") // not nullable yet
 		}
 	case *kmsg.StreamsGroupHeartbeatResponse:

@@ -36,7 +36,8 @@ func TestErrorResponseHasAnEntryForEachOfTheRequest(t *testing.T) {
 }
 
 func TestErrorResponseRepeatsNames(t *testing.T) {
-	code, message := int16(errcode.PolicyViolation), new("no")
+	code := int16(errcode.PolicyViolation)
+	message := new("no")
 	for _, tt := range []struct {
 		req  kmsg.Request
 		want kmsg.Response

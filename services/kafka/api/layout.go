@@ -87,12 +87,14 @@ func (p prober) fields(v reflect.Value, from int) (fields []field) {
 
 // probe returns nothing for a field that the version lacks, or that is tagged.
 func (p prober) probe(v reflect.Value) []field {
-	t, before := v.Type(), p.AppendTo(nil)
+	t := v.Type()
+	before := p.AppendTo(nil)
 	switch {
 	case t == reflect.TypeFor[kmsg.Tags]():
 		var tags kmsg.Tags
 		const unknownTag, tagAndLength = 99, 2
-		if tags.Set(unknownTag, nil); len(p.with(v, reflect.ValueOf(tags))) == len(before)+tagAndLength {
+		tags.Set(unknownTag, nil)
+		if len(p.with(v, reflect.ValueOf(tags))) == len(before)+tagAndLength {
 			return []field{{form: tagsForm}}
 		}
 	case t.Kind() == reflect.Struct:
@@ -101,12 +103,14 @@ func (p prober) probe(v reflect.Value) []field {
 		}
 	case t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct:
 		defer v.SetZero()
-		if v.Set(withDefaults(reflect.New(t.Elem()).Elem()).Addr()); len(p.AppendTo(nil)) > len(before) {
+		v.Set(withDefaults(reflect.New(t.Elem()).Elem()).Addr())
+		if len(p.AppendTo(nil)) > len(before) {
 			return []field{{form: optionalForm, bytes: int(t.Elem().Size()), element: p.fields(v.Elem(), 0)}}
 		}
 	case t.Kind() == reflect.Slice, t.Kind() == reflect.String, t.Kind() == reflect.Pointer:
 		// A tagged field grows by more with its first element, since it is left out while it is empty.
-		one, two := len(p.with(v, ofLength(t, 1))), len(p.with(v, ofLength(t, 2)))
+		one := len(p.with(v, ofLength(t, 1)))
+		two := len(p.with(v, ofLength(t, 2)))
 		if one > len(before) && two-one == one-len(before) {
 			return []field{p.sequence(v)}
 		}

@@ -168,7 +168,8 @@ func (w *walker) abridge(out []byte, fields []field) []byte {
 			w.skipElements(f, max(0, n-abridgedEntries))
 		case optionalForm:
 			present := w.in.Int8()
-			if out = kbin.AppendInt8(out, present); present != -1 {
+			out = kbin.AppendInt8(out, present)
+			if present != -1 {
 				out = w.abridge(out, f.element)
 			}
 		case tagsForm:

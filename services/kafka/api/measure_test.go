@@ -53,7 +53,8 @@ func TestLayoutsMatchTheCodec(t *testing.T) {
 					m.SetVersion(version)
 					body := m.AppendTo(nil)
 					w := walker{in: kbin.Reader{Src: body}, flexible: l.flexible}
-					if w.skip(l.fields); !w.in.Ok() || len(w.in.Src) > 0 {
+					w.skip(l.fields)
+					if !w.in.Ok() || len(w.in.Src) > 0 {
 						t.Fatalf("%T v%d: ok %t with %d of %d bytes left, want all read", m, version, w.in.Ok(), len(w.in.Src), len(body))
 					}
 					if got := SizeOf(m, 1<<30).EncodedBytes; got < int64(len(body))*9/10 {
@@ -122,7 +123,8 @@ func FuzzMeasure(f *testing.F) {
 		if s == nil || !s.Serves(version) {
 			return
 		}
-		z, q := s.MeasureRequest(version, body), kmsg.RequestForKey(key)
+		z := s.MeasureRequest(version, body)
+		q := kmsg.RequestForKey(key)
 		s.Abridge(version, body)
 		q.SetVersion(version)
 		var before, after runtime.MemStats

@@ -53,7 +53,8 @@ func (z *Size) add(v reflect.Value, limitBytes int64) {
 }
 
 func (z *Size) addElements(list reflect.Value, limitBytes int64) {
-	n, element := int64(list.Len()), list.Type().Elem()
+	n := int64(list.Len())
+	element := list.Type().Elem()
 	if element.Size() == 1 {
 		z.EncodedBytes += n
 		return

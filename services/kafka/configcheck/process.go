@@ -45,7 +45,8 @@ func (p Process) WhyNoEffect(key string) string {
 // WhyElsewhere says which service's file a key belongs in; empty if this process's counts. The line of a process that acts on a
 // cluster-wide setting does, until the cluster has stored a value.
 func (p Process) WhyElsewhere(key string) string {
-	scope, runs := configdef.ScopeOf(key), configdef.ServicesOf(p.Service)
+	scope := configdef.ScopeOf(key)
+	runs := configdef.ServicesOf(p.Service)
 	switch {
 	case key == "authorizer.class.name", key == "allow.everyone.if.no.acl.found" && p.runs("controllerd"):
 		return "" // Admin ports and controllers' listeners follow their own files.

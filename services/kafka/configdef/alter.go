@@ -158,7 +158,8 @@ func occurrences(list []string) map[string]int {
 func appendMissing(list, more []string) []string {
 	counts := occurrences(list)
 	for _, s := range more {
-		if counts[s]++; counts[s] == 1 {
+		counts[s]++
+		if counts[s] == 1 {
 			list = append(list, s)
 		}
 	}

@@ -152,7 +152,8 @@ func (n *Node) CheckGroup(configs map[string]string) error {
 		}
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {
-		session, heartbeat := kind+".session.timeout.ms", kind+".heartbeat.interval.ms"
+		session := kind + ".session.timeout.ms"
+		heartbeat := kind + ".heartbeat.interval.ms"
 		_, setSession := configs[session]
 		_, setHeartbeat := configs[heartbeat]
 		l := n.Layers(configs)
@@ -333,7 +334,8 @@ func (n *Node) checkBrokerStep(configs map[string]string, perBroker bool) error 
 		return errcode.InvalidRequest.Errorf("%s", errcode.Text(err))
 	}
 	for _, name := range threadPools {
-		was, is := n.Int(name), after.Int(name)
+		was := n.Int(name)
+		is := after.Int(name)
 		if is < was/2 {
 			return errcode.InvalidRequest.Errorf("Invalid dynamic configuration: %s=%d, value should be at least half the current value %d",
 				name, is, was)

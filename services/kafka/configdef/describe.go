@@ -171,7 +171,9 @@ func (l Layers) describeBrokerConfig(name, text string, set bool) Entry {
 				v = parsed
 			}
 		}
-		e.Type, e.Doc, e.Sensitive = d.Type, d.documentation(), d.Sensitive()
+		e.Type = d.Type
+		e.Doc = d.documentation()
+		e.Sensitive = d.Sensitive()
 		// A config with a listener's prefix is read-only for Kafka even though it can be altered.
 		e.ReadOnly = d.Mode == ReadOnly || d.Name != name
 		e.Value = hide(d, d.Format(v))

@@ -31,7 +31,8 @@ func unique(list []string) []string {
 	seen := make(map[string]bool, len(list))
 	for _, s := range list {
 		if !seen[s] {
-			seen[s], out = true, append(out, s)
+			seen[s] = true
+			out = append(out, s)
 		}
 	}
 	return out

@@ -144,7 +144,8 @@ type Topic struct {
 // LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit. A change of the
 // cluster's defaults can make it exceed the whole log's retention, which then applies.
 func (t *Topic) LocalRetention() (ms, bytes int64) {
-	ms, bytes = t.LocalRetentionMs, t.LocalRetentionBytes
+	ms = t.LocalRetentionMs
+	bytes = t.LocalRetentionBytes
 	if ms == -2 || t.RetentionMs >= 0 && ms > t.RetentionMs {
 		ms = t.RetentionMs
 	}
@@ -158,7 +159,8 @@ func (t *Topic) LocalRetention() (ms, bytes int64) {
 // either is enough, 0 for either means at once, and -1 that it never makes a segment due.
 func (t *Topic) CopyLag() (ms, bytes int64) {
 	localMs, localBytes := t.LocalRetention()
-	ms, bytes = t.RemoteCopyLagMs, t.RemoteCopyLagBytes
+	ms = t.RemoteCopyLagMs
+	bytes = t.RemoteCopyLagBytes
 	if ms == -1 {
 		ms = localMs
 	}

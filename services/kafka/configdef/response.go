@@ -8,15 +8,21 @@ func Response(req *kmsg.DescribeConfigsRequest, entries []Entry) []kmsg.Describe
 	for i := range entries {
 		e := &entries[i]
 		c := kmsg.NewDescribeConfigsResponseResourceConfig()
-		c.Name, c.Value, c.ReadOnly, c.IsSensitive = e.Name, e.Value, e.ReadOnly, e.Sensitive
-		c.Source, c.ConfigType = kmsg.ConfigSource(e.Source), kmsg.ConfigType(e.Type)
+		c.Name = e.Name
+		c.Value = e.Value
+		c.ReadOnly = e.ReadOnly
+		c.IsSensitive = e.Sensitive
+		c.Source = kmsg.ConfigSource(e.Source)
+		c.ConfigType = kmsg.ConfigType(e.Type)
 		if req.IncludeDocumentation && e.Doc != "" {
 			c.Documentation = &e.Doc
 		}
 		if req.IncludeSynonyms {
 			for _, s := range e.Synonyms {
 				synonym := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
-				synonym.Name, synonym.Value, synonym.Source = s.Name, s.Value, kmsg.ConfigSource(s.Source)
+				synonym.Name = s.Name
+				synonym.Value = s.Value
+				synonym.Source = kmsg.ConfigSource(s.Source)
 				c.ConfigSynonyms = append(c.ConfigSynonyms, synonym)
 			}
 		}

@@ -40,7 +40,9 @@ func Expiry(t *Token) time.Time { return time.UnixMilli(min(t.ExpirationTimestam
 // NewCreateResponse returns a response that names owner and requester, and no token yet.
 func NewCreateResponse(q *kmsg.CreateDelegationTokenRequest, requester string) *kmsg.CreateDelegationTokenResponse {
 	resp := kmsg.NewPtrCreateDelegationTokenResponse()
-	resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = -1, -1, -1
+	resp.IssueTimestamp = -1
+	resp.ExpiryTimestamp = -1
+	resp.MaxTimestamp = -1
 	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = split(requester)
 	resp.PrincipalType, resp.PrincipalName = split(Owner(q, requester))
 	return resp
@@ -66,7 +68,8 @@ func NotAllowed(req kmsg.Request, requester string) kmsg.Response {
 	switch q := req.(type) {
 	case *kmsg.CreateDelegationTokenRequest:
 		resp := NewCreateResponse(q, requester)
-		resp.Version, resp.ErrorCode = q.Version, code
+		resp.Version = q.Version
+		resp.ErrorCode = code
 		return resp
 	case *kmsg.RenewDelegationTokenRequest:
 		return &kmsg.RenewDelegationTokenResponse{Version: q.Version, ErrorCode: code, ExpiryTimestamp: -1}

@@ -17,7 +17,8 @@ type goldenEntry struct {
 }
 
 func goldenEntries() []goldenEntry {
-	id, idHex := uuid.UUID{15: 1}, strings.Repeat("00", 15)+"01"
+	id := uuid.UUID{15: 1}
+	idHex := strings.Repeat("00", 15) + "01"
 	return []goldenEntry{
 		{TypeShareMember, &ShareMember{ClientID: "c", ClientHost: "h", Topics: []string{"t"}}, "00 0263 0268 020274 00"},
 		{TypeShareGroup, &ShareEpoch{Epoch: 2}, "00000002 0000000000000000 00"},

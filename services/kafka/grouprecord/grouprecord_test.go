@@ -15,7 +15,8 @@ import (
 // The golden bytes are those that Apache Kafka 4.4 writes for these values.
 func TestGolden(t *testing.T) {
 	id := uuid.UUID{0: 1, 15: 2}
-	leader, protocol := "m", "range"
+	leader := "m"
+	protocol := "range"
 	group := &kmsg.GroupMetadataValue{
 		ProtocolType: "consumer", Generation: 3, Protocol: &protocol, Leader: &leader, CurrentStateTimestamp: 1700000000000,
 		Members: []kmsg.GroupMetadataValueMember{{
@@ -102,17 +103,23 @@ func TestRoundTrip(t *testing.T) {
 			CommitTimestampMs: rapid.Int64().Draw(t, "time"), ExpireTimestampMs: NoTimestamp,
 			TopicID: uuid.UUID(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id")),
 		}
-		group, topic, p := text.Draw(t, "group"), text.Draw(t, "topic"), rapid.Int32().Draw(t, "partition")
+		group := text.Draw(t, "group")
+		topic := text.Draw(t, "topic")
+		p := rapid.Int32().Draw(t, "partition")
 		r, err := Decode(AppendOffsetKey(nil, group, topic, p), AppendOffsetValue(nil, &o))
 		if err != nil || *r.Offset != o || r.Group != group || r.Topic != topic || r.Partition != p {
 			t.Fatalf("got %+v %v, want the offset %+v of group %q in %s-%d", r, err, o, group, topic, p)
 		}
 		v := kmsg.NewGroupMetadataValue()
 		v.Version = groupMetadataValueVersion
-		v.ProtocolType, v.Generation, v.CurrentStateTimestamp = text.Draw(t, "type"), rapid.Int32().Draw(t, "generation"), rapid.Int64().Draw(t, "since")
+		v.ProtocolType = text.Draw(t, "type")
+		v.Generation = rapid.Int32().Draw(t, "generation")
+		v.CurrentStateTimestamp = rapid.Int64().Draw(t, "since")
 		for range rapid.IntRange(0, 3).Draw(t, "members") {
 			m := kmsg.NewGroupMetadataValueMember()
-			m.MemberID, m.ClientID, m.ClientHost = text.Draw(t, "id"), text.Draw(t, "client"), text.Draw(t, "host")
+			m.MemberID = text.Draw(t, "id")
+			m.ClientID = text.Draw(t, "client")
+			m.ClientHost = text.Draw(t, "host")
 			m.Subscription = rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "subscription")
 			m.Assignment = rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "assignment")
 			v.Members = append(v.Members, m)
@@ -174,7 +181,8 @@ func fuzzEntry(t *testing.T, r *Entry) {
 func TestGoldenConsumer(t *testing.T) {
 	id := uuid.UUID{0: 1, 15: 2}
 	topic := "01000000000000000000000000000002"
-	regex, uniform := "", "uniform"
+	regex := ""
+	uniform := "uniform"
 	for _, tt := range []struct {
 		name       string
 		record     Entry

@@ -24,7 +24,10 @@ func TestStoredFormats(t *testing.T) {
 	for name, edit := range map[string]func(*Record){
 		"classic-group":   func(r *Record) { r.Type = TypeGroupMetadata },
 		"expiring-offset": func(r *Record) { r.Type = TypeOffsetCommit },
-		"offset":          func(r *Record) { r.Type, r.Offset.ExpireTimestampMs = TypeOffsetCommit, NoTimestamp },
+		"offset": func(r *Record) {
+			r.Type = TypeOffsetCommit
+			r.Offset.ExpireTimestampMs = NoTimestamp
+		},
 	} {
 		format.Sample = func(fill func(any)) (r Record) {
 			fill(&r)

@@ -18,7 +18,8 @@ func String(s string) int32 { return extend(0, s) }
 // extend turns the hash of a string into that of the string followed by s.
 func extend(h int32, s string) int32 {
 	for i := 0; i < len(s); {
-		r, size := rune(s[i]), 1
+		r := rune(s[i])
+		size := 1
 		if r >= utf8.RuneSelf {
 			r, size = utf8.DecodeRuneInString(s[i:])
 		}

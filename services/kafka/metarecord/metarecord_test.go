@@ -30,7 +30,8 @@ func goldenFrames(t testing.TB, file string) (labels []string, frames [][]byte) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		labels, frames = append(labels, fields[0]), append(frames, frame)
+		labels = append(labels, fields[0])
+		frames = append(frames, frame)
 	}
 	return labels, frames
 }
@@ -84,9 +85,15 @@ func samples() []Record {
 	endpoints := []Endpoint{{"GRPC", "host", 9092, 0}, {"SSL", "other", 65535, 1}}
 	features := []Feature{{"metadata.version", 7, 33}, {"x", -1, 0}}
 	change := NewPartitionChange(id, 21)
-	change.ISR, change.Leader, change.Replicas = []int32{22}, 23, []int32{24, 25}
-	change.RemovingReplicas, change.AddingReplicas, change.LeaderRecoveryState = []int32{26}, []int32{}, Recovering
-	change.EligibleLeaderReplicas, change.LastKnownELR, change.Directories = []int32{27}, []int32{28}, ids(29, 30)
+	change.ISR = []int32{22}
+	change.Leader = 23
+	change.Replicas = []int32{24, 25}
+	change.RemovingReplicas = []int32{26}
+	change.AddingReplicas = []int32{}
+	change.LeaderRecoveryState = Recovering
+	change.EligibleLeaderReplicas = []int32{27}
+	change.LastKnownELR = []int32{28}
+	change.Directories = ids(29, 30)
 	return []Record{
 		&RegisterBrokerRecord{1, false, id, 2, endpoints, features, ptr("rack"), true, false, ids(3, 4), ids(5)},
 		&UnregisterBrokerRecord{1, 2},

@@ -57,7 +57,8 @@ func (a attribute) format() string {
 	if _, err := asn1.Unmarshal(a.Value.FullBytes, &text); err != nil || !known || a.Value.Tag == asn1.TagNumericString {
 		return name + "=#" + hex.EncodeToString(a.Value.FullBytes)
 	}
-	first, end := len(text)-len(strings.TrimLeft(text, " \r")), len(strings.TrimRight(text, " \r"))
+	first := len(text) - len(strings.TrimLeft(text, " \r"))
+	end := len(strings.TrimRight(text, " \r"))
 	out := []byte(name + "=")
 	for i, c := range []byte(text) {
 		switch {

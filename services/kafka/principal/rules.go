@@ -27,7 +27,8 @@ var (
 func ParseRules(text string) (Rules, error) {
 	var out Rules
 	for {
-		if text = strings.TrimLeft(text, ", \t\r\n"); text == "" {
+		text = strings.TrimLeft(text, ", \t\r\n")
+		if text == "" {
 			return out, nil
 		}
 		parts := ruleSyntax.FindStringSubmatch(text)
@@ -38,7 +39,8 @@ func ParseRules(text string) (Rules, error) {
 		r := rule{letterCase: parts[4]}
 		if parts[1] != "" {
 			var err error
-			if r.pattern, err = regexp.Compile(parts[2]); err == nil {
+			r.pattern, err = regexp.Compile(parts[2])
+			if err == nil {
 				r.whole, err = regexp.Compile("^(?:" + parts[2] + ")$")
 			}
 			if err != nil {

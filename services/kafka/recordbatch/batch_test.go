@@ -23,7 +23,9 @@ func TestBuildAndRead(t *testing.T) {
 		o.LeaderEpoch = rapid.Int32Min(0).Draw(t, "epoch")
 		o.Codec = rapid.SampledFrom(allCodecs).Draw(t, "codec")
 		o.Level = rapid.IntRange(-3, 20).Draw(t, "level")
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence = 7, 2, rapid.Int32Min(0).Draw(t, "sequence")
+		o.ProducerID = 7
+		o.ProducerEpoch = 2
+		o.BaseSequence = rapid.Int32Min(0).Draw(t, "sequence")
 		b := NewBuilder(c, o)
 		for _, r := range records {
 			b.Append(r.timestamp, r.key, r.value, r.headers...)

@@ -58,8 +58,10 @@ func NewBuilder(codecs *Codecs, opts BatchOptions) *Builder {
 func (b *Builder) Reset(opts BatchOptions) {
 	b.opts = opts
 	b.buf = append(b.buf[:0], make([]byte, HeaderSize)...)
-	b.count, b.lastDelta = 0, -1
-	b.baseTimestamp, b.maxTimestamp = NoTimestamp, NoTimestamp
+	b.count = 0
+	b.lastDelta = -1
+	b.baseTimestamp = NoTimestamp
+	b.maxTimestamp = NoTimestamp
 	if opts.DeleteHorizonMs != NoTimestamp {
 		b.baseTimestamp = opts.DeleteHorizonMs
 	}
@@ -145,7 +147,8 @@ func (b *Builder) Build() ([]byte, error) {
 }
 
 func (b *Builder) writeHeader(out []byte) {
-	h, o := Header(out), &b.opts
+	h := Header(out)
+	o := &b.opts
 	h.SetBaseOffset(o.BaseOffset)
 	h.setLength(len(out))
 	h.SetLeaderEpoch(o.LeaderEpoch)
@@ -177,7 +180,8 @@ func (b *Builder) writeHeader(out []byte) {
 // batch can span. Compaction leaves such batches too.
 func EmptyBatch(first, last int64, leaderEpoch int32) []byte {
 	b := Builder{opts: NewOptions(), baseTimestamp: NoTimestamp, maxTimestamp: NoTimestamp, lastDelta: int32(min(last-first, math.MaxInt32-1))}
-	b.opts.BaseOffset, b.opts.LeaderEpoch = first, leaderEpoch
+	b.opts.BaseOffset = first
+	b.opts.LeaderEpoch = leaderEpoch
 	out := make([]byte, HeaderSize)
 	b.writeHeader(out)
 	return out

@@ -150,7 +150,10 @@ type stream struct {
 // open begins to decompress src. The stream must be closed.
 func (c *Codecs) open(codec Compression, src []byte, limit int64) (*stream, error) {
 	s := take[stream](&c.streams)
-	s.codecs, s.codec, s.limit, s.given = c, codec, limit, 0
+	s.codecs = c
+	s.codec = codec
+	s.limit = limit
+	s.given = 0
 	s.in.Reset(src)
 	var err error
 	switch codec {

@@ -67,8 +67,10 @@ func ParseEndTxnMarker(r *Record) (EndTxnMarker, error) {
 // MarkerBatch is a whole batch of one transaction marker.
 func MarkerBatch(producerID int64, producerEpoch int16, m EndTxnMarker, timestamp int64) []byte {
 	o := NewOptions()
-	o.ProducerID, o.ProducerEpoch = producerID, producerEpoch
-	o.Transactional, o.Control = true, true
+	o.ProducerID = producerID
+	o.ProducerEpoch = producerEpoch
+	o.Transactional = true
+	o.Control = true
 	b := NewBuilder(nil, o)
 	b.Append(timestamp, ControlKey(m.Type), m.Value())
 	out, _ := b.Build() // only codecs fail, and there is none

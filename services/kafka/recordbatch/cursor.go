@@ -72,7 +72,8 @@ func (c *cursor) fill() bool {
 			return false
 		}
 		c.read += int64(len(c.buf))
-		c.buf, c.at = p, 0
+		c.buf = p
+		c.at = 0
 	}
 	return true
 }

@@ -24,7 +24,8 @@ func (c *Codecs) encoder(codec Compression, level int, out *bounded) (io.WriteCl
 		w, _ := pool.Get().(*gzip.Writer)
 		if w == nil {
 			var err error
-			if w, err = gzip.NewWriterLevel(out, level); err != nil {
+			w, err = gzip.NewWriterLevel(out, level)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -83,7 +84,8 @@ type blockWriter struct {
 func (w *blockWriter) Write(p []byte) (int, error) {
 	for done := 0; done < len(p); {
 		n := min(len(p)-done, w.blockSize-len(w.block))
-		w.block, done = append(w.block, p[done:done+n]...), done+n
+		w.block = append(w.block, p[done:done+n]...)
+		done = done + n
 		if len(w.block) < w.blockSize {
 			break
 		}
@@ -106,6 +108,7 @@ func (w *blockWriter) flush(end []byte) (err error) {
 			_, err = w.out.Write(part)
 		}
 	}
-	w.head, w.block = nil, w.block[:0]
+	w.head = nil
+	w.block = w.block[:0]
 	return err
 }

@@ -64,10 +64,12 @@ func (f *Filter) Apply(batch []byte, how *Filtering) (Filtered, error) {
 	out := Filtered{Batch: batch, Read: n.read, Kept: n.kept}
 	switch {
 	case n.kept == 0 && !how.KeepEmpty:
-		out.Batch, out.Changed = nil, true
+		out.Batch = nil
+		out.Changed = true
 	case n.kept == 0 && n.read == 0, n.kept == n.read && !setHorizon:
 	case n.kept == 0:
-		out.Batch, out.Changed = f.empty(h), true
+		out.Batch = f.empty(h)
+		out.Changed = true
 	default:
 		out.Changed = true
 		if setHorizon {
@@ -119,13 +121,16 @@ type chosen struct {
 func (f *Filter) choose(h Header, body []byte, how *Filtering) (n chosen, kept []byte, err error) {
 	n.maxTime = NoTimestamp
 	records := RecordsIn(h, body)
-	at, whole := 0, true
+	at := 0
+	whole := true
 	for records.Next() {
-		r, raw := records.Record(), records.Raw()
+		r := records.Record()
+		raw := records.Raw()
 		n.read++
 		if !how.Keep(r) {
 			if whole {
-				f.kept, whole = append(f.kept[:0], body[:at]...), false
+				f.kept = append(f.kept[:0], body[:at]...)
+				whole = false
 			}
 			continue
 		}
@@ -169,7 +174,8 @@ func (f *Filter) build(old Header, records []byte, n chosen, setHorizon bool, ho
 		f.out = append(f.out, records...)
 	} else {
 		var err error
-		if f.out, err = f.Codecs.Compress(f.out, codec, defaultLevel(codec), records); err != nil {
+		f.out, err = f.Codecs.Compress(f.out, codec, defaultLevel(codec), records)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -16,8 +16,13 @@ func TestFilter(t *testing.T) {
 	filter := &Filter{Codecs: codecs}
 	rapid.Check(t, func(t *rapid.T) {
 		o := NewOptions()
-		o.BaseOffset, o.LeaderEpoch, o.Codec = 100, 3, Compression(rapid.IntRange(0, 4).Draw(t, "codec"))
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = 7, 1, 40, rapid.Bool().Draw(t, "transactional")
+		o.BaseOffset = 100
+		o.LeaderEpoch = 3
+		o.Codec = Compression(rapid.IntRange(0, 4).Draw(t, "codec"))
+		o.ProducerID = 7
+		o.ProducerEpoch = 1
+		o.BaseSequence = 40
+		o.Transactional = rapid.Bool().Draw(t, "transactional")
 		if rapid.Bool().Draw(t, "log append time") {
 			o.AppendTimeMs = 5000
 		}
@@ -72,7 +77,8 @@ func compareFiltered(t *rapid.T, codecs *Codecs, batch []byte, got Filtered, kee
 		return out
 	}
 	var want []plain
-	tombstones, newest := false, NoTimestamp
+	tombstones := false
+	newest := NoTimestamp
 	for _, r := range list(batch) {
 		if keep[r.offset] {
 			want = append(want, r)
@@ -89,7 +95,8 @@ func compareFiltered(t *rapid.T, codecs *Codecs, batch []byte, got Filtered, kee
 	if !CheckCRC(got.Batch) || fmt.Sprint(list(got.Batch)) != fmt.Sprint(want) || got.Kept != len(want) {
 		t.Fatalf("records %+v, want %+v", list(got.Batch), want)
 	}
-	old, h := Header(batch), Header(got.Batch)
+	old := Header(batch)
+	h := Header(got.Batch)
 	if h.BaseOffset() != old.BaseOffset() || h.LastOffset() != old.LastOffset() || h.LastSequence() != old.LastSequence() ||
 		h.LeaderEpoch() != old.LeaderEpoch() || h.ProducerEpoch() != old.ProducerEpoch() || h.IsTransactional() != old.IsTransactional() ||
 		h.TimestampType() != old.TimestampType() {

@@ -32,11 +32,13 @@ func takeMessage(p []byte) (m message, rest []byte, err error) {
 	}
 	p = p[offsetMagic+2:]
 	if m.magic == 1 {
-		m.timestamp, p = int64(binary.BigEndian.Uint64(p)), p[8:]
+		m.timestamp = int64(binary.BigEndian.Uint64(p))
+		p = p[8:]
 	}
 	var hasKey, hasValue bool
 	m.key, p, hasKey = takeSized(p)
-	if m.value, p, hasValue = takeSized(p); !hasKey || !hasValue || len(p) > 0 {
+	m.value, p, hasValue = takeSized(p)
+	if !hasKey || !hasValue || len(p) > 0 {
 		return m, nil, errcode.CorruptMessage.Errorf("the key and value of the message at offset %d do not fit its length", m.offset)
 	}
 	return m, rest, nil
@@ -46,7 +48,8 @@ func takeSized(p []byte) (field, rest []byte, ok bool) {
 	if len(p) < 4 {
 		return nil, nil, false
 	}
-	n, p := int(int32(binary.BigEndian.Uint32(p))), p[4:]
+	n := int(int32(binary.BigEndian.Uint32(p)))
+	p = p[4:]
 	if n < 0 {
 		return nil, p, true
 	}
@@ -77,7 +80,8 @@ func (c *Codecs) Upgrade(entry []byte, limit int) ([]byte, error) {
 	}
 	messages := []message{outer}
 	if opts.Codec != None {
-		if messages, err = c.unwrap(outer, limit); err != nil {
+		messages, err = c.unwrap(outer, limit)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -94,7 +98,8 @@ func (c *Codecs) Upgrade(entry []byte, limit int) ([]byte, error) {
 
 // unwrap returns the messages in a compressed one, with absolute offsets. There is at least one.
 func (c *Codecs) unwrap(outer message, limit int) (messages []message, err error) {
-	codec, compressed := Compression(outer.attributes&attributeCompression), outer.value
+	codec := Compression(outer.attributes & attributeCompression)
+	compressed := outer.value
 	if codec > LZ4 {
 		return nil, errcode.CorruptMessage.Errorf("the message at offset %d has the codec %s, which its format lacks", outer.offset, codec)
 	}
@@ -107,7 +112,8 @@ func (c *Codecs) unwrap(outer message, limit int) (messages []message, err error
 	}
 	for len(body) > 0 {
 		var m message
-		if m, body, err = takeMessage(body); err != nil {
+		m, body, err = takeMessage(body)
+		if err != nil {
 			return nil, err
 		}
 		if m.attributes&attributeCompression != 0 {

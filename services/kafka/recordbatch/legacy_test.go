@@ -69,7 +69,8 @@ func TestUpgradeRefuses(t *testing.T) {
 		value, _ := c.Compress(nil, Gzip, 1, slices.Concat(inner...))
 		return oldMessage(1, byte(Gzip), 13, 0, nil, value)
 	}
-	one, damaged := oldMessage(1, 0, 0, 0, nil, []byte("v")), oldMessage(1, 0, 0, 0, nil, []byte("v"))
+	one := oldMessage(1, 0, 0, 0, nil, []byte("v"))
+	damaged := oldMessage(1, 0, 0, 0, nil, []byte("v"))
 	damaged[len(damaged)-1]++
 	for name, entry := range map[string][]byte{
 		"cut off": one[:len(one)-1], "checksum": damaged, "inner checksum": wrap(damaged), "empty": wrap(), "equal offsets": wrap(one, one),
@@ -89,7 +90,8 @@ func FuzzUpgrade(f *testing.F) {
 		f.Add(oldWrapper(c, 1, codec, 0))
 	}
 	f.Fuzz(func(t *testing.T, entry []byte) {
-		if entry = slices.Clone(entry); len(entry) > offsetMagic { // Otherwise nothing would get past the checksum.
+		entry = slices.Clone(entry)
+		if len(entry) > offsetMagic { // Otherwise nothing would get past the checksum.
 			Header(entry).setLength(len(entry))
 			binary.BigEndian.PutUint32(entry[LogOverhead:], crc32.ChecksumIEEE(entry[offsetMagic:]))
 		}
@@ -110,7 +112,11 @@ func TestTrimBelow(t *testing.T) {
 	c := NewCodecs()
 	for _, codec := range []Compression{None, Gzip, Snappy, LZ4, Zstd} {
 		opts := NewOptions()
-		opts.BaseOffset, opts.Codec, opts.ProducerID, opts.BaseSequence, opts.Transactional = 10, codec, 4, 20, true
+		opts.BaseOffset = 10
+		opts.Codec = codec
+		opts.ProducerID = 4
+		opts.BaseSequence = 20
+		opts.Transactional = true
 		b := NewBuilder(c, opts)
 		b.AppendAt(10, 100, nil, []byte{1})
 		b.AppendAt(12, 102, nil, []byte{2})

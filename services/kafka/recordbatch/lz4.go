@@ -52,7 +52,8 @@ func (r *lz4Reader) reset(src []byte) error {
 	if binary.LittleEndian.Uint32(src) != lz4Magic {
 		return errLZ4Header
 	}
-	flags, kind := src[4], src[5]
+	flags := src[4]
+	kind := src[5]
 	if flags>>6 != 1 || flags&lz4FlagReserved != 0 || kind&lz4BlockReserve != 0 || kind>>4 < 4 {
 		return errLZ4Header
 	}
@@ -162,7 +163,10 @@ func xxh32(b []byte) uint32 {
 	var h uint32 = xxPrime5
 	if len(b) >= 16 {
 		var seed uint32
-		v1, v2, v3, v4 := seed+xxPrime1, seed+xxPrime2, seed, seed-xxPrime1
+		v1 := seed + xxPrime1
+		v2 := seed + xxPrime2
+		v3 := seed
+		v4 := seed - xxPrime1
 		v1 += xxPrime2
 		for len(b) >= 16 {
 			v1 = xxRound(v1, binary.LittleEndian.Uint32(b))

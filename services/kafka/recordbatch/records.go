@@ -60,7 +60,8 @@ func (r *Record) LastHeader(key string) (value []byte) {
 	for range r.headerCount {
 		var k, v []byte
 		k, rest, _ = takeBytes(rest)
-		if v, rest, _ = takeBytes(rest); string(k) == key {
+		v, rest, _ = takeBytes(rest)
+		if string(k) == key {
 			value = v
 		}
 	}
@@ -153,10 +154,12 @@ func (r *Record) parse(h Header, body []byte) error {
 	if h.TimestampType() == LogAppendTime {
 		r.Timestamp = h.MaxTimestamp()
 	}
-	if r.Key, b, err = takeBytes(b); err != nil {
+	r.Key, b, err = takeBytes(b)
+	if err != nil {
 		return err
 	}
-	if r.Value, b, err = takeBytes(b); err != nil {
+	r.Value, b, err = takeBytes(b)
+	if err != nil {
 		return err
 	}
 	count, b, err := takeVarint(b)
@@ -166,16 +169,19 @@ func (r *Record) parse(h Header, body []byte) error {
 	if count < 0 || int(count) > len(b) {
 		return errStructure
 	}
-	r.headers, r.headerCount = b, int(count)
+	r.headers = b
+	r.headerCount = int(count)
 	for range count {
 		var key []byte
-		if key, b, err = takeBytes(b); err != nil {
+		key, b, err = takeBytes(b)
+		if err != nil {
 			return err
 		}
 		if key == nil {
 			return errStructure
 		}
-		if _, b, err = takeBytes(b); err != nil {
+		_, b, err = takeBytes(b)
+		if err != nil {
 			return err
 		}
 	}

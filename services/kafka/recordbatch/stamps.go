@@ -6,7 +6,8 @@ func (c *Codecs) Stamps(batch []byte, visit func(offset, timestampMs int64) bool
 	if len(batch) < HeaderSize || Header(batch).Size() != len(batch) {
 		return invalid(errTruncated)
 	}
-	h, in := Header(batch), &cursor{buf: batch[HeaderSize:]}
+	h := Header(batch)
+	in := &cursor{buf: batch[HeaderSize:]}
 	if h.Compression() != None && h.Count() > 0 {
 		s, err := c.open(h.Compression(), in.buf, maxFilteredBytes)
 		if err != nil {
@@ -17,7 +18,8 @@ func (c *Codecs) Stamps(batch []byte, visit func(offset, timestampMs int64) bool
 	}
 	w := walker{cursor: in, header: h}
 	for i := range h.Count() {
-		if w.next(i); in.err != nil {
+		w.next(i)
+		if in.err != nil {
 			return invalid(in.err)
 		}
 		if !visit(h.BaseOffset()+int64(w.offsetDelta), w.timestamp) {

@@ -13,9 +13,14 @@ func (c *Codecs) TrimBelow(batch []byte, offset int64, limit int) ([]byte, error
 		return nil, errcode.OffsetOutOfRange.Errorf("offset %d is not in %s", offset, h)
 	}
 	opts := NewOptions()
-	opts.BaseOffset, opts.LeaderEpoch, opts.Codec = offset, h.LeaderEpoch(), h.Compression()
+	opts.BaseOffset = offset
+	opts.LeaderEpoch = h.LeaderEpoch()
+	opts.Codec = h.Compression()
 	opts.Level = defaultLevel(opts.Codec)
-	opts.ProducerID, opts.ProducerEpoch, opts.Transactional, opts.Control = h.ProducerID(), h.ProducerEpoch(), h.IsTransactional(), h.IsControl()
+	opts.ProducerID = h.ProducerID()
+	opts.ProducerEpoch = h.ProducerEpoch()
+	opts.Transactional = h.IsTransactional()
+	opts.Control = h.IsControl()
 	if h.BaseSequence() != NoSequence {
 		opts.BaseSequence = IncrementSequence(h.BaseSequence(), int32(offset-h.BaseOffset()))
 	}
@@ -25,7 +30,8 @@ func (c *Codecs) TrimBelow(batch []byte, offset int64, limit int) ([]byte, error
 	if horizon, ok := h.DeleteHorizon(); ok {
 		opts.DeleteHorizonMs = horizon
 	}
-	b, records := NewBuilder(c, opts), c.Records(batch, limit)
+	b := NewBuilder(c, opts)
+	records := c.Records(batch, limit)
 	for records.Next() {
 		if r := records.Record(); r.Offset >= offset {
 			b.AppendAt(r.Offset, r.Timestamp, r.Key, r.Value, r.Headers()...)

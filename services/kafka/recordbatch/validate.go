@@ -278,7 +278,8 @@ func (v *validation) run() error {
 // headerSuffices reports whether the rules allow skipping the records. Timestamps are judged by the header's; when those are
 // out of bounds the records must be seen so that the bad ones can be named.
 func (v *validation) headerSuffices() bool {
-	h, r := v.batch.Header(), v.rules
+	h := v.batch.Header()
+	r := v.rules
 	if !r.HeaderOnly || r.Compacted || h.TimestampType() == LogAppendTime {
 		return false
 	}
@@ -310,10 +311,15 @@ func (v *validation) walk(out io.Writer) error {
 		return refuseWith(true, err)
 	}
 	defer done()
-	c, w := &state.cursor, &state.walker
+	c := &state.cursor
+	w := &state.walker
 	*c = cursor{src: src}
 	*w = walker{cursor: c, header: h, out: out}
-	v.maxTimestamp, v.shifted, v.errors, v.errorCount, v.badTime = NoTimestamp, false, nil, 0, false
+	v.maxTimestamp = NoTimestamp
+	v.shifted = false
+	v.errors = nil
+	v.errorCount = 0
+	v.badTime = false
 	for i := range h.Count() {
 		w.next(i)
 		if c.err != nil {
@@ -456,7 +462,8 @@ func (v *validation) stampTimestamps() {
 
 // setTimestamps sets type and maximum and reports whether they were different.
 func (v *validation) setTimestamps() bool {
-	h, r := v.batch.Header(), v.rules
+	h := v.batch.Header()
+	r := v.rules
 	maximum := v.maxTimestamp
 	if r.TimestampType == LogAppendTime {
 		maximum = r.NowMs
@@ -503,6 +510,8 @@ func (v *validation) rebuild() error {
 	h.setLastOffsetDelta(h.Count() - 1)
 	v.setTimestamps()
 	h.setCRC(crc32.Update(h.checksum(), castagnoli, out.buf[HeaderSize:]))
-	b.Body, b.Skip, b.Rebuilt = mem.BufferSlice{mem.SliceBuffer(out.buf)}, HeaderSize, true
+	b.Body = mem.BufferSlice{mem.SliceBuffer(out.buf)}
+	b.Skip = HeaderSize
+	b.Rebuilt = true
 	return nil
 }

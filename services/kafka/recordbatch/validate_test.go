@@ -29,7 +29,8 @@ func TestValidateRefuses(t *testing.T) {
 	}
 	zip := func(codec Compression) []byte {
 		o := NewOptions()
-		o.Codec, o.Level = codec, 3
+		o.Codec = codec
+		o.Level = 3
 		return build(t, c, o, simple(3))
 	}
 	control := NewOptions()
@@ -65,13 +66,22 @@ func TestValidateRefuses(t *testing.T) {
 		{"not gzip", edit(func(h Header) { h.setAttributes(1) }), nil, errcode.UnknownServerError, true},
 		{"zstd before version 7", zip(Zstd), func(r *Rules) { r.APIVersion = 6 }, errcode.UnsupportedCompressionType, false},
 		{"no key", build(t, nil, NewOptions(), []rec{{key: []byte("k")}, {}}), func(r *Rules) { r.Compacted = true }, errcode.InvalidRecord, true},
-		{"no key, header only", build(t, nil, NewOptions(), []rec{{}}), func(r *Rules) { r.Compacted, r.HeaderOnly = true, true }, errcode.InvalidRecord, true},
+		{"no key, header only", build(t, nil, NewOptions(), []rec{{}}), func(r *Rules) {
+			r.Compacted = true
+			r.HeaderOnly = true
+		}, errcode.InvalidRecord, true},
 		{"too early", good(), func(r *Rules) { r.NowMs = -3600000 }, errcode.InvalidTimestamp, true},
 		{"too late", good(), func(r *Rules) { r.TimestampBeforeMaxMs = 1000 }, errcode.InvalidTimestamp, true},
-		{"too late, header only", good(), func(r *Rules) { r.TimestampBeforeMaxMs, r.HeaderOnly = 1000, true }, errcode.InvalidTimestamp, true},
+		{"too late, header only", good(), func(r *Rules) {
+			r.TimestampBeforeMaxMs = 1000
+			r.HeaderOnly = true
+		}, errcode.InvalidTimestamp, true},
 		{"append time from a client", edit(func(h Header) { h.setAttributes(8) }), func(r *Rules) { r.TimestampType = LogAppendTime }, errcode.InvalidTimestamp, true},
 		{"decompresses too far", zip(Gzip), func(r *Rules) { r.MaxDecompressedBytes = 100 }, errcode.InvalidRecord, true},
-		{"too large once recompressed", zip(Gzip), func(r *Rules) { r.Recompress, r.MaxMessageBytes = true, 150 }, errcode.MessageTooLarge, false},
+		{"too large once recompressed", zip(Gzip), func(r *Rules) {
+			r.Recompress = true
+			r.MaxMessageBytes = 150
+		}, errcode.MessageTooLarge, false},
 	}
 	for _, tt := range tests {
 		r := rules()
@@ -109,7 +119,8 @@ func TestValidateStamps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		records := drawRecords(t)
 		o := NewOptions()
-		o.Codec, o.Level = rapid.SampledFrom(allCodecs).Draw(t, "codec"), 3
+		o.Codec = rapid.SampledFrom(allCodecs).Draw(t, "codec")
+		o.Level = 3
 		b := NewBuilder(c, o)
 		for _, x := range records {
 			b.Append(x.timestamp, x.key, x.value, x.headers...)
@@ -121,7 +132,8 @@ func TestValidateStamps(t *testing.T) {
 		r := rules()
 		r.TimestampType = rapid.SampledFrom([]TimestampType{CreateTime, LogAppendTime}).Draw(t, "timestamp type")
 		r.Recompress = rapid.Bool().Draw(t, "recompress")
-		r.Codec, r.Level = rapid.SampledFrom(allCodecs).Draw(t, "topic codec"), rapid.IntRange(1, 9).Draw(t, "level")
+		r.Codec = rapid.SampledFrom(allCodecs).Draw(t, "topic codec")
+		r.Level = rapid.IntRange(1, 9).Draw(t, "level")
 		if rapid.Bool().Draw(t, "wrong max timestamp") {
 			Header(in).setMaxTimestamp(12)
 			reseal(in)
@@ -183,10 +195,12 @@ func TestValidateRecompressesAnySize(t *testing.T) {
 	r.Recompress = true
 	for _, from := range []Compression{None, Gzip} {
 		o := NewOptions()
-		o.Codec, o.Level = from, 1
+		o.Codec = from
+		o.Level = 1
 		in := build(t, c, o, records)
 		for _, to := range allCodecs {
-			r.Codec, r.Level = to, 1
+			r.Codec = to
+			r.Level = 1
 			var got Batch
 			if err := c.Validate(one(in), r, &got); err != nil {
 				t.Fatalf("recompressing %s to %s: %v", from, to, err)
@@ -210,7 +224,8 @@ func TestValidateWrongDeltas(t *testing.T) {
 	c := NewCodecs()
 	for _, codec := range allCodecs {
 		o := NewOptions()
-		o.Codec, o.Level = codec, 3
+		o.Codec = codec
+		o.Level = 3
 		b := NewBuilder(c, o)
 		b.AppendAt(5, 10, []byte("a"), nil)
 		b.AppendAt(300, 11, nil, bytes.Repeat([]byte("b"), 5000))
@@ -254,7 +269,9 @@ func TestValidateHeaderOnlySkipsRecords(t *testing.T) {
 
 func TestValidateControlFromCoordinator(t *testing.T) {
 	r := rules()
-	r.Origin, r.Recompress, r.Codec = FromCoordinator, true, Gzip
+	r.Origin = FromCoordinator
+	r.Recompress = true
+	r.Codec = Gzip
 	var got Batch
 	err := NewCodecs().Validate(one(MarkerBatch(1, 0, EndTxnMarker{Type: Commit}, 5)), r, &got)
 	if err != nil || got.Rebuilt {
@@ -273,7 +290,8 @@ func TestValidateAllocations(t *testing.T) {
 		most  float64
 	}{{None, 0}, {LZ4, 1}, {Snappy, 1}, {Gzip, 1}, {Zstd, 1}} {
 		o := NewOptions()
-		o.Codec, o.Level = tt.codec, 9
+		o.Codec = tt.codec
+		o.Level = 9
 		buffers := one(build(t, c, o, simple(200)))
 		batch := new(Batch)
 		allocations := testing.AllocsPerRun(50, func() {
@@ -292,7 +310,8 @@ func FuzzValidate(f *testing.F) {
 	c := NewCodecs()
 	for _, codec := range allCodecs {
 		o := NewOptions()
-		o.Codec, o.Level = codec, 3
+		o.Codec = codec
+		o.Level = 3
 		f.Add(build(f, c, o, simple(3)), false, int8(codec+1)%5)
 	}
 	f.Fuzz(func(t *testing.T, in []byte, recompress bool, codec int8) {
@@ -302,7 +321,9 @@ func FuzzValidate(f *testing.F) {
 		r := rules()
 		r.MaxDecompressedBytes = 1 << 20
 		r.TimestampAfterMaxMs = math.MaxInt64
-		r.Recompress, r.Codec, r.Level = recompress, Compression(uint8(codec)%5), 3
+		r.Recompress = recompress
+		r.Codec = Compression(uint8(codec) % 5)
+		r.Level = 3
 		var got Batch
 		if err := c.Validate(one(in), r, &got); err != nil {
 			return
@@ -327,7 +348,8 @@ func BenchmarkValidate(b *testing.B) {
 	for _, codec := range allCodecs {
 		for _, n := range []int{1, 1000} {
 			o := NewOptions()
-			o.Codec, o.Level = codec, 9
+			o.Codec = codec
+			o.Level = 9
 			buffers := one(build(b, c, o, simple(n)))
 			name := codec.String() + "/1"
 			if n > 1 {
@@ -348,7 +370,8 @@ func BenchmarkValidate(b *testing.B) {
 }
 
 func TestTheDecompressedLimitBoundsEachRecord(t *testing.T) {
-	c, r := NewCodecs(), rules()
+	c := NewCodecs()
+	r := rules()
 	r.MaxRecordBytes = 100
 	large := func(size int) []rec { return append(simple(2), rec{value: make([]byte, size)}) }
 	for name, tc := range map[string]struct {
@@ -363,7 +386,8 @@ func TestTheDecompressedLimitBoundsEachRecord(t *testing.T) {
 		"not compressed":     {None, large(1000), errcode.None},
 	} {
 		o := NewOptions()
-		o.Codec, o.Level = tc.codec, 3
+		o.Codec = tc.codec
+		o.Level = 3
 		if err := c.Validate(one(build(t, c, o, tc.records)), r, new(Batch)); errcode.Of(err) != tc.want {
 			t.Errorf("%s: got %v, want %s", name, err, tc.want.Name())
 		}

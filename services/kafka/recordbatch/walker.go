@@ -83,7 +83,8 @@ func (w *walker) skim() bool {
 	n, at := shortVarint(b, at+max(0, keyLength))
 	headers, at := shortVarint(b, at+max(0, n))
 	for ; headers > 0 && at <= len(b); headers-- {
-		if n, at = shortVarint(b, at); n < 0 {
+		n, at = shortVarint(b, at)
+		if n < 0 {
 			return false
 		}
 		n, at = shortVarint(b, at+n)
@@ -92,7 +93,9 @@ func (w *walker) skim() bool {
 	if headers != 0 || at > len(b) || at != start+length {
 		return false
 	}
-	c.at, w.offsetDelta, w.hasKey = at, int32(offsetDelta), keyLength >= 0
+	c.at = at
+	w.offsetDelta = int32(offsetDelta)
+	w.hasKey = keyLength >= 0
 	w.length = length
 	w.setTimestamp(int64(timestampDelta))
 	return true
@@ -105,7 +108,8 @@ func shortVarint(b []byte, at int) (value, next int) {
 	}
 	u := int(b[at])
 	if u >= 0x80 {
-		if at++; at >= len(b) || b[at] >= 0x80 {
+		at++
+		if at >= len(b) || b[at] >= 0x80 {
 			return 0, len(b) + 1
 		}
 		u = u&0x7f | int(b[at])<<7

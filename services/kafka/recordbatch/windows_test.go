@@ -39,7 +39,8 @@ func frame(t *testing.T, window int, data []byte) []byte {
 func TestLargeWindowsTakeTurns(t *testing.T) {
 	c := NewCodecs()
 	data := bytes.Repeat([]byte("record"), 1000)
-	large, small := frame(t, 64<<20, data), frame(t, 1<<20, data)
+	large := frame(t, 64<<20, data)
+	small := frame(t, 1<<20, data)
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {

@@ -18,7 +18,9 @@ const frameVersion = 1
 // Append appends a record's bytes, which are the value of a record without a key.
 func Append(dst []byte, r Record) []byte {
 	c := fieldcodec.Write(dst)
-	frame, kind, version := uint32(frameVersion), r.recordType(), uint32(0)
+	frame := uint32(frameVersion)
+	kind := r.recordType()
+	version := uint32(0)
 	c.Uvarint(&frame)
 	c.Uvarint(&kind)
 	c.Uvarint(&version)

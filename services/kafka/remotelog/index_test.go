@@ -18,7 +18,8 @@ var sampleObject = IndexObject{Topic: "t", Partition: kafka.TopicIDPartition{Top
 
 // entryOf returns a segment as rows give it back.
 func entryOf(s Segment, stateMs int64) Entry {
-	s.Topic, s.Partition = sampleObject.Topic, sampleObject.Partition
+	s.Topic = sampleObject.Topic
+	s.Partition = sampleObject.Partition
 	return Entry{Segment: &s, State: s.State, EventTimestampMs: stateMs, CustomMetadata: s.CustomMetadata}
 }
 

@@ -27,7 +27,10 @@ func TestStoredFormats(t *testing.T) {
 // named gives entries what their record or object says for all, and what rows keep only once.
 func named(entries []Entry, topic string, of kafka.TopicIDPartition) {
 	for _, e := range entries {
-		e.Topic, e.Partition, e.Segment.State, e.Segment.CustomMetadata = topic, of, e.State, e.CustomMetadata
+		e.Topic = topic
+		e.Partition = of
+		e.Segment.State = e.State
+		e.Segment.CustomMetadata = e.CustomMetadata
 	}
 }
 
@@ -37,7 +40,8 @@ func TestStoredFormatsOfAConvertedCluster(t *testing.T) {
 		c := new(Change)
 		fill(c)
 		named(c.Segments, c.Topic, c.Partition)
-		c.Indexes[0].Object.Topic, c.Indexes[0].Object.Partition = c.Topic, c.Partition
+		c.Indexes[0].Object.Topic = c.Topic
+		c.Indexes[0].Object.Partition = c.Partition
 		return c
 	}
 	records.Check(t, "change")

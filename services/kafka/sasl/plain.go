@@ -18,10 +18,13 @@ func Plain(passwords map[string]string) Exchange {
 		if len(parts) != 3 {
 			return nil, nil, refuse(fmt.Sprintf("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts)))
 		}
-		authorizationID, user, password := parts[0], parts[1], parts[2]
+		authorizationID := parts[0]
+		user := parts[1]
+		password := parts[2]
 		expected, known := passwords[user]
 		// Comparing digests hides the length of the password as well.
-		got, want := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(expected))
+		got := sha256.Sum256([]byte(password))
+		want := sha256.Sum256([]byte(expected))
 		switch {
 		case user == "":
 			return nil, nil, refuse("Authentication failed: username not specified")

@@ -68,7 +68,8 @@ func (s *Session) Admit(key int16, now time.Time) (reauthenticate bool, err erro
 	switch {
 	case s.expires.IsZero():
 	case key == kmsg.SASLHandshake.Int16() && now.Sub(s.lastReauth) >= minReauthInterval:
-		s.state, s.lastReauth = wantHandshake, now
+		s.state = wantHandshake
+		s.lastReauth = now
 		return true, nil
 	case now.After(s.expires):
 		return false, fmt.Errorf("the session of %s expired %s ago without re-authentication", s.identity.Principal, now.Sub(s.expires))
@@ -116,7 +117,8 @@ func unexpected(r request) (reply []byte, err error) {
 
 // versions answers ApiVersions, which may be repeated only while it fails.
 func (s *Session) versions(frame []byte) ([]byte, error) {
-	if s.versionRequests++; s.versionRequests > maxVersionRequests {
+	s.versionRequests++
+	if s.versionRequests > maxVersionRequests {
 		return nil, errors.New("repeated ApiVersions request; expected SaslHandshake")
 	}
 	reply, err := s.apiVersions(frame)
@@ -140,7 +142,8 @@ func (s *Session) handshake(q *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 		return resp, fmt.Errorf("mechanism %.40q is not enabled; expected one of %v", q.Mechanism, resp.SupportedMechanisms)
 	case s.mechanism != nil && s.mechanism.Name != q.Mechanism:
 		// Kafka accepts the handshake and closes at the next frame without a response, as it does for a bad raw token.
-		s.state, s.failure = wantRawToken, fmt.Errorf("re-authentication with another mechanism, %s", q.Mechanism)
+		s.state = wantRawToken
+		s.failure = fmt.Errorf("re-authentication with another mechanism, %s", q.Mechanism)
 		return resp, nil
 	case q.Version == 0:
 		s.state = wantRawToken
@@ -157,7 +160,8 @@ func (s *Session) authenticate(q *kmsg.SASLAuthenticateRequest, now time.Time) (
 	var err error
 	resp.SASLAuthBytes, err = s.step(q.SASLAuthBytes, now)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = int16(errcode.SaslAuthenticationFailed), new(s.clientText(err))
+		resp.ErrorCode = int16(errcode.SaslAuthenticationFailed)
+		resp.ErrorMessage = new(s.clientText(err))
 	} else if s.state == authenticated && !s.expires.IsZero() {
 		// Zero would mean no expiry.
 		resp.SessionLifetimeMillis = max(s.expires.Sub(now).Milliseconds(), 1)
@@ -210,7 +214,10 @@ func (s *Session) complete(id Identity, now time.Time) error {
 			lifetime = left
 		}
 	}
-	s.state, s.identity, s.exchange, s.expires = authenticated, id, nil, time.Time{}
+	s.state = authenticated
+	s.identity = id
+	s.exchange = nil
+	s.expires = time.Time{}
 	if lifetime > 0 {
 		s.expires = now.Add(lifetime)
 	}

@@ -105,8 +105,12 @@ func TestSession(t *testing.T) {
 		send any
 		want string
 	}
-	request, versions, badVersions := &kmsg.HeartbeatRequest{}, &kmsg.ApiVersionsRequest{}, &kmsg.ApiVersionsRequest{Version: 35}
-	plain, sha, oauth := handshake(1, "PLAIN"), handshake(1, "SCRAM-SHA-256"), handshake(1, "OAUTHBEARER")
+	request := &kmsg.HeartbeatRequest{}
+	versions := &kmsg.ApiVersionsRequest{}
+	badVersions := &kmsg.ApiVersionsRequest{Version: 35}
+	plain := handshake(1, "PLAIN")
+	sha := handshake(1, "SCRAM-SHA-256")
+	oauth := handshake(1, "OAUTHBEARER")
 	alice := steps{{plain, "0"}, {auth("\x00alice\x00a"), "3000ms:"}}
 	for name, script := range map[string]steps{
 		"versions first":          slices.Concat(steps{{badVersions, "35"}, {versions, "0"}}, alice, steps{{request, "served as User:alice"}}),
@@ -137,7 +141,8 @@ func TestSession(t *testing.T) {
 		"expired token":           {{oauth, "0"}, {bearer("0s"), "58, closed"}},
 		"no second token":         {{oauth, "0"}, {bearer("bad"), `0ms:{"status":"invalid_token"}`}, {bearer("5s"), "58, closed"}},
 	} {
-		s, now := newSession(), start
+		s := newSession()
+		now := start
 		for i, step := range script {
 			if d, ok := step.send.(time.Duration); ok {
 				now = now.Add(d)

@@ -33,7 +33,8 @@ func Describe[K any](q *kmsg.DescribeUserSCRAMCredentialsRequest, all iter.Seq2[
 		}
 		switch {
 		case mentions[user] > 1:
-			result.ErrorCode, result.CredentialInfos = int16(errcode.DuplicateResource), nil
+			result.ErrorCode = int16(errcode.DuplicateResource)
+			result.CredentialInfos = nil
 			result.ErrorMessage = new("Cannot describe SCRAM credentials for the same user twice in a single request: " + user)
 		case result.CredentialInfos == nil:
 			result.ErrorCode = int16(errcode.ResourceNotFound)

@@ -20,7 +20,8 @@ var (
 func ParseUsers(text string, newSalt func() string) ([]*Credential, error) {
 	var users []*Credential
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		user, err := parseUser(line, newSalt)
@@ -47,7 +48,8 @@ func parseUser(line string, newSalt func() string) (*Credential, error) {
 		if f == nil {
 			return nil, errors.New("unknown field; expected name, password, salt, saltedpassword or iterations, and quotes around values with commas")
 		}
-		fields[f[1]], rest = f[2]+f[3], rest[len(f[0]):]
+		fields[f[1]] = f[2] + f[3]
+		rest = rest[len(f[0]):]
 	}
 	iterations, err := strconv.ParseInt(cmp.Or(fields["iterations"], strconv.Itoa(MinIterations)), 10, 32)
 	salt, saltErr := base64.StdEncoding.DecodeString(fields["salt"])

@@ -33,7 +33,8 @@ func (s State) SkipFinished() State {
 	for len(s.Batches) > 0 && s.Batches[0].FirstOffset == s.StartOffset && s.Batches[0].State.Terminal() {
 		next := s.Batches[0].LastOffset + 1
 		s.DeliveryCompleteCount = int32(max(0, int64(s.DeliveryCompleteCount)-(next-s.StartOffset)))
-		s.StartOffset, s.Batches = next, s.Batches[1:]
+		s.StartOffset = next
+		s.Batches = s.Batches[1:]
 	}
 	return s
 }

@@ -21,7 +21,9 @@ func TestMergeMatchesPerOffsetRule(t *testing.T) {
 		return Batch{first, rapid.Int64Range(first, 40).Draw(t, "last"), DeliveryState(rapid.IntRange(0, 4).Draw(t, "state")), rapid.Int16Range(0, 3).Draw(t, "count")}
 	}))
 	rapid.Check(t, func(t *rapid.T) {
-		old, changes, start := batches.Draw(t, "old"), batches.Draw(t, "changes"), rapid.Int64Range(-1, 20).Draw(t, "start")
+		old := batches.Draw(t, "old")
+		changes := batches.Draw(t, "changes")
+		start := rapid.Int64Range(-1, 20).Draw(t, "start")
 		var want []Batch
 		for offset := start; offset <= 40; offset++ {
 			best := -1
@@ -65,7 +67,8 @@ var encodings = []struct {
 
 func TestRecordEncoding(t *testing.T) {
 	for _, c := range encodings {
-		key, value := c.record.AppendKey(nil), c.record.AppendValue(nil)
+		key := c.record.AppendKey(nil)
+		value := c.record.AppendValue(nil)
 		if got, want := hex.EncodeToString(key)+"/"+hex.EncodeToString(value), strings.ReplaceAll(c.key+"/"+c.value, " ", ""); got != want {
 			t.Errorf("kind %d encodes as %s, want %s", c.record.Kind, got, want)
 		}
@@ -101,7 +104,8 @@ func TestMessagesKeepOrderAndFields(t *testing.T) {
 		}
 		return out
 	}
-	full, fenced := State{1, 2, 3, 4, testBatch}, errcode.FencedStateEpoch.Errorf("stale")
+	full := State{1, 2, 3, 4, testBatch}
+	fenced := errcode.FencedStateEpoch.Errorf("stale")
 	for op, want := range map[kmsg.Key]struct{ request, response State }{
 		kmsg.InitializeShareGroupState:  {request: State{StateEpoch: 1, StartOffset: 3}},
 		kmsg.ReadShareGroupState:        {State{LeaderEpoch: 2}, State{1, 0, 3, 0, testBatch}},

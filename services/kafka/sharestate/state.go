@@ -70,7 +70,8 @@ func Merge(merged, changes []Batch, startOffset int64) []Batch {
 func overlay(a, b []Batch, next int64) []Batch {
 	out := make([]Batch, 0, len(a)+len(b))
 	for {
-		a, b = dropBelow(a, next), dropBelow(b, next)
+		a = dropBelow(a, next)
+		b = dropBelow(b, next)
 		if len(a) == 0 || len(b) > 0 && b[0].FirstOffset < a[0].FirstOffset {
 			a, b = b, a
 		}
@@ -86,10 +87,12 @@ func overlay(a, b []Batch, next int64) []Batch {
 		default:
 			piece.LastOffset = min(piece.LastOffset, b[0].LastOffset)
 			if b[0].DeliveryCount > piece.DeliveryCount || b[0].DeliveryCount == piece.DeliveryCount && b[0].State > piece.State {
-				piece.State, piece.DeliveryCount = b[0].State, b[0].DeliveryCount
+				piece.State = b[0].State
+				piece.DeliveryCount = b[0].DeliveryCount
 			}
 		}
-		out, next = Append(out, piece), piece.LastOffset+1
+		out = Append(out, piece)
+		next = piece.LastOffset + 1
 	}
 }
 

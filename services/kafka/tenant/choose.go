@@ -19,7 +19,8 @@ func (s *Set) Addressed(listener, serverName string) *Tenant {
 func (s *Set) Choose(listener, serverName, user string) (*Tenant, error) {
 	home := s.find(byPrincipal, user)
 	if p := PrefixOfPrincipal(user); p != "" {
-		if home = s.Get(p); home == nil {
+		home = s.Get(p)
+		if home == nil {
 			return nil, fmt.Errorf("%q is a user of a tenant that does not exist", user)
 		}
 	}

@@ -202,7 +202,8 @@ func (t *Tenant) set(key, value string) (err error) {
 
 func list(value, separator string, valid func(string) bool, want string) (items []string, err error) {
 	for item := range strings.SplitSeq(value, separator) {
-		if item = strings.TrimSpace(item); !valid(item) {
+		item = strings.TrimSpace(item)
+		if !valid(item) {
 			return nil, errors.New("expected " + want)
 		}
 		items = append(items, item)

@@ -28,12 +28,15 @@ const maxNameBytes = 256
 
 // Check validates a quota of an entity.
 func Check(entity metadata.QuotaEntity, key string, value float64) error {
-	largest, integral := math.MaxFloat64, false
+	largest := math.MaxFloat64
+	integral := false
 	switch ip := entity.IP.Set; {
 	case ip && key == ConnectionCreationRate:
-		largest, integral = math.MaxInt32, true
+		largest = math.MaxInt32
+		integral = true
 	case !ip && (key == ProducerByteRate || key == ConsumerByteRate):
-		largest, integral = math.MaxInt64, true
+		largest = math.MaxInt64
+		integral = true
 	case ip || key != RequestPercentage && key != ControllerMutationRate:
 		return errcode.InvalidRequest.Errorf("Invalid configuration key %.200s", key)
 	}
@@ -63,12 +66,14 @@ type Match struct {
 func Resolve(lookup func(metadata.QuotaEntity) map[string]float64, key, user, clientID string) (Match, bool) {
 	fallback := Default()
 	if p := tenant.PrefixOf(user); p != "" {
-		fallback, clientID = Named(string(p)), p.Add(clientID)
+		fallback = Named(string(p))
+		clientID = p.Add(clientID)
 	}
 	for _, u := range [...]metadata.QuotaName{Named(user), fallback, {}} {
 		for _, c := range [...]metadata.QuotaName{Named(clientID), fallback, {}} {
 			m := Match{Entity: metadata.QuotaEntity{User: u, ClientID: c}}
-			if m.Value = lookup(m.Entity)[key]; m.Value > 0 {
+			m.Value = lookup(m.Entity)[key]
+			if m.Value > 0 {
 				if u.Set {
 					m.Group.User = Named(Shorten(user))
 				}

@@ -35,9 +35,11 @@ type Throttled struct {
 // Judge replays the histories of all gateways under a quota.
 func Judge(histories []report.History, quota float64) Verdict {
 	v := Verdict{Throttled: []Throttled{}}
-	series, groups := map[Throttled]map[int64]float64{}, map[string]bool{}
+	series := map[Throttled]map[int64]float64{}
+	groups := map[string]bool{}
 	for _, h := range histories {
-		if v.Incomplete = v.Incomplete || h.Incomplete; h.Since.After(v.Since) {
+		v.Incomplete = v.Incomplete || h.Incomplete
+		if h.Since.After(v.Since) {
 			v.Since = h.Since
 		}
 		for clients, rates := range h.Rates {
@@ -45,7 +47,8 @@ func Judge(histories []report.History, quota float64) Verdict {
 			if !h.ClusterScope {
 				key.Gateway = strconv.Itoa(int(h.Gateway))
 			}
-			if groups[clients] = true; series[key] == nil {
+			groups[clients] = true
+			if series[key] == nil {
 				series[key] = map[int64]float64{}
 			}
 			for start, rate := range rates {
@@ -55,7 +58,8 @@ func Judge(histories []report.History, quota float64) Verdict {
 	}
 	v.Covered = len(groups)
 	for t, rates := range series {
-		if t.replay(rates, quota); t.OverSeconds > 0 {
+		t.replay(rates, quota)
+		if t.OverSeconds > 0 {
 			v.Throttled = append(v.Throttled, t)
 		}
 	}
@@ -70,9 +74,11 @@ func (t *Throttled) replay(rates map[int64]float64, quota float64) {
 	var doneAt float64
 	for _, start := range slices.Sorted(maps.Keys(rates)) {
 		doneAt = max(doneAt, float64(start)) + rates[start]/quota*slot
-		t.PeakRate, t.LagSeconds = max(t.PeakRate, rates[start]), max(t.LagSeconds, doneAt-float64(start)-slot)
+		t.PeakRate = max(t.PeakRate, rates[start])
+		t.LagSeconds = max(t.LagSeconds, doneAt-float64(start)-slot)
 		if rates[start] > quota {
-			t.OverSeconds, t.LastOver = t.OverSeconds+slot, time.Unix(start, 0)
+			t.OverSeconds = t.OverSeconds + slot
+			t.LastOver = time.Unix(start, 0)
 		}
 	}
 }

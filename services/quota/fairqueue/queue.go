@@ -149,7 +149,8 @@ func (q *Queue) Wait(ctx context.Context, r Request) *Turn {
 
 // End is called once, when the request has been answered or has failed, with the bytes that it has moved.
 func (t *Turn) End(bytes int64) {
-	q, f := t.queue, t.flow
+	q := t.queue
+	f := t.flow
 	if q == nil {
 		return
 	}
@@ -248,7 +249,8 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-savedBytes(long))
 	behind := q.leadBytes - f.share.givenBytes
 
-	bytes, expected := t.Bytes, t.Bytes
+	bytes := t.Bytes
+	expected := t.Bytes
 	if q.resource != Appends {
 		bytes = min(bytes, max(limit-f.inFlightBytes, behind, q.leastReadBytes()))
 		expected = f.expectedOf(bytes)

@@ -53,7 +53,8 @@ func (g *Governor) adjustToAllowance(now time.Time, overBaseline float64) {
 		g.adjustBy(excess)
 	case g.bytesPerSecond <= g.floor || overBaseline == 0:
 		// Slower reads would not have helped, so nothing has to be made up for.
-		g.allowance.spare, g.starting = 0, g.bytesPerSecond <= g.floor
+		g.allowance.spare = 0
+		g.starting = g.bytesPerSecond <= g.floor
 	default:
 		// The limit may be far above what readers use, and a cut from there would change nothing.
 		used := float64(r.readBytes) / now.Sub(r.began).Seconds()

@@ -13,10 +13,15 @@ import (
 // alone, and the producer's p99 alone and beside it.
 func backfill(settings map[string]string, seed uint64, perSecond int, base time.Duration, delay func(*rand.Rand, float64) time.Duration) (share float64, alone, beside time.Duration) {
 	s := newSimulated()
-	s.g, s.random = New(configdef.NewNode(settings), time.Now).governor, rand.New(rand.NewPCG(seed, 0))
-	s.base, s.delay, s.cold, s.perSecond = base, delay, true, 0
+	s.g = New(configdef.NewNode(settings), time.Now).governor
+	s.random = rand.New(rand.NewPCG(seed, 0))
+	s.base = base
+	s.delay = delay
+	s.cold = true
+	s.perSecond = 0
 	rateAlone := s.run(time.Second)
-	s.cold, s.perSecond = false, perSecond
+	s.cold = false
+	s.perSecond = perSecond
 	s.run(20 * time.Second)
 	alone = s.p99()
 	s.cold = true
@@ -97,7 +102,8 @@ func TestStartsQuickly(t *testing.T) {
 func TestCutsFromTheUsedRate(t *testing.T) {
 	s := startColdReads()
 	s.run(5 * time.Second)
-	s.g.bytesPerSecond, s.delay = maxBytesPerSecond, saturates(100e6)
+	s.g.bytesPerSecond = maxBytesPerSecond
+	s.delay = saturates(100e6)
 	s.run(1500 * time.Millisecond)
 	if limit := s.g.Limit(s.now); limit > 300e6 {
 		t.Errorf("after three rounds: got a limit of %.0f MB/s, want at most 300", limit/1e6)

@@ -25,7 +25,8 @@ func (b *baseline) count() int { return b.current.count + b.previous.count }
 
 func (b *baseline) add(latency time.Duration) {
 	if b.current.count >= generationSamples {
-		b.previous, b.current = b.current, histogram{}
+		b.previous = b.current
+		b.current = histogram{}
 	}
 	bucket := 0
 	if us := float64(latency) / float64(time.Microsecond); us > 1 {
@@ -39,7 +40,8 @@ func (b *baseline) add(latency time.Duration) {
 func (b *baseline) quantile(q float64) time.Duration {
 	above := int((1 - q) * float64(b.count()))
 	for i := histogramBuckets - 1; i > 0; i-- {
-		if above -= int(b.current.buckets[i]) + int(b.previous.buckets[i]); above < 0 {
+		above -= int(b.current.buckets[i]) + int(b.previous.buckets[i])
+		if above < 0 {
 			return time.Duration(math.Exp2(float64(i+1)/bucketsPerDoubling) * float64(time.Microsecond))
 		}
 	}

@@ -119,8 +119,11 @@ func (g *Governor) Produced(now time.Time, latency time.Duration) {
 
 // reset starts again from the floor.
 func (g *Governor) reset(now time.Time) {
-	g.bytesPerSecond, g.streak, g.starting = g.floor, initialStreak, !g.allowance.isZero()
-	g.allowance.spare, g.nextPause = 0, now.Add(pauseInterval)
+	g.bytesPerSecond = g.floor
+	g.streak = initialStreak
+	g.starting = !g.allowance.isZero()
+	g.allowance.spare = 0
+	g.nextPause = now.Add(pauseInterval)
 	if g.baseline.count() < minBaselineSamples {
 		g.nextPause = now.Add(earlyPauseAfter)
 	}
@@ -152,7 +155,9 @@ func (g *Governor) adjustRate(now time.Time) {
 func (g *Governor) adjustBy(excess float64) {
 	switch {
 	case excess > 1:
-		g.bytesPerSecond, g.streak, g.starting = max(g.floor, g.bytesPerSecond*max(minCutFactor, 1/excess)), 0, false
+		g.bytesPerSecond = max(g.floor, g.bytesPerSecond*max(minCutFactor, 1/excess))
+		g.streak = 0
+		g.starting = false
 	case excess == 0 && g.round.readWaited:
 		g.streak = min(maxStreak, g.streak+1)
 		growth := 1 + float64(g.streak)*growthPerRound
@@ -180,14 +185,16 @@ func (r *round) excess(above int, quantile float64) float64 {
 // Reserve returns how many of the bytes may be read, and after what wait. It grants nothing if the wait would exceed maxWait.
 func (g *Governor) Reserve(now time.Time, bytes int, maxWait time.Duration) (granted int, wait time.Duration) {
 	if !g.limited(now) {
-		g.bucket, g.lastColdRead = ratelimit.Bucket{}, now
+		g.bucket = ratelimit.Bucket{}
+		g.lastColdRead = now
 		return bytes, 0
 	}
 	if now.Sub(g.lastColdRead) > readerIdleTimeout {
 		g.reset(now)
 	}
 	if !g.shared && !now.Before(g.nextPause) {
-		g.pausedUntil, g.nextPause = now.Add(pauseTime), now.Add(pauseTime+pauseInterval)
+		g.pausedUntil = now.Add(pauseTime)
+		g.nextPause = now.Add(pauseTime + pauseInterval)
 	}
 	g.bucket.SetRate(now, g.bytesPerSecond)
 	wait = max(g.bucket.Delay(now), g.pausedUntil.Sub(now))

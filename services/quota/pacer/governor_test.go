@@ -94,7 +94,8 @@ type simulated struct {
 
 // run lets time pass in steps of 10 ms.
 func (s *simulated) run(d time.Duration) (rate float64) {
-	s.passed, s.took = 0, nil
+	s.passed = 0
+	s.took = nil
 	produced := 0.0
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(10 * time.Millisecond) {
 		bytes := 0
@@ -226,9 +227,11 @@ func TestPacerWaits(t *testing.T) {
 		}
 		// A read whose turn is further away than its longest wait gets nothing.
 		began = time.Now()
-		n, refused := p.Wait(t.Context(), 1<<20, time.Second), 0
+		n := p.Wait(t.Context(), 1<<20, time.Second)
+		refused := 0
 		p.Settle(n, 100<<20)
-		if n = p.Wait(t.Context(), 1<<20, 200*time.Millisecond); n == 0 {
+		n = p.Wait(t.Context(), 1<<20, 200*time.Millisecond)
+		if n == 0 {
 			refused++
 		}
 		if s := p.Stats(); refused != 1 || s.Refused != 1 || s.Waited < 200*time.Millisecond || s.Passed != 100<<20+floor && s.Passed < 100<<20 || s.Limit < floor {

@@ -14,7 +14,8 @@ const sharedLatencyRatio = 2
 
 // SetFloor changes the lowest rate, in bytes per second.
 func (g *Governor) SetFloor(floor float64) {
-	g.floor, g.bytesPerSecond = floor, max(g.bytesPerSecond, floor)
+	g.floor = floor
+	g.bytesPerSecond = max(g.bytesPerSecond, floor)
 }
 
 // Running notes that paced work is going on, in this process or another. It starts at the floor after a long rest.

@@ -99,7 +99,8 @@ type report struct {
 // can move to this process while the Allocator is unreachable. While it is learning, the last grants stay.
 func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants []Grant, learning bool) {
 	if now.Sub(a.lastReport) > silenceTime {
-		a.limits, a.began = map[uint64]*allocation{}, now
+		a.limits = map[uint64]*allocation{}
+		a.began = now
 	}
 	a.lastReport = now
 	learning = now.Sub(a.began) < learningTime
@@ -135,7 +136,8 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 func (a *Allocator) Forget(process int32) {
 	for _, l := range a.limits {
 		if i, found := l.find(process); found {
-			l.lostAt, l.reports[i].Usage = l.asOf, Usage{ID: l.ID, Total: l.reports[i].Total}
+			l.lostAt = l.asOf
+			l.reports[i].Usage = Usage{ID: l.ID, Total: l.reports[i].Total}
 		}
 	}
 }
@@ -223,7 +225,9 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 	if incomplete {
 		balance = -owed
 	}
-	l.balance, l.estimate, l.asOf = balance+unreported, balance, now
+	l.balance = balance + unreported
+	l.estimate = balance
+	l.asOf = now
 	l.Rate += (rate - l.Rate) * min(1, elapsed/meanSeconds)
 
 	if balance < 0 {

@@ -55,21 +55,28 @@ type simClient struct {
 }
 
 func (c *simClient) reconnect() {
-	c.flow, c.muted, c.queued, c.started = new(Flow), false, false, false
+	c.flow = new(Flow)
+	c.muted = false
+	c.queued = false
+	c.started = false
 }
 
 // mayRun reports whether the client's request needs no turn, or has got it.
 func (c *simClient) mayRun(now time.Time, t time.Duration, pace *Pace) bool {
 	if !c.queued && (!c.started || c.size >= LargeSeconds) {
 		pace.Enqueue(now, c.flow, c.size)
-		c.queued, c.started, c.queuedAt, c.wakeAt = true, true, t, t
+		c.queued = true
+		c.started = true
+		c.queuedAt = t
+		c.wakeAt = t
 	}
 	if c.queued && t >= c.wakeAt {
 		if t-c.queuedAt >= MaxTurnWait {
 			pace.Admit(now, c.flow)
 		}
 		delay := pace.Turn(now, c.flow)
-		c.queued, c.wakeAt = delay > 0, t+min(delay, ReportInterval)
+		c.queued = delay > 0
+		c.wakeAt = t + min(delay, ReportInterval)
 	}
 	return !c.queued
 }
@@ -83,7 +90,8 @@ type simGateway struct {
 
 // run returns the cumulative usage at every simSample.
 func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
-	random, epoch := rand.New(rand.NewPCG(seed, 1)), time.Unix(1e9, 0)
+	random := rand.New(rand.NewPCG(seed, 1))
+	epoch := time.Unix(1e9, 0)
 	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
 	gateways := make([]simGateway, s.gateways)
 	for i := range gateways {
@@ -93,14 +101,16 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 	var weights, total float64
 	for i := range clients {
 		clients[i] = simClient{flow: new(Flow), gateway: s.place(i, s.gateways), demand: math.Exp(random.NormFloat64()), phase: upTo(4 * time.Second)}
-		if clients[i].size = cmp.Or(s.size, 0.0064); i < s.huge {
+		clients[i].size = cmp.Or(s.size, 0.0064)
+		if i < s.huge {
 			clients[i].size = hugeRequest
 		}
 		weights += clients[i].demand
 	}
 	for i := range clients {
 		clients[i].demand *= cmp.Or(s.demand, 2) / weights
-		if clients[i].wants = 2 * time.Second; s.start {
+		clients[i].wants = 2 * time.Second
+		if s.start {
 			clients[i].wants = simEvent
 		}
 	}
@@ -120,15 +130,19 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 			if !c.muted && t >= c.wants && (!s.bursts || (t+c.phase)%(4*time.Second) < 2*time.Second) && c.mayRun(now, t, pace) {
 				size := c.size
 				pace.Charge(now, c.flow, size)
-				total, c.sent = total+size, c.sent+size
+				total = total + size
+				c.sent = c.sent + size
 				c.wants = max(c.wants, t-100*time.Millisecond) + ratelimit.DelayOf(size/c.demand*(0.5+random.Float64()))
-				if c.muted, c.wakeAt = true, t; i < s.reconnecting {
+				c.muted = true
+				c.wakeAt = t
+				if i < s.reconnecting {
 					c.reconnect()
 				}
 			}
 			if c.muted && t >= c.wakeAt {
 				delay := pace.Delay(now, c.flow)
-				c.muted, c.wakeAt = delay > 0, t+min(delay, ReportInterval)
+				c.muted = delay > 0
+				c.wakeAt = t + min(delay, ReportInterval)
 			}
 		}
 		if t == simEvent && s.kill && !s.silently {
@@ -141,7 +155,10 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 			switch g := &gateways[i]; {
 			case s.kill && i == 0 && t >= simEvent:
 			case !g.inFlight && t >= g.reportAt:
-				g.usage, g.inFlight, g.reportAt, g.arrival = nil, true, t+ReportInterval, t+upTo(3*time.Millisecond)
+				g.usage = nil
+				g.inFlight = true
+				g.reportAt = t + ReportInterval
+				g.arrival = t + upTo(3*time.Millisecond)
 				if u, ok := g.pace.Report(now); ok {
 					u.Uptime = t
 					g.usage = []Usage{u}
@@ -236,8 +253,13 @@ func TestSmallClusterLimit(t *testing.T) {
 		{name: "reconnecting among others", reconnecting: 3, place: evenly},
 		{name: "reconnecting with 1 MB", reconnecting: 11, huge: 11, place: evenly},
 	} {
-		s.gateways, s.clients, s.size, s.demand = 3, cmp.Or(s.clients, 11), cmp.Or(s.size, 0.016), 1000
-		if s.window, s.tolerance = 30*time.Second, 0.05; s.place == nil {
+		s.gateways = 3
+		s.clients = cmp.Or(s.clients, 11)
+		s.size = cmp.Or(s.size, 0.016)
+		s.demand = 1000
+		s.window = 30 * time.Second
+		s.tolerance = 0.05
+		if s.place == nil {
 			s.place = tenToOne
 		}
 		t.Run(s.name, s.check)
@@ -250,7 +272,8 @@ var (
 )
 
 func (s scenario) check(t *testing.T) {
-	from, rate := 20*time.Second, min(1, cmp.Or(s.demand, 1))
+	from := 20 * time.Second
+	rate := min(1, cmp.Or(s.demand, 1))
 	if s.start {
 		from = simEvent
 	} else if s.window > 0 {
@@ -260,7 +283,8 @@ func (s scenario) check(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		samples, _ := s.run(seed)
 		worst := worstError(samples, rate, from, simEnd, cmp.Or(s.window, 10*time.Second))
-		if all = append(all, 100*math.Abs(worst)); math.Abs(worst) > s.tolerance {
+		all = append(all, 100*math.Abs(worst))
+		if math.Abs(worst) > s.tolerance {
 			t.Errorf("seed %d: the total is off by %.3f, want at most %v", seed, worst, s.tolerance)
 		}
 		settled := worstError(samples, rate, simEvent+4*time.Second, simEvent+10*time.Second, 2*time.Second)
@@ -280,7 +304,10 @@ func TestClusterLimitIsFairAcrossGateways(t *testing.T) {
 		{name: "mixed", huge: 3, tolerance: 0.5},
 		{name: "some reconnect", reconnecting: 3, tolerance: 0.5},
 	} {
-		s.gateways, s.clients, s.place, s.demand = 3, 11, tenToOne, 1000
+		s.gateways = 3
+		s.clients = 11
+		s.place = tenToOne
+		s.demand = 1000
 		samples, clients := s.run(1)
 		want := samples[len(samples)-1] / 11
 		for i, c := range clients {
@@ -311,7 +338,9 @@ func BenchmarkReport(b *testing.B) {
 
 func TestLargeRequestsThatArriveSlowlyGetTheWholeLimit(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	p, f, sent := NewPace(now, 1), new(Flow), 0
+	p := NewPace(now, 1)
+	f := new(Flow)
+	sent := 0
 	for end := now.Add(time.Minute); now.Before(end); now = now.Add(500 * time.Millisecond) {
 		p.Charge(now, f, 1)
 		sent++

@@ -85,12 +85,19 @@ func (p *Pace) advance(now time.Time) {
 func (p *Pace) SetRate(now time.Time, perSecond float64) {
 	p.advance(now)
 	if k := p.perSecond / perSecond; k < 1 {
-		p.queued, p.nextRelease = p.served+(p.queued-p.served)*k, p.virtual+(p.nextRelease-p.virtual)*k
-		p.backlog, p.owed = p.backlog*k, p.owed*k
+		p.queued = p.served + (p.queued-p.served)*k
+		p.nextRelease = p.virtual + (p.nextRelease-p.virtual)*k
+		p.backlog = p.backlog * k
+		p.owed = p.owed * k
 		for _, f := range p.flows {
-			f.due, f.wanted, f.large = p.virtual+(f.due-p.virtual)*k, f.wanted*k, f.large*k
-			f.finish, f.slot = p.virtual+(f.finish-p.virtual)*k, p.served+(f.slot-p.served)*k
-			f.stagger, f.unstaggered, f.unreported = f.stagger*k, f.unstaggered*k, f.unreported*k
+			f.due = p.virtual + (f.due-p.virtual)*k
+			f.wanted = f.wanted * k
+			f.large = f.large * k
+			f.finish = p.virtual + (f.finish-p.virtual)*k
+			f.slot = p.served + (f.slot-p.served)*k
+			f.stagger = f.stagger * k
+			f.unstaggered = f.unstaggered * k
+			f.unreported = f.unreported * k
 		}
 	}
 	p.perSecond = perSecond
@@ -99,7 +106,10 @@ func (p *Pace) SetRate(now time.Time, perSecond float64) {
 // SetShare applies a Grant, which may have arrived in the past.
 func (p *Pace) SetShare(now time.Time, share, steadyShare float64) {
 	p.advance(now)
-	p.share, p.steadyShare, p.ceiling, p.grantedAt = share, steadyShare, processCeiling, now
+	p.share = share
+	p.steadyShare = steadyShare
+	p.ceiling = processCeiling
+	p.grantedAt = now
 }
 
 // SplitEvenly confines this process to an equal part of the limit until the next SetShare. Use it while there is no Grant, or flows
@@ -117,9 +127,11 @@ func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 		f.finish = max(f.finish, p.virtual-f.catchUp) // Its share has gone to the others meanwhile.
 	}
 	p.activate(f)
-	if f.large = 0; f.prepaid > 0 {
+	f.large = 0
+	if f.prepaid > 0 {
 		p.takeTurn(size - f.prepaid/p.perSecond)
-		if f.prepaid = 0; size >= LargeSeconds {
+		f.prepaid = 0
+		if size >= LargeSeconds {
 			f.large = size
 		} else if p.scheduled() || p.share < 1 {
 			p.waived += size // The flow may be gone already, and must not take a share from the others.
@@ -135,7 +147,8 @@ func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 	f.finish = max(f.finish, p.virtual-max(slackSeconds*p.share, f.catchUp)-f.stagger) + size
 	f.unreported += size
 	f.catchUp = min(size, p.share)
-	f.stagger, f.unstaggered = 0, 0
+	f.stagger = 0
+	f.unstaggered = 0
 	if f.large == 0 && (f.finish > p.virtual || size > slackSeconds*p.share) {
 		f.unstaggered = size
 	}
@@ -171,7 +184,8 @@ func (p *Pace) Delay(now time.Time, f *Flow) time.Duration {
 		// Flows that started together would otherwise send their large requests together forever.
 		release := max(p.nextRelease, p.virtual-max(slackSeconds*p.share, f.catchUp))
 		p.nextRelease = release + f.unstaggered/float64(max(1, len(p.flows)))
-		f.stagger, f.unstaggered = max(0, release-f.finish), 0
+		f.stagger = max(0, release-f.finish)
+		f.unstaggered = 0
 	}
 	lead := min(f.large/p.share/4, maxLeadSeconds)
 	return ratelimit.DelayOf(max((f.finish+f.stagger-p.virtual)/p.share-lead, (f.slot-p.served)/p.ceiling))
@@ -182,20 +196,30 @@ func (p *Pace) Delay(now time.Time, f *Flow) time.Duration {
 // A large request counts towards the rates bit by bit as it is paid for, which keeps them steady for any request size.
 func (p *Pace) Report(now time.Time) (Usage, bool) {
 	p.advance(now)
-	elapsed, allowed := max(p.asOf.Sub(p.reportedAt), ReportInterval/4).Seconds(), p.virtual-p.reportedVirtual
+	elapsed := max(p.asOf.Sub(p.reportedAt), ReportInterval/4).Seconds()
+	allowed := p.virtual - p.reportedVirtual
 	total := max(p.total, p.reportedTotal) // A corrected estimate must not look like a restart.
-	u, busy := Usage{Total: total, Recent: total - p.reportedTotal, Owed: p.owed}, len(p.flows) > 0
-	u.Rate, u.TurnRate = p.waived/elapsed, p.waived/elapsed
-	if p.unreported, p.waived = 0, 0; len(p.waiting) > 0 {
-		u.Next, u.NextDue = p.waiting[0].wanted, (p.waiting[0].due-p.virtual)/p.share
+	u := Usage{Total: total, Recent: total - p.reportedTotal, Owed: p.owed}
+	busy := len(p.flows) > 0
+	u.Rate = p.waived / elapsed
+	u.TurnRate = p.waived / elapsed
+	p.unreported = 0
+	p.waived = 0
+	if len(p.waiting) > 0 {
+		u.Next = p.waiting[0].wanted
+		u.NextDue = (p.waiting[0].due - p.virtual) / p.share
 	} else {
 		u.UnsaturatedRate = u.Rate
 	}
-	p.reportedAt, p.reportedVirtual, p.reportedTotal = p.asOf, p.virtual, total
+	p.reportedAt = p.asOf
+	p.reportedVirtual = p.virtual
+	p.reportedTotal = total
 	p.flows = slices.DeleteFunc(p.flows, func(f *Flow) bool {
 		unpaid := max(0, f.finish-p.virtual)
-		paid, queuing := f.unreported-unpaid, f.waiting || f.slot > p.served || f.stagger > 0 && f.finish+f.stagger > p.virtual
-		if f.active = f.unreported > 0 || queuing; !f.active {
+		paid := f.unreported - unpaid
+		queuing := f.waiting || f.slot > p.served || f.stagger > 0 && f.finish+f.stagger > p.virtual
+		f.active = f.unreported > 0 || queuing
+		if !f.active {
 			return true
 		}
 		f.unreported = unpaid

@@ -17,7 +17,8 @@ type Pool struct {
 
 // Fits reports whether an owner may take n more. Giving back always fits.
 func (p *Pool) Fits(owner tenant.Prefix, n, capacity int) bool {
-	own, free := p.used[owner]+n, capacity-p.total-n
+	own := p.used[owner] + n
+	free := capacity - p.total - n
 	if owner == "" || n <= 0 {
 		return n <= 0 || free >= 0
 	}
@@ -30,7 +31,8 @@ func (p *Pool) Add(owner tenant.Prefix, n int) {
 		p.used = map[tenant.Prefix]int{}
 	}
 	p.total += n
-	if p.used[owner] += n; p.used[owner] == 0 {
+	p.used[owner] += n
+	if p.used[owner] == 0 {
 		delete(p.used, owner)
 	}
 }

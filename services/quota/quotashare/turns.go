@@ -40,7 +40,9 @@ type turns struct {
 // Enqueue queues a request of about n. It may run once Turn has returned 0, and must be charged as usual.
 func (p *Pace) Enqueue(now time.Time, f *Flow, n float64) {
 	p.advance(now)
-	f.wanted, f.waiting, f.due = n/p.perSecond, true, max(f.finish, p.virtual)
+	f.wanted = n / p.perSecond
+	f.waiting = true
+	f.due = max(f.finish, p.virtual)
 	if f.wanted > firstGrantSeconds && p.ceiling < 1 {
 		f.due = max(f.due, p.virtual+firstGrantSeconds*p.share)
 	}
@@ -72,7 +74,8 @@ func (p *Pace) Turn(now time.Time, f *Flow) time.Duration {
 			return ratelimit.DelayOf(seconds)
 		}
 		if p.scheduled() {
-			head.finish, head.stagger = p.virtual, 0
+			head.finish = p.virtual
+			head.stagger = 0
 		}
 		p.Admit(now, head)
 	}
@@ -93,7 +96,8 @@ func (p *Pace) Admit(now time.Time, f *Flow) {
 func (p *Pace) Withdraw(now time.Time, f *Flow) {
 	p.advance(now)
 	if at := slices.Index(p.waiting, f); at >= 0 {
-		p.waiting, f.waiting = slices.Delete(p.waiting, at, at+1), false
+		p.waiting = slices.Delete(p.waiting, at, at+1)
+		f.waiting = false
 	}
 }
 
@@ -108,7 +112,8 @@ func (p *Pace) takeTurn(size float64) {
 // Schedule applies the Backlog of the Grant that answers the last Report.
 func (p *Pace) Schedule(now time.Time, backlog float64) {
 	p.advance(now)
-	p.backlog, p.scheduledAt = backlog+p.unreported, now
+	p.backlog = backlog + p.unreported
+	p.scheduledAt = now
 }
 
 func (p *Pace) scheduled() bool { return p.asOf.Sub(p.scheduledAt) < grantLifetime }

@@ -34,7 +34,9 @@ func (w *Window) advance(now time.Time) {
 	w.asOf = now
 	// Delayed flows catch up after a short stall; only a real pause earns them another advance.
 	if unused := w.paid - w.charged; unused >= 0 && (!w.delayed || unused >= w.perSecond*w.Span.Seconds()/2) {
-		w.paid, w.busySince, w.delayed = w.charged, now, false
+		w.paid = w.charged
+		w.busySince = now
+		w.delayed = false
 	}
 }
 
@@ -53,7 +55,8 @@ func (w *Window) Charge(now time.Time, f *Flow, n float64) {
 	w.charged += n - f.prepaid
 	f.finish = w.charged - w.perSecond*max(0, w.Span-w.asOf.Sub(w.busySince)).Seconds()
 	w.delayed = w.delayed || f.finish > w.paid
-	w.last, f.prepaid = f.finish, 0
+	w.last = f.finish
+	f.prepaid = 0
 }
 
 // Enqueue queues a request of about n as if it came on the same flow as the one before. It may run once Turn has returned 0, and
@@ -64,7 +67,8 @@ func (w *Window) Enqueue(now time.Time, f *Flow, n float64) {
 	f.prepaid += n
 	f.wanted, w.waiting = n, append(w.waiting, f)
 	if n < LargeSeconds*w.perSecond && w.jumper <= w.paid {
-		f.due, w.jumper = w.paid, w.last
+		f.due = w.paid
+		w.jumper = w.last
 	}
 }
 
@@ -95,7 +99,9 @@ func (w *Window) Withdraw(now time.Time, f *Flow) {
 	for _, behind := range w.waiting[at:] {
 		behind.due -= f.wanted
 	}
-	w.charged, w.last, f.prepaid = w.charged-f.wanted, w.last-f.wanted, f.prepaid-f.wanted
+	w.charged = w.charged - f.wanted
+	w.last = w.last - f.wanted
+	f.prepaid = f.prepaid - f.wanted
 	w.jumper = min(w.jumper, w.last)
 }
 

@@ -11,7 +11,9 @@ func TestWindowFirstDelayIsKafkas(t *testing.T) {
 		rate, used float64
 		want       time.Duration
 	}{{100_000, 1_000_000, 0}, {100_000, 1_800_000, 8 * time.Second}, {10_000, 1_500_000, 140 * time.Second}, {1e-300, 1, time.Hour}} {
-		w, f, now := Window{Span: 10 * time.Second}, new(Flow), time.Unix(1e9, 0)
+		w := Window{Span: 10 * time.Second}
+		f := new(Flow)
+		now := time.Unix(1e9, 0)
 		w.SetRate(now, c.rate)
 		w.Charge(now, f, c.used)
 		if got := w.Delay(now, f); got != c.want {
@@ -22,7 +24,9 @@ func TestWindowFirstDelayIsKafkas(t *testing.T) {
 
 func TestWindowHoldsTheRateFromAPause(t *testing.T) {
 	for _, size := range []float64{0.001, 0.016, 1} {
-		w, f, now := Window{Span: 10 * time.Second}, new(Flow), time.Unix(1e9, 0)
+		w := Window{Span: 10 * time.Second}
+		f := new(Flow)
+		now := time.Unix(1e9, 0)
 		w.SetRate(now, 1)
 		for _, pause := range []time.Duration{0, 0, time.Minute, 0} {
 			now = now.Add(pause)
@@ -60,9 +64,12 @@ func TestChangedRateNeverLengthensADelay(t *testing.T) {
 // An interval that follows the burst lacks just the burst, so a span of one second keeps all of them within 5 %.
 func TestWindowOverEveryInterval(t *testing.T) {
 	for _, span := range []time.Duration{time.Second, 10 * time.Second} {
-		w, f, epoch := Window{Span: span}, new(Flow), time.Unix(1e9, 0)
+		w := Window{Span: span}
+		f := new(Flow)
+		epoch := time.Unix(1e9, 0)
 		w.SetRate(epoch, 1)
-		samples, sent := []float64{0}, 0.0
+		samples := []float64{0}
+		sent := 0.0
 		for at := time.Duration(0); at < simEnd; at += w.Delay(epoch.Add(at), f) + 100*time.Microsecond {
 			if at >= time.Duration(len(samples))*simSample {
 				samples = append(samples, sent)
@@ -78,7 +85,8 @@ func TestWindowOverEveryInterval(t *testing.T) {
 
 func TestAWithdrawnRequestCostsNothing(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	w, flows := new(Window), make([]Flow, 4)
+	w := new(Window)
+	flows := make([]Flow, 4)
 	w.SetRate(now, 1)
 	for i := range flows[:3] {
 		w.Enqueue(now, &flows[i], 10)

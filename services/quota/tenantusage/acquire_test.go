@@ -43,7 +43,8 @@ func TestABurstGetsExactlyTheLimit(t *testing.T) {
 func TestAClaimOutlastsNoHungReport(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set("max.connections", new("5"))
-		first, second := w.start(1, 0).Of(acme), w.start(2, 0).Of(acme)
+		first := w.start(1, 0).Of(acme)
+		second := w.start(2, 0).Of(acme)
 		w.reportDelay.Store(int64(reportTimeout))
 		began := time.Now()
 		if err := first.Acquire(t.Context(), tenant.Connections); err != nil || time.Since(began) != acquireTimeout {

@@ -69,7 +69,8 @@ func readBill(image metadata.Reader, q report.Query) ([]report.BillLine, error) 
 
 // BillTraffic returns the records that add a batch to the bill, to be written atomically; none if it has been added before.
 func BillTraffic(image metadata.Reader, incarnation string, batch *controllerv1.TrafficBatch) ([]metarecord.Record, error) {
-	day, cursor := dayOf(time.UnixMilli(batch.GetTimestampMs())), cursorKey+incarnation
+	day := dayOf(time.UnixMilli(batch.GetTimestampMs()))
+	cursor := cursorKey + incarnation
 	if last, err := strconv.ParseInt(image.Config(metadata.ResourceBill, day)[cursor], 10, 64); err == nil && last >= batch.GetSequence() {
 		return nil, nil
 	}

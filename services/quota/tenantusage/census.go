@@ -53,8 +53,12 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.lastReport) > silenceTime {
-		c.reports, c.totals, c.lowest, c.began = map[member]holding{}, map[string]tenant.Amounts{}, nil, now
-		c.told, c.version = map[string]versioned{}, 1+rand.Int64N(1<<62)
+		c.reports = map[member]holding{}
+		c.totals = map[string]tenant.Amounts{}
+		c.lowest = nil
+		c.began = now
+		c.told = map[string]versioned{}
+		c.version = 1 + rand.Int64N(1<<62)
 		c.firstVersion = c.version
 	}
 	c.lastReport = now
@@ -82,7 +86,8 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 		if !resp.Learning {
 			sustained = c.lowest
 		}
-		c.lowest, c.lowestSince = maps.Clone(c.totals), now
+		c.lowest = maps.Clone(c.totals)
+		c.lowestSince = now
 		maps.DeleteFunc(c.told, func(prefix string, _ versioned) bool { return image.Tenants().Get(tenant.Prefix(prefix)) == nil })
 	}
 	return resp, sustained
@@ -160,7 +165,8 @@ func (c *Census) add(prefix string, levels *controllerv1.TenantLevels, sign int6
 	amounts := amountsOf(levels)
 	for _, l := range []tenant.Limit{tenant.Schemas, tenant.SchemaBytes} {
 		if amounts[l] > 0 { // Every gateway that has a tenant's schemas has all of them, so the last report counts.
-			total[l], amounts[l] = max(0, sign*amounts[l]), 0
+			total[l] = max(0, sign*amounts[l])
+			amounts[l] = 0
 		}
 	}
 	total.Add(&amounts, sign)

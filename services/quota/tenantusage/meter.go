@@ -154,7 +154,8 @@ func (*Meter) Ready() error { return nil }
 
 // sample asks the sources, measures the rates, and cuts a batch if one is due.
 func (m *Meter) sample() {
-	now, tenants := m.config.Clock.Now(), m.config.Image().Tenants()
+	now := m.config.Clock.Now()
+	tenants := m.config.Image().Tenants()
 	if dayOf(now) != dayOf(m.cutAt) || len(m.batches) == 0 && now.Sub(m.cutAt) >= billInterval(tenants) {
 		m.cut(now)
 	}
@@ -188,7 +189,8 @@ func (m *Meter) cut(now time.Time) {
 	for p, t := range m.tallies {
 		t.mu.Lock()
 		used := t.cutTraffic()
-		if t.observe(m.config.Image().Tenants().Get(p), now); now.Sub(t.existedAt) > tallyRetention {
+		t.observe(m.config.Image().Tenants().Get(p), now)
+		if now.Sub(t.existedAt) > tallyRetention {
 			delete(m.tallies, p)
 			delete(m.totals, string(p))
 		}

@@ -72,7 +72,8 @@ func (w *world) set(key string, value *string) {
 func (w *world) failOver(loss float64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.census, w.loss = new(Census), loss
+	w.census = new(Census)
+	w.loss = loss
 }
 
 func (w *world) readImage() metadata.Reader {
@@ -84,7 +85,8 @@ func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest
 	time.Sleep(time.Duration(w.reportDelay.Load()))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.calls.Add(1); w.random.Float64() < w.loss {
+	w.calls.Add(1)
+	if w.random.Float64() < w.loss {
 		return nil, errors.New("request lost")
 	}
 	w.namedTenants.Add(int64(len(req.Levels)))
@@ -123,7 +125,8 @@ func (w *world) start(id int32, stored int64) *Meter {
 func (w *world) wantBill(want ...report.BillLine) {
 	w.t.Helper()
 	for i := range want {
-		want[i].Tenant, want[i].Prefix = "acme", acme
+		want[i].Tenant = "acme"
+		want[i].Prefix = acme
 	}
 	if got, err := readBill(w.image.Load(), report.Query{}); err != nil || !slices.Equal(got, want) {
 		w.t.Errorf("bill: got %+v, %v; want %+v", got, err, want)
@@ -138,7 +141,9 @@ func pass(d time.Duration) {
 func TestLimitHoldsOverAllProcesses(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set("max.connections", new("25"))
-		first, second, third := w.start(1, 0), w.start(2, 0), w.start(3, 0)
+		first := w.start(1, 0)
+		second := w.start(2, 0)
+		third := w.start(3, 0)
 		burst := func(when string, want int64, meters ...*Meter) {
 			t.Helper()
 			var admitted atomic.Int64
@@ -150,7 +155,8 @@ func TestLimitHoldsOverAllProcesses(t *testing.T) {
 					}
 				})
 			}
-			if clients.Wait(); admitted.Load() != want {
+			clients.Wait()
+			if admitted.Load() != want {
 				t.Errorf("%s: admitted %d, want %d", when, admitted.Load(), want)
 			}
 		}
@@ -175,7 +181,8 @@ func TestStoredBytes(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set("max.local.bytes", new("1000"))
 		w.set("max.remote.bytes", new("1000"))
-		gateway, node := w.start(1, 0).Of(acme), w.start(2, 600)
+		gateway := w.start(1, 0).Of(acme)
+		node := w.start(2, 600)
 		check := func(when string, after time.Duration, local, remote errcode.Code) {
 			t.Helper()
 			pass(after)
@@ -201,7 +208,8 @@ func TestTrafficIsBilledExactlyOnce(t *testing.T) {
 		pass(24*time.Hour - 100*time.Second)
 		meters := []*Meter{w.start(1, 0), w.start(2, 0)}
 		for second := range 305 {
-			if w.failOver(0.5); second > 60 && second < 140 {
+			w.failOver(0.5)
+			if second > 60 && second < 140 {
 				w.failOver(1) // over midnight
 			}
 			for _, m := range meters {
@@ -242,7 +250,8 @@ func TestNoReportsWithoutTenants(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set("prefix", nil)
 		w.start(1, 100)
-		if pass(time.Minute); w.calls.Load() != 0 {
+		pass(time.Minute)
+		if w.calls.Load() != 0 {
 			t.Errorf("got %d reports, want none", w.calls.Load())
 		}
 	})
@@ -283,7 +292,8 @@ func TestClaimsFarFromALimitDoNotWait(t *testing.T) {
 				}
 			})
 		}
-		if clients.Wait(); admitted.Load() > 6350 {
+		clients.Wait()
+		if admitted.Load() > 6350 {
 			t.Errorf("admitted %d more, want at most 6350", admitted.Load())
 		}
 	})
@@ -291,7 +301,8 @@ func TestClaimsFarFromALimitDoNotWait(t *testing.T) {
 
 func TestEveryLimitIsAddedUp(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		first, second := w.start(1, 0).Of(acme), w.start(2, 0).Of(acme)
+		first := w.start(1, 0).Of(acme)
+		second := w.start(2, 0).Of(acme)
 		first.Add(tenant.TransactionPartitions, 7)
 		second.Add(tenant.TransactionPartitions, 1)
 		for range 30 { // across two batches of the bill
@@ -345,7 +356,8 @@ func TestControllerOfAnEarlierRelease(t *testing.T) {
 
 func TestAnIdleProcessGetsOnlyChanges(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		gateway, other := w.start(1, 0), w.start(2, 0)
+		gateway := w.start(1, 0)
+		other := w.start(2, 0)
 		var prefixes []tenant.Prefix
 		for i := range 300 {
 			prefix := fmt.Sprintf("_t%06d-", i)
@@ -397,7 +409,8 @@ func TestReportsNameOnlyChangesAndTotalsStayExact(t *testing.T) {
 			}
 			w.setLoss(random.Float64())
 			for range random.IntN(15) {
-				i, next := random.IntN(len(meters)), random.Int64N(3)
+				i := random.IntN(len(meters))
+				next := random.Int64N(3)
 				meters[i].Of(acme).Add(tenant.Connections, next-held[i])
 				held[i] = next
 				pass(reportInterval)

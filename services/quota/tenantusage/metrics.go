@@ -10,7 +10,8 @@ func (m *Meter) Collect(to *telemetry.Scrape) {
 	for _, current := range m.config.Image().Tenants().All() {
 		t := m.Of(current.Prefix)
 		t.mu.Lock()
-		own, refused := t.own, t.refusals.counts
+		own := t.own
+		refused := t.refusals.counts
 		t.mu.Unlock()
 		for l := range tenant.LimitCount {
 			// Most processes hold nothing of most limits, which with a thousand tenants would be 80,000 series of zeros in each.

@@ -63,7 +63,8 @@ func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, er
 	tenants, err := selected(image, q)
 	rows := make([]report.Usage, 0, len(tenants)*int(tenant.LimitCount))
 	for _, t := range tenants {
-		tally, inMetadata := m.Of(t.Prefix), image.TenantUsage(t.Prefix)
+		tally := m.Of(t.Prefix)
+		inMetadata := image.TenantUsage(t.Prefix)
 		for l := range tenant.LimitCount {
 			used := tally.Used(l) + inMetadata[l]
 			if q.InUse && used == 0 {

@@ -187,7 +187,8 @@ func (t *Tally) Refused(l tenant.Limit, used int64) {
 // observe notes that the tenant exists, unless it is nil.
 func (t *Tally) observe(current *tenant.Tenant, now time.Time) {
 	if current != nil {
-		t.name, t.existedAt = current.Name, now
+		t.name = current.Name
+		t.existedAt = now
 	}
 }
 
@@ -222,6 +223,7 @@ func (t *Tally) learn(current *tenant.Tenant, totals, claimed *tenant.Amounts, i
 			t.others[l] = n
 		}
 	}
-	local, remote := t.fillRate(tenant.LocalBytes, limits[tenant.LocalBytes]), t.fillRate(tenant.RemoteBytes, limits[tenant.RemoteBytes])
+	local := t.fillRate(tenant.LocalBytes, limits[tenant.LocalBytes])
+	remote := t.fillRate(tenant.RemoteBytes, limits[tenant.RemoteBytes])
 	t.nearlyFullRate.Store(cmp.Or(min(local, remote), local, remote))
 }

@@ -25,7 +25,8 @@ func (t *Tally) cutTraffic() *controllerv1.TenantTraffic {
 		t.allCut[i] += cut[i]
 	}
 	crossZone := t.crossZone.ByPurpose()
-	if t.crossZone = (report.ZoneBytes{}); cut == [len(rates)]int64{} && crossZone == nil {
+	t.crossZone = (report.ZoneBytes{})
+	if cut == [len(rates)]int64{} && crossZone == nil {
 		return nil
 	}
 	return &controllerv1.TenantTraffic{
@@ -67,7 +68,8 @@ func (t *Tally) measureRates(now time.Time) {
 	for len(t.samples) > 1 && now.Sub(t.samples[1].at) >= report.RateWindow {
 		t.samples = slices.Delete(t.samples, 0, 1)
 	}
-	first, last := t.samples[0], trafficSample{now, t.totals()}
+	first := t.samples[0]
+	last := trafficSample{now, t.totals()}
 	seconds := max(now.Sub(first.at), rateInterval).Seconds()
 	for i, l := range rates {
 		t.own[l] = int64(float64(last.totals[i]-first.totals[i])/seconds + 0.5)

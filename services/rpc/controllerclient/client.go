@@ -242,7 +242,8 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 			return err
 		}
 		c.observe(address, err)
-		if quick--; quick > 0 && ctx.Err() == nil {
+		quick--
+		if quick > 0 && ctx.Err() == nil {
 			continue
 		}
 		if lifecycle.Sleep(ctx, backoff.Jitter(delay)) != nil {
@@ -319,7 +320,8 @@ func (c *Client) connLocked(address string) (transport.Conn, error) {
 	conn := c.conns[address]
 	if conn == nil {
 		var err error
-		if conn, err = c.dialer.Dial(address); err != nil {
+		conn, err = c.dialer.Dial(address)
+		if err != nil {
 			return nil, fmt.Errorf("controller: %w", err)
 		}
 		c.conns[address] = conn

@@ -122,7 +122,8 @@ func heartbeat() *commonv1.Envelope {
 
 func TestFindsTheActiveController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c2, c3 := &fakeController{answer: notActive("local:c3")}, &fakeController{}
+		c2 := &fakeController{answer: notActive("local:c3")}
+		c3 := &fakeController{}
 		client := quorum(t, map[string]*fakeController{"c2": c2, "c3": c3})
 		start := time.Now()
 		for range 3 {
@@ -142,7 +143,8 @@ func TestFindsTheActiveController(t *testing.T) {
 
 func TestWaitsForAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c1, c2 := &fakeController{answer: notActive("local:c2")}, &fakeController{answer: notActive("local:c1")}
+		c1 := &fakeController{answer: notActive("local:c2")}
+		c2 := &fakeController{answer: notActive("local:c1")}
 		client := quorum(t, map[string]*fakeController{"c1": c1, "c2": c2})
 		time.AfterFunc(2*time.Second, func() { c2.set(nil) })
 		if _, err := client.Handle(t.Context(), createTopics()); err != nil {
@@ -167,7 +169,8 @@ func TestAnswersAreFinal(t *testing.T) {
 func TestNothingIsRepeatedBlindly(t *testing.T) {
 	lost := func(context.Context) error { return context.Canceled } // as from a controller that stops in the middle
 	synctest.Test(t, func(t *testing.T) {
-		c1, c2 := &fakeController{answer: lost}, &fakeController{}
+		c1 := &fakeController{answer: lost}
+		c2 := &fakeController{}
 		client := quorum(t, map[string]*fakeController{"c1": c1, "c2": c2})
 		if _, err := client.Handle(t.Context(), createTopics()); errcode.Of(err) != errcode.NetworkException {
 			t.Errorf("got %v, want NETWORK_EXCEPTION", err)
@@ -188,7 +191,8 @@ func TestNothingIsRepeatedBlindly(t *testing.T) {
 
 func TestAControllerThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c1, c2 := &fakeController{answer: hang}, &fakeController{}
+		c1 := &fakeController{answer: hang}
+		c2 := &fakeController{}
 		client := quorum(t, map[string]*fakeController{"c1": c1, "c2": c2})
 		start := time.Now()
 		if _, err := client.Handle(t.Context(), heartbeat()); err != nil || time.Since(start) != attemptTimeout {
@@ -207,7 +211,8 @@ func TestTheDeadlineHolds(t *testing.T) {
 		if errcode.Of(err) != errcode.RequestTimedOut || time.Since(start) != 5*time.Second {
 			t.Errorf("got %v after %v, want REQUEST_TIMED_OUT after 5s", err, time.Since(start))
 		}
-		if _, err = client.Handle(t.Context(), createTopics()); errcode.Of(err) != errcode.RequestTimedOut {
+		_, err = client.Handle(t.Context(), createTopics())
+		if errcode.Of(err) != errcode.RequestTimedOut {
 			t.Errorf("got %v, want REQUEST_TIMED_OUT", err)
 		}
 	})
@@ -258,7 +263,9 @@ func TestMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var beats []*controllerv1.ServiceHeartbeatRequest
-		fenced, forgotten, hold := true, false, true
+		fenced := true
+		forgotten := false
+		hold := true
 		c := &fakeController{beat: func(req *controllerv1.ServiceHeartbeatRequest) (*controllerv1.ServiceHeartbeatResponse, error) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -281,7 +288,8 @@ func TestMember(t *testing.T) {
 		if len(beats) < 15 || beats[0].GetAppliedOffset() != 42 || beats[0].GetEpoch() != 1 {
 			t.Errorf("while fenced it says so %d times: %v", len(beats), beats)
 		}
-		fenced, beats = false, nil
+		fenced = false
+		beats = nil
 		mu.Unlock()
 		if err := m.Await(t.Context()); err != nil || m.Ready() != nil {
 			t.Errorf("got %v, %v; want a ready member", err, m.Ready())

@@ -183,7 +183,8 @@ func (m *Member) Leave(ctx context.Context) error {
 func (m *Member) await(ctx context.Context, met func() bool) error {
 	for {
 		m.mu.Lock()
-		ok, changed := met(), m.changed
+		ok := met()
+		changed := m.changed
 		m.mu.Unlock()
 		if ok {
 			return nil
@@ -239,7 +240,10 @@ func (m *Member) register(ctx context.Context) error {
 	}
 	m.update(func() {
 		m.fenced = m.fenced || m.epoch != resp.GetEpoch()
-		m.epoch, m.released, m.refusal, m.stopAnnounced = resp.GetEpoch(), false, nil, stopping
+		m.epoch = resp.GetEpoch()
+		m.released = false
+		m.refusal = nil
+		m.stopAnnounced = stopping
 	})
 	return nil
 }
@@ -310,7 +314,8 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 		AppliedOffset: m.config.AppliedOffset(),
 	}
 	if req.Kind == controllerv1.ServiceKind_SERVICE_KIND_MIRRORING {
-		req.Epoch, req.MirroringEpoch = -1, new(m.epoch)
+		req.Epoch = -1
+		req.MirroringEpoch = new(m.epoch)
 	}
 	m.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, max(m.config.HeartbeatInterval, attemptTimeout))
@@ -318,13 +323,19 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 	resp, err := ask(ctx, m.controller, true, controllerv1.ControllerClient.ServiceHeartbeat, req)
 	switch code := errcode.Of(err); {
 	case err == nil:
-		m.update(func() { m.fenced, m.released = resp.GetFenced(), req.WantShutdown && resp.GetShouldShutdown() })
+		m.update(func() {
+			m.fenced = resp.GetFenced()
+			m.released = req.WantShutdown && resp.GetShouldShutdown()
+		})
 		if resp.GetFenced() || req.WantShutdown && !resp.GetShouldShutdown() {
 			return eagerInterval
 		}
 	case code == errcode.StaleBrokerEpoch || code == errcode.BrokerIdNotRegistered:
 		m.config.Logger.Warn("this instance is no longer registered; registering again", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)
-		m.update(func() { m.epoch, m.fenced = -1, true })
+		m.update(func() {
+			m.epoch = -1
+			m.fenced = true
+		})
 		return 0
 	default:
 		m.config.Logger.Warn("heartbeat failed", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)

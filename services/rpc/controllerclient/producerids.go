@@ -82,7 +82,8 @@ func (b *ProducerIDs) fetch(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if err == nil {
-		b.nextID, b.end = start, end
+		b.nextID = start
+		b.end = end
 	}
 	b.err = err
 	close(b.fetching)
@@ -93,7 +94,8 @@ func (b *ProducerIDs) fetch(ctx context.Context) {
 // envelope.
 func allocateProducerIDs(ctx context.Context, handle func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)) (start, end int64, err error) {
 	q := kmsg.NewPtrAllocateProducerIDsRequest()
-	q.BrokerID, q.BrokerEpoch = -1, -1
+	q.BrokerID = -1
+	q.BrokerEpoch = -1
 	reply, err := handle(ctx, &commonv1.Envelope{ApiKey: int32(q.Key()), Body: q.AppendTo(nil), Trusted: true})
 	if err != nil {
 		return 0, 0, err

@@ -88,10 +88,12 @@ func (c *Client) checkLink(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	if err = answers(ctx, spare, freshPingTimeout); err == nil && answers(ctx, conn, pathInterval) != nil {
+	err = answers(ctx, spare, freshPingTimeout)
+	if err == nil && answers(ctx, conn, pathInterval) != nil {
 		c.mu.Lock()
 		if !c.closed {
-			c.conns[address], spare = spare, conn
+			c.conns[address] = spare
+			spare = conn
 		}
 		c.mu.Unlock()
 	}

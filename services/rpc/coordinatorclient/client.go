@@ -131,7 +131,8 @@ func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelop
 			if err != nil && !transport.Answered(err) {
 				err = errcode.CoordinatorNotAvailable.Wrap(err)
 			}
-			replies[i], errs[i] = resp.GetReply(), err
+			replies[i] = resp.GetReply()
+			errs[i] = err
 		})
 	}
 	wg.Wait()

@@ -112,7 +112,8 @@ func (f *fixture) current() metadata.Reader {
 func (f *fixture) await(ctx context.Context, offset int64) error {
 	for {
 		f.mu.Lock()
-		image, moved := f.image, f.moved
+		image := f.image
+		moved := f.moved
 		f.mu.Unlock()
 		if image.offset >= offset {
 			return nil

@@ -178,7 +178,8 @@ func (m *Meter) Flows(q report.Query) (rows []report.ZoneFlow) {
 	if m == nil {
 		return nil
 	}
-	age, selects := time.Since(m.began), q.Selects(q.Topics)
+	age := time.Since(m.began)
+	selects := q.Selects(q.Topics)
 	seconds := max(1, min(age, report.RateWindow+age%report.SampleInterval).Seconds())
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -202,7 +203,9 @@ type labels struct{ name, purpose string }
 
 // totals sums the flows by peer's zone, by tenant and by topic.
 func (m *Meter) totals() (zones, tenants, topics map[labels]int64) {
-	zones, tenants, topics = map[labels]int64{}, map[labels]int64{}, map[labels]int64{}
+	zones = map[labels]int64{}
+	tenants = map[labels]int64{}
+	topics = map[labels]int64{}
 	known := m.config.Image().Tenants()
 	add := func(key totalKey, n int64) {
 		zones[labels{key.peerZone, string(key.purpose)}] += n

@@ -95,7 +95,8 @@ func (s *Set) Channel(image metadata.Reader, id int32) (transport.Conn, error) {
 	conn := s.conns[at]
 	if conn == nil {
 		var err error
-		if conn, err = s.dial(id, at.address); err != nil {
+		conn, err = s.dial(id, at.address)
+		if err != nil {
 			return nil, fmt.Errorf("%s %d: %w", s.kind, id, err)
 		}
 		s.conns[at] = conn

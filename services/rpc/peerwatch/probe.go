@@ -61,7 +61,8 @@ func (w *Watcher) probeAll(ctx context.Context, interval time.Duration) {
 		if p.unanswered > 0 {
 			conn = nil
 		}
-		if p.unanswered++; p.unanswered == maxUnanswered+1 {
+		p.unanswered++
+		if p.unanswered == maxUnanswered+1 {
 			w.wake()
 		}
 		w.running.Go(func() {
@@ -77,7 +78,8 @@ func (w *Watcher) probe(ctx context.Context, r registration, conn transport.Conn
 	fresh := conn == nil
 	if fresh {
 		var err error
-		if conn, err = w.config.Dial(r.Member, r.address); err != nil {
+		conn, err = w.config.Dial(r.Member, r.address)
+		if err != nil {
 			return
 		}
 	}
@@ -97,7 +99,8 @@ func (w *Watcher) probe(ctx context.Context, r registration, conn transport.Conn
 	if p.unreachable() {
 		w.wake()
 	}
-	p.unanswered, p.replaced = 0, resp.GetReplaced()
+	p.unanswered = 0
+	p.replaced = resp.GetReplaced()
 }
 
 // Register answers the probes of other processes.

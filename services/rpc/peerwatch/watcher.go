@@ -197,7 +197,8 @@ func (w *Watcher) Isolated() bool {
 		if r.Kind != metadata.Storage {
 			continue
 		}
-		if nodes++; !p.unreachable() {
+		nodes++
+		if !p.unreachable() {
 			return false
 		}
 	}

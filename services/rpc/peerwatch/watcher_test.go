@@ -41,7 +41,8 @@ type fakeConn struct {
 
 func (c fakeConn) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {
 	c.s.mu.Lock()
-	delay, answer := c.s.delay, c.s.answer
+	delay := c.s.delay
+	answer := c.s.answer
 	if c.number < c.s.lostBelow {
 		delay = time.Hour
 	}
@@ -78,12 +79,19 @@ func startScene(t *testing.T) *scene {
 	s.Watcher = New(Config{
 		Self: metadata.Member{Kind: metadata.Gateway, ID: 1}, Image: func() metadata.Reader { return s.image },
 		Dial: func(metadata.Member, string) (conn transport.Conn, _ error) {
-			s.set(func() { conn, s.dialed, s.open = fakeConn{s: s, number: s.dialed}, s.dialed+1, s.open+1 })
+			s.set(func() {
+				conn = fakeConn{s: s, number: s.dialed}
+				s.dialed = s.dialed + 1
+				s.open = s.open + 1
+			})
 			return conn, nil
 		},
 		Report: func(ctx context.Context, req *controllerv1.ReportLinksRequest) error {
 			away := false
-			s.set(func() { away, s.reports = s.noController, append(s.reports, fmt.Sprint(len(req.GetUnreachable()))) })
+			s.set(func() {
+				away = s.noController
+				s.reports = append(s.reports, fmt.Sprint(len(req.GetUnreachable())))
+			})
 			if away {
 				<-ctx.Done()
 			}
@@ -128,7 +136,8 @@ func TestABrokenLinkIsReportedUntilItWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startScene(t)
 		s.set(func() { s.lostBelow = 1 << 30 })
-		if time.Sleep(5 * time.Second); s.Warning() != nil {
+		time.Sleep(5 * time.Second)
+		if s.Warning() != nil {
 			t.Fatalf("after 5 s: %v, want no warning yet", s.Warning())
 		}
 		time.Sleep(time.Second)
@@ -136,10 +145,14 @@ func TestABrokenLinkIsReportedUntilItWorks(t *testing.T) {
 			t.Fatalf("after 6 s: got %q, isolated %t; want %q, and not isolated", got, s.Isolated(), want)
 		}
 		s.set(func() { s.noController = true })
-		if time.Sleep(5 * time.Second); !s.Isolated() {
+		time.Sleep(5 * time.Second)
+		if !s.Isolated() {
 			t.Fatal("not isolated without nodes and controllers")
 		}
-		s.set(func() { s.lostBelow, s.noController = 0, false })
+		s.set(func() {
+			s.lostBelow = 0
+			s.noController = false
+		})
 		time.Sleep(5 * time.Second)
 		s.set(func() {
 			if last := s.reports[len(s.reports)-1]; last != "0" {

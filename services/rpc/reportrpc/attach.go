@@ -81,7 +81,8 @@ func (g *Gatherer) attach(ctx context.Context, forwarder instance) error {
 		if err != nil {
 			return err
 		}
-		if answer, err = g.Own.Get(ctx, question); err != nil {
+		answer, err = g.Own.Get(ctx, question)
+		if err != nil {
 			answer = &reportv1.Answer{Error: err.Error()}
 		}
 	}

@@ -67,7 +67,9 @@ func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 	wg.Wait()
 	out := report.Result[T]{Rows: []T{}}
 	for _, p := range parts {
-		out.Rows, out.Missing, out.Omitted = append(out.Rows, p.Rows...), append(out.Missing, p.Missing...), out.Omitted+p.Omitted
+		out.Rows = append(out.Rows, p.Rows...)
+		out.Missing = append(out.Missing, p.Missing...)
+		out.Omitted = out.Omitted + p.Omitted
 	}
 	slices.Sort(out.Missing)
 	out.Missing = slices.Compact(out.Missing)
@@ -95,7 +97,8 @@ func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 		if err == nil {
 			return part, true
 		}
-		if out.Missing = append(out.Missing, fmt.Sprintf("%s %s", to, Explain(err))); ctx.Err() != nil {
+		out.Missing = append(out.Missing, fmt.Sprintf("%s %s", to, Explain(err)))
+		if ctx.Err() != nil {
 			break
 		}
 	}
@@ -132,7 +135,8 @@ func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (
 		if to.id == g.GatewayID {
 			return g.Own.Get(ctx, q)
 		}
-		if to = forwarderOf(g.Image()); to == (instance{}) {
+		to = forwarderOf(g.Image())
+		if to == (instance{}) {
 			return nil, errcode.CoordinatorNotAvailable.Err()
 		}
 	}

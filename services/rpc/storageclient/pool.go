@@ -79,7 +79,8 @@ func (p *Pool) AddLocal(id int32, node storage.Node) {
 // Node returns the node with an id, or BrokerNotAvailable if it is not registered. Callers must not cache the result.
 func (p *Pool) Node(id int32) (storage.Node, error) {
 	p.mu.RLock()
-	local, known := p.local[id], p.remote[id]
+	local := p.local[id]
+	known := p.remote[id]
 	p.mu.RUnlock()
 	if local != nil {
 		return local, nil
@@ -123,7 +124,8 @@ func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage node %d: %w", id, err)
 	}
-	at.node, at.counted = node, p.config.CrossZone.Node(node, at.zone)
+	at.node = node
+	at.counted = p.config.CrossZone.Node(node, at.zone)
 	p.remote[id] = at
 	if old.node != nil {
 		closeLater(old.node)

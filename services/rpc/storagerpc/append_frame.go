@@ -72,7 +72,9 @@ func resolvedBytes(req *storage.AppendRequest) int {
 
 // MarshalBuffers encodes the frame and transfers ownership of the requests' buffers.
 func (f *appendFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
-	payload, header, buffers := f.payloadBytes(), 16, 1
+	payload := f.payloadBytes()
+	header := 16
+	buffers := 1
 	for _, a := range f.appends {
 		header += 48 + len(a.req.TransactionalID) + 32*len(a.req.Partitions)
 		for i := range a.req.Partitions {
@@ -178,7 +180,8 @@ func encodeAppend(b []byte, a numberedAppend) []byte {
 
 // UnmarshalBuffers reads a frame. Each request then owns its records, as slices of the frame's buffers.
 func (f *appendFrame) UnmarshalBuffers(data mem.BufferSlice) error {
-	f.appends, f.sizes = f.appends[:0], f.sizes[:0]
+	f.appends = f.appends[:0]
+	f.sizes = f.sizes[:0]
 	payload, err := decodeFrame(data, payloadField, f)
 	defer payload.Free()
 	if err != nil {
@@ -207,12 +210,14 @@ func (f *appendFrame) share(payload mem.BufferSlice) error {
 	if total != c.left {
 		return errSizes
 	}
-	next, spare := 0, make(mem.BufferSlice, 0, len(f.sizes)+len(payload))
+	next := 0
+	spare := make(mem.BufferSlice, 0, len(f.sizes)+len(payload))
 	for _, a := range f.appends {
 		for i := range a.req.Partitions {
 			if size := f.sizes[next]; size >= 0 {
 				records := c.appendReferences(spare, int(size))
-				a.req.Partitions[i].Records, spare = slices.Clip(records), records[len(records):]
+				a.req.Partitions[i].Records = slices.Clip(records)
+				spare = records[len(records):]
 			}
 			next++
 		}

@@ -134,7 +134,8 @@ func (s *appendStream) send(frame *appendFrame) {
 // open returns the stream in use, or a new one if there is something to send. It returns nil if nothing can be sent.
 func (l *appendLane) open() (*appendStream, error) {
 	l.appender.mu.Lock()
-	stream, idle := l.stream, len(l.queue) == 0 || l.stream != nil && l.stream.lacksCredit()
+	stream := l.stream
+	idle := len(l.queue) == 0 || l.stream != nil && l.stream.lacksCredit()
 	l.appender.mu.Unlock()
 	if idle {
 		return nil, nil
@@ -161,7 +162,8 @@ func (l *appendLane) fill(frame *appendFrame, s *appendStream) {
 	if s.unanswered == nil {
 		return
 	}
-	count, bytes := 0, 0
+	count := 0
+	bytes := 0
 	for _, p := range l.queue {
 		if count > 0 && (count == maxFrameAppends || bytes+p.bytes > maxFrameBytes) {
 			break
@@ -206,7 +208,8 @@ func (s *appendStream) receive() {
 	var frame appendResultFrame
 	var err error
 	for {
-		if err = s.grpc.RecvMsg(&frame); err != nil {
+		err = s.grpc.RecvMsg(&frame)
+		if err != nil {
 			break
 		}
 		s.lane.appender.answered(s, &frame)

@@ -112,7 +112,8 @@ func TestAppendCarriesEverything(t *testing.T) {
 	if len(back.RecordErrors) != 1 || back.RecordErrors[0] != want.RecordErrors[0] {
 		t.Errorf("got %+v, want 1 record error and RecordErrors[0] %v", back, want.RecordErrors[0])
 	}
-	back.RecordErrors, want.RecordErrors = nil, nil
+	back.RecordErrors = nil
+	want.RecordErrors = nil
 	if back.ErrorMessage != want.ErrorMessage || back.Leader != want.Leader || back.Error != want.Error || !back.OutcomeUnknown ||
 		back.BaseOffset != -1 || back.LogAppendTimeMs != -1 || back.LogStartOffset != 4 || back.Partition != 3 {
 		t.Errorf("got %+v, want %+v", back, want)
@@ -238,9 +239,11 @@ func TestLostConnectionLeavesTheOutcomeOpen(t *testing.T) {
 	node := newHeldNode()
 	f := serveTCP(t, node)
 	topic := uuid.Random()
-	small, bulk := f.appendTo(topic, 2_000, 0), f.appendTo(topic, 200_000, 1)
+	small := f.appendTo(topic, 2_000, 0)
+	bulk := f.appendTo(topic, 200_000, 1)
 	held := f.appendTo(topic, 200_000, 0)
-	a, b := <-node.taken, <-node.taken
+	a := <-node.taken
+	b := <-node.taken
 	f.rpcServer.Close()
 	ctx, cancel := withoutTime()
 	defer cancel()

@@ -175,7 +175,8 @@ func (a *appender) sendSplit(whole *part) {
 func fitting(req *storage.AppendRequest, indexes []int) int {
 	bytes := 0
 	for n, i := range indexes {
-		if bytes += req.Partitions[i].Records.Len(); bytes > maxFrameBytes && n > 0 {
+		bytes += req.Partitions[i].Records.Len()
+		if bytes > maxFrameBytes && n > 0 {
 			return n
 		}
 	}
@@ -212,7 +213,8 @@ func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResul
 // unpin records an answer for a partition. With the last one the appends that were held move to a bulk lane.
 func (a *appender) unpin(key kafka.TopicIDPartition) {
 	p := a.pins[key]
-	if p.unanswered--; p.unanswered > 0 {
+	p.unanswered--
+	if p.unanswered > 0 {
 		return
 	}
 	if len(p.held) == 0 {
@@ -278,7 +280,8 @@ func deliver(answers []answer) {
 func (a *appender) expire(now time.Time) {
 	for _, lane := range a.lanes {
 		a.mu.Lock()
-		stream, overdue := lane.stream, false
+		stream := lane.stream
+		overdue := false
 		if stream != nil {
 			for _, p := range stream.unanswered {
 				overdue = overdue || now.After(p.deadline)

@@ -53,7 +53,8 @@ func BenchmarkAppend64KiB16ClientsUnix(b *testing.B) {
 // BenchmarkAppendBurst sends what a gateway makes of twelve pipelined requests to six partitions.
 func BenchmarkAppendBurst(b *testing.B) {
 	f := serve(b, "127.0.0.1:0", &fakeNode{onAppend: accept})
-	topic, records := uuid.Random(), storage.Buffers{mem.SliceBuffer(make([]byte, 170))}
+	topic := uuid.Random()
+	records := storage.Buffers{mem.SliceBuffer(make([]byte, 170))}
 	done := make(chan *storage.AppendResult, 1)
 	b.ReportAllocs()
 	for b.Loop() {

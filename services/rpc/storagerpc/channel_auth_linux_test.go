@@ -30,11 +30,13 @@ func TestChannelAuthentication(t *testing.T) {
 			{mtls.Gateway, mtls.Tiering, mtls.Require, false},
 			{mtls.Gateway, "", mtls.Require, false},
 		} {
-			client, server := mtlstest.Identity(t, pki, c.client, c.mode), mtlstest.Identity(t, pki, c.server, c.mode)
+			client := mtlstest.Identity(t, pki, c.client, c.mode)
+			server := mtlstest.Identity(t, pki, c.server, c.mode)
 			sent := make(chan channelToken)
 			go func() {
 				conn, token, err := dialSamePeer(l.Addr().(*net.UnixAddr), client, mtls.Storage)
-				if sent <- token; err == nil {
+				sent <- token
+				if err == nil {
 					conn.Close()
 				}
 			}()

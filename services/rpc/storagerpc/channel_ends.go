@@ -54,7 +54,8 @@ func (c *channelEnds[C]) remove(token [channelTokenBytes]byte) {
 func (c *channelEnds[C]) close() {
 	c.mu.Lock()
 	all := c.byToken
-	c.byToken, c.closed = nil, true
+	c.byToken = nil
+	c.closed = true
 	c.mu.Unlock()
 	for _, e := range all {
 		_ = e.conn.Close() // there is nothing left to send

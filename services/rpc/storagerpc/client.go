@@ -88,7 +88,8 @@ func NewClient(address string, config ClientConfig) (*Client, error) {
 		if len(c.conns) == 0 {
 			shared := transport.Multiplexed(conn)
 			c.conns = append(c.conns, shared)
-			c.control, c.small = storagev1.NewStorageClient(conn), storagev1.NewStorageClient(shared)
+			c.control = storagev1.NewStorageClient(conn)
+			c.small = storagev1.NewStorageClient(shared)
 		} else {
 			c.conns = append(c.conns, conn)
 		}

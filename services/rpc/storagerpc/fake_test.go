@@ -93,7 +93,8 @@ func serveWith(t testing.TB, address string, node storage.Node, options transpor
 	t.Helper()
 	f := &fixture{clientPool: transport.NewDebugPool(), serverPool: transport.NewDebugPool()}
 	if _, ok := t.(*testing.B); ok {
-		f.clientPool, f.serverPool = transport.NewPool(), transport.NewPool()
+		f.clientPool = transport.NewPool()
+		f.serverPool = transport.NewPool()
 	}
 	var err error
 	options.Pool = f.serverPool
@@ -113,7 +114,8 @@ func serveWith(t testing.TB, address string, node storage.Node, options transpor
 	}
 	for i, conn := range f.client.conns {
 		rpc := storagev1.NewStorageClient(withoutReplay{conn})
-		if f.client.fetches[i].rpc = rpc; i < len(f.client.appends.lanes) {
+		f.client.fetches[i].rpc = rpc
+		if i < len(f.client.appends.lanes) {
 			f.client.appends.lanes[i].rpc = rpc
 		}
 	}

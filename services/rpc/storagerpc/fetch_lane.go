@@ -232,7 +232,8 @@ func (s *fetchStream) receive() {
 	var frame fetchResultFrame
 	var err error
 	for {
-		if err = s.grpc.RecvMsg(&frame); err != nil {
+		err = s.grpc.RecvMsg(&frame)
+		if err != nil {
 			break
 		}
 		s.take(&frame)
@@ -272,7 +273,9 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	if !frame.last {
 		return
 	}
-	call.result.InSession, call.result.Waited, call.result.Interrupted = frame.inSession, frame.waited, frame.interrupted
+	call.result.InSession = frame.inSession
+	call.result.Waited = frame.waited
+	call.result.Interrupted = frame.interrupted
 	call.result.UnchangedSessions = frame.unchanged
 	if frame.err != errcode.None {
 		call.err = frame.err.Err()
@@ -287,7 +290,8 @@ func (c *fetchCall) charge(more int) {
 		return
 	}
 	c.dropped = c.dropped || !c.room.Grow(c.bytes, more)
-	if c.bytes += more; !c.dropped {
+	c.bytes += more
+	if !c.dropped {
 		return
 	}
 	for i := range c.result.Partitions {

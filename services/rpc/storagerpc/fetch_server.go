@@ -100,7 +100,9 @@ func (f *fetchServer) begin(frame *fetchFrame) bool {
 	}
 	ctx, cancel := context.WithCancel(f.ctx)
 	f.cancels[frame.id] = cancel
-	id, req, files := frame.id, frame.req, frame.files
+	id := frame.id
+	req := frame.req
+	files := frame.files
 	f.running.Add(1)
 	f.server.fetches.Go(func() {
 		defer f.running.Done()
@@ -213,7 +215,9 @@ func (c *chunker) next(frame *fetchResultFrame, pool *transport.Pool) error {
 			part.regions = c.passed[c.partition]
 		}
 		if c.offset > 0 {
-			part.AbortedTransactions, part.Acquired = nil, nil // they went out with the first part
+			// they went out with the first part
+			part.AbortedTransactions = nil
+			part.Acquired = nil
 		}
 		frame.partitions = append(frame.partitions, part)
 		if part.more {

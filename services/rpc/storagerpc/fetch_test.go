@@ -38,7 +38,8 @@ func TestFetchOfEveryKindOfRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	topic, released := uuid.Random(), new(atomic.Int32)
+	topic := uuid.Random()
+	released := new(atomic.Int32)
 	region := func(offset, length int) storage.FileRegion {
 		return storage.FileRegion{File: file, Offset: int64(offset), Length: length, Done: func() { released.Add(1) }}
 	}
@@ -118,7 +119,8 @@ func TestCancelGetsWhatIsThere(t *testing.T) {
 }
 
 func TestCancelDoesNotWaitForEver(t *testing.T) {
-	begun, over := make(chan struct{}, 1), make(chan struct{})
+	begun := make(chan struct{}, 1)
+	over := make(chan struct{})
 	defer close(over)
 	f := serveTCP(t, &fakeNode{onFetch: func(context.Context, *storage.FetchRequest) (*storage.FetchResult, error) {
 		begun <- struct{}{}

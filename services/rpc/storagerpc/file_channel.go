@@ -198,7 +198,8 @@ func (c *fileChannel) attach(ctx context.Context, id uint64, res *storage.FetchR
 	}
 	shared := make([]sharedFile, len(files))
 	for i, f := range files {
-		shared[i].file, shared[i].channel = f, c
+		shared[i].file = f
+		shared[i].channel = c
 		shared[i].holds.Store(1)
 	}
 	defer func() {

@@ -139,7 +139,9 @@ func TestUnclaimedFilesAreClosed(t *testing.T) {
 		p.in <- []passedFile{f}
 		p.ids <- id
 	}
-	first, second, third := c.expect(), c.expect(), c.expect()
+	first := c.expect()
+	second := c.expect()
+	third := c.expect()
 	come(first)
 	come(first)
 	come(99)

@@ -17,7 +17,8 @@ import (
 )
 
 func drawReference(t *rapid.T) storage.Reference {
-	length, position := rapid.Int32Range(recordbatch.HeaderSize, 1<<20).Draw(t, "length"), rapid.Int32Range(0, 1<<20).Draw(t, "position")
+	length := rapid.Int32Range(recordbatch.HeaderSize, 1<<20).Draw(t, "length")
+	position := rapid.Int32Range(0, 1<<20).Draw(t, "position")
 	return storage.Reference{Position: position, Length: length, CRC32C: rapid.Uint32().Draw(t, "checksum"), Object: storage.RelayObject{
 		UnixSeconds: rapid.Uint32().Draw(t, "time"), Origin: rapid.Int32().Draw(t, "origin"), Random: rapid.Uint64().Draw(t, "random"), Bytes: position + length,
 	}}

@@ -55,7 +55,8 @@ func (q *resultQueue) put(r numberedResult) {
 func (q *resultQueue) grant(takenBytes, shareBytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.creditBytes = takenBytes + shareBytes; q.creditBytes-q.toldBytes >= shareBytes/4 {
+	q.creditBytes = takenBytes + shareBytes
+	if q.creditBytes-q.toldBytes >= shareBytes/4 {
 		q.creditDue = true
 		q.signal()
 	}
@@ -83,9 +84,12 @@ func (q *resultQueue) take(frame *appendResultFrame) (due, over bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := min(len(q.queue), maxFrameAppends)
-	frame.results, frame.creditBytes = append(frame.results[:0], q.queue[:n]...), q.creditBytes
-	if due = n > 0 || q.creditDue; due {
-		q.toldBytes, q.creditDue = q.creditBytes, false
+	frame.results = append(frame.results[:0], q.queue[:n]...)
+	frame.creditBytes = q.creditBytes
+	due = n > 0 || q.creditDue
+	if due {
+		q.toldBytes = q.creditBytes
+		q.creditDue = false
 	}
 	rest := copy(q.queue, q.queue[n:])
 	clear(q.queue[rest:])

@@ -36,12 +36,14 @@ func (r *TierRead) Truncate(end int64) {
 	if r.EndOffset <= end {
 		return
 	}
-	data, keep := r.Records.Buffers.Materialize(), 0
+	data := r.Records.Buffers.Materialize()
+	keep := 0
 	for it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() < end; {
 		keep += it.Header().Size()
 	}
 	r.Records.Release()
-	r.Records, r.EndOffset = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}, end
+	r.Records = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}
+	r.EndOffset = end
 }
 
 // Field numbers of a ReadResponse.

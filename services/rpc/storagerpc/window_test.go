@@ -50,10 +50,12 @@ func (l *farLink) carry(to, from net.Conn, own, opposite, total *atomic.Int64) {
 // serveFar starts a node with the default window, and a client that reaches it over a farLink.
 func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
 	t.Helper()
-	f, link := &fixture{clientPool: transport.NewPool()}, &farLink{over: make(chan struct{})}
+	f := &fixture{clientPool: transport.NewPool()}
+	link := &farLink{over: make(chan struct{})}
 	options := transport.Options{Pool: f.clientPool, WindowBytes: int32(configdef.NewNode(nil).Int("grpc.window.bytes"))}
 	var err error
-	if f.grpcServer, err = transport.NewServer("127.0.0.1:0", options, discard()); err != nil {
+	f.grpcServer, err = transport.NewServer("127.0.0.1:0", options, discard())
+	if err != nil {
 		t.Fatal(err)
 	}
 	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Pool: f.clientPool, Logger: discard()})
@@ -74,7 +76,8 @@ func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
 		}
 	}()
 	config := ClientConfig{Dialer: transport.NewDialer(options, nil), Logger: discard()}
-	if f.client, err = NewClient(front.Addr().String(), config); err != nil {
+	f.client, err = NewClient(front.Addr().String(), config)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -99,7 +102,8 @@ func awaitBytes(t *testing.T, carried *atomic.Int64, want int64) {
 // fullNode fills each partition of a fetch to its limit.
 func fullNode() *fakeNode {
 	return &fakeNode{onFetch: func(_ context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
-		res, left := &storage.FetchResult{Waited: time.Second, Interrupted: true}, req.MaxBytes
+		res := &storage.FetchResult{Waited: time.Second, Interrupted: true}
+		left := req.MaxBytes
 		for _, p := range req.Partitions {
 			n := min(left, p.MaxBytes)
 			left -= n

@@ -99,9 +99,12 @@ func countFields(b []byte, field protowire.Number) (count int) {
 func decodeNested(b []byte, f fields) error {
 	for len(b) > 0 {
 		// Nearly all tags and most numbers have one byte, for which a call into protowire costs more than the decoding.
-		num, kind, n := protowire.Number(b[0]>>3), protowire.Type(b[0]&7), 1
+		num := protowire.Number(b[0] >> 3)
+		kind := protowire.Type(b[0] & 7)
+		n := 1
 		if b[0] >= 0x80 {
-			if num, kind, n = protowire.ConsumeTag(b); n < 0 {
+			num, kind, n = protowire.ConsumeTag(b)
+			if n < 0 {
 				return protowire.ParseError(n)
 			}
 		}
@@ -115,8 +118,11 @@ func decodeNested(b []byte, f fields) error {
 			n := 1
 			if len(b) > 0 && b[0] < 0x80 {
 				v = uint64(b[0])
-			} else if v, n = protowire.ConsumeVarint(b); n < 0 {
-				return protowire.ParseError(n)
+			} else {
+				v, n = protowire.ConsumeVarint(b)
+				if n < 0 {
+					return protowire.ParseError(n)
+				}
 			}
 			b = b[n:]
 			f.number(num, v)

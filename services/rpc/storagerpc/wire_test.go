@@ -63,7 +63,8 @@ func drawAppend(t *rapid.T) numberedAppend {
 			req.Partitions[len(req.Partitions)-1].Reference = new(drawReference(t))
 		}
 	}
-	if req.Mirrored = rapid.Bool().Draw(t, "mirrored"); req.Mirrored {
+	req.Mirrored = rapid.Bool().Draw(t, "mirrored")
+	if req.Mirrored {
 		req.Acks = storage.AcksAll
 	}
 	return numberedAppend{id: rapid.Uint64().Draw(t, "id"), req: req}
@@ -91,7 +92,8 @@ func toProtoAppends(appends []numberedAppend) *storagev1.AppendFrame {
 				SkipTo: part.SkipTo, StartOffset: part.StartOffset})
 			frame.Payload = append(frame.Payload, part.Records.Materialize()...)
 		}
-		if p.Mirrored = a.req.Mirrored; p.GetMirrored() {
+		p.Mirrored = a.req.Mirrored
+		if p.GetMirrored() {
 			p.Acks = 2 // Every release refuses it.
 		}
 		frame.Appends = append(frame.Appends, p)
@@ -205,10 +207,12 @@ func toProtoFetch(f *fetchFrame) *storagev1.FetchFrame {
 			SharedBytes: p.SharedBytes, CountedBytes: p.CountedBytes})
 	}
 	if f.files.number != 0 {
-		frame.FileChannel, frame.FileNumber = bytes.Clone(f.files.token[:]), f.files.number
+		frame.FileChannel = bytes.Clone(f.files.token[:])
+		frame.FileNumber = f.files.number
 	}
 	if x := r.Session; x != nil {
-		frame.SessionId, frame.SessionEpoch = x.ID, x.Epoch
+		frame.SessionId = x.ID
+		frame.SessionEpoch = x.Epoch
 		for _, k := range x.Forgotten {
 			frame.Forgotten = append(frame.Forgotten, &storagev1.PartitionKey{TopicId: bytes.Clone(k.TopicID[:]), Partition: k.Partition})
 		}
@@ -295,7 +299,8 @@ func TestFetchResultFrameIsTheProtobufMessage(t *testing.T) {
 			p.AvailableBytes = rapid.Int32().Draw(t, "available")
 			p.WithheldHeader = string(rapid.SliceOf(rapid.Byte()).Draw(t, "header"))
 			p.InOlderSegment = rapid.Bool().Draw(t, "older")
-			p.PurgedKnown, p.PurgedOffset = rapid.Bool().Draw(t, "known"), rapid.Int64().Draw(t, "purged")
+			p.PurgedKnown = rapid.Bool().Draw(t, "known")
+			p.PurgedOffset = rapid.Int64().Draw(t, "purged")
 			for range rapid.IntRange(0, 2).Draw(t, "aborted") {
 				p.AbortedTransactions = append(p.AbortedTransactions, storage.AbortedTransaction{ProducerID: rapid.Int64().Draw(t, "producer"), FirstOffset: rapid.Int64().Draw(t, "first")})
 			}
@@ -348,7 +353,8 @@ func FuzzAppendFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var ours appendFrame
 		var theirs storagev1.AppendFrame
-		oursErr, theirsErr := ours.UnmarshalBuffers(inTwo(data)), proto.Unmarshal(data, &theirs)
+		oursErr := ours.UnmarshalBuffers(inTwo(data))
+		theirsErr := proto.Unmarshal(data, &theirs)
 		agrees(t, data, oursErr, theirsErr, func() bool {
 			if len(ours.appends) != len(theirs.GetAppends()) {
 				return false
@@ -375,7 +381,8 @@ func FuzzAppendResultFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var ours appendResultFrame
 		var theirs storagev1.AppendResultFrame
-		oursErr, theirsErr := ours.UnmarshalBuffers(inTwo(data)), proto.Unmarshal(data, &theirs)
+		oursErr := ours.UnmarshalBuffers(inTwo(data))
+		theirsErr := proto.Unmarshal(data, &theirs)
 		agrees(t, data, oursErr, theirsErr, func() bool {
 			for i, r := range ours.results {
 				if r.id != theirs.GetResults()[i].GetId() || len(r.result.Partitions) != len(theirs.GetResults()[i].GetPartitions()) {
@@ -399,7 +406,8 @@ func FuzzFetchFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var ours fetchFrame
 		var theirs storagev1.FetchFrame
-		oursErr, theirsErr := ours.UnmarshalBuffers(inTwo(data)), proto.Unmarshal(data, &theirs)
+		oursErr := ours.UnmarshalBuffers(inTwo(data))
+		theirsErr := proto.Unmarshal(data, &theirs)
 		agrees(t, data, oursErr, theirsErr, func() bool {
 			return ours.id == theirs.GetId() && ours.cancel == theirs.GetCancel() && ours.req.RackID == theirs.GetRackId() &&
 				ours.req.ReplicaEpoch == theirs.GetReplicaEpoch() && len(ours.req.Partitions) == len(theirs.GetPartitions())
@@ -414,7 +422,8 @@ func FuzzFetchResultFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var ours fetchResultFrame
 		var theirs storagev1.FetchResultFrame
-		oursErr, theirsErr := ours.UnmarshalBuffers(inTwo(data)), proto.Unmarshal(data, &theirs)
+		oursErr := ours.UnmarshalBuffers(inTwo(data))
+		theirsErr := proto.Unmarshal(data, &theirs)
 		agrees(t, data, oursErr, theirsErr, func() bool {
 			return ours.id == theirs.GetId() && ours.last == theirs.GetLast() && len(ours.partitions) == len(theirs.GetPartitions())
 		})
@@ -427,7 +436,8 @@ func FuzzTierRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var ours TierRead
 		var theirs tieringv1.ReadResponse
-		oursErr, theirsErr := ours.UnmarshalBuffers(inTwo(data)), proto.Unmarshal(data, &theirs)
+		oursErr := ours.UnmarshalBuffers(inTwo(data))
+		theirsErr := proto.Unmarshal(data, &theirs)
 		agrees(t, data, oursErr, theirsErr, func() bool {
 			for i, a := range theirs.GetAbortedTransactions() {
 				if ours.AbortedTransactions[i] != (storage.AbortedTransaction{ProducerID: a.GetProducerId(), FirstOffset: a.GetFirstOffset()}) {

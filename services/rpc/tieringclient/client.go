@@ -58,7 +58,8 @@ func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	topicID, _ := uuid.FromBytes(req.GetTopicId()) // ask refuses a malformed one.
 	read := func(ctx context.Context, to target) (err error) {
 		req.MetadataOffset = to.metadataOffset
-		if resp, err = storagerpc.ReadTier(ctx, to.conn, req); err == nil {
+		resp, err = storagerpc.ReadTier(ctx, to.conn, req)
+		if err == nil {
 			c.config.CrossZone.AddRead(ctx, report.ZoneColdRead, c.config.Image().Service(metadata.Tiering, to.id).Zone(), topicID, resp.Records.Len())
 		}
 		return err
@@ -66,7 +67,8 @@ func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	if id, ok := c.readerInZone(topicID, req.GetPartition()); ok {
 		req.AnyInstance = true
 		err := c.askPicked(ctx, id, read)
-		if req.AnyInstance = false; err == nil {
+		req.AnyInstance = false
+		if err == nil {
 			return resp, nil
 		}
 	}
@@ -172,7 +174,8 @@ func (c *Client) askWhile(ctx context.Context, image metadata.Reader, id int32, 
 			}
 		}
 	}).Stop()
-	if err = question(call, target{id, conn, image.Offset()}); err != nil && call.Err() != nil && ctx.Err() == nil {
+	err = question(call, target{id, conn, image.Offset()})
+	if err != nil && call.Err() != nil && ctx.Err() == nil {
 		return errcode.NotCoordinator.Errorf("the work has moved away from tiering instance %d during the call", id)
 	}
 	return err

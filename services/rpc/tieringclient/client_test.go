@@ -114,7 +114,9 @@ func TestReadFollowsItsShardFromAnInstanceThatHangs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, local, began := newTestClient(before, &instance{}), transport.NewLocal(transport.NewPool()), time.Now()
+		c := newTestClient(before, &instance{})
+		local := transport.NewLocal(transport.NewPool())
+		began := time.Now()
 		tieringv1.RegisterTieringServer(local.Channel("one"), hanging{})
 		tieringv1.RegisterTieringServer(local.Channel("two"), &instance{})
 		c.AddLocal(1, local.Channel("one"))

@@ -37,7 +37,8 @@ func TestOnlyAnAnswerConfirmsOffsets(t *testing.T) {
 		"an older release":  {confirming{code: errcode.UnsupportedVersion}, 10, Unchecked},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, channel := newTestClient(owned(t), &instance{}), transport.NewLocal(transport.NewPool()).Channel("owner")
+			c := newTestClient(owned(t), &instance{})
+			channel := transport.NewLocal(transport.NewPool()).Channel("owner")
 			tieringv1.RegisterTieringServer(channel, tt.owner)
 			c.AddLocal(1, channel)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -58,7 +58,8 @@ func (l *ReadLimiter) enter(ctx context.Context) error {
 	start := make(chan struct{})
 	l.mu.Lock()
 	if l.limit == 0 {
-		l.limit, l.stallTimeout = initialReads, targetReadTime
+		l.limit = initialReads
+		l.stallTimeout = targetReadTime
 	}
 	l.queue = append(l.queue, start)
 	l.admitLocked()
@@ -125,7 +126,8 @@ func (l *ReadLimiter) stalled() {
 	l.stopStallLocked()
 	if last := len(l.queue) - 1; last >= 0 {
 		l.queue[0], l.queue[last] = l.queue[last], l.queue[0]
-		l.limit, l.stallTimeout = l.running+1, 2*l.stallTimeout
+		l.limit = l.running + 1
+		l.stallTimeout = 2 * l.stallTimeout
 	}
 	l.admitLocked()
 }

@@ -52,7 +52,8 @@ func (r *Relay) Serves(image metadata.Reader, zone string) bool {
 // Upload hands bytes to an instance in the caller's zone, and takes ownership of them.
 func (r *Relay) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
 	defer func() { req.Payload.Free() }()
-	image, now := r.config.Image(), time.Now()
+	image := r.config.Image()
+	now := time.Now()
 	serves := func(s *metadata.Service) bool { return relays(s) && !r.silent.Paused(s.ID, now) }
 	id, ok := inZone(image, r.self, r.zone, uint64(r.self.ID), serves)
 	if !ok {

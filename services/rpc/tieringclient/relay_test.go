@@ -28,7 +28,8 @@ type relayInstance struct {
 
 func (i relayInstance) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
 	req.Payload.Free()
-	if *i.calls = append(*i.calls, i.id); *i.hangs {
+	*i.calls = append(*i.calls, i.id)
+	if *i.hangs {
 		<-ctx.Done()
 	}
 	return &tieringv1.RelayUploadResponse{}, ctx.Err()
@@ -79,11 +80,14 @@ func (z *relayZones) client(zone string) *Relay {
 }
 
 func TestAZoneReadsAnObjectWhereItWasLoaded(t *testing.T) {
-	z, holders := newRelayZones(t), map[int32]bool{}
-	a, b := z.client("a"), z.client("b")
+	z := newRelayZones(t)
+	holders := map[int32]bool{}
+	a := z.client("a")
+	b := z.client("b")
 	reference := &storage.Reference{Length: 3, CRC32C: storage.Checksum(storage.Buffers{mem.SliceBuffer("abc")})}
 	for random := range uint64(50) {
-		z.calls, reference.Object = nil, storage.RelayObject{Origin: 2, Random: random}
+		z.calls = nil
+		reference.Object = storage.RelayObject{Origin: 2, Random: random}
 		loaded := a.Load(t.Context(), "b", reference.Object)
 		_, inB := b.Resolve(t.Context(), []*storage.Reference{reference})
 		_, inA := a.Resolve(t.Context(), []*storage.Reference{reference})

@@ -27,7 +27,9 @@ func inZone(image metadata.Reader, caller metadata.Member, zone string, key uint
 			continue
 		}
 		if score := hash.Rendezvous(key, s.ID); !ok || score > best {
-			id, ok, best = s.ID, true, score
+			id = s.ID
+			ok = true
+			best = score
 		}
 	}
 	return id, ok
@@ -37,7 +39,8 @@ func usable(image metadata.Reader, caller metadata.Member, s *metadata.Service) 
 	if s == nil || s.Fenced {
 		return false
 	}
-	paths, member := image.Reachability(), metadata.Member{Kind: metadata.Tiering, ID: s.ID}
+	paths := image.Reachability()
+	member := metadata.Member{Kind: metadata.Tiering, ID: s.ID}
 	return paths.Usable(caller, member) && paths.Usable(member, metadata.Member{Kind: metadata.ObjectStore})
 }
 

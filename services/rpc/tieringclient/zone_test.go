@@ -63,12 +63,16 @@ func TestReadPrefersTheCallersZone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				image, owner, began := with(t, owned(t), registered(1, "a", false), registered(2, "b", false)), &instance{}, time.Now()
+				image := with(t, owned(t), registered(1, "a", false), registered(2, "b", false))
+				owner := &instance{}
+				began := time.Now()
 				fenced := with(t, image, registered(2, "b", true))
-				c, local := newTestClient(image, owner), transport.NewLocal(transport.NewPool())
+				c := newTestClient(image, owner)
+				local := transport.NewLocal(transport.NewPool())
 				tieringv1.RegisterTieringServer(local.Channel("near"), tt.near)
 				c.AddLocal(2, local.Channel("near"))
-				c.config.Zone, c.config.Image = tt.zone, func() metadata.Reader {
+				c.config.Zone = tt.zone
+				c.config.Image = func() metadata.Reader {
 					if time.Since(began) < 9*time.Second {
 						return image
 					}

@@ -149,7 +149,8 @@ func (c *Client) work(shard int32, s *queue) {
 		c.mu.Lock()
 		batch := s.take()
 		if len(batch) == 0 {
-			if s.inFlight--; s.inFlight == 0 {
+			s.inFlight--
+			if s.inFlight == 0 {
 				delete(c.shards, shard)
 			}
 			c.mu.Unlock()
@@ -278,7 +279,10 @@ func (c *Client) request(shard int32, batch []*Question) (map[string]map[kafka.T
 // transaction converts a question to its form in a request.
 func (q *Question) transaction() kmsg.AddPartitionsToTxnRequestTransaction {
 	t := kmsg.NewAddPartitionsToTxnRequestTransaction()
-	t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = q.TransactionalID, q.ProducerID, q.ProducerEpoch, !q.Add
+	t.TransactionalID = q.TransactionalID
+	t.ProducerID = q.ProducerID
+	t.ProducerEpoch = q.ProducerEpoch
+	t.VerifyOnly = !q.Add
 	at := map[string]int{}
 	for _, p := range q.Partitions {
 		i, known := at[p.Topic]

@@ -35,7 +35,8 @@ func (c *coordinators) Handle(ctx context.Context, _ metadata.ShardKind, _ int32
 	}
 	c.mu.Lock()
 	c.asked = append(c.asked, req)
-	gate, err := c.gate, c.err
+	gate := c.gate
+	err := c.err
 	c.mu.Unlock()
 	if gate != nil {
 		select {
@@ -156,7 +157,8 @@ func TestQuestionsGoTogether(t *testing.T) {
 			t.Fatalf("got %d requests, want %d", len(c.asked), maxInFlight+2)
 		}
 		// The two go out beside each other.
-		together, alone := c.asked[maxInFlight], c.asked[maxInFlight+1]
+		together := c.asked[maxInFlight]
+		alone := c.asked[maxInFlight+1]
 		if len(together.Transactions) < len(alone.Transactions) {
 			together, alone = alone, together
 		}

@@ -246,7 +246,8 @@ func (s *callStream) next() *transportv1.CallFrame {
 	if s.broken || len(s.queue) == 0 && len(s.cancelled) == 0 {
 		return nil
 	}
-	n, bytes := 0, 0
+	n := 0
+	bytes := 0
 	for n < len(s.queue) && n < maxFrameCalls && (n == 0 || bytes+len(s.queue[n].request) <= maxFrameBytes) {
 		bytes += len(s.queue[n].request)
 		n++
@@ -260,7 +261,10 @@ func (s *callStream) next() *transportv1.CallFrame {
 		call.id = s.lastID
 		s.pending[call.id] = call
 		out := &calls[i]
-		out.Id, out.Method, out.Request, out.TimeoutUs = call.id, call.method, call.request, call.deadline.Sub(now).Microseconds()
+		out.Id = call.id
+		out.Method = call.method
+		out.Request = call.request
+		out.TimeoutUs = call.deadline.Sub(now).Microseconds()
 		frame.Calls[i] = out
 	}
 	rest := copy(s.queue, s.queue[n:])
@@ -315,5 +319,6 @@ func (s *callStream) end(err error, untouched bool) {
 			call.done <- callAnswer{err: err}
 		}
 	}
-	s.queue, s.pending = nil, nil
+	s.queue = nil
+	s.pending = nil
 }

@@ -131,7 +131,8 @@ func (s *servedStream) begin(frame *transportv1.CallFrame) {
 
 // put queues a reply. The mutex is held.
 func (s *servedStream) put(r *transportv1.Reply) {
-	if s.replies = append(s.replies, r); len(s.replies) == 1 {
+	s.replies = append(s.replies, r)
+	if len(s.replies) == 1 {
 		s.signal()
 	}
 }
@@ -192,7 +193,8 @@ func (s *servedStream) busy() bool {
 func (s *servedStream) next() (frame *transportv1.ReplyFrame, over bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n, bytes := 0, 0
+	n := 0
+	bytes := 0
 	for n < len(s.replies) && n < maxFrameCalls && (n == 0 || bytes+len(s.replies[n].Response) <= maxFrameBytes) {
 		bytes += len(s.replies[n].Response)
 		n++

@@ -57,7 +57,8 @@ func TestMultiplexedCallsAreMatched(t *testing.T) {
 
 // TestMultiplexedCallIsCancelled: the server learns that nobody waits any more, and the stream serves on.
 func TestMultiplexedCallIsCancelled(t *testing.T) {
-	begun, ended := make(chan struct{}), make(chan struct{})
+	begun := make(chan struct{})
+	ended := make(chan struct{})
 	s := startServer(t, "127.0.0.1:0", &fakeController{handle: func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		if e.GetApiKey() == 1 {
 			return &commonv1.EnvelopeReply{}, nil
@@ -86,7 +87,8 @@ func TestMultiplexedCallIsCancelled(t *testing.T) {
 // TestMultiplexedCallsOfAServerThatStops: what it has taken is answered, what it has not taken may be repeated, and a new server at
 // the same address is found.
 func TestMultiplexedCallsOfAServerThatStops(t *testing.T) {
-	begun, release := make(chan struct{}), make(chan struct{})
+	begun := make(chan struct{})
+	release := make(chan struct{})
 	slow := &fakeController{handle: func(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		if e.GetApiKey() == 1 {
 			close(begun)

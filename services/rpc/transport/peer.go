@@ -89,7 +89,9 @@ func (s *Self) mismatch(wanted, dialed []string) string {
 	if len(wanted) < 3 {
 		return ""
 	}
-	cluster, role, id := wanted[0], wanted[1], wanted[2]
+	cluster := wanted[0]
+	role := wanted[1]
+	id := wanted[2]
 	switch own := s.Cluster(); {
 	case role != "" && role != string(s.Role), id != "" && id != strconv.Itoa(int(s.ID)):
 		return strings.TrimSpace(fmt.Sprintf(", not %s %s", role, id))

@@ -121,7 +121,8 @@ func TestWrongPeerCountsAsUnreachable(t *testing.T) {
 }
 
 func TestOlderCallerLosesItsConnectionToAnotherRole(t *testing.T) {
-	wrong, right := serveAs(t, self("ours", mtls.Coordinator, 1), false), serveAs(t, self("ours", mtls.Controller, 1), true)
+	wrong := serveAs(t, self("ours", mtls.Coordinator, 1), false)
+	right := serveAs(t, self("ours", mtls.Controller, 1), true)
 	for name, wrap := range map[string]func(Conn) Conn{"plain": func(c Conn) Conn { return c }, "multiplexed": Multiplexed} {
 		t.Run(name, func(t *testing.T) {
 			plain, err := grpc.NewClient(passthroughTo+reusedAddress(t, wrong, right), grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -164,7 +164,8 @@ func TestDeadlinesEndCalls(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(20*time.Millisecond, cancel)
-		if _, err = c.Handle(ctx, &commonv1.Envelope{}); !errors.Is(err, context.Canceled) || Answered(err) {
+		_, err = c.Handle(ctx, &commonv1.Envelope{})
+		if !errors.Is(err, context.Canceled) || Answered(err) {
 			t.Errorf("got %v, want context.Canceled", err)
 		}
 	})

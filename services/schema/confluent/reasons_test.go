@@ -71,7 +71,8 @@ func verdictReason(reader, writer *schema.Schema, got []schema.Difference, want 
 	only := func(allowed ...string) bool {
 		return !slices.ContainsFunc(kinds, func(kind string) bool { return !slices.Contains(allowed, kind) })
 	}
-	r, w := reader.Text(), writer.Text()
+	r := reader.Text()
+	w := writer.Text()
 	switch {
 	case len(got) == 0 && only(kindsOfUnionForms...) && hasAlternatives.MatchString(r+w):
 		return alternatives

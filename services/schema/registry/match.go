@@ -62,7 +62,8 @@ func (c *call) find(d *draft, least likeness, fits func(*version) bool) (best *v
 			better = v.number > best.number
 		}
 		if better {
-			best, bestLikeness = v, like
+			best = v
+			bestLikeness = like
 		}
 	}
 	return best

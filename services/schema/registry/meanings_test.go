@@ -37,7 +37,8 @@ func TestATenantsIDsSkipOnce(t *testing.T) {
 func TestOnlyATopicsOwnIDsCanCollide(t *testing.T) {
 	const message = `syntax = "proto3"; import "m.proto"; message O { M m = 1; }`
 	const reference = `"references":[{"name":"m.proto","subject":"m","version":1}]`
-	owner, reader := newRig(t), newRig(t)
+	owner := newRig(t)
+	reader := newRig(t)
 	var want []int32
 	for _, row := range []struct {
 		subject, owners, readers string

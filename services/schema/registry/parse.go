@@ -30,7 +30,10 @@ type parsed struct {
 	bytes   int
 }
 
-func (p *parser) forget() { p.cached, p.bytes = nil, 0 }
+func (p *parser) forget() {
+	p.cached = nil
+	p.bytes = 0
+}
 
 func (p *parser) get(d digest) *parsed {
 	p.mu.Lock()
@@ -135,7 +138,8 @@ func (s *State) meaning(name string, p *parsed) []*version {
 	sub.mu.Lock()
 	defer sub.mu.Unlock()
 	if sub.byMeaning == nil {
-		sub.byMeaning, sub.unparsed = map[digest][]*version{}, sub.versions
+		sub.byMeaning = map[digest][]*version{}
+		sub.unparsed = sub.versions
 	}
 	for _, v := range sub.unparsed {
 		if own, err := s.parse(v.content, true); err == nil {

@@ -123,7 +123,8 @@ func numbers(versions []*version) []int32 {
 // listed returns the subjects that the parameters select and the user may read, sorted.
 func (c *call) listed() (names []string) {
 	prefix := strings.TrimPrefix(strings.TrimPrefix(c.Query.Get("subjectPrefix"), ":*:"), ":.:")
-	deleted, only := c.flag("deleted"), c.flag("deletedOnly")
+	deleted := c.flag("deleted")
+	only := c.flag("deletedOnly")
 	for name := range c.subjects {
 		live := c.latest(name, false) != nil
 		selected := live || deleted
@@ -211,7 +212,8 @@ func (c content) property(name string) string {
 
 // getByMetadata returns the latest version whose metadata has the properties of the parameters key and value.
 func (c *call) getByMetadata() (any, error) {
-	keys, values := c.Query["key"], c.Query["value"]
+	keys := c.Query["key"]
+	values := c.Query["value"]
 	for _, v := range slices.Backward(c.versionsOf(c.subject, c.flag("deleted"))) {
 		if slices.Equal(each(keys, v.property), values) {
 			return c.show(v.view())

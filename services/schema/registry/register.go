@@ -249,7 +249,8 @@ func (c *call) level() string { return field[string](c.config(c.subject), levelF
 
 // predecessors returns the versions that the level compares a new one with, newest first.
 func (c *call) predecessors(d *draft) (found []*version) {
-	group, transitive := field[string](c.config(c.subject), "compatibilityGroup"), strings.HasSuffix(c.level(), "_TRANSITIVE")
+	group := field[string](c.config(c.subject), "compatibilityGroup")
+	transitive := strings.HasSuffix(c.level(), "_TRANSITIVE")
 	for _, v := range slices.Backward(c.all(c.subject)) {
 		if v.deleted || group != "" && v.property(group) != d.property(group) {
 			continue

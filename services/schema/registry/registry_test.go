@@ -66,7 +66,9 @@ func (r *rig) do(line, body string) registry.Response {
 	req := r.with
 	method, target, _ := strings.Cut(line, " ")
 	path, query, _ := strings.Cut(target, "?")
-	req.Method, req.Path, req.Body = method, path, []byte(body)
+	req.Method = method
+	req.Path = path
+	req.Body = []byte(body)
 	req.Query, _ = url.ParseQuery(query)
 	req.Allows = func(op acl.Operation, topic string, audited bool) bool {
 		right := op.String() + " " + topic
@@ -125,7 +127,9 @@ const (
 )
 
 func TestASubjectsLife(t *testing.T) {
-	r, v1, v2 := newRig(t), body(record("Order", idField)), body(record("Order", idField, optionalField))
+	r := newRig(t)
+	v1 := body(record("Order", idField))
+	v2 := body(record("Order", idField, optionalField))
 	for _, step := range [][3]string{
 		{"GET /associations/resources/-/orders", "", `"error_code":404`},
 		{"POST /subjects/a%2Fb/versions?normalize=False", v1, `"id":1,"guid":"`},
@@ -182,7 +186,8 @@ func TestLevels(t *testing.T) {
 }
 
 func TestAGUIDNamesOneSchema(t *testing.T) {
-	r, guids := newRig(t), map[string]string{}
+	r := newRig(t)
+	guids := map[string]string{}
 	for _, format := range []string{"AVRO", "JSON"} {
 		var got struct{ GUID string }
 		json.Unmarshal(r.do("POST /subjects/"+format+"/versions", body(`{"type":"string","x":1}`, `"schemaType":"`+format+`"`)).Body, &got)
@@ -212,7 +217,9 @@ func TestASecondRestoreSkipsWhatAPipelineRegisteredAfterTheFirst(t *testing.T) {
 // TestNoIDNamesTwoSchemas plays random changes, with compaction, and with failovers that lose the end of the topic.
 func TestNoIDNamesTwoSchemas(t *testing.T) {
 	for seed := range uint64(30) {
-		random, r, named := rand.New(rand.NewPCG(seed, 1)), newRig(t), map[int32]string{}
+		random := rand.New(rand.NewPCG(seed, 1))
+		r := newRig(t)
+		named := map[int32]string{}
 		with := registry.Request{NowMs: 1_800_000_000_000}
 		for step := range 200 {
 			with.NowMs += 60_000
@@ -225,7 +232,8 @@ func TestNoIDNamesTwoSchemas(t *testing.T) {
 			case n < 10:
 				text := record("R", fmt.Sprintf(`{"name":"f%d","type":"int","default":0}`, random.IntN(40)))
 				id := r.register(subject, body(text))
-				if named[id] = cmp.Or(named[id], text); named[id] != text {
+				named[id] = cmp.Or(named[id], text)
+				if named[id] != text {
 					t.Fatalf("seed %d, step %d: id %d names %s and %s", seed, step, id, named[id], text)
 				}
 			case n < 14:
@@ -286,7 +294,8 @@ func TestAProducerUsesApprovedSchemasAndAddsNone(t *testing.T) {
 	reference := `"references":[{"name":"money.proto","subject":"money.proto","version":1}]`
 	const orderText = `syntax = "proto3"; import "money.proto"; message Order { Money total = 1; map<string, int32> items = 2; }`
 	r.register("money.proto", money)
-	id, secret := r.register("orders-value", body(orderText, protobuf, reference)), r.register("salaries-value", body(`"int"`))
+	id := r.register("orders-value", body(orderText, protobuf, reference))
+	secret := r.register("salaries-value", body(`"int"`))
 	var serialized struct{ Schema string }
 	json.Unmarshal(r.do(fmt.Sprint("GET /schemas/ids/", id, "?format=serialized"), "").Body, &serialized)
 
@@ -446,7 +455,8 @@ func BenchmarkGrowth(b *testing.B) {
 					r := newRig(b)
 					lap("µs/register", func() { each(r, "/versions") })
 					r.State = nil
-					before, loaded := heapBytes(), newRig(b)
+					before := heapBytes()
+					loaded := newRig(b)
 					lap("µs/load", func() { loaded.append(r.topic...) })
 					loaded.topic = nil
 					lap("µs/lookup", func() { each(loaded, "") })

@@ -73,7 +73,8 @@ func (c *call) putConfig() (any, error) {
 		}
 	}
 	k := key{Type: configKey, Subject: c.subject}
-	config, changed := object{}, object{}
+	config := object{}
+	changed := object{}
 	maps.Copy(config, c.settings[k])
 	for name, value := range asked {
 		switch first, known := configFields[name]; {

@@ -165,7 +165,8 @@ func (s *State) applyVersion(k key, value object) error {
 	switch {
 	case err != nil:
 	case old != nil && old.id == v.id:
-		old.deleted, old.unknown = v.deleted, v.unknown
+		old.deleted = v.deleted
+		old.unknown = v.unknown
 	default:
 		s.remove(old)
 		s.add(v)
@@ -218,7 +219,8 @@ func (s *State) remove(v *version) {
 	if len(sub.versions) == 0 {
 		delete(s.subjects, v.subject)
 	}
-	sub.byMeaning, sub.unparsed = nil, nil
+	sub.byMeaning = nil
+	sub.unparsed = nil
 	for _, r := range v.References {
 		delete(s.referrers[r.Subject], v)
 		if len(s.referrers[r.Subject]) == 0 {

@@ -38,7 +38,8 @@ type Clients struct {
 // StartClients returns when all clients are at work, and the groups that will be restarted have stopped.
 func StartClients(t *testing.T, address string, families []Family) *Clients {
 	c := &Clients{t: t, address: address, families: families, producers: newCrew(t), consumers: newCrew(t), pauses: map[string]*pause{}, seen: map[string]*tally{}}
-	admin, stopping := c.connect(), newCrew(t)
+	admin := c.connect()
+	stopping := newCrew(t)
 	defer admin.Close()
 	for _, f := range families {
 		c.consume(c.consumers, f, Group{})
@@ -108,7 +109,8 @@ func (c *Clients) consume(in *crew, f Family, group Group) {
 }
 
 func (c *Clients) produce(f Family) {
-	values, p := make(chan string), new(pause)
+	values := make(chan string)
+	p := new(pause)
 	c.pauses[f.Name] = p
 	c.producers.start(f.Name+" producer", func(context.Context) error {
 		err := f.Produce(c.address, values, p.end)
@@ -149,7 +151,8 @@ func (c *Clients) Restart() {
 
 // Check stops the clients after a promotion. The topic, whose values stored returns, and every consumer must have each record once.
 func (c *Clients) Check(stored func() []string) {
-	t, admin := c.t, c.connect()
+	t := c.t
+	admin := c.connect()
 	defer admin.Close()
 	c.awaitGroups(admin)
 	c.awaitMore("to read what is written after the promotion")

@@ -35,7 +35,8 @@ func produceWithConfluent(address string, values <-chan string, acknowledged fun
 			pending++
 		case e := <-p.Events():
 			if m, ok := e.(*kafka.Message); ok {
-				pending, failure = pending-1, cmp.Or(failure, m.TopicPartition.Error)
+				pending = pending - 1
+				failure = cmp.Or(failure, m.TopicPartition.Error)
 				acknowledged()
 			}
 		}

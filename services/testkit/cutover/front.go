@@ -41,12 +41,14 @@ func (f *Front) SwitchTo(backend string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	close(f.switched)
-	f.backend, f.switched = backend, make(chan struct{})
+	f.backend = backend
+	f.switched = make(chan struct{})
 }
 
 // Attach gives a playground's first gateway a second listener, which advertises the front's address, and returns its own.
 func (f *Front) Attach(t *testing.T, p *testkit.Playground) (backend string) {
-	gateway, backend := p.Process("gateway-1"), testkit.FreeAddress(t)
+	gateway := p.Process("gateway-1")
+	backend = testkit.FreeAddress(t)
 	p.Stop(gateway.Name)
 	p.SetProperty(gateway, "listeners", "PLAINTEXT://"+p.Bootstrap[0]+",FRONT://"+backend)
 	p.SetProperty(gateway, "advertised.listeners", "PLAINTEXT://"+p.Bootstrap[0]+",FRONT://"+f.Address())

@@ -22,7 +22,8 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	answer, found := r.Answers[req.URL.EscapedPath()]
 	for name, values := range req.URL.Query() {
 		if special, ok := r.Answers[req.URL.EscapedPath()+"?"+url.Values{name: values}.Encode()]; ok {
-			answer, found = special, true
+			answer = special
+			found = true
 		}
 	}
 	switch {

@@ -38,7 +38,9 @@ type Answer struct {
 // Answer returns Kafka's.
 func (f Fetch) Answer() Answer {
 	answer := Answer{Batches: make([]int, len(f.Partitions))}
-	sent, available, olderSegment := 0, 0, false
+	sent := 0
+	available := 0
+	olderSegment := false
 	for i, p := range f.Partitions {
 		if len(p.Batches) == 0 {
 			continue

@@ -35,7 +35,9 @@ func (f ShareFetch) waits(minBytes, partitionBytes int) bool {
 
 // CheckLimits returns an error if an answer, with so many batches of each partition, is too large or is empty without need.
 func (f ShareFetch) CheckLimits(batches []int) error {
-	records, bytes, available := 0, 0, 0
+	records := 0
+	bytes := 0
+	available := 0
 	for i, p := range f.Partitions {
 		if batches[i] > len(p.Batches) {
 			return fmt.Errorf("partition %d is read beyond its segment", i)

@@ -24,7 +24,8 @@ func TestMet(t *testing.T) {
 	}{{"", nil, "ran"}, {"true", nil, "ran"}, {"", missing, "skipped"}, {"true", missing, "failed"}} {
 		t.Setenv("CI", c.ci)
 		r := &recorder{TB: t, outcome: "ran"}
-		if need.Met(r, "a tool", c.err); r.outcome != c.want {
+		need.Met(r, "a tool", c.err)
+		if r.outcome != c.want {
 			t.Errorf("with CI=%q and the error %v the test %s, want it %s", c.ci, c.err, r.outcome, c.want)
 		}
 	}

@@ -57,7 +57,8 @@ func (a *Authority) newKey() *ecdsa.PrivateKey {
 }
 
 func (a *Authority) sign(template *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	template.NotBefore = time.Now().Add(-time.Hour)
+	template.NotAfter = time.Now().Add(24 * time.Hour)
 	der, err := x509.CreateCertificate(rand.Reader, template, a.root, key.Public(), a.key)
 	a.check(err)
 	c, err := x509.ParseCertificate(der)
@@ -108,7 +109,8 @@ const (
 func (a *Authority) Token(subject string, overrides map[string]any) string {
 	claims := map[string]any{"sub": subject, "aud": Audience, "iss": Issuer, "iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix()}
 	for name, value := range overrides {
-		if claims[name] = value; value == nil {
+		claims[name] = value
+		if value == nil {
 			delete(claims, name)
 		}
 	}

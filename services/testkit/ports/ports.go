@@ -60,7 +60,9 @@ func (a *allocator) claimBlock() error {
 	for _, i := range rand.Perm((last - first) / blockSize) {
 		base := first + i*blockSize
 		if guard, err := listen(base); err == nil {
-			a.guards, a.next, a.end = append(a.guards, guard), base+1, base+blockSize
+			a.guards = append(a.guards, guard)
+			a.next = base + 1
+			a.end = base + blockSize
 			return nil
 		}
 	}

@@ -170,7 +170,9 @@ func reset() {
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, f Fault) {
 	// A store finishes what it has begun, so the request outlives the client.
 	out := r.Clone(context.WithoutCancel(r.Context()))
-	out.URL.Scheme, out.URL.Host, out.RequestURI = p.target.Scheme, p.target.Host, ""
+	out.URL.Scheme = p.target.Scheme
+	out.URL.Host = p.target.Host
+	out.RequestURI = ""
 	if r.ContentLength != 0 {
 		out.Body = io.NopCloser(&flipper{r: r.Body, at: f.FlipRequestAt})
 	}
@@ -231,7 +233,8 @@ func paced(ctx context.Context, w io.Writer, r io.Reader, bytesPerSecond int) {
 		if err != nil {
 			reset()
 		}
-		if due = due.Add(time.Duration(n) * time.Second / time.Duration(bytesPerSecond)); time.Until(due) > time.Millisecond {
+		due = due.Add(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
+		if time.Until(due) > time.Millisecond {
 			pause(ctx, time.Until(due))
 		}
 	}

@@ -74,7 +74,8 @@ func Start(t testing.TB, withTLS bool) *Server {
 		scheme = "https://"
 		ca := pki.New(t)
 		identity := ca.Issue("s3 for tests")
-		s.CAFile, args = ca.File, append(args, "--cert", identity.File, "--key", identity.File)
+		s.CAFile = ca.File
+		args = append(args, "--cert", identity.File, "--key", identity.File)
 	}
 	addresses, err := ports.FreeAddresses(1)
 	if err != nil {
@@ -97,7 +98,8 @@ func Program(t testing.TB) string {
 func run(t testing.TB, cmd *exec.Cmd, address string) {
 	t.Helper()
 	var log bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &log, &log
+	cmd.Stdout = &log
+	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +114,8 @@ func run(t testing.TB, cmd *exec.Cmd, address string) {
 	defer cancel()
 	wait.Within(ctx, t, "versitygw to listen", func() (bool, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		if listens = err == nil; listens {
+		listens = err == nil
+		if listens {
 			c.Close()
 		}
 		return listens, err

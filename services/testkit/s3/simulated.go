@@ -67,7 +67,8 @@ func NewSimulated(t testing.TB, latency Latency) *Simulated {
 // OpenSimulated starts such a store outside a test; stop ends it.
 func OpenSimulated(latency Latency) (s *Simulated, stop func()) {
 	s = &Simulated{latency: latency, counts: map[string]int64{}}
-	s.objects, s.uploads = map[string]*simulatedObject{}, map[string]*simulatedObject{}
+	s.objects = map[string]*simulatedObject{}
+	s.uploads = map[string]*simulatedObject{}
 	s.Endpoint, stop = serve(s)
 	return s, stop
 }
@@ -159,7 +160,9 @@ func (s *Simulated) apply(w http.ResponseWriter, r *http.Request, key string, bo
 			upload.data = append(upload.data, upload.parts[strconv.Itoa(i+1)]...)
 		}
 		delete(s.uploads, id)
-		s.objects[key], upload.parts, upload.modified = upload, nil, time.Now()
+		s.objects[key] = upload
+		upload.parts = nil
+		upload.modified = time.Now()
 		answer(w, "CompleteMultipartUploadResult", uploadResult{Bucket: "bucket", Key: key, ETag: etag})
 	default:
 		refuse(w, http.StatusNotImplemented, "NotImplemented")
@@ -205,13 +208,16 @@ func (s *Simulated) get(w http.ResponseWriter, r *http.Request, key string) {
 	maps.Copy(w.Header(), o.metadata)
 	w.Header().Set("ETag", etag)
 	w.Header().Set("Last-Modified", o.modified.UTC().Format(http.TimeFormat))
-	first, last, status := int64(0), int64(len(o.data))-1, http.StatusOK
+	first := int64(0)
+	last := int64(len(o.data)) - 1
+	status := http.StatusOK
 	if n, _ := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-%d", &first, &last); n > 0 {
 		if first >= int64(len(o.data)) {
 			refuse(w, http.StatusRequestedRangeNotSatisfiable, "InvalidRange")
 			return
 		}
-		last, status = min(last, int64(len(o.data))-1), http.StatusPartialContent
+		last = min(last, int64(len(o.data))-1)
+		status = http.StatusPartialContent
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", first, last, len(o.data)))
 	}
 	w.Header().Set("Content-Length", strconv.FormatInt(last-first+1, 10))
@@ -255,7 +261,8 @@ func (s *Simulated) list(w http.ResponseWriter, prefix, after string) {
 	}
 	if len(result.Contents) > 1000 {
 		result.Contents = result.Contents[:1000]
-		result.IsTruncated, result.NextContinuationToken = true, result.Contents[999].Key
+		result.IsTruncated = true
+		result.NextContinuationToken = result.Contents[999].Key
 	}
 	answer(w, "ListBucketResult", result)
 }

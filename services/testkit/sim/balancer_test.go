@@ -4,7 +4,8 @@ import "testing"
 
 // TestBalancer plays seeds in which nodes join, leave, die and fill, and controllers are killed in the balancer's rounds.
 func TestBalancer(t *testing.T) {
-	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 8)
+	first := number(t, "CHANCERY_SIM_SEED", 1)
+	count := number(t, "CHANCERY_SIM_SEEDS", 8)
 	o := Options{Events: 3 * eventsPerSeed, Balancer: true}
 	if count == 1 {
 		o.Trace = traceFile(t)

@@ -88,7 +88,9 @@ func (c *checker) truth(k kafka.TopicIDPartition) *truth {
 
 // recount looks at the committed records again.
 func (t *truth) recount() {
-	t.seen, t.sequences, t.rewritten = map[int64]int64{}, map[int64]int32{}, map[int64]bool{}
+	t.seen = map[int64]int64{}
+	t.sequences = map[int64]int32{}
+	t.rewritten = map[int64]bool{}
 }
 
 func (n *node) copyOf(k kafka.TopicIDPartition) *copied {
@@ -251,7 +253,8 @@ func (c *checker) cutTo(w *World, k kafka.TopicIDPartition, t *truth, l *copied)
 			b.forgiven = true
 		}
 	}
-	t.committed, t.cut = t.committed[:l.agrees], false
+	t.committed = t.committed[:l.agrees]
+	t.cut = false
 	// What was deleted elsewhere was not compared: here it may be something else, which counts from now on.
 	copy(t.committed[:min(l.agrees, t.deleted)], l.records)
 	t.recount()
@@ -296,7 +299,8 @@ func (c *checker) commitBatch(w *World, k kafka.TopicIDPartition, t *truth, id, 
 	}
 	c.checkOrigin(w, b, offset)
 	if t.forgotten(b) {
-		t.seen[id], t.rewritten[b.pid] = offset, true
+		t.seen[id] = offset
+		t.rewritten[b.pid] = true
 		return
 	}
 	if _, seen := t.seen[id]; seen {
@@ -331,7 +335,8 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 		has := int64(0)
 		if l != nil {
 			l.compare(t)
-			l.doubtful, has = false, l.agrees
+			l.doubtful = false
+			has = l.agrees
 		}
 		if t.lacks(w, has) {
 			w.fail("partition %d: node %d has %d of %d committed records, and may be elected: ISR %v, ELR %v", k.Partition, id, has, len(t.committed), p.ISR, p.ELR)
@@ -342,7 +347,8 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 
 // acknowledgedBy sees to it that a node acknowledges only what is so.
 func (c *checker) acknowledgedBy(w *World, n *node, b *batch, base int64) {
-	t, l := c.truth(b.key), n.copyOf(b.key)
+	t := c.truth(b.key)
+	l := n.copyOf(b.key)
 	s, _ := n.core.State(b.key)
 	if t.cut || s.LeaderEpoch < t.unclean {
 		b.forgiven = true
@@ -419,7 +425,8 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 	}
 	for i, p := range topic.Partitions {
 		k := kafka.TopicIDPartition{TopicID: topic.ID, Partition: int32(i)}
-		t, old := c.truth(k), before.Partition(topic.ID, int32(i))
+		t := c.truth(k)
+		old := before.Partition(topic.ID, int32(i))
 		t.elr = slices.DeleteFunc(t.elr, func(id int32) bool { return slices.Contains(restarted, id) })
 		if old == nil || old == p {
 			continue
@@ -432,7 +439,10 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 			if !t.cut { // Otherwise an election out of sync is still to decide what was committed.
 				t.kept = offset
 			}
-			t.elr, t.unclean, t.cut, t.kept = nil, p.LeaderEpoch, true, min(t.kept, offset)
+			t.elr = nil
+			t.unclean = p.LeaderEpoch
+			t.cut = true
+			t.kept = min(t.kept, offset)
 		} else if p.LeaderEpoch > old.LeaderEpoch && p.Leader >= 0 && !slices.Contains(eligible, p.Leader) && p.RecoveringUnclean {
 			c.electedOutOfSync(w, k, t, p, eligible)
 		} else {
@@ -491,7 +501,10 @@ func (c *checker) electedOutOfSync(w *World, k kafka.TopicIDPartition, t *truth,
 	}
 	c.checkNotEmpty(w, k, t, p)
 	w.note("partition %d: node %d is elected out of sync in epoch %d", k.Partition, p.Leader, p.LeaderEpoch)
-	t.elr, t.unclean, t.cut, t.kept = nil, p.LeaderEpoch, true, 0
+	t.elr = nil
+	t.unclean = p.LeaderEpoch
+	t.cut = true
+	t.kept = 0
 }
 
 // checkNotEmpty fails if a replica that lost its disk is elected over one that kept committed records. Where unclean elections
@@ -501,11 +514,13 @@ func (c *checker) checkNotEmpty(w *World, k kafka.TopicIDPartition, t *truth, p 
 		return
 	}
 	for _, id := range p.Replicas {
-		n, l := w.nodeOf(id), w.nodeOf(id).logs[k]
+		n := w.nodeOf(id)
+		l := w.nodeOf(id).logs[k]
 		if l == nil || l.doubtful || n.isBlank(k) || w.shape.unclean && (!n.up || l.stale || !isAble(w.quorum.image, p, id)) {
 			continue
 		}
-		if l.compare(t); l.agrees > 0 {
+		l.compare(t)
+		if l.agrees > 0 {
 			w.fail("partition %d: node %d is elected with an empty log, though node %d has %d committed records", k.Partition, p.Leader, id, l.agrees)
 			return
 		}
@@ -514,7 +529,8 @@ func (c *checker) checkNotEmpty(w *World, k kafka.TopicIDPartition, t *truth, p 
 
 // isAble reports whether a replica's node is in service, and its log directory as well.
 func isAble(image *metadata.Image, p *metadata.Partition, id int32) bool {
-	b, i := image.Broker(id), slices.Index(p.Replicas, id)
+	b := image.Broker(id)
+	i := slices.Index(p.Replicas, id)
 	if b == nil || b.Fenced || b.InControlledShutdown || i < 0 {
 		return false
 	}
@@ -555,9 +571,13 @@ func (c *checker) maySafelyLose(w *World, n *node) bool {
 
 // lost says that a node's disks have lost something.
 func (c *checker) lost(n *node) {
-	n.lostData, n.lostIn = true, n.incarnation
+	n.lostData = true
+	n.lostIn = n.incarnation
 	for _, l := range n.logs {
-		l.stale, l.doubtful, l.agrees, l.records = true, true, 0, nil
+		l.stale = true
+		l.doubtful = true
+		l.agrees = 0
+		l.records = nil
 	}
 }
 

@@ -161,7 +161,8 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 	w.call(&p.process, &to.process, requestTimeout, func(answer func(func())) {
 		records := b.encode()
 		if reference != nil {
-			if records = w.resolve(reference).Materialize(); records == nil {
+			records = w.resolve(reference).Materialize()
+			if records == nil {
 				answer(func() {
 					w.sentBatch(p, b, &storage.PartitionAppendResult{Error: errcode.NotLeaderOrFollower}, -1, false)
 				})
@@ -178,7 +179,8 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 				w.note("%s answers batch %d of partition %d: %s, offset %d, unknown %v", to.name, b.id, b.key.Partition, res.Error.Name(), res.BaseOffset, res.OutcomeUnknown)
 				repeated := res.Error == errcode.OutOfOrderSequenceNumber && w.checker.holds(to, b)
 				if repeated && !w.checker.isCommitted(b) { // The next leader may lack it, so the producer must keep it.
-					res.Error, repeated = errcode.RequestTimedOut, false
+					res.Error = errcode.RequestTimedOut
+					repeated = false
 				}
 				answer(func() { w.sentBatch(p, b, &res, s.LeaderEpoch, repeated) })
 			})
@@ -239,7 +241,11 @@ func (w *World) outOfOrder(p *producer, b *batch, epoch int32) {
 		return
 	}
 	w.note("%s begins again: batch %d is out of order", p.name, b.id)
-	p.pid, p.sequence, p.queue, p.waiting, p.established = w.checker.newProducerID(), 0, nil, false, false
+	p.pid = w.checker.newProducerID()
+	p.sequence = 0
+	p.queue = nil
+	p.waiting = false
+	p.established = false
 }
 
 // wasNext reports whether a leader had to expect a batch: it was sent as the first one, and the producer has not begun again since.
@@ -269,7 +275,9 @@ func isRetriable(code errcode.Code) bool {
 func (b *batch) encode() []byte {
 	o := recordbatch.NewOptions()
 	if b.pid >= 0 {
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence = b.pid, 0, b.sequence
+		o.ProducerID = b.pid
+		o.ProducerEpoch = 0
+		o.BaseSequence = b.sequence
 	}
 	return b.encodeWith(o)
 }
@@ -325,13 +333,15 @@ func (w *World) fetch(c *consumer, to *node, epoch int32, again, askLeader func(
 	}}}
 	failed := again
 	if askLeader != nil {
-		req.RackID, failed = "zone", askLeader
+		req.RackID = "zone"
+		failed = askLeader
 	}
 	w.call(&c.process, &to.process, requestTimeout, func(answer func(func())) {
 		var res storage.FetchPartitionResult
 		var start int64
 		w.use(to, func() {
-			if res = to.core.Fetch(req); askLeader == nil {
+			res = to.core.Fetch(req)
+			if askLeader == nil {
 				start, _ = to.core.FindOffset(c.key, storage.ConsumerReplicaID, epoch, simulation.Earliest)
 			}
 		})
@@ -363,7 +373,8 @@ func (w *World) outOfRange(c *consumer, start int64, epoch int32) {
 	case start > c.position:
 		c.position = start
 	case w.checker.mayHaveLost(c.key), w.skipped(c):
-		c.position, c.latest = max(start, 0), 0
+		c.position = max(start, 0)
+		c.latest = 0
 	case start >= 0:
 		w.fail("%s: offset %d is out of range for the leader of epoch %d, whose log starts at %d", c.name, c.position, epoch, start)
 	}
@@ -382,7 +393,8 @@ func (w *World) askLatest(c *consumer, to *node, epoch int32, again func()) {
 			if code == errcode.None {
 				if end < c.latest || end < c.position {
 					if w.checker.mayHaveLost(c.key) || w.skipped(c) {
-						c.latest, c.position = 0, min(c.position, end)
+						c.latest = 0
+						c.position = min(c.position, end)
 					} else {
 						w.fail("%s: the leader of epoch %d ends at %d for consumers, after it ended at %d and was read up to %d",
 							c.name, epoch, end, c.latest, c.position)

@@ -30,7 +30,8 @@ func (w *World) cutOffLeader() bool {
 	if w.now < w.cutOffUntil || len(p.ISR) < replicationFactor {
 		return false
 	}
-	leader, away := w.nodeOf(p.Leader), w.nodeOf(pick(w, p.ISR))
+	leader := w.nodeOf(p.Leader)
+	away := w.nodeOf(pick(w, p.ISR))
 	if away == leader {
 		return false
 	}
@@ -118,7 +119,8 @@ func (w *World) electIneligible(r *metarecord.PartitionChangeRecord) {
 	}
 	for _, id := range p.Replicas {
 		if !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) {
-			r.Leader, r.ISR = id, []int32{id}
+			r.Leader = id
+			r.ISR = []int32{id}
 		}
 	}
 }

@@ -10,7 +10,8 @@ const cutOffEvents = 5 * eventsPerSeed
 
 // TestCutOff plays seeds in which leaders lose their followers, while min.insync.replicas changes and the metadata comes late.
 func TestCutOff(t *testing.T) {
-	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 12)
+	first := number(t, "CHANCERY_SIM_SEED", 1)
+	count := number(t, "CHANCERY_SIM_SEEDS", 12)
 	for _, kind := range []string{"topic", "mirror"} {
 		t.Run(kind, func(t *testing.T) {
 			o := Options{Events: cutOffEvents, CutOff: true, Mirror: kind == "mirror"}

@@ -99,7 +99,8 @@ func (w *World) hangRepeatedly(times int, length time.Duration) bool {
 	if n == nil || !w.diskFaultMayBegin() {
 		return false
 	}
-	dir, core := w.draw(len(n.disks)), n.core
+	dir := w.draw(len(n.disks))
+	core := n.core
 	w.note("FAULT: %s of %s hangs %d times for %s", n.disks[dir].path, n.name, times, length)
 	w.disks.hanging++
 	for i := range times {
@@ -138,7 +139,8 @@ func (w *World) checkRelieved(n *node, dir int) {
 }
 
 func (w *World) flipBit() bool {
-	n, k := w.anyNode(), pick(w, w.keys())
+	n := w.anyNode()
+	k := pick(w, w.keys())
 	// An unclean election may leave a damaged record without a copy.
 	if n == nil || w.disks.rotten[k] != nil || !w.diskFaultMayBegin() || w.shape.unclean && w.mix() != disksOnly || !w.hasOtherCopy(n, k) {
 		return false
@@ -182,7 +184,8 @@ func (w *World) scrub(n *node, k kafka.TopicIDPartition, all bool) (damaged bool
 			others = append(others, other.core)
 		}
 	}
-	repaired, err := false, error(nil)
+	repaired := false
+	err := error(nil)
 	if w.chance(40) { // Not every time, so that the controller also learns of the damage.
 		repaired, err = n.core.Repair(k, others)
 	}
@@ -212,7 +215,8 @@ func (w *World) disksMissing(k kafka.TopicIDPartition) string {
 	if w.disks.hanging > 0 {
 		return "a disk hangs"
 	}
-	replicas, start := w.quorum.image.Partition(k.TopicID, k.Partition).Replicas, int64(0)
+	replicas := w.quorum.image.Partition(k.TopicID, k.Partition).Replicas
+	start := int64(0)
 	for _, id := range replicas {
 		n := w.nodeOf(id)
 		if w.scrub(n, k, true) {
@@ -251,7 +255,8 @@ func (w *World) checkDiskMoves() {
 // election has heard of no follower, and shrinks its ISR within the simulator's short lag time.
 func (w *World) awaitLeadersAtRest() {
 	const longestProbation = 5 * time.Minute
-	troubled, lastKill := w.now, w.now+shutdownTimeout
+	troubled := w.now
+	lastKill := w.now + shutdownTimeout
 	w.until(longestProbation+settleTime, "no link or disk is on probation", func() string {
 		if w.now <= lastKill || len(w.quorum.image.Reachability().States) > 0 || w.diskOnProbation() {
 			troubled = w.now

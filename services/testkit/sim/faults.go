@@ -130,7 +130,8 @@ func (w *World) isolate() {
 }
 
 func (w *World) isolateOneWay() {
-	p, q := pick(w, w.processes), pick(w, w.processes)
+	p := pick(w, w.processes)
+	q := pick(w, w.processes)
 	w.note("FAULT: nothing comes from %s to %s", p.name, q.name)
 	w.cut[[2]int{p.index, q.index}] = true
 	w.mendLater()
@@ -167,7 +168,8 @@ func (w *World) shutDown() bool {
 
 func (w *World) breakDisk(n *node) {
 	d := pick(w, n.disks)
-	d.broken, d.left = true, 0
+	d.broken = true
+	d.left = 0
 	if w.chance(60) {
 		// It breaks in the middle of something.
 		d.left = 1 + w.draw(12)
@@ -336,7 +338,8 @@ func (w *World) heal() {
 	clear(w.cut)
 	clear(w.severed)
 	for _, p := range w.processes {
-		p.heldUntil, p.skew = 0, 0
+		p.heldUntil = 0
+		p.skew = 0
 	}
 	for _, c := range w.controllers {
 		if !c.up {
@@ -345,7 +348,8 @@ func (w *World) heal() {
 	}
 	w.claim(w.controllers[0])
 	for _, n := range w.nodes {
-		n.slow, n.leaving = 0, false
+		n.slow = 0
+		n.leaving = false
 		broken := false
 		for _, d := range n.disks {
 			broken = broken || d.broken

@@ -4,17 +4,20 @@ import "testing"
 
 // TestFollowerReads plays the seeds of TestSeeds with consumers that change between the leader and its in-sync followers.
 func TestFollowerReads(t *testing.T) {
-	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 12)
+	first := number(t, "CHANCERY_SIM_SEED", 1)
+	count := number(t, "CHANCERY_SIM_SEEDS", 12)
 	o := Options{Events: eventsPerSeed, FollowerReads: true}
 	if count == 1 {
 		o.Trace = traceFile(t)
 	}
-	reads, refusals := 0, 0
+	reads := 0
+	refusals := 0
 	for i, p := range play(first, count, o) {
 		if p.err != nil {
 			t.Errorf("seed %d: %v", first+uint64(i), p.err)
 		}
-		reads, refusals = reads+p.report.FollowerReads, refusals+p.report.FollowerRefusals
+		reads = reads + p.report.FollowerReads
+		refusals = refusals + p.report.FollowerRefusals
 	}
 	t.Logf("followers have returned records %d times, and an error %d times", reads, refusals)
 	if reads == 0 || count > 10 && refusals == 0 {

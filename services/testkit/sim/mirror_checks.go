@@ -33,7 +33,8 @@ func recordsOf(h recordbatch.Header) []record {
 
 // hasRecords reports whether a record is committed from one offset up to another, and not deleted. A mirror has offsets without.
 func (t *truth) hasRecords(from, to int64) bool {
-	from, to = max(from, t.deleted), min(to, int64(len(t.committed)))
+	from = max(from, t.deleted)
+	to = min(to, int64(len(t.committed)))
 	return from < to && slices.ContainsFunc(t.committed[from:to], func(r record) bool { return r != record{} })
 }
 
@@ -71,7 +72,8 @@ func (c *checker) copiedBy(w *World, n *node, k kafka.TopicIDPartition, data []b
 
 // isCut reports whether a change of the metadata asks a leader to drop records.
 func isCut(before, after *metadata.Image, k kafka.TopicIDPartition) (offset int64, ok bool) {
-	old, state := before.Mirrors().Topic(k.TopicID), after.Mirrors().Topic(k.TopicID)
+	old := before.Mirrors().Topic(k.TopicID)
+	state := after.Mirrors().Topic(k.TopicID)
 	if old == nil || old.Partitions[k.Partition].Stop == nil {
 		return 0, false
 	}
@@ -109,7 +111,8 @@ func (w *World) uncopied() string {
 
 // checkEnd judges an answer of EndMirror.
 func (w *World) checkEnd(n *node, k kafka.TopicIDPartition, end *simulation.MirrorEnd) {
-	t, first := w.checker.truth(k), w.mirroring.ends[k.Partition]
+	t := w.checker.truth(k)
+	first := w.mirroring.ends[k.Partition]
 	if s, _ := n.core.State(k); t.cut || s.LeaderEpoch < t.unclean {
 		return
 	}

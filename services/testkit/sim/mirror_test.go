@@ -4,7 +4,8 @@ import "testing"
 
 // TestMirror plays the seeds of TestSeeds with a mirror topic, up to its promotion or failover and the clients' writes after it.
 func TestMirror(t *testing.T) {
-	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 24)
+	first := number(t, "CHANCERY_SIM_SEED", 1)
+	count := number(t, "CHANCERY_SIM_SEEDS", 24)
 	o := Options{Events: 2 * eventsPerSeed, Mirror: true, FollowerReads: true}
 	if count == 1 {
 		o.Trace = traceFile(t)
@@ -14,8 +15,10 @@ func TestMirror(t *testing.T) {
 		if p.err != nil {
 			t.Errorf("seed %d: %v", first+uint64(i), p.err)
 		}
-		total.Mirrored, total.Cuts = total.Mirrored+p.report.Mirrored, total.Cuts+p.report.Cuts
-		total.Aborted, total.Acknowledged = total.Aborted+p.report.Aborted, total.Acknowledged+p.report.Acknowledged
+		total.Mirrored = total.Mirrored + p.report.Mirrored
+		total.Cuts = total.Cuts + p.report.Cuts
+		total.Aborted = total.Aborted + p.report.Aborted
+		total.Acknowledged = total.Acknowledged + p.report.Acknowledged
 	}
 	t.Logf("%d batches copied, %d cuts, %d transactions aborted, %d records of clients", total.Mirrored, total.Cuts, total.Aborted, total.Acknowledged)
 	if count > 10 && min(total.Mirrored, total.Cuts, total.Aborted, total.Acknowledged) == 0 {

@@ -55,7 +55,9 @@ func (w *World) createMirror(configs map[string]string) {
 // beginMirroring starts the sources, and two instances that both copy every partition.
 func (w *World) beginMirroring() {
 	m := &w.mirroring
-	m.truncations, m.followsStart, m.ends = pick(w, []int{0, 12}), w.chance(50), map[int32]*simulation.MirrorEnd{}
+	m.truncations = pick(w, []int{0, 12})
+	m.followsStart = w.chance(50)
+	m.ends = map[int32]*simulation.MirrorEnd{}
 	if w.chance(60) {
 		m.failoverAt = w.report.Events + w.events()/2 + w.draw(w.events()/3)
 	}
@@ -94,7 +96,8 @@ func (w *World) copySource(c *client, s *source) {
 		}
 		offset := c.image.Offset()
 		w.call(&c.process, &to.process, requestTimeout, func(answer func(func())) {
-			log, current := to.core.DescribeMirror(s.key), to.core.AppliedOffset() >= offset
+			log := to.core.DescribeMirror(s.key)
+			current := to.core.AppliedOffset() >= offset
 			answer(func() {
 				if errcode.Code(log.GetErrorCode()) != errcode.None || !current || w.repair(c, s, state.Partitions[s.key.Partition], log) {
 					again()
@@ -109,17 +112,21 @@ func (w *World) copySource(c *client, s *source) {
 // repair stops a partition that cannot go on, and resyncs it as an operator would. It reports whether there was anything to do.
 func (w *World) repair(c *client, s *source, state mirror.Partition, log *simulation.MirrorLog) bool {
 	p := mirror.PartitionChange{Number: s.key.Partition, SourceEpoch: s.epoch()}
-	action, common := mirror.Resync, s.commonEnd(log)
+	action := mirror.Resync
+	common := s.commonEnd(log)
 	switch {
 	case state.CutOffset != nil:
 		if log.GetEndOffset() > *state.CutOffset {
 			return true
 		}
-		action, p.CutOffset = mirror.ConfirmCut, state.CutOffset
+		action = mirror.ConfirmCut
+		p.CutOffset = state.CutOffset
 	case common < log.GetEndOffset():
-		p.Stop, p.CutOffset = &mirror.Stop{Reason: mirror.Diverged}, &common
+		p.Stop = &mirror.Stop{Reason: mirror.Diverged}
+		p.CutOffset = &common
 	case max(log.GetEndOffset(), state.StartOffset) < s.start && log.GetStartOffset() < log.GetEndOffset():
-		p.Stop, p.StartOffset = &mirror.Stop{Reason: mirror.Overtaken}, s.start
+		p.Stop = &mirror.Stop{Reason: mirror.Overtaken}
+		p.StartOffset = s.start
 	case state.Stop == nil:
 		return false
 	}
@@ -137,7 +144,8 @@ func (w *World) appendFromSource(c *client, s *source, to *node, log *simulation
 	p := storage.PartitionAppend{TopicID: s.key.TopicID, Partition: s.key.Partition, EndOffset: log.GetEndOffset()}
 	empty := log.GetStartOffset() == log.GetEndOffset()
 	if records == nil && (empty || s.epochAt(s.end-1) == log.GetLastEpoch()) {
-		p.SkipTo, next = s.end, s.end
+		p.SkipTo = s.end
+		next = s.end
 	}
 	if w.mirroring.followsStart {
 		p.StartOffset = s.start
@@ -204,7 +212,8 @@ func (w *World) askEnd(c *client, k kafka.TopicIDPartition) {
 	if to, _ := w.leader(c, k); to != nil {
 		w.send(&c.process, &to.process, func() {
 			var end *simulation.MirrorEnd
-			if w.use(to, func() { end = to.core.EndMirror(k) }); to.up && errcode.Code(end.GetErrorCode()) == errcode.None {
+			w.use(to, func() { end = to.core.EndMirror(k) })
+			if to.up && errcode.Code(end.GetErrorCode()) == errcode.None {
 				w.checkEnd(to, k, end)
 			}
 		}, nil)
@@ -214,7 +223,8 @@ func (w *World) askEnd(c *client, k kafka.TopicIDPartition) {
 func (w *World) finishChange() mirror.Change {
 	change := mirror.Change{Action: mirror.Finish}
 	for number := range int32(len(w.mirroring.ends)) {
-		p, end := mirror.PartitionChange{Number: number}, w.mirroring.ends[number]
+		p := mirror.PartitionChange{Number: number}
+		end := w.mirroring.ends[number]
 		p.End = &mirror.End{Offset: end.GetOffset(), Epoch: end.GetEpoch()}
 		change.Partitions = append(change.Partitions, p)
 	}

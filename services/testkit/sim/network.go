@@ -24,12 +24,14 @@ type process struct {
 
 // add makes a process known to the network.
 func (w *World) add(p *process, format string, args ...any) {
-	p.index, p.name = len(w.processes), fmt.Sprintf(format, args...)
+	p.index = len(w.processes)
+	p.name = fmt.Sprintf(format, args...)
 	w.processes = append(w.processes, p)
 }
 
 func (w *World) start(p *process) {
-	p.up, p.heldUntil = true, 0
+	p.up = true
+	p.heldUntil = 0
 	p.incarnation++
 	w.stamp(1, int64(p.index))
 	w.note("%s starts", p.name)
@@ -97,7 +99,8 @@ func (w *World) send(from, to *process, do, lost func()) {
 // call asks another process something. serve runs there, and returns its answer, if any, as a function that runs here; failed
 // runs when no answer came in time.
 func (w *World) call(from, to *process, timeout time.Duration, serve func(answer func(done func())), failed func()) {
-	incarnation, settled := from.incarnation, false
+	incarnation := from.incarnation
+	settled := false
 	settle := func(done func()) {
 		if settled || !from.up || from.incarnation != incarnation {
 			return

@@ -34,7 +34,8 @@ const (
 
 func staticConfig() *configdef.Node {
 	properties := balancerConfig()
-	properties["replica.lag.time.max.ms"], properties["log.retention.ms"] = fmt.Sprint(replicaLagTime.Milliseconds()), "-1"
+	properties["replica.lag.time.max.ms"] = fmt.Sprint(replicaLagTime.Milliseconds())
+	properties["log.retention.ms"] = "-1"
 	return configdef.NewNode(properties)
 }
 
@@ -98,7 +99,8 @@ func (d *disk) fs() vfs.FS {
 		if !d.broken || op == vfstest.OpRead || op == vfstest.OpOpen {
 			return nil
 		}
-		if d.left--; d.left >= 0 {
+		d.left--
+		if d.left >= 0 {
 			return nil
 		}
 		return errDisk
@@ -107,7 +109,8 @@ func (d *disk) fs() vfs.FS {
 
 func (w *World) newNode(id int32) *node {
 	n := &node{id: id, cleanEpoch: -1, checkpoints: map[kafka.TopicIDPartition]simulation.Checkpoint{}}
-	n.repeats, n.logs = true, map[kafka.TopicIDPartition]*copied{}
+	n.repeats = true
+	n.logs = map[kafka.TopicIDPartition]*copied{}
 	w.add(&n.process, "node %d", id)
 	for i := range 1 + w.draw(2) {
 		n.disks = append(n.disks, &disk{path: fmt.Sprintf("/disk%d", i)})
@@ -126,7 +129,8 @@ func (w *World) format(n *node, d *disk) {
 		})...)
 	}
 	d.memory = memfs.New(func() time.Time { return w.clock(&n.process) })
-	if d.broken = false; !used || !w.o.Wrong.HideLostDisks {
+	d.broken = false
+	if !used || !w.o.Wrong.HideLostDisks {
 		d.id = w.newID()
 	}
 	if err := errors.Join(d.memory.MkdirAll(d.path, 0o755), d.memory.SyncDir(d.path)); err != nil {
@@ -169,10 +173,17 @@ func (w *World) boot(n *node) {
 	n.loader = metadata.NewLoader(metadata.Empty(clusterID))
 	n.image = n.loader.Image()
 	before := n.epoch
-	n.incarnation, n.epoch, n.leaving, n.failures = w.newID(), -1, false, 0
-	n.proposals, n.proposing, n.copies = map[kafka.TopicIDPartition]simulation.Proposal{}, false, map[kafka.TopicIDPartition]int{}
+	n.incarnation = w.newID()
+	n.epoch = -1
+	n.leaving = false
+	n.failures = 0
+	n.proposals = map[kafka.TopicIDPartition]simulation.Proposal{}
+	n.proposing = false
+	n.copies = map[kafka.TopicIDPartition]int{}
 	previous := n.cleanEpoch
-	n.foundEpoch, n.bootedClean, n.cleanEpoch = previous, previous >= 0, -1
+	n.foundEpoch = previous
+	n.bootedClean = previous >= 0
+	n.cleanEpoch = -1
 	for _, l := range n.logs {
 		l.stale = true // What the logs hold is read when they have been opened.
 	}
@@ -205,7 +216,10 @@ func (w *World) logger(n *node) *slog.Logger {
 // register asks for an epoch until there is one, and then sends heartbeats.
 func (w *World) register(n *node, previous int64) {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
-	req.Version, req.BrokerID, req.ClusterID, req.IncarnationID = 4, n.id, clusterID, n.incarnation
+	req.Version = 4
+	req.BrokerID = n.id
+	req.ClusterID = clusterID
+	req.IncarnationID = n.incarnation
 	req.PreviousBrokerEpoch = previous
 	if w.o.Mirror {
 		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.KnowsMirrors)})
@@ -241,9 +255,12 @@ func (w *World) beat(n *node, epoch, previous int64) {
 		return
 	}
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
-	req.Version, req.BrokerID, req.BrokerEpoch = 2, n.id, epoch
+	req.Version = 2
+	req.BrokerID = n.id
+	req.BrokerEpoch = epoch
 	req.CurrentMetadataOffset = n.core.AppliedOffset()
-	req.WantFence, req.WantShutdown = req.CurrentMetadataOffset < epoch, n.leaving
+	req.WantFence = req.CurrentMetadataOffset < epoch
+	req.WantShutdown = n.leaving
 	if !w.o.Wrong.HideLostDisks {
 		heartbeat.SetLogs(req, n.core.LogReports())
 	}
@@ -346,7 +363,8 @@ func (w *World) replace(n *node) {
 			continue
 		}
 		req := kmsg.NewPtrAssignReplicasToDirsRequest()
-		req.BrokerID, req.BrokerEpoch = n.id, n.epoch
+		req.BrokerID = n.id
+		req.BrokerEpoch = n.epoch
 		partitions := []kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{{Partition: k.Partition}}
 		topics := []kmsg.AssignReplicasToDirsRequestDirectoryTopic{{TopicID: k.TopicID, Partitions: partitions}}
 		req.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{ID: dir, Topics: topics}}
@@ -405,7 +423,8 @@ func (w *World) stop(n *node) {
 	w.note("%s stops in order", n.name)
 	if n.core.AppliedOffset() < 0 {
 		// No log was opened: what a crash has left is still to be recovered, and what was clean is still so.
-		if n.cleanEpoch = n.foundEpoch; n.foundEpoch >= 0 {
+		n.cleanEpoch = n.foundEpoch
+		if n.foundEpoch >= 0 {
 			n.cleanEpoch = max(n.foundEpoch, n.epoch)
 		}
 	} else {
@@ -482,7 +501,8 @@ func (w *World) copyOnce(n *node, k kafka.TopicIDPartition, round int) {
 	}
 	req := n.core.Position(k, epoch, int32(100+w.draw(2000)))
 	if w.o.Wrong.SkipEpochs {
-		req.Partitions[0].CurrentLeaderEpoch, req.Partitions[0].LastFetchedEpoch = -1, -1
+		req.Partitions[0].CurrentLeaderEpoch = -1
+		req.Partitions[0].LastFetchedEpoch = -1
 	}
 	req.TakesReferences = w.o.Relay && w.now >= n.bytesUntil
 	at := req.Partitions[0].FetchOffset

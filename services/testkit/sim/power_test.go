@@ -7,7 +7,8 @@ import (
 
 // TestPowerLoss plays seeds in which every replica syncs, and any or all nodes lose their power.
 func TestPowerLoss(t *testing.T) {
-	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 15)
+	first := number(t, "CHANCERY_SIM_SEED", 1)
+	count := number(t, "CHANCERY_SIM_SEEDS", 15)
 	o := Options{Events: eventsPerSeed, Durable: true}
 	if count == 1 {
 		o.Trace = traceFile(t)

@@ -70,7 +70,10 @@ func (w *World) breakRules(records []metarecord.Record) {
 // claim makes a controller the active one.
 func (w *World) claim(c *controller) {
 	w.quorum.epoch++
-	c.active, c.epoch, c.pending, c.appending = true, w.quorum.epoch, nil, false
+	c.active = true
+	c.epoch = w.quorum.epoch
+	c.pending = nil
+	c.appending = false
 	w.submit(c, c.core.Activate(w.clock(&c.process), w.quorum.image, c.epoch), ignore)
 	w.stamp(3, int64(c.id), int64(c.epoch))
 	w.note("%s is active in epoch %d", c.name, c.epoch)
@@ -121,8 +124,11 @@ func (w *World) append(c *controller) {
 	if c.appending || len(c.pending) == 0 {
 		return
 	}
-	batch, epoch, incarnation := c.pending, c.epoch, c.incarnation
-	c.pending, c.appending = nil, true
+	batch := c.pending
+	epoch := c.epoch
+	incarnation := c.incarnation
+	c.pending = nil
+	c.appending = true
 	latency := w.between(500*time.Microsecond, 5*time.Millisecond)
 	if !w.healed && w.chance(2) {
 		latency = w.between(10*time.Millisecond, time.Second)
@@ -142,7 +148,8 @@ func (w *World) append(c *controller) {
 				c.appending = false
 				if !ok {
 					batch = append(batch, c.pending...)
-					c.active, c.pending = false, nil
+					c.active = false
+					c.pending = nil
 				}
 				for i := range batch {
 					batch[i].answer(ok)

@@ -29,7 +29,8 @@ func (w *World) watchLinks(n *node, unanswered map[int32]int, owed bool) {
 			delete(unanswered, b.ID)
 			continue
 		}
-		if unanswered[b.ID]++; unanswered[b.ID] > maxUnanswered {
+		unanswered[b.ID]++
+		if unanswered[b.ID] > maxUnanswered {
 			req.Unreachable = append(req.Unreachable, &controllerv1.Peer{Kind: req.GetKind(), Id: b.ID, Epoch: b.Epoch})
 		}
 		w.call(&n.process, &w.nodeOf(b.ID).process, maxUnanswered*probeInterval,
@@ -44,14 +45,18 @@ func (w *World) watchLinks(n *node, unanswered map[int32]int, owed bool) {
 
 // drawLinks returns the links from one node to one other, or to all others, in one direction or both.
 func (w *World) drawLinks() (links [][2]int, what string) {
-	n, all, both := pick(w, w.nodes), w.chance(50), w.chance(50)
+	n := pick(w, w.nodes)
+	all := w.chance(50)
+	both := w.chance(50)
 	others := slices.DeleteFunc(slices.Clone(w.nodes), func(o *node) bool { return o == n })
-	if what = "all other nodes"; !all {
+	what = "all other nodes"
+	if !all {
 		others = []*node{pick(w, others)}
 		what = others[0].name
 	}
 	for _, o := range others {
-		if links = append(links, [2]int{n.index, o.index}); both {
+		links = append(links, [2]int{n.index, o.index})
+		if both {
 			links = append(links, [2]int{o.index, n.index})
 		}
 	}
@@ -83,18 +88,24 @@ func (w *World) surviveBrokenLinks() {
 	w.report.Faults["lasting partial partition"]++
 	w.sever(links, true)
 	w.until(maxOutage, "each leader is reached by its whole ISR", w.stalledByLinks)
-	moves, leaders := map[int32]int{}, map[int32]int32{}
-	down, nextFlap, end := true, w.now, w.now+flappingTime
+	moves := map[int32]int{}
+	leaders := map[int32]int32{}
+	down := true
+	nextFlap := w.now
+	end := w.now + flappingTime
 	for w.failure == nil && w.now < end {
-		if w.step(); w.now >= nextFlap {
-			down, nextFlap = !down, w.now+w.between(2*time.Second, 14*time.Second)
+		w.step()
+		if w.now >= nextFlap {
+			down = !down
+			nextFlap = w.now + w.between(2*time.Second, 14*time.Second)
 			w.sever(links, down)
 		}
 		for _, k := range w.keys() {
 			leader := w.quorum.image.Partition(k.TopicID, k.Partition).Leader
 			// The periodic balancing may have had one move left to make.
 			if last, seen := leaders[k.Partition]; seen && last != leader {
-				if moves[k.Partition]++; moves[k.Partition] > maxFlappingMoves+1 {
+				moves[k.Partition]++
+				if moves[k.Partition] > maxFlappingMoves+1 {
 					w.fail("partition %d changed its leader %d times in %s of a flapping link", k.Partition, moves[k.Partition], flappingTime)
 				}
 			}
@@ -110,7 +121,8 @@ func (w *World) stalledByLinks() string {
 	for _, k := range w.keys() {
 		p := w.quorum.image.Partition(k.TopicID, k.Partition)
 		if p.Leader == metadata.NoLeader || len(p.ISR) < w.shape.minISR || slices.ContainsFunc(p.ISR, func(id int32) bool {
-			follower, leader := w.nodeOf(id).index, w.nodeOf(p.Leader).index
+			follower := w.nodeOf(id).index
+			leader := w.nodeOf(p.Leader).index
 			return w.severed[[2]int{follower, leader}] || w.severed[[2]int{leader, follower}]
 		}) {
 			return fmt.Sprintf("partition %d has leader %d and ISR %v of %v", k.Partition, p.Leader, p.ISR, p.Replicas)

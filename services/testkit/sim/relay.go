@@ -35,7 +35,8 @@ func (w *World) relayFaults() []fault {
 	return []fault{
 		{"relay objects deleted", 8, recent(func([]byte) []byte { return nil })},
 		{"relay objects damaged", 8, recent(func(object []byte) []byte {
-			if object = slices.Clone(object); len(object) > 0 {
+			object = slices.Clone(object)
+			if len(object) > 0 {
 				object[w.draw(len(object))] ^= 1 << w.draw(8)
 			}
 			return object

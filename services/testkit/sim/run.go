@@ -70,7 +70,8 @@ func Run(o Options) (Report, error) {
 	if w.failure == nil {
 		w.checker.finish(w)
 	}
-	w.report.Time, w.report.Digest = w.now, w.digest.Sum64()
+	w.report.Time = w.now
+	w.report.Digest = w.digest.Sum64()
 	return w.report, w.failure
 }
 
@@ -101,7 +102,9 @@ func (w *World) build() {
 
 func (w *World) createTopic() {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topicName, -1, -1
+	t.Topic = topicName
+	t.NumPartitions = -1
+	t.ReplicationFactor = -1
 	for i := range w.shape.partitions {
 		a := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: w.drawReplicas()}
 		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
@@ -119,7 +122,8 @@ func (w *World) createTopic() {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(configs[name])})
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.Topics = 7, append(req.Topics, t)
+	req.Version = 7
+	req.Topics = append(req.Topics, t)
 	w.request(&w.admin.process, req, func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.CreateTopicsResponse)
 		if !ok || r.Topics[0].ErrorCode != 0 && errcode.Code(r.Topics[0].ErrorCode) != errcode.TopicAlreadyExists {
@@ -143,7 +147,8 @@ func (w *World) keys() []kafka.TopicIDPartition {
 
 // until lets things happen until nothing is missing any more.
 func (w *World) until(limit time.Duration, what string, missing func() string) {
-	end, next := w.now+limit, w.now
+	end := w.now + limit
+	next := w.now
 	for w.failure == nil {
 		w.step()
 		if w.now < next {

@@ -75,7 +75,8 @@ func play(first, count uint64, options Options) []played {
 
 // TestSeeds plays CHANCERY_SIM_SEEDS seeds from CHANCERY_SIM_SEED on. The trace of a single one goes to CHANCERY_SIM_TRACE.
 func TestSeeds(t *testing.T) {
-	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 50)
+	first := number(t, "CHANCERY_SIM_SEED", 1)
+	count := number(t, "CHANCERY_SIM_SEEDS", 50)
 	o := Options{Events: eventsPerSeed}
 	if count == 1 {
 		o.Trace = traceFile(t)

@@ -94,7 +94,10 @@ func (w *World) produceAtSource(s *source) {
 	b := &batch{pid: -1, count: int32(1 + w.draw(3)), key: s.key, acknowledged: -1, origin: &origin{offset: s.end, transaction: -1}}
 	w.checker.newBatch(b)
 	o := recordbatch.NewOptions()
-	o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = id, int16(id/3), s.sequences[id], id%2 == 0
+	o.ProducerID = id
+	o.ProducerEpoch = int16(id / 3)
+	o.BaseSequence = s.sequences[id]
+	o.Transactional = id%2 == 0
 	var bytes recordbatch.Header
 	if o.Transactional && w.chance(30) {
 		marker := recordbatch.EndTxnMarker{Type: pick(w, []recordbatch.ControlType{recordbatch.Abort, recordbatch.Commit}), CoordinatorEpoch: 9}
@@ -117,7 +120,9 @@ func (s *source) read(from int64, count int) (records []byte, next int64) {
 	next = from
 	for _, b := range s.batches {
 		if b.BaseOffset() >= from && count > 0 {
-			records, next, count = append(records, b...), b.NextOffset(), count-1
+			records = append(records, b...)
+			next = b.NextOffset()
+			count = count - 1
 		}
 	}
 	return records, next

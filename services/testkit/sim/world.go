@@ -142,7 +142,8 @@ func (w *World) after(delay time.Duration, do func()) {
 // step lets the next event happen.
 func (w *World) step() {
 	e := w.queue[len(w.queue)-1]
-	w.now, w.queue = e.at, w.queue[:len(w.queue)-1]
+	w.now = e.at
+	w.queue = w.queue[:len(w.queue)-1]
 	w.report.Events++
 	e.do()
 }

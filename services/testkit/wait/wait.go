@@ -53,7 +53,8 @@ func Until(t testing.TB, what string, check func() error) {
 // Within waits until met returns true, and fails the test with met's last error when the context ends.
 func Within(ctx context.Context, t testing.TB, what string, met func() (bool, error)) {
 	t.Helper()
-	start, last := time.Now(), errNotMet
+	start := time.Now()
+	last := errNotMet
 	for {
 		ok, err := met()
 		if ok {

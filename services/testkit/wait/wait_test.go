@@ -35,7 +35,8 @@ func TestFailureSaysWhatWasLastSeen(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		wait.Within(ctx, r, "a leader", func() (bool, error) {
-			if checks++; checks == 1 {
+			checks++
+			if checks == 1 {
 				return false, errors.New("the partition is offline")
 			}
 			<-ctx.Done()

@@ -38,18 +38,23 @@ func (m *Monitor) contents(_ context.Context, q report.Query) (out report.Result
 }
 
 func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead, row *report.ReplicaContents) (err error) {
-	v, l := r.View(), r.Log()
+	v := r.View()
+	l := r.Log()
 	if v.Failed || r.Disk().ReadsHang {
 		return errors.New("its log directory has failed or hangs")
 	}
-	row.StartOffset, row.LocalStartOffset, row.StableOffset, row.HighWatermark = v.LogStart, v.LocalStart, v.LastStable, v.HighWatermark
+	row.StartOffset = v.LogStart
+	row.LocalStartOffset = v.LocalStart
+	row.StableOffset = v.LastStable
+	row.HighWatermark = v.HighWatermark
 	row.Compacted = l.Compacted() || l.CleanedTo() > 0
 	from, reads := read.From[m.id]
 	if !reads {
 		row.RetainedOffset, err = retainedOffset(l, v, m.replicas.Env().Clock.Now())
 		return err
 	}
-	if row.NextOffset = from; from >= v.LastStable {
+	row.NextOffset = from
+	if from >= v.LastStable {
 		return nil
 	}
 	records, aborted, err := l.ReadCommitted(from, contentsBytes, v.LastStable, true)
@@ -83,7 +88,8 @@ func addDigests(
 	row *report.ReplicaContents, data []byte, aborted []storage.AbortedTransaction, codecs *recordbatch.Codecs,
 ) error {
 	slices.SortFunc(aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
-	aborting, hashed := map[int64]bool{}, 0
+	aborting := map[int64]bool{}
+	hashed := 0
 	for it := recordbatch.Iterate(data); it.Next(); row.NextOffset = max(row.NextOffset, it.Header().NextOffset()) {
 		h := it.Header()
 		for ; len(aborted) > 0 && aborted[0].FirstOffset <= h.LastOffset(); aborted = aborted[1:] {
@@ -102,7 +108,9 @@ func addDigests(
 			}
 			if r := records.Record(); r.Offset >= row.NextOffset {
 				d := report.Digest{Offset: r.Offset, Key: [16]byte(hash(r.Key)), Value: [8]byte(hash(r.Value))}
-				row.Digests, row.NextOffset, hashed = d.AppendTo(row.Digests), r.Offset+1, hashed+len(r.Key)+len(r.Value)
+				row.Digests = d.AppendTo(row.Digests)
+				row.NextOffset = r.Offset + 1
+				hashed = hashed + len(r.Key) + len(r.Value)
 			}
 		}
 		if err := records.Err(); err != nil {

@@ -17,7 +17,10 @@ func TestDigestsAreOfWhatACommittedReaderGets(t *testing.T) {
 	}
 	for i, end := range []recordbatch.ControlType{recordbatch.Commit, recordbatch.Abort, recordbatch.Commit} {
 		o := recordbatch.NewOptions()
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = 7, 0, 0, true
+		o.ProducerID = 7
+		o.ProducerEpoch = 0
+		o.BaseSequence = 0
+		o.Transactional = true
 		b := recordbatch.NewBuilder(nil, o)
 		b.Append(1, []byte("key"), []byte{})
 		b.Append(1, []byte("key"), nil)
@@ -30,7 +33,8 @@ func TestDigestsAreOfWhatACommittedReaderGets(t *testing.T) {
 	var offsets, tombstones []int64
 	for b := range slices.Chunk(row.Digests, report.DigestBytes) {
 		d := report.DigestOf(b)
-		if offsets = append(offsets, d.Offset); d.Value == [8]byte{} {
+		offsets = append(offsets, d.Offset)
+		if d.Value == [8]byte{} {
 			tombstones = append(tombstones, d.Offset)
 		}
 	}

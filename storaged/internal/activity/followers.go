@@ -55,7 +55,8 @@ func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, mi
 }
 
 func (m *Monitor) laggingReplicas(_ context.Context, q report.Query) report.Result[report.ReplicaLag] {
-	now, selected := time.Now(), m.selected(q)
+	now := time.Now()
+	selected := m.selected(q)
 	rows := m.ownLag(selected, now)
 	stragglers, missing := m.stragglers(selected)
 	limited := m.replicas.Env().LeaderQuota.Bound() < math.MaxInt64
@@ -121,7 +122,8 @@ func (m *Monitor) slowReplicas(context.Context, report.Query) (out report.Result
 		}
 	}
 	for follower, row := range rows {
-		row.Leader, row.Follower = m.id, follower
+		row.Leader = m.id
+		row.Follower = follower
 		out.Rows = append(out.Rows, *row)
 	}
 	return out

@@ -21,7 +21,8 @@ type LoadReporter func(context.Context, *controllerv1.ReportLoadRequest) (*contr
 
 // ReportLoads has the node tell the balancer its sizes and rates for as long as it runs. It must precede the replica set's start.
 func (m *Monitor) ReportLoads(send LoadReporter) {
-	m.unreported, m.reportedAt = map[*replica.Replica]counts{}, time.Now()
+	m.unreported = map[*replica.Replica]counts{}
+	m.reportedAt = time.Now()
 	var due time.Time
 	m.replicas.Schedule(loadTick, func() {
 		now := time.Now()
@@ -56,7 +57,9 @@ func (m *Monitor) load(now time.Time) *controllerv1.ReportLoadRequest {
 	traffic, seconds := m.takeUnreported(all, now)
 	topics := map[uuid.UUID]*controllerv1.TopicLoad{}
 	for _, r := range all {
-		l, v, c := r.Log(), r.View(), traffic[r]
+		l := r.Log()
+		v := r.View()
+		c := traffic[r]
 		if l == nil || v.Failed || v.LogEnd == 0 {
 			continue
 		}
@@ -78,8 +81,10 @@ func (m *Monitor) load(now time.Time) *controllerv1.ReportLoadRequest {
 func (m *Monitor) takeUnreported(all []*replica.Replica, now time.Time) (traffic map[*replica.Replica]counts, seconds float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	traffic, seconds = m.unreported, max(now.Sub(m.reportedAt), loadTick).Seconds()
-	m.unreported, m.reportedAt = map[*replica.Replica]counts{}, now
+	traffic = m.unreported
+	seconds = max(now.Sub(m.reportedAt), loadTick).Seconds()
+	m.unreported = map[*replica.Replica]counts{}
+	m.reportedAt = now
 	for _, r := range all {
 		// What has not been sampled yet counts now, and is taken off the next sample.
 		if in, out := r.Activity.BytesIn.Load(), r.Activity.BytesOut.Load(); in+out > 0 {

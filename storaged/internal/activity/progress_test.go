@@ -11,7 +11,8 @@ func TestProgress(t *testing.T) {
 		"cccccc": 0, "cwwwww": 0, "cc....": 4, "....c": 0, "ww..": 2,
 		"tccccctc": 0, "tttt": 4, "ctctctcc": 3, "twtwtww": 3, "LcLcLcLc": 0, "tttLc": 0, "tttccccccccccc": 0,
 	} {
-		now, at := time.Unix(1000, 0), position{logEnd: 500}
+		now := time.Unix(1000, 0)
+		at := position{logEnd: 500}
 		p := progress{}.next(now, at)
 		for _, event := range minutes {
 			at.awaitsTurn = event == 'w'

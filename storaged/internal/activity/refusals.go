@@ -10,7 +10,8 @@ import (
 
 func (m *Monitor) refusals(_ context.Context, q report.Query) (out report.Result[report.Refusal]) {
 	for _, r := range m.selected(q) {
-		last, v := r.Activity.LastRefusal.Load(), r.View()
+		last := r.Activity.LastRefusal.Load()
+		v := r.View()
 		if last != nil && v.Leads() && time.Since(last.At) < report.RateWindow {
 			out.Rows = append(out.Rows, report.Refusal{
 				TopicPartition: nameOf(r), Node: m.id, Error: errcode.Of(last.Err).Name(), Message: last.Err.Error(),

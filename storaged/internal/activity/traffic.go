@@ -71,7 +71,8 @@ func entry[K comparable, V any](m map[K]*V, key K) *V {
 func (m *Monitor) perSecond(r *replica.Replica, now time.Time) (out [len(counts{})]float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	seconds, ring := max(now.Sub(m.timeOf(m.windowStart())), tick).Seconds(), m.recent[r]
+	seconds := max(now.Sub(m.timeOf(m.windowStart())), tick).Seconds()
+	ring := m.recent[r]
 	for i, counter := range counters(r) {
 		sum := counter.Load()
 		for slot := 0; ring != nil && slot < windowSlots; slot++ {

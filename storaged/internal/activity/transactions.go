@@ -42,10 +42,12 @@ func (m *Monitor) transactions(q report.Query, onlyLate bool) (rows []report.Ope
 	m.sampleBlockages(m.replicas.All(), time.Now())
 	blocked := m.blocked // It is replaced, never changed.
 	m.mu.Unlock()
-	config, selects := m.replicas.Config(), q.Selects(q.Topics)
+	config := m.replicas.Config()
+	selects := q.Selects(q.Topics)
 	limit := config.Duration("transaction.max.timeout.ms") + lateAfterChecks*config.Duration("transaction.abort.timed.out.transaction.cleanup.interval.ms")
 	for r, b := range blocked {
-		v, late := r.View(), time.Since(b.since) > limit
+		v := r.View()
+		late := time.Since(b.since) > limit
 		if !v.Leads() || v.Failed || !selects(r.Topic()) || onlyLate && !late {
 			continue
 		}
@@ -54,7 +56,9 @@ func (m *Monitor) transactions(q report.Query, onlyLate bool) (rows []report.Ope
 		}
 		for _, p := range r.Producers() {
 			if p.TxnStart >= 0 && p.TxnStart < row.StartOffset {
-				row.ProducerID, row.ProducerEpoch, row.StartOffset = p.ID, p.Epoch, p.TxnStart
+				row.ProducerID = p.ID
+				row.ProducerEpoch = p.Epoch
+				row.StartOffset = p.TxnStart
 			}
 		}
 		// Otherwise the transaction has ended, and its marker is being replicated.

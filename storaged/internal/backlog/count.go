@@ -41,7 +41,8 @@ type count struct {
 // group that has nothing to read must reach a lag of zero.
 func (c *count) extend(to int64, read reader, codecs *recordbatch.Codecs) error {
 	for c.next < to && c.inspectedBytes < maxInspectedBytes {
-		size, before := probeBytes, c.next
+		size := probeBytes
+		before := c.next
 		if c.sparse {
 			size = chunkBytes
 		}
@@ -55,7 +56,8 @@ func (c *count) extend(to int64, read reader, codecs *recordbatch.Codecs) error 
 		case c.next == before:
 			c.next = to
 		case !c.sparse:
-			c.records, c.next = c.records+to-c.next, to
+			c.records = c.records + to - c.next
+			c.next = to
 		case c.records > 0:
 			c.inspectedBytes += len(got.data)
 		}
@@ -65,7 +67,9 @@ func (c *count) extend(to int64, read reader, codecs *recordbatch.Codecs) error 
 
 // add counts a chunk's records as a read_committed consumer filters them.
 func (c *count) add(got chunk, codecs *recordbatch.Codecs) error {
-	data, aborted, aborting := got.data, got.aborted, map[int64]bool{}
+	data := got.data
+	aborted := got.aborted
+	aborting := map[int64]bool{}
 	slices.SortFunc(aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	c.sparse = c.sparse || len(aborted) > 0
 	for len(data) >= recordbatch.HeaderSize {
@@ -86,7 +90,8 @@ func (c *count) add(got chunk, codecs *recordbatch.Codecs) error {
 				return err
 			}
 		}
-		c.next, data = max(c.next, h.NextOffset()), data[h.Size():]
+		c.next = max(c.next, h.NextOffset())
+		data = data[h.Size():]
 	}
 	return nil
 }
@@ -100,11 +105,13 @@ func (c *count) addBatch(batch []byte, codecs *recordbatch.Codecs) error {
 	case c.records > 0:
 		c.records += int64(h.Count())
 	case !hasGaps(h) && !hasHorizon && h.MaxTimestamp()-h.BaseTimestamp() <= toleranceMs:
-		c.records, c.firstMs = h.NextOffset()-max(c.next, h.BaseOffset()), min(h.BaseTimestamp(), h.MaxTimestamp())
+		c.records = h.NextOffset() - max(c.next, h.BaseOffset())
+		c.firstMs = min(h.BaseTimestamp(), h.MaxTimestamp())
 	default:
 		err := codecs.Stamps(batch, func(offset, timestampMs int64) bool {
 			if offset >= c.next {
-				if c.records++; c.records == 1 {
+				c.records++
+				if c.records == 1 {
 					c.firstMs = timestampMs
 				}
 			}

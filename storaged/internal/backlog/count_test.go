@@ -27,13 +27,18 @@ func newModel() *model {
 
 func (m *model) append(producer int64, records, bytes int) (offsets []int64) {
 	o := recordbatch.NewOptions()
-	if o.BaseOffset = m.end; producer > 0 {
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = producer, 0, 0, true
+	o.BaseOffset = m.end
+	if producer > 0 {
+		o.ProducerID = producer
+		o.ProducerEpoch = 0
+		o.BaseSequence = 0
+		o.Transactional = true
 	}
 	b := recordbatch.NewBuilder(m.codecs, o)
 	for range records {
 		b.Append(m.end*10_000, nil, make([]byte, bytes))
-		offsets, m.end = append(offsets, m.end), m.end+1
+		offsets = append(offsets, m.end)
+		m.end = m.end + 1
 	}
 	batch, err := b.Build()
 	if err != nil {
@@ -49,7 +54,8 @@ func (m *model) finish(producer, first int64, abort bool) {
 	}
 	batch := recordbatch.MarkerBatch(producer, 0, recordbatch.EndTxnMarker{}, 0)
 	recordbatch.Header(batch).SetBaseOffset(m.end)
-	m.batches, m.end = append(m.batches, batch), m.end+1
+	m.batches = append(m.batches, batch)
+	m.end = m.end + 1
 }
 
 func (m *model) read(from, to int64, maxBytes int) (got chunk, _ error) {
@@ -69,12 +75,14 @@ func (m *model) read(from, to int64, maxBytes int) (got chunk, _ error) {
 
 func TestCountMatchesWhatAConsumerReceives(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, open := newModel(), map[int64][]int64{}
+		m := newModel()
+		open := map[int64][]int64{}
 		var visible []int64
 		finish := func(producer int64) {
 			if offsets := open[producer]; offsets != nil {
 				abort := rapid.Bool().Draw(t, "abort")
-				if m.finish(producer, offsets[0], abort); !abort {
+				m.finish(producer, offsets[0], abort)
+				if !abort {
 					visible = append(visible, offsets...)
 				}
 				delete(open, producer)
@@ -98,7 +106,8 @@ func TestCountMatchesWhatAConsumerReceives(t *testing.T) {
 		want := slices.DeleteFunc(visible, func(o int64) bool { return o < from })
 		c := count{next: from, sparse: true}
 		for c.extend(m.end, func(from, to int64, _ int) (chunk, error) {
-			if m.reads++; m.reads%5 == 0 {
+			m.reads++
+			if m.reads%5 == 0 {
 				return chunk{}, errors.New("out of time")
 			}
 			return m.read(from, to, rapid.IntRange(1, 500).Draw(t, "bytes"))

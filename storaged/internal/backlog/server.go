@@ -69,10 +69,12 @@ func New(replicas *replicaset.Set, tiering share.Tiering) *Server {
 
 // Measure implements reportv1.BacklogsServer.
 func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*reportv1.MeasureResponse, error) {
-	began, resp := time.Now(), &reportv1.MeasureResponse{}
+	began := time.Now()
+	resp := &reportv1.MeasureResponse{}
 	var remote []func()
 	for _, p := range req.GetPartitions() {
-		out, id := &reportv1.PartitionBacklogs{}, kafka.TopicIDPartition{Partition: p.GetPartition()}
+		out := &reportv1.PartitionBacklogs{}
+		id := kafka.TopicIDPartition{Partition: p.GetPartition()}
 		resp.Partitions = append(resp.Partitions, out)
 		copy(id.TopicID[:], p.GetTopicId())
 		r := s.replicas.Lookup(id)
@@ -84,10 +86,13 @@ func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*re
 			continue
 		}
 		m := measurement{s, r, v, began, sync.OnceValue(r.Log().Producers().HasTransactionalProducers), p.GetReadUncommitted()}
-		out.LogStartOffset, out.LastStableOffset, out.HighWatermark = v.LogStart, m.end(), v.HighWatermark
+		out.LogStartOffset = v.LogStart
+		out.LastStableOffset = m.end()
+		out.HighWatermark = v.HighWatermark
 		out.Backlogs = make([]*reportv1.Backlog, len(p.GetOffsets()))
 		for i, offset := range p.GetOffsets() {
-			if offset = max(offset, v.LogStart); offset >= v.LocalStart {
+			offset = max(offset, v.LogStart)
+			if offset >= v.LocalStart {
 				out.Backlogs[i] = m.from(ctx, offset)
 				continue
 			}
@@ -124,7 +129,8 @@ func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
 		return out
 	}
 	c := m.count(ctx, offset)
-	out.Records, out.Estimated = c.records+max(0, end-c.next), c.next < end
+	out.Records = c.records + max(0, end-c.next)
+	out.Estimated = c.next < end
 	switch {
 	case c.records > 0:
 		out.TimestampMs = c.firstMs
@@ -166,7 +172,8 @@ func (m measurement) count(ctx context.Context, offset int64) count {
 }
 
 func (m measurement) read(ctx context.Context, from, to int64, maxBytes int) (storage.Records, []storage.AbortedTransaction, error) {
-	log, id := m.replica.Log(), m.replica.Key()
+	log := m.replica.Log()
+	id := m.replica.Key()
 	if from >= m.view.LocalStart {
 		return log.ReadCommitted(from, maxBytes, to, true)
 	}
@@ -185,7 +192,8 @@ func (m measurement) read(ctx context.Context, from, to int64, maxBytes int) (st
 	if err != nil {
 		return storage.Records{}, nil, err
 	}
-	if remote.Truncate(to); remote.Records.Len() == 0 {
+	remote.Truncate(to)
+	if remote.Records.Len() == 0 {
 		err = errcode.OffsetNotAvailable.Err() // Unlike an empty local read, this does not prove that there are no records.
 	}
 	return remote.Records, append(aborted, remote.AbortedTransactions...), err

@@ -48,7 +48,8 @@ func (b *budget) configure(now time.Time, floor float64, ceiling int64) {
 	defer b.mu.Unlock()
 	b.governor.SetFloor(floor)
 	if ceiling != b.ceilingPerSecond {
-		b.ceiling, b.ceilingPerSecond = ratelimit.Bucket{}, ceiling
+		b.ceiling = ratelimit.Bucket{}
+		b.ceilingPerSecond = ceiling
 		b.ceiling.SetRate(now, float64(ceiling))
 	}
 }
@@ -82,7 +83,8 @@ func (b *budget) renew(now time.Time, g *grant, unpaced bool) {
 	if !g.unpaced {
 		b.governor.Settle(now, g.bytes, 0)
 	}
-	bytes, wait := turnBytes, time.Duration(0)
+	bytes := turnBytes
+	wait := time.Duration(0)
 	if !unpaced {
 		bytes, wait = b.governor.Reserve(now, turnBytes, math.MaxInt64)
 	}

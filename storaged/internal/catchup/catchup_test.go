@@ -41,13 +41,16 @@ func newNode(urgency balance.Urgency, ceiling, backlogBytes int64) *node {
 
 // run returns the bytes copied in a second. It stops early when the follower has caught up.
 func (n *node) run(d time.Duration) float64 {
-	c, began, from := n.set.To(kafka.TopicIDPartition{}, 2), n.now, n.offset
+	c := n.set.To(kafka.TopicIDPartition{}, 2)
+	began := n.now
+	from := n.offset
 	for ; n.now.Sub(began) < d && n.offset < n.end; n.now = n.now.Add(step) {
 		n.end += n.producedPerStep
 		if c.Wait(n.now, n.offset, n.end) == 0 {
 			records := min(mib/recordBytes, n.end-n.offset)
 			c.Copied(n.now, int(records*recordBytes))
-			n.offset, n.lastCopy = n.offset+records, n.now
+			n.offset = n.offset + records
+			n.lastCopy = n.now
 		}
 		if n.latency != nil && n.set.Samples(n.now) {
 			n.set.Appended(n.now, n.latency(n.now.Sub(n.lastCopy) < 20*time.Millisecond))
@@ -128,14 +131,18 @@ func TestNearlyCaughtUpNeverWaits(t *testing.T) {
 }
 
 func TestUpdate(t *testing.T) {
-	s, limits := New(1, floor), Limits{floor, ratelimit.Unlimited, ratelimit.Unlimited}
-	in, out, other := kafka.TopicIDPartition{Partition: 1}, kafka.TopicIDPartition{Partition: 2}, kafka.TopicIDPartition{Partition: 3}
+	s := New(1, floor)
+	limits := Limits{floor, ratelimit.Unlimited, ratelimit.Unlimited}
+	in := kafka.TopicIDPartition{Partition: 1}
+	out := kafka.TopicIDPartition{Partition: 2}
+	other := kafka.TopicIDPartition{Partition: 3}
 	additions := []Addition{{Key: in, Leader: 2, Follower: 1}, {Key: out, Leader: 1, Follower: 3}, {Key: other, Leader: 2, Follower: 3}}
 	want := []kafka.TopicIDPartition{in}
 	if got := s.Update(start, additions, limits); !slices.Equal(got, want) || s.To(in, 1) == nil || s.To(out, 3) == nil || s.To(out, 2) != nil || s.To(other, 3) != nil {
 		t.Fatalf("changed %v, want %v, and a copy for each addition that node 1 takes part in", got, want)
 	}
-	received, sent := s.To(in, 1), s.To(out, 3)
+	received := s.To(in, 1)
+	sent := s.To(out, 3)
 	additions[0].Leader = 3
 	if got := s.Update(start, additions, limits); got != nil || s.To(in, 1) == received || s.To(out, 3) != sent {
 		t.Errorf("after a leader change: changed %v; want nothing, and a new account only for that partition", got)
@@ -146,7 +153,8 @@ func TestUpdate(t *testing.T) {
 }
 
 func TestCopiesTakeTurnsUnderACeiling(t *testing.T) {
-	s, limits := New(1, floor), Limits{floor, mib, mib}
+	s := New(1, floor)
+	limits := Limits{floor, mib, mib}
 	// Empty partitions that have come and gone leave no debt.
 	for p := range int32(100) {
 		k := kafka.TopicIDPartition{Partition: p}

@@ -75,7 +75,10 @@ func (c *Copy) observe(offset, end int64) {
 			c.freeOffsets -= c.fetchOffsets
 		}
 	}
-	c.offset, c.endThen, c.fetched, c.free = offset, end, false, false
+	c.offset = offset
+	c.endThen = end
+	c.fetched = false
+	c.free = false
 }
 
 // Copied records the bytes of a fetch.

@@ -51,7 +51,8 @@ type copyKey struct {
 func New(self int32, floor int64) *Set {
 	s := &Set{self: self}
 	for _, b := range []*budget{&s.sending, &s.receiving} {
-		b.governor, b.ceilingPerSecond = pacer.Shared(float64(floor)), ratelimit.Unlimited
+		b.governor = pacer.Shared(float64(floor))
+		b.ceilingPerSecond = ratelimit.Unlimited
 	}
 	s.copies.Store(&map[copyKey]*Copy{})
 	return s
@@ -59,7 +60,8 @@ func New(self int32, floor int64) *Set {
 
 // Update takes the running additions. It returns the partitions whose replica on this node has begun or ceased to be one.
 func (s *Set) Update(now time.Time, additions []Addition, limits Limits) (changed []kafka.TopicIDPartition) {
-	before, after := *s.copies.Load(), map[copyKey]*Copy{}
+	before := *s.copies.Load()
+	after := map[copyKey]*Copy{}
 	floors := map[*budget]float64{&s.sending: float64(limits.Floor), &s.receiving: float64(limits.Floor)}
 	for _, a := range additions {
 		b := &s.receiving
@@ -72,7 +74,8 @@ func (s *Set) Update(now time.Time, additions []Addition, limits Limits) (change
 			floors[b] = max(floors[b], floorOf(a.Urgency, limits.Floor))
 		}
 		k := copyKey{a.Key, a.Follower}
-		if after[k] = before[k]; after[k] == nil || after[k].leader != a.Leader {
+		after[k] = before[k]
+		if after[k] == nil || after[k].leader != a.Leader {
 			after[k] = newCopy(b, a.Leader)
 		}
 		after[k].restores.Store(a.Restores)
@@ -103,7 +106,8 @@ func (s *Set) To(k kafka.TopicIDPartition, follower int32) *Copy {
 
 // Samples reports whether the latency of an append that arrives now should be passed to Appended.
 func (s *Set) Samples(now time.Time) bool {
-	last, at := s.sampledUnixNano.Load(), now.UnixNano()
+	last := s.sampledUnixNano.Load()
+	at := now.UnixNano()
 	return time.Duration(at-last).Abs() >= sampleInterval && s.sampledUnixNano.CompareAndSwap(last, at)
 }
 

@@ -19,7 +19,9 @@ import (
 // benchBatch makes a batch of about 16 KiB with keys out of a space in which each one comes five times.
 func benchBatch(b *testing.B, random *rand.Rand, text []byte, offset int64, valueBytes, keys int, codec recordbatch.Compression) []byte {
 	o := recordbatch.NewOptions()
-	o.BaseOffset, o.LeaderEpoch, o.Codec = offset, 0, codec
+	o.BaseOffset = offset
+	o.LeaderEpoch = 0
+	o.Codec = codec
 	build := recordbatch.NewBuilder(testCodecs, o)
 	for range max(1, 16<<10/(valueBytes+30)) {
 		at := random.IntN(len(text) - valueBytes)
@@ -137,7 +139,8 @@ func BenchmarkAppendBesidePass(b *testing.B) {
 					_ = benchPass(ctx, dirty, func(func() error) error { return log.ErrCleaningAborted })
 				}
 			}()
-			random, text := rand.New(rand.NewPCG(1, 2)), make([]byte, 1<<20)
+			random := rand.New(rand.NewPCG(1, 2))
+			text := make([]byte, 1<<20)
 			batch := recordbatch.BatchOf(benchBatch(b, random, text, 0, 1000, 100, recordbatch.None))
 			var took []time.Duration
 			pace := time.NewTicker(time.Millisecond)
@@ -214,12 +217,14 @@ func keysLog(b *testing.B, keys int64) *log.Log {
 	var key []byte
 	for next := int64(0); next < keys; {
 		o := recordbatch.NewOptions()
-		o.BaseOffset, o.LeaderEpoch = l.LogEndOffset(), 0
+		o.BaseOffset = l.LogEndOffset()
+		o.LeaderEpoch = 0
 		build := recordbatch.NewBuilder(testCodecs, o)
 		for range 500 {
 			key = strconv.AppendInt(key[:0], 1e12+next, 10)
 			build.Append(1, key, key)
-			if next++; next%10 == 0 {
+			next++
+			if next%10 == 0 {
 				key = strconv.AppendInt(key[:0], 1e12+next/2, 10)
 				build.Append(1, key, key)
 			}

@@ -187,7 +187,8 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 
 // cleanOne runs a pass, and reports whether the thread can go on without a pause.
 func (c *Cleaner) cleanOne(ctx context.Context, thread int, next *candidate, limits Limits, filter *recordbatch.Filter) bool {
-	began, rewrites := c.o.Clock.Now(), next.log.Rewrites()
+	began := c.o.Clock.Now()
+	rewrites := next.log.Rewrites()
 	stats, end, err := c.clean(ctx, next, limits, filter, began)
 	switch {
 	case err == nil:
@@ -354,7 +355,8 @@ func (c *Cleaner) Metrics() Metrics {
 	for _, s := range c.last {
 		m.MaxBufferUtilizationPercent = max(m.MaxBufferUtilizationPercent, int64(100*s.BufferUtilization))
 		m.MaxCleanTime = max(m.MaxCleanTime, s.Time)
-		read, written = read+s.BytesRead, written+s.BytesWritten
+		read = read + s.BytesRead
+		written = written + s.BytesWritten
 	}
 	m.CleanerRecopyPercent = 100 * written / max(1, read)
 	now := c.o.Clock.Now()

@@ -109,7 +109,8 @@ func fill(t *testing.T, name string, segments int, edit func(*log.Options)) *tar
 	t.Cleanup(l.Abandon)
 	for i := range segments {
 		opts := recordbatch.NewOptions()
-		opts.BaseOffset, opts.LeaderEpoch = l.LogEndOffset(), 0
+		opts.BaseOffset = l.LogEndOffset()
+		opts.LeaderEpoch = 0
 		b := recordbatch.NewBuilder(nil, opts)
 		for j := range 10 {
 			b.Append(time.Now().UnixMilli(), fmt.Append(nil, j%5), fmt.Append(nil, i))
@@ -151,8 +152,12 @@ var testCleanerConfig = Config{Threads: 2, DedupeBufferBytes: 4 << 20, LoadFacto
 
 func TestCleanerCleans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := fill(t, "a", 3, nil), fill(t, "b", 2, nil)
-		plain := fill(t, "plain", 3, func(o *log.Options) { o.Config.CleanupCompact, o.Config.CleanupDelete = false, true })
+		a := fill(t, "a", 3, nil)
+		b := fill(t, "b", 2, nil)
+		plain := fill(t, "plain", 3, func(o *log.Options) {
+			o.Config.CleanupCompact = false
+			o.Config.CleanupDelete = true
+		})
 		c, cleaned := start(t, testCleanerConfig, a, b, plain)
 		got := map[string]int{<-cleaned: 1}
 		got[<-cleaned]++
@@ -194,7 +199,10 @@ func TestMinCompactionLag(t *testing.T) {
 func TestMaxCompactionLag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		a := fill(t, "a", 3, func(o *log.Options) { o.Config.MaxCompactionLagMs, o.Config.MinCleanableDirtyRatio = 60_000, 1 })
+		a := fill(t, "a", 3, func(o *log.Options) {
+			o.Config.MaxCompactionLagMs = 60_000
+			o.Config.MinCleanableDirtyRatio = 1
+		})
 		c, cleaned := start(t, testCleanerConfig, a)
 		<-cleaned
 		if d := time.Since(began); d < time.Minute || d > time.Minute+testCleanerConfig.Backoff {
@@ -260,7 +268,8 @@ func TestAborted(t *testing.T) {
 			}
 			steps := 0
 			step := func() error {
-				if steps++; steps == at+1 {
+				steps++
+				if steps == at+1 {
 					return change(x.log)
 				}
 				return nil

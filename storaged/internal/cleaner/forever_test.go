@@ -14,7 +14,10 @@ import (
 
 func TestTombstonesKeptForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := fill(t, "t", 0, func(o *log.Options) { o.Config.DeleteRetentionMs, o.Config.MinCleanableDirtyRatio = math.MaxInt64, 0 })
+		x := fill(t, "t", 0, func(o *log.Options) {
+			o.Config.DeleteRetentionMs = math.MaxInt64
+			o.Config.MinCleanableDirtyRatio = 0
+		})
 		_, cleaned := start(t, testCleanerConfig, x)
 		// Each new tombstone triggers a pass. The result is the first offset that survives three passes.
 		firstAfterPasses := func() int64 {

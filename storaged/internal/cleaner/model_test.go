@@ -97,7 +97,8 @@ func (w *world) open() {
 
 // crash drops the log as it is and opens it again.
 func (w *world) crash() {
-	w.o.RecoveryPoint, w.o.CleanedTo = w.log.RecoveryPoint(), w.log.CleanedTo()
+	w.o.RecoveryPoint = w.log.RecoveryPoint()
+	w.o.CleanedTo = w.log.CleanedTo()
 	w.o.LogStartOffset = w.log.LogStartOffset()
 	w.log.Abandon()
 	w.open()
@@ -115,15 +116,20 @@ func (w *world) trim() {
 func (w *world) append(pid int64, txn bool) {
 	t := w.t
 	o := recordbatch.NewOptions()
-	o.BaseOffset, o.LeaderEpoch = w.log.LogEndOffset(), 1
+	o.BaseOffset = w.log.LogEndOffset()
+	o.LeaderEpoch = 1
 	o.Codec = recordbatch.Compression(rapid.IntRange(0, 4).Draw(t, "codec"))
 	var p *modelProducer
 	if pid > 0 {
-		if p = w.producer[pid]; p == nil {
+		p = w.producer[pid]
+		if p == nil {
 			p = &modelProducer{}
 			w.producer[pid] = p
 		}
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = pid, p.epoch, p.sequence, txn
+		o.ProducerID = pid
+		o.ProducerEpoch = p.epoch
+		o.BaseSequence = p.sequence
+		o.Transactional = txn
 	}
 	b := recordbatch.NewBuilder(testCodecs, o)
 	n := rapid.IntRange(1, 4).Draw(t, "records")
@@ -315,7 +321,8 @@ func (w *world) check() {
 		}
 	}
 	seen := map[string]written{}
-	last, perKey := int64(-1), map[string]int{}
+	last := int64(-1)
+	perKey := map[string]int{}
 	for _, r := range w.committed(w.log.LogStartOffset(), rapid.SampledFrom([]int{1, 300, 1 << 20}).Draw(t, "fetch bytes")) {
 		original, ok := byOffset[r.offset]
 		original.pid = 0
@@ -331,7 +338,8 @@ func (w *world) check() {
 		last = r.offset
 		seen[r.key] = r
 		if r.offset < w.cleanedTo {
-			if perKey[r.key]++; perKey[r.key] > 1 {
+			perKey[r.key]++
+			if perKey[r.key] > 1 {
 				t.Fatalf("key %s is there twice below %d", r.key, w.cleanedTo)
 			}
 		}
@@ -363,14 +371,17 @@ func withoutPid(r written) written {
 func (w *world) producers() []producerstate.Producer {
 	list := w.log.Producers().Active()
 	for i := range list {
-		list[i].LastTimestampMs, list[i].CoordinatorEpoch = 0, 0
+		list[i].LastTimestampMs = 0
+		list[i].CoordinatorEpoch = 0
 	}
 	return list
 }
 
 // checkProducers opens the log again and compares what it knows of producers.
 func (w *world) checkProducers() {
-	before, end, stable := w.producers(), w.log.LogEndOffset(), w.log.LastStableOffset()
+	before := w.producers()
+	end := w.log.LogEndOffset()
+	stable := w.log.LastStableOffset()
 	w.crash()
 	if w.log.LogEndOffset() != end || w.log.LastStableOffset() != stable {
 		w.t.Fatalf("end %d stable %d, before the restart %d and %d", w.log.LogEndOffset(), w.log.LastStableOffset(), end, stable)
@@ -482,7 +493,8 @@ func TestCrash(t *testing.T) {
 		left = -1
 		if err != nil {
 			// What the pass would have done may be done in part: nothing may be lost by it.
-			w.o.RecoveryPoint, w.o.CleanedTo = 0, w.log.CleanedTo()
+			w.o.RecoveryPoint = 0
+			w.o.CleanedTo = w.log.CleanedTo()
 			end := w.log.LogEndOffset()
 			w.log.Abandon()
 			w.open()
@@ -538,7 +550,8 @@ func TestPowerLoss(t *testing.T) {
 		if err := w.log.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		flushed, before := w.log.LogEndOffset(), w.committed(0, 1<<20)
+		flushed := w.log.LogEndOffset()
+		before := w.committed(0, 1<<20)
 		for range rapid.IntRange(0, 5).Draw(t, "unflushed steps") {
 			w.append(0, false)
 		}
@@ -550,7 +563,8 @@ func TestPowerLoss(t *testing.T) {
 		w.log.Abandon()
 		disk.LosePower(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "what survives") })
 		// The checkpoints may be as old as can be.
-		w.o.RecoveryPoint, w.o.CleanedTo = rapid.SampledFrom([]int64{0, flushed}).Draw(t, "recovery point"), 0
+		w.o.RecoveryPoint = rapid.SampledFrom([]int64{0, flushed}).Draw(t, "recovery point")
+		w.o.CleanedTo = 0
 		w.open()
 		if end := w.log.LogEndOffset(); end < flushed {
 			t.Fatalf("the log ends at %d, it was flushed up to %d", end, flushed)

@@ -57,7 +57,8 @@ func (m *offsetMap) find(key keyHash) *slot {
 		if s.key == key {
 			return s
 		}
-		if at++; at == uint64(len(m.slots)) {
+		at++
+		if at == uint64(len(m.slots)) {
 			at = 0
 		}
 	}
@@ -78,13 +79,16 @@ func (m *offsetMap) swap(key keyHash, offset int64) (previous int64, ok bool) {
 		}
 		m.n++
 	}
-	previous, s.next, m.latest = s.next-1, offset+1, offset
+	previous = s.next - 1
+	s.next = offset + 1
+	m.latest = offset
 	return previous, true
 }
 
 func (m *offsetMap) reset() {
 	clear(m.slots)
-	m.n, m.latest = 0, -1
+	m.n = 0
+	m.latest = -1
 }
 
 // get returns a key's newest offset; -1 when there is none.

@@ -88,11 +88,15 @@ func (p *pass) run(b log.CleanBounds) (int64, error) {
 // groupFrom returns how many segments can be merged without exceeding the size limits of a segment and its indexes.
 func groupFrom(sources []log.CleanSource, end int64, segmentBytes, indexBytes int) int {
 	first := &sources[0]
-	size, offsets, times := first.SizeBytes, first.IndexBytes, first.TimeIndexBytes
+	size := first.SizeBytes
+	offsets := first.IndexBytes
+	times := first.TimeIndexBytes
 	n := 1
 	for ; n < len(sources) && sources[n].Base < end; n++ {
 		s := &sources[n]
-		size, offsets, times = size+s.SizeBytes, offsets+s.IndexBytes, times+s.TimeIndexBytes
+		size = size + s.SizeBytes
+		offsets = offsets + s.IndexBytes
+		times = times + s.TimeIndexBytes
 		if size > int64(segmentBytes) || offsets > int64(indexBytes) || times > int64(indexBytes) ||
 			s.SizeBytes > 0 && s.End-1-first.Base > maxOffsetRange {
 			break
@@ -110,7 +114,8 @@ func (p *pass) findSuperseded(b log.CleanBounds) error {
 		return err
 	}
 	p.keys = nil
-	if p.stats.SpillError = p.spillKeys(); p.stats.SpillError == nil {
+	p.stats.SpillError = p.spillKeys()
+	if p.stats.SpillError == nil {
 		return nil
 	}
 	// The map needs no disk space. If the log itself is at fault, or the pass was cancelled, that error comes up again.
@@ -120,7 +125,8 @@ func (p *pass) findSuperseded(b log.CleanBounds) error {
 func (p *pass) buildMap(b log.CleanBounds) error {
 	p.keys = newOffsetMap(p.limits.DedupeBytes, p.limits.LoadFactor, b.FirstUncleanable-b.FirstDirty)
 	err := p.readKeys(b.FirstDirty)
-	p.latest, p.stats.BufferUtilization = p.keys.latest, p.keys.utilization()
+	p.latest = p.keys.latest
+	p.stats.BufferUtilization = p.keys.utilization()
 	return err
 }
 
@@ -191,7 +197,8 @@ func (p *pass) rewrite(first, count int) error {
 	if err := p.begin(sources[0].Base); err != nil {
 		return err
 	}
-	p.outputs, p.changed = 1, count > 1
+	p.outputs = 1
+	p.changed = count > 1
 	p.purgeLimit = p.cleaning.PurgeLimit()
 	last := p.cleaning.LastRecords()
 	for i := range sources {
@@ -267,7 +274,8 @@ func (p *pass) filterBatch(batch []byte, last map[int64]producerstate.LastRecord
 	var kept *producerstate.AbortedTxn
 	if h.IsControl() {
 		var err error
-		if how.Marker, kept, err = p.txns.marker(batch); err != nil {
+		how.Marker, kept, err = p.txns.marker(batch)
+		if err != nil {
 			return recordbatch.Filtered{}, nil, err
 		}
 		drop := how.Marker && over
@@ -335,7 +343,8 @@ func (p *pass) spent(bytes int64) error {
 	if p.unchecked < checkEvery {
 		return nil
 	}
-	bytes, p.unchecked = p.unchecked, 0
+	bytes = p.unchecked
+	p.unchecked = 0
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}

@@ -84,7 +84,8 @@ func (p *pass) spillKeys() error {
 	}
 	superseded, err := s.deduplicate()
 	if err == nil {
-		p.superseded, p.latest = superseded, s.latest
+		p.superseded = superseded
+		p.latest = s.latest
 	}
 	return err
 }
@@ -125,7 +126,8 @@ func (s *spill) readKeysOf(source int, txns *transactions) (full bool, err error
 		if err != nil {
 			return false, err
 		}
-		s.ranks, s.latest = s.ranks+ranksIn(h), h.LastOffset()
+		s.ranks = s.ranks + ranksIn(h)
+		s.latest = h.LastOffset()
 	}
 	return false, nil
 }
@@ -167,7 +169,8 @@ func (s *spill) add(key keyHash, rank int64) error {
 	if err != nil {
 		return err
 	}
-	b.chunks, b.rest = append(b.chunks, chunk{position, crc32.ChecksumIEEE(b.rest)}), b.rest[:0]
+	b.chunks = append(b.chunks, chunk{position, crc32.ChecksumIEEE(b.rest)})
+	b.rest = b.rest[:0]
 	return s.pass.spent(int64(s.chunkBytes))
 }
 
@@ -179,7 +182,8 @@ func (s *spill) deduplicate() (rankSet, error) {
 	}
 	// A half-empty map keeps probes short.
 	keys := newOffsetMap(s.memoryBytes/2, s.pass.limits.LoadFactor, 2*int64(largest))
-	superseded, buf := make(rankSet, s.ranks/64+1), make([]byte, s.chunkBytes)
+	superseded := make(rankSet, s.ranks/64+1)
+	buf := make([]byte, s.chunkBytes)
 	for _, b := range s.buckets {
 		keys.reset()
 		for _, c := range b.chunks {

@@ -63,13 +63,18 @@ func TestMoreKeysThanTheMapHolds(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			l := fill(t, "t", 0, func(o *log.Options) { o.FS, o.Config.SegmentBytes = badScratch{o.FS, c.write}, 8<<10 }).log
-			random, latest := rand.New(rand.NewPCG(1, 2)), map[int]int64{}
+			l := fill(t, "t", 0, func(o *log.Options) {
+				o.FS = badScratch{o.FS, c.write}
+				o.Config.SegmentBytes = 8 << 10
+			}).log
+			random := rand.New(rand.NewPCG(1, 2))
+			latest := map[int]int64{}
 			// The second round has a clean part with gaps.
 			for range 2 {
 				for range 250 {
 					o := recordbatch.NewOptions()
-					o.BaseOffset, o.LeaderEpoch = l.LogEndOffset()+random.Int64N(3), 0
+					o.BaseOffset = l.LogEndOffset() + random.Int64N(3)
+					o.LeaderEpoch = 0
 					b := recordbatch.NewBuilder(nil, o)
 					for i := range int64(10) {
 						key := random.IntN(1200)

@@ -12,7 +12,10 @@ import (
 // Without its entry, an aborted value would replace a committed one.
 func TestAbortThatTheIndexLacksStopsThePass(t *testing.T) {
 	o := recordbatch.NewOptions()
-	o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = 7, 0, 0, true
+	o.ProducerID = 7
+	o.ProducerEpoch = 0
+	o.BaseSequence = 0
+	o.Transactional = true
 	b := recordbatch.NewBuilder(nil, o)
 	b.Append(1, []byte("k"), []byte("v"))
 	data, _ := b.Build()

@@ -85,7 +85,8 @@ func (l *Ledger) find(name string, changed bool) *dir {
 	defer l.mu.Unlock()
 	d := l.dirs[path]
 	if d == nil {
-		d, changed = &dir{path: path, tenant: tenant.PrefixOf(filepath.Base(path))}, true
+		d = &dir{path: path, tenant: tenant.PrefixOf(filepath.Base(path))}
+		changed = true
 		l.dirs[path] = d
 	}
 	if changed {
@@ -101,7 +102,8 @@ func (l *Ledger) Charge(path string, charged bool) {
 		return
 	}
 	d.mu.Lock()
-	bytes, changed := d.measured+d.written, d.waived == charged
+	bytes := d.measured + d.written
+	changed := d.waived == charged
 	d.waived = !charged
 	d.mu.Unlock()
 	switch {
@@ -186,7 +188,8 @@ func (l *Ledger) measureIfRested(d *dir) bool {
 // measure reports whether it is done with a directory. One that cannot be read keeps its charge.
 func (l *Ledger) measure(d *dir) bool {
 	d.mu.Lock()
-	written, gone := d.written, d.gone
+	written := d.written
+	gone := d.gone
 	d.mu.Unlock()
 	if gone {
 		return true
@@ -201,7 +204,9 @@ func (l *Ledger) measure(d *dir) bool {
 		written = d.written
 	}
 	change := bytes - d.measured - written
-	d.measured, d.written, d.gone = bytes, d.written-written, gone
+	d.measured = bytes
+	d.written = d.written - written
+	d.gone = gone
 	// What was written meanwhile may now count twice.
 	done := d.written <= leastUnmeasuredBytes
 	waived := d.waived

@@ -95,7 +95,8 @@ func TestLedgerCountsOldLogsAndNewWritesAtOnce(t *testing.T) {
 			t.Errorf("after a write: got %d bytes, %v; want %d", charged, err, opened+500_000)
 		}
 		time.Sleep(Interval)
-		if ledger.Measure(logDir); charged != onDisk(logDir) {
+		ledger.Measure(logDir)
+		if charged != onDisk(logDir) {
 			t.Errorf("after measuring: got %d bytes, want %d", charged, onDisk(logDir))
 		}
 	})
@@ -103,9 +104,11 @@ func TestLedgerCountsOldLogsAndNewWritesAtOnce(t *testing.T) {
 
 func TestExtraReplicaOfAMoveIsNotCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logDir, charged := t.TempDir(), int64(0)
+		logDir := t.TempDir()
+		charged := int64(0)
 		ledger := New(vfs.OS{}, func(_ tenant.Prefix, bytes int64) { charged += bytes })
-		fsys, dir := ledger.FS(), filepath.Join(logDir, acme.Add("a-0"))
+		fsys := ledger.FS()
+		dir := filepath.Join(logDir, acme.Add("a-0"))
 		expect := func(when string, counts bool, err error) {
 			t.Helper()
 			time.Sleep(Interval)

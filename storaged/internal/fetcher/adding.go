@@ -46,21 +46,26 @@ func (w *worker) paced(p *part, now time.Time) time.Duration {
 // or the remote tier does not answer, or the replica has left this worker.
 func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescription {
 	var last *storagev1.TierDescription
-	began, patience, roll, target := time.Now(), uploadPatience, false, int64(-1)
+	began := time.Now()
+	patience := uploadPatience
+	roll := false
+	target := int64(-1)
 	for w.has(p) {
 		if d := w.describeBehindRemote(ctx, p, roll); d != nil {
 			last = d
 			switch rest, worth := notRemote(d); {
 			case roll:
 				// Later records do not count, or a busy partition would wait for ever.
-				roll, target = false, d.GetSegments()[len(d.GetSegments())-1].GetBaseOffset()
+				roll = false
+				target = d.GetSegments()[len(d.GetSegments())-1].GetBaseOffset()
 			case target >= 0:
 			case !worth || !uploadsAtOnce(p.replica.Log().Config()):
 				return d
 			case p.skips(d) && !w.tierHas(p, d):
 				return nil
 			default:
-				roll, patience = true, min(maxUploadWait, uploadPatience+time.Duration(rest/slowUploadBytes)*time.Second)
+				roll = true
+				patience = min(maxUploadWait, uploadPatience+time.Duration(rest/slowUploadBytes)*time.Second)
 				continue
 			}
 			if d.GetRemoteEndOffset() >= target || d.GetLogStartOffset() >= target {
@@ -88,7 +93,8 @@ func (w *worker) describeBehindRemote(ctx context.Context, p *part, roll bool) *
 	ctx, cancel := context.WithTimeout(ctx, w.config.Timeout)
 	defer cancel()
 	q := p.describeRequest()
-	q.BehindRemote, q.Roll = true, roll
+	q.BehindRemote = true
+	q.Roll = roll
 	if d := w.describe(ctx, q); d != nil && errcode.Code(d[0].GetErrorCode()) == errcode.None && len(d[0].GetSegments()) > 0 {
 		return d[0]
 	}

@@ -49,7 +49,9 @@ func (w *writes) wait() {
 
 // write gives a response to its replica, which keeps the records beyond the round if need be.
 func (r *round) write(p *part, res *storage.FetchPartitionResult) {
-	w, writes, own := r.worker, r.writes, *res
+	w := r.worker
+	writes := r.writes
+	own := *res
 	res.Records = storage.Records{}
 	again := own.ExpectsPosition(&p.position)
 	p.writing.Add(1)
@@ -62,7 +64,8 @@ func (r *round) write(p *part, res *storage.FetchPartitionResult) {
 			w.settled(p, code)
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			if p.writing.Add(-1); again {
+			p.writing.Add(-1)
+			if again {
 				w.queue(p)
 			}
 		},

@@ -37,7 +37,8 @@ func (w *worker) rejoin(ctx context.Context, lost []*part) {
 		return
 	}
 	for i, p := range lost {
-		start, end := resp.GetPartitions()[2*i], resp.GetPartitions()[2*i+1]
+		start := resp.GetPartitions()[2*i]
+		end := resp.GetPartitions()[2*i+1]
 		if code := errcode.Code(cmp.Or(start.GetErrorCode(), end.GetErrorCode())); code != errcode.None {
 			w.delay(p, code)
 			continue

@@ -58,7 +58,8 @@ func (w *worker) resolve(responses []parked) {
 	}
 	resolved, err := w.config.Resolver.Resolve(references)
 	for i := range responses {
-		p, res := responses[i].part, &responses[i].result
+		p := responses[i].part
+		res := &responses[i].result
 		bytes := res.RecordBytes()
 		if err != nil {
 			w.unpark(p, bytes, false)

@@ -178,7 +178,8 @@ func (w *worker) settled(p *part, code errcode.Code) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p.failures, p.notBefore = 0, time.Time{}
+	p.failures = 0
+	p.notBefore = time.Time{}
 }
 
 func retryPause(failures int, longest time.Duration) time.Duration {

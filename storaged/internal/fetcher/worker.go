@@ -185,7 +185,10 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.parts) == 0 || w.set.ctx.Err() != nil {
-		w.running, w.interrupt, w.due, w.forgotten = false, nil, nil, nil
+		w.running = false
+		w.interrupt = nil
+		w.due = nil
+		w.forgotten = nil
 		w.session.Epoch = 0
 		return nil, nil, 0, false, false
 	}
@@ -217,7 +220,8 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 			kept = append(kept, p)
 			continue
 		}
-		p.queued, p.sent = false, true
+		p.queued = false
+		p.sent = true
 		told = append(told, p)
 	}
 	clear(w.due[len(kept):])

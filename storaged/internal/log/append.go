@@ -156,8 +156,11 @@ func (l *Log) begin() *appender {
 // take points the appender at a segment.
 func (a *appender) take(s *segment) {
 	a.segment = s
-	a.position, a.end = s.size, a.log.logEnd
-	a.maxTime, a.maxTimeOffset, a.sinceEntry = s.maxTime, s.maxTimeOffset, s.sinceEntry
+	a.position = s.size
+	a.end = a.log.logEnd
+	a.maxTime = s.maxTime
+	a.maxTimeOffset = s.maxTimeOffset
+	a.sinceEntry = s.sinceEntry
 	a.lastEntryTime = -1
 	if len(s.times.tail) > 0 {
 		a.lastEntryTime = entryTime(s.times.tail[len(s.times.tail)-timeEntryBytes:])
@@ -171,15 +174,20 @@ func (a *appender) take(s *segment) {
 func (a *appender) done() {
 	l := a.log
 	a.clear()
-	a.log, a.segment = nil, nil
+	a.log = nil
+	a.segment = nil
 	l.pools.appenders.Put(a)
 }
 
 func (a *appender) clear() {
 	clear(a.buffers)
 	clear(a.produced)
-	a.gather, a.buffers, a.offsets, a.times = a.gather[:0], a.buffers[:0], a.offsets[:0], a.times[:0]
-	a.batches, a.produced = a.batches[:0], a.produced[:0]
+	a.gather = a.gather[:0]
+	a.buffers = a.buffers[:0]
+	a.offsets = a.offsets[:0]
+	a.times = a.times[:0]
+	a.batches = a.batches[:0]
+	a.produced = a.produced[:0]
 }
 
 // add adds one batch on the leader.
@@ -261,7 +269,8 @@ func (a *appender) prepare(h recordbatch.Header) error {
 
 // mustRoll reports whether a batch has to begin a new segment.
 func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
-	s, c := a.segment, a.log.config
+	s := a.segment
+	c := a.log.config
 	if h.LastOffset()-s.base > math.MaxInt32 {
 		return true, nil
 	}
@@ -336,7 +345,8 @@ func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) er
 		a.segment.firstTime = h.MaxTimestamp()
 	}
 	if t := newestIn(h); t > a.maxTime {
-		a.maxTime, a.maxTimeOffset = t, h.LastOffset()
+		a.maxTime = t
+		a.maxTimeOffset = h.LastOffset()
 	}
 	if a.sinceEntry > l.config.IndexIntervalBytes {
 		a.offsets = appendOffsetEntry(a.offsets, h.LastOffset()-a.segment.base, a.position)
@@ -400,7 +410,8 @@ func (a *appender) flush() error {
 	if len(a.batches) == 0 {
 		return nil
 	}
-	l, s := a.log, a.segment
+	l := a.log
+	s := a.segment
 	f, err := l.openWriter(s)
 	if err == nil {
 		_, err = f.WriteBuffers(a.buffers, s.size)
@@ -424,8 +435,12 @@ func (a *appender) flush() error {
 		}
 	}
 	l.mu.Lock()
-	s.size, l.logEnd, l.firstUnstable = a.position, a.end, unstable
-	s.maxTime, s.maxTimeOffset, s.sinceEntry = a.maxTime, a.maxTimeOffset, a.sinceEntry
+	s.size = a.position
+	l.logEnd = a.end
+	l.firstUnstable = unstable
+	s.maxTime = a.maxTime
+	s.maxTimeOffset = a.maxTimeOffset
+	s.sinceEntry = a.sinceEntry
 	s.offsets.add(a.offsets)
 	s.times.add(a.times)
 	for _, b := range a.batches[max(0, len(a.batches)-recentCount):] {

@@ -65,7 +65,8 @@ func BenchmarkAppendAsFollower(b *testing.B) {
 	var offset int64
 	for len(run) < 1<<20 {
 		x := makeBatch(b, offset, 1, spec{bytes: 10000})
-		run, offset = append(run, x...), offset+1
+		run = append(run, x...)
+		offset = offset + 1
 	}
 	pieces := buffers(run, 16<<10)
 	b.SetBytes(int64(len(run)))
@@ -148,19 +149,25 @@ func BenchmarkRecover(b *testing.B) {
 func BenchmarkOpenMany(b *testing.B) {
 	for _, clean := range []bool{true, false} {
 		b.Run(fmt.Sprintf("clean=%v", clean), func(b *testing.B) {
-			pools, dir := &Pools{}, b.TempDir()
+			pools := &Pools{}
+			dir := b.TempDir()
 			options := make([]Options, b.N)
 			for i := range options {
-				f := newFixture(b, dir, func(o *Options) { o.Partition, o.Pools = int32(i), pools })
+				f := newFixture(b, dir, func(o *Options) {
+					o.Partition = int32(i)
+					o.Pools = pools
+				})
 				f.append(1, spec{bytes: 100})
 				if err := f.Close(); err != nil {
 					b.Fatal(err)
 				}
-				f.o.CleanShutdown, f.o.RecoveryPoint = clean, 0
+				f.o.CleanShutdown = clean
+				f.o.RecoveryPoint = 0
 				options[i] = f.o
 			}
 			logs := make([]*Log, b.N)
-			before, files := heapBytes(), openFiles(b)
+			before := heapBytes()
+			files := openFiles(b)
 			b.ResetTimer()
 			for i := range options {
 				l, err := Open(options[i])

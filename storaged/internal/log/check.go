@@ -51,7 +51,8 @@ func (l *Log) Check(offset int64, pace func(bytes int) error) (*Verdict, error) 
 
 // check shows each intact batch to visit.
 func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)) (*Verdict, error) {
-	l, s := v.log, v.segment
+	l := v.log
+	s := v.segment
 	verdict := &Verdict{BaseOffset: s.base, EndOffset: v.end, Active: v.active}
 	// The log's own descriptor would go on reading a file that was removed or replaced.
 	file, err := l.dir.fs.OpenFile(s.path(logSuffix), os.O_RDONLY, 0)
@@ -82,7 +83,8 @@ func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)
 		}
 	}
 	if len(verdict.Damage) == 0 {
-		verdict.IndexFault, verdict.OffsetsInDoubt = indexes.finish(), w.compacted && indexes.offsetsDiffer
+		verdict.IndexFault = indexes.finish()
+		verdict.OffsetsInDoubt = w.compacted && indexes.offsetsDiffer
 	}
 	return verdict, nil
 }
@@ -140,7 +142,8 @@ func (l *Log) newIndexCheck(s *segment, active bool) (*indexCheck, error) {
 		}
 	}
 	var err error
-	if c.aborted, err = parseAbortedTxns(txns, s.base); err != nil {
+	c.aborted, err = parseAbortedTxns(txns, s.base)
+	if err != nil {
 		c.fail(txnIndexSuffix, "%v", err)
 	}
 	return c, nil
@@ -164,11 +167,13 @@ func (c *indexCheck) batch(batch header, position int64) {
 func (c *indexCheck) checkOffsets(h header, position int64) {
 	if len(c.offsets) == 0 {
 		if position-c.lastEntry > c.interval {
-			c.unindexed, c.lastEntry = c.unindexed+1, position
+			c.unindexed = c.unindexed + 1
+			c.lastEntry = position
 		}
 		return
 	}
-	offset, at := c.segment.base+entryOffset(c.offsets), entryPosition(c.offsets)
+	offset := c.segment.base + entryOffset(c.offsets)
+	at := entryPosition(c.offsets)
 	if at == position {
 		c.lastEntry = at
 	}
@@ -186,7 +191,8 @@ func (c *indexCheck) checkOffsets(h header, position int64) {
 func (c *indexCheck) checkTimes(h header) {
 	c.maxTime = max(c.maxTime, newestIn(h))
 	for ; len(c.times) > 0 && c.segment.base+entryTimeOffset(c.times) <= h.LastOffset(); c.times = c.times[timeEntryBytes:] {
-		offset, t := c.segment.base+entryTimeOffset(c.times), entryTime(c.times)
+		offset := c.segment.base + entryTimeOffset(c.times)
+		t := entryTime(c.times)
 		if t != c.maxTime || t <= c.lastTime || offset < h.BaseOffset() {
 			c.fail(timeIndexSuffix, "has timestamp %d at offset %d, but the records up to offset %d have %d", t, offset, h.LastOffset(), c.maxTime)
 		}

@@ -64,12 +64,14 @@ type rotting struct {
 func newRotting(t *testing.T) *rotting {
 	var r *rotting
 	r = emptyOnFailingDisk(t, func(o *Options) {
-		o.CheckReads, o.Config.IndexIntervalBytes = true, 150
+		o.CheckReads = true
+		o.Config.IndexIntervalBytes = 150
 		o.TopicID = uuid.UUID([]byte("sixteen bytes id"))
 		o.Suspected = func(base int64) { r.suspected = append(r.suspected, base) }
 	})
 	for i := range int32(28) {
-		epoch, pid := i/10, int64(1+i%2)
+		epoch := i / 10
+		pid := int64(1 + i%2)
 		r.append(epoch, spec{records: 2, bytes: 3, timestamp: r.clock.UnixMilli() + int64(10*i), pid: pid, sequence: i / 2 * 2, txn: true})
 		if i%3 == 2 {
 			r.marker(epoch, pid, 0, []recordbatch.ControlType{recordbatch.Abort, recordbatch.Abort, recordbatch.Commit}[i/3%3])
@@ -91,7 +93,8 @@ func newRotting(t *testing.T) *rotting {
 func (r *rotting) edit(suffix string, change func([]byte) []byte) {
 	path := segmentPath(r.Dir(), r.base, suffix)
 	data, err := r.disk.ReadFile(path)
-	if data = change(data); err == nil && data == nil {
+	data = change(data)
+	if err == nil && data == nil {
 		err = r.disk.Remove(path)
 	} else if err == nil {
 		err = writeSynced(r.disk, path, data)
@@ -195,7 +198,8 @@ func TestLostFilesAreFoundAndRestored(t *testing.T) {
 				when := fmt.Sprintf("%s %s, restart %v", suffix, name, restart)
 				r := newRotting(t)
 				r.unloadIdle()
-				if r.edit(suffix, change); restart {
+				r.edit(suffix, change)
+				if restart {
 					r.reopen(false)
 				}
 				// Opening a log rebuilds a transaction index at once.
@@ -250,7 +254,8 @@ func TestRestoreSurvivesAPowerLossAtAnyStep(t *testing.T) {
 		r.edit(logSuffix, func(b []byte) []byte { b[200] ^= 1; return b })
 		left := steps
 		r.inject = func(op vfstest.Op, _ string) error {
-			if left--; left < 0 && op != vfstest.OpRead {
+			left--
+			if left < 0 && op != vfstest.OpRead {
 				return os.ErrClosed
 			}
 			return nil
@@ -321,7 +326,8 @@ func TestDamagedLastBatchDoesNotMoveTheLogEnd(t *testing.T) {
 			return b
 		})
 		r.reopen(false)
-		if r.Age(); r.LogEndOffset() != end || !slices.Equal(r.suspected, []int64{r.base}) {
+		r.Age()
+		if r.LogEndOffset() != end || !slices.Equal(r.suspected, []int64{r.base}) {
 			t.Fatalf("byte %d: got the end %d and suspects %v, want %d and %d", at, r.LogEndOffset(), r.suspected, end, r.base)
 		}
 		if err := r.RollPast(r.base); err != nil {
@@ -338,7 +344,8 @@ func TestDamageDoesNotMakeRetentionDeleteOrFail(t *testing.T) {
 		logSuffix:       func(b []byte) []byte { return b[:100] },
 	} {
 		r := newRotting(t)
-		r.base, r.o.Config.RetentionMs = 0, 3_600_000
+		r.base = 0
+		r.o.Config.RetentionMs = 3_600_000
 		r.edit(suffix, change)
 		if err := r.disk.Chtimes(segmentPath(r.Dir(), 0, logSuffix), r.clock); err != nil {
 			t.Fatal(err)
@@ -364,7 +371,11 @@ func TestKafkasLogsAreIntact(t *testing.T) {
 			continue
 		}
 		f := newFixture(t, dir, func(o *Options) {
-			o.Topic, o.Partition, o.TopicID, o.CleanShutdown, o.Config.CleanupCompact = topic, partition, uuid.Zero, true, topic == "compacted"
+			o.Topic = topic
+			o.Partition = partition
+			o.TopicID = uuid.Zero
+			o.CleanShutdown = true
+			o.Config.CleanupCompact = topic == "compacted"
 		})
 		if err := f.Roll(); err != nil {
 			t.Fatal(err)
@@ -386,7 +397,10 @@ func TestKafkasLogsAreIntact(t *testing.T) {
 func BenchmarkCheckedRead(b *testing.B) {
 	for _, batchBytes := range []int{200, 16 << 10, 512 << 10} {
 		b.Run(fmt.Sprint(batchBytes, "-byte batches"), func(b *testing.B) {
-			f := newFixture(b, b.TempDir(), func(o *Options) { o.CheckReads, o.Config.SegmentBytes = true, 1<<30 })
+			f := newFixture(b, b.TempDir(), func(o *Options) {
+				o.CheckReads = true
+				o.Config.SegmentBytes = 1 << 30
+			})
 			defer f.Abandon()
 			for f.Size() < 8<<20 {
 				f.append(0, spec{bytes: batchBytes})

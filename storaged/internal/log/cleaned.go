@@ -178,7 +178,8 @@ func (c *Cleaning) Replace(first, count int) error {
 	purge := l.purges.Last()
 	if c.purgedBelow > 0 {
 		var err error
-		if purge, err = l.purges.prepare(c.purgedBelow); err != nil {
+		purge, err = l.purges.prepare(c.purgedBelow)
+		if err != nil {
 			return err
 		}
 	}
@@ -187,7 +188,8 @@ func (c *Cleaning) Replace(first, count int) error {
 	if err := c.swap(old); err != nil {
 		return l.dir.fail("replace segments by cleaned ones", err)
 	}
-	c.written, c.purgedBelow = nil, 0
+	c.written = nil
+	c.purgedBelow = 0
 	l.mu.Lock()
 	l.purges.publish(purge)
 	l.changes++

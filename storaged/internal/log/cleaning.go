@@ -63,7 +63,8 @@ func (c *Cleaning) SetCleanedTo(offset int64) {
 // the first segment with a record younger than min.compaction.lag.ms, whichever comes first. It is safe for concurrent use.
 func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	l.mu.RLock()
-	segments, config := l.segments, l.config
+	segments := l.segments
+	config := l.config
 	b := CleanBounds{FirstDirty: max(l.cleanedTo, l.logStart), Config: config}
 	l.mu.RUnlock()
 	active := segments[len(segments)-1].base
@@ -73,7 +74,9 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 		for _, s := range segments[dirty : len(segments)-1] {
 			largest, err := l.largestOf(s)
 			if errors.Is(err, ErrMoved) {
-				largest, err = math.MaxInt64, nil // The segment is being deleted; look again in the next round.
+				// The segment is being deleted; look again in the next round.
+				largest = math.MaxInt64
+				err = nil
 			}
 			if err != nil {
 				return b, err
@@ -193,7 +196,8 @@ func (l *Log) beginRewrite(config *configdef.Topic, selected func(*segment) bool
 	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	c.cuts, c.all = l.cuts, l.segments
+	c.cuts = l.cuts
+	c.all = l.segments
 	for i, s := range l.segments[:len(l.segments)-1] {
 		if selected(s) {
 			s.retain()
@@ -216,7 +220,8 @@ func (c *Cleaning) describe(s *CleanSource) error {
 		if err != nil {
 			return c.readError(s, err)
 		}
-		*x.size, s.Modified = st.Size(), st.ModTime()
+		*x.size = st.Size()
+		s.Modified = st.ModTime()
 	}
 	return nil
 }
@@ -288,7 +293,8 @@ func (c *Cleaning) Unlisted(offset int64) error {
 // read at once.
 func (c *Cleaning) Batches(source int, from int64, bufferBytes int) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		s, position := &c.sources[source], int64(0)
+		s := &c.sources[source]
+		position := int64(0)
 		f, err := c.log.open(s.segment)
 		if err == nil && from > s.Base {
 			position, err = c.positionOf(s, from)
@@ -297,7 +303,8 @@ func (c *Cleaning) Batches(source int, from int64, bufferBytes int) iter.Seq2[[]
 		w := v.walk(f, position)
 		for w.ahead = bufferBytes; err == nil; {
 			var batch []byte
-			if batch, err = w.step(0); err == nil && (batch == nil || !yield(batch, nil)) {
+			batch, err = w.step(0)
+			if err == nil && (batch == nil || !yield(batch, nil)) {
 				return
 			}
 		}

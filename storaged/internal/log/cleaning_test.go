@@ -75,14 +75,20 @@ func TestGapsOfTheCleaner(t *testing.T) {
 		{"compacted before, not any more", false, 6, 8},
 		{"never compacted", false, 0, 2},
 	} {
-		f := segmented(t, 4, func(o *Options) { o.Config.CleanupCompact, o.Config.CleanupDelete = true, false })
+		f := segmented(t, 4, func(o *Options) {
+			o.Config.CleanupCompact = true
+			o.Config.CleanupDelete = false
+		})
 		f.dropped(3, func(h recordbatch.Header) bool { return h.BaseOffset() == 0 })
 		if got := f.Segments(); len(got) != 3 || got[1].BaseOffset != 6 {
 			t.Fatalf("%s: segments %+v, want 3 entries and BaseOffset 6", c.name, got)
 		}
 		f.Abandon()
-		f.o.CleanShutdown, f.o.RecoveryPoint, f.o.CleanedTo = false, 0, c.cleaned
-		f.o.Config.CleanupCompact, f.o.Config.CleanupDelete = c.compact, !c.compact
+		f.o.CleanShutdown = false
+		f.o.RecoveryPoint = 0
+		f.o.CleanedTo = c.cleaned
+		f.o.Config.CleanupCompact = c.compact
+		f.o.Config.CleanupDelete = !c.compact
 		f.open()
 		if end := f.LogEndOffset(); end != c.end {
 			t.Errorf("%s: the log ends at %d, want %d", c.name, end, c.end)
@@ -108,7 +114,8 @@ func TestCopyOfACompactedLog(t *testing.T) {
 		t.Fatalf("got %+v, want at least 3 Segments", f.Segments())
 	}
 	f.Abandon()
-	f.o.CleanShutdown, f.o.RecoveryPoint = false, 0
+	f.o.CleanShutdown = false
+	f.o.RecoveryPoint = 0
 	f.open()
 	if got := f.all(0); !bytes.Equal(got, want) || f.LogEndOffset() != 11*7+2 {
 		t.Fatalf("%d of %d bytes are left, the log ends at %d", len(got), len(want), f.LogEndOffset())
@@ -280,7 +287,9 @@ func TestSwapIsDurableBeforeTheOldFilesGo(t *testing.T) {
 	ops = nil
 	f.dropped(2, func(h recordbatch.Header) bool { return h.BaseOffset() == 2 })
 	base := filepath.Base(segmentPath("", 0, logSuffix))
-	swapped, durable, gone := slices.Index(ops, "rename "+base+cleanedSuffix), -1, slices.Index(ops, "rename "+base)
+	swapped := slices.Index(ops, "rename "+base+cleanedSuffix)
+	durable := -1
+	gone := slices.Index(ops, "rename "+base)
 	for i, op := range ops[:max(0, gone)] {
 		if op == "sync "+filepath.Base(f.Dir()) {
 			durable = i

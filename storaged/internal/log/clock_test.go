@@ -9,9 +9,13 @@ import (
 
 // The records have no timestamps, and the clock that dates their file is a year behind.
 func TestRetentionGoesByTheClustersTime(t *testing.T) {
-	clock, written := clustertime.NewClock(), time.Now().AddDate(1, 0, 0)
+	clock := clustertime.NewClock()
+	written := time.Now().AddDate(1, 0, 0)
 	clock.Take(clustertime.Answer{Time: written})
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.Clock, o.Config.RetentionMs = clock, time.Hour.Milliseconds() })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.Clock = clock
+		o.Config.RetentionMs = time.Hour.Milliseconds()
+	})
 	f.clock = written
 	f.append(1, spec{bytes: 100, timestamp: -1})
 	f.SetHighWatermark(f.LogEndOffset())

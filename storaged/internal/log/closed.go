@@ -22,7 +22,8 @@ type TierSegment struct {
 // TierSegments returns the segments that end after an offset, oldest first; the last one is active. Any goroutine may call it.
 func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 	l.mu.RLock()
-	segments, end := l.segments, l.logEnd
+	segments := l.segments
+	end := l.logEnd
 	sizes := make([]int64, len(segments))
 	for i, s := range segments {
 		sizes[i] = s.size
@@ -89,10 +90,12 @@ func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 }
 
 func (v *segmentView) describe() (*ClosedSegment, error) {
-	l, s := v.log, v.segment
+	l := v.log
+	s := v.segment
 	out := &ClosedSegment{TierSegment: TierSegment{BaseOffset: s.base, EndOffset: v.end, SizeBytes: v.size, MaxTimestampMs: -1}}
 	var err error
-	if out.ProducerSnapshot, err = l.ProducersAt(v.end); err != nil {
+	out.ProducerSnapshot, err = l.ProducersAt(v.end)
+	if err != nil {
 		return nil, err
 	}
 	var sums storage.Checksummer
@@ -115,7 +118,8 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 		suffix string
 		into   *[]byte
 	}{{indexSuffix, &out.OffsetIndex}, {timeIndexSuffix, &out.TimeIndex}, {txnIndexSuffix, &out.TransactionIndex}} {
-		if *f.into, err = l.dir.fs.ReadFile(s.path(f.suffix)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		*f.into, err = l.dir.fs.ReadFile(s.path(f.suffix))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 	}

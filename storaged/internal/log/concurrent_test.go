@@ -29,7 +29,8 @@ func (f *fixture) readSomewhere(r *rand.Rand) error {
 		return f.cuts
 	}
 	before := cuts()
-	start, end := f.LogStartOffset(), f.LogEndOffset()
+	start := f.LogStartOffset()
+	end := f.LogEndOffset()
 	if end <= start {
 		return nil
 	}
@@ -61,7 +62,9 @@ func (f *fixture) readSomewhere(r *rand.Rand) error {
 func readBesideTheWriter(t *testing.T, files *fdbudget.Budget) {
 	f := newFixture(t, t.TempDir(), func(o *Options) {
 		o.FS = files.FS(o.FS)
-		o.Config.SegmentBytes, o.Config.IndexIntervalBytes, o.Config.RetentionBytes = 20000, 300, 60000
+		o.Config.SegmentBytes = 20000
+		o.Config.IndexIntervalBytes = 300
+		o.Config.RetentionBytes = 60000
 	})
 	var stop atomic.Bool
 	var wg sync.WaitGroup
@@ -146,7 +149,8 @@ func TestReadersAreToldBeforeNamesGo(t *testing.T) {
 			f := segmented(t, 4, func(o *Options) {
 				o.FS = vfstest.Faulty{FS: o.FS, Inject: func(op vfstest.Op, path string) error {
 					if view != nil && op == vfstest.OpRename && path == view.segment.path(logSuffix) {
-						if gone++; !view.moved() {
+						gone++
+						if !view.moved() {
 							t.Error("the segment is still there for its readers")
 						}
 					}

@@ -17,7 +17,9 @@ import (
 // TestCrash damages a log as crashes and bad disks do, and checks that what comes back is a prefix that works.
 func TestCrash(t *testing.T) {
 	source := newFixture(t, t.TempDir(), func(o *Options) {
-		o.Config.SegmentBytes, o.Config.IndexIntervalBytes, o.ProducerIDExpiration = 3000, 150, 1<<62
+		o.Config.SegmentBytes = 3000
+		o.Config.IndexIntervalBytes = 150
+		o.ProducerIDExpiration = 1 << 62
 	})
 	for i := range 30 {
 		source.append(int32(1+i/7), spec{records: 1 + i%3, bytes: 17 * i, pid: int64(1 + i%3), sequence: int32(i), timestamp: int64(i), codec: recordbatch.Compression(i % 5)})
@@ -39,7 +41,8 @@ func TestCrash(t *testing.T) {
 		copyDir(t, source.Dir(), filepath.Join(dir, "t-4"))
 		damage(t, filepath.Join(dir, "t-4"), names)
 		f := &fixture{t: t, o: source.o}
-		f.o.Dir, f.o.CleanShutdown = dir, false
+		f.o.Dir = dir
+		f.o.CleanShutdown = false
 		f.open()
 		got := f.all(0)
 		if !bytes.HasPrefix(whole, got) || !slices.Contains(ends, len(got)) {
@@ -51,7 +54,8 @@ func TestCrash(t *testing.T) {
 		if ts, ok, err := f.OffsetForTimestamp(1000); err != nil || !ok || ts.Offset != f.LogEndOffset()-6 {
 			t.Fatalf("got ts %v, ok %v, error %v; want a match, Offset %v and no error", ts, ok, err, f.LogEndOffset()-6)
 		}
-		longer, producers := f.all(0), f.Producers().Active()
+		longer := f.all(0)
+		producers := f.Producers().Active()
 		f.reopen(rapid.Bool().Draw(t, "crash again"))
 		if !bytes.Equal(f.all(0), longer) || !slices.Equal(f.Producers().Active(), producers) {
 			t.Fatal("it changed with the next start", f.Producers().Active(), producers)
@@ -64,7 +68,9 @@ func TestCrash(t *testing.T) {
 // whole log directory would be out of service; and it takes new records.
 func TestRotAtRest(t *testing.T) {
 	source := newFixture(t, t.TempDir(), func(o *Options) {
-		o.Config.SegmentBytes, o.Config.IndexIntervalBytes, o.ProducerIDExpiration = 3000, 150, 1<<62
+		o.Config.SegmentBytes = 3000
+		o.Config.IndexIntervalBytes = 150
+		o.ProducerIDExpiration = 1 << 62
 	})
 	for i := range 30 {
 		source.append(1, spec{records: 1 + i%3, bytes: 17 * i, pid: int64(1 + i%3), sequence: int32(i), timestamp: int64(i), txn: true, codec: recordbatch.Compression(i % 5)})
@@ -85,7 +91,8 @@ func TestRotAtRest(t *testing.T) {
 		copyDir(t, source.Dir(), filepath.Join(dir, "t-4"))
 		damage(t, filepath.Join(dir, "t-4"), names)
 		f := &fixture{t: t, o: source.o}
-		f.o.Dir, f.o.CleanShutdown = dir, true
+		f.o.Dir = dir
+		f.o.CleanShutdown = true
 		f.open()
 		f.SetHighWatermark(f.LogEndOffset())
 		if _, err := f.AbortedTransactions(0, f.LogEndOffset()); err != nil {
@@ -259,7 +266,8 @@ func TestTransactionIndexOfAnOldSegment(t *testing.T) {
 			t.Fatal(err)
 		}
 		write(t, segmentPath(f.Dir(), 0, txnIndexSuffix), make([]byte, 7))
-		f.o.CleanShutdown, f.o.RecoveryPoint = clean, 3
+		f.o.CleanShutdown = clean
+		f.o.RecoveryPoint = 3
 		f.open()
 		if got, err := f.AbortedTransactions(0, 3); err != nil || !slices.Equal(got, want) || f.LogEndOffset() != 3 {
 			t.Fatalf("clean %v: %v %v, the log ends at %d", clean, got, err, f.LogEndOffset())
@@ -324,7 +332,8 @@ func TestRecoveryDoesNotReopenATransactionWhoseMarkerWasCleaned(t *testing.T) {
 	if err := os.WriteFile(segmentPath(f.Dir(), 1, logSuffix), makeBatch(t, 2, 1, spec{}), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	f.o.CleanShutdown, f.o.RecoveryPoint = false, 2
+	f.o.CleanShutdown = false
+	f.o.RecoveryPoint = 2
 	f.open()
 	f.SetHighWatermark(4)
 	if got := f.LastStableOffset(); got != 4 {

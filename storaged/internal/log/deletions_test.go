@@ -34,7 +34,9 @@ func TestOneRecordKeepsItsSegment(t *testing.T) {
 		},
 	} {
 		f := segmented(t, 4, func(o *Options) {
-			o.Config.RemoteStorageEnable, o.Config.LocalRetentionMs, o.Config.LocalRetentionBytes = true, 1, -1
+			o.Config.RemoteStorageEnable = true
+			o.Config.LocalRetentionMs = 1
+			o.Config.LocalRetentionBytes = -1
 		})
 		f.SetRemoteEndOffset(8)
 		want := f.all(3)
@@ -69,7 +71,9 @@ func TestATieredLogFreesWhatIsDeletedBeforeItsUpload(t *testing.T) {
 func TestAnIdleSegmentRollsForItsUploadOnceItIsCommitted(t *testing.T) {
 	for highWatermark, want := range map[int64]int{5: 1, 6: 2} {
 		f := newFixture(t, t.TempDir(), func(o *Options) {
-			o.Config.RemoteStorageEnable, o.Config.LocalRetentionMs, o.Config.LocalRetentionBytes = true, 0, -1
+			o.Config.RemoteStorageEnable = true
+			o.Config.LocalRetentionMs = 0
+			o.Config.LocalRetentionBytes = -1
 		})
 		if err := f.TruncateFullyAndStartAt(5); err != nil {
 			t.Fatal(err)
@@ -182,7 +186,9 @@ func TestOpeningALogForgetsOnlyExpiredProducers(t *testing.T) {
 func TestAConfirmationCountsOnceAndForWholeSegments(t *testing.T) {
 	var due int64
 	f := segmented(t, 4, func(o *Options) {
-		o.Config.RemoteStorageEnable, o.Config.LocalRetentionMs, o.Config.LocalRetentionBytes = true, 1, -1
+		o.Config.RemoteStorageEnable = true
+		o.Config.LocalRetentionMs = 1
+		o.Config.LocalRetentionBytes = -1
 		o.Unconfirmed = func(end int64) { due = end }
 	})
 	later := f.clock.Add(time.Second)

@@ -9,7 +9,8 @@ import (
 func TestACopyOfACompactedLogKeepsItsStartWhenTiered(t *testing.T) {
 	for _, epoch := range []int32{0, 3} {
 		f := newFixture(t, t.TempDir(), func(o *Options) {
-			o.Config.RemoteStorageEnable, o.Config.LocalRetentionBytes = true, 0
+			o.Config.RemoteStorageEnable = true
+			o.Config.LocalRetentionBytes = 0
 		})
 		err := f.AppendAsFollowerOf(buffers(makeBatch(t, 6, epoch, spec{records: 2}), 50), epoch)
 		if err := errors.Join(err, f.Roll()); err != nil {

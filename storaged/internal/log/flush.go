@@ -26,7 +26,9 @@ func (l *Log) Flush() error {
 
 func (l *Log) flushLocked() error {
 	l.mu.RLock()
-	end, cuts, segments := l.logEnd, l.cuts, l.retainFromLocked(l.flushStartLocked())
+	end := l.logEnd
+	cuts := l.cuts
+	segments := l.retainFromLocked(l.flushStartLocked())
 	l.mu.RUnlock()
 	defer releaseAll(segments)
 	if err := l.snapshots.finish(); err != nil {

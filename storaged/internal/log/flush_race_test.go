@@ -61,7 +61,8 @@ func TestFlushOfDeletedSegments(t *testing.T) {
 	if deleted == 0 {
 		t.Fatal("no segment was opened")
 	}
-	if f.append(0, spec{records: 1}); f.LogEndOffset() != 9 {
+	f.append(0, spec{records: 1})
+	if f.LogEndOffset() != 9 {
 		t.Fatalf("the log ends at %d", f.LogEndOffset())
 	}
 }

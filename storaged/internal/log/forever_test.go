@@ -21,7 +21,8 @@ func TestFileDeleteDelayForever(t *testing.T) {
 
 func TestSegmentAgeForever(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) {
-		o.Config.SegmentMs, o.Config.SegmentJitterMs = math.MaxInt64, math.MaxInt64
+		o.Config.SegmentMs = math.MaxInt64
+		o.Config.SegmentJitterMs = math.MaxInt64
 		o.Jitter = func(n int64) int64 { return n / 2 }
 	})
 	f.append(1, spec{timestamp: 1}, spec{timestamp: 2}, spec{timestamp: 1 << 50}, spec{timestamp: math.MinInt64})

@@ -109,9 +109,14 @@ var testCodecs = recordbatch.NewCodecs()
 func makeBatch(t tester, offset int64, epoch int32, s spec) []byte {
 	t.Helper()
 	o := recordbatch.NewOptions()
-	o.BaseOffset, o.LeaderEpoch, o.Codec = offset, epoch, s.codec
+	o.BaseOffset = offset
+	o.LeaderEpoch = epoch
+	o.Codec = s.codec
 	if s.pid > 0 {
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = s.pid, s.epoch, s.sequence, s.txn
+		o.ProducerID = s.pid
+		o.ProducerEpoch = s.epoch
+		o.BaseSequence = s.sequence
+		o.Transactional = s.txn
 	}
 	b := recordbatch.NewBuilder(testCodecs, o)
 	for i := range max(1, s.records) {

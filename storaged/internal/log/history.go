@@ -123,7 +123,8 @@ func (r *Refill) Finish() error {
 
 // Commit makes the finished segments the first of the log. Writer only.
 func (r *Refill) Commit() error {
-	c, l := r.cleaning, r.cleaning.log
+	c := r.cleaning
+	l := r.cleaning.log
 	if err := c.Alive(); err != nil {
 		return err
 	}
@@ -140,7 +141,9 @@ func (r *Refill) Commit() error {
 	c.written = nil
 	l.mu.Lock()
 	l.changes++
-	l.segments, l.cleanedTo, l.dirDirty = slices.Concat(fresh, l.segments), 0, true
+	l.segments = slices.Concat(fresh, l.segments)
+	l.cleanedTo = 0
+	l.dirDirty = true
 	l.mu.Unlock()
 	return l.dir.fail("delete segments", l.deleteHidden())
 }

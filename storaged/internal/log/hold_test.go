@@ -36,7 +36,8 @@ func readHeld(h *Hold, from int64, maxBytes int) ([]byte, error) {
 // change appends, rolls, trims, expires or compacts at random, and returns what it has appended.
 func (f *fixture) change(random *rand.Rand) (appended []byte) {
 	var err error
-	start, end := f.LogStartOffset(), f.LogEndOffset()
+	start := f.LogStartOffset()
+	end := f.LogEndOffset()
 	switch closed := len(f.segments) - 1; random.IntN(10) {
 	case 0, 1:
 		err = f.Roll()

@@ -55,7 +55,8 @@ func appendTimeEntry(b []byte, timestamp, offset int64) []byte {
 // otherwise keep from everybody who asks about the log.
 func (l *Log) openIndex(x *index) (vfs.File, error) {
 	l.mu.RLock()
-	f, path := x.file, x.path
+	f := x.file
+	path := x.path
 	l.mu.RUnlock()
 	if f != nil {
 		return f, nil
@@ -201,7 +202,8 @@ func grows(a, b []byte) bool {
 func (x *index) setAll(data []byte) {
 	page := pageEntries * x.entry
 	x.n = len(data) / x.entry
-	x.written, x.sample = x.n, nil
+	x.written = x.n
+	x.sample = nil
 	full := len(data) / page
 	for i := range full {
 		x.sample = append(x.sample, data[i*page:i*page+x.entry]...)
@@ -228,7 +230,9 @@ func (l *Log) cutIndex(whole *index, n int) (index, error) {
 				return index{}, err
 			}
 		}
-		x.n, x.sample, x.tail = n, append([]byte(nil), x.sample[:full*x.entry]...), tail
+		x.n = n
+		x.sample = append([]byte(nil), x.sample[:full*x.entry]...)
+		x.tail = tail
 	}
 	x.written = min(x.written, x.n)
 	return x, nil
@@ -315,7 +319,8 @@ func newIndexBuilder(base int64) indexBuilder {
 
 func (b *indexBuilder) addBatch(h header, position int64, intervalBytes int) {
 	if t := newestIn(h); t > b.maxTime {
-		b.maxTime, b.maxOffset = t, h.LastOffset()
+		b.maxTime = t
+		b.maxOffset = h.LastOffset()
 	}
 	if position-b.lastEntry > int64(intervalBytes) {
 		b.offsets = appendOffsetEntry(b.offsets, h.LastOffset()-b.base, position)

@@ -45,8 +45,12 @@ func openKafka(t *testing.T, topic string, indexInterval int, edit func(dir stri
 		edit(filepath.Join(dir, topic+"-0"))
 	}
 	f := newFixture(t, dir, func(o *Options) {
-		o.Topic, o.Partition, o.TopicID, o.CleanShutdown = topic, 0, uuid.UUID{}, edit == nil
-		o.ProducerIDExpiration, o.Config.IndexIntervalBytes = 1<<62, indexInterval
+		o.Topic = topic
+		o.Partition = 0
+		o.TopicID = uuid.UUID{}
+		o.CleanShutdown = edit == nil
+		o.ProducerIDExpiration = 1 << 62
+		o.Config.IndexIntervalBytes = indexInterval
 	})
 	f.SetHighWatermark(f.LogEndOffset())
 	return f
@@ -102,8 +106,10 @@ func checkTimes(t *testing.T, f *fixture, batches []byte) {
 // compareWithKafka compares all files with those that Kafka wrote.
 func compareWithKafka(t *testing.T, dir, topic string) {
 	t.Helper()
-	got, want := files(t, dir), files(t, filepath.Join(kafkaDir, topic+"-0"))
-	if got = slices.DeleteFunc(got, func(name string) bool { return name == txnSumsName }); !slices.Equal(got, want) {
+	got := files(t, dir)
+	want := files(t, filepath.Join(kafkaDir, topic+"-0"))
+	got = slices.DeleteFunc(got, func(name string) bool { return name == txnSumsName })
+	if !slices.Equal(got, want) {
 		t.Errorf("files %q, Kafka has %q", got, want)
 	}
 	for _, name := range want {
@@ -113,7 +119,8 @@ func compareWithKafka(t *testing.T, dir, topic string) {
 		ours, _ := os.ReadFile(filepath.Join(dir, name))
 		theirs, err := os.ReadFile(filepath.Join(kafkaDir, topic+"-0", name))
 		if name == epochCheckpointName { // Its checksum is white space, which Kafka skips.
-			ours, theirs = bytes.TrimSpace(ours), bytes.TrimSpace(theirs)
+			ours = bytes.TrimSpace(ours)
+			theirs = bytes.TrimSpace(theirs)
 		}
 		if err != nil || !bytes.Equal(ours, theirs) {
 			t.Errorf("%s is\n%x, Kafka wrote\n%x %v", name, ours, theirs, err)

@@ -36,7 +36,8 @@ func (d *directory) cleanUp(entries []os.DirEntry) (err error) {
 
 // finishSwap replaces source segments with their .swap segments. Those at or above leastCleaned belong to an incomplete set.
 func (d *directory) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEntry) error {
-	first, end := int64(1<<63-1), int64(-1)
+	first := int64(1<<63 - 1)
+	end := int64(-1)
 	valid := swaps[:0]
 	newBases := map[int64]bool{}
 	for _, name := range swaps {
@@ -53,7 +54,9 @@ func (d *directory) finishSwap(swaps []string, leastCleaned int64, entries []os.
 			if err != nil {
 				return err
 			}
-			first, end = min(first, base), max(end, next, base+1) // An empty segment also replaces the one with its name.
+			// An empty segment also replaces the one with its name.
+			first = min(first, base)
+			end = max(end, next, base+1)
 			newBases[base] = true
 		}
 	}

@@ -60,7 +60,9 @@ func (l *Log) load(clean, verified bool) error {
 	}
 	if !clean {
 		// A crashed process's writes, including directory entries, may not be durable yet.
-		l.dirDirty, l.epochsDirty, l.metadataDirty = true, true, true
+		l.dirDirty = true
+		l.epochsDirty = true
+		l.metadataDirty = true
 		l.recoveryPoint = l.flushStartLocked()
 		if err := l.recoverFrom(l.recoveryPoint); err != nil {
 			return err
@@ -151,7 +153,8 @@ func (l *Log) firstSegment() error {
 	if err != nil {
 		return err
 	}
-	l.segments, l.dirDirty = []*segment{s}, true
+	l.segments = []*segment{s}
+	l.dirDirty = true
 	l.logEnd = s.base
 	return nil
 }
@@ -304,7 +307,8 @@ func (l *Log) findEnd(s *segment) error {
 	return l.eachHeader(s, position, func(h header, _ int64) error {
 		l.logEnd = h.NextOffset()
 		if t := newestIn(h); t > s.maxTime {
-			s.maxTime, s.maxTimeOffset = t, h.LastOffset()
+			s.maxTime = t
+			s.maxTimeOffset = h.LastOffset()
 		}
 		return nil
 	})

@@ -343,7 +343,8 @@ func (l *Log) Truncations() (count uint64, highWatermark int64) {
 func (l *Log) TakeLowestCut() (offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	offset, l.lowestCut = l.lowestCut, math.MaxInt64
+	offset = l.lowestCut
+	l.lowestCut = math.MaxInt64
 	return offset
 }
 
@@ -424,7 +425,8 @@ func (l *Log) SetConfig(c *configdef.Topic) {
 func (l *Log) SetHighWatermark(offset int64) {
 	unstable := l.producers.Committed(offset)
 	l.mu.Lock()
-	l.highWatermark, l.firstUnstable = offset, unstable
+	l.highWatermark = offset
+	l.firstUnstable = unstable
 	l.mu.Unlock()
 }
 
@@ -477,7 +479,8 @@ func (l *Log) CopyEpochs(from *Log) error {
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
 	data := l.epochs.Encode()
-	l.epochsDirty, l.epochsUnwritten = true, false
+	l.epochsDirty = true
+	l.epochsUnwritten = false
 	// Epochs of local records can be rebuilt from them; epochs of remote records cannot.
 	remote := l.logStart < l.segments[0].base
 	l.mu.Unlock()

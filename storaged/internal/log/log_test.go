@@ -69,7 +69,10 @@ func TestDirNames(t *testing.T) {
 
 // TestReadBounds checks every pair of bounds over batches of different sizes, in memory and from the index.
 func TestReadBounds(t *testing.T) {
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 6000, 300 })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.Config.SegmentBytes = 6000
+		o.Config.IndexIntervalBytes = 300
+	})
 	for i := range 60 {
 		f.append(1, spec{records: 1 + i%3, bytes: 20 * (i % 9), timestamp: int64(i)})
 	}
@@ -175,7 +178,10 @@ func TestFollowerCopies(t *testing.T) {
 	}
 	want := leader.all(0)
 	for _, piece := range []int{1, 50, 1000, 1 << 20} {
-		f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 8000, 500 })
+		f := newFixture(t, t.TempDir(), func(o *Options) {
+			o.Config.SegmentBytes = 8000
+			o.Config.IndexIntervalBytes = 500
+		})
 		cut := bytes.Clone(want[:len(want)-3]) // the last batch is not whole
 		if err := f.AppendAsFollower(buffers(cut, piece)); err != nil {
 			t.Fatal(err)
@@ -228,12 +234,18 @@ func TestRollBySizeTimeAndIndex(t *testing.T) {
 		{"records' time", func(o *Options) { o.Config.SegmentMs = 1000 }, func(f *fixture) {
 			f.append(1, spec{timestamp: 5000}, spec{timestamp: 6000}, spec{timestamp: 6001}, spec{timestamp: 100})
 		}, 2},
-		{"a backfill", func(o *Options) { o.Config.SegmentMs, o.MinSegmentAge = 1000, time.Minute }, func(f *fixture) {
+		{"a backfill", func(o *Options) {
+			o.Config.SegmentMs = 1000
+			o.MinSegmentAge = time.Minute
+		}, func(f *fixture) {
 			f.append(1, spec{timestamp: 5000}, spec{timestamp: 7000}, spec{timestamp: 9000})
 			f.clock = f.clock.Add(time.Second)
 			f.append(1, spec{timestamp: 11000}, spec{timestamp: 13000})
 		}, 2},
-		{"max.compaction.lag.ms", func(o *Options) { o.Config.CleanupCompact, o.Config.MaxCompactionLagMs = true, 1000 }, func(f *fixture) {
+		{"max.compaction.lag.ms", func(o *Options) {
+			o.Config.CleanupCompact = true
+			o.Config.MaxCompactionLagMs = 1000
+		}, func(f *fixture) {
 			f.append(1, spec{timestamp: 5000}, spec{timestamp: 6000}, spec{timestamp: 6001})
 		}, 2},
 		{"the machine's time", func(o *Options) { o.Config.SegmentMs = 1000 }, func(f *fixture) {
@@ -242,10 +254,14 @@ func TestRollBySizeTimeAndIndex(t *testing.T) {
 			f.append(1, spec{timestamp: -1})
 		}, 2},
 		{"jitter", func(o *Options) {
-			o.Config.SegmentMs, o.Config.SegmentJitterMs = 1000, 500
+			o.Config.SegmentMs = 1000
+			o.Config.SegmentJitterMs = 500
 			o.Jitter = func(n int64) int64 { return n - 1 }
 		}, func(f *fixture) { f.append(1, spec{timestamp: 5000}, spec{timestamp: 5502}) }, 2},
-		{"index", func(o *Options) { o.Config.SegmentIndexBytes, o.Config.IndexIntervalBytes = 24, 0 }, func(f *fixture) {
+		{"index", func(o *Options) {
+			o.Config.SegmentIndexBytes = 24
+			o.Config.IndexIntervalBytes = 0
+		}, func(f *fixture) {
 			for range 8 {
 				f.append(1, spec{timestamp: 1}) // the time index is full after two
 			}
@@ -400,7 +416,10 @@ func TestTimestampsBeforeTheStart(t *testing.T) {
 }
 
 func TestTimestamps(t *testing.T) {
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 3000, 200 })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.Config.SegmentBytes = 3000
+		o.Config.IndexIntervalBytes = 200
+	})
 	if _, ok, err := f.OffsetOfMaxTimestamp(); ok || err != nil {
 		t.Fatalf("got ok %v, error %v; want no match and no error", ok, err)
 	}
@@ -513,7 +532,10 @@ func TestOpenKafkas(t *testing.T) {
 			t.Fatal(err)
 		}
 		f := newFixture(t, dir, func(o *Options) {
-			o.Topic, o.Partition, o.TopicID, o.CleanShutdown = "__transaction_state", 20, uuid.Zero, clean
+			o.Topic = "__transaction_state"
+			o.Partition = 20
+			o.TopicID = uuid.Zero
+			o.CleanShutdown = clean
 		})
 		records := 0
 		for it := recordbatch.Iterate(f.all(0)); it.Next(); {
@@ -557,7 +579,10 @@ func TestIndexEntriesAreWrittenLate(t *testing.T) {
 		"flush": (*Log).Flush, "roll": (*Log).Roll, "close": (*Log).Close,
 		"background": func(l *Log) error { l.WriteIndexes(); return nil },
 	} {
-		f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.IndexIntervalBytes, o.Config.SegmentBytes = 1, 1<<20 })
+		f := newFixture(t, t.TempDir(), func(o *Options) {
+			o.Config.IndexIntervalBytes = 1
+			o.Config.SegmentBytes = 1 << 20
+		})
 		expect := func(err error, entries int64) {
 			t.Helper()
 			data, readErr := os.ReadFile(segmentPath(f.Dir(), 0, indexSuffix))

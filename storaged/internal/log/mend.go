@@ -81,7 +81,8 @@ func (l *Log) Mend(asWriter func(func() error) error) (mended []string, err erro
 
 func (l *Log) rewrite(f sideFile) (err error) {
 	if f.snapshot != noSnapshot {
-		if f.want, err = l.ProducersAt(f.snapshot); errors.Is(err, ErrNoSegment) {
+		f.want, err = l.ProducersAt(f.snapshot)
+		if errors.Is(err, ErrNoSegment) {
 			l.logger.Warn("removing a damaged producer snapshot from before the log's start", "offset", f.snapshot)
 			return l.snapshots.remove(func(o int64) bool { return o == f.snapshot })
 		} else if err != nil {

@@ -63,7 +63,9 @@ func (r *rotting) mend() []string {
 // newRottingTiered has its first segment only in the remote tier, has purged, and has a transaction index in its active segment.
 func newRottingTiered(t *testing.T) *rotting {
 	r := newRotting(t)
-	r.o.Config.RemoteStorageEnable, r.o.Config.LocalRetentionBytes, r.o.Config.LocalRetentionMs = true, 1, -1
+	r.o.Config.RemoteStorageEnable = true
+	r.o.Config.LocalRetentionBytes = 1
+	r.o.Config.LocalRetentionMs = -1
 	r.append(3, spec{pid: 9, txn: true})
 	r.marker(3, 9, 0, recordbatch.Abort)
 	r.SetHighWatermark(r.LogEndOffset())
@@ -129,7 +131,8 @@ func TestMendRewritesWhatIsDamaged(t *testing.T) {
 			}
 		}
 	}
-	r.o.RecoveryPoint, r.o.CleanShutdown = 0, false
+	r.o.RecoveryPoint = 0
+	r.o.CleanShutdown = false
 	r.Abandon()
 	r.open()
 	if got := r.story(); got != want {
@@ -140,7 +143,8 @@ func TestMendRewritesWhatIsDamaged(t *testing.T) {
 // An earlier release writes no checksums, and leaves the files that it does not know as they were.
 func TestFilesOfARollbackAreNotDamage(t *testing.T) {
 	r := newRottingTiered(t)
-	sums, epochCopy := r.get(txnSumsName), r.get(epochCopyName)
+	sums := r.get(txnSumsName)
+	epochCopy := r.get(epochCopyName)
 	r.append(4, spec{pid: 10, txn: true})
 	r.marker(4, 10, 0, recordbatch.Abort)
 	r.must(r.SetLogStartOffset(4))

@@ -9,7 +9,8 @@ import (
 // TestTornTopicID: a power loss may leave any beginning of a file that was not made durable, or zeros in its place.
 func TestTornTopicID(t *testing.T) {
 	f := newFixture(t, t.TempDir(), nil)
-	id, whole := f.topicID, readFile(t, f, partitionMetadataName)
+	id := f.topicID
+	whole := readFile(t, f, partitionMetadataName)
 	for n := range len(whole) + 1 {
 		for _, content := range [][]byte{whole[:n], append(whole[:n:n], make([]byte, len(whole)-n)...)} {
 			write(t, f.Dir()+"/"+partitionMetadataName, content)

@@ -40,7 +40,8 @@ func (l *Log) AppendMirrored(m *Mirrored) (records int64, err error) {
 		return 0, err
 	}
 	start := l.mirrorStart(m)
-	if records, err = l.checkMirrored(m, start); err != nil {
+	records, err = l.checkMirrored(m, start)
+	if err != nil {
 		return 0, err
 	}
 	if start > l.logEnd {
@@ -105,7 +106,9 @@ func (l *Log) checkMirrored(m *Mirrored, next int64) (records int64, err error) 
 		if err := checkContents(h, m.Records, it.Position()); err != nil {
 			return 0, err
 		}
-		next, epoch, records = h.NextOffset(), h.LeaderEpoch(), records+int64(h.Count())
+		next = h.NextOffset()
+		epoch = h.LeaderEpoch()
+		records = records + int64(h.Count())
 	}
 	switch {
 	case it.Position() < m.Records.Len():
@@ -190,7 +193,8 @@ func (l *Log) HeaderOf(offset int64) (recordbatch.Header, error) {
 func (l *Log) TrimGap() error {
 	end := l.localStart()
 	for i := len(l.segments) - 1; i >= 0; i-- {
-		s, position := l.segments[i], int64(0)
+		s := l.segments[i]
+		position := int64(0)
 		if s.size == 0 {
 			continue
 		}

@@ -28,7 +28,9 @@ func FuzzAppendMirrored(f *testing.F) {
 		defer func() { l.Abandon() }()
 		l.append(3, spec{records: 2})
 		_, err := l.AppendMirrored(&Mirrored{Records: buffers(records, 50), LeaderEpoch: 1000, SkipTo: skipTo, LostBelow: lostBelow})
-		end, epochs, all := l.LogEndOffset(), l.Epochs(), l.all(0)
+		end := l.LogEndOffset()
+		epochs := l.Epochs()
+		all := l.all(0)
 		switch code := errcode.Of(err); {
 		case err == nil && end < skipTo, err != nil && end != 2:
 			t.Fatalf("the log ends at %d after %v", end, err)

@@ -11,7 +11,8 @@ import (
 // start offset, which the other replicas would follow. Only segments that end by the offset durable count: crash recovery would
 // take a later one for the end of the log.
 func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found bool, err error) {
-	names, last := map[string]bool{}, int64(-1)
+	names := map[string]bool{}
+	last := int64(-1)
 	for _, e := range entries {
 		names[e.Name()] = true
 		if base, suffix, ok := parseSegmentName(e.Name()); ok && suffix == logSuffix && base <= durable {
@@ -32,7 +33,8 @@ func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found b
 		if err := writeSynced(l.dir.fs, segmentPath(l.dir.path, base, logSuffix), nil); err != nil {
 			return false, err
 		}
-		found, l.doubted = true, append(l.doubted, base)
+		found = true
+		l.doubted = append(l.doubted, base)
 	}
 	return found, nil
 }
@@ -49,13 +51,15 @@ func (l *Log) endBeyondDamage(s *segment, cutOff bool) bool {
 		return false
 	}
 	l.logger.Warn("the last batches of the log are damaged", "end", end, "end_of_batches", l.logEnd)
-	l.logEnd, l.doubted = end, append(l.doubted, s.base)
+	l.logEnd = end
+	l.doubted = append(l.doubted, s.base)
 	return true
 }
 
 // endsOutOfOrder reports whether a segment's last batch would end at an offset if it followed the one before it.
 func (l *Log) endsOutOfOrder(s *segment, end int64) bool {
-	next, wouldEnd := s.base, int64(-1)
+	next := s.base
+	wouldEnd := int64(-1)
 	err := l.eachHeader(s, 0, func(h header, _ int64) error {
 		next, wouldEnd = h.NextOffset(), next+h.NextOffset()-h.BaseOffset()
 		return nil

@@ -31,7 +31,8 @@ type modelBatch struct {
 func (m *model) add(b []byte) {
 	h := recordbatch.Header(b)
 	x := modelBatch{base: h.BaseOffset(), next: h.NextOffset(), epoch: h.LeaderEpoch(), bytes: b}
-	m.batches, m.history = append(m.batches, x), append(m.history, x)
+	m.batches = append(m.batches, x)
+	m.history = append(m.history, x)
 	m.end = x.next
 }
 
@@ -51,7 +52,8 @@ func (m *model) truncate(offset int64) {
 			m.end = b.base
 		}
 	}
-	m.batches, m.history = cut(m.batches), cut(m.history)
+	m.batches = cut(m.batches)
+	m.history = cut(m.history)
 	m.start = min(m.start, m.end)
 }
 
@@ -214,7 +216,9 @@ func TestAgainstModel(t *testing.T) {
 		defer os.RemoveAll(dir)
 		x := &machine{epoch: 1, sequences: map[int64]int32{}}
 		x.fixture = newFixture(t, dir, func(o *Options) {
-			o.Config.SegmentBytes, o.Config.IndexIntervalBytes, o.ProducerIDExpiration = 2000, 150, 1<<62
+			o.Config.SegmentBytes = 2000
+			o.Config.IndexIntervalBytes = 150
+			o.ProducerIDExpiration = 1 << 62
 			o.Config.CleanupCompact = true // the model's leader sends gaps
 			if rapid.Bool().Draw(t, "files do not stay open") {
 				o.FS = budgetOf(1).FS(o.FS)

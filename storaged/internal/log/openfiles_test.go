@@ -31,7 +31,10 @@ func TestRegionsAreReadOnly(t *testing.T) {
 }
 
 func TestReadsOutliveEvictionAndDeletion(t *testing.T) {
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.FS, o.Config.SegmentBytes = budgetOf(20).FS(o.FS), 3000 })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.FS = budgetOf(20).FS(o.FS)
+		o.Config.SegmentBytes = 3000
+	})
 	var held []storage.Records
 	pinned := 0
 	for offset := range int64(40) {
@@ -40,7 +43,8 @@ func TestReadsOutliveEvictionAndDeletion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		held, pinned = append(held, r), pinned+len(r.Files)
+		held = append(held, r)
+		pinned = pinned + len(r.Files)
 	}
 	if pinned != 4 {
 		t.Errorf("%d reads pinned a file, want 4 and the rest copied", pinned)

@@ -22,7 +22,8 @@ func TestPowerLossAfterTruncation(t *testing.T) {
 			t.Fatal(err)
 		}
 		f = newFixture(t, "/d", func(o *Options) {
-			o.FS, o.Config.SegmentBytes = disk, 400
+			o.FS = disk
+			o.Config.SegmentBytes = 400
 			o.CheckpointsLowered = func() { checkpoint = f.RecoveryPoint() }
 		})
 		write := func(name string, epoch int32) {
@@ -44,7 +45,8 @@ func TestPowerLossAfterTruncation(t *testing.T) {
 		want := f.all(0)
 		f.Abandon()
 		disk.LosePower(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "draw") })
-		f.o.CleanShutdown, f.o.RecoveryPoint = false, checkpoint
+		f.o.CleanShutdown = false
+		f.o.RecoveryPoint = checkpoint
 		f.open()
 		got := f.all(0)
 		last := int32(-1)

@@ -18,7 +18,8 @@ func (l *Log) ProducersAt(offset int64) ([]byte, error) {
 	}
 	data, err := l.dir.fs.ReadFile(l.snapshots.path(offset))
 	if err == nil {
-		if _, err = producerstate.ParseSnapshot(data); err == nil {
+		_, err = producerstate.ParseSnapshot(data)
+		if err == nil {
 			return data, nil
 		}
 	}

@@ -171,7 +171,10 @@ func TestTheLeadersLastStableOffsetPassesOnlyDeletedTransactions(t *testing.T) {
 }
 
 func TestTransactions(t *testing.T) {
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.ProducerIDExpiration = 700, 1<<62 })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.Config.SegmentBytes = 700
+		o.ProducerIDExpiration = 1 << 62
+	})
 	f.append(1, spec{records: 2})                                // 0, 1
 	f.append(1, spec{pid: 1, txn: true})                         // 2
 	f.append(1, spec{pid: 2, txn: true, records: 2, bytes: 300}) // 3, 4
@@ -209,7 +212,8 @@ func TestTransactions(t *testing.T) {
 	}
 	check := func() {
 		t.Helper()
-		first, second := storage.AbortedTransaction{ProducerID: 1, FirstOffset: 2}, storage.AbortedTransaction{ProducerID: 1, FirstOffset: 7}
+		first := storage.AbortedTransaction{ProducerID: 1, FirstOffset: 2}
+		second := storage.AbortedTransaction{ProducerID: 1, FirstOffset: 7}
 		for _, tt := range []struct {
 			from, to int64
 			want     []storage.AbortedTransaction

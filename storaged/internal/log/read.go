@@ -62,7 +62,8 @@ func (l *Log) read(req readRequest) (storage.Records, error) {
 	offset := req.offset
 	l.mu.RLock()
 	if offset < l.logStart || offset > l.logEnd {
-		start, end := l.logStart, l.logEnd
+		start := l.logStart
+		end := l.logEnd
 		l.mu.RUnlock()
 		return storage.Records{}, errcode.OffsetOutOfRange.Errorf("Received request for offset %d for partition %s-%d, "+
 			"but we only have log segments in the range %d to %d.", offset, l.topic, l.partition, start, end)
@@ -169,7 +170,8 @@ func (v *segmentView) prepare() error {
 		return err
 	}
 	v.log.mu.RLock()
-	v.offsets, v.loaded = v.segment.offsets, true
+	v.offsets = v.segment.offsets
+	v.loaded = true
 	v.log.mu.RUnlock()
 	return nil
 }
@@ -200,7 +202,8 @@ func (v *segmentView) span(r readRequest, kept *keptBytes) (first recentBatch, e
 	if l := v.log; r.check || l.checkReads && (!v.active || r.offset < l.aged.Load()) {
 		return v.checkedSpan(r, kept)
 	}
-	if first, err = v.find(r.offset); err != nil || first.size == 0 {
+	first, err = v.find(r.offset)
+	if err != nil || first.size == 0 {
 		return first, 0, err
 	}
 	end = v.size
@@ -428,7 +431,8 @@ func (s *scanner) batch() ([]byte, error) {
 
 // fill reads the buffer from the current batch on. The scan must not go on after an error.
 func (s *scanner) fill() error {
-	s.start, s.n = s.position, min(int64(len(s.buf)), s.end-s.position)
+	s.start = s.position
+	s.n = min(int64(len(s.buf)), s.end-s.position)
 	return readFull(s.file, s.buf[:s.n], s.start)
 }
 

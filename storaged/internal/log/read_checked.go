@@ -113,10 +113,12 @@ func (v *segmentView) approach(offset int64) approach {
 	_, entries, err := v.offsets.upTo(offset-v.segment.base, entryOffset, *page)
 	var a approach
 	if n := len(entries); n > 0 {
-		if a.near = entryPosition(entries[n-offsetEntryBytes:]); a.near == 0 || a.near >= v.size {
+		a.near = entryPosition(entries[n-offsetEntryBytes:])
+		if a.near == 0 || a.near >= v.size {
 			return approach{}
 		}
-		if a.from = a.near; n > offsetEntryBytes {
+		a.from = a.near
+		if n > offsetEntryBytes {
 			a.from = entryPosition(entries[n-2*offsetEntryBytes:])
 		}
 		if a.near > 0 && a.from >= a.near {

@@ -40,7 +40,9 @@ func TestASmallCheckedReadReadsLittle(t *testing.T) {
 	counter := &readCounter{}
 	f := newFixture(t, t.TempDir(), func(o *Options) {
 		counter.FS, o.FS = o.FS, counter
-		o.CheckReads, o.Config.SegmentBytes, o.Config.IndexIntervalBytes = true, 1<<30, 4096
+		o.CheckReads = true
+		o.Config.SegmentBytes = 1 << 30
+		o.Config.IndexIntervalBytes = 4096
 	})
 	defer f.Abandon()
 	for f.Size() < 6<<20 { // more than two pages of the index
@@ -48,7 +50,8 @@ func TestASmallCheckedReadReadsLittle(t *testing.T) {
 	}
 	f.Age()
 	f.Age()
-	counter.calls, counter.bytes = 0, 0
+	counter.calls = 0
+	counter.bytes = 0
 	reads := int(f.LogEndOffset())
 	for offset := range f.LogEndOffset() {
 		records, err := f.Read(offset, 2<<10, f.LogEndOffset(), true)
@@ -56,7 +59,8 @@ func TestASmallCheckedReadReadsLittle(t *testing.T) {
 			t.Fatal(err)
 		}
 		b, err := records.ReadAll()
-		if records.Release(); err != nil || header(b).BaseOffset() != offset {
+		records.Release()
+		if err != nil || header(b).BaseOffset() != offset {
 			t.Fatalf("got %v and %v, want the batch at %d", header(b), err, offset)
 		}
 	}
@@ -77,7 +81,8 @@ func TestAFetchWithALenderReadsOldRecordsOnce(t *testing.T) {
 	counter := &readCounter{}
 	f := newFixture(t, t.TempDir(), func(o *Options) {
 		counter.FS, o.FS = o.FS, counter
-		o.CheckReads, o.Config.SegmentBytes = true, 1<<30
+		o.CheckReads = true
+		o.Config.SegmentBytes = 1 << 30
 	})
 	defer f.Abandon()
 	for f.Size() < 3<<20 {

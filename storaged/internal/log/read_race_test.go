@@ -44,7 +44,8 @@ func TestReadCommittedWhileTheSegmentIsDeleted(t *testing.T) {
 			fs := &afterOpen{}
 			f := newFixture(t, t.TempDir(), func(o *Options) {
 				fs.FS, o.FS = o.FS, fs
-				o.Config.RemoteStorageEnable, o.Config.LocalRetentionBytes = true, 0
+				o.Config.RemoteStorageEnable = true
+				o.Config.LocalRetentionBytes = 0
 			})
 			f.append(0, spec{pid: 7, txn: true})
 			f.marker(0, 7, 0, recordbatch.Abort)

@@ -45,7 +45,8 @@ func (l *Log) recoverFrom(offset int64) error {
 		}
 		if !cut && i+1 < len(l.segments) && r.end < l.segments[i+1].base && !l.mayBeCleanersGap(s, r.end) {
 			// This segment's tail never reached the disk, and later segments must not be read as if nothing were missing.
-			cut, r.reason = true, fmt.Errorf("%w: offsets %d to %d are missing", errBatch, r.end, l.segments[i+1].base)
+			cut = true
+			r.reason = fmt.Errorf("%w: offsets %d to %d are missing", errBatch, r.end, l.segments[i+1].base)
 		}
 		if !cut {
 			if err := l.snapshotBetween(i); err != nil {
@@ -126,15 +127,18 @@ type recovery struct {
 }
 
 func (r *recovery) run() (cut bool, err error) {
-	s, l := r.segment, r.log
+	s := r.segment
+	l := r.log
 	f, err := l.openWriter(s)
 	if err != nil {
 		return false, err
 	}
-	if r.size, err = f.Size(); err != nil {
+	r.size, err = f.Size()
+	if err != nil {
 		return false, err
 	}
-	r.end, r.indexBuilder = s.base, newIndexBuilder(s.base)
+	r.end = s.base
+	r.indexBuilder = newIndexBuilder(s.base)
 	scan := scanner{file: f, end: r.size, buf: make([]byte, min(r.size, recoverBuffer))}
 	for r.position < r.size && r.reason == nil {
 		if err := r.take(&scan); errors.Is(err, errBatch) {
@@ -163,7 +167,8 @@ func (r *recovery) take(scan *scanner) error {
 	if err != nil {
 		return err
 	}
-	h, s := header(batch), r.segment
+	h := header(batch)
+	s := r.segment
 	switch {
 	case !recordbatch.CheckCRC(batch):
 		return fmt.Errorf("%w at %d: checksum", errBatch, r.position)
@@ -201,7 +206,8 @@ func (r *recovery) follow(h header, batch []byte) error {
 
 // finish truncates the file after the last good batch and writes the indexes.
 func (r *recovery) finish(f vfs.File) error {
-	s, l := r.segment, r.log
+	s := r.segment
+	l := r.log
 	if r.position < r.size {
 		// Until the later segments are gone, the corrupt batch must stay for the next recovery to find.
 		if err := l.endWith(s); err != nil {
@@ -218,8 +224,10 @@ func (r *recovery) finish(f vfs.File) error {
 		return err
 	}
 	l.mu.Lock()
-	s.size, s.loaded = r.position, true
-	s.maxTime, s.maxTimeOffset = r.maxTime, r.maxOffset
+	s.size = r.position
+	s.loaded = true
+	s.maxTime = r.maxTime
+	s.maxTimeOffset = r.maxOffset
 	s.sinceEntry = int(r.position - r.lastEntry)
 	if r.producers != nil {
 		s.aborted = r.aborted

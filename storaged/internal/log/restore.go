@@ -59,7 +59,8 @@ func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
 		}
 		r.listed = append(r.listed, l.abortedOf(s.segment)...)
 	}
-	if r.transactions, err = l.transactionsBefore(c.all, c.sources[0].segment); err == nil {
+	r.transactions, err = l.transactionsBefore(c.all, c.sources[0].segment)
+	if err == nil {
 		r.current, err = c.NewSegment(base, recoverBuffer)
 	}
 	if err != nil {
@@ -81,7 +82,8 @@ func (l *Log) transactionsBefore(all []*segment, s *segment) (*transactions, err
 			continue
 		}
 		err := v.follow(t)
-		if v.close(); err != nil {
+		v.close()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +93,8 @@ func (l *Log) transactionsBefore(all []*segment, s *segment) (*transactions, err
 func (v *segmentView) follow(t *transactions) error {
 	file, err := v.log.open(v.segment)
 	if err != nil {
-		if err = v.missingFile(err); errors.Is(err, ErrDamaged) {
+		err = v.missingFile(err)
+		if errors.Is(err, ErrDamaged) {
 			t.forget()
 			return nil
 		}
@@ -118,9 +121,11 @@ func (r *Restore) EndOffset() int64 { return r.cleaning.sources[len(r.cleaning.s
 // concurrent use.
 func (l *Log) VerifyCopy(records []byte) error {
 	l.mu.RLock()
-	history, compacted := l.epochs, l.mayHaveGaps(l.segments[0])
+	history := l.epochs
+	compacted := l.mayHaveGaps(l.segments[0])
 	l.mu.RUnlock()
-	it, next := recordbatch.Iterate(records), int64(0)
+	it := recordbatch.Iterate(records)
+	next := int64(0)
 	for it.Next() {
 		h := it.Header()
 		switch {

@@ -116,7 +116,9 @@ func TestInterruptedRepairKeepsTheSnapshotAtTheLocalStart(t *testing.T) {
 	for steps, done := 0, false; !done; steps++ {
 		r := emptyOnFailingDisk(t, func(o *Options) {
 			neverRollsByAge(o)
-			o.Config.RemoteStorageEnable, o.Config.LocalRetentionBytes, o.Config.LocalRetentionMs = true, 1, -1
+			o.Config.RemoteStorageEnable = true
+			o.Config.LocalRetentionBytes = 1
+			o.Config.LocalRetentionMs = -1
 		})
 		r.append(1, spec{pid: 3, txn: true})
 		r.must(r.Roll())

@@ -161,7 +161,8 @@ func (s *segment) closeFiles() {
 			_ = f.Close() // See release.
 		}
 	}
-	s.file, s.writer = nil, nil
+	s.file = nil
+	s.writer = nil
 	for _, x := range []*index{&s.offsets, &s.times} {
 		if len(x.sample) == 0 {
 			_ = x.close()
@@ -199,7 +200,8 @@ func (l *Log) openOnce(s *segment, field *vfs.File, flag int) (vfs.File, error) 
 // then returns errIndex, and the writer must rebuild them.
 func (l *Log) loadIndexes(s *segment) error {
 	l.mu.RLock()
-	loaded, size := s.loaded, s.size
+	loaded := s.loaded
+	size := s.size
 	l.mu.RUnlock()
 	if loaded {
 		return nil
@@ -227,10 +229,14 @@ func (l *Log) loadIndexes(s *segment) error {
 		return err
 	}
 	l.mu.Lock()
-	s.offsets, s.times, s.loaded = offsets, times, true
-	s.maxTime, s.maxTimeOffset = -1, s.base
+	s.offsets = offsets
+	s.times = times
+	s.loaded = true
+	s.maxTime = -1
+	s.maxTimeOffset = s.base
 	if last != nil {
-		s.maxTime, s.maxTimeOffset = entryTime(last), s.base+entryTimeOffset(last)
+		s.maxTime = entryTime(last)
+		s.maxTimeOffset = s.base + entryTimeOffset(last)
 	}
 	l.mu.Unlock()
 	return nil
@@ -283,7 +289,10 @@ func (r *recentBatches) add(b recentBatch) {
 
 func (r *recentBatches) at(i int) *recentBatch { return &r.ring[(r.first+i)%len(r.ring)] }
 
-func (r *recentBatches) clear() { r.first, r.n = 0, 0 }
+func (r *recentBatches) clear() {
+	r.first = 0
+	r.n = 0
+}
 
 // cut forgets batches at or after a position.
 func (r *recentBatches) cut(position int64) {

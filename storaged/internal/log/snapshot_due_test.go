@@ -14,7 +14,11 @@ import (
 func TestLargeSnapshotIsWrittenAfterTheRoll(t *testing.T) {
 	const producers = 2*producerstate.SnapshotChunkEntries + 1
 	rolledLog := func(t *testing.T, rolled func()) *fixture {
-		f := newFixture(t, t.TempDir(), func(o *Options) { o.Rolled, o.Config.SegmentBytes, o.Config.SegmentIndexBytes = rolled, 1<<30, 1<<20 })
+		f := newFixture(t, t.TempDir(), func(o *Options) {
+			o.Rolled = rolled
+			o.Config.SegmentBytes = 1 << 30
+			o.Config.SegmentIndexBytes = 1 << 20
+		})
 		t.Cleanup(func() { f.Abandon() })
 		specs := make([]spec, producers)
 		for i := range specs {

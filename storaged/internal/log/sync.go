@@ -16,10 +16,15 @@ func (l *Log) Sync() error {
 		return err
 	}
 	l.mu.Lock()
-	mark, segments := syncMark{l.logEnd, l.cuts}, l.retainFromLocked(l.syncedLocked())
+	mark := syncMark{l.logEnd, l.cuts}
+	segments := l.retainFromLocked(l.syncedLocked())
 	// The writer may set them again meanwhile. After a failure nothing is written any more.
-	epochsDirty, metadataDirty, dirDirty := l.epochsDirty, l.metadataDirty, l.dirDirty
-	l.epochsDirty, l.metadataDirty, l.dirDirty = false, false, false
+	epochsDirty := l.epochsDirty
+	metadataDirty := l.metadataDirty
+	dirDirty := l.dirDirty
+	l.epochsDirty = false
+	l.metadataDirty = false
+	l.dirDirty = false
 	l.mu.Unlock()
 	defer releaseAll(segments)
 	err := syncEach(segments, func(s *segment) error {

@@ -188,7 +188,8 @@ func (l *Log) isIdle(s *segment, now time.Time) (bool, error) {
 // truncateBelowLocal removes all local records, for a truncation below the local log start. A tiered log keeps its remote
 // records below the offset.
 func (l *Log) truncateBelowLocal(offset int64) error {
-	start, history := l.logStart, l.epochs
+	start := l.logStart
+	history := l.epochs
 	if !l.reachesBack() || offset < start {
 		return l.TruncateFullyAndStartAt(offset)
 	}
@@ -216,7 +217,8 @@ func (l *Log) StartLocallyAt(at LocalStart) error {
 	var snapshot producerstate.Snapshot
 	if len(at.Producers) > 0 {
 		var err error
-		if snapshot, err = producerstate.ParseSnapshot(at.Producers); err != nil {
+		snapshot, err = producerstate.ParseSnapshot(at.Producers)
+		if err != nil {
 			return errcode.CorruptMessage.Wrap(fmt.Errorf("producers of %s at %d: %w", l.dir.path, at.LocalStart, err))
 		}
 	}
@@ -243,7 +245,8 @@ func (l *Log) startLocally(at LocalStart, snapshot producerstate.Snapshot) error
 	}
 	unstable := l.producers.FirstUnstable()
 	l.mu.Lock()
-	l.logStart, l.firstUnstable = start, unstable
+	l.logStart = start
+	l.firstUnstable = unstable
 	l.mu.Unlock()
 	if err := l.snapshots.take(); err != nil {
 		return err

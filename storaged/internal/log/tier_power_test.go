@@ -25,9 +25,11 @@ func TestPowerLossWhileStartingLocally(t *testing.T) {
 		}
 		left := 1 << 30
 		f := newFixture(t, "/d", func(o *Options) {
-			o.Config.RemoteStorageEnable, o.Config.SegmentBytes = true, 400
+			o.Config.RemoteStorageEnable = true
+			o.Config.SegmentBytes = 400
 			o.FS = vfstest.Faulty{FS: disk, Inject: func(op vfstest.Op, _ string) error {
-				if left--; left < 0 && op != vfstest.OpRead {
+				left--
+				if left < 0 && op != vfstest.OpRead {
 					return errPower
 				}
 				return nil
@@ -47,8 +49,10 @@ func TestPowerLossWhileStartingLocally(t *testing.T) {
 		err := f.StartLocallyAt(LocalStart{LogStart: 0, LocalStart: 100, Epochs: []kafka.EpochStart{{Epoch: 0, StartOffset: 0}, {Epoch: 3, StartOffset: 40}}})
 		for err == nil && f.LogEndOffset() < 110 {
 			batch := makeBatch(t, f.LogEndOffset(), int32(f.LogEndOffset()-100)/4+3, spec{bytes: 50})
-			if err = f.AppendAsFollower(buffers(batch, 1000)); err == nil && f.LogEndOffset() == 105 && rapid.Bool().Draw(t, "flush after") {
-				if err = f.Flush(); err == nil {
+			err = f.AppendAsFollower(buffers(batch, 1000))
+			if err == nil && f.LogEndOffset() == 105 && rapid.Bool().Draw(t, "flush after") {
+				err = f.Flush()
+				if err == nil {
 					checkpoint = f.RecoveryPoint()
 				}
 			}
@@ -56,7 +60,8 @@ func TestPowerLossWhileStartingLocally(t *testing.T) {
 		f.Abandon()
 		left = 1 << 30
 		disk.LosePower(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "draw") })
-		f.o.CleanShutdown, f.o.RecoveryPoint = false, checkpoint
+		f.o.CleanShutdown = false
+		f.o.RecoveryPoint = checkpoint
 		f.open()
 		if f.LogStartOffset() != 0 {
 			t.Fatalf("the log begins at %d, its local part at %d, it ends at %d", f.LogStartOffset(), f.LocalLogStartOffset(), f.LogEndOffset())
@@ -76,10 +81,14 @@ func TestPowerLossKeepsTheHistoryOfTheRemoteTier(t *testing.T) {
 			t.Fatal(err)
 		}
 		f := newFixture(t, "/d", func(o *Options) {
-			o.FS, o.Config.SegmentBytes = disk, 300
-			o.Config.RemoteStorageEnable, o.Config.LocalRetentionMs, o.Config.LocalRetentionBytes = true, -1, 0
+			o.FS = disk
+			o.Config.SegmentBytes = 300
+			o.Config.RemoteStorageEnable = true
+			o.Config.LocalRetentionMs = -1
+			o.Config.LocalRetentionBytes = 0
 		})
-		checkpoint, epoch := int64(0), int32(0)
+		checkpoint := int64(0)
+		epoch := int32(0)
 		var history []int32
 		for range rapid.IntRange(3, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 6).Draw(t, "step") {
@@ -108,7 +117,8 @@ func TestPowerLossKeepsTheHistoryOfTheRemoteTier(t *testing.T) {
 		local := f.LocalLogStartOffset()
 		f.Abandon()
 		disk.LosePower(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "draw") })
-		f.o.CleanShutdown, f.o.RecoveryPoint = false, checkpoint
+		f.o.CleanShutdown = false
+		f.o.RecoveryPoint = checkpoint
 		f.open()
 		if f.LogStartOffset() != 0 {
 			t.Fatalf("the log begins at %d, its local part at %d, before at %d, it ends at %d", f.LogStartOffset(), f.LocalLogStartOffset(), local, f.LogEndOffset())
@@ -122,7 +132,10 @@ func TestPowerLossKeepsTheHistoryOfTheRemoteTier(t *testing.T) {
 }
 
 func TestCheckpointWithoutEpochsDoesNotMoveTheLogStart(t *testing.T) {
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.RemoteStorageEnable = 300, true })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.Config.SegmentBytes = 300
+		o.Config.RemoteStorageEnable = true
+	})
 	for range 3 {
 		f.append(0, spec{bytes: 60, timestamp: 1})
 	}

@@ -19,7 +19,9 @@ import (
 func tieredLog(t *testing.T) *fixture {
 	f := newFixture(t, t.TempDir(), func(o *Options) {
 		o.Config.SegmentBytes = 200
-		o.Config.RemoteStorageEnable, o.Config.LocalRetentionMs, o.Config.LocalRetentionBytes = true, 10_000, -2
+		o.Config.RemoteStorageEnable = true
+		o.Config.LocalRetentionMs = 10_000
+		o.Config.LocalRetentionBytes = -2
 	})
 	if err := f.AssignEpochStart(1, 0); err != nil {
 		t.Fatal(err)
@@ -49,10 +51,14 @@ func TestLocalRetention(t *testing.T) {
 		}, 0, 1},
 		{"whole retention", func(f *fixture) {
 			f.SetRemoteEndOffset(9)
-			f.config.LocalRetentionMs, f.config.RetentionMs, f.clock = -2, 10_000, time.UnixMilli(12_001)
+			f.config.LocalRetentionMs = -2
+			f.config.RetentionMs = 10_000
+			f.clock = time.UnixMilli(12_001)
 		}, 0, 2},
 		{"copying is off", func(f *fixture) {
-			f.config.RemoteLogCopyDisable, f.config.RetentionMs, f.clock = true, 10_000, time.UnixMilli(12_001)
+			f.config.RemoteLogCopyDisable = true
+			f.config.RetentionMs = 10_000
+			f.clock = time.UnixMilli(12_001)
 		}, 2, 2},
 		{"deleted records", func(f *fixture) {
 			if err := f.SetLogStartOffset(3); err != nil {
@@ -94,7 +100,8 @@ func TestLocalRetention(t *testing.T) {
 			check()
 			// A crash before the start was checkpointed.
 			f.Abandon()
-			f.o.CleanShutdown, f.o.LogStartOffset = false, 0
+			f.o.CleanShutdown = false
+			f.o.LogStartOffset = 0
 			f.open()
 			check()
 		})
@@ -120,7 +127,8 @@ func TestActiveSegmentRollsForTheTier(t *testing.T) {
 // TestActiveSegmentRollsWhereNothingIsToStay keeps nothing here: the active segment rolls although it is young.
 func TestActiveSegmentRollsWhereNothingIsToStay(t *testing.T) {
 	f := tieredLog(t)
-	f.config.LocalRetentionMs, f.config.RetentionMs = -1, -1
+	f.config.LocalRetentionMs = -1
+	f.config.RetentionMs = -1
 	f.SetRemoteEndOffset(9)
 	for _, tt := range []struct {
 		bytes    int64
@@ -179,9 +187,11 @@ func TestLoadWithoutTiering(t *testing.T) {
 		if _, err := f.ApplyRetention(f.clock); err != nil {
 			t.Fatal(err)
 		}
-		f.o.Config.RemoteStorageEnable, f.o.Config.RemoteLogDeleteOnDisable = false, deleteOnDisable
+		f.o.Config.RemoteStorageEnable = false
+		f.o.Config.RemoteLogDeleteOnDisable = deleteOnDisable
 		for _, crash := range []bool{false, true} {
-			if f.reopen(crash); f.LogStartOffset() != want || f.Epochs()[0].StartOffset != want {
+			f.reopen(crash)
+			if f.LogStartOffset() != want || f.Epochs()[0].StartOffset != want {
 				t.Errorf("with remote.log.delete.on.disable=%t the log starts at %d with the epochs %v, want %d",
 					deleteOnDisable, f.LogStartOffset(), f.Epochs(), want)
 			}
@@ -233,7 +243,10 @@ func TestStartLocallyAt(t *testing.T) {
 }
 
 func TestDescribeClosed(t *testing.T) {
-	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 2000, 100 })
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		o.Config.SegmentBytes = 2000
+		o.Config.IndexIntervalBytes = 100
+	})
 	for i := range 20 {
 		f.append(int32(1+i/7), spec{records: 2, bytes: 100, timestamp: int64(1000 * (i + 1)), pid: 5, sequence: int32(2 * i), txn: true})
 	}
@@ -280,7 +293,8 @@ func TestDescribeClosed(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, ErrDamaged)
 	}
 	f.restore(first.BaseOffset, log)
-	if got, err = f.DescribeClosed(first.BaseOffset); err != nil || !bytes.Equal(got.OffsetIndex, want) {
+	got, err = f.DescribeClosed(first.BaseOffset)
+	if err != nil || !bytes.Equal(got.OffsetIndex, want) {
 		t.Fatalf("got %v, %v, %v, want both indexes equal", err, got.OffsetIndex, want)
 	}
 
@@ -297,7 +311,8 @@ func TestDescribeClosed(t *testing.T) {
 func TestFutureTimestampDoesNotPinTheLocalLog(t *testing.T) {
 	for copyDisabled, want := range map[bool]int64{false: 11, true: 10} {
 		f := tieredLog(t)
-		f.config.RemoteLogCopyDisable, f.config.RetentionMs = copyDisabled, 10_000
+		f.config.RemoteLogCopyDisable = copyDisabled
+		f.config.RetentionMs = 10_000
 		f.append(4, spec{bytes: 100, timestamp: time.Now().AddDate(50, 0, 0).UnixMilli()})
 		f.SetHighWatermark(11)
 		f.SetRemoteEndOffset(11)

@@ -19,7 +19,8 @@ type TimestampOffset struct {
 func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error) {
 	return l.retryTimes(func() (TimestampOffset, bool, error) {
 		l.mu.RLock()
-		segments, start := l.segments, l.logStart
+		segments := l.segments
+		start := l.logStart
 		l.mu.RUnlock()
 		for _, s := range segments {
 			largest, err := l.largestOf(s)
@@ -46,14 +47,17 @@ func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error)
 func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 	return l.retryTimes(func() (TimestampOffset, bool, error) {
 		var best *segment
-		largest, where := int64(-1), int64(0)
+		largest := int64(-1)
+		where := int64(0)
 		for _, s := range guarded(l, &l.segments) {
 			t, offset, err := l.maxTimeOf(s)
 			if err != nil {
 				return TimestampOffset{}, false, err
 			}
 			if t > largest {
-				best, largest, where = s, t, offset
+				best = s
+				largest = t
+				where = offset
 			}
 		}
 		if best == nil {
@@ -148,7 +152,8 @@ func (v *segmentView) newestBatch() (timestamp, offset int64, err error) {
 			return timestamp, offset, nil
 		}
 		if t := newestIn(h); t > timestamp {
-			timestamp, offset = t, h.LastOffset()
+			timestamp = t
+			offset = h.LastOffset()
 		}
 	}
 }
@@ -168,7 +173,8 @@ func (l *Log) viewOfSegment(s *segment) (segmentView, bool) {
 func (v *segmentView) firstWithTime(timestamp, start int64) (TimestampOffset, bool, error) {
 	page := v.log.pools.page()
 	defer v.log.pools.freePage(page)
-	from, times := start, guarded(v.log, &v.segment.times)
+	from := start
+	times := guarded(v.log, &v.segment.times)
 	// No record up to the entry's offset is later than the entry's time.
 	slot, entry, err := times.search(timestamp-1, entryTime, *page)
 	if err != nil {
@@ -189,17 +195,20 @@ func (v *segmentView) findRecord(from int64, match func(offset, timestamp int64)
 	scan := scanner{file: v.file, at: position, end: v.size, buf: (*page)[:scanBytes]}
 	for err == nil && !found {
 		var h header
-		if h, err = scan.next(); h == nil {
+		h, err = scan.next()
+		if h == nil {
 			break
 		}
 		if !match(h.LastOffset(), h.MaxTimestamp()) {
 			continue
 		}
-		if h, err = scan.batch(); err != nil {
+		h, err = scan.batch()
+		if err != nil {
 			break
 		}
 		err = v.log.codecs.Stamps(h, func(offset, timestamp int64) bool {
-			if found = match(offset, timestamp); found {
+			found = match(offset, timestamp)
+			if found {
 				t = TimestampOffset{Timestamp: timestamp, Offset: offset, LeaderEpoch: h.LeaderEpoch()}
 			}
 			return !found

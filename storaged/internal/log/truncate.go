@@ -41,7 +41,9 @@ func (l *Log) TruncateTo(offset int64) error {
 func (l *Log) lowerCheckpoints(reused, changed int64) {
 	l.mu.Lock()
 	fell := l.recoveryPoint > changed || max(l.logStart, l.cleanedTo, l.highWatermark) > reused
-	l.recoveryPoint, l.logStart, l.cleanedTo = min(l.recoveryPoint, changed), min(l.logStart, reused), min(l.cleanedTo, reused)
+	l.recoveryPoint = min(l.recoveryPoint, changed)
+	l.logStart = min(l.logStart, reused)
+	l.cleanedTo = min(l.cleanedTo, reused)
 	l.highWatermark = min(l.highWatermark, reused)
 	l.leaderStable = 0 // The cut may take a marker, and so reopen a transaction that began anywhere before it.
 	l.mu.Unlock()
@@ -67,9 +69,11 @@ func (l *Log) truncate(offset int64) error {
 	if err != nil {
 		return err
 	}
-	position, end := s.size, offset
+	position := s.size
+	end := offset
 	if b.size != 0 {
-		position, end = b.position, min(offset, b.base)
+		position = b.position
+		end = min(offset, b.base)
 	}
 	s.gapEnd = 0
 	if end > s.base {
@@ -122,7 +126,8 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	l.cuts++
 	l.changes++
 	l.segments = l.segments[: l.segmentAt(s.base)+1 : l.segmentAt(s.base)+1]
-	s.size, l.logEnd = position, end
+	s.size = position
+	l.logEnd = end
 	l.cleanedTo = min(l.cleanedTo, end)
 	l.cleaningTo.Store(min(l.cleaningTo.Load(), end))
 	l.lowestCut = min(l.lowestCut, end)
@@ -132,7 +137,8 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	}
 	l.epochs.TruncateFromEnd(end)
 	s.aborted = aborted[:kept:kept]
-	s.offsets, s.times = cutOffsets, cutTimes
+	s.offsets = cutOffsets
+	s.times = cutTimes
 	l.mu.Unlock()
 	if err := l.removeLater(removed); err != nil {
 		return err
@@ -149,7 +155,8 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 		return err
 	}
 	if position == 0 {
-		s.created, s.firstTime = l.now(), noFirstTime
+		s.created = l.now()
+		s.firstTime = noFirstTime
 	}
 	s.sinceEntry = 0
 	return l.resetMaxTime(s)
@@ -194,9 +201,11 @@ func (l *Log) resetMaxTime(s *segment) error {
 	if err != nil {
 		return err
 	}
-	largest, where := int64(-1), s.base
+	largest := int64(-1)
+	where := s.base
 	if last != nil {
-		largest, where = entryTime(last), s.base+entryTimeOffset(last)
+		largest = entryTime(last)
+		where = s.base + entryTimeOffset(last)
 	}
 	page := l.pools.page()
 	defer l.pools.freePage(page)
@@ -210,7 +219,8 @@ func (l *Log) resetMaxTime(s *segment) error {
 	}
 	err = l.eachHeader(s, position, func(h header, _ int64) error {
 		if t := newestIn(h); t > largest {
-			largest, where = t, h.LastOffset()
+			largest = t
+			where = h.LastOffset()
 		}
 		return nil
 	})
@@ -218,7 +228,8 @@ func (l *Log) resetMaxTime(s *segment) error {
 		return err
 	}
 	l.mu.Lock()
-	s.maxTime, s.maxTimeOffset = largest, where
+	s.maxTime = largest
+	s.maxTimeOffset = where
 	l.mu.Unlock()
 	return nil
 }
@@ -261,9 +272,13 @@ func (l *Log) startAt(offset int64, history leaderepoch.History, producers produ
 	l.cuts++
 	l.changes++
 	l.segments = []*segment{s}
-	l.logStart, l.logEnd, l.highWatermark, l.firstUnstable = offset, offset, offset, -1
+	l.logStart = offset
+	l.logEnd = offset
+	l.highWatermark = offset
+	l.firstUnstable = -1
 	l.recoveryPoint = offset
-	l.cleanedTo, l.lowestCut = 0, 0
+	l.cleanedTo = 0
+	l.lowestCut = 0
 	l.cleaningTo.Store(0)
 	l.epochs = history
 	l.recent.clear()
@@ -342,7 +357,8 @@ func (l *Log) hideBelow(offset int64) bool {
 	}
 	unstable := l.producers.Committed(offset)
 	l.mu.Lock()
-	l.logStart, l.firstUnstable = offset, unstable
+	l.logStart = offset
+	l.firstUnstable = unstable
 	changed := l.epochs.TruncateFromStart(offset)
 	l.epochsUnwritten = l.epochsUnwritten || changed
 	l.mu.Unlock()
@@ -368,7 +384,8 @@ func (l *Log) ReapplyRetention(now time.Time) (bool, error) {
 // DeleteConfirmed applies retention, given that the store has the records below an offset. That holds only for this call, because an
 // object may vanish at any time. Writer only.
 func (l *Log) DeleteConfirmed(now time.Time, confirmedEnd int64) (bool, error) {
-	l.confirmation.end, l.confirmation.dueEnd = confirmedEnd, 0
+	l.confirmation.end = confirmedEnd
+	l.confirmation.dueEnd = 0
 	if err := l.dir.writable(); err != nil {
 		return false, err
 	}
@@ -543,7 +560,8 @@ func (l *Log) deleteOldest(n int, reason string) error {
 	if err := l.snapshots.finish(); err != nil {
 		return err
 	}
-	old, next := l.segments[:n], l.segments[n].base
+	old := l.segments[:n]
+	next := l.segments[n].base
 	var err error
 	switch {
 	case l.copied():

@@ -23,7 +23,8 @@ const txnSumsName = "txnindex-checksums"
 func (l *Log) txnSums() (text []byte) {
 	for _, s := range guarded(l, &l.segments) {
 		l.mu.RLock()
-		size, aborted := s.size, s.aborted
+		size := s.size
+		aborted := s.aborted
 		l.mu.RUnlock()
 		if len(aborted) > 0 {
 			text = fmt.Appendf(text, "%d %d %d\n", s.base, size, sumOfAborted(aborted))

@@ -78,13 +78,17 @@ type walker struct {
 
 // walk starts a walker at the beginning of a batch. The caller must close it.
 func (v *segmentView) walk(file vfs.File, position int64) *walker {
-	l, s := v.log, v.segment
+	l := v.log
+	s := v.segment
 	w := &walker{log: l, segment: s, file: file, size: v.size, end: v.end, active: v.active, position: position, next: s.base, maxTime: -1}
-	w.ahead, w.sure = readAheadBytes, position == 0
+	w.ahead = readAheadBytes
+	w.sure = position == 0
 	l.mu.RLock()
-	w.epochs, w.compacted = l.epochs, l.mayHaveGaps(s)
+	w.epochs = l.epochs
+	w.compacted = l.mayHaveGaps(s)
 	l.mu.RUnlock()
-	if w.buf, _ = l.pools.walks.Get().(*[]byte); w.buf == nil {
+	w.buf, _ = l.pools.walks.Get().(*[]byte)
+	if w.buf == nil {
 		w.buf = new([]byte)
 	}
 	*w.buf = (*w.buf)[:0]
@@ -133,7 +137,8 @@ func (w *walker) bytes(position int64, n, ahead int) ([]byte, error) {
 	if cap(*w.buf) < want {
 		*w.buf = make([]byte, want)
 	}
-	*w.buf, w.bufAt = (*w.buf)[:want], position
+	*w.buf = (*w.buf)[:want]
+	w.bufAt = position
 	err := readFull(w.file, *w.buf, position)
 	if err != nil && want > n {
 		*w.buf = (*w.buf)[:n]
@@ -183,7 +188,10 @@ func (w *walker) step(from int64) ([]byte, error) {
 		w.segment.sparse.Store(true)
 		w.compacted = true
 	}
-	w.position, w.next, w.last, w.follows = w.position+int64(h.Size()), h.NextOffset(), batchHeader(batch), true
+	w.position = w.position + int64(h.Size())
+	w.next = h.NextOffset()
+	w.last = batchHeader(batch)
+	w.follows = true
 	w.maxTime = max(w.maxTime, newestIn(h))
 	return batch, nil
 }
@@ -193,7 +201,8 @@ func (w *walker) judge(position, from int64) (batch []byte, flaw string, err err
 	if w.size-position < recordbatch.HeaderSize {
 		return nil, "too few bytes for a batch", nil
 	}
-	if batch, err = w.bytes(position, recordbatch.HeaderSize, scanBytes); err != nil {
+	batch, err = w.bytes(position, recordbatch.HeaderSize, scanBytes)
+	if err != nil {
 		return w.unreadable(err)
 	}
 	h := header(batch)
@@ -211,7 +220,8 @@ func (w *walker) judge(position, from int64) (batch []byte, flaw string, err err
 	if w.headersSuffice && h.Size() > largeBatchBytes && w.checksOut(h, position) {
 		return batch, "", nil
 	}
-	if batch, err = w.bytes(position, h.Size(), w.ahead); err != nil {
+	batch, err = w.bytes(position, h.Size(), w.ahead)
+	if err != nil {
 		return w.unreadable(err)
 	}
 	if !recordbatch.CheckCRC(batch) {
@@ -270,12 +280,15 @@ func (w *walker) checksOut(h header, position int64) bool {
 // skip moves on to the next intact batch, and returns the damage before it.
 func (w *walker) skip(flaw string) error {
 	d := &Damage{StartOffset: w.next, EndOffset: w.end, Reason: fmt.Sprintf("%s at byte %d: %s", w.segment.path(logSuffix), w.position, flaw)}
-	w.follows, w.sure = false, false
+	w.follows = false
+	w.sure = false
 	position, offset, err := w.search(w.position + 1)
 	if err != nil {
 		return err
 	}
-	w.position, w.next, d.EndOffset = position, offset, offset
+	w.position = position
+	w.next = offset
+	d.EndOffset = offset
 	return d
 }
 
@@ -285,7 +298,8 @@ func (w *walker) search(from int64) (position, offset int64, err error) {
 	// A bad sector takes seconds to fail, so the steps over them grow.
 	for stride := int64(scanBytes); w.size-from >= recordbatch.HeaderSize; {
 		n, readErr := w.file.ReadAt(chunk[:min(int64(len(chunk)), w.size-from)], from)
-		if position, offset, err = w.searchChunk(chunk[:n], from); position >= 0 || err != nil {
+		position, offset, err = w.searchChunk(chunk[:n], from)
+		if position >= 0 || err != nil {
 			return position, offset, err
 		}
 		switch {
@@ -294,7 +308,8 @@ func (w *walker) search(from int64) (position, offset int64, err error) {
 		case readErr == nil:
 			from += readAheadBytes
 		case w.log.dir.isFileFault(readErr):
-			from, stride = from+int64(n)+stride, min(2*stride, largeBatchBytes)
+			from = from + int64(n) + stride
+			stride = min(2*stride, largeBatchBytes)
 		default:
 			return 0, 0, readErr
 		}
@@ -306,7 +321,8 @@ func (w *walker) search(from int64) (position, offset int64, err error) {
 func (w *walker) searchChunk(chunk []byte, at int64) (position, offset int64, err error) {
 	for i := 0; len(chunk)-i >= recordbatch.HeaderSize; i++ {
 		distance := bytes.IndexByte(chunk[i+magicAt:], byte(recordbatch.Magic))
-		if i += distance; distance < 0 || len(chunk)-i < recordbatch.HeaderSize {
+		i += distance
+		if distance < 0 || len(chunk)-i < recordbatch.HeaderSize {
 			break
 		}
 		if h := header(chunk[i:]); h.BaseOffset() >= w.next && h.BaseOffset() < w.end && w.frames(h, at+int64(i)) {

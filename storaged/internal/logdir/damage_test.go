@@ -27,7 +27,8 @@ func eachFlip(t *testing.T, path string, check func(damaged []byte)) {
 }
 
 func TestADamagedCheckpointIsRightOrIgnored(t *testing.T) {
-	dir, name := t.TempDir(), kafka.TopicPartition{Topic: "a"}
+	dir := t.TempDir()
+	name := kafka.TopicPartition{Topic: "a"}
 	path := filepath.Join(dir, LogStartFile)
 	if err := WriteOffsets(vfs.OS{}, path, Offsets{name: 40}); err != nil {
 		t.Fatal(err)
@@ -42,7 +43,8 @@ func TestADamagedCheckpointIsRightOrIgnored(t *testing.T) {
 }
 
 func TestADamagedIdentityIsRightOrIgnored(t *testing.T) {
-	dir, want := t.TempDir(), meta{clusterID: "c", nodeID: 1, directory: [16]byte{7}}
+	dir := t.TempDir()
+	want := meta{clusterID: "c", nodeID: 1, directory: [16]byte{7}}
 	if err := writeMeta(dir, want); err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +56,9 @@ func TestADamagedIdentityIsRightOrIgnored(t *testing.T) {
 		}
 	})
 	running := newDir(dir)
-	running.clusterID, running.nodeID, running.id = want.clusterID, want.nodeID, want.directory
+	running.clusterID = want.clusterID
+	running.nodeID = want.nodeID
+	running.id = want.directory
 	if err := os.Truncate(filepath.Join(dir, metaFile), 0); err != nil {
 		t.Fatal(err)
 	}

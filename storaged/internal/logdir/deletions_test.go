@@ -9,7 +9,8 @@ import (
 
 func TestTheCopyOfAMoveStaysWithoutItsSource(t *testing.T) {
 	for hasSource, want := range map[bool]int{true: 0, false: 1} {
-		from, to := t.TempDir(), t.TempDir()
+		from := t.TempDir()
+		to := t.TempDir()
 		replicas := []string{filepath.Join(to, "orders-0."+strings.Repeat("a", 32)+"-future"), filepath.Join(from, "orders-1")}
 		if hasSource {
 			replicas = append(replicas, filepath.Join(from, "orders-0"))

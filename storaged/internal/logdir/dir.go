@@ -71,13 +71,15 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 		return meta{}, err
 	}
 	m, known, err := readMeta(d.path)
-	if err = d.ignoreDamage(err); err != nil {
+	err = d.ignoreDamage(err)
+	if err != nil {
 		return m, err
 	}
 	if known && m.nodeID != nodeID {
 		return m, &identityError{fmt.Errorf("log directory %s belongs to node %d, not to node %d", d.path, m.nodeID, nodeID)}
 	}
-	d.known, d.id = known && !m.directory.IsZero(), m.directory
+	d.known = known && !m.directory.IsZero()
+	d.id = m.directory
 	d.blank = !known
 	if d.id.IsZero() {
 		d.id = uuid.Random()
@@ -86,11 +88,13 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 		return m, fmt.Errorf("the disk is full: %d bytes are free, and a new log directory takes at least %d; grow the volume or delete other files "+
 			"(docs/runbooks/disk-full.md)", free, minStartBytes)
 	}
-	if d.epoch, d.clean, err = takeCleanShutdown(d.path); err != nil {
+	d.epoch, d.clean, err = takeCleanShutdown(d.path)
+	if err != nil {
 		return m, err
 	}
 	for _, name := range []string{HighWatermarkFile, RecoveryPointFile, LogStartFile, CleanerFile} {
-		if d.checkpoints[name], err = ReadOffsets(d.file(name)); d.ignoreDamage(err) != nil {
+		d.checkpoints[name], err = ReadOffsets(d.file(name))
+		if d.ignoreDamage(err) != nil {
 			return m, err
 		}
 	}
@@ -241,7 +245,8 @@ func readTopicIDs(found []foundIn) error {
 	errs := make([]error, len(found))
 	workers.Each(len(found), 8, func(i int) {
 		var err error
-		if found[i].TopicID, err = log.ReadTopicID(vfs.OS{}, found[i].Path); !errors.Is(err, fs.ErrNotExist) {
+		found[i].TopicID, err = log.ReadTopicID(vfs.OS{}, found[i].Path)
+		if !errors.Is(err, fs.ErrNotExist) {
 			errs[i] = err
 		}
 	})

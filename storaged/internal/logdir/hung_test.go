@@ -13,7 +13,8 @@ import (
 
 func TestNodeStartsWithoutADirectoryThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		paths, answers := []string{t.TempDir(), t.TempDir()}, make(chan struct{})
+		paths := []string{t.TempDir(), t.TempDir()}
+		answers := make(chan struct{})
 		defer close(answers)
 		disk := vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, name string) error {
 			if op == vfstest.OpSync && strings.HasPrefix(name, paths[0]) {

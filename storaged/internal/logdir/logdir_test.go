@@ -83,19 +83,22 @@ func TestCleanStopIsSeenOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = s.Close()
-		if s = open(t, []string{dir}); !s.All()[0].Clean() || s.PreviousEpoch() != max(42, epoch) {
+		s = open(t, []string{dir})
+		if !s.All()[0].Clean() || s.PreviousEpoch() != max(42, epoch) {
 			t.Fatalf("a stop of epoch %d before anything was opened: clean %v, epoch %d", epoch, s.All()[0].Clean(), s.PreviousEpoch())
 		}
 	}
 	_ = s.Close()
-	if s = open(t, []string{dir}); s.All()[0].Clean() {
+	s = open(t, []string{dir})
+	if s.All()[0].Clean() {
 		t.Fatal("the mark was seen twice")
 	}
 	if err := s.MarkAsFound(44); err != nil {
 		t.Fatal(err)
 	}
 	_ = s.Close()
-	if s = open(t, []string{dir}); s.All()[0].Clean() {
+	s = open(t, []string{dir})
+	if s.All()[0].Clean() {
 		t.Fatal("what was not clean has become so")
 	}
 }
@@ -123,7 +126,8 @@ func TestCheckpoints(t *testing.T) {
 }
 
 func TestPlacement(t *testing.T) {
-	a, b := t.TempDir(), t.TempDir()
+	a := t.TempDir()
+	b := t.TempDir()
 	s := open(t, []string{a, b})
 	count := map[string]int{}
 	for i := range int32(6) {
@@ -161,7 +165,8 @@ func TestPlacement(t *testing.T) {
 
 func TestReplicasOnDisk(t *testing.T) {
 	dir := t.TempDir()
-	here, old := uuid.Random(), uuid.Random()
+	here := uuid.Random()
+	old := uuid.Random()
 	for name, id := range map[string]uuid.UUID{"kept-0": here, "again-1": old, "gone-3": old} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
 			t.Fatal(err)

@@ -74,9 +74,11 @@ func parseMeta(data []byte) (meta, error) {
 	if err != nil {
 		return m, fmt.Errorf("node.id: %w", err)
 	}
-	m.nodeID, m.clusterID = int32(n), values["cluster.id"]
+	m.nodeID = int32(n)
+	m.clusterID = values["cluster.id"]
 	if d := values["directory.id"]; d != "" {
-		if m.directory, err = uuid.Parse(d); err != nil {
+		m.directory, err = uuid.Parse(d)
+		if err != nil {
 			return m, fmt.Errorf("directory.id: %w", err)
 		}
 	}

@@ -154,7 +154,9 @@ func (s *Set) Stamp(clusterID string) error {
 	}
 	s.clusterID = clusterID
 	for _, d := range s.Online() {
-		if d.clusterID, d.nodeID = clusterID, s.nodeID; d.known {
+		d.clusterID = clusterID
+		d.nodeID = s.nodeID
+		if d.known {
 			continue
 		}
 		if err := writeMeta(d.path, meta{clusterID: clusterID, nodeID: s.nodeID, directory: d.id}); err != nil {
@@ -288,7 +290,8 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 // chooseTwin makes the copy in the assigned directory the found one. The others become strays. Without such a copy nothing tells which
 // is current, and all stay as they are.
 func (s *Set) chooseTwin(r kafka.TopicPartition, assigned uuid.UUID) error {
-	twins, first := s.twins[r], s.found[r]
+	twins := s.twins[r]
+	first := s.found[r]
 	if len(twins) == 0 || first.dir == nil || first.dir.id == assigned {
 		return nil
 	}
@@ -300,7 +303,8 @@ func (s *Set) chooseTwin(r kafka.TopicPartition, assigned uuid.UUID) error {
 			r.Topic, r.Partition, first.Path, twins[0].Path)
 	}
 	s.Moved(first.dir, twins[i].dir)
-	s.found[r], twins[i] = twins[i], first
+	s.found[r] = twins[i]
+	twins[i] = first
 	return nil
 }
 

@@ -35,7 +35,8 @@ func logOn(t *testing.T, fsys vfs.FS, epochs ...int32) *log.Log {
 
 func appendBatch(t *testing.T, l *log.Log, epoch int32) {
 	o := recordbatch.NewOptions()
-	o.BaseOffset, o.LeaderEpoch = l.LogEndOffset(), epoch
+	o.BaseOffset = l.LogEndOffset()
+	o.LeaderEpoch = epoch
 	b := recordbatch.NewBuilder(nil, o)
 	b.Append(1, nil, nil)
 	batch, _ := b.Build() // only codecs fail, and there is none
@@ -69,7 +70,8 @@ func TestACopyKeepsExactlyWhatItsSourceStillHas(t *testing.T) {
 
 func TestACopyHidesWhatItsSourceHasDeleted(t *testing.T) {
 	for start := range int64(4) {
-		source, m := logOf(t, 0, 0, 0), moveInto(logOf(t, 0, 0, 0))
+		source := logOf(t, 0, 0, 0)
+		m := moveInto(logOf(t, 0, 0, 0))
 		if err := source.SetLogStartOffset(start); err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +103,8 @@ func TestACopyTakesNothingThatWasReadDuringAPurge(t *testing.T) {
 }
 
 func TestACopyThatHasMissedAPurgeStartsAgain(t *testing.T) {
-	source, m := logOf(t, 0, 0, 0), moveInto(logOf(t, 0))
+	source := logOf(t, 0, 0, 0)
+	m := moveInto(logOf(t, 0))
 	if err := source.Purges().Inherit(2); err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +125,8 @@ func TestOnlyABlankCopyGoesOnBelowAPurge(t *testing.T) {
 		}, 3},
 		"its records were deleted": {func(l *log.Log) error { return l.SetLogStartOffset(1) }, 1},
 	} {
-		source, m := logOf(t, 0), moveInto(logOf(t, 0))
+		source := logOf(t, 0)
+		m := moveInto(logOf(t, 0))
 		m.set.config.Quota = ratelimit.NewQuota(1, time.Second)
 		if err := errors.Join(c.startAtOne(source), c.startAtOne(m.future)); err != nil {
 			t.Fatal(err)

@@ -80,7 +80,8 @@ func (m *move) turn() next {
 	n, err := m.copy(source)
 	account.Copied(time.Now(), n)
 	if err == nil && m.unflushed >= flushBytes {
-		m.unflushed, err = 0, m.future.Flush()
+		m.unflushed = 0
+		err = m.future.Flush()
 	}
 	if err != nil {
 		return m.failed(err)
@@ -154,7 +155,8 @@ func (m *move) copy(source *log.Log) (int, error) {
 	if err := m.align(source); err != nil {
 		return 0, err
 	}
-	from, end := m.future.LogEndOffset(), source.LogEndOffset()
+	from := m.future.LogEndOffset()
+	end := source.LogEndOffset()
 	if from >= end {
 		source.ReleaseCopier(catchup.OtherDirectory)
 		return 0, nil
@@ -240,7 +242,8 @@ func (m *move) align(source *log.Log) error {
 // restart empties the copy and restarts it at the source log's start. Records that are only in the remote tier are not copied;
 // their producer state comes from the snapshot at the start of the first local segment.
 func (m *move) restart(source *log.Log, reason string) error {
-	logStart, start := source.LogStartOffset(), source.LocalLogStartOffset()
+	logStart := source.LogStartOffset()
+	start := source.LocalLogStartOffset()
 	m.set.config.Logger.Info("starting the copy of a replica move afresh", "copy", m.name, "start", start, "reason", reason)
 	if logStart == start {
 		return m.future.TruncateFullyAndStartAt(start)
@@ -264,11 +267,13 @@ func (m *move) finish() next {
 	}
 	var err error
 	swapped := m.replica.Move(func(source *log.Log) (replica.Home, bool) {
-		if err = m.dropMirroredTail(source); err != nil {
+		err = m.dropMirroredTail(source)
+		if err != nil {
 			return replica.Home{}, false
 		}
 		for range finishReads {
-			if _, err = m.copy(source); err != nil {
+			_, err = m.copy(source)
+			if err != nil {
 				return replica.Home{}, false
 			}
 		}

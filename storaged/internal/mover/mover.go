@@ -87,7 +87,8 @@ func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
 		return fmt.Errorf("open the copy of %s in %s: %w", r, to.Path(), err)
 	}
 	m := &move{set: s, replica: r, from: r.Dir(), to: to, name: name, future: future}
-	m.wake, m.gone = make(chan struct{}, 1), make(chan struct{})
+	m.wake = make(chan struct{}, 1)
+	m.gone = make(chan struct{})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() != nil || s.moves[r.Key()] != nil {

@@ -39,7 +39,8 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 		}
 	}
 	// The replicas own the request as soon as the last of them has received its partition.
-	acksAll, timeout := req.Acks == storage.AcksAll, time.Duration(req.TimeoutMs)*time.Millisecond
+	acksAll := req.Acks == storage.AcksAll
+	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
 	op := replica.NewAppendOp(req, done)
 	resolution := newResolution(req)
 	held := false
@@ -60,7 +61,8 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 func (n *Node) redirectStuck() {
 	image := n.replicas.Newest()
 	n.timeouts.Redirect(func(k kafka.TopicIDPartition) (storage.CurrentLeader, bool) {
-		r, p := n.replicas.Lookup(k), image.Partition(k.TopicID, k.Partition)
+		r := n.replicas.Lookup(k)
+		p := image.Partition(k.TopicID, k.Partition)
 		if r == nil || p == nil || p.Leader == n.o.ID || !r.Disk().Lagging {
 			return storage.NoLeader, false
 		}
@@ -166,7 +168,8 @@ func (h *heldAppends) add(k kafka.TopicIDPartition, a heldAppend) {
 
 // routeFirst decides about an append that has none held before it. The mutex of heldAppends is held.
 func (n *Node) routeFirst(h heldAppend, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
-	chain, p := h.op.Request().Chain, &h.op.Request().Partitions[h.index]
+	chain := h.op.Request().Chain
+	p := &h.op.Request().Partitions[h.index]
 	switch {
 	case h.resolution.fill(p, h.index):
 		return nil, toHold
@@ -202,7 +205,8 @@ func (n *Node) release(keys iter.Seq[kafka.TopicIDPartition]) {
 	var refused []refusal
 	n.held.mu.Lock()
 	for k := range keys {
-		waiting, taken := n.held.byKey[k], 0
+		waiting := n.held.byKey[k]
+		taken := 0
 		for _, h := range waiting {
 			r, where := n.routeFirst(h, k)
 			if where == toHold {

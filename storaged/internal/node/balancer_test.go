@@ -37,7 +37,8 @@ func (c *cluster) addSecond(topic uuid.UUID) { c.addSecondFor(topic, balance.Eve
 
 func (c *cluster) addSecondFor(topic uuid.UUID, goal balance.Goal) {
 	change := metarecord.NewPartitionChange(topic, 0)
-	change.Replicas, change.AddingReplicas = []int32{1, 2}, []int32{2}
+	change.Replicas = []int32{1, 2}
+	change.AddingReplicas = []int32{2}
 	c.commit(change, markRecord(topic, &balance.Mark{To: change.Replicas, Goal: goal, Urgency: balance.Low}))
 }
 
@@ -141,7 +142,9 @@ func TestAddedReplicaSkipsTheRemotePart(t *testing.T) {
 				}
 				return sameSet(c.partition(topic).ISR, 1, 2)
 			})
-			start, segments, took := c.node(2).Replicas().All()[0].View().LocalStart, len(describeTier(t, c.node(1), topic).GetSegments()), time.Since(began)
+			start := c.node(2).Replicas().All()[0].View().LocalStart
+			segments := len(describeTier(t, c.node(1), topic).GetSegments())
+			took := time.Since(began)
 			if start != int64(test.start) || segments != 2+test.rolled || took < test.waitsAtLeast || took > test.waitsAtLeast+5*time.Second {
 				t.Errorf("%s: the replica starts at %d after %v, and the leader has %d segments; want %+v", name, start, took, segments, test)
 			}
@@ -201,7 +204,10 @@ func TestAMoveIsChargedOnce(t *testing.T) {
 		expect("during the move", 1)
 		eventually(t, "the copy", func() bool { return sameSet(c.partition(topic).ISR, 1, 2) })
 		change := metarecord.NewPartitionChange(topic, 0)
-		change.Replicas, change.ISR, change.AddingReplicas, change.Leader = []int32{2}, []int32{2}, []int32{}, 2
+		change.Replicas = []int32{2}
+		change.ISR = []int32{2}
+		change.AddingReplicas = []int32{}
+		change.Leader = 2
 		c.commit(change)
 		expect("after it", 2)
 	})

@@ -156,7 +156,8 @@ func (c *cluster) start(id int32) *node.Node {
 	}
 	n.Replicas().Start(dirs)
 	c.mu.Lock()
-	c.nodes[id], c.opened[id] = n, dirs
+	c.nodes[id] = n
+	c.opened[id] = dirs
 	c.mu.Unlock()
 	c.t.Cleanup(func() { _ = dirs.Close() })
 	c.register(id)
@@ -288,7 +289,8 @@ func (c *cluster) topic(name string, partitions int, replicas ...int32) uuid.UUI
 // elect makes another replica the leader.
 func (c *cluster) elect(topic uuid.UUID, leader int32, isr ...int32) {
 	r := metarecord.NewPartitionChange(topic, 0)
-	r.Leader, r.ISR = leader, isr
+	r.Leader = leader
+	r.ISR = isr
 	c.commit(r)
 }
 
@@ -370,9 +372,13 @@ func (c *cluster) alter(req *kmsg.AlterPartitionRequest) *kmsg.AlterPartitionRes
 			}
 			if res.ErrorCode == 0 {
 				change := metarecord.NewPartitionChange(t.TopicID, p.Partition)
-				change.ISR, change.LeaderRecoveryState = isr, p.LeaderRecoveryState
+				change.ISR = isr
+				change.LeaderRecoveryState = p.LeaderRecoveryState
 				c.commit(change)
-				res.ISR, res.LeaderEpoch, res.PartitionEpoch, res.LeaderID = isr, now.LeaderEpoch, now.PartitionEpoch+1, now.Leader
+				res.ISR = isr
+				res.LeaderEpoch = now.LeaderEpoch
+				res.PartitionEpoch = now.PartitionEpoch + 1
+				res.LeaderID = now.Leader
 			}
 			out.Partitions = append(out.Partitions, res)
 		}
@@ -391,7 +397,9 @@ func batch(values ...string) storage.Buffers {
 func producerBatch(producer int64, sequence int32, values ...string) storage.Buffers {
 	o := recordbatch.NewOptions()
 	if producer >= 0 {
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence = producer, 0, sequence
+		o.ProducerID = producer
+		o.ProducerEpoch = 0
+		o.BaseSequence = sequence
 	}
 	b := recordbatch.NewBuilder(nil, o)
 	for _, v := range values {

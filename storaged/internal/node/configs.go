@@ -30,7 +30,8 @@ func (n *Node) describeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeC
 			text = errcode.Text(err)
 			out.ErrorCode = int16(errcode.Of(err))
 		}
-		out.ErrorMessage, out.Configs = &text, configs
+		out.ErrorMessage = &text
+		out.Configs = configs
 		resp.Resources = append(resp.Resources, out)
 	}
 	return resp
@@ -86,7 +87,9 @@ func (n *Node) describeLoggers(req *kmsg.DescribeConfigsRequest, names []string)
 	}
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	level := levelName(n.o.LogLevel.Level())
-	c.Name, c.Value, c.Source = rootLogger, &level, kmsg.ConfigSource(configdef.DynamicBrokerLogger)
+	c.Name = rootLogger
+	c.Value = &level
+	c.Source = kmsg.ConfigSource(configdef.DynamicBrokerLogger)
 	// As in Kafka, loggers have a documentation string even if none was requested.
 	doc := ""
 	if req.IncludeDocumentation {
@@ -122,7 +125,8 @@ func (n *Node) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) *kmsg.Incr
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: res.ResourceType, ResourceName: res.ResourceName}
 		if err := n.alterLogger(res, req.ValidateOnly); err != nil {
 			text := errcode.Text(err)
-			out.ErrorCode, out.ErrorMessage = int16(errcode.Of(err)), &text
+			out.ErrorCode = int16(errcode.Of(err))
+			out.ErrorMessage = &text
 		}
 		resp.Resources = append(resp.Resources, out)
 	}
@@ -137,7 +141,8 @@ func (n *Node) alterLogger(res *kmsg.IncrementalAlterConfigsRequestResource, val
 	if err := n.checkLoggerID(res.ResourceName); err != nil {
 		return err
 	}
-	level, change := slog.LevelInfo, false
+	level := slog.LevelInfo
+	change := false
 	for _, c := range res.Configs {
 		if c.Name != rootLogger || n.o.LogLevel == nil {
 			return errcode.InvalidConfig.Errorf("Logger %s does not exist!", c.Name)
@@ -148,7 +153,8 @@ func (n *Node) alterLogger(res *kmsg.IncrementalAlterConfigsRequestResource, val
 			if c.Value == nil {
 				return errcode.InvalidRequest.Errorf("Null value not supported for : %s", c.Name)
 			}
-			if level, ok = levelOf(*c.Value); !ok {
+			level, ok = levelOf(*c.Value)
+			if !ok {
 				return errcode.InvalidConfig.Errorf("Cannot set the log level of %s to %s as it is not a supported log level.", c.Name, *c.Value)
 			}
 			change = true

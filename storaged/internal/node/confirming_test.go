@@ -82,7 +82,10 @@ func TestAMissingObjectKeepsEveryCopyUntilItsRepair(t *testing.T) {
 		if start := h.logOf(2).LocalLogStartOffset(); start > 3 {
 			t.Fatalf("the follower's local log starts at %d, want it to have offset 3", start)
 		}
-		h.store.change(func() { h.store.away, h.store.batches[3] = false, object })
+		h.store.change(func() {
+			h.store.away = false
+			h.store.batches[3] = object
+		})
 		pass(time.Minute)
 		h.wantLocalStart(t, 1, remoteEnd)
 	})

@@ -74,7 +74,8 @@ func (f *fetch) owner() tenant.Prefix {
 
 // take finds or opens a request's session. It returns nil if there is no room for a new one.
 func (s *consumerSessions) take(req *storage.FetchRequest, owner tenant.Prefix) (*consumerSession, error) {
-	id, epoch := req.Session.ID, req.Session.Epoch
+	id := req.Session.ID
+	epoch := req.Session.Epoch
 	s.mu.Lock()
 	x := s.byID[id]
 	delete(s.byID, id)
@@ -183,9 +184,11 @@ func (x *consumerSession) update(f *fetch) {
 		x.forget(key)
 	}
 	for i, p := range f.positions {
-		key, r := kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}, f.targets[i].replica
+		key := kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}
+		r := f.targets[i].replica
 		if e := x.entries[key]; e != nil && e.registration.Replica() == r {
-			e.position, e.readIn = p, x.epoch
+			e.position = p
+			e.readIn = x.epoch
 			e.registration.Move(p.FetchOffset)
 			continue
 		}

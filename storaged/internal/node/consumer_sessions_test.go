@@ -16,11 +16,13 @@ func TestAResultSaysWhenItWasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		req := fetchRequest(c.topic("a", 1, 1), 0)
-		req.MinBytes, req.MaxWaitMs = 1, 2000
+		req.MinBytes = 1
+		req.MaxWaitMs = 2000
 		for cancelAfter, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Minute: 2 * time.Second} {
 			ctx, cancel := context.WithTimeout(t.Context(), cancelAfter)
 			res, err := c.node(1).Fetch(ctx, req)
-			if cancel(); err != nil || res.Waited != want || res.Interrupted != (cancelAfter == want) {
+			cancel()
+			if err != nil || res.Waited != want || res.Interrupted != (cancelAfter == want) {
 				t.Errorf("with a cancel after %v: got %+v and the error %v, want it read after %v", cancelAfter, res, err, want)
 			}
 		}
@@ -35,7 +37,8 @@ func TestWhatReadersShareCountsAsRead(t *testing.T) {
 		req.Partitions[0].SharedBytes = 700
 		fetch(t, c.node(1), req)
 		set := c.node(1).Replicas()
-		m, partition := set.Env().Metrics, &set.Lookup(kafka.TopicIDPartition{TopicID: topic}).Activity
+		m := set.Env().Metrics
+		partition := &set.Lookup(kafka.TopicIDPartition{TopicID: topic}).Activity
 		if got := []int64{m.BytesOut.Load(), m.SharedBytes.Load(), partition.BytesOut.Load()}; !slices.Equal(got, []int64{700, 700, 700}) {
 			t.Errorf("got %v as the node's bytes out, its shared bytes and the partition's bytes out, want 700 each", got)
 		}
@@ -55,11 +58,15 @@ func TestConsumerSession(t *testing.T) {
 		ask := func(listed ...int32) (*storage.FetchResult, error) {
 			req := fetchRequest(topic, 0)
 			position := req.Partitions[0]
-			req.Session, req.MinBytes, req.MaxWaitMs, req.Partitions = new(session), 1, 60_000, nil
+			req.Session = new(session)
+			req.MinBytes = 1
+			req.MaxWaitMs = 60_000
+			req.Partitions = nil
 			for _, position.Partition = range listed {
 				req.Partitions = append(req.Partitions, position)
 			}
-			session.Epoch, session.Forgotten = session.Epoch+1, nil
+			session.Epoch = session.Epoch + 1
+			session.Forgotten = nil
 			return c.node(1).Fetch(t.Context(), req)
 		}
 		expect := func(listed, want []int32, after time.Duration) {
@@ -115,7 +122,9 @@ func TestASessionIsUnchangedOnlyWhileItsFetchHasNothingToTell(t *testing.T) {
 		} {
 			step.before()
 			req := fetchRequest(topic, step.offset)
-			req.Session, req.MinBytes, req.MaxWaitMs = &storage.FetchSession{ID: 7, Epoch: int32(epoch)}, 1<<20, 1000
+			req.Session = &storage.FetchSession{ID: 7, Epoch: int32(epoch)}
+			req.MinBytes = 1 << 20
+			req.MaxWaitMs = 1000
 			go func() {
 				res, _ := c.node(1).Fetch(t.Context(), req)
 				res.Release()

@@ -32,7 +32,8 @@ func TestAReplacedLeaderCommitsNothingAndLogsWhatIsLost(t *testing.T) {
 		synctest.Wait()
 
 		election := metarecord.NewPartitionChange(topic, 0)
-		election.Leader, election.ISR = 2, []int32{2}
+		election.Leader = 2
+		election.ISR = []int32{2}
 		c.commit(election, &metarecord.ConfigRecord{
 			ResourceType: int8(metadata.ResourceTopic), ResourceName: "t", Name: "min.insync.replicas", Value: new("1"),
 		})

@@ -70,7 +70,8 @@ func (c *rottingCluster) flip(node int32, offset int64, at int) {
 		data, _ := os.ReadFile(name)
 		for it := recordbatch.Iterate(data); it.Next(); {
 			if it.Header().BaseOffset() == offset {
-				if data[it.Position()+at] ^= 1; os.WriteFile(name, data, 0o644) == nil {
+				data[it.Position()+at] ^= 1
+				if os.WriteFile(name, data, 0o644) == nil {
 					return
 				}
 			}
@@ -177,7 +178,8 @@ func TestOffsetsWithoutACopyWaitForTheOperator(t *testing.T) {
 		c.start(2)
 		eventually(t, "node 2 remembers it", reported(2))
 		c.configure(metadata.ResourceBroker, "", "log.accepted.losses", "a:0:5-5,b:0:6-6,a:1:6-6")
-		if pass(time.Minute); !reported(1)() {
+		pass(time.Minute)
+		if !reported(1)() {
 			t.Fatalf("got %+v, want no change for other offsets", c.node(1).Replicas().Damage())
 		}
 		c.configure(metadata.ResourceBroker, "", "log.accepted.losses", "a:0:6-6")
@@ -245,7 +247,8 @@ func TestScrubberGoesOnWhereItStopped(t *testing.T) {
 		c.flip(2, 14, recordByte)
 		c.start(2)
 		for range 600 {
-			if pass(time.Second); c.repairs(2) > 0 {
+			pass(time.Second)
+			if c.repairs(2) > 0 {
 				break
 			}
 		}

@@ -123,7 +123,9 @@ func TestWhatKeepsTieringFromMovingTheStart(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, topic := halfCommitted(t, map[string]string{"remote.storage.enable": "true"})
 				updateTier(t, c.node(1), topic, func(q *storagev1.UpdateTierPartition) {
-					q.LeaderEpoch, q.ShardEpoch, q.LogStartOffset = x.leaderEpoch, x.shardEpoch, x.asked
+					q.LeaderEpoch = x.leaderEpoch
+					q.ShardEpoch = x.shardEpoch
+					q.LogStartOffset = x.asked
 				})
 				c.wantRange(1, x.start, 4)
 			})
@@ -274,7 +276,8 @@ func TestAMoveKeepsItsSourceUntilTheCopyIsCompleteAndFlushed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 0, nil)
 				var armed atomic.Bool
-				flushing, resume := make(chan struct{}), make(chan struct{})
+				flushing := make(chan struct{})
+				resume := make(chan struct{})
 				n, dirs := twoDirs(t, c, vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, file string) error {
 					ofCopy := strings.Contains(file, "-future") && strings.HasSuffix(file, ".log")
 					if op != vfstest.OpSync || !ofCopy || !armed.Swap(false) {
@@ -368,7 +371,8 @@ func TestAFollowerBetweenTheHighWatermarkAndThePurgedOffset(t *testing.T) {
 			c.register(inELR)
 			c.register(outside)
 			change := metarecord.NewPartitionChange(topic, 0)
-			change.Replicas, change.EligibleLeaderReplicas = []int32{1, inISR, inELR, outside}, []int32{inELR}
+			change.Replicas = []int32{1, inISR, inELR, outside}
+			change.EligibleLeaderReplicas = []int32{inELR}
 			c.commit(change)
 			r := c.node(1).Replicas().All()[0]
 			r.Do(func() {
@@ -377,11 +381,14 @@ func TestAFollowerBetweenTheHighWatermarkAndThePurgedOffset(t *testing.T) {
 				}
 			})
 			req := fetchRequest(topic, 2)
-			req.ReplicaID, req.ReplicaEpoch = x.follower, c.epoch(x.follower)
-			req.Partitions[0].CurrentLeaderEpoch, req.Partitions[0].LastFetchedEpoch = r.View().LeaderEpoch, 0
+			req.ReplicaID = x.follower
+			req.ReplicaEpoch = c.epoch(x.follower)
+			req.Partitions[0].CurrentLeaderEpoch = r.View().LeaderEpoch
+			req.Partitions[0].LastFetchedEpoch = 0
 			res := fetch(t, c.node(1), req)
 			defer res.Records.Release()
-			startsAgain, served := res.Diverging != storage.NoDivergence, res.Records.Len() > 0
+			startsAgain := res.Diverging != storage.NoDivergence
+			served := res.Records.Len() > 0
 			if startsAgain != x.startsAgain || served == x.startsAgain {
 				t.Errorf("%s: got %s, startsAgain=%t and served=%t, want startsAgain=%t", name, res.Error.Name(), startsAgain, served, x.startsAgain)
 			}
@@ -415,7 +422,8 @@ func TestARemovedReplicaKeepsNoTombstone(t *testing.T) {
 		c.assign(c.id, 1, 2)
 		c.put("erased", nil)
 		req := fetchRequest(c.id, 0)
-		req.ReplicaID, req.ReplicaEpoch = 2, c.epoch(2)
+		req.ReplicaID = 2
+		req.ReplicaEpoch = c.epoch(2)
 		res := fetch(t, c.node(1), req)
 		res.Records.Release()
 		for _, replicas := range [][]int32{{1, 2}, {1}} {

@@ -17,7 +17,8 @@ import (
 
 func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	byDir, named := map[*logdir.Dir][]held{}, namedIn(req)
+	byDir := map[*logdir.Dir][]held{}
+	named := namedIn(req)
 	for _, r := range n.replicas.All() {
 		if r.Log() == nil || !named(r) {
 			continue
@@ -37,8 +38,10 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 		if total, usable, err := spaceOf(d); err != nil || d.Err() != nil {
 			out.ErrorCode = int16(errcode.KafkaStorageError)
 		} else {
-			out.TotalBytes, out.UsableBytes = total, usable
-			out.IsCordoned, out.Topics = slices.Contains(cordoned, d.ID()), describeReplicas(byDir[d])
+			out.TotalBytes = total
+			out.UsableBytes = usable
+			out.IsCordoned = slices.Contains(cordoned, d.ID())
+			out.Topics = describeReplicas(byDir[d])
 		}
 		resp.Dirs = append(resp.Dirs, out)
 	}
@@ -86,7 +89,10 @@ func describeReplicas(replicas []held) []kmsg.DescribeLogDirsResponseDirTopic {
 			out = append(out, kmsg.DescribeLogDirsResponseDirTopic{Topic: h.replica.Topic()})
 		}
 		p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		p.Partition, p.Size, p.OffsetLag, p.IsFuture = h.replica.Key().Partition, h.size, h.lag, h.future
+		p.Partition = h.replica.Key().Partition
+		p.Size = h.size
+		p.OffsetLag = h.lag
+		p.IsFuture = h.future
 		t := &out[len(out)-1]
 		t.Partitions = append(t.Partitions, p)
 	}

@@ -37,14 +37,18 @@ func (n *Node) describePartitionProducers(topic string, id int32) kmsg.DescribeP
 		code = r.View().Check(-1, false) // A follower answers too.
 	}
 	if code != errcode.None {
-		out.ErrorCode, out.ErrorMessage = int16(code), new(code.Message())
+		out.ErrorCode = int16(code)
+		out.ErrorMessage = new(code.Message())
 		return out
 	}
 	for _, p := range r.Producers() {
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
-		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)
-		a.LastSequence, a.LastTimestamp = p.LastSequence, p.LastTimestampMs
-		a.CoordinatorEpoch, a.CurrentTxnStartOffset = p.CoordinatorEpoch, p.TxnStart
+		a.ProducerID = p.ID
+		a.ProducerEpoch = int32(p.Epoch)
+		a.LastSequence = p.LastSequence
+		a.LastTimestamp = p.LastTimestampMs
+		a.CoordinatorEpoch = p.CoordinatorEpoch
+		a.CurrentTxnStartOffset = p.TxnStart
 		out.ActiveProducers = append(out.ActiveProducers, a)
 	}
 	return out

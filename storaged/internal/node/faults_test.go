@@ -26,9 +26,11 @@ import (
 func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, nil)
-		good, bad := t.TempDir(), t.TempDir()
+		good := t.TempDir()
+		bad := t.TempDir()
 		var broken atomic.Bool
-		c.dirs[1], c.more[1] = good, []string{bad}
+		c.dirs[1] = good
+		c.more[1] = []string{bad}
 		c.disks[1] = vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, name string) error {
 			if broken.Load() && op == vfstest.OpWrite && strings.HasPrefix(name, bad) {
 				return errors.New("the disk is broken")
@@ -108,7 +110,8 @@ func TestEveryKindOfDiskErrorTakesTheDirectoryOffline(t *testing.T) {
 				}})
 				bytes := "1048576"
 				c.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "a", Name: "segment.bytes", Value: &bytes})
-				a, b := c.topic("a", 1, 1), c.topic("b", 1, 1)
+				a := c.topic("a", 1, 1)
+				b := c.topic("b", 1, 1)
 				for _, topic := range []uuid.UUID{a, b} {
 					for range 12 {
 						produce(n, appendRequest(topic, storage.AcksAll, batch(strings.Repeat("x", 100_000))))
@@ -139,7 +142,8 @@ func TestRemovedDirectoryIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, nil)
 		n, dirs := twoDirs(t, c, nil)
-		a, b := c.topic("a", 1, 1), c.topic("b", 1, 1)
+		a := c.topic("a", 1, 1)
+		b := c.topic("b", 1, 1)
 		produce(n, appendRequest(a, storage.AcksAll, batch("0")))
 		pass(time.Minute)
 		here, _ := where(t, n, "a", dirs)
@@ -158,7 +162,8 @@ func TestConsumersAreSentToTheirRack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, map[string]string{"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"})
 		for id := range int32(3) {
-			c.dirs[id+1], c.racks[id+1] = t.TempDir(), fmt.Sprintf("r%d", id+1)
+			c.dirs[id+1] = t.TempDir()
+			c.racks[id+1] = fmt.Sprintf("r%d", id+1)
 			c.start(id + 1)
 			t.Cleanup(func() { c.stop(id + 1) })
 		}
@@ -255,7 +260,9 @@ func TestReplicaThatIsMovedAway(t *testing.T) {
 		go func() { waiting <- fetch(t, c.node(1), req) }()
 		pass(time.Second)
 		r := metarecord.NewPartitionChange(topic, 0)
-		r.Leader, r.ISR, r.Replicas = 2, []int32{2}, []int32{2}
+		r.Leader = 2
+		r.ISR = []int32{2}
+		r.Replicas = []int32{2}
 		c.commit(r)
 		if got := <-waiting; got.Error != errcode.NotLeaderOrFollower {
 			t.Fatalf("got %+v, want NotLeaderOrFollower", got)

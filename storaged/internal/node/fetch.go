@@ -67,7 +67,8 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	}
 	if req.Session != nil {
 		var err error
-		if f.session, err = n.consumers.take(req, f.owner()); err != nil {
+		f.session, err = n.consumers.take(req, f.owner())
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -90,7 +91,8 @@ func (n *Node) FollowerFetchTimes() *telemetry.Histogram { return n.followerFetc
 func (f *fetch) resolve() (refused bool) {
 	leaderOnly := f.follower || f.req.RackID == ""
 	for i := range f.targets {
-		t, p := &f.targets[i], &f.positions[i]
+		t := &f.targets[i]
+		p := &f.positions[i]
 		t.replica, t.code, t.leader = f.node.find(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition})
 		if t.replica == nil {
 			refused = true
@@ -133,10 +135,13 @@ func (f *fetch) read(res *storage.FetchResult, first bool) (enough bool) {
 		watchable = len(f.session.entries)
 	}
 	res.Partitions = slices.Grow(res.Partitions[:0], len(f.targets))[:len(f.targets)]
-	left, bytes, minOne := int(f.req.MaxBytes), 0, true
+	left := int(f.req.MaxBytes)
+	bytes := 0
+	minOne := true
 	enough = f.req.MinBytes <= 0 || f.req.MaxWaitMs <= 0
 	for i := range f.targets {
-		t, p := &f.targets[i], &f.positions[i]
+		t := &f.targets[i]
+		p := &f.positions[i]
 		out := &res.Partitions[i]
 		if t.replica == nil {
 			*out = replica.FailedFetch(p, t.code, t.leader)
@@ -159,7 +164,8 @@ func (f *fetch) read(res *storage.FetchResult, first bool) (enough bool) {
 		if n > 0 {
 			minOne = false
 		}
-		left, bytes = max(0, left-n), bytes+n
+		left = max(0, left-n)
+		bytes = bytes + n
 		if out.Error != errcode.None || out.Diverging != storage.NoDivergence || out.Tiered {
 			enough = true
 			continue
@@ -186,7 +192,8 @@ func (f *fetch) preferred(r *replica.Replica, p *storage.FetchPartition) int32 {
 // closest returns the most caught-up in-sync replica in a rack; -1 if this replica is in that rack, or none is.
 func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 	image := n.replicas.Newest()
-	best, bestEnd := int32(-1), int64(-1)
+	best := int32(-1)
+	bestEnd := int64(-1)
 	for id, end := range r.Readable(offset) {
 		b := image.Broker(id)
 		if b == nil || b.Fenced || b.Rack == nil || *b.Rack != rack {
@@ -196,7 +203,8 @@ func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 			return -1
 		}
 		if end > bestEnd {
-			best, bestEnd = id, end
+			best = id
+			bestEnd = end
 		}
 	}
 	return best
@@ -216,7 +224,9 @@ func (f *fetch) redirect(t *fetchTarget, p *storage.FetchPartition, id int32) st
 		return replica.FailedFetch(p, code, v.CurrentLeader())
 	}
 	out := replica.FailedFetch(p, errcode.None, storage.NoLeader)
-	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = v.HighWatermark, v.LastStable, v.LogStart
+	out.HighWatermark = v.HighWatermark
+	out.LastStableOffset = v.LastStable
+	out.LogStartOffset = v.LogStart
 	out.PreferredReadReplica = id
 	return out
 }
@@ -245,7 +255,8 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 	for news := f.missed(); ; news = true {
 		if news {
 			res.Release()
-			res.Waited, res.Interrupted = time.Since(f.at), ctx.Err() != nil
+			res.Waited = time.Since(f.at)
+			res.Interrupted = ctx.Err() != nil
 			if f.read(res, false) || over {
 				return
 			}
@@ -275,7 +286,8 @@ func (f *fetch) missed() bool {
 // countFetch records the metrics of a fetch. What goes out is what consumers get, also where they share it at a gateway.
 func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 	follower := req.ReplicaID >= 0
-	bytes, failed := 0, 0
+	bytes := 0
+	failed := 0
 	for i := range res.Partitions {
 		p := &res.Partitions[i]
 		size := req.UncountedBytes(i, p.RecordBytes())

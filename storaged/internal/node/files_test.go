@@ -81,7 +81,8 @@ func TestACrashAfterRecreatingATopicLosesNothing(t *testing.T) {
 					c.halt(1)
 				}
 				c.commit(&metarecord.RemoveTopicRecord{TopicID: c.id})
-				c.id, c.written = c.topic("a", 1, 1), nil
+				c.id = c.topic("a", 1, 1)
+				c.written = nil
 				if away {
 					c.start(1)
 				}

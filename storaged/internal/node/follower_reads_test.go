@@ -12,7 +12,8 @@ import (
 
 func followerRead(topic uuid.UUID, offset int64, maxWaitMs int32) *storage.FetchRequest {
 	req := fetchRequest(topic, offset)
-	req.RackID, req.MaxWaitMs = "here", maxWaitMs
+	req.RackID = "here"
+	req.MaxWaitMs = maxWaitMs
 	return req
 }
 

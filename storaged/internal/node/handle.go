@@ -18,7 +18,8 @@ func (n *Node) Handle(ctx context.Context, req *storagev1.HandleRequest) (*stora
 		return nil, errNotRunning
 	}
 	env := req.GetEnvelope()
-	key, version := int16(env.GetApiKey()), int16(env.GetApiVersion())
+	key := int16(env.GetApiKey())
+	version := int16(env.GetApiVersion())
 	body := kmsg.RequestForKey(key)
 	if body == nil || version < 0 || version > body.MaxVersion() {
 		return nil, errcode.UnsupportedVersion.Errorf("a storage node does not answer request %d of version %d", key, version)

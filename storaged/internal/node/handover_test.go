@@ -17,7 +17,10 @@ func aheadOfFollower(t *testing.T, props map[string]string, replicas ...int32) (
 	c := newCluster(t, 3, props)
 	topic := c.topic("t", 1, replicas...)
 	c.elect(topic, 1, 1, 2)
-	c.set(func() { c.cut[2], c.cut[3] = true, true })
+	c.set(func() {
+		c.cut[2] = true
+		c.cut[3] = true
+	})
 	produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("may end a fetch that is waiting")))
 	synctest.Wait()
 	if got := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("promised"))).Error; got != errcode.None {
@@ -42,7 +45,8 @@ func TestALeaderUnderNoticePromisesOnlyWhatItsFollowersHave(t *testing.T) {
 			c, topic := aheadOfFollower(t, map[string]string{"min.insync.replicas": minISR}, 1, 2, 3)
 			k := kafka.TopicIDPartition{TopicID: topic}
 			c.commit(metadata.NoticeRecord(k, metadata.Stamp{LeaderEpoch: c.partition(topic).LeaderEpoch, Offset: 77}))
-			answer, heeded := c.appendAcksOne(topic), c.node(1).Replicas().HeededNotices
+			answer := c.appendAcksOne(topic)
+			heeded := c.node(1).Replicas().HeededNotices
 			if len(answer) != 0 || len(heeded()) != 0 {
 				t.Fatalf("got %d answers and the heeded notices %v while the follower lags, want none", len(answer), heeded())
 			}
@@ -100,7 +104,10 @@ func TestANodeLeavesOnlyFollowersThatHaveCaughtUpInTheISR(t *testing.T) {
 			c := newCluster(t, 3, map[string]string{"replica.lag.time.max.ms": "30000"})
 			topic := c.topic("t", 1, 1, 2, 3)
 			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("everywhere")))
-			c.set(func() { c.cut[2], c.cut[3] = true, tt.bothLag })
+			c.set(func() {
+				c.cut[2] = true
+				c.cut[3] = tt.bothLag
+			})
 			for range 2 {
 				<-c.appendAcksOne(topic)
 			}

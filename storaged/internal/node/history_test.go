@@ -30,7 +30,8 @@ import (
 
 func newTieredCluster(t *testing.T, nodes int32, props map[string]string, tiering replicaset.Tiering) *cluster {
 	c := newCluster(t, 0, props)
-	c.tiering, c.coordinator = tiering, &fakeCoordinator{answer: allInTransaction}
+	c.tiering = tiering
+	c.coordinator = &fakeCoordinator{answer: allInTransaction}
 	for id := range nodes {
 		c.dirs[id+1] = t.TempDir()
 		c.start(id + 1)
@@ -158,7 +159,8 @@ func newHistory(t *testing.T, abortAt int) history {
 func (h history) add(t *testing.T, id int32) {
 	t.Helper()
 	change := metarecord.NewPartitionChange(h.id, 0)
-	change.Replicas, change.AddingReplicas = append(slices.Clone(h.partition(h.id).Replicas), id), []int32{id}
+	change.Replicas = append(slices.Clone(h.partition(h.id).Replicas), id)
+	change.AddingReplicas = []int32{id}
 	h.commit(change, markRecord(h.id, &balance.Mark{To: change.Replicas, Urgency: balance.Low}))
 	h.awaitISR(t, h.id, slices.Clone(change.Replicas)...)
 	change = metarecord.NewPartitionChange(h.id, 0)
@@ -222,7 +224,10 @@ func TestFollowerRefusesABadDescription(t *testing.T) {
 
 func TestFollowerSurvivesABadResponse(t *testing.T) {
 	notAMarker := recordbatch.NewOptions()
-	notAMarker.ProducerID, notAMarker.ProducerEpoch, notAMarker.Transactional, notAMarker.Control = 7, 0, true, true
+	notAMarker.ProducerID = 7
+	notAMarker.ProducerEpoch = 0
+	notAMarker.Transactional = true
+	notAMarker.Control = true
 	for name, spoil := range map[string]func(*storage.FetchPartitionResult){
 		"a negative divergence": func(r *storage.FetchPartitionResult) { r.Diverging = storage.EpochEndOffset{EndOffset: -7} },
 		"a control batch that is no marker": func(r *storage.FetchPartitionResult) {
@@ -263,7 +268,9 @@ func TestMoveWaitsWhileTheLeavingReplicaHasTheLastCopy(t *testing.T) {
 		object := h.store.batches[3]
 		h.store.change(func() { delete(h.store.batches, 3) })
 		change := metarecord.NewPartitionChange(h.id, 0)
-		change.Replicas, change.AddingReplicas, change.RemovingReplicas = []int32{2, 3, 1}, []int32{3}, []int32{1}
+		change.Replicas = []int32{2, 3, 1}
+		change.AddingReplicas = []int32{3}
+		change.RemovingReplicas = []int32{1}
 		h.commit(change)
 		pass(time.Minute)
 		if isr := h.partition(h.id).ISR; !sameSet(isr, 1, 2) {
@@ -338,7 +345,8 @@ func TestUntieringKeepsLocalRetention(t *testing.T) {
 					eventually(t, "a whole log", func() bool { return l.LocalLogStartOffset() == l.LogStartOffset() })
 					h.stop(id)
 					h.start(id)
-					if l = h.logOf(id); l.LogStartOffset() != test.start {
+					l = h.logOf(id)
+					if l.LogStartOffset() != test.start {
 						t.Fatalf("node %d starts at %d, want %d", id, l.LogStartOffset(), test.start)
 					}
 					for offset := test.start; offset < 10; offset++ {
@@ -359,7 +367,8 @@ func TestOpenTransactionOutlivesItsSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHistory(t, -1)
 		files, err := filepath.Glob(filepath.Join(h.logOf(1).Dir(), "*.snapshot"))
-		l, config := h.logOf(1), h.logOf(1).Config()
+		l := h.logOf(1)
+		config := h.logOf(1).Config()
 		h.stop(1)
 		for _, path := range append(files, filepath.Join(l.Dir(), fmt.Sprintf("%020d.snapshot", 10))) {
 			err = errors.Join(err, os.Remove(path))
@@ -367,7 +376,8 @@ func TestOpenTransactionOutlivesItsSnapshots(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if l, err = log.Open(log.Options{Dir: h.dirs[1], Topic: "a", Config: config, CleanShutdown: true}); err != nil {
+		l, err = log.Open(log.Options{Dir: h.dirs[1], Topic: "a", Config: config, CleanShutdown: true})
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer l.Abandon()

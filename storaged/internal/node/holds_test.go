@@ -89,7 +89,8 @@ func TestALogIsHeldLateOnlyIfItHasLostNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		newHeldTopic(t, c, "early").hold(7, time.Minute)
-		complete, trimmed := newHeldTopic(t, c, "complete"), newHeldTopic(t, c, "trimmed")
+		complete := newHeldTopic(t, c, "complete")
+		trimmed := newHeldTopic(t, c, "trimmed")
 		trimmed.trim()
 		if a, b := complete.describe(7), trimmed.describe(7); !a.GetHeld() || b.GetHeld() {
 			t.Errorf("got %v and %v, want only the first held", a, b)

@@ -27,7 +27,9 @@ type hangingDisk struct {
 func hangDisk(t *testing.T, op vfstest.Op, replicas ...int32) hangingDisk {
 	c := newCluster(t, 0, map[string]string{"log.dir.io.timeout.ms": "8000"})
 	c.wrapDisks = true
-	c.dirs[1], c.more[1], c.dirs[2] = t.TempDir(), []string{t.TempDir()}, t.TempDir()
+	c.dirs[1] = t.TempDir()
+	c.more[1] = []string{t.TempDir()}
+	c.dirs[2] = t.TempDir()
 	var hung atomic.Bool
 	answers := make(chan struct{})
 	c.disks[1] = vfstest.Faulty{FS: vfs.OS{}, Inject: func(o vfstest.Op, name string) error {

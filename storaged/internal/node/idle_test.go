@@ -15,7 +15,8 @@ import (
 func TestIdleReplicasAreStillCountedAndReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, map[string]string{"producer.id.expiration.ms": "600000"})
-		first, second := c.topic("_t4k3x9q-a", 1, 1), c.topic("_t4k3x9q-b", 1, 1)
+		first := c.topic("_t4k3x9q-a", 1, 1)
+		second := c.topic("_t4k3x9q-b", 1, 1)
 		set := c.node(1).Replicas()
 		want := func(when string, producers int64, reports int) {
 			t.Helper()

@@ -20,7 +20,8 @@ type lateFetch struct {
 
 func (l lateFetch) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
 	first := *req
-	first.Session, first.Partitions = new(*req.Session), slices.Clone(req.Partitions)
+	first.Session = new(*req.Session)
+	first.Partitions = slices.Clone(req.Partitions)
 	if !l.held.CompareAndSwap(nil, &first) {
 		return l.Node.Fetch(ctx, req)
 	}

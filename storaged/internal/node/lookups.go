@@ -80,7 +80,9 @@ func (n *Node) OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetFo
 			if r != nil {
 				end, code = r.EpochEnd(q.GetCurrentLeaderEpoch(), q.GetLeaderEpoch())
 			}
-			out.LeaderEpoch, out.EndOffset, out.ErrorCode = end.Epoch, end.EndOffset, int32(code)
+			out.LeaderEpoch = end.Epoch
+			out.EndOffset = end.EndOffset
+			out.ErrorCode = int32(code)
 			return code
 		})
 		resp.Partitions = append(resp.Partitions, out)
@@ -113,7 +115,8 @@ func (n *Node) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRe
 		waits = append(waits, func() {
 			select {
 			case got := <-result:
-				out.ErrorCode, out.LowWatermark = int32(got.Code), got.LowWatermark
+				out.ErrorCode = int32(got.Code)
+				out.LowWatermark = got.LowWatermark
 			case <-ctx.Done():
 				r.ForgetDelete(result)
 				out.ErrorCode = int32(errcode.RequestTimedOut)

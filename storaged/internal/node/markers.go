@@ -50,7 +50,8 @@ func (n *Node) writeTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersReq
 	resp.Markers = make([]kmsg.WriteTxnMarkersResponseMarker, len(req.Markers))
 	var written sync.WaitGroup
 	for i := range req.Markers {
-		m, out := &req.Markers[i], &resp.Markers[i]
+		m := &req.Markers[i]
+		out := &resp.Markers[i]
 		out.ProducerID = m.ProducerID
 		var parts []storage.PartitionAppend
 		var places []*int16

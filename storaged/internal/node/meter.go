@@ -37,7 +37,9 @@ func (m *meter) perSecond(now time.Time) int64 {
 func (m *meter) turn(now time.Time) {
 	switch passed := now.Sub(m.began); {
 	case passed >= 2*meterWindow:
-		m.began, m.bytes, m.before = now, 0, 0
+		m.began = now
+		m.bytes = 0
+		m.before = 0
 	case passed >= meterWindow:
 		m.began, m.bytes, m.before = m.began.Add(meterWindow), 0, m.bytes
 	}

@@ -38,7 +38,8 @@ func (m *mirrored) crash(id int32) {
 		}
 	}
 	m.halt(id)
-	m.dirs[id], m.more[id] = copies[0], copies[1:]
+	m.dirs[id] = copies[0]
+	m.more[id] = copies[1:]
 	m.start(id)
 	synctest.Wait()
 }
@@ -132,7 +133,8 @@ func TestMoveOfAMirrorFollowsACut(t *testing.T) {
 				pass(2050 * time.Millisecond)
 				m.cutAndConfirm(0)
 				req := appendRequest(m.topic, storage.AcksAll, buffersOf(slices.Concat(at(0, 3), at(2, 3), at(4, 3))))
-				req.Mirrored, req.CheckEndOffset = true, true
+				req.Mirrored = true
+				req.CheckEndOffset = true
 				if r := produce(n, req); r.Error != errcode.None {
 					t.Fatalf("got %+v, want no error", r)
 				}

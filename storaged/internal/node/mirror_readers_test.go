@@ -24,7 +24,8 @@ func TestAReaderThatIsAheadOfAPromotionWaits(t *testing.T) {
 		}
 		ahead := func(lastEpoch int32) storage.FetchPartitionResult {
 			req := fetchRequest(m.topic, 6)
-			req.Partitions[0].LastFetchedEpoch, req.MaxWaitMs = lastEpoch, 500
+			req.Partitions[0].LastFetchedEpoch = lastEpoch
+			req.MaxWaitMs = 500
 			return fetch(t, m.node(1), req)
 		}
 		if got := ahead(-1); got.Error != errcode.OffsetOutOfRange {

@@ -42,7 +42,8 @@ func newMirror(t *testing.T, replicas ...int32) *mirrored {
 
 func (m *mirrored) newEpoch(add int32) *metarecord.PartitionRecord {
 	r := m.partition(m.topic).Record(m.topic, 0)
-	r.LeaderEpoch, r.PartitionEpoch = r.LeaderEpoch+add, r.PartitionEpoch+1
+	r.LeaderEpoch = r.LeaderEpoch + add
+	r.PartitionEpoch = r.PartitionEpoch + 1
 	return r
 }
 
@@ -83,14 +84,17 @@ func (m *mirrored) send(p storage.PartitionAppend) storage.PartitionAppendResult
 	p.TopicID = m.topic
 	pass(time.Second) // The followers must have found their leader.
 	req := appendRequest(m.topic, storage.AcksAll, nil)
-	req.Mirrored, req.CheckEndOffset, req.Partitions[0] = true, true, p
+	req.Mirrored = true
+	req.CheckEndOffset = true
+	req.Partitions[0] = p
 	return produce(m.node(m.partition(m.topic).Leader), req)
 }
 
 // copy appends at the log's end, which must succeed.
 func (m *mirrored) copy(p storage.PartitionAppend, batches ...[]byte) {
 	m.t.Helper()
-	p.EndOffset, p.Records = m.describe().GetEndOffset(), buffersOf(slices.Concat(batches...))
+	p.EndOffset = m.describe().GetEndOffset()
+	p.Records = buffersOf(slices.Concat(batches...))
 	if r := m.send(p); r.Error != errcode.None {
 		m.t.Fatalf("got %+v, want no error", r)
 	}
@@ -117,7 +121,8 @@ func (m *mirrored) bytesOf(node int32) (all []byte) {
 	for offset := l.LocalLogStartOffset(); offset < l.LogEndOffset(); {
 		records, err := l.Read(offset, 1<<20, l.LogEndOffset(), true)
 		data, readErr := records.ReadAll()
-		if records.Release(); err != nil || readErr != nil || len(data) == 0 {
+		records.Release()
+		if err != nil || readErr != nil || len(data) == 0 {
 			m.t.Fatalf("node %d has no batch at offset %d of %d: %v, %v", node, offset, l.LogEndOffset(), err, readErr)
 		}
 		for it := recordbatch.Iterate(data); it.Next(); {
@@ -132,7 +137,8 @@ func (m *mirrored) bytesOf(node int32) (all []byte) {
 func (m *mirrored) shape(node int32) string {
 	var out []string
 	for it := recordbatch.Iterate(m.bytesOf(node)); it.Next(); {
-		h, kind := it.Header(), ""
+		h := it.Header()
+		kind := ""
 		if h.Count() == 0 {
 			kind = "empty "
 		} else if h.IsControl() {
@@ -199,11 +205,13 @@ func TestMirroredAppendIsRefusedWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMirror(t, 1)
 		m.copy(storage.PartitionAppend{}, at(0, 3))
-		flipped, old := at(4, 3), at(4, 3)
+		flipped := at(4, 3)
+		old := at(4, 3)
 		flipped[len(flipped)-1] ^= 1
 		old[16] = 1
 		control := recordbatch.NewOptions()
-		control.ProducerID, control.Control = 1, true
+		control.ProducerID = 1
+		control.Control = true
 		for name, c := range map[string]struct {
 			second []byte
 			want   errcode.Code
@@ -325,7 +333,10 @@ func TestCutBelowTheLocalLog(t *testing.T) {
 		m := asMirror(t, c, tieredTopic(c, 1, 2))
 		m.copy(storage.PartitionAppend{}, at(0, 3), at(2, 3), at(4, 4), at(6, 4))
 		pass(5 * time.Second)
-		updateTier(t, c.node(1), m.topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch, q.RemoteEndOffset = 1000, 6 })
+		updateTier(t, c.node(1), m.topic, func(q *storagev1.UpdateTierPartition) {
+			q.LeaderEpoch = 1000
+			q.RemoteEndOffset = 6
+		})
 		m.expect("from 0: 6-7@4")
 		m.cutAt(2)
 		if d := m.describe(); d.GetStartOffset() != 0 || d.GetEndOffset() != 2 || d.GetLastEpoch() != 3 {
@@ -362,8 +373,10 @@ func TestRepeatedFetchConfirmsNothingThatWasDropped(t *testing.T) {
 		m.commit(m.newEpoch(1))
 		position := func(offset int64, truncations uint32) storage.EpochEndOffset {
 			req := fetchRequest(m.topic, offset)
-			req.ReplicaID, req.ReplicaEpoch = 2, m.epoch(2)
-			req.Partitions[0].LastFetchedEpoch, req.Partitions[0].Truncations = 3, truncations
+			req.ReplicaID = 2
+			req.ReplicaEpoch = m.epoch(2)
+			req.Partitions[0].LastFetchedEpoch = 3
+			req.Partitions[0].Truncations = truncations
 			res := fetch(t, m.node(1), req)
 			res.Records.Release()
 			synctest.Wait()
@@ -374,10 +387,12 @@ func TestRepeatedFetchConfirmsNothingThatWasDropped(t *testing.T) {
 		}
 		go m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(2, 3))})
 		pass(2 * time.Second)
-		if position(4, 1); m.describe().GetHighWatermark() != 2 {
+		position(4, 1)
+		if m.describe().GetHighWatermark() != 2 {
 			t.Fatalf("after the repeated fetch: got %v, want the high watermark 2", m.describe())
 		}
-		if position(4, 2); m.describe().GetHighWatermark() != 4 {
+		position(4, 2)
+		if m.describe().GetHighWatermark() != 4 {
 			t.Fatalf("after the follower has copied: got %v, want the high watermark 4", m.describe())
 		}
 	})
@@ -534,11 +549,13 @@ func TestProducersAfterAMirror(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic, _ := txnCluster(t, 1)
 		m := asMirror(t, c, topic)
-		first, second := producerBatch(4, 0, "theirs").Materialize(), producerBatch(4, 1, "theirs").Materialize()
+		first := producerBatch(4, 0, "theirs").Materialize()
+		second := producerBatch(4, 1, "theirs").Materialize()
 		commit := recordbatch.MarkerBatch(7, 9, recordbatch.EndTxnMarker{Type: recordbatch.Commit, CoordinatorEpoch: 40}, time.Now().UnixMilli())
 		m.copy(storage.PartitionAppend{}, stamped(first, 0, 3), stamped(second, 1, 3), stamped(txnBatch(8, 0, "theirs").Materialize(), 2, 3), stamped(commit, 3, 3))
 		m.promote()
-		own, next := producerBatch(4, 0, "ours").Materialize(), producerBatch(4, 1, "ours").Materialize()
+		own := producerBatch(4, 0, "ours").Materialize()
+		next := producerBatch(4, 1, "ours").Materialize()
 		for _, step := range []struct {
 			name   string
 			batch  []byte
@@ -612,7 +629,10 @@ func TestMoveOfAMirrorFollowsATruncation(t *testing.T) {
 		defer c.stop(2)
 		m := asMirror(t, c, c.topic("a", 1, 1, 2))
 		m.copy(storage.PartitionAppend{}, at(0, 3))
-		c.set(func() { c.cut[2], c.refuseAssign = true, errcode.NotController })
+		c.set(func() {
+			c.cut[2] = true
+			c.refuseAssign = errcode.NotController
+		})
 		go m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(2, 3))})
 		_, there := where(t, n, "a", dirs)
 		if code := move(t, n, "a", there); code != errcode.None {

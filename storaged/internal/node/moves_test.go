@@ -79,7 +79,9 @@ func described(t *testing.T, n *node.Node, topic string) map[string]string {
 func twoDirs(t *testing.T, c *cluster, disk vfs.FS) (n *node.Node, dirs []string) {
 	t.Helper()
 	dirs = []string{t.TempDir(), t.TempDir()}
-	c.dirs[1], c.more[1], c.disks[1] = dirs[0], dirs[1:], disk
+	c.dirs[1] = dirs[0]
+	c.more[1] = dirs[1:]
+	c.disks[1] = disk
 	n = c.start(1)
 	t.Cleanup(func() { c.stop(1) })
 	return n, dirs
@@ -187,7 +189,10 @@ func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 		pass(5 * time.Second)
 		tell := func(remoteEnd, logStart int64) {
 			t.Helper()
-			r := updateTier(t, n, topic, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset, q.LogStartOffset = remoteEnd, logStart })
+			r := updateTier(t, n, topic, func(q *storagev1.UpdateTierPartition) {
+				q.RemoteEndOffset = remoteEnd
+				q.LogStartOffset = logStart
+			})
 			if r.GetErrorCode() != 0 {
 				t.Fatalf("got %+v, want no error", r)
 			}
@@ -462,7 +467,8 @@ func TestReplicationIsThrottled(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 2, map[string]string{"replica.fetch.max.bytes": "100000", "replica.fetch.response.max.bytes": "100000"})
 				topic := c.topic("a", 1, 1, 2)
-				rate, list := "100000", "*"
+				rate := "100000"
+				list := "*"
 				c.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: side + ".replication.throttled.rate", Value: &rate},
 					&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "a", Name: side + ".replication.throttled.replicas", Value: &list})
 				send := func(acks int16) {
@@ -510,7 +516,8 @@ func moveAmongElections(t *testing.T, random *rand.Rand) {
 	dirs := map[int32][]string{}
 	for id := int32(1); id <= 3; id++ {
 		dirs[id] = []string{t.TempDir(), t.TempDir()}
-		c.dirs[id], c.more[id] = dirs[id][0], dirs[id][1:]
+		c.dirs[id] = dirs[id][0]
+		c.more[id] = dirs[id][1:]
 		c.start(id)
 		t.Cleanup(func() { c.stop(id) })
 	}

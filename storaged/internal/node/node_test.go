@@ -235,7 +235,9 @@ func TestErrorsEndTheWait(t *testing.T) {
 		req := fetchRequest(topic, 0)
 		req.MaxWaitMs = 5000
 		ask := func(p storage.FetchPartition) (storage.FetchPartitionResult, time.Duration) {
-			p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.MaxBytes = -1, -1, 100
+			p.CurrentLeaderEpoch = -1
+			p.LastFetchedEpoch = -1
+			p.MaxBytes = 100
 			req.Partitions = append(req.Partitions[:1], p)
 			begin := time.Now()
 			res, err := c.node(1).Fetch(t.Context(), req)
@@ -394,7 +396,8 @@ func TestConditionalAppend(t *testing.T) {
 		topic := c.topic("a", 1, 1)
 		at := func(end int64) storage.PartitionAppendResult {
 			req := appendRequest(topic, storage.AcksAll, batch("0"))
-			req.CheckEndOffset, req.Partitions[0].EndOffset = true, end
+			req.CheckEndOffset = true
+			req.Partitions[0].EndOffset = end
 			return produce(c.node(1), req)
 		}
 		if r := at(0); r.Error != errcode.None || r.BaseOffset != 0 {
@@ -432,7 +435,8 @@ func TestSenderThatKnowsFirst(t *testing.T) {
 		}
 		send("never", uuid.Random())
 		req := fetchRequest(id, 0)
-		req.MetadataOffset, req.MaxWaitMs = next, 8000
+		req.MetadataOffset = next
+		req.MaxWaitMs = 8000
 		var got storage.FetchPartitionResult
 		fetched := make(chan struct{})
 		go func() {
@@ -525,7 +529,8 @@ func TestStaleFollowersAreRefused(t *testing.T) {
 		topic := c.topic("a", 1, 1, 2)
 		ask := func(replica int32, epoch int64) errcode.Code {
 			req := fetchRequest(topic, 0)
-			req.ReplicaID, req.ReplicaEpoch = replica, epoch
+			req.ReplicaID = replica
+			req.ReplicaEpoch = epoch
 			req.Partitions[0].CurrentLeaderEpoch = 0
 			return fetch(t, c.node(1), req).Error
 		}
@@ -700,12 +705,18 @@ func TestISRChangeIsRepeatedUntilTheControllerAnswers(t *testing.T) {
 		c := newCluster(t, 2, map[string]string{"replica.lag.time.max.ms": "5000"})
 		topic := c.topic("a", 1, 1, 2)
 		produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("0")))
-		c.set(func() { c.cut[2], c.refuse = true, errcode.NetworkException })
+		c.set(func() {
+			c.cut[2] = true
+			c.refuse = errcode.NetworkException
+		})
 		pass(time.Second)
 		produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("1")))
 		pass(20 * time.Second)
 		var tries int
-		c.set(func() { tries, c.refuse = c.alters, errcode.None })
+		c.set(func() {
+			tries = c.alters
+			c.refuse = errcode.None
+		})
 		if tries < 5 || tries > 40 {
 			t.Errorf("%d tries in 20 s, want tries at least 5 and at most 40", tries)
 		}
@@ -766,7 +777,8 @@ func TestRetention(t *testing.T) {
 			return fetch(t, c.node(1), fetchRequest(topic, 0)).Error == errcode.OffsetOutOfRange
 		})
 		pass(time.Second)
-		v1, v2 := c.node(1).Replicas().All()[0].View(), c.node(2).Replicas().All()[0].View()
+		v1 := c.node(1).Replicas().All()[0].View()
+		v2 := c.node(2).Replicas().All()[0].View()
 		if v1.LogStart == 0 || v1.LogStart != v2.LogStart || v1.LogEnd != 5 {
 			t.Fatalf("got %+v %+v; want LogStart other than 0, LogStart %v and LogEnd 5", v1, v2, v2.LogStart)
 		}

@@ -55,7 +55,10 @@ func (h history) electUnclean(replicas ...int32) {
 
 func (h history) uncleanElection(replicas ...int32) *metarecord.PartitionChangeRecord {
 	change := metarecord.NewPartitionChange(h.id, 0)
-	change.Replicas, change.Leader, change.ISR, change.LeaderRecoveryState = replicas, replicas[0], replicas[:1], metarecord.Recovering
+	change.Replicas = replicas
+	change.Leader = replicas[0]
+	change.ISR = replicas[:1]
+	change.LeaderRecoveryState = metarecord.Recovering
 	return change
 }
 

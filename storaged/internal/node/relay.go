@@ -63,7 +63,8 @@ func (r *resolution) fill(p *storage.PartitionAppend, i int) (wait bool) {
 	if !r.done.Load() {
 		return true
 	}
-	p.Records, r.records[i] = r.records[i], nil
+	p.Records = r.records[i]
+	r.records[i] = nil
 	return false
 }
 
@@ -90,5 +91,6 @@ func (b *brokenChains) add(chain uint64, now time.Time) {
 	if b.since == nil {
 		b.since = map[uint64]time.Time{}
 	}
-	b.since[chain], b.order = now, append(b.order, chain)
+	b.since[chain] = now
+	b.order = append(b.order, chain)
 }

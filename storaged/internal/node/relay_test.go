@@ -67,10 +67,12 @@ func (r *fakeRelay) referenced(topic uuid.UUID, acks int16, chain uint64, value 
 
 // relayingCluster has nodes in a zone each.
 func relayingCluster(t *testing.T, nodes int32) (*cluster, *fakeRelay) {
-	c, relay := newCluster(t, 0, nil), &fakeRelay{}
+	c := newCluster(t, 0, nil)
+	relay := &fakeRelay{}
 	c.relay = relay
 	for id := int32(1); id <= nodes; id++ {
-		c.dirs[id], c.racks[id] = t.TempDir(), strconv.Itoa(int(id))
+		c.dirs[id] = t.TempDir()
+		c.racks[id] = strconv.Itoa(int(id))
 		c.start(id)
 		t.Cleanup(func() { c.stop(id) })
 	}
@@ -83,21 +85,25 @@ func TestNothingOvertakesAReference(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
 			c, relay := relayingCluster(t, 1)
-			topic, random := c.topic("t", 1, 1), rand.New(rand.NewPCG(seed, 0))
+			topic := c.topic("t", 1, 1)
+			random := rand.New(rand.NewPCG(seed, 0))
 			synctest.Wait()
 			var want []string
 			var answers sync.WaitGroup
 			broken := map[uint64]bool{}
 			for i := range 40 {
-				chain, value := 1+random.Uint64N(4), strconv.Itoa(i)
+				chain := 1 + random.Uint64N(4)
+				value := strconv.Itoa(i)
 				req := appendRequest(topic, storage.AcksLeader, batch(value))
 				req.Chain = chain
 				if random.IntN(3) > 0 {
 					o := fakeObject{takes: time.Duration(random.IntN(100)) * time.Millisecond, lost: random.IntN(20) == 0}
 					if random.IntN(30) == 0 {
-						o.takes, o.lost = time.Hour, true
+						o.takes = time.Hour
+						o.lost = true
 					}
-					req, broken[chain] = relay.referenced(topic, storage.AcksLeader, chain, value, o), broken[chain] || o.lost
+					req = relay.referenced(topic, storage.AcksLeader, chain, value, o)
+					broken[chain] = broken[chain] || o.lost
 				}
 				refused := broken[chain]
 				if !refused {
@@ -148,7 +154,8 @@ func TestFollowersTakeReferences(t *testing.T) {
 				}
 			}
 		})
-		topic, other := c.topic("t", 1, 1, 2, 3), c.topic("other", 1, 1, 2, 3)
+		topic := c.topic("t", 1, 1, 2, 3)
+		other := c.topic("other", 1, 1, 2, 3)
 		synctest.Wait()
 		var want []string
 		// write appends values together. Those in capitals are sent directly.
@@ -156,7 +163,8 @@ func TestFollowersTakeReferences(t *testing.T) {
 			var answers sync.WaitGroup
 			for _, value := range values {
 				req := relay.referenced(topic, storage.AcksAll, 1, value, o)
-				if req.Partitions[0].Records = buffersOf(relay.objects[len(relay.objects)-1].data); value < "a" {
+				req.Partitions[0].Records = buffersOf(relay.objects[len(relay.objects)-1].data)
+				if value < "a" {
 					req.Partitions[0].Reference = nil
 				}
 				want = append(want, value)
@@ -176,19 +184,22 @@ func TestFollowersTakeReferences(t *testing.T) {
 			t.Errorf("the followers got %d bytes and %d references, want %d and 8", bytes, references, 2*3*size)
 		}
 
-		began, wait := time.Now(), write(fakeObject{takes: time.Hour}, "h")
+		began := time.Now()
+		wait := write(fakeObject{takes: time.Hour}, "h")
 		pass(10 * time.Millisecond)
 		asked := time.Now()
 		if got := produce(c.node(1), appendRequest(other, storage.AcksAll, batch("x"))); got.Error != errcode.None || time.Since(asked) > 0 {
 			t.Errorf("another topic got %s after %s while the relay hung, want success at once", got.Error.Name(), time.Since(asked))
 		}
-		if wait(); time.Since(began) > relayTimeout/2 {
+		wait()
+		if time.Since(began) > relayTimeout/2 {
 			t.Errorf("the bytes were replicated after %s, want within %s", time.Since(began), relayTimeout/2)
 		}
 
 		pass(5 * time.Second)
 		sentBytes.Store(0)
-		if write(fakeObject{}, "i")(); sentBytes.Load() != 0 {
+		write(fakeObject{}, "i")()
+		if sentBytes.Load() != 0 {
 			t.Error("the followers have not returned to references")
 		}
 		for id := int32(1); id <= 3; id++ {

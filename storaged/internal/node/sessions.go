@@ -84,7 +84,8 @@ func (s *sessions) take(n *Node, req *storage.FetchRequest, now time.Time) (*ses
 		if x == nil || x.replicaEpoch != req.ReplicaEpoch || x.epoch+1 != req.Session.Epoch {
 			return nil, errcode.FetchSessionIdNotFound.Err()
 		}
-		x.epoch, x.used = req.Session.Epoch, now
+		x.epoch = req.Session.Epoch
+		x.used = now
 		return x, nil
 	}
 	if x != nil {
@@ -149,7 +150,8 @@ func (e *sessionEntry) forget() {
 
 // Woken implements replica.Listener.
 func (e *sessionEntry) Woken(soft bool) {
-	if e.queue(); !soft || e.hasConsumers.Load() {
+	e.queue()
+	if !soft || e.hasConsumers.Load() {
 		lifecycle.Wake(e.session.wake)
 	}
 }
@@ -207,9 +209,13 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 			x.entries[key] = e
 		}
 		if e.position.CurrentLeaderEpoch != p.CurrentLeaderEpoch {
-			e.sentHighWatermark, e.sentRemoteEnd = -1, -1 // values sent in another epoch may have been ignored
+			// values sent in another epoch may have been ignored
+			e.sentHighWatermark = -1
+			e.sentRemoteEnd = -1
 		}
-		e.position, e.fresh, e.waiting = *p, true, false
+		e.position = *p
+		e.fresh = true
+		e.waiting = false
 		e.hasConsumers.Store(p.HasConsumers)
 		refused = e.place() || refused
 	}
@@ -233,7 +239,8 @@ func (e *sessionEntry) place() (refused bool) {
 		e.registration = nil
 	}
 	if r == nil {
-		e.code, e.leader = code, leader
+		e.code = code
+		e.leader = leader
 		return true
 	}
 	if e.registration == nil {
@@ -334,7 +341,8 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 	}
 	e.fresh = false
 	size := out.RecordBytes()
-	c.left, c.bytes = max(0, c.left-size), c.bytes+size
+	c.left = max(0, c.left-size)
+	c.bytes = c.bytes + size
 	if out.ExpectsPosition(p) {
 		// The follower must also learn immediately that records were deleted: DeleteRecords waits for it.
 		e.waiting = true
@@ -346,7 +354,8 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 		}
 		c.enough = c.enough || p.HasConsumers && out.HighWatermark != e.sentHighWatermark
 	}
-	e.sentHighWatermark, e.sentRemoteEnd = out.HighWatermark, out.RemoteEndOffset
+	e.sentHighWatermark = out.HighWatermark
+	e.sentRemoteEnd = out.RemoteEndOffset
 	c.result.Partitions = append(c.result.Partitions, out)
 	return more
 }

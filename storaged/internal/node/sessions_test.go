@@ -47,8 +47,12 @@ func (x *traffic) see(req *storage.FetchRequest, res *storage.FetchResult) {
 func (x *traffic) reset() (fetches, asked, answered int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	fetches, asked, answered = x.fetches, x.asked, x.answered
-	x.fetches, x.asked, x.answered = 0, 0, 0
+	fetches = x.fetches
+	asked = x.asked
+	answered = x.answered
+	x.fetches = 0
+	x.asked = 0
+	x.answered = 0
 	return fetches, asked, answered
 }
 
@@ -96,7 +100,8 @@ func TestAnIdleFollowerStaysInSync(t *testing.T) {
 			}
 		}
 		pass(time.Minute)
-		if c.set(func() {}); c.alters > 0 || !sameSet(c.partition(topic).ISR, 1, 2) {
+		c.set(func() {})
+		if c.alters > 0 || !sameSet(c.partition(topic).ISR, 1, 2) {
 			t.Fatalf("%d changes of the ISR, which is %v", c.alters, c.partition(topic).ISR)
 		}
 	})
@@ -130,25 +135,31 @@ func TestFollowerSessions(t *testing.T) {
 			t.Fatalf("got %v %+v; want 2 Partitions, record bytes other than 0, record bytes 0 and no error", code, res)
 		}
 		// Nothing more comes of a partition until its next position is known.
-		if res, code = ask(1, nil); code != errcode.None || len(res.Partitions) != 0 {
+		res, code = ask(1, nil)
+		if code != errcode.None || len(res.Partitions) != 0 {
 			t.Fatalf("got %v %+v, want 0 Partitions and no error", code, res)
 		}
-		if res, code = ask(2, nil, at(0, 0)); code != errcode.None || len(res.Partitions) != 1 {
+		res, code = ask(2, nil, at(0, 0))
+		if code != errcode.None || len(res.Partitions) != 1 {
 			t.Fatalf("got %v %+v, want 1 partition and no error", code, res)
 		}
-		if _, code = ask(2, nil); code != errcode.FetchSessionIdNotFound {
+		_, code = ask(2, nil)
+		if code != errcode.FetchSessionIdNotFound {
 			t.Fatalf("got %v, want FetchSessionIdNotFound", code)
 		}
-		if res, code = ask(3, []int32{0}); code != errcode.None || len(res.Partitions) != 0 {
+		res, code = ask(3, []int32{0})
+		if code != errcode.None || len(res.Partitions) != 0 {
 			t.Fatalf("got %v %+v, want 0 Partitions and no error", code, res)
 		}
 		// Beginning again replaces the session.
-		if res, code = ask(0, nil, at(0, 0)); code != errcode.None || len(res.Partitions) != 1 {
+		res, code = ask(0, nil, at(0, 0))
+		if code != errcode.None || len(res.Partitions) != 1 {
 			t.Fatalf("got %v %+v, want 1 partition and no error", code, res)
 		}
 		// One that is not used is forgotten.
 		pass(3 * time.Minute)
-		if _, code = ask(1, nil); code != errcode.FetchSessionIdNotFound {
+		_, code = ask(1, nil)
+		if code != errcode.FetchSessionIdNotFound {
 			t.Fatalf("got %v, want FetchSessionIdNotFound", code)
 		}
 	})

@@ -70,7 +70,8 @@ func TestShareAcknowledgementsShareOneWrite(t *testing.T) {
 			}
 			return slices.Repeat([]bool{ctx.Err() == nil}, len(entries))
 		}
-		first, second := q.acceptWide(0), q.acceptWide(1)
+		first := q.acceptWide(0)
+		second := q.acceptWide(1)
 		q.wantWrites("[3]", "0")
 		q.want("answers before the first write is durable", len(first)+len(second), "0")
 		durable <- struct{}{}

@@ -106,7 +106,8 @@ func (q *queue) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storager
 	}
 	q.stateMu.Lock()
 	defer q.stateMu.Unlock()
-	data, beyond := batch("remote").Materialize(), batch("stale").Materialize()
+	data := batch("remote").Materialize()
+	beyond := batch("stale").Materialize()
 	if q.remoteLost {
 		data = recordbatch.EmptyBatch(0, 0, 0)
 	}
@@ -145,7 +146,8 @@ func shareSession(member string) *storagev1.ShareSession {
 
 func (q *queue) request(member string, maxRecords int32) *storage.FetchRequest {
 	req := fetchRequest(q.id, storage.ShareFetchOffset)
-	req.MaxWaitMs, req.Share = 2000, &storagev1.ShareFetch{Session: shareSession(member), MaxRecords: maxRecords, BatchSize: 100}
+	req.MaxWaitMs = 2000
+	req.Share = &storagev1.ShareFetch{Session: shareSession(member), MaxRecords: maxRecords, BatchSize: 100}
 	return req
 }
 

@@ -48,7 +48,10 @@ func TestShareWaitersAreServedInOrder(t *testing.T) {
 		greedy.MinBytes = 1000
 		gone, disconnect := context.WithCancel(t.Context())
 		ctx := t.Context()
-		patient, dead, x, y := q.waiting(ctx, greedy), q.waiting(gone, one("dead")), q.waiting(ctx, one("x")), q.waiting(ctx, one("y"))
+		patient := q.waiting(ctx, greedy)
+		dead := q.waiting(gone, one("dead"))
+		x := q.waiting(ctx, one("x"))
+		y := q.waiting(ctx, one("y"))
 		disconnect()
 		q.send("a", "b", "c")
 		synctest.Wait()
@@ -92,7 +95,8 @@ func TestAShareFetchThatAcquiresNothingCountsBytes(t *testing.T) {
 
 func TestShareMaxBytesIsSplit(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
-		other, req := q.topic("b", 1, 1), q.request("x", 100)
+		other := q.topic("b", 1, 1)
+		req := q.request("x", 100)
 		req.Partitions = append(req.Partitions, storage.FetchPartition{TopicID: other})
 		q.want("empty", q.run(t.Context(), req), "")
 		for range 3 {
@@ -109,8 +113,10 @@ func TestShareMaxBytesIsSplit(t *testing.T) {
 func TestAWithheldBatchUsesUpNoDelivery(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
 		q.send("a")
-		size, req := int32(batch("a").Len()), q.request("x", 100)
-		req.MaxBytes, req.Share.MaxFirstBatchBytes = 1, size-1
+		size := int32(batch("a").Len())
+		req := q.request("x", 100)
+		req.MaxBytes = 1
+		req.Share.MaxFirstBatchBytes = size - 1
 		began := time.Now()
 		res, err := q.leader().Fetch(t.Context(), req)
 		if err != nil {
@@ -149,7 +155,8 @@ func TestShareLeaderHandsOverCountsNotLocks(t *testing.T) {
 		q.elect(q.id, 1, 1, 2) // a new epoch of the same leader keeps the locks
 		synctest.Wait()
 		q.acks("x", 1, 1, sharewindow.Accept, errcode.None)
-		y, z := q.waiting(t.Context(), q.request("y", 1)), q.waiting(t.Context(), q.request("z", 1))
+		y := q.waiting(t.Context(), q.request("y", 1))
+		z := q.waiting(t.Context(), q.request("z", 1))
 		q.moveLeader()
 		q.want("waiting fetches", <-y+" "+<-z, "NOT_LEADER_OR_FOLLOWER NOT_LEADER_OR_FOLLOWER")
 		q.acks("x", 0, 0, sharewindow.Accept, errcode.InvalidRecordState)

@@ -15,14 +15,20 @@ func TestEveryEmptyReplicaSkipsWhatIsConfirmed(t *testing.T) {
 		"the balancer adds it":   func(t *testing.T, h history) { h.add(t, 2) },
 		"a reassignment adds it": func(_ *testing.T, h history) { h.assign(h.id, 1, 2) },
 		"the log starts later": func(t *testing.T, h history) {
-			updateTier(t, h.node(1), h.id, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset, q.LogStartOffset = remoteEnd, 1 })
+			updateTier(t, h.node(1), h.id, func(q *storagev1.UpdateTierPartition) {
+				q.RemoteEndOffset = remoteEnd
+				q.LogStartOffset = 1
+			})
 			h.assign(h.id, 1, 2)
 		},
 		"its disk is replaced": func(t *testing.T, h history) {
 			h.add(t, 2)
 			h.halt(2)
 			h.elect(h.id, 1, 1)
-			updateTier(t, h.node(1), h.id, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset, q.LeaderEpoch = remoteEnd, 1 })
+			updateTier(t, h.node(1), h.id, func(q *storagev1.UpdateTierPartition) {
+				q.RemoteEndOffset = remoteEnd
+				q.LeaderEpoch = 1
+			})
 			h.dirs[2] = t.TempDir()
 			h.start(2)
 		},
@@ -41,7 +47,8 @@ func TestEveryEmptyReplicaSkipsWhatIsConfirmed(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					h := newHistory(t, 9)
 					h.store.change(func() {
-						h.store.old, h.store.hangs = test.old, test.hangs
+						h.store.old = test.old
+						h.store.hangs = test.hangs
 						if test.lacks {
 							delete(h.store.batches, 3)
 						}
@@ -93,7 +100,8 @@ func TestAReplicaKeepsTheStartThatItsLeaderGave(t *testing.T) {
 				fill(t, compactedTopic{cluster: c, id: h.id})
 				c.setTopic("a", tier)
 				updateTier(t, c.node(1), h.id, func(q *storagev1.UpdateTierPartition) {
-					q.RemoteEndOffset, q.LeaderEpoch = 2, c.partition(h.id).LeaderEpoch
+					q.RemoteEndOffset = 2
+					q.LeaderEpoch = c.partition(h.id).LeaderEpoch
 				})
 				c.assign(h.id, 1, 2)
 				c.awaitISR(t, h.id, 1, 2)

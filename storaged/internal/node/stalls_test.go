@@ -86,7 +86,8 @@ func TestAReplicaWithoutProgressIsReported(t *testing.T) {
 					c.fence(2, true)
 				}
 				change := metarecord.NewPartitionChange(topic, 0)
-				change.Replicas, change.AddingReplicas = []int32{1, 2}, []int32{2}
+				change.Replicas = []int32{1, 2}
+				change.AddingReplicas = []int32{2}
 				c.commit(change)
 				pass(4 * time.Minute)
 

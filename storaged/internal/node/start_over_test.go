@@ -93,14 +93,16 @@ func (c compactedTopic) keys(id int32) map[string]bool {
 	c.t.Helper()
 	// The log is read segment by segment. A pass that is due at this instant could drop a value that has been read, and its tombstone.
 	synctest.Wait()
-	l, out := c.logOf(id), map[string]bool{}
+	l := c.logOf(id)
+	out := map[string]bool{}
 	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
 		records, err := l.Read(next, 1<<30, l.LogEndOffset(), true)
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		data, err := records.ReadAll()
-		if records.Release(); err != nil || len(data) == 0 {
+		records.Release()
+		if err != nil || len(data) == 0 {
 			c.t.Fatalf("offset %d: got %d bytes and %v, want batches", next, len(data), err)
 		}
 		for it := recordbatch.Iterate(data); it.Next(); next = it.Header().NextOffset() {

@@ -18,7 +18,10 @@ import (
 func TestAReturningNodeDeletesOnlyWhatIsOnRecord(t *testing.T) {
 	move := func(c *cluster, topic uuid.UUID, leader int32) {
 		r := metarecord.NewPartitionChange(topic, 0)
-		r.Leader, r.Replicas, r.ISR, r.Directories = leader, []int32{1}, []int32{1}, make([]uuid.UUID, 1)
+		r.Leader = leader
+		r.Replicas = []int32{1}
+		r.ISR = []int32{1}
+		r.Directories = make([]uuid.UUID, 1)
 		c.commit(r)
 	}
 	removal := func(topic uuid.UUID, partition, epoch int32) metarecord.Record {

@@ -38,7 +38,8 @@ func (s *slowSyncs) inject(op vfstest.Op, name string) error {
 func (s *slowSyncs) arm() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.names, s.permits = nil, make(chan struct{})
+	s.names = nil
+	s.permits = make(chan struct{})
 }
 
 func (s *slowSyncs) begun() []string {
@@ -50,9 +51,11 @@ func (s *slowSyncs) begun() []string {
 func TestReplicasSyncTogetherBeforeTheAnswer(t *testing.T) {
 	for _, slowest := range []int32{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
-			c, disks := newCluster(t, 0, map[string]string{"log.flush.interval.messages": "1"}), map[int32]*slowSyncs{1: {}, 2: {}}
+			c := newCluster(t, 0, map[string]string{"log.flush.interval.messages": "1"})
+			disks := map[int32]*slowSyncs{1: {}, 2: {}}
 			for _, id := range []int32{1, 2} {
-				c.dirs[id], c.disks[id] = t.TempDir(), vfstest.Faulty{FS: vfs.OS{}, Inject: disks[id].inject}
+				c.dirs[id] = t.TempDir()
+				c.disks[id] = vfstest.Faulty{FS: vfs.OS{}, Inject: disks[id].inject}
 				c.start(id)
 				t.Cleanup(func() { c.stop(id) })
 			}
@@ -72,7 +75,8 @@ func TestReplicasSyncTogetherBeforeTheAnswer(t *testing.T) {
 			eventually(t, "both replicas sync", func() bool { return len(disks[1].begun()) == 1 && len(disks[2].begun()) == 1 })
 			close(disks[3-slowest].permits)
 			synctest.Wait()
-			all, leader := len(answers[storage.AcksAll]), len(answers[storage.AcksLeader])
+			all := len(answers[storage.AcksAll])
+			leader := len(answers[storage.AcksLeader])
 			read := values(t, fetch(t, c.node(1), fetchRequest(topic, 0)))
 			if want := int(slowest) - 1; all != 0 || leader != want || len(read) != 1 {
 				t.Errorf("while node %d syncs: got %d answers to acks=all, %d to acks=1 and the records %v; want 0, %d and the first",

@@ -73,7 +73,8 @@ func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegme
 	var failed errcode.Code
 	n.ask(ctx, req.GetMetadataOffset(), defaultTimeout, func() errcode.Code {
 		var r *replica.Replica
-		if r, failed = n.tierReplica(req.GetTopicId(), req.GetPartition()); failed == errcode.None {
+		r, failed = n.tierReplica(req.GetTopicId(), req.GetPartition())
+		if failed == errcode.None {
 			resp, failed = r.DescribeSegment(req)
 		}
 		return failed

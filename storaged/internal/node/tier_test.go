@@ -124,7 +124,10 @@ func TestTieredPartition(t *testing.T) {
 		if got := positions(c.node(3)); got != "0 6 -1 -1" {
 			t.Fatalf("positions of node 3 = %s, want 0 6 -1 -1: it does not know yet what is remote", got)
 		}
-		if r := updateTier(t, c.node(3), topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch, q.RemoteEndOffset = 1, 6 }); r.GetErrorCode() != 0 {
+		if r := updateTier(t, c.node(3), topic, func(q *storagev1.UpdateTierPartition) {
+			q.LeaderEpoch = 1
+			q.RemoteEndOffset = 6
+		}); r.GetErrorCode() != 0 {
 			t.Fatalf("got %+v, want no error", r)
 		}
 		if got := positions(c.node(3)); got != "0 6 5 6" {
@@ -140,7 +143,9 @@ func TestTieredPartition(t *testing.T) {
 		// The owner moves the log's start, in the remote part and beyond it.
 		for _, start := range []int64{3, 7} {
 			r := updateTier(t, c.node(3), topic, func(q *storagev1.UpdateTierPartition) {
-				q.LeaderEpoch, q.RemoteEndOffset, q.LogStartOffset = 1, 6, start
+				q.LeaderEpoch = 1
+				q.RemoteEndOffset = 6
+				q.LogStartOffset = start
 			})
 			if r.GetErrorCode() != 0 || r.GetLogStartOffset() != start {
 				t.Fatalf("got %+v, want log start %v", r, start)
@@ -223,7 +228,8 @@ func TestTierPositionsAtTheEnd(t *testing.T) {
 		tell := func(remoteEnd, logStart int64) {
 			t.Helper()
 			r := updateTier(t, leader, topic, func(q *storagev1.UpdateTierPartition) {
-				q.RemoteEndOffset, q.LogStartOffset = remoteEnd, logStart
+				q.RemoteEndOffset = remoteEnd
+				q.LogStartOffset = logStart
 			})
 			if r.GetErrorCode() != 0 {
 				t.Fatalf("got %+v, want no error", r)
@@ -370,7 +376,9 @@ func TestTierRefusals(t *testing.T) {
 		// What the owner says is believed as far as the log goes.
 		for _, start := range []int64{1, 0, 4, 100} {
 			r := updateTier(t, c.node(1), topic, func(q *storagev1.UpdateTierPartition) {
-				q.LeaderEpoch, q.RemoteEndOffset, q.LogStartOffset = 2, 100, start
+				q.LeaderEpoch = 2
+				q.RemoteEndOffset = 100
+				q.LogStartOffset = start
 			})
 			if r.GetErrorCode() != 0 || r.GetLogStartOffset() != 1 {
 				t.Errorf("log start %d: %+v", start, r)
@@ -405,7 +413,10 @@ func TestHistoryOfANewReplica(t *testing.T) {
 			write(1, batch(fmt.Sprint(at)))
 		}
 		pass(5 * time.Second)
-		if r := updateTier(t, c.node(1), topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch, q.RemoteEndOffset = 2, 6 }); r.GetErrorCode() != 0 {
+		if r := updateTier(t, c.node(1), topic, func(q *storagev1.UpdateTierPartition) {
+			q.LeaderEpoch = 2
+			q.RemoteEndOffset = 6
+		}); r.GetErrorCode() != 0 {
 			t.Fatalf("got %+v, want no error", r)
 		}
 		if r := fetch(t, c.node(1), fetchRequest(topic, 3)); !r.Tiered || r.TieredEpoch != 1 || r.TieredLeaderEpoch != 2 || r.LocalLogStart != 6 {

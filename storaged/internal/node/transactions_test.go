@@ -40,7 +40,8 @@ func (f *fakeCoordinator) Handle(_ context.Context, kind metadata.ShardKind, _ i
 	}
 	f.mu.Lock()
 	f.asked = append(f.asked, req.Transactions)
-	answer, err := f.answer, f.err
+	answer := f.answer
+	err := f.err
 	f.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -100,13 +101,17 @@ func txnBatch(epoch int16, sequence int32, value string) storage.Buffers {
 
 func txnBatchOf(producer int64, epoch int16, sequence int32, value string) storage.Buffers {
 	o := recordbatch.NewOptions()
-	o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = producer, epoch, sequence, true
+	o.ProducerID = producer
+	o.ProducerEpoch = epoch
+	o.BaseSequence = sequence
+	o.Transactional = true
 	return build(o, []byte(value))
 }
 
 func txnAppend(topic uuid.UUID, version int16, records storage.Buffers) *storage.AppendRequest {
 	req := appendRequest(topic, storage.AcksAll, records)
-	req.APIVersion, req.TransactionalID = version, "tx"
+	req.APIVersion = version
+	req.TransactionalID = "tx"
 	return req
 }
 
@@ -542,7 +547,9 @@ func TestReadersWaitForTheMarker(t *testing.T) {
 		for _, id := range []int32{1, 2} {
 			go func() {
 				req := fetchRequest(topic, 0)
-				req.Isolation, req.MaxWaitMs, req.RackID = storage.ReadCommitted, 60_000, "anywhere"
+				req.Isolation = storage.ReadCommitted
+				req.MaxWaitMs = 60_000
+				req.RackID = "anywhere"
 				results <- read{id, time.Now(), fetch(t, c.node(id), req)}
 			}()
 		}

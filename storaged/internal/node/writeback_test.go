@@ -30,7 +30,8 @@ func startWritingBack(t *testing.T, disk writeBackDisk, configs map[string]strin
 	c := newCluster(t, 0, map[string]string{"log.dir.io.timeout.ms": "8000", "log.retention.check.interval.ms": "1000"})
 	c.wrapDisks = true
 	twoDirs(t, c, disk)
-	c.dirs[2], c.disks[2] = t.TempDir(), disk
+	c.dirs[2] = t.TempDir()
+	c.disks[2] = disk
 	c.start(2)
 	t.Cleanup(func() { c.stop(2) })
 	configs["segment.bytes"] = "1048576"

@@ -45,7 +45,8 @@ func (o *Outbox) sendAssignments(ctx context.Context, batch map[kafka.TopicIDPar
 func (o *Outbox) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	req.Version = assignReplicasVersion
-	req.BrokerID, req.BrokerEpoch = o.config.NodeID, o.config.Epoch()
+	req.BrokerID = o.config.NodeID
+	req.BrokerEpoch = o.config.Epoch()
 	byDir := map[uuid.UUID]map[uuid.UUID][]int32{}
 	for k, p := range batch {
 		if byDir[p.dir] == nil {

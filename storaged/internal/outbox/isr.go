@@ -27,7 +27,8 @@ func (o *Outbox) ProposeISR(leader Leader, p *partition.AlterPartition) { o.prop
 func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.AlterPartition) error {
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.Version = alterPartitionVersion
-	req.BrokerID, req.BrokerEpoch = o.config.NodeID, o.config.Epoch()
+	req.BrokerID = o.config.NodeID
+	req.BrokerEpoch = o.config.Epoch()
 	topics := map[uuid.UUID]int{}
 	byKey := map[kafka.TopicIDPartition]Leader{}
 	for r, p := range batch {

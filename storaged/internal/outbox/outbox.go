@@ -41,7 +41,8 @@ type Outbox struct {
 // New returns an idle outbox.
 func New(c Config) *Outbox {
 	o := &Outbox{config: c}
-	o.proposals, o.assignments = batcher.New(o.sendProposals), batcher.New(o.sendAssignments)
+	o.proposals = batcher.New(o.sendProposals)
+	o.assignments = batcher.New(o.sendAssignments)
 	return o
 }
 

@@ -24,14 +24,17 @@ func (p *Partition) Followed(logEnd, leaderHighWatermark int64) Effects {
 // Truncated records a truncation to logEnd. If the batch containing the log start was removed, the start moves down to logEnd
 // too.
 func (p *Partition) Truncated(logEnd int64) Effects {
-	p.logStart, p.logEnd = min(p.logStart, logEnd), logEnd
+	p.logStart = min(p.logStart, logEnd)
+	p.logEnd = logEnd
 	p.highWatermark = min(p.highWatermark, logEnd)
 	return Effects{Recheck: true}
 }
 
 // Restarted records that the local log was emptied and continues at an offset. Earlier records are in the remote tier.
 func (p *Partition) Restarted(logStart, logEnd int64) Effects {
-	p.logStart, p.highWatermark, p.logEnd = logStart, logEnd, logEnd
+	p.logStart = logStart
+	p.highWatermark = logEnd
+	p.logEnd = logEnd
 	return Effects{Recheck: true}
 }
 

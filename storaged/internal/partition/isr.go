@@ -161,7 +161,8 @@ func (p *Partition) AlterPartitionDone(now time.Time, proposal *AlterPartition, 
 		return out
 	}
 	out.ISRGrowth = len(answer.ISR) - len(p.isr)
-	p.isr, p.pending = answer.ISR, nil
+	p.isr = answer.ISR
+	p.pending = nil
 	p.partitionEpoch = answer.PartitionEpoch
 	p.advance(now, &out)
 	p.shrinkToRequiredEnd(&out)

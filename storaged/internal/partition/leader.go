@@ -38,12 +38,14 @@ func (f *follower) reset(now time.Time, leaderEnd int64, newLeader, inSync bool)
 	if inSync {
 		credit = now
 	}
-	f.caughtUp, f.compared = credit, false
+	f.caughtUp = credit
+	f.compared = false
 	if newLeader {
 		*f = follower{id: f.id, dir: f.dir, logStart: UnknownOffset, logEnd: UnknownOffset, leaderEndThen: UnknownOffset, caughtUp: credit}
 		return
 	}
-	f.lastFetch, f.leaderEndThen = credit, leaderEnd
+	f.lastFetch = credit
+	f.leaderEndThen = leaderEnd
 }
 
 func (f *follower) isCaughtUp(now time.Time, leaderEnd int64, lag time.Duration) bool {
@@ -67,7 +69,8 @@ func (p *Partition) assignFollowers(reg *metadata.Partition) {
 		if old := p.follower(id); old != nil {
 			f = *old
 		}
-		if f.dir = uuid.UnassignedDir; i < len(reg.Directories) {
+		f.dir = uuid.UnassignedDir
+		if i < len(reg.Directories) {
 			f.dir = reg.Directories[i]
 		}
 		followers = append(followers, f)
@@ -114,7 +117,8 @@ func (p *Partition) Appended(now time.Time, logEnd int64) Effects {
 func (p *Partition) LimitCommits(now time.Time, limit int64) Effects {
 	var out Effects
 	raised := limit > p.commitLimit
-	if p.commitLimit = limit; raised {
+	p.commitLimit = limit
+	if raised {
 		p.advance(now, &out)
 	}
 	return out
@@ -173,9 +177,13 @@ func (p *Partition) FollowerFetched(now time.Time, fetch FollowerFetch) Effects 
 	case fetch.FetchOffset >= f.leaderEndThen:
 		f.caughtUp = later(f.caughtUp, f.lastFetch)
 	}
-	f.epoch, f.known, f.stalled = fetch.BrokerEpoch, true, fetch.Stalled
-	f.logStart, f.logEnd = fetch.LogStart, fetch.FetchOffset
-	f.lastFetch, f.leaderEndThen = fetch.At, max(f.leaderEndThen, fetch.LeaderEnd)
+	f.epoch = fetch.BrokerEpoch
+	f.known = true
+	f.stalled = fetch.Stalled
+	f.logStart = fetch.LogStart
+	f.logEnd = fetch.FetchOffset
+	f.lastFetch = fetch.At
+	f.leaderEndThen = max(f.leaderEndThen, fetch.LeaderEnd)
 
 	out.LowWatermarkMoved = p.LowWatermark() > lowBefore
 	p.maybeExpandISR(f, &out)

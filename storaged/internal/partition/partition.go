@@ -170,7 +170,8 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 	} else {
 		p.requiredEnd = 0
 	}
-	p.role, p.leader = Leading, p.config.Self
+	p.role = Leading
+	p.leader = p.config.Self
 	p.minISR = minISR
 	joined := !newEpoch && p.pending != nil && slices.Contains(reg.ISR, p.pending.Added)
 	if !wasLeading || newEpoch || reg.PartitionEpoch > p.partitionEpoch {
@@ -179,10 +180,13 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 		p.pending = nil
 	}
 	p.partitionEpoch = reg.PartitionEpoch
-	p.replicas, p.isr, p.adding = reg.Replicas, reg.ISR, reg.AddingReplicas
+	p.replicas = reg.Replicas
+	p.isr = reg.ISR
+	p.adding = reg.AddingReplicas
 	p.assignFollowers(reg)
 	if newEpoch || !wasLeading {
-		p.leaderEpoch, p.epochStart = reg.LeaderEpoch, p.logEnd
+		p.leaderEpoch = reg.LeaderEpoch
+		p.epochStart = p.logEnd
 		// Followers may have records of epochs that this log has never seen. They can find their truncation point only if the
 		// new epoch and its start are known before the first fetch.
 		if !p.mirror {
@@ -214,14 +218,20 @@ func (p *Partition) BecomeFollower(reg *metadata.Partition) Effects {
 	if p.role == Leading {
 		out.FailAcks = errcode.NotLeaderOrFollower
 	}
-	before, leaderBefore := p.role, p.leader
-	p.role, p.leader = Following, reg.Leader
+	before := p.role
+	leaderBefore := p.leader
+	p.role = Following
+	p.leader = reg.Leader
 	if reg.Leader == metadata.NoLeader {
 		p.role = Idle
 	}
-	p.leaderEpoch, p.partitionEpoch = reg.LeaderEpoch, reg.PartitionEpoch
-	p.replicas, p.adding = reg.Replicas, reg.AddingReplicas
-	p.isr, p.pending, p.followers = nil, nil, nil
+	p.leaderEpoch = reg.LeaderEpoch
+	p.partitionEpoch = reg.PartitionEpoch
+	p.replicas = reg.Replicas
+	p.adding = reg.AddingReplicas
+	p.isr = nil
+	p.pending = nil
+	p.followers = nil
 	out.Recheck = newEpoch || before != p.role || leaderBefore != p.leader
 	switch {
 	case p.role == Following && out.Recheck:
@@ -242,8 +252,11 @@ func (p *Partition) GoOffline(why errcode.Code) Effects {
 	if p.role == Following {
 		out.StopFetching = true
 	}
-	p.role, p.leader = Idle, metadata.NoLeader
-	p.isr, p.pending, p.followers = nil, nil, nil
+	p.role = Idle
+	p.leader = metadata.NoLeader
+	p.isr = nil
+	p.pending = nil
+	p.followers = nil
 	out.Recheck = true
 	return out
 }

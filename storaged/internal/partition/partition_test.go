@@ -71,13 +71,15 @@ func TestAFollowerWithAFailedDiskHoldsNothingUp(t *testing.T) {
 	b.fetched(2, 5)
 	b.fetched(3, 5)
 	b.brokers[3] = partition.BrokerState{Epoch: 13, Directories: []uuid.UUID{{4}}}
-	reg.ISR, reg.PartitionEpoch = []int32{1, 2}, 8
+	reg.ISR = []int32{1, 2}
+	reg.PartitionEpoch = 8
 	b.p.BecomeLeader(b.now, &reg, 2)
 	if out := b.p.Tick(b.now); out.AlterPartition != nil {
 		t.Errorf("got the proposal %+v, want none", out.AlterPartition)
 	}
 	b.p.Appended(b.now, 6)
-	if b.fetched(2, 6); b.p.HighWatermark() != 6 {
+	b.fetched(2, 6)
+	if b.p.HighWatermark() != 6 {
 		t.Errorf("got the high watermark %d, want 6", b.p.HighWatermark())
 	}
 }
@@ -85,10 +87,12 @@ func TestAFollowerWithAFailedDiskHoldsNothingUp(t *testing.T) {
 func TestANewReplicaHoldsUpNoDeletionBeforeItFetches(t *testing.T) {
 	b := newBench(5)
 	b.p.BecomeLeader(b.now, &metadata.Partition{Replicas: []int32{1, 2}, ISR: []int32{1}, AddingReplicas: []int32{2}, Leader: 1, LeaderEpoch: 4}, 1)
-	if b.p.LogStartMoved(3); b.p.LowWatermark() != 3 {
+	b.p.LogStartMoved(3)
+	if b.p.LowWatermark() != 3 {
 		t.Errorf("got the low watermark %d, want 3", b.p.LowWatermark())
 	}
-	if b.fetched(2, 0); b.p.LowWatermark() != 0 {
+	b.fetched(2, 0)
+	if b.p.LowWatermark() != 0 {
 		t.Errorf("after its fetch: got the low watermark %d, want its start, 0", b.p.LowWatermark())
 	}
 }
@@ -292,12 +296,14 @@ func TestFollowing(t *testing.T) {
 	if out := b.p.Followed(9, 3); out.HighWatermarkMoved || b.p.HighWatermark() != 8 {
 		t.Fatalf("got %+v %d, want HighWatermarkMoved false and HighWatermark 8", out, b.p.HighWatermark())
 	}
-	if b.p.Truncated(6); b.p.HighWatermark() != 6 || b.p.LogEnd() != 6 {
+	b.p.Truncated(6)
+	if b.p.HighWatermark() != 6 || b.p.LogEnd() != 6 {
 		t.Fatalf("got HighWatermark %v, LogEnd %v; want HighWatermark 6 and LogEnd 6", b.p.HighWatermark(), b.p.LogEnd())
 	}
 	// A batch that has the log's start inside goes as a whole.
 	b.p.LogStartMoved(5)
-	if b.p.Truncated(4); b.p.LogStart() != 4 || b.p.HighWatermark() != 4 || b.p.LogEnd() != 4 {
+	b.p.Truncated(4)
+	if b.p.LogStart() != 4 || b.p.HighWatermark() != 4 || b.p.LogEnd() != 4 {
 		t.Fatalf("got LogStart %v, HighWatermark %v, LogEnd %v; want LogStart 4, HighWatermark 4 and LogEnd 4",
 			b.p.LogStart(), b.p.HighWatermark(), b.p.LogEnd())
 	}

@@ -15,7 +15,8 @@ func (p *Partition) Progress(yield func(Progress) bool) {
 	for _, f := range p.followers {
 		// Fetch sessions leave out idle partitions.
 		if f.known && p.config.LastContact != nil {
-			if f.lastFetch = later(f.lastFetch, p.config.LastContact(f.id)); f.logEnd == p.logEnd {
+			f.lastFetch = later(f.lastFetch, p.config.LastContact(f.id))
+			if f.logEnd == p.logEnd {
 				f.caughtUp = f.lastFetch
 			}
 		}

@@ -84,7 +84,9 @@ func newSim(t *rapid.T, n int) *sim {
 }
 
 func (s *sim) boot(n *simNode) {
-	n.up, n.seen, n.fetching = true, -1, nil
+	n.up = true
+	n.seen = -1
+	n.fetching = nil
 	n.brokerEpoch = s.epochs[n.id]
 	n.machine = partition.New(&partition.Config{
 		Self:              n.id,

@@ -101,7 +101,8 @@ func (p *producer) describe() Producer {
 
 func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
-		p.epoch, p.n = epoch, 0
+		p.epoch = epoch
+		p.n = 0
 	}
 }
 

@@ -87,7 +87,8 @@ func (s *State) get(id int64) *producer {
 		if s.byID == nil {
 			s.byID = make(map[int64]*producer)
 		}
-		s.byID[id], s.all = p, append(s.all, p)
+		s.byID[id] = p
+		s.all = append(s.all, p)
 		s.count.Add(1)
 	} else {
 		s.due.Load().preserve(p)
@@ -137,7 +138,8 @@ func (s *State) Check(h recordbatch.Header, origin recordbatch.Origin) (Duplicat
 	}
 	at := s.pending[id]
 	if at == nil {
-		at, s.spare = s.spare, nil
+		at = s.spare
+		s.spare = nil
 		if at == nil {
 			at = new(producer)
 		}
@@ -225,7 +227,9 @@ func (s *State) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (Aborted
 	p := s.get(h.ProducerID())
 	first := p.txnStart
 	p.setEpoch(h.ProducerEpoch())
-	p.coordinatorEpoch, p.lastTimestamp, p.txnStart = m.CoordinatorEpoch, h.MaxTimestamp(), -1
+	p.coordinatorEpoch = m.CoordinatorEpoch
+	p.lastTimestamp = h.MaxTimestamp()
+	p.txnStart = -1
 	s.end = h.NextOffset()
 	if first < 0 {
 		return AbortedTxn{}, false
@@ -307,10 +311,12 @@ func (s *State) Reset(end int64) { s.Restore(nil, end, time.Time{}) }
 func (s *State) Restore(snapshot Snapshot, end int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.byID, s.all = nil, nil
+	s.byID = nil
+	s.all = nil
 	s.count.Store(0)
 	s.pending = nil
-	s.ongoing, s.unreplicated = nil, nil
+	s.ongoing = nil
+	s.unreplicated = nil
 	s.end = end
 	for _, p := range snapshot {
 		if s.expired(p, now) {
@@ -380,7 +386,8 @@ func (s *State) CopyRecentBatches(from *State) {
 	for _, theirs := range from.all {
 		if ours := s.byID[theirs.id]; ours != nil && ours.epoch == theirs.epoch && ours.lastSequence() == theirs.lastSequence() {
 			ours = s.get(theirs.id)
-			ours.batches, ours.n = theirs.batches, theirs.n
+			ours.batches = theirs.batches
+			ours.n = theirs.n
 		}
 	}
 }

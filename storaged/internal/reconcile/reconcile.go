@@ -165,7 +165,8 @@ func (m *Machine) planMirrors(plan *Plan, before *metadata.Mirrors) {
 }
 
 func (m *Machine) planNotices(plan *Plan, base *metadata.Image) {
-	before, after := metadata.Notices(base), metadata.Notices(m.image)
+	before := metadata.Notices(base)
+	after := metadata.Notices(m.image)
 	for k, stamp := range after {
 		p := m.image.Partition(k.TopicID, k.Partition)
 		if stamp != before[k] && p != nil && p.Leader == m.self {
@@ -202,7 +203,8 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 		case res.IsDefaults(), res.Type == metadata.ResourceBroker && res.Name == self,
 			res.Type == metadata.ResourceRecovery && res.Name == recovery.ClusterResource:
 			m.config = metadata.BrokerConfigs(m.image, m.config, m.self)
-			plan.NodeConfig, m.defaults = m.config, nil
+			plan.NodeConfig = m.config
+			m.defaults = nil
 		case res.Type == metadata.ResourceTopic:
 			changed = append(changed, m.image.TopicByName(res.Name))
 		}
@@ -237,7 +239,8 @@ func (m *Machine) topicConfig(plan *Plan, topic *metadata.Topic) *configdef.Topi
 	config = state.Retaining(config, overrides)
 	if metadata.RestoreStage(m.image).IsPending() { // The operator has yet to see what an old point's retention would delete.
 		config.LocalRetentionMs, config.LocalRetentionBytes = config.LocalRetention()
-		config.RetentionMs, config.RetentionBytes = -1, -1
+		config.RetentionMs = -1
+		config.RetentionBytes = -1
 	}
 	if plain {
 		m.defaults = &config

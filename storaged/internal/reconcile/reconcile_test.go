@@ -45,7 +45,9 @@ func describe(p *Plan) string {
 
 func TestPlans(t *testing.T) {
 	type records = []metarecord.Record
-	a, b, c := uuid.UUID{1, 15: 'a'}, uuid.UUID{1, 15: 'b'}, uuid.UUID{1, 15: 'c'}
+	a := uuid.UUID{1, 15: 'a'}
+	b := uuid.UUID{1, 15: 'b'}
+	c := uuid.UUID{1, 15: 'c'}
 	create := func(name string, id uuid.UUID, replicas ...int32) records {
 		return records{
 			&metarecord.TopicRecord{Name: name, TopicID: id},
@@ -54,7 +56,10 @@ func TestPlans(t *testing.T) {
 	}
 	assign := func(id uuid.UUID, replicas ...int32) records {
 		r := metarecord.NewPartitionChange(id, 0)
-		r.Replicas, r.ISR, r.Leader, r.Directories = replicas, replicas, replicas[0], make([]uuid.UUID, len(replicas))
+		r.Replicas = replicas
+		r.ISR = replicas
+		r.Leader = replicas[0]
+		r.Directories = make([]uuid.UUID, len(replicas))
 		return records{r}
 	}
 	set := func(kind metadata.ResourceType, resource, name, value string) records {
@@ -64,7 +69,8 @@ func TestPlans(t *testing.T) {
 		return set(metadata.ResourceMirror, mirror.TopicResource(id), mirror.ValueKey, mirror.Encode(&mirror.Topic{State: state}))
 	}
 	const epoch = 2
-	m, image := New(1, configdef.NewNode(map[string]string{"log.retention.ms": "5"})), metadata.Empty("cluster")
+	m := New(1, configdef.NewNode(map[string]string{"log.retention.ms": "5"}))
+	image := metadata.Empty("cluster")
 	for _, step := range []struct {
 		name    string
 		records records

@@ -58,7 +58,8 @@ func startBySize(ctx context.Context, r *replica.Replica, copies []scrub.Copy, s
 			return 0, err
 		}
 		for _, c := range slices.Backward(chunks) {
-			if bytes -= c.bytes; bytes <= 0 {
+			bytes -= c.bytes
+			if bytes <= 0 {
 				return c.offset, nil
 			}
 		}

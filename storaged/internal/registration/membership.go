@@ -162,11 +162,15 @@ func (m *Member) Heartbeat() { lifecycle.Wake(m.nudge) }
 
 // Leave requests a controlled shutdown and waits until the controller allows it or the context is done.
 func (m *Member) Leave(ctx context.Context) error {
-	m.update(func() { m.leaving, m.turnDeadline = true, time.Now().Add(m.config.TurnTimeout) })
+	m.update(func() {
+		m.leaving = true
+		m.turnDeadline = time.Now().Add(m.config.TurnTimeout)
+	})
 	m.Heartbeat()
 	for {
 		m.mu.Lock()
-		released, changed := m.released || m.epoch < 0, m.changed
+		released := m.released || m.epoch < 0
+		changed := m.changed
 		m.mu.Unlock()
 		if released {
 			return nil
@@ -204,7 +208,11 @@ func (m *Member) register(ctx context.Context) bool {
 		switch {
 		case err == nil:
 			m.config.Logger.Info("registered", "epoch", epoch)
-			m.update(func() { m.epoch, m.fenced, m.refusal = epoch, true, nil })
+			m.update(func() {
+				m.epoch = epoch
+				m.fenced = true
+				m.refusal = nil
+			})
 			m.config.Registered(epoch)
 			return true
 		case errcode.Of(err) == errcode.InconsistentClusterId:
@@ -234,10 +242,15 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 	}
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = registrationVersion
-	req.BrokerID, req.ClusterID, req.IncarnationID = m.config.NodeID, cluster, m.config.Incarnation
+	req.BrokerID = m.config.NodeID
+	req.ClusterID = cluster
+	req.IncarnationID = m.config.Incarnation
 	for _, e := range m.config.Endpoints {
 		l := kmsg.NewBrokerRegistrationRequestListener()
-		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
+		l.Name = e.Name
+		l.Host = e.Host
+		l.Port = e.Port
+		l.SecurityProtocol = e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
 	for _, f := range feature.All() {
@@ -276,11 +289,14 @@ func request[R kmsg.Response](ctx context.Context, m *Member, req kmsg.Request) 
 // beat sends a heartbeat and waits for the next; false when the node must register again or the end has come.
 func (m *Member) beat(ctx context.Context) bool {
 	m.mu.Lock()
-	epoch, leaving, turnDeadline := m.epoch, m.leaving, m.turnDeadline
+	epoch := m.epoch
+	leaving := m.leaving
+	turnDeadline := m.turnDeadline
 	m.mu.Unlock()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = heartbeatVersion
-	req.BrokerID, req.BrokerEpoch = m.config.NodeID, epoch
+	req.BrokerID = m.config.NodeID
+	req.BrokerEpoch = epoch
 	req.CurrentMetadataOffset = m.config.Applied()
 	// A node that has not yet seen its own registration has not seen what it leads either.
 	req.WantFence = req.CurrentMetadataOffset < epoch
@@ -310,7 +326,10 @@ func (m *Member) beat(ctx context.Context) bool {
 		m.applyHeartbeat(r)
 	case code == errcode.StaleBrokerEpoch || code == errcode.BrokerIdNotRegistered:
 		m.config.Logger.Warn("the registration is stale; registering again", "error", err)
-		m.update(func() { m.epoch, m.fenced = -1, true })
+		m.update(func() {
+			m.epoch = -1
+			m.fenced = true
+		})
 		return false
 	default:
 		m.config.Logger.Warn("heartbeat failed", "error", err)
@@ -351,7 +370,8 @@ func (m *Member) applyHeartbeat(r *kmsg.BrokerHeartbeatResponse) {
 		case deferred == "" && m.deferred != "" && left <= 0:
 			m.config.Logger.Warn("shutting down out of turn; raise shutdown.timeout.ms to wait longer", "reason", m.deferred)
 		}
-		m.fenced, m.deferred = r.IsFenced, deferred
+		m.fenced = r.IsFenced
+		m.deferred = deferred
 		m.released = m.released || m.leaving && r.ShouldShutdown
 	})
 }

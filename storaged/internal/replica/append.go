@@ -102,7 +102,10 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup producerstat
 	res := appendResult{dup.BaseOffset, dup.TimestampMs, r.machine.LogStart()}
 	switch {
 	case dup.LastOffset >= r.machine.LogEnd():
-		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true })
+		a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
+			p.Error = errcode.KafkaStorageError
+			p.OutcomeUnknown = true
+		})
 	case a.op.req.Acks == storage.AcksAll && dup.LastOffset >= r.machine.HighWatermark():
 		r.acks.add(waitingAck{a, dup.LastOffset + 1, res, now})
 	default:
@@ -122,7 +125,8 @@ func (r *Replica) write(now time.Time) {
 	if err != nil {
 		for _, s := range r.staged.appends {
 			s.op.settle(s.index, func(p *storage.PartitionAppendResult) {
-				p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true
+				p.Error = errcode.KafkaStorageError
+				p.OutcomeUnknown = true
 			})
 		}
 		r.staged.clear()
@@ -153,14 +157,20 @@ func (r *Replica) write(now time.Time) {
 // settle answers an append whose acks are satisfied.
 func (a appendEvent) settle(res appendResult) {
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
-		p.BaseOffset, p.LogAppendTimeMs, p.LogStartOffset = res.baseOffset, res.logAppendTimeMs, res.logStart
+		p.BaseOffset = res.baseOffset
+		p.LogAppendTimeMs = res.logAppendTimeMs
+		p.LogStartOffset = res.logStart
 	})
 }
 
 // failWaiting fails the waiting appends: their batches are in the log, but the next leader may truncate them.
 func (r *Replica) failWaiting(code errcode.Code) {
 	leader := r.View().CurrentLeader()
-	fail := func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown, p.Leader = code, true, leader }
+	fail := func(p *storage.PartitionAppendResult) {
+		p.Error = code
+		p.OutcomeUnknown = true
+		p.Leader = leader
+	}
 	r.acks.end(fail)
 	r.sync.end(fail)
 	r.handover.end(fail)
@@ -185,7 +195,8 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	}
 	text := refusalText(err, invalid, a.op.req.Mirrored)
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
-		p.Error, p.Leader = code, leader
+		p.Error = code
+		p.Leader = leader
 		p.ErrorMessage = text
 		if invalid == nil {
 			if refusedByLog(code) && !errors.Is(err, errStaleProducer) {

@@ -132,7 +132,8 @@ func (op *AppendOp) expire(extra time.Duration) {
 // timeOut settles a partition according to how far it got.
 func (op *AppendOp) timeOut(i int) {
 	op.settle(i, func(r *storage.PartitionAppendResult) {
-		r.Error, r.OutcomeUnknown = errcode.RequestTimedOut, op.stages[i] >= stageQueued
+		r.Error = errcode.RequestTimedOut
+		r.OutcomeUnknown = op.stages[i] >= stageQueued
 		if op.stages[i] == stageHeld {
 			// The node did not learn in time that it leads the partition.
 			r.Error = errcode.NotLeaderOrFollower
@@ -199,7 +200,8 @@ func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
 	op.enter(i, stageSettled)
 	op.pending--
 	last := op.pending == 0
-	timer, timeouts := op.timer, op.timeouts
+	timer := op.timer
+	timeouts := op.timeouts
 	op.mu.Unlock()
 	questions.send()
 	if last {
@@ -216,13 +218,19 @@ func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
 // Refuse settles a partition whose batch no replica has taken, and frees its records.
 func (op *AppendOp) Refuse(i int, code errcode.Code, leader storage.CurrentLeader) {
 	op.free(i)
-	op.settle(i, func(r *storage.PartitionAppendResult) { r.Error, r.Leader = code, leader })
+	op.settle(i, func(r *storage.PartitionAppendResult) {
+		r.Error = code
+		r.Leader = leader
+	})
 }
 
 // RefuseUnresolved is Refuse for a partition that its sender must send again, with its records.
 func (op *AppendOp) RefuseUnresolved(i int) {
 	op.free(i)
-	op.settle(i, func(r *storage.PartitionAppendResult) { r.Error, r.Unresolved = errcode.NotLeaderOrFollower, true })
+	op.settle(i, func(r *storage.PartitionAppendResult) {
+		r.Error = errcode.NotLeaderOrFollower
+		r.Unresolved = true
+	})
 }
 
 // Settled reports whether a partition has its outcome.

@@ -35,7 +35,8 @@ func TestTimeoutsExpireOnlyUnfinishedAppends(t *testing.T) {
 		for i := range 100 {
 			running.Go(func() {
 				time.Sleep(time.Duration(i) * 13 * time.Millisecond)
-				began, takes := time.Now(), time.Duration(i%7*i%11)*350*time.Millisecond
+				began := time.Now()
+				takes := time.Duration(i%7*i%11) * 350 * time.Millisecond
 				results := make(chan errcode.Code, 1)
 				req := &storage.AppendRequest{Partitions: make([]storage.PartitionAppend, 1)}
 				op := NewAppendOp(req, func(r *storage.AppendResult) { results <- r.Partitions[0].Error })
@@ -63,7 +64,8 @@ func TestTheChargeEndsWithTheLastRecords(t *testing.T) {
 	charge := new(countedCharge)
 	op := NewAppendOp(&storage.AppendRequest{Partitions: make([]storage.PartitionAppend, 2), Charge: charge}, nil)
 	for i := range 2 {
-		if op.free(i); charge.releases != i {
+		op.free(i)
+		if charge.releases != i {
 			t.Errorf("after %d of 2 partitions were written: got %d releases, want %d", i+1, charge.releases, i)
 		}
 	}

@@ -25,7 +25,8 @@ func (r *Replica) Write(f func() error) error {
 			return
 		}
 		// The old log is closed when the replica moves to another directory; that is not a failure.
-		if err = f(); errcode.Of(err) == errcode.KafkaStorageError && !errors.Is(err, log.ErrClosed) {
+		err = f()
+		if errcode.Of(err) == errcode.KafkaStorageError && !errors.Is(err, log.ErrClosed) {
 			r.fail(fmt.Errorf("write: %w", err))
 		}
 	})

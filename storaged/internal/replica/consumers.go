@@ -46,7 +46,8 @@ func (r *Replica) NoteConsumer(now time.Time) (CatchUp, bool) {
 	hurry := !a.announced && v.HighWatermark < v.LogEnd
 	a.fetchedAt = now
 	if hurry {
-		a.announced, a.catchUp = true, CatchUp{HighWatermark: v.LogEnd, Deadline: now.Add(catchUpPatience)}
+		a.announced = true
+		a.catchUp = CatchUp{HighWatermark: v.LogEnd, Deadline: now.Add(catchUpPatience)}
 	}
 	c := a.catchUp
 	a.mu.Unlock()

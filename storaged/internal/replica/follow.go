@@ -51,7 +51,8 @@ func (r *Replica) takeCopied(c *Copied) {
 		return
 	}
 	err := r.copyIn(c)
-	switch code = errcode.Of(err); {
+	code = errcode.Of(err)
+	switch {
 	case err == nil:
 	case code == errcode.UnknownLeaderEpoch:
 		// The fetcher backs off, and warns if it lasts.

@@ -22,7 +22,8 @@ func (g *gather) said(i int) questions {
 		return questions{}
 	}
 	g.has[i] = true
-	if g.left--; g.left > 0 {
+	g.left--
+	if g.left > 0 {
 		return questions{}
 	}
 	all := g.questions

@@ -51,7 +51,8 @@ func (h *handover) end(fail func(*storage.PartitionAppendResult)) {
 		w.op.settle(w.index, fail)
 	}
 	h.promisedEarlier = max(h.promisedEarlier, h.promisedTo)
-	h.held, h.promisedTo = nil, 0
+	h.held = nil
+	h.promisedTo = 0
 	h.wake()
 }
 

@@ -62,7 +62,9 @@ func (t *Timeouts) Redirect(newLeader func(kafka.TopicIDPartition) (storage.Curr
 		for i, k := range op.unsettled() {
 			if leader, ok := newLeader(k); ok {
 				op.settle(i, func(r *storage.PartitionAppendResult) {
-					r.Error, r.Leader, r.OutcomeUnknown = errcode.NotLeaderOrFollower, leader, op.stages[i] >= stageWriting
+					r.Error = errcode.NotLeaderOrFollower
+					r.Leader = leader
+					r.OutcomeUnknown = op.stages[i] >= stageWriting
 				})
 			}
 		}

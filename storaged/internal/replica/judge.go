@@ -52,7 +52,8 @@ var errStaleProducer = errors.New("the producer has a newer epoch")
 // answers nobody and writes nothing; the log only notes the sequence numbers of a batch that passes, so that the batches
 // of one write can be judged in a row. The order of the steps determines the error code and matches Kafka's.
 func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) verdict {
-	req, part := a.op.req, &a.op.req.Partitions[a.index]
+	req := a.op.req
+	part := &a.op.req.Partitions[a.index]
 
 	// 1. This replica must lead, with enough in-sync replicas, and the writer must be allowed to write here.
 	if err := r.admit(a.op); err != nil {
@@ -68,7 +69,8 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 
 	// 3. The batch must be valid. Kafka verifies a transaction first, so that verdict takes precedence.
 	fromClient := req.WriterEpoch < 0 && a.op.marker == nil
-	r.rules.APIVersion, r.rules.Origin = req.APIVersion, recordbatch.FromCoordinator
+	r.rules.APIVersion = req.APIVersion
+	r.rules.Origin = recordbatch.FromCoordinator
 	if fromClient {
 		r.rules.Origin = recordbatch.FromClient
 	}
@@ -102,7 +104,8 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 	}
 	original, err := r.Log().Producers().Check(h, recordbatch.FromClient)
 	if original.Found {
-		if err = r.checkDuplicate(h, original); err == nil {
+		err = r.checkDuplicate(h, original)
+		if err == nil {
 			return verdict{action: actionDuplicate, original: original}
 		}
 	}
@@ -121,7 +124,8 @@ func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Hea
 	if h.ProducerID() == r.verified.producerID && h.ProducerEpoch() == r.verified.epoch {
 		return writeUnless(r.checkVerified(h))
 	}
-	s, pending := r.Log().Producers().Status(h), r.verifications.byProducer[h.ProducerID()]
+	s := r.Log().Producers().Status(h)
+	pending := r.verifications.byProducer[h.ProducerID()]
 	switch {
 	case s.Duplicate.Found:
 		return verdict{action: actionWrite} // Step 4 answers it.
@@ -215,7 +219,8 @@ func (r *Replica) makeRules() {
 func (r *Replica) setTimeRules(now time.Time) {
 	r.rules.NowMs = now.UnixMilli()
 	if internaltopic.Is(r.topic) { // A refusal would stop the groups of a coordinator whose clock is off.
-		r.rules.TimestampBeforeMaxMs, r.rules.TimestampAfterMaxMs = math.MaxInt64, math.MaxInt64
+		r.rules.TimestampBeforeMaxMs = math.MaxInt64
+		r.rules.TimestampAfterMaxMs = math.MaxInt64
 		return
 	}
 	// The system's clock counts too. After a jump, it may be right before the cluster's time is.

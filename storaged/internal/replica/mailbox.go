@@ -75,16 +75,20 @@ func (r *Replica) borrowScratch() {
 	if r.scratch == nil {
 		r.scratch = new(scratch)
 	}
-	r.box.queue, r.idleQueue = r.idleQueue, nil
+	r.box.queue = r.idleQueue
+	r.idleQueue = nil
 	if r.acks.list == nil {
-		r.acks.list, r.idleAcks = r.idleAcks, nil
+		r.acks.list = r.idleAcks
+		r.idleAcks = nil
 	}
 }
 
 func (r *Replica) returnScratch() {
-	r.idleQueue, r.box.queue = r.box.queue, nil
+	r.idleQueue = r.box.queue
+	r.box.queue = nil
 	if len(r.acks.list) == 0 {
-		r.idleAcks, r.acks.list = r.acks.list, nil
+		r.idleAcks = r.acks.list
+		r.acks.list = nil
 	}
 	r.env.scratches.Put(r.scratch)
 	r.scratch = nil

@@ -48,13 +48,16 @@ func (r *Replica) mirrorEnd() int64 {
 
 // appendMirrored writes one partition of a mirrored append. Nothing may be staged.
 func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
-	part, before := &a.op.req.Partitions[a.index], r.machine.LogEnd()
+	part := &a.op.req.Partitions[a.index]
+	before := r.machine.LogEnd()
 	if err := r.admitMirrored(a.op, part); err != nil {
 		r.refuse(a, err)
 		return
 	}
 	a.op.decided(a.index)
-	result, bytes, start := appendResult{baseOffset: before, logAppendTimeMs: -1}, int64(part.Records.Len()), part.StartOffset
+	result := appendResult{baseOffset: before, logAppendTimeMs: -1}
+	bytes := int64(part.Records.Len())
+	start := part.StartOffset
 	if it := recordbatch.IterateBuffers(part.Records); it.Next() {
 		result.baseOffset = it.Header().BaseOffset()
 	}
@@ -78,7 +81,10 @@ func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
 		err = r.followStart(min(start, r.machine.HighWatermark()))
 	}
 	if err != nil {
-		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true })
+		a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
+			p.Error = errcode.KafkaStorageError
+			p.OutcomeUnknown = true
+		})
 		r.fail(fmt.Errorf("append mirrored records: %w", err))
 		return
 	}

@@ -51,7 +51,8 @@ func (r *Replica) compareWithMirror(req *storage.FetchRequest, p *storage.FetchP
 		}
 	}
 	if res.Diverging != storage.NoDivergence {
-		c.diverging, c.truncations = res.Diverging, p.Truncations
+		c.diverging = res.Diverging
+		c.truncations = p.Truncations
 	}
 	if r.comparisons.byFollower == nil {
 		r.comparisons.byFollower = map[int32]comparison{}

@@ -16,7 +16,8 @@ func (r *Replica) Move(change func(present *log.Log) (Home, bool)) bool {
 			return
 		}
 		var to Home
-		if to, moved = change(r.Log()); !moved {
+		to, moved = change(r.Log())
+		if !moved {
 			return
 		}
 		if to.Log == nil {

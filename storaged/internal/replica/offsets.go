@@ -51,7 +51,8 @@ func (r *Replica) FindOffset(req *storagev1.ListOffsetsRequest, q *storagev1.Lis
 	if code := v.Check(q.GetCurrentLeaderEpoch(), replica != debuggingReplicaID); code != errcode.None {
 		return noOffset(code)
 	}
-	bound, lagging := ToLogEnd, false
+	bound := ToLogEnd
+	lagging := false
 	if replica == clientReplicaID {
 		bound = ToHighWatermark
 		if int8(req.GetIsolation()) == storage.ReadCommitted {
@@ -106,7 +107,8 @@ func (r *Replica) epochAtEnd(v *View, end int64) int32 {
 func (r *Replica) addRemoteRange(out *Offset, v *View) {
 	// In this order, so that retention in a log that is not tiered leaves an empty range.
 	out.LocalStart = r.Log().LocalLogStartOffset()
-	out.LogStart, out.CurrentLeaderEpoch = r.Log().LogStartOffset(), v.LeaderEpoch
+	out.LogStart = r.Log().LogStartOffset()
+	out.CurrentLeaderEpoch = v.LeaderEpoch
 }
 
 // positionAt returns an offset with its leader epoch. For an empty log, that is the epoch starting at the offset.

@@ -49,7 +49,8 @@ func TestADuplicateIsAcknowledgedWithItsOriginal(t *testing.T) {
 
 func TestEachDeletionIsAnsweredOnce(t *testing.T) {
 	deletes := pendingDeletes{gauge: new(atomic.Int64)}
-	answers, timedOut := make(chan Deleted, 4), make(chan Deleted, 4)
+	answers := make(chan Deleted, 4)
+	timedOut := make(chan Deleted, 4)
 	deletes.add(waitingDelete{20, answers})
 	deletes.add(waitingDelete{10, answers})
 	deletes.add(waitingDelete{10, timedOut})

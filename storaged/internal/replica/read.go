@@ -108,7 +108,8 @@ func (r *Replica) readRecords(
 		return res
 	}
 	if req.ReplicaID >= 0 && req.TakesReferences {
-		if res.Relayed, end = r.relayed.read(v, p.FetchOffset, maxBytes, minOne); end == p.FetchOffset {
+		res.Relayed, end = r.relayed.read(v, p.FetchOffset, maxBytes, minOne)
+		if end == p.FetchOffset {
 			return res
 		}
 	}

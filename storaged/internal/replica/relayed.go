@@ -30,7 +30,8 @@ func headerOf(b *storage.RelayedBatch) recordbatch.Header { return b.Header[:] }
 // remember notes the references of the staged batches, which have just been written.
 func (b *relayedBatches) remember(staged *stagedWrite) {
 	for i, s := range staged.appends {
-		reference, batch := s.op.req.Partitions[s.index].Reference, &staged.batches[i]
+		reference := s.op.req.Partitions[s.index].Reference
+		batch := &staged.batches[i]
 		if reference == nil || batch.Rebuilt || batch.Size() != int(reference.Length) ||
 			b.count.Load() >= maxRelayed || b.onNode.Load() >= maxRelayedOnNode {
 			continue

@@ -123,7 +123,8 @@ func New(env *Env, o Options) *Replica {
 	r.home.Store(&Home{o.Dir, o.Log})
 	var start, end int64
 	if o.Log != nil {
-		start, end = o.Log.LogStartOffset(), o.Log.LogEndOffset()
+		start = o.Log.LogStartOffset()
+		end = o.Log.LogEndOffset()
 	}
 	r.machine = partition.New(&env.Machine, start, o.HighWatermark, end)
 	if o.Log != nil {

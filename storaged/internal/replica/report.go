@@ -15,10 +15,13 @@ func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
 	if p == nil {
 		return heartbeat.Log{}, false
 	}
-	v, l := r.View(), r.Log()
+	v := r.View()
+	l := r.Log()
 	out := heartbeat.Log{TopicIDPartition: r.key, LeaderEpoch: v.LeaderEpoch, LastEpoch: -1, HighestEpoch: -1, Offline: v.Failed}
 	if !v.Failed {
-		out.EndOffset, out.HighestEpoch, out.Lost = v.LogEnd, l.HighestEpoch(), l.Losses().Lost() && v.LogEnd == 0
+		out.EndOffset = v.LogEnd
+		out.HighestEpoch = l.HighestEpoch()
+		out.Lost = l.Losses().Lost() && v.LogEnd == 0
 	}
 	if p.Leader != metadata.NoLeader && out.HighestEpoch <= p.LeaderEpoch && (!out.Lost || !slices.Contains(p.ELR, r.env.Machine.Self)) {
 		return out, false

@@ -42,7 +42,8 @@ func (r *Replica) readForFollower(
 	}
 	// What a mirror has copied may lack tombstones that its source has dropped.
 	if v.Mirror == nil {
-		res.PurgedKnown, res.PurgedOffset = true, state.Below
+		res.PurgedKnown = true
+		res.PurgedOffset = state.Below
 	}
 	return res
 }
@@ -63,7 +64,8 @@ func (r *Replica) startAgain(leaderStart int64) error {
 
 // mustStartEarlier reports whether a divergence tells a blank follower that its log starts after the leader's.
 func (r *Replica) mustStartEarlier(c *Copied) bool {
-	v, leaderStart := r.View(), c.Result.LogStartOffset
+	v := r.View()
+	leaderStart := c.Result.LogStartOffset
 	return v.lastFetchedEpoch(c.LeaderEpoch) < 0 && c.Result.Diverging.EndOffset == leaderStart && leaderStart < v.LogStart
 }
 

@@ -23,7 +23,9 @@ func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartiti
 		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().Purges().Last())
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
 	}
-	res.Tiered, res.TieredEpoch, res.LocalLogStart = true, r.Log().EpochForOffset(p.FetchOffset), r.Log().LocalLogStartOffset()
+	res.Tiered = true
+	res.TieredEpoch = r.Log().EpochForOffset(p.FetchOffset)
+	res.LocalLogStart = r.Log().LocalLogStartOffset()
 	res.TieredLeaderEpoch = v.LeaderEpoch
 	for req.Isolation == storage.ReadCommitted {
 		list, err := r.Log().AbortedTransactions(res.LocalLogStart, res.LocalLogStart)
@@ -70,8 +72,12 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 			BaseOffset: s.BaseOffset, EndOffset: s.EndOffset, SizeBytes: s.SizeBytes, MaxTimestampMs: s.MaxTimestampMs,
 		})
 	}
-	out.HighWatermark, out.LastStableOffset, out.LogEndOffset, out.RemoteEndOffset = v.HighWatermark, v.LastStable, v.LogEnd, v.RemoteEnd
-	out.LeaderEpoch, out.Epochs = v.LeaderEpoch, storage.ProtoEpochs(r.Log().Epochs())
+	out.HighWatermark = v.HighWatermark
+	out.LastStableOffset = v.LastStable
+	out.LogEndOffset = v.LogEnd
+	out.RemoteEndOffset = v.RemoteEnd
+	out.LeaderEpoch = v.LeaderEpoch
+	out.Epochs = storage.ProtoEpochs(r.Log().Epochs())
 	out.Compaction = &storagev1.Compaction{CleanedOffset: r.Log().CleaningTo(), PurgedOffset: r.Log().Purges().Last().Below}
 	// The start is read after the epochs, which must reach back to it. The view may not show yet that it has moved.
 	out.LogStartOffset = max(v.LogStart, min(r.Log().LogStartOffset(), v.HighWatermark))
@@ -81,7 +87,8 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 		out.LocalLogStartOffset = max(startAfter(segments, v), out.GetLogStartOffset())
 	}
 	if q.GetWithProducers() {
-		if out.ProducerSnapshot, err = r.Log().ProducersAt(out.GetLocalLogStartOffset()); err != nil {
+		out.ProducerSnapshot, err = r.Log().ProducersAt(out.GetLocalLogStartOffset())
+		if err != nil {
 			return r.tierFailed(err)
 		}
 	}
@@ -134,7 +141,8 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition, metadataOffset in
 		return logStart, r.startRestored(q.GetLeaderEpoch(), d)
 	}
 	r.Do(func() {
-		if code = r.admitTier(q, metadataOffset); code != errcode.None {
+		code = r.admitTier(q, metadataOffset)
+		if code != errcode.None {
 			return
 		}
 		// A pass that began before the topic ceased to be tiered may still be in progress.

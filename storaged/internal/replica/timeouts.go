@@ -40,7 +40,9 @@ func (t *Timeouts) add(op *AppendOp, deadline time.Time) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	op.timeouts, op.deadline, op.slot = t, deadline, len(t.recent)
+	op.timeouts = t
+	op.deadline = deadline
+	op.slot = len(t.recent)
 	t.recent = append(t.recent, op)
 	if !t.sweepDue {
 		t.sweepDue = true
@@ -58,7 +60,8 @@ func (t *Timeouts) forget(op *AppendOp) {
 		return
 	}
 	moved := t.recent[last]
-	t.recent[op.slot], moved.slot = moved, op.slot
+	t.recent[op.slot] = moved
+	moved.slot = op.slot
 	t.recent[last] = nil
 	t.recent = t.recent[:last]
 }
@@ -66,7 +69,8 @@ func (t *Timeouts) forget(op *AppendOp) {
 func (t *Timeouts) sweep() {
 	t.mu.Lock()
 	running := t.recent
-	t.recent, t.sweepDue = nil, false
+	t.recent = nil
+	t.sweepDue = false
 	if t.slow == nil {
 		t.slow = map[*AppendOp]struct{}{}
 	}

@@ -42,7 +42,8 @@ func (r *Replica) awaitVerification(now time.Time, a appendEvent, h recordbatch.
 
 // ask asks the coordinator about a producer's transaction.
 func (r *Replica) ask(id int64, v *verification, a appendEvent) {
-	v.asked, v.void = true, false
+	v.asked = true
+	v.void = false
 	a.op.ask(a.index, r.env.Transactions.Ask, transactionclient.Question{
 		TransactionalID: a.op.req.TransactionalID, ProducerID: id, ProducerEpoch: v.epoch, Add: v.adds,
 		Partitions: []transactionclient.Partition{{Topic: r.topic, Partition: r.key.Partition, Done: func(code errcode.Code) {
@@ -104,7 +105,9 @@ var noneVerified = verified{producerID: recordbatch.NoProducerID}
 
 // checkVerified refuses a batch that must not begin the transaction in this partition, since an earlier one has not arrived.
 func (r *Replica) checkVerified(h recordbatch.Header) error {
-	s, v, first := r.Log().Producers().Status(h), r.verified.verification, h.BaseSequence()
+	s := r.Log().Producers().Status(h)
+	v := r.verified.verification
+	first := h.BaseSequence()
 	switch {
 	case s.Duplicate.Found, s.InTransaction:
 		return nil

@@ -89,7 +89,10 @@ func (all *verifications) refuseWaiting(v *verification, code errcode.Code) {
 		code, text := unverified(code, a.op.req.APIVersion)
 		all.refusals.Add(1)
 		a.op.free(a.index)
-		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.ErrorMessage = code, text })
+		a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
+			p.Error = code
+			p.ErrorMessage = text
+		})
 	}
 }
 

@@ -22,7 +22,8 @@ func (s *Set) Copies() *catchup.Set { return s.copies }
 
 // trackAdditions applies the balancer's marks. It precedes the roles, so that a new replica's first fetch is paced already.
 func (s *Set) trackAdditions() {
-	image, config := s.Newest(), s.Config()
+	image := s.Newest()
+	config := s.Config()
 	var additions []catchup.Addition
 	for k, mark := range metadata.BalancerMoves(image) {
 		if mark.Dir != nil {
@@ -63,7 +64,8 @@ type dirMoves struct {
 }
 
 func (m *dirMoves) follow() {
-	s, image := m.set, m.set.Applied()
+	s := m.set
+	image := m.set.Applied()
 	if s.anyHangs() {
 		return
 	}
@@ -77,7 +79,8 @@ func (m *dirMoves) follow() {
 	}
 	for k, dir := range before {
 		// The mark also goes when the controller has accepted the directory, and the move is about to end.
-		p, to := image.Partition(k.TopicID, k.Partition), s.moves.To(k)
+		p := image.Partition(k.TopicID, k.Partition)
+		to := s.moves.To(k)
 		if m.asked[k] != dir && p != nil && reconcile.AssignedDir(p, s.o.ID) != dir && to != nil && to.ID() == dir {
 			awaitUnless(inBackground(func() { s.moves.Cancel(k) }), s.anyHangs)
 		}
@@ -85,8 +88,10 @@ func (m *dirMoves) follow() {
 }
 
 func (m *dirMoves) begin(k kafka.TopicIDPartition, mark *balance.DirMove, first bool) {
-	s, dirs := m.set, m.set.Dirs()
-	r, i := s.Lookup(k), slices.IndexFunc(dirs, func(d *logdir.Dir) bool { return d.ID() == mark.Directory() })
+	s := m.set
+	dirs := m.set.Dirs()
+	r := s.Lookup(k)
+	i := slices.IndexFunc(dirs, func(d *logdir.Dir) bool { return d.ID() == mark.Directory() })
 	if r == nil || i < 0 || r.Dir() == dirs[i] || s.moves.To(k) == dirs[i] {
 		return
 	}

@@ -43,7 +43,8 @@ func (c *checkpoints) init() {
 		return r.Log().RecoveryPoint(), true
 	}}
 	c.logStarts = checkpoint{file: logdir.LogStartFile, offset: func(r *replica.Replica) (int64, bool) {
-		start, segments := r.Log().LogStartOffset(), r.Log().Segments()
+		start := r.Log().LogStartOffset()
+		segments := r.Log().Segments()
 		// A tiered log's first segment does not tell its start, should the leader epochs be damaged.
 		return start, len(segments) == 0 || start != segments[0].BaseOffset || r.Tiered() && start > 0
 	}}
@@ -108,7 +109,8 @@ func (s *Set) writeCheckpoint(c *checkpoint, d *logdir.Dir, disk *space.FS) {
 	} else {
 		err = d.Write(disk, c.file, offsets)
 	}
-	if file.written = offsets; err != nil {
+	file.written = offsets
+	if err != nil {
 		file.written = nil // After a lack of space, the next call tries again.
 		s.LogFailed(d, err)
 	}

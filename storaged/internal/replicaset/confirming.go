@@ -44,7 +44,8 @@ type confirmations struct {
 }
 
 func (c *confirmations) init() {
-	c.slots, c.waiting = semaphore.NewWeighted(tierProbes), map[*replica.Replica]*unconfirmed{}
+	c.slots = semaphore.NewWeighted(tierProbes)
+	c.waiting = map[*replica.Replica]*unconfirmed{}
 }
 
 func (c *confirmations) close() {

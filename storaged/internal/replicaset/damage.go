@@ -42,7 +42,8 @@ func (s *Set) startScrubbers() {
 			Hosts:    func(r *replica.Replica) bool { return s.hosts(r) && r.Dir() == d },
 			Failed:   func(err error) { s.LogFailed(d, err) },
 		})
-		s.scrubbers.byDir[d], s.scrubbers.done[d] = scrubber, inBackground(func() { scrubber.Run(ctx) })
+		s.scrubbers.byDir[d] = scrubber
+		s.scrubbers.done[d] = inBackground(func() { scrubber.Run(ctx) })
 	}
 }
 
@@ -108,7 +109,8 @@ func (s *Set) copiesOf(r *replica.Replica) (copies []scrub.Copy) {
 			if slices.Contains(p.Replicas, id) && !slices.Contains(listed, id) {
 				peer := s.peerCopy(id, r.Key())
 				peer.Behind = !slices.Contains(p.ISR, id)
-				listed, copies = append(listed, id), append(copies, peer)
+				listed = append(listed, id)
+				copies = append(copies, peer)
 			}
 		}
 	}

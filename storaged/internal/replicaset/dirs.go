@@ -65,7 +65,9 @@ func (s *Set) moved(r *replica.Replica, from, to *logdir.Dir) {
 // openMoved opens the log of a copy, or of a replica that has just moved.
 func (s *Set) openMoved(r *replica.Replica, dir *logdir.Dir, name string, as mover.OpenAs) (*log.Log, error) {
 	o := s.logOptions(r.Key(), r.Topic(), dir, r.Log().Config())
-	o.DirName, o.LogStartOffset, o.CleanShutdown = name, as.LogStart, as.Clean
+	o.DirName = name
+	o.LogStartOffset = as.LogStart
+	o.CleanShutdown = as.Clean
 	if as.InService {
 		o.Rolled = func() { s.flushes.Add(r, struct{}{}) }
 	} else {

@@ -154,7 +154,8 @@ func (s *Set) open(replicas []reconcile.NewReplica) {
 		return
 	}
 	unavailable := s.unavailableDirs()
-	avoidedByNew, avoidedByAdded := s.withTightDirs(unavailable, newReplicaShare), s.withTightDirs(unavailable, addedReplicaShare)
+	avoidedByNew := s.withTightDirs(unavailable, newReplicaShare)
+	avoidedByAdded := s.withTightDirs(unavailable, addedReplicaShare)
 	var fresh []placedReplica
 	found := map[*logdir.Dir][]placedReplica{}
 	for _, r := range replicas {
@@ -211,7 +212,8 @@ func (s *Set) install(r *replica.Replica) {
 // openReplica loads or creates a replica's log. If the log directory has failed, the replica exists but is offline.
 // So it does with an error, which means that there is no room for the log yet.
 func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
-	dir, options := p.at.Dir, p.options()
+	dir := p.at.Dir
+	options := p.options()
 	if dir == nil {
 		return replica.New(s.env, options), nil
 	}
@@ -222,7 +224,8 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 		defer dir.Volume().EndLog()
 	}
 	o := s.logOptions(p.Key, p.Name.Topic, dir, p.Config)
-	o.CleanShutdown, o.Verified = dir.Clean(), p.at.Verified
+	o.CleanShutdown = dir.Clean()
+	o.Verified = p.at.Verified
 	var highWatermark int64
 	if p.at.New { // The checkpoints may describe an earlier replica of the same name.
 		o.Lost = p.IsLost(s.o.ID, dir.ID(), s.dirs.MayHaveLost(p.Name))
@@ -244,7 +247,8 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 		s.LogFailed(dir, err)
 		return replica.New(s.env, options), nil
 	}
-	options.Log, options.HighWatermark = opened, highWatermark
+	options.Log = opened
+	options.HighWatermark = highWatermark
 	r = replica.New(s.env, options)
 	return r, nil
 }
@@ -276,7 +280,8 @@ func (s *Set) assignRoles(roles []reconcile.Role) {
 		left atomic.Int64
 		done chan struct{}
 	}
-	dirs, own := map[*logdir.Dir]*progress{}, make([]*progress, len(roles))
+	dirs := map[*logdir.Dir]*progress{}
+	own := make([]*progress, len(roles))
 	for i, role := range roles {
 		d := s.Lookup(role.Key).Dir()
 		if dirs[d] == nil {

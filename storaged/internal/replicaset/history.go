@@ -31,7 +31,8 @@ type refills struct {
 }
 
 func (f *refills) run() {
-	s, before := f.set, f.failedAt
+	s := f.set
+	before := f.failedAt
 	f.failedAt = map[*replica.Replica]time.Time{}
 	for r := range s.eachRecent {
 		if !r.LacksHistory() {
@@ -60,7 +61,8 @@ func (s *Set) refill(r *replica.Replica) error {
 		err = s.refillLeader(s.ctx, r, v)
 	case v.Leader >= 0:
 		// A follower waits until its leader has decided where the log starts, and has it all.
-		if err = refill.Fill(s.ctx, r, []scrub.Copy{s.peerCopy(v.Leader, r.Key())}); errors.Is(err, refill.ErrNoCopy) {
+		err = refill.Fill(s.ctx, r, []scrub.Copy{s.peerCopy(v.Leader, r.Key())})
+		if errors.Is(err, refill.ErrNoCopy) {
 			return nil
 		}
 	}

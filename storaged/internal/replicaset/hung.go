@@ -47,7 +47,8 @@ func (s *Set) ioTimeout() time.Duration { return s.Config().Duration("log.dir.io
 func (s *Set) startWatchdog() {
 	w := &s.watchdog
 	ctx, stop := context.WithCancel(context.Background())
-	w.stop, w.probed = stop, map[*logdir.Dir]chan struct{}{}
+	w.stop = stop
+	w.probed = map[*logdir.Dir]chan struct{}{}
 	w.ticking.Go(func() { task{stall.Tick, s.checkDisks}.repeat(ctx) })
 	for _, d := range s.dirs.Online() {
 		w.probed[d] = inBackground(func() { task{probeInterval, func() { s.probe(d) }}.repeat(s.ctx) })
@@ -63,7 +64,8 @@ func (s *Set) probe(d *logdir.Dir) {
 // stopWatchdog takes the directories that hang offline, so that nothing more is written to them, and the next start recovers them.
 func (s *Set) stopWatchdog() {
 	for d, probed := range s.watchdog.probed {
-		if awaitUnless(probed, func() bool { return hangs(d) }); hangs(d) {
+		awaitUnless(probed, func() bool { return hangs(d) })
+		if hangs(d) {
 			s.leaveUnclosed(d)
 		}
 	}
@@ -81,7 +83,8 @@ func (s *Set) leaveUnclosed(d *logdir.Dir) {
 func (s *Set) checkDisks() {
 	troubled := false
 	for _, d := range s.dirs.All() {
-		before, now := d.Watch().State(), d.Watch().Advance(s.ioTimeout())
+		before := d.Watch().State()
+		now := d.Watch().Advance(s.ioTimeout())
 		troubled = troubled || now.Troubled()
 		if before.Hung != now.Hung || before.Troubled() != now.Troubled() {
 			s.o.Heartbeat()
@@ -190,7 +193,8 @@ func (s *Set) openUnlessHung(p placedReplica) (*replica.Replica, error) {
 	var err error
 	var decided atomic.Bool
 	s.onFiles(p.Name, func() bool { return hangs(p.at.Dir) }, func() {
-		if opened, err = s.openReplica(p); decided.Swap(true) {
+		opened, err = s.openReplica(p)
+		if decided.Swap(true) {
 			_ = opened.Close(false) // The next attempt opens it again, and meets the same error.
 		}
 	})

@@ -8,7 +8,8 @@ import (
 )
 
 func TestTightDirs(t *testing.T) {
-	a, b := uuid.Random(), uuid.Random()
+	a := uuid.Random()
+	b := uuid.Random()
 	for _, c := range []struct {
 		freeA, freeB int64
 		share        float64

@@ -90,7 +90,8 @@ func (s *Set) nextRecovery(r *replica.Replica, w recoveryWait) *replica.Recovery
 
 // tryRecovery asks once, and then ends the recovery or pauses.
 func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *recoveryWait) {
-	before, timeout := w.awaited, tierProbeTimeout
+	before := w.awaited
+	timeout := tierProbeTimeout
 	if before.End > 0 {
 		timeout = storeAnswerTimeout
 	}
@@ -154,13 +155,15 @@ func (s *Set) givesUpUnknown(r *replica.Replica, w *recoveryWait) bool {
 
 // take notes an answer for a log with an end, and returns the state in which that could go on; nil for the one that it has.
 func (w *recoveryWait) take(resp *tieringv1.FindEndResponse, end int64, leaderEpoch int32) (at *log.LocalStart) {
-	w.awaited, w.reason = report.OffsetRange{}, resp.GetReason()
+	w.awaited = report.OffsetRange{}
+	w.reason = resp.GetReason()
 	if resp.GetStart() != nil {
 		start := replica.LocalStartOf(resp.GetStart())
 		if err := start.Check(leaderEpoch); err != nil {
 			w.reason = err.Error()
 		} else {
-			at, end = &start, start.LocalStart
+			at = &start
+			end = start.LocalStart
 		}
 	}
 	if end < resp.GetEndOffset() {
@@ -170,7 +173,9 @@ func (w *recoveryWait) take(resp *tieringv1.FindEndResponse, end int64, leaderEp
 }
 
 func endRequest(r *replica.Replica) *tieringv1.FindEndRequest {
-	k, v, l := r.Key(), r.View(), r.Log()
+	k := r.Key()
+	v := r.View()
+	l := r.Log()
 	end := v.LogEnd
 	if l.Losses().Lost() && r.Empty() && v.LogStart < end {
 		end-- // Its start behind the remote tier may have been interrupted, so it needs the last segment again.

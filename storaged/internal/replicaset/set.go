@@ -156,7 +156,8 @@ func New(o Options) *Set {
 	s.checkpoints.init()
 	s.confirmations.init()
 	s.recoveries.init()
-	s.producers.ofReplica, s.producers.ofTenant = map[*replica.Replica]int64{}, map[tenant.Prefix]int64{}
+	s.producers.ofReplica = map[*replica.Replica]int64{}
+	s.producers.ofTenant = map[tenant.Prefix]int64{}
 	s.contacts.at = map[int32]time.Time{}
 	s.config.Store(o.Static)
 	s.quotas = newQuotas(o.Static)

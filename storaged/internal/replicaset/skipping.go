@@ -79,9 +79,11 @@ func (s *Set) segmentsBelow(ctx context.Context, k kafka.TopicIDPartition, d *st
 	}
 	from = d.GetLocalLogStartOffset()
 	for _, segment := range segments {
-		base, end := max(segment.GetBaseOffset(), d.GetLogStartOffset()), min(segment.GetEndOffset(), d.GetLocalLogStartOffset())
+		base := max(segment.GetBaseOffset(), d.GetLogStartOffset())
+		end := min(segment.GetEndOffset(), d.GetLocalLogStartOffset())
 		if base < end {
-			from, ends = min(from, base), append(ends, end)
+			from = min(from, base)
+			ends = append(ends, end)
 		}
 	}
 	return from, ends

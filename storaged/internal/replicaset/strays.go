@@ -77,7 +77,8 @@ func (s *Set) deleteStrays() {
 // Strays describes the strays that the node keeps. It looks at the disks, so that one which an operator has removed is gone at once.
 func (s *Set) Strays() (kept []report.Stray) {
 	for _, one := range s.strays.list(false) {
-		row, exists := report.Stray{Node: s.o.ID, Path: one.Path, Reason: one.reason}, false
+		row := report.Stray{Node: s.o.ID, Path: one.Path, Reason: one.reason}
+		exists := false
 		if onDisk(one.Dir, func() { row.Bytes, exists = one.Size() }) && exists {
 			kept = append(kept, row)
 		}

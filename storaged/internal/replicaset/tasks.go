@@ -117,7 +117,8 @@ func (s *Set) writeIndexes() {
 	sample := make([]*replica.Replica, 0, indexedPerSecond)
 	s.mu.RLock()
 	for _, r := range s.replicas {
-		if sample = append(sample, r); len(sample) == indexedPerSecond {
+		sample = append(sample, r)
+		if len(sample) == indexedPerSecond {
 			break
 		}
 	}
@@ -144,7 +145,8 @@ func (s *Set) expireProducers() {
 	if s.o.Clock.InDoubt() {
 		return
 	}
-	now, after := s.o.Clock.Now(), s.config.Load().Duration("producer.id.expiration.ms")
+	now := s.o.Clock.Now()
+	after := s.config.Load().Duration("producer.id.expiration.ms")
 	onDisks(s.All(), func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			l.Producers().Expire(now, after)

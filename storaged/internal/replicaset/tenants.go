@@ -131,10 +131,12 @@ func (c *producerCounts) recount(r *replica.Replica, hosted bool) {
 	if l := r.Log(); hosted && l != nil && r.View().Leads() {
 		n = l.Producers().Count()
 	}
-	if c.ofTenant[p] += n - c.ofReplica[r]; c.ofTenant[p] == 0 {
+	c.ofTenant[p] += n - c.ofReplica[r]
+	if c.ofTenant[p] == 0 {
 		delete(c.ofTenant, p)
 	}
-	if c.ofReplica[r] = n; n == 0 {
+	c.ofReplica[r] = n
+	if n == 0 {
 		delete(c.ofReplica, r)
 	}
 }

@@ -61,14 +61,17 @@ func (s *Scrubber) patrol(ctx context.Context) {
 	}
 	for rest := minRest; lifecycle.Sleep(ctx, rest) == nil; {
 		began := time.Now()
-		p.storedAt, rest = began, minRest
+		p.storedAt = began
+		rest = minRest
 		if err := p.run(ctx); err != nil {
 			if p.stored || p.at.Topic != "" {
 				p.storeCursor()
 			}
 			continue
 		}
-		p.at, p.offset, rest = kafka.TopicPartition{}, 0, min(max(restFactor*time.Since(began), minRest), maxRest)
+		p.at = kafka.TopicPartition{}
+		p.offset = 0
+		rest = min(max(restFactor*time.Since(began), minRest), maxRest)
 		if p.stored {
 			p.storeCursor()
 		}
@@ -90,7 +93,8 @@ func (p *pass) run(ctx context.Context) error {
 	for _, r := range slices.SortedFunc(slices.Values(p.o.Replicas()), compareReplicas) {
 		order := compareNames(r.Name(), p.at)
 		if order > 0 {
-			p.at, p.offset = r.Name(), 0
+			p.at = r.Name()
+			p.offset = 0
 		}
 		if order >= 0 {
 			if err := p.checkLog(ctx, r); err != nil {
@@ -110,7 +114,8 @@ func (p *pass) checkLog(ctx context.Context, r *replica.Replica) error {
 		p.unpaid += segmentCostBytes
 		verdict, err := r.Log().Check(p.offset, func(bytes int) error {
 			p.Metrics.CheckedBytes.Add(int64(bytes))
-			if p.unpaid += bytes; p.unpaid >= paceBytes {
+			p.unpaid += bytes
+			if p.unpaid >= paceBytes {
 				stopped = p.pay(ctx)
 			}
 			return stopped
@@ -128,7 +133,8 @@ func (p *pass) checkLog(ctx context.Context, r *replica.Replica) error {
 		if !verdict.Intact() {
 			p.Suspect(r, verdict.BaseOffset)
 		}
-		if p.offset = max(verdict.EndOffset, p.offset+1); time.Since(p.storedAt) >= cursorInterval {
+		p.offset = max(verdict.EndOffset, p.offset+1)
+		if time.Since(p.storedAt) >= cursorInterval {
 			p.storeCursor()
 		}
 	}
@@ -181,7 +187,8 @@ func (p *pass) pay(ctx context.Context) error {
 
 func (p *pass) storeCursor() {
 	cursor := logdir.Offsets{}
-	if p.stored = p.at.Topic != ""; p.stored {
+	p.stored = p.at.Topic != ""
+	if p.stored {
 		cursor[p.at] = p.offset
 	}
 	p.store(cursorFile, cursor)

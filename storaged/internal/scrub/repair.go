@@ -48,7 +48,8 @@ type Chunk struct {
 func ReadChunk(l *log.Log, start, end int64) (Chunk, error) {
 	out := Chunk{NextOffset: end, CleanedTo: l.CleanedTo()}
 	if first := l.LocalLogStartOffset(); start < first {
-		out.Missing, out.NextOffset = true, min(first, end)
+		out.Missing = true
+		out.NextOffset = min(first, end)
 		return out, nil
 	}
 	if logEnd := l.LogEndOffset(); start >= logEnd {
@@ -62,7 +63,8 @@ func ReadChunk(l *log.Log, start, end int64) (Chunk, error) {
 	defer records.Release()
 	if damage, ok := errors.AsType[*log.Damage](err); ok {
 		// What lies between start and the damage was compacted.
-		out.Missing, out.NextOffset = damage.StartOffset <= start, min(damage.EndOffset, end)
+		out.Missing = damage.StartOffset <= start
+		out.NextOffset = min(damage.EndOffset, end)
 		if !out.Missing {
 			out.NextOffset = min(damage.StartOffset, end)
 		}
@@ -78,15 +80,18 @@ func ReadChunk(l *log.Log, start, end int64) (Chunk, error) {
 	if len(data) == 0 && l.LogEndOffset() < out.NextOffset {
 		return out, errors.New("the log was truncated during the read")
 	}
-	keep, next := 0, out.NextOffset
+	keep := 0
+	next := out.NextOffset
 	for it := recordbatch.Iterate(data); it.Next(); {
 		if it.Header().BaseOffset() >= end {
 			next = end
 			break
 		}
-		keep, next = keep+it.Header().Size(), it.Header().NextOffset()
+		keep = keep + it.Header().Size()
+		next = it.Header().NextOffset()
 	}
-	out.Records, out.NextOffset = data[:keep], next
+	out.Records = data[:keep]
+	out.NextOffset = next
 	return out, nil
 }
 
@@ -123,11 +128,13 @@ func Repair(ctx context.Context, r *replica.Replica, verdict *log.Verdict, copie
 			return nil, err
 		}
 	}
-	base, through := verdict.BaseOffset, verdict.BaseOffset
+	base := verdict.BaseOffset
+	through := verdict.BaseOffset
 	if l.Compacted() && len(copies) > 0 && (len(verdict.Damage) > 0 || verdict.OffsetsInDoubt) {
 		// Replicas compact at their own pace. A piece of one in the log of another could bring back a record whose tombstone or abort
 		// marker is gone there, so all that either has compacted comes from the same copy, as far as that is intact.
-		base, through = l.Segments()[0].BaseOffset, max(through, l.CleanedTo()-1, x.othersCleanedTo-1)
+		base = l.Segments()[0].BaseOffset
+		through = max(through, l.CleanedTo()-1, x.othersCleanedTo-1)
 		inSync := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Behind })
 		behind := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return !c.Behind })
 		x.copies = slices.Concat(inSync, []Copy{own}, behind)
@@ -137,7 +144,8 @@ func Repair(ctx context.Context, r *replica.Replica, verdict *log.Verdict, copie
 		return nil, err
 	}
 	defer restore.Close()
-	x.lost, x.cleanedTo = nil, math.MaxInt64
+	x.lost = nil
+	x.cleanedTo = math.MaxInt64
 	if err := x.gather(ctx, Range{base, restore.EndOffset()}, restore.Append, restore.GiveUp); err != nil {
 		return nil, err
 	}
@@ -179,7 +187,8 @@ func (x *repair) gather(ctx context.Context, wanted Range, found func(records []
 		switch {
 		case err != nil:
 		case !chunk.Missing:
-			x.cleanedTo, x.othersCleanedTo = min(x.cleanedTo, chunk.CleanedTo), max(x.othersCleanedTo, chunk.CleanedTo)
+			x.cleanedTo = min(x.cleanedTo, chunk.CleanedTo)
+			x.othersCleanedTo = max(x.othersCleanedTo, chunk.CleanedTo)
 			err = found(chunk.Records)
 		case len(x.lost) > 0 && x.lost[len(x.lost)-1].EndOffset == next:
 			x.lost[len(x.lost)-1].EndOffset = chunk.NextOffset

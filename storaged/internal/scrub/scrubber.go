@@ -123,13 +123,15 @@ func (s *Scrubber) nextCase() (key caseKey, next *damageCase, wait time.Duration
 	defer s.mu.Unlock()
 	for k, c := range s.cases {
 		if next == nil || cmp.Or(c.due.Compare(next.due), cmp.Compare(k.baseOffset, key.baseOffset)) < 0 {
-			key, next = k, c
+			key = k
+			next = c
 		}
 	}
 	if next == nil {
 		return key, nil, time.Hour
 	}
-	if wait = time.Until(next.due); wait > 0 {
+	wait = time.Until(next.due)
+	if wait > 0 {
 		return key, nil, wait
 	}
 	return key, next, 0
@@ -147,7 +149,8 @@ func (s *Scrubber) inService(r *replica.Replica) bool {
 
 // attend checks a segment and tries to repair it. The case is closed only once a check has found the segment intact.
 func (s *Scrubber) attend(ctx context.Context, key caseKey, c *damageCase) {
-	r, verdict := key.replica, c.verdict
+	r := key.replica
+	verdict := c.verdict
 	if !s.inService(r) || r.Log().LocalLogStartOffset() >= r.Log().LogEndOffset() {
 		s.update(func() { delete(s.cases, key) })
 		return
@@ -217,9 +220,11 @@ func (s *Scrubber) conclude(ctx context.Context, r *replica.Replica, c *damageCa
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.attempts++
-	c.due, c.failure = time.Now().Add(retryBackoff.Delay(c.attempts)), err
+	c.due = time.Now().Add(retryBackoff.Delay(c.attempts))
+	c.failure = err
 	if err == nil || errors.Is(err, log.ErrNoSegment) {
-		c.verdict, c.failure = nil, nil
+		c.verdict = nil
+		c.failure = nil
 	}
 }
 

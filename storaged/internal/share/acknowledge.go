@@ -17,7 +17,8 @@ var errNotDurable = errcode.RequestTimedOut.Errorf("The share coordinator has no
 
 // Acknowledge applies acknowledgements and waits until they are durable.
 func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowledgeRequest) *storagev1.ShareAcknowledgeResponse {
-	groupID, member := string(req.GetSession().GetGroup()), string(req.GetSession().GetMember())
+	groupID := string(req.GetSession().GetGroup())
+	member := string(req.GetSession().GetMember())
 	outcomes := make([]chan error, len(req.GetPartitions()))
 	writes := &gathering{manager: m, group: groupID}
 	for i, q := range req.GetPartitions() {

@@ -83,7 +83,9 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 		return nil // a result holds files or buffers, never both
 	}
 	batches := newBatchScanner(&read.Records, read.AbortedTransactions)
-	from, to, offered := 0, 0, false
+	from := 0
+	to := 0
+	offered := false
 	for d.Next() != sharewindow.NoOffset && batches.next() {
 		b := batches.batch
 		if b.lastOffset < d.Next() {
@@ -99,7 +101,9 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 			d.result.WithheldBytes = int32(b.size)
 			break
 		}
-		d.bytesLeft, d.minOne, offered = d.bytesLeft-b.size, false, true
+		d.bytesLeft = d.bytesLeft - b.size
+		d.minOne = false
+		offered = true
 		if b.void {
 			d.Skip(b.lastOffset + 1)
 		} else if d.Offer(b.baseOffset, b.lastOffset) {

@@ -43,7 +43,8 @@ func newBatchScanner(records *storage.Records, aborted []storage.AbortedTransact
 		s.aborting = map[int64]bool{}
 	}
 	if len(records.Files) > 0 {
-		s.region, s.length = &records.Files[0], records.Files[0].Length
+		s.region = &records.Files[0]
+		s.length = records.Files[0].Length
 		return s
 	}
 	if len(records.Buffers) == 1 {
@@ -62,7 +63,8 @@ func (s *batchScanner) next() bool {
 		return false
 	}
 	if at+recordbatch.HeaderSize > s.dataAt+len(s.data) {
-		if s.err = s.fill(at); s.err != nil {
+		s.err = s.fill(at)
+		if s.err != nil {
 			return false
 		}
 	}
@@ -72,7 +74,8 @@ func (s *batchScanner) next() bool {
 		return false
 	}
 	for len(s.upcoming) > 0 && s.upcoming[0].FirstOffset <= h.LastOffset() {
-		s.aborting[s.upcoming[0].ProducerID], s.upcoming = true, s.upcoming[1:]
+		s.aborting[s.upcoming[0].ProducerID] = true
+		s.upcoming = s.upcoming[1:]
 	}
 	if h.IsControl() {
 		delete(s.aborting, h.ProducerID())
@@ -89,7 +92,8 @@ func (s *batchScanner) fill(at int) error {
 	if cap(s.data) < n {
 		s.data = make([]byte, n)
 	}
-	s.data, s.dataAt = s.data[:n], at
+	s.data = s.data[:n]
+	s.dataAt = at
 	_, err := s.region.File.ReadAt(s.data, s.region.Offset+int64(at))
 	return err
 }
@@ -101,6 +105,8 @@ func (s *batchScanner) moveTo(out *storage.Records, from, to int) {
 		return
 	}
 	part := *s.region
-	part.Offset, part.Length, s.region.Done = part.Offset+int64(from), to-from, nil
+	part.Offset = part.Offset + int64(from)
+	part.Length = to - from
+	s.region.Done = nil
 	out.Files = append(out.Files, part)
 }

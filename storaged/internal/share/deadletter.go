@@ -50,7 +50,8 @@ func (f *forwarding) shrink(letters int64) bool {
 	case letters > 1:
 		f.maxLetters = letters / 2
 	case f.form < bare:
-		f.maxLetters, f.form = 1, f.form+1
+		f.maxLetters = 1
+		f.form = f.form + 1
 	default:
 		return false
 	}
@@ -84,12 +85,15 @@ func (p *partition) forwardDeadLetters() {
 		}
 		if err != nil {
 			p.manager.metrics.failedDeadLetterWrites.Add(1)
-			if attempt++; !p.backOff(attempt, "cannot write dead letters; keeping them and retrying", err) {
+			attempt++
+			if !p.backOff(attempt, "cannot write dead letters; keeping them and retrying", err) {
 				return
 			}
 			continue
 		}
-		attempt, f.maxLetters, f.form = 0, min(2*f.maxLetters, maxDeadLetters), withCopy
+		attempt = 0
+		f.maxLetters = min(2*f.maxLetters, maxDeadLetters)
+		f.form = withCopy
 		_ = p.change(func(w *sharewindow.Window) error { // if the partition has closed, the next leader forwards them again
 			w.Archive(letters, endOffset)
 			return nil
@@ -101,8 +105,11 @@ var errShrunk = errors.New("the batch was refused, and a smaller one can be trie
 
 // forward writes one batch, and returns the offset below which the letters are done.
 func (p *partition) forward(letters []sharewindow.DeadLetter, f *forwarding) (endOffset int64, err error) {
-	m, settings := p.manager, p.settings()
-	name, image, node := settings.DeadLetterTopic, m.config.Image(), m.config.Node()
+	m := p.manager
+	settings := p.settings()
+	name := settings.DeadLetterTopic
+	image := m.config.Image()
+	node := m.config.Node()
 	if name == "" {
 		last := letters[len(letters)-1].LastOffset
 		p.logger.Warn("archiving pending dead letters: the group no longer has a dead-letter topic",
@@ -112,7 +119,8 @@ func (p *partition) forward(letters []sharewindow.DeadLetter, f *forwarding) (en
 	prefix := tenant.PrefixOf(p.group.id)
 	name = prefix.Add(name)
 	source := metadata.ReadBy(image, prefix).Topic(p.replica.Key().TopicID)
-	topic, configs := image.TopicByName(name), image.Config(metadata.ResourceTopic, name)
+	topic := image.TopicByName(name)
+	configs := image.Config(metadata.ResourceTopic, name)
 	if source == nil {
 		return 0, errcode.UnknownTopicId.Err()
 	}
@@ -127,7 +135,8 @@ func (p *partition) forward(letters []sharewindow.DeadLetter, f *forwarding) (en
 		return 0, err
 	}
 	b := newLetterBatch(p, prefix.Cut(source.Name), min(limits.MaxMessageBytes, limits.SegmentBytes), settings.CopyDeadLetters, f)
-	if endOffset, err = b.fill(letters); err != nil || b.builder.Count() == 0 {
+	endOffset, err = b.fill(letters)
+	if err != nil || b.builder.Count() == 0 {
 		return endOffset, err
 	}
 	data, err := b.builder.Build()
@@ -170,7 +179,8 @@ func (m *Manager) missingTopic(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = api.Lookup(kmsg.CreateTopics).Max, int32(callTimeout.Milliseconds())
+	req.Version = api.Lookup(kmsg.CreateTopics).Max
+	req.TimeoutMillis = int32(callTimeout.Milliseconds())
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{
 		Topic: name, NumPartitions: -1, ReplicationFactor: -1,
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "errors.deadletterqueue.group.enable", Value: new("true")}},
@@ -178,7 +188,8 @@ func (m *Manager) missingTopic(ctx context.Context, name string) error {
 	created, err := controllerclient.Ask[*kmsg.CreateTopicsResponse](ctx, m.config.Controller, req, controllerclient.Sender{Trusted: true})
 	if err == nil && len(created.Topics) == 1 {
 		t := created.Topics[0]
-		if err = errcode.Code(t.ErrorCode).Err(); err != nil && t.ErrorMessage != nil {
+		err = errcode.Code(t.ErrorCode).Err()
+		if err != nil && t.ErrorMessage != nil {
 			err = errcode.Code(t.ErrorCode).Errorf("%s", *t.ErrorMessage)
 		}
 	}

@@ -87,7 +87,8 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 		case err != nil && !b.try.givesUp():
 			return false, fmt.Errorf("read the record at offset %d: %w", offset, err)
 		case err != nil:
-			copyError, b.gaveUp = "The record cannot be read from the log.", true
+			copyError = "The record cannot be read from the log."
+			b.gaveUp = true
 		case !found:
 			copyError = "The record is no longer in the log, or cannot be decoded."
 		case b.batches.Header().IsControl():
@@ -95,7 +96,8 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 		case b.try.form != withCopy || recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, b.withSchemaIDs(headers)) > b.maxBytes:
 			copyError = "The record exceeds max.message.bytes of the dead-letter topic."
 		default:
-			key, value = b.record.Key, b.record.Value
+			key = b.record.Key
+			value = b.record.Value
 			headers = b.withSchemaIDs(headers)
 		}
 	}
@@ -135,7 +137,8 @@ func encodedSize(key, value []byte, headers []recordbatch.RecordHeader) int {
 func (b *letterBatch) seek(offset int64) (bool, error) {
 	for reread := false; b.batchEnd <= offset; {
 		if b.batches.Next() {
-			if b.batchEnd = b.batches.Header().NextOffset(); b.batchEnd > offset {
+			b.batchEnd = b.batches.Header().NextOffset()
+			if b.batchEnd > offset {
 				b.records = b.partition.manager.config.Codecs.Records(b.batches.Bytes(), maxDecompressedBytes)
 				b.nextRecord()
 			}
@@ -150,7 +153,8 @@ func (b *letterBatch) seek(offset int64) (bool, error) {
 		} else if err != nil {
 			return false, err
 		}
-		b.batches, reread = recordbatch.Iterate(c.data), true
+		b.batches = recordbatch.Iterate(c.data)
+		reread = true
 	}
 	for b.record != nil && b.record.Offset < offset {
 		b.nextRecord()

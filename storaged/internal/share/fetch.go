@@ -36,7 +36,8 @@ func (m *Manager) Fetch(ctx context.Context, req *storage.FetchRequest) *storage
 	for i := range req.Partitions {
 		q := &req.Partitions[i]
 		p, err := m.open(groupID, kafka.TopicIDPartition{TopicID: q.TopicID, Partition: q.Partition}, req.MetadataOffset)
-		f.partitions[i], f.results[i] = p, replica.FailedFetch(q, errcode.Of(err), storage.NoLeader)
+		f.partitions[i] = p
+		f.results[i] = replica.FailedFetch(q, errcode.Of(err), storage.NoLeader)
 		if err != nil {
 			f.failed = true
 		} else {
@@ -88,7 +89,8 @@ func (m *Manager) attempt(f *fetch, last bool) bool {
 	if ready == 0 || !last && !f.hasMinBytes() {
 		return last
 	}
-	began, withheld := time.Now(), false
+	began := time.Now()
+	withheld := false
 	for i, p := range f.partitions {
 		if p == nil || !p.ready() || f.demand.MaxRecords <= 0 && p.next.Load() != failing {
 			continue
@@ -101,7 +103,8 @@ func (m *Manager) attempt(f *fetch, last bool) bool {
 		f.demand.MaxRecords -= records
 		f.bytes += result.Records.Len()
 		if err != nil && records == 0 { // after some records, the next fetch meets the error again
-			result.Error, f.failed = errcode.Of(err), true
+			result.Error = errcode.Of(err)
+			f.failed = true
 		}
 	}
 	m.metrics.acquireTime.Observe(time.Since(began))

@@ -35,7 +35,8 @@ func (g *gathering) addLocked(p *partition) {
 		g.manager.background.Add(1) // now, because Close waits only for what began before it handed the partition over
 	}
 	change := p.window.BeginWrite()
-	change.StateEpoch, change.LeaderEpoch = p.stateEpoch, p.leaderEpoch
+	change.StateEpoch = p.stateEpoch
+	change.LeaderEpoch = p.leaderEpoch
 	g.writes = append(g.writes, gatheredWrite{p, len(p.acknowledgers)})
 	g.entries = append(g.entries, sharestate.Entry{TopicIDPartition: p.replica.Key(), State: change})
 }
@@ -52,7 +53,8 @@ func (g *gathering) lock(p *partition) {
 func (g *gathering) send() {
 	if len(g.writes) > 0 {
 		go g.write(g.writes, g.entries)
-		g.writes, g.entries = nil, nil
+		g.writes = nil
+		g.entries = nil
 	}
 }
 
@@ -91,7 +93,8 @@ func (g *gathering) write(writes []gatheredWrite, entries []sharestate.Entry) {
 // continueLocked completes a write that has succeeded, and adds the changes that arrived meanwhile.
 func (g *gathering) continueLocked(w gatheredWrite) {
 	p := w.partition
-	if p.writtenLocked(w.covered); p.window.Summary().Unsaved {
+	p.writtenLocked(w.covered)
+	if p.window.Summary().Unsaved {
 		g.addLocked(p)
 	} else {
 		p.endWritingLocked()

@@ -114,7 +114,8 @@ var errNotLeader = errcode.NotLeaderOrFollower.Err()
 func NewManager(config Config) *Manager {
 	m := &Manager{config: config, origin: time.Now(), groups: map[string]*group{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.metrics.writeTime, m.metrics.acquireTime = telemetry.NewHistogram(), telemetry.NewHistogram()
+	m.metrics.writeTime = telemetry.NewHistogram()
+	m.metrics.acquireTime = telemetry.NewHistogram()
 	return m
 }
 
@@ -143,7 +144,8 @@ type settingsSource struct {
 // updateSettings reports whether a group's settings have changed. Every change of the metadata leads here for every group, so it
 // parses nothing that is as it was. It needs m.mu.
 func (m *Manager) updateSettings(g *group) bool {
-	image, old := m.config.Image(), g.source
+	image := m.config.Image()
+	old := g.source
 	g.source = settingsSource{m.config.Node(), image.Config(metadata.ResourceGroup, g.id), image.FeatureLevel(feature.ShareVersion)}
 	if old.node == g.source.node && old.shareVersion == g.source.shareVersion && maps.Equal(old.configs, g.source.configs) {
 		return false

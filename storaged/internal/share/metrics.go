@@ -41,7 +41,8 @@ func (m *Manager) Collect(to *telemetry.Scrape) {
 	for _, p := range m.all() {
 		p.mu.Lock()
 		if p.window != nil {
-			s, t := p.window.Summary(), groups[p.group.id]
+			s := p.window.Summary()
+			t := groups[p.group.id]
 			groups[p.group.id] = totals{t.partitions + 1, t.locks + s.Locks, t.deadLetters + s.DeadLetters, t.backlog + max(0, p.endOffset()-s.EndOffset)}
 		}
 		p.mu.Unlock()

@@ -15,7 +15,8 @@ func (m *Manager) Queue(_ context.Context, q report.Query) (out report.Result[re
 		p.mu.Lock()
 		if p.window != nil && p.closed == nil {
 			row := p.window.Report(m.now())
-			row.Topic, row.Partition = p.replica.Topic(), p.replica.Key().Partition
+			row.Topic = p.replica.Topic()
+			row.Partition = p.replica.Key().Partition
 			out.Rows = append(out.Rows, row)
 		}
 		p.mu.Unlock()

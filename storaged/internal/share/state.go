@@ -72,7 +72,8 @@ func (p *partition) load() {
 		if err == nil {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.window, p.stateEpoch = sharewindow.New(p.manager.now(), state, p.limits()), state.StateEpoch
+			p.window = sharewindow.New(p.manager.now(), state, p.limits())
+			p.stateEpoch = state.StateEpoch
 			p.reconcileLocked()
 			return
 		}
@@ -104,12 +105,14 @@ func (p *partition) readState() (sharestate.State, error) {
 	}
 	if state.StartOffset < 0 {
 		// The start is stored before anything is delivered. Another leader would resolve "latest" again, and skip records.
-		if state.StartOffset, err = p.findOffset(p.settings().StartTimestamp(p.manager.config.Clock.Now())); err == nil {
+		state.StartOffset, err = p.findOffset(p.settings().StartTimestamp(p.manager.config.Clock.Now()))
+		if err == nil {
 			_, err = p.callCoordinator(kmsg.WriteShareGroupState, state)
 		}
 		return state, err
 	}
-	stored, v := sharewindow.New(p.manager.now(), state, p.limits()).Summary(), p.replica.View()
+	stored := sharewindow.New(p.manager.now(), state, p.limits()).Summary()
+	v := p.replica.View()
 	if v.Check(p.leaderEpoch, true) != errcode.None {
 		return state, errNotLeader
 	}
@@ -160,7 +163,8 @@ func (p *partition) writeState() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for attempt := 0; p.window.Summary().Unsaved; {
-		change, covered := p.window.BeginWrite(), len(p.acknowledgers)
+		change := p.window.BeginWrite()
+		covered := len(p.acknowledgers)
 		change.StateEpoch = p.stateEpoch
 		p.mu.Unlock()
 		began := time.Now()
@@ -174,7 +178,8 @@ func (p *partition) writeState() {
 			continue
 		}
 		metrics.failedWrites.Add(1)
-		if attempt++; !retry || p.closed != nil {
+		attempt++
+		if !retry || p.closed != nil {
 			p.closeLocked(cmp.Or(fatal(err), errNotLeader))
 			break
 		}

@@ -47,9 +47,11 @@ type remoteReader struct {
 // readChunkLocked completes a read that the replica has marked as tiered. If the chunk lacks the offset, the read stays empty and the
 // right chunk is fetched in the background.
 func (p *partition) readChunkLocked(offset int64, read *storage.FetchPartitionResult) error {
-	r, readCommitted := &p.remote, p.settings().ReadCommitted
+	r := &p.remote
+	readCommitted := p.settings().ReadCommitted
 	if c := &r.chunk; c.startOffset <= offset && offset < c.endOffset && c.readCommitted == readCommitted {
-		read.Records.Buffers, read.AbortedTransactions = storage.Buffers{mem.SliceBuffer(c.data)}, c.aborted
+		read.Records.Buffers = storage.Buffers{mem.SliceBuffer(c.data)}
+		read.AbortedTransactions = c.aborted
 		r.expiry.Reset(chunkLifetime)
 		return nil
 	}
@@ -123,7 +125,8 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 	if read.Tiered {
 		ctx, cancel := context.WithTimeout(p.ctx, chunkTimeout)
 		defer cancel()
-		key, limit := p.replica.Key(), read.LocalLogStart
+		key := p.replica.Key()
+		limit := read.LocalLogStart
 		if c.readCommitted && offset < read.LastStableOffset {
 			limit = min(limit, read.LastStableOffset)
 		}
@@ -135,7 +138,8 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 			return chunk{}, err
 		}
 		remote.Truncate(limit) // A tiering instance of release 0.1 ignores LimitOffset
-		read.Records, c.endOffset = remote.Records, remote.EndOffset
+		read.Records = remote.Records
+		c.endOffset = remote.EndOffset
 		c.aborted = slices.Concat(remote.AbortedTransactions, read.AbortedTransactions)
 		slices.SortFunc(c.aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	}
@@ -143,7 +147,8 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 		return chunk{}, errcode.RequestTimedOut.Errorf("no records are readable at offset %d yet", offset)
 	}
 	var err error
-	if c.data, err = read.Records.ReadAll(); err != nil {
+	c.data, err = read.Records.ReadAll()
+	if err != nil {
 		return chunk{}, err
 	}
 	return c, nil

@@ -80,7 +80,8 @@ func (a *Acquisition) Skip(endOffset int64) {
 // Offer acquires from the first batch of the log that does not end below Next, and reports whether it took any record.
 func (a *Acquisition) Offer(baseOffset, lastOffset int64) bool {
 	a.Skip(baseOffset)
-	w, before := a.window, a.acquired
+	w := a.window
+	before := a.acquired
 	for a.next <= lastOffset {
 		source := run{last: lastOffset}
 		if a.next < w.end {
@@ -102,9 +103,11 @@ func (a *Acquisition) Offer(baseOffset, lastOffset int64) bool {
 // allowance returns how many more records of a status the acquisition may take.
 func (a *Acquisition) allowance(s status) int64 {
 	limits := &a.window.Limits
-	n, maxLocks := int64(math.MaxInt64), int64(hardMaxLocks)
+	n := int64(math.MaxInt64)
+	maxLocks := int64(hardMaxLocks)
 	if a.demand.Exact {
-		n, maxLocks = a.demand.MaxRecords-a.acquired, limits.MaxLocks
+		n = a.demand.MaxRecords - a.acquired
+		maxLocks = limits.MaxLocks
 	}
 	if s.count == 0 {
 		n = min(n, maxLocks-a.locks)
@@ -138,7 +141,9 @@ func (l *Limits) isolation(s status) int64 {
 }
 
 func (a *Acquisition) take(n int64, from status, atBatchBoundary bool) {
-	w, first, last := a.window, a.next, a.next+n-1
+	w := a.window
+	first := a.next
+	last := a.next + n - 1
 	locked := status{
 		state: sharestate.Acquired, owner: a.demand.Owner, deadline: a.deadline, count: min(from.count, math.MaxInt16-1) + 1, cohort: from.cohort,
 	}
@@ -168,7 +173,9 @@ func (a *Acquisition) Finish() (ranges []Range, records int64) {
 	}
 	// The usual acquisition only locks new records at the end, and must not cost a scan of all that are in flight.
 	if w, s := a.window, &a.window.summary; !w.anyAvailable && a.acquired > 0 && w.end == s.EndOffset+a.acquired {
-		s.EndOffset, s.Locks, s.Deadline = w.end, a.locks, min(s.Deadline, a.deadline)
+		s.EndOffset = w.end
+		s.Locks = a.locks
+		s.Deadline = min(s.Deadline, a.deadline)
 	} else {
 		w.normalize()
 	}

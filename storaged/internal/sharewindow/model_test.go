@@ -124,8 +124,11 @@ func (m *model) Acquire(t *rapid.T) {
 
 func (m *model) Acknowledge(t *rapid.T) {
 	first := min(rapid.Int64Range(max(0, m.w.start-1), m.w.end).Draw(t, "first"), int64(len(m.records))-3)
-	owner, types, start := drawOwner(t), rapid.SliceOfN(rapid.ByteMax(Renew), 1, 3).Draw(t, "types"), m.w.start
-	last, held := first+int64(len(types))-1, true
+	owner := drawOwner(t)
+	types := rapid.SliceOfN(rapid.ByteMax(Renew), 1, 3).Draw(t, "types")
+	start := m.w.start
+	last := first + int64(len(types)) - 1
+	held := true
 	for offset := max(first, start); offset <= last; offset++ {
 		held = held && m.records[offset].owner == owner
 	}
@@ -177,7 +180,8 @@ func (m *model) EndWrite(t *rapid.T) {
 }
 
 func (m *model) ForwardDeadLetters(t *rapid.T) {
-	letters, end := m.w.DeadLetters(4), rapid.Int64Range(m.w.start, m.w.end).Draw(t, "end")
+	letters := m.w.DeadLetters(4)
+	end := rapid.Int64Range(m.w.start, m.w.end).Draw(t, "end")
 	for _, l := range letters {
 		for offset := l.FirstOffset; offset <= l.LastOffset && offset < end; offset++ {
 			if r := m.records[offset]; r.state != sharestate.Archiving || r.unsaved {
@@ -202,7 +206,9 @@ func recordAt(w *Window, offset int64) record {
 
 // Check compares the window, and the one that a new leader would load, with the model.
 func (m *model) Check(t *rapid.T) {
-	loaded, locks, next := New(m.now, m.stored, m.w.Limits), int64(0), NoOffset
+	loaded := New(m.now, m.stored, m.w.Limits)
+	locks := int64(0)
+	next := NoOffset
 	for i, want := range m.records {
 		offset := int64(i)
 		if want.state.Terminal() && !want.unsaved {

@@ -14,7 +14,9 @@ func (w *Window) Report(now time.Duration) report.QueuePartition {
 		row := report.QueueRange{FirstOffset: r.first, LastOffset: r.last, Deliveries: r.count}
 		switch {
 		case r.state == sharestate.Acquired:
-			row.State, row.Member, row.LockSeconds = report.QueueLocked, r.owner.Member, max(0, r.deadline-now).Seconds()
+			row.State = report.QueueLocked
+			row.Member = r.owner.Member
+			row.LockSeconds = max(0, r.deadline-now).Seconds()
 			out.Locked += r.size()
 		case r.state == sharestate.Archiving:
 			row.State = report.QueueDeadLetter

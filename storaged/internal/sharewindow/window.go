@@ -160,7 +160,8 @@ func (w *Window) split(offset int64) int {
 		return i
 	}
 	w.runs = slices.Insert(w.runs, i, w.runs[i])
-	w.runs[i].last, w.runs[i+1].first = offset-1, offset
+	w.runs[i].last = offset - 1
+	w.runs[i+1].first = offset
 	return i + 1
 }
 
@@ -210,7 +211,8 @@ func (w *Window) normalize() {
 		kept = slices.Clone(kept)
 	}
 	s.StartOffset = w.start
-	w.runs, w.summary = kept, s
+	w.runs = kept
+	w.summary = s
 }
 
 // BeginWrite returns everything that is not durable yet, including what an earlier, failed write held. The epochs are the caller's to

@@ -164,7 +164,8 @@ func TestMemoryInTheWorstOrder(t *testing.T) {
 		fragment(w)
 		want(t, name+": locks", w.Summary().Locks, "2000")
 		bytes := cap(w.runs) * int(unsafe.Sizeof(run{})) / 2000
-		if t.Logf("%s: %d bytes a record", name, bytes); bytes > 100 {
+		t.Logf("%s: %d bytes a record", name, bytes)
+		if bytes > 100 {
 			t.Errorf("%s: %d bytes a record, want at most 100", name, bytes)
 		}
 	}

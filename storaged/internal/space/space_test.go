@@ -34,7 +34,8 @@ func TestLevels(t *testing.T) {
 		{256, 32, Normal}, {255, 32, Low}, {260, 32, Low}, {264, 32, Normal}, {127, 32, Critical}, {0, 32, Critical},
 		{3, 12, Exhausted}, {5, 12, Exhausted}, {130, 12, Critical}, {200, 0, Low}, {300, 0, Normal},
 	} {
-		if level = (Usage{Total: 1 << 40, Free: step.free * mib, Floor: 256 * mib}).level(level, step.reserved*mib); level != step.want {
+		level = (Usage{Total: 1 << 40, Free: step.free * mib, Floor: 256 * mib}).level(level, step.reserved*mib)
+		if level != step.want {
 			t.Fatalf("step %d, %+v: got level %d", i, step, level)
 		}
 	}
@@ -42,7 +43,8 @@ func TestLevels(t *testing.T) {
 
 func TestWritesWaitForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, stop := t.TempDir(), make(chan struct{})
+		dir := t.TempDir()
+		stop := make(chan struct{})
 		v := New(dir)
 		defer v.Close()
 		v.Refresh(0)
@@ -72,7 +74,8 @@ func TestWritesWaitForSpace(t *testing.T) {
 			t.Errorf("got %q, want data", data)
 		}
 		synctest.Wait()
-		if v.Refresh(0); v.Level() != Normal {
+		v.Refresh(0)
+		if v.Level() != Normal {
 			t.Errorf("got level %d, want Normal", v.Level())
 		}
 		full.Store(true)

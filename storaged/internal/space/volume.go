@@ -210,7 +210,8 @@ func (v *Volume) Close() {
 	defer v.mu.Unlock()
 	if v.reserve != nil {
 		_ = v.reserve.Close()
-		v.reserve, v.reserved = nil, 0
+		v.reserve = nil
+		v.reserved = 0
 	}
 	for _, f := range v.spareFiles {
 		_ = f.Close()

@@ -149,7 +149,8 @@ func (f *watchedFile) Truncate(size int64) error {
 
 func (f *watchedFile) Sync() error {
 	return f.watch.change(Sync, func() error {
-		bytes, g := f.unsynced.Swap(0), f.watch.current.Load()
+		bytes := f.unsynced.Swap(0)
+		g := f.watch.current.Load()
 		g.pending[Sync].Add(1) // This keeps the generation that holds the bytes.
 		g.syncBytes.Add(bytes)
 		defer g.pending[Sync].Add(-1)

@@ -161,7 +161,11 @@ func (w *Watch) oldest(timeout time.Duration) (s State) {
 			}
 			s.ReadsHang = s.ReadsHang || op == Read && overdue >= timeout
 			if overdue > worst {
-				worst, s.Lagging, s.Hung, s.Op, s.Waited = overdue, true, overdue >= timeout, op, g.age
+				worst = overdue
+				s.Lagging = true
+				s.Hung = overdue >= timeout
+				s.Op = op
+				s.Waited = g.age
 			}
 		}
 	}

@@ -230,7 +230,8 @@ func (s *Checker) NewCheck(ctx context.Context, j passes.Job, plan inspect.Plan)
 func (s *Checker) endCheck(j check, plan inspect.Plan, result inspect.Result) []inspect.Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, objects := time.Now(), j.task.objects
+	now := time.Now()
+	objects := j.task.objects
 	before := objects.Report(now).Faults
 	repairs := objects.End(now, plan, result)
 	j.task.checking = len(repairs) > 0

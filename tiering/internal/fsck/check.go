@@ -53,7 +53,9 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 	if err := s.Identity.RecognizeStore(ctx); err != nil {
 		return nil, err
 	}
-	c.began, c.shards, c.seed = s.Deps.Clock.Now(), s.Shards.Serving(), maphash.MakeSeed()
+	c.began = s.Deps.Clock.Now()
+	c.shards = s.Shards.Serving()
+	c.seed = maphash.MakeSeed()
 	c.listed = map[kafka.TopicIDPartition]*listed{}
 	c.unsound = map[kafka.TopicIDPartition]bool{}
 	c.report.Shards = len(c.shards)
@@ -88,7 +90,8 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 	}
 	stale, err := c.staleUploads(ctx)
 	c.failed(err)
-	c.report.StaleUploads, c.report.NotOwner = stale, s.Identity.WhyNotOwner()
+	c.report.StaleUploads = stale
+	c.report.NotOwner = s.Identity.WhyNotOwner()
 	for _, differences := range [][]tieringclient.Difference{c.report.Differences, c.report.OfPoints} {
 		for i, d := range differences {
 			differences[i].ShownTopic = instance.ShownTopic(s.Image(), d.Topic)

@@ -77,7 +77,8 @@ func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, 
 		if err := c.server.Passes.NewPass(j, c.server.Image()).Adopt(ctx, segment); err != nil {
 			return err
 		}
-		d.Repaired, d.Detail = true, d.Detail+"; adopted"
+		d.Repaired = true
+		d.Detail = d.Detail + "; adopted"
 	case verdict.Fate == remotestate.Keep && c.options.ForgetOrphans:
 		d.Detail += "; --forget-orphans discards it"
 		return c.deleteOrphan(ctx, j.Shard, o, d)
@@ -92,7 +93,8 @@ func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, 
 // adoptReturned looks for objects that were put back after they had been given up. While recovery points keep their segments in the
 // metadata, they are no orphans.
 func (c *check) adoptReturned(ctx context.Context, p kafka.TopicIDPartition) error {
-	s, image := c.server, c.server.Image()
+	s := c.server
+	image := c.server.Image()
 	shard, here := c.shardOf(p)
 	topic := image.Topic(p.TopicID)
 	if !here || topic == nil || s.Passes.Of(p).Lag.LostOffsets == 0 {
@@ -125,7 +127,8 @@ func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (
 		return remotestate.Verdict{Fate: remotestate.Delete, Reason: "it is an index object that nothing refers to, and holds no records"}, nil, nil
 	}
 	var err error
-	if pass.Node, err = c.server.LeaderOf(image, j.Partition); err != nil {
+	pass.Node, err = c.server.LeaderOf(image, j.Partition)
+	if err != nil {
 		return remotestate.Verdict{}, nil, err
 	}
 	verdict, segment, err := pass.JudgeOrphan(ctx, o)

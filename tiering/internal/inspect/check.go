@@ -131,7 +131,8 @@ func (f *Finding) objectID() uuid.UUID {
 
 // index notes an index object that cannot be read. Its segments stay unchecked until it is rebuilt.
 func (c *Check) index(ctx context.Context, all remotestate.Segments, failed *remotestate.IndexError) {
-	x, err := failed.Index, failed.Err
+	x := failed.Index
+	err := failed.Err
 	if !c.isWanted(x.State, x.EventTimestampMs) {
 		return
 	}

@@ -80,7 +80,9 @@ func newBucket(t *testing.T) *bucket {
 		custom := segmentobject.Custom{TailBytes: uint32(len(tail))}
 		e := remotestate.Entry{Segment: s, State: remotelog.CopyFinished, CustomMetadata: custom.Encode()}
 		key, _ := store.ObjectKey(keeper.SegmentMetadata(&e))
-		b.entries, b.keys, b.objects[key] = append(b.entries, e), append(b.keys, key), &object{tail: tail}
+		b.entries = append(b.entries, e)
+		b.keys = append(b.keys, key)
+		b.objects[key] = &object{tail: tail}
 	}
 	b.check = Check{
 		Judge: Judge{Reader: Reader{Store: store, Quota: ratelimit.NewLimiter(ratelimit.Unlimited, time.Second)}},
@@ -167,7 +169,8 @@ func TestRequestsCostAtMostTwoPercentOfTheBytes(t *testing.T) {
 		change(b)
 		checks := b.runFor(t, days*day, math.MaxInt64)
 		// A converted cluster also reads the index object, at most twice in a check. The sweep lists and reads it once a day.
-		lists, gets := b.lists+2*days, b.gets+2*checks+days
+		lists := b.lists + 2*days
+		gets := b.gets + 2*checks + days
 		percent := 100 * (float64(lists)*listDollars + float64(gets)*getDollars) / storedDollars
 		t.Logf("%s: %d listings and %d GETs in %d days cost %.2f %% of the bytes", name, lists, gets, days, percent)
 		if percent > 2 || b.state.Report(b.now).Unchecked != "" {
@@ -219,7 +222,8 @@ func TestIntelligentTieringIsCheckedWithoutReads(t *testing.T) {
 
 // leavePrefix makes the segments' prefix a former one, which may not be listed.
 func (b *bucket) leavePrefix() {
-	b.check.Prefix, b.onList = "next", func() error { return objectstore.ErrRejected }
+	b.check.Prefix = "next"
+	b.onList = func() error { return objectstore.ErrRejected }
 }
 
 func (b *bucket) change(from, to int, change func(*object)) {
@@ -230,7 +234,8 @@ func (b *bucket) change(from, to int, change func(*object)) {
 
 func TestWhatADayOfChecksFinds(t *testing.T) {
 	markAndLose := func(b *bucket, i int, markedMs int64) {
-		b.entries[i].State, b.entries[i].EventTimestampMs = remotelog.DeleteStarted, markedMs
+		b.entries[i].State = remotelog.DeleteStarted
+		b.entries[i].EventTimestampMs = markedMs
 		delete(b.objects, b.keys[i])
 	}
 	for name, tt := range map[string]struct {
@@ -242,7 +247,10 @@ func TestWhatADayOfChecksFinds(t *testing.T) {
 		"another's footer":      {func(b *bucket) { b.objects[b.keys[0]] = b.objects[b.keys[1]] }, "[damaged 0-9]"},
 		"restored from archive": {func(b *bucket) { b.change(0, 50, func(o *object) { o.class = "GLACIER" }) }, "[]"},
 		"archived": {func(b *bucket) {
-			b.change(100, 600, func(o *object) { o.class, o.failure = "GLACIER", objectstore.ErrArchived })
+			b.change(100, 600, func(o *object) {
+				o.class = "GLACIER"
+				o.failure = objectstore.ErrArchived
+			})
 		}, "[archived 1000-5999]"},
 		"archived unseen": {func(b *bucket) { b.change(0, 100, func(o *object) { o.failure = objectstore.ErrArchived }) }, "[archived 0-999]"},
 		"a revoked key":   {func(b *bucket) { b.change(0, 3, func(o *object) { o.failure = objectstore.ErrRejected }) }, "[unreadable 0-29]"},
@@ -284,7 +292,8 @@ func TestScatteredFaultsTakeBoundedMemory(t *testing.T) {
 		delete(b.objects, b.keys[i])
 	}
 	b.runFor(t, 0, 0)
-	faults, segments := b.state.Report(b.now).Faults, map[report.FaultKind]int{}
+	faults := b.state.Report(b.now).Faults
+	segments := map[report.FaultKind]int{}
 	for _, f := range faults {
 		segments[f.Kind] += f.Segments
 	}
@@ -299,10 +308,12 @@ func TestTheSampleReachesEveryBlockWithinItsBudget(t *testing.T) {
 	e := &remotestate.Entry{Segment: &remotelog.Segment{ID: uuid.UUID{9}, SizeBytes: segmentBytes}}
 	// One read takes a block and half a MiB of indexes.
 	for maxBytes, stride := range map[float64]uint64{math.MaxInt64: sampleRounds, 3 << 20: 500} {
-		reads, seen := 0, map[Part]bool{}
+		reads := 0
+		seen := map[Part]bool{}
 		for round := range blocks * stride {
 			if block, ok := NewSample(round, total, maxBytes).block(e); ok {
-				reads, seen[block] = reads+1, true
+				reads = reads + 1
+				seen[block] = true
 			}
 		}
 		if reads != blocks || len(seen) != blocks {

@@ -67,7 +67,8 @@ func (r Reader) verifyOnce(ctx context.Context, m *objectstore.SegmentMetadata, 
 	if err != nil {
 		return block, err
 	}
-	start, end := int64(block)*objectstore.BlockBytes, m.SizeBytes
+	start := int64(block) * objectstore.BlockBytes
+	end := m.SizeBytes
 	if part != Whole {
 		end = min(end, start+objectstore.BlockBytes)
 	}

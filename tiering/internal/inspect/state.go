@@ -122,8 +122,10 @@ func (s *State) Begin(now time.Time, sampleBytes float64) Plan {
 func (s *State) End(now time.Time, plan Plan, r Result) []Finding {
 	faults := rangesOf(r.Findings)
 	if r.Unchecked == nil {
-		s.since, s.sampled = now, plan.Round
-		s.known.Ended, s.known.Unchecked = now, ""
+		s.since = now
+		s.sampled = plan.Round
+		s.known.Ended = now
+		s.known.Unchecked = ""
 		s.clear(now, plan.Suspects)
 	} else {
 		// Without an answer, what was wrong before is still wrong.
@@ -142,7 +144,9 @@ func (s *State) End(now time.Time, plan Plan, r Result) []Finding {
 		}
 	}
 	if len(faults) == 0 && r.Unchecked == nil {
-		s.troubled, s.known.LostAgain, s.known.RepairFailure = 0, false, ""
+		s.troubled = 0
+		s.known.LostAgain = false
+		s.known.RepairFailure = ""
 		return nil
 	}
 	s.troubled++
@@ -187,7 +191,8 @@ func (s *State) Repaired(now time.Time, done []Finding, failure error) {
 		s.relapses = 0
 	}
 	s.known.Repaired = s.Report(now).Repaired + len(done)
-	s.repaired, s.repairedAt = rangesOf(done), now
+	s.repaired = rangesOf(done)
+	s.repairedAt = now
 	s.CheckBy(time.Time{})
 }
 
@@ -221,7 +226,8 @@ func rangesOf(found []Finding) (ranges []report.RemoteFault) {
 		}
 		r := &ranges[i]
 		r.Segments += f.Segments
-		r.LastOffset, r.UntilMs = max(r.LastOffset, f.LastOffset), max(r.UntilMs, f.UntilMs)
+		r.LastOffset = max(r.LastOffset, f.LastOffset)
+		r.UntilMs = max(r.UntilMs, f.UntilMs)
 	}
 	return ranges
 }

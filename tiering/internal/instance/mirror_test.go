@@ -10,7 +10,8 @@ import (
 )
 
 func TestAMirrorsSegmentsDoNotExpireByItsSourcesLimits(t *testing.T) {
-	id, s := uuid.Random(), New(Config{}, Deps{})
+	id := uuid.Random()
+	s := New(Config{}, Deps{})
 	for state, want := range map[mirror.State]int64{mirror.Mirroring: -1, mirror.Promoted: 5} {
 		stored := mirror.Encode(&mirror.Topic{State: state, Followed: map[string]string{"retention.ms": "5"}})
 		delta, err := metadata.Empty("c").Apply(3, 1,

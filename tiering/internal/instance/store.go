@@ -39,7 +39,8 @@ func (s *Instance) SetStore(store objectstore.Manager, config *stores.Config) er
 		return fmt.Errorf("remote fetches: %w", errors.Join(err, store.Close()))
 	}
 	reader.SetIndexBytes(s.Settings.Limits.IndexBytes.Load())
-	s.Store, s.Reader = store, reader
+	s.Store = store
+	s.Reader = reader
 	s.Location = config.Location(s.Settings.Node.String(stores.ClassNameConfig))
 	s.Indexes = remoteindex.NewCache(store, s.Settings.Node.Long("remote.log.metadata.index.cache.bytes"))
 	s.Claims = owner.Claims{Store: store.Objects(objectstore.ForClaims), ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}

@@ -50,7 +50,8 @@ func (p *Pass) abandon(ctx context.Context) error {
 // deleteStarted deletes the segments marked for deletion, once readers have had file.delete.delay.ms to finish.
 func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 	lag.CountRemote(p.view)
-	now, hurry := p.Env.Now(), p.Env.ShortOfRoom != nil && p.Env.ShortOfRoom(p.Topic)
+	now := p.Env.Now()
+	hurry := p.Env.ShortOfRoom != nil && p.Env.ShortOfRoom(p.Topic)
 	isDue := func(wasStored bool, markedMs int64) bool {
 		grace := saturate.Millis(p.Config.FileDeleteDelayMs)
 		if !wasStored {
@@ -155,7 +156,8 @@ func (p *Pass) Remove(ctx context.Context, lag *Lag, reason string) error {
 		lag.CountRemote(p.view)
 	}
 	if p.unfinished {
-		lag.UnmarkedSegments, lag.UnmarkedBytes = lag.RemoteSegments, lag.RemoteBytes
+		lag.UnmarkedSegments = lag.RemoteSegments
+		lag.UnmarkedBytes = lag.RemoteBytes
 	}
 	if err != nil {
 		lag.Failure = oneLine(err)
@@ -169,7 +171,8 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 	if err != nil || !standing.Owns() {
 		return err
 	}
-	if p.view, err = p.Metadata.View(ctx, p.Partition); err != nil || p.view == nil {
+	p.view, err = p.Metadata.View(ctx, p.Partition)
+	if err != nil || p.view == nil {
 		return err
 	}
 	begin := remotelog.PartitionMarked

@@ -78,7 +78,8 @@ func TestAnotherPassesUnfinishedCopyNeedsTheClaim(t *testing.T) {
 
 func TestTheGraceOfReadersCountsFromTheExpiry(t *testing.T) {
 	w, _ := fourRemote(t)
-	w.config.RetentionMs, w.config.FileDeleteDelayMs = 1, 60_000
+	w.config.RetentionMs = 1
+	w.config.FileDeleteDelayMs = 60_000
 	w.mustRun()
 	if want := slices.Repeat([]string{"DELETE_SEGMENT_STARTED"}, 4); !slices.Equal(w.written, want) {
 		t.Errorf("got %v, want %v", w.written, want)
@@ -143,7 +144,8 @@ func TestForgettingASegmentHidesNoOtherRecords(t *testing.T) {
 	})
 	t.Run("the topic is not tiered", func(t *testing.T) {
 		w, segments := fourRemote(t)
-		w.leader.local, w.config.RemoteStorageEnable = 40, false
+		w.leader.local = 40
+		w.config.RemoteStorageEnable = false
 		if err := w.pass().Forget(t.Context(), segments[0:1], new(Lag)); err != nil || w.leader.start != 0 {
 			t.Errorf("got %v and the start %d, want 0", err, w.leader.start)
 		}
@@ -170,7 +172,9 @@ func TestNothingExpiresBeforeAGapHasBeenSearched(t *testing.T) {
 	if err := w.pass().giveUp(t.Context(), segments[:1], "a test"); err != nil {
 		t.Fatal(err)
 	}
-	w.leader.local, w.config.RetentionMs, w.env.Store = 40, 1, unlistable{w.store}
+	w.leader.local = 40
+	w.config.RetentionMs = 1
+	w.env.Store = unlistable{w.store}
 	if err := w.run(); !errors.Is(err, objectstore.ErrTransient) || w.leader.start != 0 || len(w.checkBucket()) != 3 {
 		t.Errorf("got %v and the start %d, want the store's error and 0", err, w.leader.start)
 	}
@@ -178,7 +182,8 @@ func TestNothingExpiresBeforeAGapHasBeenSearched(t *testing.T) {
 
 func TestAReplicaWithoutTheRecordsDoesNotHideOneThatHasThem(t *testing.T) {
 	w, segments := fourRemote(t)
-	active, lacking := *w.leader, *w.leader
+	active := *w.leader
+	lacking := *w.leader
 	active.grow(20)
 	lacking.local = 40
 	_, err := w.pass().Restore(t.Context(), segments[1], []Node{{Tier: &active}, {Tier: &lacking}})

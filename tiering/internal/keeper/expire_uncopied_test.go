@@ -41,7 +41,8 @@ func TestWhatKeepsASegmentThatCannotBeCopied(t *testing.T) {
 		"another's store":       {func(_ *world, p *Pass) { p.Owner = copyingGuest{} }, 0},
 		"new configs":           {func(w *world, p *Pass) { p.Outdated = func() bool { return w.leader.segments > 0 } }, 0},
 		"the rest is too small": {func(w *world, p *Pass) {
-			p.Config.RetentionMs, p.Config.RetentionBytes = -1, int64(len(w.leader.bytesOf(40))+1)
+			p.Config.RetentionMs = -1
+			p.Config.RetentionBytes = int64(len(w.leader.bytesOf(40)) + 1)
 		}, 30},
 		"an earlier segment is younger": {func(w *world, p *Pass) {
 			w.leader.stable = 10

@@ -38,7 +38,9 @@ func (p *Pass) change(ctx context.Context, dropped []uuid.UUID, segments []remot
 
 // inState returns an index that has had a state from now on.
 func (p *Pass) inState(x remotelog.Index, state remotelog.SegmentState) *remotelog.Index {
-	x.ID, x.State, x.EventTimestampMs = p.Env.NewID(), state, p.Env.Now().UnixMilli()
+	x.ID = p.Env.NewID()
+	x.State = state
+	x.EventTimestampMs = p.Env.Now().UnixMilli()
 	return &x
 }
 
@@ -116,12 +118,14 @@ func (p *Pass) indexBatch(ctx context.Context, batch remotestate.Batch) error {
 	}
 
 	index := remotelog.Index{Object: object, To: int32(len(chain)), Summary: remotestate.Summarize(chain, p.leader.log.Epochs)}
-	dropped, added := []uuid.UUID{begun.ID}, []*remotelog.Index{p.inState(index, remotelog.CopyFinished)}
+	dropped := []uuid.UUID{begun.ID}
+	added := []*remotelog.Index{p.inState(index, remotelog.CopyFinished)}
 	for _, e := range batch.Segments {
 		dropped = append(dropped, e.ID)
 	}
 	if replaced != nil {
-		dropped, added = append(dropped, replaced.ID), append(added, p.retired(replaced.Object))
+		dropped = append(dropped, replaced.ID)
+		added = append(added, p.retired(replaced.Object))
 		defer p.Env.Indexes.Forget(replaced.Object.ID)
 	}
 	return p.change(ctx, dropped, nil, added...)

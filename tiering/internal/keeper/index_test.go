@@ -124,10 +124,12 @@ func (w *indexWorld) expect(start, end int64, without ...int64) {
 	var keys []string
 	var got, want []int64
 	for _, e := range w.entries() {
-		keys, got = append(keys, w.keyOf(e)), append(got, e.StartOffset)
+		keys = append(keys, w.keyOf(e))
+		got = append(got, e.StartOffset)
 	}
 	for _, x := range w.segments().Indexes() {
-		if keys = append(keys, w.store.IndexKey(&x.Object)); x.State != remotelog.CopyFinished {
+		keys = append(keys, w.store.IndexKey(&x.Object))
+		if x.State != remotelog.CopyFinished {
 			w.t.Fatalf("an index is still %s", x.State)
 		}
 	}
@@ -209,7 +211,8 @@ func TestIndexingSurvivesACrashAtEachStep(t *testing.T) {
 				w.mustRun()
 				w.fuse.left.Store(step)
 				err := tt.do(w)
-				if crashed = w.fuse.left.Load() < 0; !crashed && err != nil {
+				crashed = w.fuse.left.Load() < 0
+				if !crashed && err != nil {
 					t.Fatal(err)
 				}
 				w.fuse.left.Store(1 << 40)
@@ -227,7 +230,8 @@ func TestIndexingSurvivesACrashAtEachStep(t *testing.T) {
 
 func TestAFullBucketCanBeEmptied(t *testing.T) {
 	w := newIndexWorld(t, 20)
-	w.counted.putErr, w.config.FileDeleteDelayMs = objectstore.ErrRejected, 1000
+	w.counted.putErr = objectstore.ErrRejected
+	w.config.FileDeleteDelayMs = 1000
 	w.leader.grow(245)
 	w.mustRun()
 	before := w.counted.puts
@@ -245,7 +249,8 @@ func TestAFullBucketCanBeEmptied(t *testing.T) {
 
 func TestPointsKeepIndexObjectsAndTheirSegments(t *testing.T) {
 	w := newIndexWorld(t, 11)
-	cut, inPoint := w.now, w.keys()
+	cut := w.now
+	inPoint := w.keys()
 	w.env.Needed = func(_ context.Context, _ string, _ uuid.UUID, marked time.Time) bool { return marked.After(cut) }
 	w.now = w.now.Add(time.Second)
 	w.leader.grow(205)
@@ -272,7 +277,8 @@ func TestALockedBucketKeepsReplacedIndexObjectsQuietly(t *testing.T) {
 	if w.counted.deletes != 1 || w.lag.DeleteFailure != "" {
 		t.Errorf("got %d attempts and the failure %q, want one and none", w.counted.deletes, w.lag.DeleteFailure)
 	}
-	w.counted.deleteRefusal, w.now = nil, w.now.Add(refusedPause)
+	w.counted.deleteRefusal = nil
+	w.now = w.now.Add(refusedPause)
 	w.settle()
 	w.expect(0, 50)
 
@@ -327,7 +333,8 @@ func TestALostMarkedIndexTakesNoLivingSegmentWithIt(t *testing.T) {
 
 func TestAnIndexedSegmentIsRestoredForgottenAndAdopted(t *testing.T) {
 	w := newIndexWorld(t, 20)
-	damaged, follower := w.entries()[3], *w.leader
+	damaged := w.entries()[3]
+	follower := *w.leader
 	follower.local = 0
 	if _, err := w.pass().Restore(t.Context(), damaged, []Node{{Tier: &follower}}); err != nil {
 		t.Fatal(err)
@@ -363,12 +370,14 @@ func TestAnUncleanElectionCutsAnIndex(t *testing.T) {
 		epochs: []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 4, StartOffset: 25}, {Epoch: 6, StartOffset: 115}},
 	}
 	w.settle()
-	if w.expect(0, 200); w.leader.remoteEnd != 115 {
+	w.expect(0, 200)
+	if w.leader.remoteEnd != 115 {
 		t.Fatalf("got the remote end %d, want 115", w.leader.remoteEnd)
 	}
 	w.keepFrom(150)
 	w.settle()
-	if w.expect(150, 200); w.leader.start != 115 {
+	w.expect(150, 200)
+	if w.leader.start != 115 {
 		t.Errorf("got the log start offset %d, want 115", w.leader.start)
 	}
 }

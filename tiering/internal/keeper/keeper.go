@@ -174,7 +174,8 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 // load asks the leader and the shard what there is.
 func (p *Pass) load(ctx context.Context) error {
 	var err error
-	if p.view, err = p.Metadata.View(ctx, p.Partition); err != nil {
+	p.view, err = p.Metadata.View(ctx, p.Partition)
+	if err != nil {
 		return err
 	}
 	if p.view == nil {
@@ -238,7 +239,8 @@ func (p *Pass) sendUpdate(ctx context.Context, logStart int64) error {
 	if err != nil {
 		return err
 	}
-	p.leader.remoteEnd, p.leader.log.Start = remoteEnd, max(p.leader.log.Start, start)
+	p.leader.remoteEnd = remoteEnd
+	p.leader.log.Start = max(p.leader.log.Start, start)
 	return nil
 }
 

@@ -195,14 +195,18 @@ type fakeLeader struct {
 	compactedTail int64
 }
 
-func (l *fakeLeader) grow(to int64) { l.end, l.stable = to, to }
+func (l *fakeLeader) grow(to int64) {
+	l.end = to
+	l.stable = to
+}
 
 // bytesOf is the segment that begins at an offset.
 func (l *fakeLeader) bytesOf(base int64) []byte {
 	var out []byte
 	for at := base; at < min(base+10-l.compactedTail, l.end); at++ {
 		o := recordbatch.NewOptions()
-		o.BaseOffset, o.LeaderEpoch = at, 2
+		o.BaseOffset = at
+		o.LeaderEpoch = 2
 		if at >= 25 {
 			o.LeaderEpoch = 4
 		}
@@ -237,7 +241,8 @@ func (l *fakeLeader) UpdateTier(_ context.Context, req *storagev1.UpdateTierRequ
 	if q.GetLeaderEpoch() != l.epoch || q.GetShard() != 5 || q.GetShardEpoch() != 6 {
 		r.ErrorCode = int32(errcode.FencedLeaderEpoch)
 	} else {
-		l.remoteEnd, l.start = q.GetRemoteEndOffset(), max(l.start, q.GetLogStartOffset())
+		l.remoteEnd = q.GetRemoteEndOffset()
+		l.start = max(l.start, q.GetLogStartOffset())
 		l.local = max(l.local, l.start)
 		if len(l.epochs) > 0 {
 			l.epochs[0].StartOffset = max(l.epochs[0].GetStartOffset(), l.start)
@@ -296,7 +301,8 @@ func TestPass(t *testing.T) {
 		t.Fatalf("got %v, want %v", w.written, want)
 	}
 	// Time has run out for the first two, which another 60 s of reading are granted.
-	w.config.RetentionMs, w.config.FileDeleteDelayMs = w.now.UnixMilli()-1000-20, 60_000
+	w.config.RetentionMs = w.now.UnixMilli() - 1000 - 20
+	w.config.FileDeleteDelayMs = 60_000
 	w.written = nil
 	w.mustRun()
 	if w.leader.start != 20 || len(w.written) != 2 {
@@ -310,7 +316,8 @@ func TestPass(t *testing.T) {
 	}
 	// After everything remote has expired, copying continues.
 	w.leader.grow(70)
-	w.config.FileDeleteDelayMs, w.config.RetentionMs = 0, w.now.UnixMilli()-1000-60
+	w.config.FileDeleteDelayMs = 0
+	w.config.RetentionMs = w.now.UnixMilli() - 1000 - 60
 	w.mustRun()
 	if w.leader.start != 60 || w.leader.remoteEnd != 60 {
 		t.Fatalf("log start = %d and remote end = %d, want 60 for both", w.leader.start, w.leader.remoteEnd) // what was tiered last is still known
@@ -326,7 +333,8 @@ func TestTenantShortOfRoomDoesNotWaitForDeletions(t *testing.T) {
 	w := newWorld(t)
 	w.leader.grow(37)
 	w.mustRun()
-	w.config.RetentionMs, w.config.FileDeleteDelayMs = w.now.UnixMilli()-1000-20, 1<<40
+	w.config.RetentionMs = w.now.UnixMilli() - 1000 - 20
+	w.config.FileDeleteDelayMs = 1 << 40
 	w.mustRun()
 	w.env.ShortOfRoom = func(string) bool { return true }
 	w.mustRun()
@@ -456,7 +464,8 @@ func TestRefusals(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, ErrLeader)
 	}
 	// What is damaged on the way is not kept.
-	w.leader.refuse, w.leader.damage = false, true
+	w.leader.refuse = false
+	w.leader.damage = true
 	if err := w.run(); err == nil {
 		t.Fatal("damaged bytes were copied")
 	}
@@ -572,7 +581,8 @@ func TestCopyLagOfTheLocalRetention(t *testing.T) {
 		"no local stay":          {configdef.Topic{LocalRetentionMs: 0, RetentionMs: 9000, LocalRetentionBytes: -2, RetentionBytes: -1}, 4},
 		"no limit is never over": {configdef.Topic{LocalRetentionMs: -2, RetentionMs: -1, LocalRetentionBytes: -2, RetentionBytes: -1}, 0},
 	} {
-		tt.config.RemoteCopyLagMs, tt.config.RemoteCopyLagBytes = -1, -1
+		tt.config.RemoteCopyLagMs = -1
+		tt.config.RemoteCopyLagBytes = -1
 		if got := Candidates(segments, 0, 100, &tt.config, 4000); len(got) != tt.n {
 			t.Errorf("%s: got %v, want %v segments", name, got, tt.n)
 		}

@@ -58,7 +58,10 @@ func extentOf(gaps []remotestate.Gap) (e extent) {
 }
 
 func (l *Lag) note(segments []Local, remoteEnd int64, reason string) {
-	l.CopySegments, l.CopyBytes, l.Reason, l.Failure = 0, 0, "", ""
+	l.CopySegments = 0
+	l.CopyBytes = 0
+	l.Reason = ""
+	l.Failure = ""
 	for i, s := range segments {
 		if s.EndOffset > remoteEnd && i+1 < len(segments) {
 			l.CopySegments++
@@ -72,9 +75,14 @@ func (l *Lag) note(segments []Local, remoteEnd int64, reason string) {
 
 // CountRemote counts what the metadata knows.
 func (l *Lag) CountRemote(v *remotestate.View) {
-	remote, deleting := v.Segments.Total(remotelog.CopyFinished), v.Segments.Total(remotelog.DeleteStarted)
-	l.RemoteSegments, l.RemoteBytes, l.DeleteSegments, l.DeleteBytes = remote.Segments, remote.Bytes, deleting.Segments, deleting.Bytes
-	l.KnownSegments, l.SizeBytes = int64(v.Segments.Len()), l.RemoteBytes+l.DeleteBytes
+	remote := v.Segments.Total(remotelog.CopyFinished)
+	deleting := v.Segments.Total(remotelog.DeleteStarted)
+	l.RemoteSegments = remote.Segments
+	l.RemoteBytes = remote.Bytes
+	l.DeleteSegments = deleting.Segments
+	l.DeleteBytes = deleting.Bytes
+	l.KnownSegments = int64(v.Segments.Len())
+	l.SizeBytes = l.RemoteBytes + l.DeleteBytes
 	l.OldestMs = v.Segments.OldestMs()
 }
 
@@ -110,11 +118,18 @@ func (p *Pass) Measure(ctx context.Context, lag *Lag) error {
 
 // noteExpired counts the segments that have expired and are not marked for deletion.
 func (l *Lag) noteExpired(total remotestate.Total, ownsStore bool) {
-	count, bytes := total.Segments, total.Bytes
+	count := total.Segments
+	bytes := total.Bytes
 	if ownsStore {
-		l.UnmarkedSegments, l.UnmarkedBytes, l.ExpiredSegments, l.ExpiredBytes = count, bytes, 0, 0
+		l.UnmarkedSegments = count
+		l.UnmarkedBytes = bytes
+		l.ExpiredSegments = 0
+		l.ExpiredBytes = 0
 	} else {
-		l.UnmarkedSegments, l.UnmarkedBytes, l.ExpiredSegments, l.ExpiredBytes = 0, 0, count, bytes
+		l.UnmarkedSegments = 0
+		l.UnmarkedBytes = 0
+		l.ExpiredSegments = count
+		l.ExpiredBytes = bytes
 	}
 }
 

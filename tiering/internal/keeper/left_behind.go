@@ -27,7 +27,8 @@ func (p *Pass) recordLeftBehind(ctx context.Context, lag *Lag) error {
 		p.Env.Logger.Warn("the log has gone on without some remote records, which are kept for their retention; see docs/runbooks/lost-records.md",
 			"partition", p.name(), "offsets", fmt.Sprintf("%d-%d", start, end-1))
 	}
-	lag.LeftBehind.Start, lag.LeftBehind.End = start, end
+	lag.LeftBehind.Start = start
+	lag.LeftBehind.End = end
 	return nil
 }
 

@@ -116,12 +116,14 @@ func TestSizesCountOnce(t *testing.T) {
 	}
 	first := int64(len(w.leader.bytesOf(0)))
 	w.config.RetentionBytes = all // also in the pass that copies them
-	if w.mustRun(); w.leader.start != 0 || w.leader.remoteEnd != 40 {
+	w.mustRun()
+	if w.leader.start != 0 || w.leader.remoteEnd != 40 {
 		t.Fatalf("the log begins at %d, %d is remote", w.leader.start, w.leader.remoteEnd)
 	}
 	for _, x := range []struct{ keep, start int64 }{{all, 0}, {all - first + 1, 0}, {all - first, 10}} {
 		w.config.RetentionBytes = x.keep
-		if w.mustRun(); w.leader.start != x.start {
+		w.mustRun()
+		if w.leader.start != x.start {
 			t.Errorf("of %d bytes %d stay: the log begins at %d, want %d", all, x.keep, w.leader.start, x.start)
 		}
 	}
@@ -180,7 +182,8 @@ func (s *oddStore) CopyLogSegmentData(ctx context.Context, m *objectstore.Segmen
 func (s *oddStore) DeleteLogSegmentData(ctx context.Context, list []*objectstore.SegmentMetadata) []error {
 	errs := make([]error, len(list))
 	for i := range list {
-		if errs[i] = s.deleted(i); errs[i] == nil {
+		errs[i] = s.deleted(i)
+		if errs[i] == nil {
 			s.Manager.DeleteLogSegmentData(ctx, list[i:i+1])
 		}
 	}
@@ -199,7 +202,9 @@ func TestSomeDeletionsFail(t *testing.T) {
 		}
 		return nil
 	}}
-	w.env.Store, w.config.RetentionMs, w.written = store, 0, nil
+	w.env.Store = store
+	w.config.RetentionMs = 0
+	w.written = nil
 	if err := w.run(); !errors.Is(err, broken) {
 		t.Fatalf("got %v, want %v", err, broken)
 	}
@@ -292,7 +297,8 @@ func (l *wideLeader) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRe
 	}
 	data := bytes.Clone(l.data[req.GetPosition() : req.GetPosition()+int64(req.GetLength())])
 	crc := crc32.Checksum(data, castagnoli)
-	if l.damage--; l.damage >= 0 {
+	l.damage--
+	if l.damage >= 0 {
 		data[0]++
 	}
 	return &storagev1.ReadSegmentResponse{Data: data, Crc32C: crc}, nil

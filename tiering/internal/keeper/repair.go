@@ -34,7 +34,8 @@ func (p *Pass) reconcileGaps(ctx context.Context, lag *Lag) error {
 		p.Env.Logger.Warn("neither the metadata nor the store has these offsets; consumers skip them",
 			"partition", p.name(), "gaps", fmt.Sprintf("%+v", gaps))
 	}
-	lag.LostOffsets, lag.LostBelow = lost.offsets, lost.below
+	lag.LostOffsets = lost.offsets
+	lag.LostBelow = lost.below
 	return nil
 }
 

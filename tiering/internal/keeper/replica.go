@@ -60,7 +60,9 @@ func (l *replica) describe(ctx context.Context, from int64) error {
 	if err := leaderCode(errcode.Code(d.GetErrorCode()), "describe "+p.name()); err != nil {
 		return err
 	}
-	l.epoch, l.remoteEnd, l.lastStable = d.GetLeaderEpoch(), d.GetRemoteEndOffset(), d.GetLastStableOffset()
+	l.epoch = d.GetLeaderEpoch()
+	l.remoteEnd = d.GetRemoteEndOffset()
+	l.lastStable = d.GetLastStableOffset()
 	l.log = remotestate.Log{Start: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), End: d.GetLogEndOffset(), Epochs: storage.Epochs(d.GetEpochs())}
 	l.log.RestoreEpoch = p.RestoreEpoch
 	l.segments = l.segments[:0]

@@ -67,7 +67,8 @@ func (s *source) ReadAt(b []byte, at int64) (int, error) {
 		if int(at%sourceChunk)+k == len(data) {
 			s.drop(at - at%sourceChunk)
 		}
-		n, at = n+k, at+int64(k)
+		n = n + k
+		at = at + int64(k)
 	}
 	return n, nil
 }
@@ -79,7 +80,8 @@ func (s *source) chunk(at int64) ([]byte, error) {
 	if c == nil {
 		c = &chunk{}
 		s.chunks[at] = c
-		if s.order = append(s.order, at); len(s.order) > sourceChunks {
+		s.order = append(s.order, at)
+		if len(s.order) > sourceChunks {
 			delete(s.chunks, s.order[0])
 			s.order = s.order[1:]
 		}

@@ -27,7 +27,8 @@ func TestAnotherInstanceUploads(t *testing.T) {
 		}, 1, 9},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, calls := newWorld(t), 0
+			w := newWorld(t)
+			calls := 0
 			w.leader.grow(35)
 			p := w.pass()
 			p.Uploader = func(ctx context.Context, u Upload) ([]byte, error) {

@@ -68,7 +68,8 @@ func (s *Set) TendLog(ctx context.Context, o Shard, t *Trim) error {
 		if err != nil {
 			return err
 		}
-		if t.Next = min(t.Next, offset); t.Next > t.Done { // A shard that has loaded again vouches for no earlier rewrite.
+		t.Next = min(t.Next, offset)
+		if t.Next > t.Done { // A shard that has loaded again vouches for no earlier rewrite.
 			spec := shards.Spec{Number: o.Number, Epoch: o.Epoch, TopicID: o.TopicID, Image: s.Image()}
 			if err := s.logOf(spec).Prune(ctx, t.Next); err != nil {
 				return err
@@ -82,7 +83,8 @@ func (s *Set) TendLog(ctx context.Context, o Shard, t *Trim) error {
 			return err
 		}
 		if t.Next <= t.Done && progress.TrimOffset > t.Done {
-			t.Next, t.At = progress.TrimOffset, time.Now().Add(saturate.Millis(saturate.Mul(settleIntervals, s.Settings.Interval.Milliseconds())))
+			t.Next = progress.TrimOffset
+			t.At = time.Now().Add(saturate.Millis(saturate.Mul(settleIntervals, s.Settings.Interval.Milliseconds())))
 		}
 		if !progress.More {
 			return nil

@@ -73,13 +73,17 @@ func (s *Set) createTopic(ctx context.Context) error {
 	defer cancel()
 	spec := s.spec()
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = spec.Name, spec.Partitions, spec.ReplicationFactor
+	t.Topic = spec.Name
+	t.NumPartitions = spec.Partitions
+	t.ReplicationFactor = spec.ReplicationFactor
 	for _, name := range slices.Sorted(maps.Keys(spec.Configs)) {
 		value := spec.Configs[name]
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis, req.Topics = 7, int32(topicTimeout.Milliseconds()), append(req.Topics, t)
+	req.Version = 7
+	req.TimeoutMillis = int32(topicTimeout.Milliseconds())
+	req.Topics = append(req.Topics, t)
 	resp, err := s.Deps.Controller.Request(ctx, req, controllerclient.Sender{MetadataOffset: s.Image().Offset(), Trusted: true})
 	if err != nil {
 		return err

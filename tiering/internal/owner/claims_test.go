@@ -32,7 +32,8 @@ func TestAClaimIsStoredWhateverTheStoreThinksOfChecksums(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		claims, want := Claims{Store: storetest.Objects(t, pickyStore{store, wantsChecksum}), ClusterID: "c"}, remotelog.Claim{Number: 7}
+		claims := Claims{Store: storetest.Objects(t, pickyStore{store, wantsChecksum}), ClusterID: "c"}
+		want := remotelog.Claim{Number: 7}
 		if _, err := claims.write(t.Context(), "", 0, want); err != nil {
 			t.Fatalf("a store that wants a checksum: %v: %v", wantsChecksum, err)
 		}

@@ -320,7 +320,9 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 			"shard", g.config.Number, "reason", standing.Problem())
 	}
 	if !standing.Owns() {
-		g.incumbent, g.held, g.unstored = false, false, nil
+		g.incumbent = false
+		g.held = false
+		g.unstored = nil
 		g.unblocked = false
 		g.blocked.Store(false)
 	}
@@ -369,7 +371,9 @@ func (g *Guard) store(ctx context.Context) error {
 			return fmt.Errorf("store the claim of shard %d: %w", g.config.Number, err)
 		}
 	}
-	g.incumbent, g.held, g.unstored = true, remotestate.IsFirm(*g.unstored), nil
+	g.incumbent = true
+	g.held = remotestate.IsFirm(*g.unstored)
+	g.unstored = nil
 	g.standing.Store(new(remotestate.Claimed))
 	if g.held {
 		g.postpone(renewIntervals - settleIntervals)

@@ -204,7 +204,8 @@ func TestACopyThatCannotWriteDoesNotGetAhead(t *testing.T) {
 func TestTakeOver(t *testing.T) {
 	atEveryPhase(t, func(old *cluster) {
 		restored := old.snapshot()
-		restored.recorded, restored.epoch = remotelog.Claim{}, 1<<20
+		restored.recorded = remotelog.Claim{}
+		restored.epoch = 1 << 20
 		restored.restart().expect("before the take-over", false)
 		if err := restored.guard.TakeOver(old.t.Context()); err != nil {
 			t.Fatal(err)
@@ -234,7 +235,8 @@ func TestADamagedClaimStopsDeletionsUntilATakeOver(t *testing.T) {
 func TestARestoredClusterMakesNoFirstClaim(t *testing.T) {
 	atEveryPhase(t, func(c *cluster) {
 		c.Bucket = new(storetest.Bucket)
-		c.recorded, c.epoch = remotelog.Claim{}, 1<<20
+		c.recorded = remotelog.Claim{}
+		c.epoch = 1 << 20
 		runFor(long, c.restart())
 		c.expect("a drill with an old backup", false)
 		if got, _ := c.guard.Standing(c.t.Context()); got != remotestate.RestoredUnclaimed || !got.MayCopy() {
@@ -300,7 +302,8 @@ func TestNumberedClaimsThatCannotBeListedStopDeletions(t *testing.T) {
 
 func TestTheFirstClaimNeedsNo404(t *testing.T) {
 	withOwner(t, func(c *cluster) {
-		c.Bucket, c.recorded = new(storetest.Bucket), remotelog.Claim{}
+		c.Bucket = new(storetest.Bucket)
+		c.recorded = remotelog.Claim{}
 		c.Deny = func(op, _ string) bool { return op == "get" && len(c.Holding("")) == 0 }
 		c.restart().expect("in a store that denies reads of missing objects", true)
 		c.Deny = func(op, _ string) bool { return op == "get" }
@@ -338,7 +341,8 @@ func TestAHolderDeletesWhileTheStoreTakesNoUploads(t *testing.T) {
 				t.Fatal("want only the copy to be blocked, and to delete nothing")
 			}
 		}
-		original.readOnly, clone.readOnly = false, false
+		original.readOnly = false
+		clone.readOnly = false
 		runFor(long, clone, original)
 		clone.expect("the copy, once there is room", false)
 		original.expect("the original, once there is room", true)

@@ -58,7 +58,8 @@ func (s *Scheduler) Pass(ctx context.Context, p *keeper.Pass, image *metadata.Im
 		}
 		return nil
 	}
-	if p.Node, err = s.LeaderOf(image, p.Partition); err != nil {
+	p.Node, err = s.LeaderOf(image, p.Partition)
+	if err != nil {
 		return err
 	}
 	p.Uploader = s.uploaderNear(image, p.Partition)

@@ -66,7 +66,8 @@ func (s *Scheduler) restore(ctx context.Context, j Job, lost []remotestate.Entry
 	logs := s.LogsOf(ctx, j.Partition)
 	var failure error
 	for _, e := range lost {
-		rest, err := []remotestate.Entry{e}, keeper.ErrNoReplica
+		rest := []remotestate.Entry{e}
+		err := keeper.ErrNoReplica
 		// The log of a replica that has not answered is empty. Before anything is given up, that replica is asked again.
 		mayHave := func(l remotestate.Log) bool { return l.LocalStart <= e.EndOffset && (l.End > 0 || mayForget) }
 		switch {
@@ -162,14 +163,17 @@ func (s *Scheduler) claimTask(ctx context.Context, p kafka.TopicIDPartition, top
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	t.Running, t.done = true, make(chan struct{})
+	t.Running = true
+	t.done = make(chan struct{})
 	return t, nil
 }
 
 func (s *Scheduler) releaseTask(t *task, lag keeper.Lag) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.Running, t.Lag, t.Due = false, lag, time.Time{}
+	t.Running = false
+	t.Lag = lag
+	t.Due = time.Time{}
 	close(t.done)
 	s.Wake()
 }

@@ -85,7 +85,9 @@ func (s *Scheduler) NoteChanges(delta *metadata.Delta) {
 	woken := false
 	soon := func(p kafka.TopicIDPartition) {
 		if t := s.tasks[p]; t != nil {
-			t.Due, t.changed, woken = time.Time{}, true, true
+			t.Due = time.Time{}
+			t.changed = true
+			woken = true
 		}
 	}
 	for c := range delta.Topics() {
@@ -177,7 +179,8 @@ func (s *Scheduler) FindDue(ctx context.Context) []Job {
 	s.forgetTasks(jobs)
 	for i := range jobs {
 		j := &jobs[i]
-		if j.task = s.tasks[j.Partition]; j.task == nil {
+		j.task = s.tasks[j.Partition]
+		if j.task == nil {
 			j.task = &task{}
 			s.tasks[j.Partition] = j.task
 		}
@@ -205,7 +208,9 @@ func (s *Scheduler) startPasses(due []Job, passes *sync.WaitGroup) []Job {
 		if t.Running || t.repairs > 0 || s.Shards.Find(j.Shard.Number) != j.Shard.Owned {
 			continue
 		}
-		t.Running, t.changed, t.done = true, false, make(chan struct{})
+		t.Running = true
+		t.changed = false
+		t.done = make(chan struct{})
 		s.running++
 		s.passTime.Begin(tenant.PrefixOf(j.Topic))
 		// Whatever has been noted as a change is in the current image.
@@ -263,14 +268,17 @@ func (s *Scheduler) jobs(ctx context.Context, image *metadata.Image, owned map[i
 
 // runPass runs one pass and schedules the next.
 func (s *Scheduler) runPass(j Job, image *metadata.Image) {
-	lag, began := j.task.Lag, time.Now()
+	lag := j.task.Lag
+	began := time.Now()
 	p := s.NewPass(j, image)
 	err := s.Pass(j.Shard.Context(), p, image, &lag)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running--
 	t := j.task
-	t.Running, t.Lag, t.Ended = false, lag, time.Now()
+	t.Running = false
+	t.Lag = lag
+	t.Ended = time.Now()
 	t.measured = t.Ended
 	close(t.done)
 	switch {

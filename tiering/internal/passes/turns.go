@@ -57,8 +57,10 @@ func (s *Scheduler) measureWaiting(ctx context.Context, waiting []Job) {
 	silent := map[int32]bool{}
 	for _, j := range waiting {
 		s.mu.Lock()
-		t, now := j.task, time.Now()
-		lag, measured := t.Lag, t.measured
+		t := j.task
+		now := time.Now()
+		lag := t.Lag
+		measured := t.measured
 		isStale := !t.Running && now.Sub(t.Due) >= maxTick && now.Sub(measured) >= s.Settings.Interval
 		s.mu.Unlock()
 		if ctx.Err() != nil {
@@ -81,7 +83,8 @@ func (s *Scheduler) measureWaiting(ctx context.Context, waiting []Job) {
 		s.mu.Lock()
 		// A pass that has begun meanwhile knows better.
 		if err == nil && !t.Running && t.measured.Equal(measured) {
-			t.Lag, t.measured = lag, now
+			t.Lag = lag
+			t.measured = now
 		}
 		s.mu.Unlock()
 	}

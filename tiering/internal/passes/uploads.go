@@ -19,7 +19,8 @@ import (
 // uploaderNear returns a pass's way to an instance in the zone of a partition's leader; nil if this one is there, or none is.
 func (s *Scheduler) uploaderNear(image *metadata.Image, p kafka.TopicIDPartition) keeper.Uploader {
 	leader := image.Partition(p.TopicID, p.Partition).Leader
-	zone, self := image.Broker(leader).Zone(), metadata.Member{Kind: metadata.Tiering, ID: s.Config.NodeID}
+	zone := image.Broker(leader).Zone()
+	self := metadata.Member{Kind: metadata.Tiering, ID: s.Config.NodeID}
 	id, ok := tieringclient.InZone(image, self, zone, tieringclient.PartitionKey(p.TopicID, p.Partition))
 	if !ok || zone == s.Config.Rack {
 		return nil

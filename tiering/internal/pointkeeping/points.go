@@ -59,7 +59,8 @@ func (s *Points) Start(ctx context.Context, loops *sync.WaitGroup) {
 		Bucket: s.PointsBucket(), Clock: s.Deps.Clock,
 	}
 	p := &recoveryPoints{env: env, restorer: points.NewRestorer(env), life: ctx}
-	p.horizon.Env, p.previews.Env = env, env
+	p.horizon.Env = env
+	p.previews.Env = env
 	p.watch.Env = env
 	loops.Go(func() {
 		p.restorer.Run(ctx)

@@ -17,7 +17,9 @@ func (s *Points) State(context.Context, report.Query) (out report.Result[report.
 		state := w.State()
 		watch := &s.points.Load().watch
 		last := watch.Last()
-		state.Unrestorable, state.Checked, state.Unchecked = watch.Obstacle(), last.Ended, last.Unchecked
+		state.Unrestorable = watch.Obstacle()
+		state.Checked = last.Ended
+		state.Unchecked = last.Unchecked
 		out.Rows = append(out.Rows, state)
 	}
 	return out

@@ -21,7 +21,8 @@ func newTestBucket(t *testing.T) Bucket {
 }
 
 func (b Bucket) add(t *testing.T, p Point) {
-	p.Time, p.IntervalMs = (p.ID + 5).Time(), 100
+	p.Time = (p.ID + 5).Time()
+	p.IntervalMs = 100
 	if err := b.putPoint(t.Context(), &p); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +49,8 @@ func TestAForkKeepsThePacksOfBothBranches(t *testing.T) {
 
 func TestATenantIsNotSetBackByAnother(t *testing.T) {
 	b := newTestBucket(t)
-	first, second := Point{ID: 100, Atomic: 100}, Point{ID: 200}
+	first := Point{ID: 100, Atomic: 100}
+	second := Point{ID: 200}
 	second.judge(&first, []doubt{{north + "orders", "it has no leader"}})
 	b.add(t, first)
 	b.add(t, second)

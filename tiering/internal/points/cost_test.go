@@ -164,7 +164,8 @@ func TestIdlePartitionsAddNothingToAUsualManifest(t *testing.T) {
 // peakMiB returns the most memory that the process has had from the system during some work.
 func peakMiB(work func()) float64 {
 	debug.FreeOSMemory()
-	stop, result := make(chan struct{}), make(chan uint64)
+	stop := make(chan struct{})
+	result := make(chan uint64)
 	go func() {
 		samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 		for most := uint64(0); ; {

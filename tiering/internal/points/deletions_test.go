@@ -158,7 +158,8 @@ func TestWhatKeepsATopicFromAPurge(t *testing.T) {
 			}
 			last := &Point{Time: ID(300).Time(), Deleted: []Topic{cards}}
 			if c.inLastPoint {
-				last.Topics, last.Deleted = last.Deleted, nil
+				last.Topics = last.Deleted
+				last.Deleted = nil
 			}
 
 			w := NewWriter(e, c.claims)
@@ -182,7 +183,8 @@ func TestWhatKeepsATopicFromAPurge(t *testing.T) {
 
 func TestAPurgeHidesOnlyWhatCameBeforeIt(t *testing.T) {
 	e, _ := envOf(t)
-	cards, orders := Topic{Name: north + "cards", ID: uuid.UUID{1}}, Topic{Name: "orders", ID: uuid.UUID{2}}
+	cards := Topic{Name: north + "cards", ID: uuid.UUID{1}}
+	orders := Topic{Name: "orders", ID: uuid.UUID{2}}
 	for name, m := range map[string]mark{north: {Tenant: north, Topics: []uuid.UUID{cards.ID}}, "other": {}} {
 		m.Until = ID(300).Time()
 		succeed(t, e.Bucket.put(t.Context(), purgeKey(name, "200"), backup.Compress(m)))

@@ -76,7 +76,8 @@ func (emptyNode) Append(_ *storage.AppendRequest, done func(*storage.AppendResul
 // from later copies. It stores the last segment, whose indexes are as small as can be. No index object exists, so none can be read.
 func agedRecords(b *testing.B, store *downloads, of kafka.TopicIDPartition, segments int64) (records []remotelog.Record) {
 	segment := func(number int64) *remotelog.Segment {
-		start, ms := number*segmentRecords, 1.7e12+number*3.6e6
+		start := number * segmentRecords
+		ms := 1.7e12 + number*3.6e6
 		return &remotelog.Segment{
 			Topic: "archive", Partition: of, ID: uuid.Random(), StartOffset: start, EndOffset: start + segmentRecords - 1,
 			LeaderEpochs: []kafka.EpochStart{{StartOffset: start}}, MaxTimestampMs: ms, EventTimestampMs: ms, SizeBytes: 70 << 20,

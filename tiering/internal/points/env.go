@@ -105,11 +105,13 @@ func (e *Env) pick(image *metadata.Image, zone string, key uint64) int32 {
 	if id, ok := tieringclient.InZone(image, metadata.Member{Kind: metadata.Tiering, ID: e.ID}, zone, key); ok {
 		return id
 	}
-	id, best := e.ID, uint64(0)
+	id := e.ID
+	best := uint64(0)
 	for _, s := range image.Services(metadata.Tiering) {
 		cutOff := image.Reachability().Avoided[metadata.Member{Kind: metadata.Tiering, ID: s.ID}]
 		if score := hash.Rendezvous(key, s.ID); !s.Fenced && !cutOff && score > best {
-			id, best = s.ID, score
+			id = s.ID
+			best = score
 		}
 	}
 	return id

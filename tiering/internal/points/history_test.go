@@ -177,7 +177,8 @@ func (h *history) rollBack() {
 	for i := range h.logs {
 		l := &h.logs[i]
 		l.records = h.read(p, l)
-		l.cleanedTo, l.purgedTo = 0, 0
+		l.cleanedTo = 0
+		l.purgedTo = 0
 		h.elect(l)
 		// An unclean election must not reach back to records that have replaced others.
 		if l.compacted {
@@ -319,7 +320,8 @@ func (h *history) check() {
 			}
 		}
 		for _, l := range h.cuts[p.ID] {
-			got, want := table(h.read(p, &l)), table(l.records)
+			got := table(h.read(p, &l))
+			want := table(l.records)
 			if !l.excluded && p.atomicityFor(l.name).Doubt == "" && !maps.Equal(got, want) {
 				h.t.Fatalf("point %d is atomic for %s and has %v, want %v", p.ID, l.name, got, want)
 			}

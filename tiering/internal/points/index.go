@@ -191,7 +191,8 @@ func (b *partBuilder) diffPieces(from, to []Piece) (edits []*tieringv1.PieceEdit
 			j++
 			continue
 		}
-		firstRemoved, firstAdded := i, j
+		firstRemoved := i
+		firstAdded := j
 		for !ended() && !common() {
 			if j == len(to) || i < len(from) && from[i].Next <= to[j].Next {
 				i++

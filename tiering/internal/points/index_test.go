@@ -17,7 +17,9 @@ import (
 
 // samplePoints returns a point, and one that differs from it in every way.
 func samplePoints() (first, second *Point) {
-	a, b, c := Piece{"a", 23, 61, 7, 10}, Piece{"b", 24, 62, 8, 20}, Piece{"c", 25, 63, 9, 30}
+	a := Piece{"a", 23, 61, 7, 10}
+	b := Piece{"b", 24, 62, 8, 20}
+	c := Piece{"c", 25, 63, 9, 30}
 	epochs := []kafka.EpochStart{{Epoch: 4, StartOffset: 1}}
 	first = &Point{
 		ID:      1,
@@ -121,7 +123,8 @@ func FuzzIndexPart(f *testing.F) {
 	f.Add(stored)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		first, _ := samplePoints()
-		r, again := newReplay(), newReplay()
+		r := newReplay()
+		again := newReplay()
 		succeed(t, diffPoints(new(Point), first, r.apply))
 		succeed(t, diffPoints(new(Point), first, again.apply))
 		part := new(tieringv1.IndexPart)

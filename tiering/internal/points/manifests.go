@@ -83,7 +83,8 @@ func (b Bucket) listPoints(ctx context.Context, folder string) ([]listedPoint, e
 	}
 	for i := len(points) - 2; i >= 0; i-- {
 		if next := points[i+1].cut; points[i].cut > next {
-			points[i].cut, points[i].misdated = next, true
+			points[i].cut = next
+			points[i].misdated = true
 		}
 	}
 	return points, nil
@@ -282,7 +283,8 @@ func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ 
 		if skipped == nil && expected > o.id && !expectedCut.Time().After(at) {
 			skipped = fmt.Errorf("the recovery point that was cut at %s is %w", stamp(expectedCut.Time()), objectstore.ErrNotFound)
 		}
-		expected, expectedCut = o.parent, o.parent-(o.id-o.cut)
+		expected = o.parent
+		expectedCut = o.parent - (o.id - o.cut)
 
 		p, err := b.load(ctx, o, at)
 		switch {

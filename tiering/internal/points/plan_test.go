@@ -36,25 +36,45 @@ func TestPlan(t *testing.T) {
 		"a trim of it all": {func(_ *Log, d *leader, _ *rules) { d.LogStartOffset = 50 }, result{40, 40, 40, 0}},
 		"excluded":         {func(_ *Log, _ *leader, r *rules) { r.excluded = true }, result{40, 40, 40, 0}},
 		"excluded, and tiered": {
-			func(_ *Log, d *leader, r *rules) { tiered(r); r.excluded, d.RemoteEndOffset = true, 20 }, result{0, 20, 40, 0}},
+			func(_ *Log, d *leader, r *rules) {
+				tiered(r)
+				r.excluded = true
+				d.RemoteEndOffset = 20
+			}, result{0, 20, 40, 0}},
 		"being restored": {
 			func(_ *Log, d *leader, r *rules) {
 				tiered(r)
-				r.excluded, r.refilled, d.RemoteEndOffset = true, true, 20
+				r.excluded = true
+				r.refilled = true
+				d.RemoteEndOffset = 20
 			}, result{0, 20, 20, 0}},
-		"a clean election": {func(_ *Log, d *leader, _ *rules) { d.LeaderEpoch, d.Epochs = 2, epochs(1, 0, 2, 35) }, result{0, 0, 30, 3}},
+		"a clean election": {func(_ *Log, d *leader, _ *rules) {
+			d.LeaderEpoch = 2
+			d.Epochs = epochs(1, 0, 2, 35)
+		}, result{0, 0, 30, 3}},
 		"an unclean election": {
-			func(_ *Log, d *leader, _ *rules) { d.LeaderEpoch, d.Epochs = 2, epochs(1, 0, 2, 25) }, result{0, 0, 20, 2}},
-		"another history": {func(_ *Log, d *leader, _ *rules) { d.LeaderEpoch, d.Epochs = 2, epochs(2, 0) }, result{0, 0, 0, 0}},
-		"a shorter log":   {func(_ *Log, d *leader, _ *rules) { d.HighWatermark = 15 }, result{0, 0, 10, 1}},
-		"an upload":       {func(_ *Log, d *leader, r *rules) { tiered(r); d.RemoteEndOffset = 20 }, result{0, 20, 30, 1}},
+			func(_ *Log, d *leader, _ *rules) {
+				d.LeaderEpoch = 2
+				d.Epochs = epochs(1, 0, 2, 25)
+			}, result{0, 0, 20, 2}},
+		"another history": {func(_ *Log, d *leader, _ *rules) {
+			d.LeaderEpoch = 2
+			d.Epochs = epochs(2, 0)
+		}, result{0, 0, 0, 0}},
+		"a shorter log": {func(_ *Log, d *leader, _ *rules) { d.HighWatermark = 15 }, result{0, 0, 10, 1}},
+		"an upload":     {func(_ *Log, d *leader, r *rules) { tiered(r); d.RemoteEndOffset = 20 }, result{0, 20, 30, 1}},
 		"a new leader that has not heard of it": {func(l *Log, d *leader, r *rules) {
 			tiered(r)
-			l.Base, d.LeaderEpoch, d.Epochs = 10, 2, epochs(1, 0, 2, 35)
+			l.Base = 10
+			d.LeaderEpoch = 2
+			d.Epochs = epochs(1, 0, 2, 35)
 		}, result{0, 10, 30, 2}},
 		"a restored cluster that never made it": {func(l *Log, d *leader, r *rules) {
 			tiered(r)
-			l.Base, d.LeaderEpoch, d.Epochs, r.restoreEpoch = 10, 2, epochs(1, 0, 2, 35), 2
+			l.Base = 10
+			d.LeaderEpoch = 2
+			d.Epochs = epochs(1, 0, 2, 35)
+			r.restoreEpoch = 2
 		}, result{0, 0, 0, 0}},
 		"tiering switched off": {func(l *Log, _ *leader, _ *rules) { l.Base = 10 }, result{0, 0, 0, 0}},
 		"tombstones that it has": {
@@ -62,22 +82,34 @@ func TestPlan(t *testing.T) {
 		"a tombstone that it lacks": {
 			func(_ *Log, d *leader, _ *rules) { d.Compaction.PurgedOffset = 31 }, result{0, 0, 0, 0}},
 		"an interrupted copy of a log whose tombstones had gone before": {func(l *Log, d *leader, _ *rules) {
-			l.Unfinished, d.Compaction.PurgedOffset = Unfinished{Since: 1, PurgedTo: 35}, 35
+			l.Unfinished = Unfinished{Since: 1, PurgedTo: 35}
+			d.Compaction.PurgedOffset = 35
 		}, result{0, 0, 30, 3}},
 		"an interrupted copy of a log that has lost tombstones since": {func(l *Log, d *leader, _ *rules) {
-			l.Unfinished, d.Compaction.PurgedOffset = Unfinished{Since: 1, PurgedTo: 35}, 36
+			l.Unfinished = Unfinished{Since: 1, PurgedTo: 35}
+			d.Compaction.PurgedOffset = 36
 		}, result{0, 0, 0, 0}},
 		"compacted a little": {
-			func(l *Log, d *leader, _ *rules) { l.WholeBytes, d.Compaction.CleanedOffset = 200, 20 }, result{0, 0, 30, 3}},
+			func(l *Log, d *leader, _ *rules) {
+				l.WholeBytes = 200
+				d.Compaction.CleanedOffset = 20
+			}, result{0, 0, 30, 3}},
 		"compacted, and doubled": {
-			func(l *Log, d *leader, _ *rules) { l.WholeBytes, d.Compaction.CleanedOffset = 100, 20 }, result{0, 0, 0, 0}},
+			func(l *Log, d *leader, _ *rules) {
+				l.WholeBytes = 100
+				d.Compaction.CleanedOffset = 20
+			}, result{0, 0, 0, 0}},
 		"a compacted mirror that may have been copied again": {
-			func(l *Log, d *leader, _ *rules) { l.CompactedMirror, d.LeaderEpoch = true, 2 }, result{0, 0, 0, 0}},
+			func(l *Log, d *leader, _ *rules) {
+				l.CompactedMirror = true
+				d.LeaderEpoch = 2
+			}, result{0, 0, 0, 0}},
 	} {
 		prev := Log{
 			End: 30, LeaderEpoch: 1, Epochs: []kafka.EpochStart{{Epoch: 1}}, Pieces: []Piece{shared(1, 10, 100), shared(2, 20, 100), shared(3, 30, 100)},
 		}
-		d, r := &leader{HighWatermark: 40, LeaderEpoch: 1, Epochs: epochs(1, 0), Compaction: &storagev1.Compaction{}}, rules{}
+		d := &leader{HighWatermark: 40, LeaderEpoch: 1, Epochs: epochs(1, 0), Compaction: &storagev1.Compaction{}}
+		r := rules{}
 		c.change(&prev, d, &r)
 		planned := plan(4, prev, cutLog{TierDescription: d}, r)
 		upkeep{pointsKept: 1}.schedule([]*task{planned})

@@ -31,7 +31,8 @@ func TestAPurgeRemovesEveryCopyOrNamesIt(t *testing.T) {
 			store := &storetest.Bucket{Versioned: c.versioned, Locked: c.locked, Deny: func(op, _ string) bool { return op == c.denied }}
 			m := storetest.Manager(t, store, func(config *segmentstore.Config) { config.DeleteVersions = c.deleteVersions })
 			b := Bucket{Store: m.Objects(objectstore.ForPoints), ClusterID: "cluster"}
-			deleted, recreated := uuid.UUID{1}, uuid.UUID{2}
+			deleted := uuid.UUID{1}
+			recreated := uuid.UUID{2}
 			var shared []byte
 			for id, text := range map[uuid.UUID]string{deleted: "secret", recreated: "kept"} {
 				shared = append(appendHeader(shared, partition{Topic: "cards", ID: id}, len(text)), text...)

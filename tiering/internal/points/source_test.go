@@ -20,7 +20,8 @@ func TestACopyHasEveryBatchWithAnOffsetOfItsRange(t *testing.T) {
 			offset += rapid.Int64Range(0, 2).Draw(t, "compacted")
 			o := recordbatch.NewOptions()
 			o.BaseOffset = offset
-			b, needed := recordbatch.NewBuilder(nil, o), false
+			b := recordbatch.NewBuilder(nil, o)
+			needed := false
 			for range rapid.IntRange(1, 4).Draw(t, "records") {
 				b.Append(1, nil, nil)
 				needed = needed || (offset >= from && offset < end)

@@ -42,7 +42,8 @@ func (r *reader) space(ctx context.Context, t *Topic, config *configdef.Topic, u
 	logs.SetLimit(logsAtOnce)
 	for number := range t.Logs {
 		logs.Go(func() error {
-			whole, local := whole, local
+			whole := whole
+			local := local
 			err := r.eachPart(ctx, partition{t.Name, t.ID, int32(number)}, &t.Logs[number], now, func(bytes int64, age time.Duration) {
 				whole.add(bytes, age)
 				local.add(bytes, age)

@@ -105,7 +105,8 @@ func (w *Writer) Run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		took, quick := time.Since(began), false
+		took := time.Since(began)
+		quick := false
 		troubles++
 		switch {
 		case trouble == nil:

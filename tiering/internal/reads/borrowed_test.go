@@ -14,7 +14,8 @@ import (
 
 func TestSegmentsOfOtherOwnersLeaveTheCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		once, often := uuid.UUID{1}, uuid.UUID{2}
+		once := uuid.UUID{1}
+		often := uuid.UUID{2}
 		var b borrowed
 		read := func(id uuid.UUID) {
 			b.touch([]coldread.Segment{{SegmentMetadata: &objectstore.SegmentMetadata{ID: id}}})

@@ -38,7 +38,8 @@ func (s *Service) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReque
 
 // searchByTime searches the segments that start before the local log.
 func (s *Service) searchByTime(ctx context.Context, h *history, req *tieringv1.FindOffsetRequest) (coldread.TimestampOffset, bool, error) {
-	start, end := req.GetLogStartOffset(), req.GetLocalLogStartOffset()
+	start := req.GetLogStartOffset()
+	end := req.GetLocalLogStartOffset()
 	if req.MaxTimestampAtLeastMs != nil {
 		return s.searchNewest(ctx, h, start, end, req.GetMaxTimestampAtLeastMs())
 	}

@@ -30,7 +30,8 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	from, end := req.GetFromOffset(), req.GetEndOffset()
+	from := req.GetFromOffset()
+	end := req.GetEndOffset()
 	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool { return h.holds(from, -1) && h.line.End >= end })
 	if err != nil {
 		return nil, err
@@ -49,7 +50,8 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	case c.next >= end:
 		resp.Presence = tieringv1.Presence_PRESENCE_PRESENT
 	case c.awaitsRepair:
-		resp.Presence, resp.Reason = tieringv1.Presence_PRESENCE_MISSING, err.Error()
+		resp.Presence = tieringv1.Presence_PRESENCE_MISSING
+		resp.Reason = err.Error()
 	case err != nil:
 		resp.Reason = err.Error()
 	case c.next == shared:
@@ -137,7 +139,8 @@ func (c *confirmation) nextSpans(ctx context.Context, line *remotestate.Lineage,
 		if err != nil {
 			return spans, err
 		}
-		spans, next = append(spans, span), span.Last+1
+		spans = append(spans, span)
+		next = span.Last + 1
 		if next >= end || len(spans) == footersAtOnce {
 			break
 		}

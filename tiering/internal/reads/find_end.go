@@ -125,7 +125,8 @@ func (s *Service) wasCut(p kafka.TopicIDPartition, segment *remotelog.Segment) b
 	if t == nil || t.IsMirror() {
 		return false
 	}
-	own, epoch := t.Partitions[p.Partition], remotestate.LastEpoch(segment)
+	own := t.Partitions[p.Partition]
+	epoch := remotestate.LastEpoch(segment)
 	return own.End != nil && epoch < own.SealEpoch && (epoch > own.End.Epoch || segment.EndOffset >= own.End.Offset)
 }
 

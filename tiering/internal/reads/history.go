@@ -76,7 +76,8 @@ func (r *histories) usable(p kafka.TopicIDPartition, view *remotestate.View, lea
 	if h == nil || h.epoch < leaderEpoch {
 		return nil
 	}
-	if h = r.of(p, h, view); !fits(h) {
+	h = r.of(p, h, view)
+	if !fits(h) {
 		return nil
 	}
 	return h

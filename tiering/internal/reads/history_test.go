@@ -45,7 +45,8 @@ func TestHistoryOfAnEarlierLeader(t *testing.T) {
 // TestLateReadsLeaveNothing: what a read has learned of a partition that is another's by then is forgotten like the rest.
 func TestLateReadsLeaveNothing(t *testing.T) {
 	var service Service
-	ours, gone := kafka.TopicIDPartition{Partition: 1}, kafka.TopicIDPartition{Partition: 2}
+	ours := kafka.TopicIDPartition{Partition: 1}
+	gone := kafka.TopicIDPartition{Partition: 2}
 	managed := []passes.Job{{Partition: ours}}
 	service.Follow(managed)
 	service.Learn(ours, remotestate.Log{}, 0)

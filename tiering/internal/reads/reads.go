@@ -170,7 +170,8 @@ func (s *Service) read(ctx context.Context, o metashards.Shard, p kafka.TopicIDP
 		return nil, err
 	}
 	if !h.serves(req) {
-		if offset, err = s.gapEnd(p, h, req); err != nil {
+		offset, err = s.gapEnd(p, h, req)
+		if err != nil {
 			return nil, err
 		}
 		if !h.holds(offset, -1) || offset == req.GetLimitOffset() {
@@ -272,7 +273,8 @@ func (s *Service) transactionsEndBefore(ctx context.Context, h *history, below, 
 
 // gapEnd returns where a reader continues whose offset is in no remote segment. Only gaps that a pass has confirmed are skipped.
 func (s *Service) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.ReadRequest) (int64, error) {
-	offset, end := req.GetFetchOffset(), cmp.Or(req.GetLimitOffset(), h.log.LocalStart)
+	offset := req.GetFetchOffset()
+	end := cmp.Or(req.GetLimitOffset(), h.log.LocalStart)
 	if next, _, ok := h.line.Next(offset); ok {
 		end = min(end, next)
 	}

@@ -57,9 +57,11 @@ func (a *admission) suspended(now time.Time) bool {
 func (a *admission) offer(now time.Time, bytes int) verdict {
 	if a.quiet {
 		if now.After(a.windowEnd) {
-			a.windowEnd, a.offeredBytes = now.Add(a.linger), 0
+			a.windowEnd = now.Add(a.linger)
+			a.offeredBytes = 0
 		}
-		if a.offeredBytes += bytes; a.offeredBytes < a.minBytes || now.Before(a.restUntil) {
+		a.offeredBytes += bytes
+		if a.offeredBytes < a.minBytes || now.Before(a.restUntil) {
 			return tooLittle
 		}
 		a.quiet = false
@@ -84,7 +86,9 @@ func (a *admission) collected(now time.Time, bytes int) bool {
 		a.rest = 0
 		return true
 	}
-	a.quiet, a.restUntil, a.windowEnd = true, now.Add(a.rest), time.Time{}
+	a.quiet = true
+	a.restUntil = now.Add(a.rest)
+	a.windowEnd = time.Time{}
 	a.rest = backoff.Policy{Base: a.linger, Max: longestRest}.Next(a.rest)
 	return false
 }
@@ -96,7 +100,8 @@ func (a *admission) sent(now time.Time, ok bool) (changed bool) {
 		a.failures = 0
 	} else {
 		a.failures++
-		a.trialAt, a.refusedAt = now.Add(trialInterval), now
+		a.trialAt = now.Add(trialInterval)
+		a.refusedAt = now
 	}
 	return was != a.isOpen()
 }

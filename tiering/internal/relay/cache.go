@@ -57,14 +57,17 @@ func (c *cache) release(bytes int) { c.usedBytes -= int64(bytes) }
 // add makes the entry of an object whose memory is reserved.
 func (c *cache) add(now time.Time, object storage.RelayObject) *entry {
 	e := &entry{object: object, at: now, settled: make(chan struct{})}
-	c.entries[object], c.known = e, append(c.known, e)
+	c.entries[object] = e
+	c.known = append(c.known, e)
 	c.expire(now)
 	return e
 }
 
 // settle gives an entry its data, unless there is an error.
 func (c *cache) settle(now time.Time, e *entry, data []byte, err error) {
-	if e.at, e.err = now, err; err == nil {
+	e.at = now
+	e.err = err
+	if err == nil {
 		e.data, c.held = data, append(c.held, e)
 	} else {
 		c.release(int(e.object.Bytes))
@@ -79,7 +82,8 @@ func (c *cache) evict(notAfter time.Time) bool {
 	}
 	e := c.held[0]
 	c.held[0], c.held = nil, c.held[1:]
-	e.data, e.err = nil, errEvicted
+	e.data = nil
+	e.err = errEvicted
 	c.release(int(e.object.Bytes))
 	return true
 }

@@ -34,7 +34,8 @@ func (r *Relay) State() report.Relay {
 // Collect reports the relay's metrics.
 func (r *Relay) Collect(to *telemetry.Scrape) {
 	r.mu.Lock()
-	suspended, usedBytes := r.admission.suspended(time.Now()), r.cache.usedBytes
+	suspended := r.admission.suspended(time.Now())
+	usedBytes := r.cache.usedBytes
 	r.mu.Unlock()
 	to.Gauge("chancery_tiering_relay_suspended", "1 while records cross zones directly because relay objects could not be stored or loaded.", telemetry.OneIf(suspended))
 	to.Gauge("chancery_tiering_relay_memory_bytes", "Memory of the relay objects that are being collected, stored or loaded, or are kept for replicas.", usedBytes)

@@ -142,7 +142,8 @@ func (r *Relay) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tierin
 func (r *Relay) collect(req *storagerpc.RelayBytes) (c *collection, position int, refusal tieringv1.RelayOutcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, n := r.deps.Clock.Now(), req.Payload.Len()
+	now := r.deps.Clock.Now()
+	n := req.Payload.Len()
 	if r.ctx.Err() != nil {
 		return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_STORE_FAILED
 	}
@@ -160,8 +161,11 @@ func (r *Relay) collect(req *storagerpc.RelayBytes) (c *collection, position int
 	} else if !r.cache.reserve(now, n) {
 		return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_NO_MEMORY
 	}
-	c, position = r.open, r.open.bytes
-	c.payload, c.bytes, req.Payload = append(c.payload, req.Payload...), c.bytes+n, nil
+	c = r.open
+	position = r.open.bytes
+	c.payload = append(c.payload, req.Payload...)
+	c.bytes = c.bytes + n
+	req.Payload = nil
 	for _, zone := range req.Zones {
 		if zone != r.config.Zone && !slices.Contains(c.zones, zone) {
 			c.zones = append(c.zones, zone)
@@ -317,7 +321,8 @@ func (r *Relay) Resolve(ctx context.Context, req *tieringv1.RelayResolveRequest)
 	}
 	total := int64(0)
 	for _, part := range req.GetRanges() {
-		if total += int64(part.GetLength()); !object.Contains(part.GetPosition(), part.GetLength()) || total > int64(object.Bytes) {
+		total += int64(part.GetLength())
+		if !object.Contains(part.GetPosition(), part.GetLength()) || total > int64(object.Bytes) {
 			return nil, errcode.InvalidRequest.Errorf("the ranges exceed the relay object's %d bytes", object.Bytes)
 		}
 	}

@@ -130,7 +130,8 @@ func (w *world) Get(ctx context.Context, key string, start, end int64) (io.ReadC
 func (w *world) List(ctx context.Context, prefix, token string) (page blob.Page, err error) {
 	for _, key := range w.keys() {
 		if strings.HasPrefix(key, prefix) && key > token && page.Next == "" {
-			if page.Objects = append(page.Objects, blob.Info{Key: key}); len(page.Objects) == 2 {
+			page.Objects = append(page.Objects, blob.Info{Key: key})
+			if len(page.Objects) == 2 {
 				page.Next = key
 			}
 		}
@@ -365,7 +366,10 @@ func TestMemoryIsBounded(t *testing.T) {
 func TestAnyInstanceDeletesOldObjects(t *testing.T) {
 	inWorld(t, func(w *world) {
 		others := []string{prefix + "notes.txt", "v1/cluster/20000101T0000/00-1-0"}
-		w.locked(func() { w.objects[others[0]], w.objects[others[1]] = nil, nil })
+		w.locked(func() {
+			w.objects[others[0]] = nil
+			w.objects[others[1]] = nil
+		})
 		time.Sleep(time.Hour)
 		if lists := w.count("list"); lists != len(w.zones) {
 			t.Errorf("got %d listings without traffic, want one by each instance", lists)
@@ -387,7 +391,8 @@ func TestAnyInstanceDeletesOldObjects(t *testing.T) {
 
 func TestBadRequests(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, r := w.upload(minBytes, "b"), w.zones["a"]
+		a := w.upload(minBytes, "b")
+		r := w.zones["a"]
 		resolve := func(object []byte, ranges ...*tieringv1.RelayRange) error {
 			_, err := r.Resolve(w.t.Context(), &tieringv1.RelayResolveRequest{Object: object, Ranges: ranges})
 			return err

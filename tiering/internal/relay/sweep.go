@@ -99,7 +99,8 @@ func (r *Relay) sweep() {
 		r.mu.Lock()
 		r.sweepErr = err
 		r.mu.Unlock()
-		left, failing = kept > 0 || err != nil, err != nil
+		left = kept > 0 || err != nil
+		failing = err != nil
 	}
 }
 
@@ -115,7 +116,8 @@ func (r *Relay) deleteOld() (kept int, err error) {
 				old = append(old, info.Key)
 			}
 		}
-		if kept += len(page) - len(old); len(old) == 0 {
+		kept += len(page) - len(old)
+		if len(old) == 0 {
 			return nil
 		}
 		if err := r.deps.MayDelete(); err != nil {

@@ -36,7 +36,8 @@ func (b *versionedBucket) DeleteOne(ctx context.Context, key, version string) er
 		return errors.Join(err, b.refusal)
 	}
 	b.locked(func() {
-		if delete(b.objects, key); version == "v" {
+		delete(b.objects, key)
+		if version == "v" {
 			delete(b.versions, key)
 		}
 	})
@@ -57,7 +58,8 @@ func TestAVersionedBucketKeepsNothingInSilence(t *testing.T) {
 			b := &versionedBucket{&world{t: t, objects: map[string][]byte{}, requests: map[string]int{}}, map[string]bool{}, refusal}
 			for i := range objects {
 				key := fmt.Sprintf("%s19990101T0000/00-1-%016x", prefix, i)
-				b.objects[key], b.versions[key] = nil, true
+				b.objects[key] = nil
+				b.versions[key] = true
 			}
 			r := New(Config{Prefix: prefix, Linger: linger, Timeout: timeout, Retention: func() time.Duration { return retention }}, b.deps(b))
 			defer r.Close()

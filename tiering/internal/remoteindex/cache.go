@@ -109,7 +109,8 @@ func (c *Cache) noteFailure(id uuid.UUID, err error) {
 	if c.failures[id] == nil {
 		c.failures[id] = &failure{}
 	}
-	c.failures[id].err, c.failures[id].at = err, time.Now()
+	c.failures[id].err = err
+	c.failures[id].at = time.Now()
 }
 
 // Forget drops an object that nobody reads any more.

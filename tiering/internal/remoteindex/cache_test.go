@@ -51,7 +51,8 @@ func TestTheCacheKeepsWhatWasUsedLast(t *testing.T) {
 func TestReadersShareARequestButNotItsCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &slowStore{}
-		cache, errs := NewCache(store, 1<<20), make(chan error)
+		cache := NewCache(store, 1<<20)
+		errs := make(chan error)
 		ctx, cancel := context.WithCancel(t.Context())
 		go cache.Loader(ctx)(object(1))
 		synctest.Wait()
@@ -75,7 +76,8 @@ func TestOnlyALossAsksForARebuild(t *testing.T) {
 	for _, failure := range []error{objectstore.ErrNotFound, objectstore.ErrCorrupt, objectstore.ErrArchived, objectstore.ErrTransient} {
 		synctest.Test(t, func(t *testing.T) {
 			store := &slowStore{err: failure}
-			cache, id := NewCache(store, 1<<20), object(1).ID
+			cache := NewCache(store, 1<<20)
+			id := object(1).ID
 			load := cache.Loader(t.Context())
 			load(object(1))
 			if _, err := load(object(1)); !errors.Is(err, failure) || store.gets.Load() != 1 {

@@ -33,7 +33,8 @@ func (s Segments) Beyond(offset int64, epoch int32, load Loader) iter.Seq2[Entry
 	})
 	return func(yield func(Entry, error) bool) {
 		for _, i := range items {
-			entries, err := []Entry{i.Entry}, error(nil)
+			entries := []Entry{i.Entry}
+			err := error(nil)
 			if i.index != nil {
 				entries, err = EntriesOf(i.index, load)
 			}

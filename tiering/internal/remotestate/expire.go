@@ -99,7 +99,8 @@ func (x *expiry) measure(lineage *Lineage, localBytes int64) error {
 		if err != nil {
 			return err
 		}
-		x.sizes[i], excess = size, excess+size
+		x.sizes[i] = size
+		excess = excess + size
 	}
 	x.excess = excess
 	return nil
@@ -139,7 +140,8 @@ func (x *expiry) walk(lineage *Lineage) error {
 	for i, r := range lineage.runs {
 		if r.index != nil {
 			if x.excess >= x.sizes[i] || x.tooOld(r.index.NewestMs) {
-				x.excess, x.LogStart = x.excess-x.sizes[i], r.last+1
+				x.excess = x.excess - x.sizes[i]
+				x.LogStart = r.last + 1
 				continue
 			}
 			if size, ok := r.firstBytes(); ok && x.excess < size && !x.tooOld(r.index.FirstMs) {
@@ -150,7 +152,8 @@ func (x *expiry) walk(lineage *Lineage) error {
 			if err != nil || x.excess < s.bytes() && !x.tooOld(ageTime(s.Segment)) {
 				return err
 			}
-			x.excess, x.LogStart = x.excess-s.bytes(), s.Last+1
+			x.excess = x.excess - s.bytes()
+			x.LogStart = s.Last + 1
 			if r.index == nil {
 				x.Segments = append(x.Segments, s.Entry)
 			}
@@ -173,7 +176,8 @@ func (x *expiry) split(r run) error {
 		return x.strayGoes(s)
 	}
 	first := asSegment(index)
-	first.EndOffset, first.MaxTimestampMs = index.FirstEndOffset, index.FirstMs
+	first.EndOffset = index.FirstEndOffset
+	first.MaxTimestampMs = index.FirstMs
 	after := index.StartOffset - 1
 	if !goes(first, after) {
 		return nil
@@ -192,9 +196,12 @@ func (x *expiry) split(r run) error {
 	case len(chain):
 		x.Splits = append(x.Splits, Split{Gone: index})
 	default:
-		gone, rest := *index, *index
-		gone.To, gone.Summary = index.From+int32(count), Summarize(chain[:count], index.LeaderEpochs)
-		rest.From, rest.Summary = gone.To, Summarize(chain[count:], index.LeaderEpochs)
+		gone := *index
+		rest := *index
+		gone.To = index.From + int32(count)
+		gone.Summary = Summarize(chain[:count], index.LeaderEpochs)
+		rest.From = gone.To
+		rest.Summary = Summarize(chain[count:], index.LeaderEpochs)
 		x.Splits = append(x.Splits, Split{&gone, &rest})
 	}
 	return nil
@@ -222,7 +229,8 @@ func ageTime(s *remotelog.Segment) int64 {
 func (s Segments) OldestMs() (ms int64) {
 	start := int64(math.MaxInt64)
 	for e := range s.InState(remotelog.CopyFinished) {
-		start, ms = e.StartOffset, ageTime(e.Segment)
+		start = e.StartOffset
+		ms = ageTime(e.Segment)
 		break
 	}
 	for _, x := range s.indexes {

@@ -41,7 +41,8 @@ func selectFrom(x *remotelog.Index, load Loader, match func(*remotelog.Segment) 
 	return func(yield func(Entry) bool) {
 		for e := range rows.Select(int(x.From), int(x.To), match) {
 			if x.State == remotelog.DeleteStarted {
-				e.State, e.EventTimestampMs = x.State, x.EventTimestampMs
+				e.State = x.State
+				e.EventTimestampMs = x.EventTimestampMs
 			}
 			if !yield(e) {
 				return
@@ -74,7 +75,8 @@ func Summarize(chain []Entry, epochs []kafka.EpochStart) remotelog.Summary {
 		s.SizeBytes += int64(e.SizeBytes)
 		s.DistinctBytes += BytesOf(s.EndOffset+1, e.EndOffset, e.StartOffset, e.EndOffset, int64(e.SizeBytes))
 		s.EndOffset = e.EndOffset
-		s.MaxTimestampMs, s.NewestMs = max(s.MaxTimestampMs, e.MaxTimestampMs), max(s.NewestMs, ageTime(e.Segment))
+		s.MaxTimestampMs = max(s.MaxTimestampMs, e.MaxTimestampMs)
+		s.NewestMs = max(s.NewestMs, ageTime(e.Segment))
 		s.HasAborts = s.HasAborts || !e.TxnIndexEmpty
 	}
 	s.LeaderEpochs = epochsAround(epochs, s.StartOffset, s.EndOffset)
@@ -120,7 +122,8 @@ func (s Segments) Walk(load Loader) iter.Seq2[Entry, error] {
 		logged, more := next()
 		var loaded []Entry
 		for waiting := s.indexes; more || len(loaded) > 0 || len(waiting) > 0; {
-			e, isLoaded := logged, len(loaded) > 0 && (!more || compareEntries(loaded[0], logged) < 0)
+			e := logged
+			isLoaded := len(loaded) > 0 && (!more || compareEntries(loaded[0], logged) < 0)
 			if isLoaded {
 				e = loaded[0]
 			}
@@ -129,7 +132,9 @@ func (s Segments) Walk(load Loader) iter.Seq2[Entry, error] {
 			case len(waiting) > 0 && (e.Segment == nil || waiting[0].StartOffset <= e.StartOffset):
 				var entries []Entry
 				entries, err = EntriesOf(waiting[0], load)
-				e, waiting, loaded = Entry{}, waiting[1:], append(entries, loaded...)
+				e = Entry{}
+				waiting = waiting[1:]
+				loaded = append(entries, loaded...)
 				slices.SortFunc(loaded, compareEntries)
 			case isLoaded:
 				loaded = loaded[1:]
@@ -189,7 +194,9 @@ type Batch struct {
 // Replacing the last object by a longer one keeps both the segments and the indexes in the log few.
 func (l *Lineage) NextBatch(size int, prefixOf func(Entry) (string, bool)) (batch Batch) {
 	full := min(2*size*size, MaxIndexSegments)
-	room, found, open := full, 0, true
+	room := full
+	found := 0
+	open := true
 	var prefix string
 	for before, e := range l.indexable() {
 		own, known := prefixOf(e)
@@ -199,7 +206,8 @@ func (l *Lineage) NextBatch(size int, prefixOf func(Entry) (string, bool)) (batc
 		case n == 0:
 			prefix = own
 			if before != nil && before.Len() < full && before.Object.SegmentPrefix == own && e.StartOffset <= before.EndOffset+1 {
-				batch.After, room = before, full-before.Len()
+				batch.After = before
+				room = full - before.Len()
 			}
 		default:
 			open = open && n < room && before == nil && own == prefix && e.StartOffset <= batch.Segments[n-1].EndOffset+1
@@ -207,7 +215,8 @@ func (l *Lineage) NextBatch(size int, prefixOf func(Entry) (string, bool)) (batc
 		if open {
 			batch.Segments = append(batch.Segments, e)
 		}
-		if found++; found >= size && !open {
+		found++
+		if found >= size && !open {
 			break
 		}
 	}

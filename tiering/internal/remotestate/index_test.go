@@ -34,7 +34,8 @@ func (s *shelf) load(o *remotelog.IndexObject) (remotelog.Rows, error) {
 
 // indexed indexes segments as passes would.
 func indexed(entries []Entry, log *Log, size int) (Segments, *shelf) {
-	store, segments := &shelf{objects: map[uuid.UUID][]byte{}}, SegmentsOf(slices.Clone(entries))
+	store := &shelf{objects: map[uuid.UUID][]byte{}}
+	segments := SegmentsOf(slices.Clone(entries))
 	for {
 		line := LineageOf(segments, log)
 		batch := line.NextBatch(size, func(Entry) (string, bool) { return "", true })
@@ -69,9 +70,12 @@ func unevenHistory(random *rand.Rand) (entries []Entry, log *Log) {
 		e := finished(segment(0, start, log.End-1))
 		e.LeaderEpochs = Summarize([]Entry{e}, log.Epochs).LeaderEpochs
 		binary.BigEndian.PutUint64(e.ID[:], uint64(i))
-		e.SizeBytes, e.TxnIndexEmpty, e.MaxTimestampMs = 1+random.Int32N(100), random.IntN(5) > 0, log.End+random.Int64N(40)
+		e.SizeBytes = 1 + random.Int32N(100)
+		e.TxnIndexEmpty = random.IntN(5) > 0
+		e.MaxTimestampMs = log.End + random.Int64N(40)
 		if random.IntN(20) == 0 {
-			e.MaxTimestampMs, e.Segment.EventTimestampMs = -1, log.End
+			e.MaxTimestampMs = -1
+			e.Segment.EventTimestampMs = log.End
 		}
 		entries = append(entries, e)
 	}
@@ -119,12 +123,15 @@ func compareWithIndexed(t *rapid.T, random *rand.Rand) {
 	if random.IntN(2) == 0 { // An unclean election cuts the history.
 		cut := random.Int64N(log.End)
 		log.Epochs = append(slices.DeleteFunc(log.Epochs, func(e kafka.EpochStart) bool { return e.StartOffset >= cut }), ep(999, cut))
-		log.LocalStart, log.End = cut, cut+random.Int64N(50)
+		log.LocalStart = cut
+		log.End = cut + random.Int64N(50)
 	}
 	log.Start = random.Int64N(log.LocalStart+1) * random.Int64N(2)
 	store.loads = 0
-	line, want := LineageOf(segments, log), LineageOf(plain, log)
-	from, since := random.Int64N(log.End+1), random.Int64N(log.End+1)
+	line := LineageOf(segments, log)
+	want := LineageOf(plain, log)
+	from := random.Int64N(log.End + 1)
+	since := random.Int64N(log.End + 1)
 	same("the end", line.End, want.End)
 	same("what is lacking", line.Lacks(log), want.Lacks(log))
 	same("the gaps", line.Gaps(&View{Segments: segments}, log), want.Gaps(&View{Segments: plain}, log))

@@ -100,9 +100,12 @@ func (r run) spans(f filter, load Loader) iter.Seq2[Span, error] {
 		if !f.accepts(r.last, r.index.MaxTimestampMs, r.index.HasAborts) {
 			return
 		}
-		first, last := r.first, r.first-1 // of the row that was seen last
+		// of the row that was seen last
+		first := r.first
+		last := r.first - 1
 		entries, err := selectFrom(r.index, load, func(s *remotelog.Segment) bool {
-			first, last = last+1, max(last, min(s.EndOffset, r.last))
+			first = last + 1
+			last = max(last, min(s.EndOffset, r.last))
 			return first <= last && f.accepts(last, s.MaxTimestampMs, !s.TxnIndexEmpty)
 		})
 		if err != nil {
@@ -283,14 +286,18 @@ func (f *follower) followIndexes(offset int64) {
 
 // offsetsOf returns the offsets that a segment would add.
 func (f *follower) offsetsOf(s *remotelog.Segment) (first, last int64, ok bool) {
-	first, last = max(f.End, s.StartOffset), f.log.holdsUntil(s)
+	first = max(f.End, s.StartOffset)
+	last = f.log.holdsUntil(s)
 	if shared := f.log.sharesUntil(s, f.ancestry); overlaps(f.lacking, last+1, shared) {
 		last = shared
 	}
 	return first, last, first <= last && s.StartOffset <= max(f.End, f.log.LocalStart)
 }
 
-func (f *follower) extend(r run) { f.runs, f.End = append(f.runs, r), r.last+1 }
+func (f *follower) extend(r run) {
+	f.runs = append(f.runs, r)
+	f.End = r.last + 1
+}
 
 // Holds reports whether every record of a segment, from the log's start on, is in the log's history: it was written in an epoch
 // that the log has, at an offset that belongs to that epoch there.
@@ -305,7 +312,8 @@ func (log *Log) holdsUntil(s *remotelog.Segment) int64 {
 	end := min(s.EndOffset, log.End-1)
 	until := max(s.StartOffset, log.Start) - 1
 	for i, e := range s.LeaderEpochs {
-		first, last := max(e.StartOffset, s.StartOffset, log.Start), end
+		first := max(e.StartOffset, s.StartOffset, log.Start)
+		last := end
 		if i+1 < len(s.LeaderEpochs) {
 			last = min(last, s.LeaderEpochs[i+1].StartOffset-1)
 		}
@@ -316,7 +324,8 @@ func (log *Log) holdsUntil(s *remotelog.Segment) int64 {
 		if held < first {
 			return until
 		}
-		if until = min(held, last); held < last {
+		until = min(held, last)
+		if held < last {
 			return until
 		}
 	}

@@ -97,13 +97,17 @@ func TestExpire(t *testing.T) {
 	log := Log{Epochs: []kafka.EpochStart{ep(1, 0)}, Start: 0, LocalStart: 30, End: 100}
 	segments := []Entry{finished(segment(1, 0, 9, ep(1, 0))), finished(segment(2, 10, 19, ep(1, 10))), finished(segment(3, 20, 29, ep(1, 20)))}
 	other := finished(segment(9, 0, 15, ep(7, 0)))
-	begun, ended := finished(segment(7, 0, 9, ep(1, 0))), finished(segment(8, 0, 9, ep(1, 0)))
-	begun.State, ended.State = remotelog.CopyStarted, remotelog.DeleteStarted
+	begun := finished(segment(7, 0, 9, ep(1, 0)))
+	ended := finished(segment(8, 0, 9, ep(1, 0)))
+	begun.State = remotelog.CopyStarted
+	ended.State = remotelog.DeleteStarted
 	overlapping := finished(segment(4, 21, 34, ep(1, 21)))
 	timeless := segment(6, 0, 9, ep(7, 0))
-	timeless.MaxTimestampMs, timeless.EventTimestampMs = -1, 5
+	timeless.MaxTimestampMs = -1
+	timeless.EventTimestampMs = 5
 	timed := segment(5, 0, 9, ep(7, 0))
-	timed.MaxTimestampMs, timed.EventTimestampMs = 0, 999
+	timed.MaxTimestampMs = 0
+	timed.EventTimestampMs = 999
 	for name, tt := range map[string]struct {
 		limits Limits
 		start  int64
@@ -342,7 +346,8 @@ func (m *model) expire(t *rapid.T) {
 	for _, e := range out.Segments {
 		gone[e.ID] = true
 	}
-	kept, all := int64(0), slices.Collect(loaded(line.Spans(0, nil)))
+	kept := int64(0)
+	all := slices.Collect(loaded(line.Spans(0, nil)))
 	for i, s := range all {
 		if gone[s.ID] != (s.Last < out.LogStart) {
 			t.Fatalf("segment %d-%d goes: %v, the log begins at %d", s.First, s.Last, gone[s.ID], out.LogStart)

@@ -20,7 +20,8 @@ import (
 func BenchmarkLoad(b *testing.B) {
 	var log [][]byte
 	var logBytes int64
-	builder, held := recordbatch.NewBuilder(nil, recordbatch.NewOptions()), 0
+	builder := recordbatch.NewBuilder(nil, recordbatch.NewOptions())
+	held := 0
 	flush := func() {
 		batch, err := builder.Build()
 		if err != nil {
@@ -28,11 +29,13 @@ func BenchmarkLoad(b *testing.B) {
 		}
 		log = append(log, batch)
 		logBytes += int64(len(batch))
-		builder, held = recordbatch.NewBuilder(nil, recordbatch.NewOptions()), 0
+		builder = recordbatch.NewBuilder(nil, recordbatch.NewOptions())
+		held = 0
 	}
 	write := func(r remotelog.Record) {
 		builder.Append(1000, nil, remotelog.Append(nil, r))
-		if held++; held == 100 {
+		held++
+		if held == 100 {
 			flush()
 		}
 	}
@@ -91,7 +94,8 @@ func BenchmarkLoad(b *testing.B) {
 func BenchmarkPass(b *testing.B) {
 	for _, segments := range []int64{1e4, 1e5, 1e6} {
 		b.Run(fmt.Sprint(segments), func(b *testing.B) {
-			m, key := New(), kafka.TopicIDPartition{TopicID: uuid.UUID{2}}
+			m := New()
+			key := kafka.TopicIDPartition{TopicID: uuid.UUID{2}}
 			log := Log{Epochs: []kafka.EpochStart{{}}}
 			add := func() {
 				s := &remotelog.Segment{

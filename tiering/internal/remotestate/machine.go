@@ -55,7 +55,8 @@ type claims struct {
 }
 
 func (c claims) clone() claims {
-	c.Prefixes, c.Highest = slices.Clone(c.Prefixes), maps.Clone(c.Highest)
+	c.Prefixes = slices.Clone(c.Prefixes)
+	c.Highest = maps.Clone(c.Highest)
 	return c
 }
 
@@ -79,7 +80,9 @@ func (c *claims) note(r remotelog.Record) {
 
 func (c *claims) setLast(claim remotelog.Claim, prefix *string) {
 	if claim.Number > 0 {
-		c.last, c.Home, c.Highest[claim.Token] = claim, prefix, claim.Number
+		c.last = claim
+		c.Home = prefix
+		c.Highest[claim.Token] = claim.Number
 	}
 }
 
@@ -260,7 +263,10 @@ func (p *partition) latest(ids []uuid.UUID) *partition {
 	if p == nil {
 		return next
 	}
-	next.topic, next.indexes, next.deleting, next.deleted = p.topic, p.indexes, p.deleting, p.deleted
+	next.topic = p.topic
+	next.indexes = p.indexes
+	next.deleting = p.deleting
+	next.deleted = p.deleted
 	next.suspects = p.suspects
 	next.leftBehind = p.leftBehind
 	for _, id := range ids {
@@ -299,7 +305,8 @@ func (m *Machine) Apply(r remotelog.Record) {
 func (m *Machine) Commit(_ time.Time, offset int64, r remotelog.Record, _ *statemachine.Effects[remotelog.Record, Reply]) {
 	p := m.partitions[r.Of()]
 	p.pending[0] = nil
-	if p.pending = p.pending[1:]; len(p.pending) == 0 {
+	p.pending = p.pending[1:]
+	if len(p.pending) == 0 {
 		p.pending = nil
 	}
 	switch r := r.(type) {
@@ -335,24 +342,36 @@ func (p *partition) commit(r remotelog.Record) {
 	case *remotelog.Change:
 		p.change(r)
 	case *remotelog.Suspects:
-		p.view, p.changed = nil, nil
-		p.topic, p.suspects = r.Topic, r.Segments
+		p.view = nil
+		p.changed = nil
+		p.topic = r.Topic
+		p.suspects = r.Segments
 	case *remotelog.LeftBehind:
-		p.view, p.changed = nil, nil
-		p.topic, p.leftBehind = r.Topic, r.Epochs
+		p.view = nil
+		p.changed = nil
+		p.topic = r.Topic
+		p.leftBehind = r.Epochs
 	case *remotelog.PartitionDelete:
-		p.view, p.changed = nil, nil
-		p.topic, p.deleting, p.deleted = r.Topic, r.State != remotelog.PartitionFinished, r.State
+		p.view = nil
+		p.changed = nil
+		p.topic = r.Topic
+		p.deleting = r.State != remotelog.PartitionFinished
+		p.deleted = r.State
 		if r.State == remotelog.PartitionFinished {
-			p.deleted, p.indexes = 0, nil // as if it had never existed
-			p.suspects, p.leftBehind = nil, nil
+			// as if it had never existed
+			p.deleted = 0
+			p.indexes = nil
+			p.suspects = nil
+			p.leftBehind = nil
 			clear(p.segments)
 		}
 	}
 }
 
 func (p *partition) change(c *remotelog.Change) {
-	p.topic, p.view, p.changed = c.Topic, nil, nil
+	p.topic = c.Topic
+	p.view = nil
+	p.changed = nil
 	gone := make(map[uuid.UUID]bool, len(c.Dropped)+len(c.Indexes))
 	for _, id := range c.Dropped {
 		gone[id] = true
@@ -383,7 +402,8 @@ func (p *partition) update(r *remotelog.SegmentUpdate) {
 		delete(p.segments, r.ID)
 		return
 	}
-	e.State, e.EventTimestampMs = r.State, r.EventTimestampMs
+	e.State = r.State
+	e.EventTimestampMs = r.EventTimestampMs
 	if r.CustomMetadata != nil {
 		e.CustomMetadata = r.CustomMetadata
 	}
@@ -422,7 +442,8 @@ func (p *partition) noteChange(id uuid.UUID) {
 	}
 	// Each change copies whole nodes, so after many it is cheaper to start over.
 	if len(p.changed) > fanout+len(p.segments)/fanout {
-		p.view, p.changed = nil, nil
+		p.view = nil
+		p.changed = nil
 	}
 }
 
@@ -439,7 +460,8 @@ func (p *partition) look(k kafka.TopicIDPartition) *View {
 	}
 	v.Segments.indexes = p.indexes
 	v.Segments.leftBehind = p.leftBehind
-	p.view, p.changed = v, nil
+	p.view = v
+	p.changed = nil
 	return v
 }
 

@@ -33,7 +33,10 @@ func update(id byte, state remotelog.SegmentState) *remotelog.SegmentUpdate {
 func decide(m *Machine, c Command) (records []remotelog.Record, reply Reply, code errcode.Code) {
 	var e statemachine.Effects[remotelog.Record, Reply]
 	m.Decide(time.Time{}, 1, c, &e)
-	e.Answers(func(_ statemachine.Ticket, r Reply, c errcode.Code, _ bool) { reply, code = r, c })
+	e.Answers(func(_ statemachine.Ticket, r Reply, c errcode.Code, _ bool) {
+		reply = r
+		code = c
+	})
 	for _, r := range e.Records() {
 		records = append(records, r)
 		m.Apply(r)
@@ -51,9 +54,11 @@ func write(t *testing.T, m *Machine, r remotelog.Record) {
 	t.Helper()
 	var e statemachine.Effects[remotelog.Record, Reply]
 	m.Decide(time.Time{}, 1, Write{r}, &e)
-	answers, code := 0, errcode.None
+	answers := 0
+	code := errcode.None
 	e.Answers(func(_ statemachine.Ticket, _ Reply, c errcode.Code, durable bool) {
-		answers, code = answers+1, c
+		answers = answers + 1
+		code = c
 		if !durable {
 			t.Fatalf("%+v is answered before it is durable", r)
 		}
@@ -89,7 +94,8 @@ func TestLife(t *testing.T) {
 	refused(segment(1, 0, 9))
 	refused(update(1, remotelog.DeleteFinished))
 	finished := update(1, remotelog.CopyFinished)
-	finished.CustomMetadata, finished.EventTimestampMs = []byte("key"), 5
+	finished.CustomMetadata = []byte("key")
+	finished.EventTimestampMs = 5
 	write(t, m, finished)
 	write(t, m, segment(2, 10, 19))
 	v := view(m)
@@ -220,7 +226,8 @@ func TestDeletionLeavesNothing(t *testing.T) {
 // what was committed.
 func TestRollback(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, twin := New(), New()
+		m := New()
+		twin := New()
 		var pending []remotelog.Record
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			switch rapid.IntRange(0, 4).Draw(t, "step") {
@@ -305,9 +312,11 @@ func TestCodecGivesNoKeys(t *testing.T) {
 
 func TestViewsFollowChanges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, key := New(), kafka.TopicIDPartition{}
+		m := New()
+		key := kafka.TopicIDPartition{}
 		for range 80 {
-			id, start := uuid.UUID{rapid.ByteRange(0, 12).Draw(t, "id")}, rapid.Int64Range(0, 5).Draw(t, "start")
+			id := uuid.UUID{rapid.ByteRange(0, 12).Draw(t, "id")}
+			start := rapid.Int64Range(0, 5).Draw(t, "start")
 			r := rapid.SampledFrom([]remotelog.Record{
 				&remotelog.Segment{ID: id, StartOffset: start, EndOffset: 5},
 				&remotelog.SegmentUpdate{ID: id, State: remotelog.DeleteStarted},
@@ -316,7 +325,8 @@ func TestViewsFollowChanges(t *testing.T) {
 			m.Apply(r)
 			m.Commit(time.Time{}, 0, r, nil)
 			if p := m.partitions[key]; p != nil && rapid.Bool().Draw(t, "look") {
-				got, want := slices.Collect(p.look(key).Segments.All()), slices.SortedFunc(maps.Values(p.segments), compareEntries)
+				got := slices.Collect(p.look(key).Segments.All())
+				want := slices.SortedFunc(maps.Values(p.segments), compareEntries)
 				if !slices.EqualFunc(got, want, func(a, b Entry) bool { return a.Segment == b.Segment && a.State == b.State }) {
 					t.Fatalf("got %v, want %v", got, want)
 				}

@@ -88,9 +88,11 @@ func (m *Machine) stepRewrite(nowMs int64, out *statemachine.Effects[remotelog.R
 		count := min(room, len(w.ids))
 		m.repeat(nowMs, w.views[0].Partition, w.ids[:count], out)
 		room -= max(1, count)
-		if w.ids = w.ids[count:]; len(w.ids) == 0 {
+		w.ids = w.ids[count:]
+		if len(w.ids) == 0 {
 			w.views[0] = nil
-			w.views, w.ids = w.views[1:], nil
+			w.views = w.views[1:]
+			w.ids = nil
 		}
 	}
 	if len(w.views) == 0 && w.last == nil {
@@ -175,7 +177,9 @@ func (m *Machine) count(offset int64, r remotelog.Record) {
 	m.endOffset = offset + 1
 	m.logged += itemsOf(r)
 	if w := m.rewrite; w != nil && w.last == r {
-		m.trimOffset, m.logged, m.rewrite = w.offset, m.logged-w.obsolete, nil
+		m.trimOffset = w.offset
+		m.logged = m.logged - w.obsolete
+		m.rewrite = nil
 	}
 }
 

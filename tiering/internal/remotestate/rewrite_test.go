@@ -66,7 +66,8 @@ func describe(m *Machine) string {
 		lines = append(lines, fmt.Sprint(v.Partition, v.Topic, v.Deleting, v.Delete, v.Suspects, v.Segments.leftBehind))
 		for e := range v.Segments.All() {
 			s := *e.Segment
-			s.State, s.CustomMetadata = e.State, e.CustomMetadata
+			s.State = e.State
+			s.CustomMetadata = e.CustomMetadata
 			lines = append(lines, fmt.Sprint(s, e.EventTimestampMs, e.CustomMetadata == nil))
 		}
 		for _, x := range v.Segments.Indexes() {
@@ -85,7 +86,9 @@ func describe(m *Machine) string {
 func (s *loggedShard) randomRecord(random *rand.Rand) remotelog.Record {
 	of := kafka.TopicIDPartition{TopicID: uuid.UUID{1}, Partition: random.Int32N(4)}
 	segments := s.Segments(of)
-	entries, indexes, nowMs := slices.Collect(segments.All()), segments.Indexes(), int64(s.ids)
+	entries := slices.Collect(segments.All())
+	indexes := segments.Indexes()
+	nowMs := int64(s.ids)
 	change := &remotelog.Change{Topic: "t", Partition: of}
 	newIndex := &remotelog.Index{
 		ID: s.newID(), Object: remotelog.IndexObject{Topic: "t", Partition: of, ID: s.newID()}, To: 3, EventTimestampMs: nowMs,
@@ -111,13 +114,15 @@ func (s *loggedShard) randomRecord(random *rand.Rand) remotelog.Record {
 		e := entries[random.IntN(len(entries))]
 		return &remotelog.SegmentUpdate{Topic: "t", Partition: of, ID: e.ID, State: e.State + 1, EventTimestampMs: nowMs, CustomMetadata: []byte("c")}
 	case n < 68 && len(entries) > 0:
-		change.Dropped, change.Indexes = []uuid.UUID{entries[0].ID}, []*remotelog.Index{newIndex}
+		change.Dropped = []uuid.UUID{entries[0].ID}
+		change.Indexes = []*remotelog.Index{newIndex}
 		return change
 	case n < 74 && len(indexes) > 0:
 		change.Dropped = []uuid.UUID{indexes[random.IntN(len(indexes))].ID}
 		if n%2 == 0 {
 			back := finished(&remotelog.Segment{Topic: "t", Partition: of, ID: s.newID()})
-			change.Segments, change.Indexes = []Entry{back}, []*remotelog.Index{newIndex}
+			change.Segments = []Entry{back}
+			change.Indexes = []*remotelog.Index{newIndex}
 		}
 		return change
 	}
@@ -130,7 +135,8 @@ func TestReplayFromAnyTrimPointEqualsTheWholeLog(t *testing.T) {
 	trimmed := false
 	rapid.Check(t, func(t *rapid.T) {
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
-		s, trimOffset := &loggedShard{Machine: New()}, int64(0)
+		s := &loggedShard{Machine: New()}
+		trimOffset := int64(0)
 		for range 200 + random.IntN(600) {
 			switch n := random.IntN(100); {
 			case n < 55:
@@ -146,7 +152,8 @@ func TestReplayFromAnyTrimPointEqualsTheWholeLog(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				s.Machine, s.pending = loaded, nil
+				s.Machine = loaded
+				s.pending = nil
 			default:
 				s.settle(random.IntN(len(s.pending) + 1))
 			}
@@ -182,7 +189,8 @@ func TestALargeRewriteGoesInStepsBetweenOtherWrites(t *testing.T) {
 		}
 		s.settle(len(s.pending))
 	}
-	end, steps := int64(len(s.log)), 0
+	end := int64(len(s.log))
+	steps := 0
 	progress := s.do(Rewrite{}).(Progress)
 	for ; progress.More; steps++ {
 		if progress.TrimOffset != 0 || len(s.pending) > 3 {

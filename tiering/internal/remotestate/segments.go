@@ -69,7 +69,8 @@ func (s *summary) extend(next summary) {
 		s.byState[state].Segments += t.Segments
 		s.byState[state].Bytes += t.Bytes
 	}
-	s.maxEndOffset, s.maxTimestampMs = max(s.maxEndOffset, next.maxEndOffset), max(s.maxTimestampMs, next.maxTimestampMs)
+	s.maxEndOffset = max(s.maxEndOffset, next.maxEndOffset)
+	s.maxTimestampMs = max(s.maxTimestampMs, next.maxTimestampMs)
 	s.hasTxnIndex = s.hasTxnIndex || next.hasTxnIndex
 }
 
@@ -94,7 +95,8 @@ func pack[T any](items []T, newNode func([]T) *node) []*node {
 	nodes := make([]*node, (len(items)+fanout-1)/fanout)
 	for i := range nodes {
 		size := len(items) / (len(nodes) - i)
-		nodes[i], items = newNode(items[:size]), items[size:]
+		nodes[i] = newNode(items[:size])
+		items = items[size:]
 	}
 	return nodes
 }

@@ -16,7 +16,8 @@ import (
 // randomHistory returns mostly consecutive segments and their log. About one in oddEvery has each kind of irregularity.
 func randomHistory(random *rand.Rand, count, oddEvery int) ([]Entry, *Log) {
 	odd := func() bool { return random.IntN(oddEvery) == 0 }
-	log, epoch := &Log{Epochs: []kafka.EpochStart{{}}}, int32(0)
+	log := &Log{Epochs: []kafka.EpochStart{{}}}
+	epoch := int32(0)
 	entries := make([]Entry, count)
 	for i := range entries {
 		if odd() {
@@ -28,16 +29,20 @@ func randomHistory(random *rand.Rand, count, oddEvery int) ([]Entry, *Log) {
 		}
 		e := finished(segment(0, log.End, log.End+9, ep(epoch, log.End)))
 		binary.BigEndian.PutUint64(e.ID[:], uint64(i))
-		e.TxnIndexEmpty, e.MaxTimestampMs = !odd(), log.End+random.Int64N(500)
+		e.TxnIndexEmpty = !odd()
+		e.MaxTimestampMs = log.End + random.Int64N(500)
 		if odd() {
 			e.State = remotelog.DeleteStarted
 		}
 		if odd() {
 			e.LeaderEpochs = append(e.LeaderEpochs, ep(1<<30, log.End+5))
 		}
-		entries[i], log.End = e, log.End+10
+		entries[i] = e
+		log.End = log.End + 10
 	}
-	log.Start, log.LocalStart, log.End = random.Int64N(30), random.Int64N(2*log.End), log.End-random.Int64N(30)
+	log.Start = random.Int64N(30)
+	log.LocalStart = random.Int64N(2 * log.End)
+	log.End = log.End - random.Int64N(30)
 	return entries, log
 }
 
@@ -49,7 +54,8 @@ func scanSpans(entries []Entry, log *Log) (spans []Span) {
 			break
 		}
 		if first, last := max(end, e.StartOffset), log.holdsUntil(e.Segment); e.State == remotelog.CopyFinished && first <= last {
-			spans, end = append(spans, Span{e, first, last}), last+1
+			spans = append(spans, Span{e, first, last})
+			end = last + 1
 		}
 	}
 	return spans
@@ -62,12 +68,14 @@ func TestTreeAgreesWithAScan(t *testing.T) {
 		added := min(len(entries), random.IntN(4*fanout))
 		at := random.IntN(len(entries) - added + 1)
 		old := SegmentsOf(slices.Concat(entries[:at], entries[at+added:]))
-		tree, before := old, slices.Collect(old.All())
+		tree := old
+		before := slices.Collect(old.All())
 		for _, i := range random.Perm(added) {
 			tree = tree.replace(entries[at+i].Segment, entries[at+i])
 		}
 		for range min(len(entries), random.IntN(2)*random.IntN(3*fanout)) {
-			tree, entries = tree.replace(entries[0].Segment), entries[1:]
+			tree = tree.replace(entries[0].Segment)
+			entries = entries[1:]
 		}
 		same := func(a, b Entry) bool { return a.Segment == b.Segment && a.State == b.State }
 		if got := slices.Collect(tree.All()); !slices.EqualFunc(got, entries, same) || tree.Len() != len(entries) {
@@ -77,14 +85,17 @@ func TestTreeAgreesWithAScan(t *testing.T) {
 			t.Fatalf("an earlier set has changed: got %v, want %v", got, before)
 		}
 		deleting := slices.DeleteFunc(slices.Clone(entries), func(e Entry) bool { return e.State != remotelog.DeleteStarted })
-		got, total := slices.Collect(tree.InState(remotelog.DeleteStarted)), tree.Total(remotelog.DeleteStarted)
+		got := slices.Collect(tree.InState(remotelog.DeleteStarted))
+		total := tree.Total(remotelog.DeleteStarted)
 		if n := int64(len(deleting)); !slices.EqualFunc(got, deleting, same) || total != (Total{n, 10 * n}) {
 			t.Fatalf("being deleted: got %v, in total %v, want %v", got, total, deleting)
 		}
 
-		line, from := LineageOf(tree, log), random.Int64N(max(1, log.End))
+		line := LineageOf(tree, log)
+		from := random.Int64N(max(1, log.End))
 		check := func(name string, spans iter.Seq[Span], skip func(Span) bool) {
-			got, want := slices.Collect(spans), slices.DeleteFunc(scanSpans(entries, log), skip)
+			got := slices.Collect(spans)
+			want := slices.DeleteFunc(scanSpans(entries, log), skip)
 			if !slices.EqualFunc(got, want, func(a, b Span) bool { return same(a.Entry, b.Entry) && a.First == b.First && a.Last == b.Last }) {
 				t.Fatalf("%s: got %v, want %v", name, got, want)
 			}

@@ -43,8 +43,10 @@ func (s *Reporter) Partitions() []tieringclient.PartitionStatus {
 	if s.Passes.Len() == 0 {
 		return out // the store may not be open yet
 	}
-	unreadable, storeFailure := s.unreadable(), s.storeFailure()
-	image, notOwner := s.Image(), s.Identity.NotOwner()
+	unreadable := s.unreadable()
+	storeFailure := s.storeFailure()
+	image := s.Image()
+	notOwner := s.Identity.NotOwner()
 	for p, t := range s.Passes.All() {
 		number, _ := metashards.NumberOf(image, p)
 		out = append(out, tieringclient.PartitionStatus{

@@ -21,13 +21,15 @@ type trafficHistory struct {
 
 // record takes samples until the context is done. They are aligned to the wall clock, so that those of all instances add up.
 func (h *trafficHistory) record(ctx context.Context, read func() objectstore.Traffic) {
-	began, before := time.Now(), read()
+	began := time.Now()
+	before := read()
 	for {
 		due := began.Round(time.Second).Truncate(report.SampleInterval).Add(report.SampleInterval)
 		if lifecycle.Sleep(ctx, due.Sub(began)) != nil {
 			return
 		}
-		ended, after := time.Now(), read()
+		ended := time.Now()
+		after := read()
 		seconds := ended.Sub(began).Seconds()
 		h.add(report.StoreSample{
 			Time:                 due.UTC(),
@@ -36,7 +38,8 @@ func (h *trafficHistory) record(ctx context.Context, read func() objectstore.Tra
 			RequestsPerSecond:    float64(after.Requests-before.Requests) / seconds,
 			FailuresPerSecond:    float64(after.Failures-before.Failures) / seconds,
 		})
-		began, before = ended, after
+		began = ended
+		before = after
 	}
 }
 

@@ -7,7 +7,8 @@ import (
 
 func TestRenewalKeepsHostNames(t *testing.T) {
 	dir := Dir(t.TempDir())
-	first, other := []string{"kafka.test", "10.0.0.1"}, []string{"other.test"}
+	first := []string{"kafka.test", "10.0.0.1"}
+	other := []string{"other.test"}
 	for _, step := range []struct{ given, want []string }{{first, first}, {nil, first}, {other, other}} {
 		if err := dir.Issue(Options{Hosts: step.given}); err != nil {
 			t.Fatal(err)

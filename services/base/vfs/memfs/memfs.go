@@ -85,7 +85,8 @@ func (d *Disk) OpenFile(name string, flag int, _ os.FileMode) (vfs.File, error) 
 		d.apply(change{name: n})
 	}
 	if flag&os.O_TRUNC != 0 {
-		n.data, n.modified = n.data[:0], d.now()
+		n.data = n.data[:0]
+		n.modified = d.now()
 	}
 	return &file{n, d}, nil
 }
@@ -157,7 +158,8 @@ func (d *Disk) MkdirAll(name string, _ os.FileMode) error {
 
 // Rename moves a file or directory; it replaces a file.
 func (d *Disk) Rename(from, to string) error {
-	from, to = filepath.Clean(from), filepath.Clean(to)
+	from = filepath.Clean(from)
+	to = filepath.Clean(to)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.names[from] == nil {
@@ -251,7 +253,8 @@ func (d *Disk) LosePower(draw func(n int) int) {
 	for _, name := range slices.Sorted(maps.Keys(d.durable)) {
 		left[name] = d.durable[name].afterPowerLoss(draw)
 	}
-	d.names, d.durable = left, maps.Clone(left)
+	d.names = left
+	d.durable = maps.Clone(left)
 }
 
 // afterPowerLoss is what is left of a file.
@@ -283,7 +286,8 @@ func (n *inode) info(name string) fs.FileInfo {
 	// An archive's entry is an fs.FileInfo that can be built from its fields.
 	entry := tar.Header{Name: filepath.Base(name), Size: int64(len(n.data)), ModTime: n.modified, Mode: 0o644}
 	if n.isDir {
-		entry.Typeflag, entry.Mode = tar.TypeDir, 0o755
+		entry.Typeflag = tar.TypeDir
+		entry.Mode = 0o755
 	}
 	return entry.FileInfo()
 }

@@ -52,7 +52,8 @@ func TestLikeTheOperatingSystem(t *testing.T) {
 			return filepath.Join(dir, rapid.SampledFrom([]string{"a", "b", "d/a", "d/b", "e/a"}).Draw(t, "name"))
 		})
 		both := func(what string, do func(vfs.FS) error) {
-			got, want := do(disk), do(vfs.OS{})
+			got := do(disk)
+			want := do(vfs.OS{})
 			if (got == nil) != (want == nil) || errors.Is(got, fs.ErrNotExist) != errors.Is(want, fs.ErrNotExist) {
 				t.Fatalf("%s: %v, want %v", what, got, want)
 			}
@@ -63,7 +64,9 @@ func TestLikeTheOperatingSystem(t *testing.T) {
 				both("mkdir "+n, func(f vfs.FS) error { return f.MkdirAll(n, 0o755) })
 			},
 			"write": func(t *rapid.T) {
-				n, at, size := name.Draw(t, "name"), rapid.IntRange(0, 20).Draw(t, "at"), rapid.IntRange(0, 20).Draw(t, "size")
+				n := name.Draw(t, "name")
+				at := rapid.IntRange(0, 20).Draw(t, "at")
+				size := rapid.IntRange(0, 20).Draw(t, "size")
 				both("write "+n, func(f vfs.FS) error {
 					file, err := f.OpenFile(n, os.O_CREATE|os.O_RDWR, 0o644)
 					if err != nil {
@@ -74,7 +77,8 @@ func TestLikeTheOperatingSystem(t *testing.T) {
 				})
 			},
 			"rename": func(t *rapid.T) {
-				from, to := name.Draw(t, "from"), name.Draw(t, "to")
+				from := name.Draw(t, "from")
+				to := name.Draw(t, "to")
 				if _, err := os.Stat(filepath.Dir(to)); err != nil {
 					t.Skip("no such directory")
 				}

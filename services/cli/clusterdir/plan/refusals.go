@@ -41,7 +41,8 @@ func (p *planner) refuseEdits() error {
 }
 
 func (p *planner) refuseOtherBucket() error {
-	before, after := p.last.Cluster.Settings, p.next.Cluster.Settings
+	before := p.last.Cluster.Settings
+	after := p.next.Cluster.Settings
 	switch {
 	case !p.last.Cluster.hasBucket(), p.UnusedBucket:
 	case before[BucketKey] != after[BucketKey]:
@@ -55,7 +56,8 @@ func (p *planner) refuseOtherBucket() error {
 }
 
 func (p *planner) refuseOtherControllers() error {
-	before, after := p.last.Cluster.hostsOf(controllerd), p.next.Cluster.hostsOf(controllerd)
+	before := p.last.Cluster.hostsOf(controllerd)
+	after := p.next.Cluster.hostsOf(controllerd)
 	changed := slices.Concat(without(before, after), without(after, before))
 	if len(changed) == 0 || (len(changed) == 1 && p.ChangeControllers) {
 		return nil
@@ -66,7 +68,8 @@ func (p *planner) refuseOtherControllers() error {
 func (p *planner) refuseLostData() error {
 	var errs []error
 	for _, process := range p.last.Cluster.processes() {
-		file, host := process.file(), process.Host
+		file := process.file()
+		host := process.Host
 		if process.name == storaged && !p.next.runs(process) && !slices.Contains(p.Drained, host) {
 			errs = append(errs, fmt.Errorf("the storage node on %s may have replicas: run 'chancery nodes drain %d --execute' "+
 				"(docs/tasks/balancing.md#remove-a-node), and then add --drained %[1]s", host, p.last.IDs[file]))

@@ -42,7 +42,8 @@ func (p *planner) changes() (lines []string) {
 	for _, file := range sortedKeys(p.last.Sums, p.next.Sums) {
 		place, name, inFolder := strings.Cut(file, "/")
 		if !inFolder || place == secretsDir {
-			place, name = "", file
+			place = ""
+			name = file
 		}
 		for _, change := range p.changesOf(file, name) {
 			places[change] = append(places[change], place)
@@ -58,7 +59,8 @@ func (p *planner) changes() (lines []string) {
 }
 
 func (p *planner) changesOf(file, name string) (changes []string) {
-	before, after := p.last.Settings[file], p.next.Settings[file]
+	before := p.last.Settings[file]
+	after := p.next.Settings[file]
 	switch {
 	case !p.differs(file) && !p.folder.has(file):
 		return []string{"restore " + name}
@@ -100,9 +102,11 @@ func (p *planner) settingNotes() (notes []string) {
 	if p.last.isNew() {
 		return nil
 	}
-	before, after := p.last.clusterWide(), p.next.clusterWide()
+	before := p.last.clusterWide()
+	after := p.next.clusterWide()
 	for _, s := range configdef.ClusterSettings() {
-		from, to := s.LineOf(before), s.LineOf(after)
+		from := s.LineOf(before)
+		to := s.LineOf(after)
 		switch {
 		case s.Same(from, to):
 		case s.Weakens(from, to) && to == "":
@@ -168,7 +172,8 @@ func (p *planner) directoryNotes() []string {
 }
 
 func (p *planner) addressNotes() (notes []string) {
-	before, after := p.last.Cluster, p.next.Cluster
+	before := p.last.Cluster
+	after := p.next.Cluster
 	if slices.Contains(after.hostsOf(gateway), after.Address) {
 		notes = append(notes, fmt.Sprintf("Warning: the gateway on %s has the ports that a load balancer there would need, and all clients depend on it.", after.Address))
 	}

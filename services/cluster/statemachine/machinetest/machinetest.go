@@ -59,7 +59,9 @@ func Start[C, R, A any](t testing.TB, m statemachine.Machine[C, R, A], now time.
 
 // Restart continues with a machine that has replayed the log. Pending records and their replies are dropped.
 func (p *Player[C, R, A]) Restart(m statemachine.Machine[C, R, A]) {
-	p.Machine, p.Pending, p.waiting = m, nil, nil
+	p.Machine = m
+	p.Pending = nil
+	p.waiting = nil
 	m.Loaded(p.Now, &p.Effects)
 	p.CarryOut()
 }
@@ -98,8 +100,10 @@ func (p *Player[C, R, A]) tell(w waiting[A]) {
 
 // settle removes and returns the pending records and replies.
 func (p *Player[C, R, A]) settle() (records []R, callers []waiting[A]) {
-	records, callers = p.Pending, p.waiting
-	p.Pending, p.waiting = nil, nil
+	records = p.Pending
+	callers = p.waiting
+	p.Pending = nil
+	p.waiting = nil
 	return records, callers
 }
 
@@ -183,7 +187,9 @@ func (p *Player[C, R, A]) Replay(codec statemachine.Codec[R], m statemachine.Mac
 		options.BaseOffset = int64(i)
 		if framer, ok := codec.(statemachine.Framer[R]); ok {
 			frame := framer.Frame(r)
-			options.ProducerID, options.ProducerEpoch, options.Control = frame.ProducerID, frame.ProducerEpoch, frame.Control
+			options.ProducerID = frame.ProducerID
+			options.ProducerEpoch = frame.ProducerEpoch
+			options.Control = frame.Control
 			options.Transactional = frame.ProducerID != recordbatch.NoProducerID
 		}
 		bytes, at, hasValue := codec.Encode(nil, r)

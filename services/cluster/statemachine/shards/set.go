@@ -192,7 +192,8 @@ func (s *Set[C, R, A]) releaseLocked(ctx context.Context, o *Owned[C, R, A], aft
 func (s *Set[C, R, A]) AwaitEmpty(ctx context.Context) {
 	for {
 		s.mu.Lock()
-		n, changed := len(s.owned), s.changed
+		n := len(s.owned)
+		changed := s.changed
 		s.mu.Unlock()
 		if n == 0 {
 			return
@@ -254,7 +255,9 @@ func (s *Set[C, R, A]) DoAcross(ctx context.Context, numbers []int32, commands [
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(numbers[a], numbers[b]), cmp.Compare(a, b)) })
-	replies, errs, calls := make([]A, len(commands)), make([]error, len(commands)), make([]statemachine.Call[A], len(commands))
+	replies := make([]A, len(commands))
+	errs := make([]error, len(commands))
+	calls := make([]statemachine.Call[A], len(commands))
 	var own []C
 	for len(order) > 0 {
 		number := numbers[order[0]]

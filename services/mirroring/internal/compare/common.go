@@ -34,10 +34,12 @@ func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
 	if log.GetHighWatermark() < f.End {
 		return f, fmt.Errorf("the offsets from %d to %d are not on all in-sync replicas yet", log.GetHighWatermark(), f.End)
 	}
-	if f.SourceStart, f.SourceEnd, err = p.Source.Bounds(ctx); err != nil {
+	f.SourceStart, f.SourceEnd, err = p.Source.Bounds(ctx)
+	if err != nil {
 		return f, err
 	}
-	if f.Common, f.ByEpochs, err = p.commonByEpochs(ctx, log); err != nil {
+	f.Common, f.ByEpochs, err = p.commonByEpochs(ctx, log)
+	if err != nil {
 		return f, err
 	}
 	if !f.ByEpochs {
@@ -51,7 +53,8 @@ func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
 			return f, err
 		}
 		if !s.equal || s.difference != "" {
-			f.Common, f.ByEpochs = promotedAt, true
+			f.Common = promotedAt
+			f.ByEpochs = true
 		}
 	}
 	s, err := p.probe(ctx, &f, f.Common-1)
@@ -63,7 +66,8 @@ func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
 
 // commonByEpochs goes back through the local epochs to one that the source has too, as a follower does.
 func (p *Pair) commonByEpochs(ctx context.Context, log *storagev1.MirrorLog) (common int64, known bool, err error) {
-	epochs, end := log.GetEpochs(), log.GetEndOffset()
+	epochs := log.GetEpochs()
+	end := log.GetEndOffset()
 	for atMost := int32(1<<31 - 1); len(epochs) > 0; {
 		last := epochs[len(epochs)-1]
 		// The leader of an ordinary topic begins an epoch before it has a record in it.
@@ -73,13 +77,16 @@ func (p *Pair) commonByEpochs(ctx context.Context, log *storagev1.MirrorLog) (co
 				return 0, false, err
 			}
 			if sourceEnd >= 0 {
-				common, known, atMost = min(end, sourceEnd), true, found
+				common = min(end, sourceEnd)
+				known = true
+				atMost = found
 				if found >= last.GetEpoch() {
 					return common, true, nil
 				}
 			}
 		}
-		epochs, end = epochs[:len(epochs)-1], min(end, last.GetStartOffset())
+		epochs = epochs[:len(epochs)-1]
+		end = min(end, last.GetStartOffset())
 	}
 	return min(common, end), known, nil
 }
@@ -95,7 +102,8 @@ func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
 			return err
 		}
 		if s.equal && s.difference == "" {
-			f.Common, f.ByEpochs = f.End, false
+			f.Common = f.End
+			f.ByEpochs = false
 			return nil
 		}
 	}
@@ -105,11 +113,13 @@ func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
 		if err != nil || next != nil && !p.fillsGap(next) {
 			return err
 		}
-		if offset = f.End; next != nil {
+		offset = f.End
+		if next != nil {
 			offset = recordbatch.Header(next).NextOffset()
 		}
 	}
-	f.Common, f.ByEpochs = min(f.End, max(f.Common, f.SourceEnd)), false
+	f.Common = min(f.End, max(f.Common, f.SourceEnd))
+	f.ByEpochs = false
 	return nil
 }
 

@@ -31,7 +31,8 @@ func parse(text string) *log {
 			continue
 		}
 		opts := recordbatch.NewOptions()
-		opts.BaseOffset, opts.LeaderEpoch = l.end, int32(word[0]-'0')
+		opts.BaseOffset = l.end
+		opts.LeaderEpoch = int32(word[0] - '0')
 		b := recordbatch.NewBuilder(nil, opts)
 		for _, value := range word[1:] {
 			switch value {
@@ -120,11 +121,17 @@ func TestVerify(t *testing.T) {
 		{"0ab 1c", "0ab 1c", nil, 3, 2, 0, ""},
 		{"0ab 1c", "0ab 1c 1d", nil, 3, 2, 0, "the source goes on to offset 4"},
 		{"0ab 0c", "0ab 0c", func(p *Pair) { p.Local.(*log).start = 2 }, 0, 0, 0, "older records"},
-		{"0ab 0c", "0ab 0c", func(p *Pair) { p.Local.(*log).start, p.SkippedBelow = 2, 2 }, 3, 1, 2, ""},
+		{"0ab 0c", "0ab 0c", func(p *Pair) {
+			p.Local.(*log).start = 2
+			p.SkippedBelow = 2
+		}, 3, 1, 2, ""},
 		{"- - 0c", "- - 0c", func(p *Pair) { p.Local.(*log).start = 2 }, 3, 1, 2, ""},
 		{"0ab 1c", "0ab 1x", nil, 2, 1, 0, "the record differs"},
 		{"0_! 1_", "0_ 0! 1!", nil, 2, 1, 0, "the record differs"},
-		{"0abc", "0xbc", func(p *Pair) { p.Local.(*log).start, p.Source.(sourceLog).start = 1, 1 }, 3, 1, 0, ""},
+		{"0abc", "0xbc", func(p *Pair) {
+			p.Local.(*log).start = 1
+			p.Source.(sourceLog).start = 1
+		}, 3, 1, 0, ""},
 		{"0ab 0c", "0ab 1c", nil, 2, 1, 0, "leader epoch"},
 		{"1ab 1c", "1ab 0c", nil, 3, 2, 0, ""},
 		{"0ab", "0a 0b", nil, 2, 1, 0, ""},

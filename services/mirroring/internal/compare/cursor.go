@@ -66,7 +66,8 @@ func (p *Pair) cursors(maxBytes int32) (here, there *cursor) {
 
 // both returns each side's first batch that ends after an offset.
 func both(ctx context.Context, here, there *cursor, offset int64) (a, b []byte, err error) {
-	if a, err = here.from(ctx, offset); err == nil {
+	a, err = here.from(ctx, offset)
+	if err == nil {
 		b, err = there.from(ctx, offset)
 	}
 	return a, b, err
@@ -77,7 +78,8 @@ func (c *cursor) from(ctx context.Context, offset int64) (batch []byte, err erro
 	for read := false; !c.ended && (c.current == nil || recordbatch.Header(c.current).NextOffset() <= offset); {
 		switch {
 		case c.batches.Next():
-			if c.current = c.batches.Bytes(); c.batches.Header().Magic() < recordbatch.Magic {
+			c.current = c.batches.Bytes()
+			if c.batches.Header().Magic() < recordbatch.Magic {
 				c.current, err = c.codecs.Upgrade(c.current, MaxDecompressedBytes)
 			}
 		case c.batches.Err() != nil:
@@ -87,7 +89,10 @@ func (c *cursor) from(ctx context.Context, offset int64) (batch []byte, err erro
 		default:
 			var run []byte
 			run, err = c.read(ctx, offset)
-			c.batches, c.current, c.ended, read = recordbatch.Iterate(run), nil, err == nil && len(run) == 0, true
+			c.batches = recordbatch.Iterate(run)
+			c.current = nil
+			c.ended = err == nil && len(run) == 0
+			read = true
 		}
 		if err != nil {
 			return nil, err

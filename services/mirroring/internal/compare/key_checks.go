@@ -50,6 +50,7 @@ func (k *keyChecks) complete(ctx context.Context, topic uuid.UUID, c *report.Che
 	case err != nil:
 		c.Error = err.Error()
 	default:
-		c.KeysLeft, c.Difference = false, difference
+		c.KeysLeft = false
+		c.Difference = difference
 	}
 }

@@ -13,7 +13,8 @@ import (
 
 func TestKeysAreComparedAcrossReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		checks, starts := newKeyChecks(), new(atomic.Int32)
+		checks := newKeyChecks()
+		starts := new(atomic.Int32)
 		ask := func() report.Check {
 			ctx, cancel := context.WithTimeout(t.Context(), reportTime)
 			defer cancel()

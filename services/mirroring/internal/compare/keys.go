@@ -53,7 +53,8 @@ func (p *Pair) fill(ctx context.Context, t *table) error {
 	if err != nil {
 		return err
 	}
-	start, t.judgedBelow = max(start, log.GetStartOffset(), p.SkippedBelow), log.GetHighWatermark()
+	start = max(start, log.GetStartOffset(), p.SkippedBelow)
+	t.judgedBelow = log.GetHighWatermark()
 	if err := p.merge(ctx, start, t.judgedBelow, t); err != nil {
 		return err
 	}
@@ -75,7 +76,8 @@ func (p *Pair) awaitCopy(ctx context.Context, offset int64) (reached int64, err 
 		if err != nil {
 			return reached, err
 		}
-		if reached = log.GetHighWatermark(); reached >= offset {
+		reached = log.GetHighWatermark()
+		if reached >= offset {
 			return reached, nil
 		}
 		if err := lifecycle.Sleep(ctx, pollInterval); err != nil {
@@ -93,7 +95,8 @@ func (p *Pair) merge(ctx context.Context, from, to int64, t *table) error {
 			return err
 		}
 		end := spanEnd(a, b, to)
-		local, remote := p.records(a, from, end), p.records(b, from, end)
+		local := p.records(a, from, end)
+		remote := p.records(b, from, end)
 		for offset := min(local.offset, remote.offset); offset < end; offset = min(local.offset, remote.offset) {
 			e := entry{offset: offset, here: local.offset == offset, there: remote.offset == offset}
 			if e.here {
@@ -147,7 +150,8 @@ func (t *table) add(e entry, h recordbatch.Header, r *recordbatch.Record) {
 	if h.IsControl() {
 		marker, err := recordbatch.ParseEndTxnMarker(r)
 		if o := t.open[producer]; o != nil && err == nil {
-			o.ended, o.committed = true, marker.Type == recordbatch.Commit
+			o.ended = true
+			o.committed = marker.Type == recordbatch.Commit
 			delete(t.open, producer)
 		}
 	} else if r.Key != nil {
@@ -157,7 +161,8 @@ func (t *table) add(e entry, h recordbatch.Header, r *recordbatch.Record) {
 			}
 			e.outcome = t.open[producer]
 		}
-		e.key, e.tombstone = maphash.Bytes(t.seed, r.Key), r.Value == nil
+		e.key = maphash.Bytes(t.seed, r.Key)
+		e.tombstone = r.Value == nil
 		t.undecided = append(t.undecided, e)
 	}
 	t.decide(maxUndecided)
@@ -191,7 +196,8 @@ func (t *table) shrink() {
 }
 
 func (t *table) difference() string {
-	if t.decide(0); t.unended != nil {
+	t.decide(0)
+	if t.unended != nil {
 		return fmt.Sprintf("the transaction of the record at offset %d has lost its marker", t.unended.offset)
 	}
 	oldest := entry{offset: math.MaxInt64}

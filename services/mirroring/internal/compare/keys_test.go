@@ -24,9 +24,13 @@ func keyed(text string) *log {
 		case "abort":
 			batch = recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, 5)
 		default:
-			opts, value := recordbatch.NewOptions(), []byte("v")[:l.end%2]
-			if word, opts.Transactional = strings.CutPrefix(word, "T"); opts.Transactional {
-				opts.ProducerID, opts.ProducerEpoch, opts.BaseSequence = 7, 0, 0
+			opts := recordbatch.NewOptions()
+			value := []byte("v")[:l.end%2]
+			word, opts.Transactional = strings.CutPrefix(word, "T")
+			if opts.Transactional {
+				opts.ProducerID = 7
+				opts.ProducerEpoch = 0
+				opts.BaseSequence = 0
 			}
 			key, deleted := strings.CutSuffix(word, "!")
 			if deleted {

@@ -123,7 +123,8 @@ func (t *topic) connect(ctx context.Context) error {
 	if t.query.Link != "" {
 		name = t.query.Link
 	}
-	if t.link = t.image.Mirrors().Link(name); t.link == nil {
+	t.link = t.image.Mirrors().Link(name)
+	if t.link == nil {
 		return errors.New("the topic has no link to compare it over")
 	}
 	if !t.link.Prefix.Owns(t.here.Name) {
@@ -135,7 +136,8 @@ func (t *topic) connect(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	if t.metadata, err = source.Metadata(ctx, client, t.link, source.MetadataRequest(t.link.Prefix.Cut(t.here.Name))); err != nil {
+	t.metadata, err = source.Metadata(ctx, client, t.link, source.MetadataRequest(t.link.Prefix.Cut(t.here.Name)))
+	if err != nil {
 		return fmt.Errorf("the source does not answer: %w", err)
 	}
 	if len(t.metadata.Topics) != 1 {
@@ -322,15 +324,19 @@ func (t *topic) unrelated(past *report.Mirror) string {
 }
 
 func (t *topic) compare(ctx context.Context, row *report.Comparison, past *report.Mirror) error {
-	if row.Unrelated = t.unrelated(past); row.Unrelated != "" {
+	row.Unrelated = t.unrelated(past)
+	if row.Unrelated != "" {
 		log, err := local.Partition{Cluster: t.cluster, TopicID: t.here.ID, Number: row.Partition}.Describe(ctx)
 		if err == nil {
-			row.StartOffset, row.EndOffset, row.CommonOffset = log.GetStartOffset(), log.GetEndOffset(), log.GetStartOffset()
+			row.StartOffset = log.GetStartOffset()
+			row.EndOffset = log.GetEndOffset()
+			row.CommonOffset = log.GetStartOffset()
 		}
 		// The bounds only say how much there is to copy. The source's topic may not even have this partition.
 		if pair, pairErr := t.pair(row.Partition); pairErr == nil {
 			if start, end, boundsErr := pair.Source.Bounds(ctx); boundsErr == nil {
-				row.SourceStart, row.SourceEnd = start, end
+				row.SourceStart = start
+				row.SourceEnd = end
 			}
 		}
 		return err
@@ -341,7 +347,8 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	}
 	promotedAt := int64(-1)
 	if n := int(row.Partition); n < len(past.Copies) && past.Copies[n].End != nil {
-		promotedAt, row.SourceEnded = past.Copies[n].End.Offset, past.Copies[n].End
+		promotedAt = past.Copies[n].End.Offset
+		row.SourceEnded = past.Copies[n].End
 	} else if past.Link != "" {
 		promotedAt = 0 // The source has added the partition after its mirror had ended.
 	}
@@ -349,8 +356,12 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	if err != nil {
 		return err
 	}
-	row.StartOffset, row.EndOffset, row.SourceStart, row.SourceEnd = f.Start, f.End, f.SourceStart, f.SourceEnd
-	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
+	row.StartOffset = f.Start
+	row.EndOffset = f.End
+	row.SourceStart = f.SourceStart
+	row.SourceEnd = f.SourceEnd
+	row.CommonOffset = f.Common
+	row.Unrelated = f.Mismatch
 	configs := t.cluster.TopicConfigs(t.image, t.here.Name)
 	tiered := configs.TopicValue("remote.storage.enable").Bool && row.Unrelated == ""
 	if t.state.IsMirror() {

@@ -37,11 +37,13 @@ func spanEnd(here, there []byte, limit int64) int64 {
 // records, because compaction rewrites batches, and some brokers encode them again for each fetch.
 func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) {
 	s := span{end: spanEnd(here, there, limit)}
-	a, b := recordbatch.Header(here), recordbatch.Header(there)
+	a := recordbatch.Header(here)
+	b := recordbatch.Header(there)
 	overlap := here != nil && there != nil && max(a.BaseOffset(), b.BaseOffset()) < s.end
 	same := overlap && a.BaseOffset() == b.BaseOffset() && bytes.Equal(here[afterEpoch:], there[afterEpoch:])
 	if !same && here != nil && p.fillsGap(a) {
-		here, overlap = nil, false
+		here = nil
+		overlap = false
 	}
 	if same || overlap && b.Count() > 0 {
 		at := max(from, a.BaseOffset(), b.BaseOffset())
@@ -101,7 +103,8 @@ func unreadable(from int64, a, b *records) error {
 }
 
 func (p *Pair) compareRecords(here, there []byte, from int64, s span) (span, error) {
-	a, b := p.records(here, from, s.end), p.records(there, from, s.end)
+	a := p.records(here, from, s.end)
+	b := p.records(there, from, s.end)
 	for {
 		offset := min(a.offset, b.offset)
 		if err := unreadable(from, a, b); err != nil {

@@ -49,8 +49,10 @@ func (p *Pair) verify(ctx context.Context, c *report.Check) error {
 		c.EndOffset = max(copied, end)
 	}
 	skipTo := func(offset int64) {
-		if offset = min(offset, c.EndOffset); offset > c.Offset {
-			c.Uncompared, c.Offset = c.Uncompared+offset-c.Offset, offset
+		offset = min(offset, c.EndOffset)
+		if offset > c.Offset {
+			c.Uncompared = c.Uncompared + offset - c.Offset
+			c.Offset = offset
 		}
 	}
 	c.Offset = min(max(c.Offset, min(start, log.GetStartOffset())), c.EndOffset)
@@ -100,7 +102,9 @@ func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int6
 		if err != nil {
 			return err
 		}
-		c.Offset, c.Uncompared, c.Difference = s.end, c.Uncompared+s.uncompared, s.difference
+		c.Offset = s.end
+		c.Uncompared = c.Uncompared + s.uncompared
+		c.Difference = s.difference
 		c.KeysLeft = c.KeysLeft || s.uncompared > 0 && (p.LocalCompacts || p.SourceCompacts)
 		if s.difference != "" {
 			return nil
@@ -108,11 +112,14 @@ func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int6
 		if !s.equal || recordbatch.Header(a).BaseOffset() == counted {
 			continue
 		}
-		if counted = recordbatch.Header(a).BaseOffset(); !recordbatch.CheckCRC(a) {
-			c.Offset, c.Difference = counted, "the batch does not match its checksum"
+		counted = recordbatch.Header(a).BaseOffset()
+		if !recordbatch.CheckCRC(a) {
+			c.Offset = counted
+			c.Difference = "the batch does not match its checksum"
 			return nil
 		}
-		c.Batches, c.Bytes = c.Batches+1, c.Bytes+int64(len(a))
+		c.Batches = c.Batches + 1
+		c.Bytes = c.Bytes + int64(len(a))
 	}
 	return nil
 }

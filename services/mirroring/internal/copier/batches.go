@@ -44,7 +44,8 @@ func prepare(codecs *recordbatch.Codecs, run []byte, at position, checksums bool
 			err = fmt.Errorf("its offsets begin at %d, within the batch before it", h.BaseOffset())
 		case h.BaseOffset() < out.tail:
 			batch, err = codecs.TrimBelow(batch, out.tail, compare.MaxDecompressedBytes)
-			h, rebuilt = batch, true
+			h = batch
+			rebuilt = true
 		}
 		if err != nil {
 			out.unreadable = err
@@ -53,7 +54,8 @@ func prepare(codecs *recordbatch.Codecs, run []byte, at position, checksums bool
 		if out.hole < 0 && (h.BaseOffset() > out.next || h.Count() <= h.LastOffsetDelta()) {
 			out.hole = out.next
 		}
-		if out.fetchEpoch = h.LeaderEpoch(); out.fetchEpoch < max(out.lastEpoch, 0) {
+		out.fetchEpoch = h.LeaderEpoch()
+		if out.fetchEpoch < max(out.lastEpoch, 0) {
 			h.SetLeaderEpoch(max(out.lastEpoch, 0))
 			out.fetchEpoch = -1
 			out.restamped++
@@ -67,12 +69,16 @@ func prepare(codecs *recordbatch.Codecs, run []byte, at position, checksums bool
 			last := &out.runs[len(out.runs)-1]
 			*last = (*last)[:len(*last)+len(batch)]
 		}
-		if unbroken = it.Position() + len(batch); rebuilt {
+		unbroken = it.Position() + len(batch)
+		if rebuilt {
 			unbroken = -1
 		}
 		out.bytes += len(batch)
-		out.next, out.tail, out.lastEpoch = h.NextOffset(), h.NextOffset(), h.LeaderEpoch()
-		out.maxEpoch, out.timestampMs = h.LeaderEpoch(), h.MaxTimestamp()
+		out.next = h.NextOffset()
+		out.tail = h.NextOffset()
+		out.lastEpoch = h.LeaderEpoch()
+		out.maxEpoch = h.LeaderEpoch()
+		out.timestampMs = h.MaxTimestamp()
 	}
 	out.unreadable = it.Err()
 	return out

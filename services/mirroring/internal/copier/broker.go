@@ -80,7 +80,8 @@ func (l *link) closeBroker(b *broker) {
 			c.busy = false
 		}
 	}
-	b.closed, b.unexamined = true, nil
+	b.closed = true
+	b.unexamined = nil
 	delete(l.brokers, b.id)
 	l.jobs.Go(b.fetches.Close)
 	l.jobs.Go(b.questions.Close)
@@ -92,7 +93,8 @@ func (l *link) setBroker(p *partition, b *broker) {
 		delete(old.partitions, p)
 		old.touch(p)
 	}
-	if p.broker, p.inSession = b, p.inSession && p.broker == b; b != nil {
+	p.broker, p.inSession = b, p.inSession && p.broker == b
+	if b != nil {
 		b.partitions[p] = struct{}{}
 		b.touch(p)
 	}
@@ -144,13 +146,17 @@ func (l *link) fetch(b *broker) {
 		l.suspectRecreation(p)
 		if p.inSession && !p.isFetched() {
 			p.confirm()
-			p.inSession, b.heldAt = false, l.now
+			p.inSession = false
+			b.heldAt = l.now
 		}
 		return p.isFetched()
 	}
 	maxBytes := l.fetchBytes(b)
 	partitionBytes := min(max(maxBytes/int32(max(len(b.partitions), 1)), minPartitionBytes), maxPartitionBytes, maxBytes)
-	req := b.session.request(l.routing.byName, partitionBytes, wanted, func(p *partition) { p.movedAt, p.movedAfter = l.now, b.count })
+	req := b.session.request(l.routing.byName, partitionBytes, wanted, func(p *partition) {
+		p.movedAt = l.now
+		p.movedAfter = b.count
+	})
 	if req == nil {
 		return
 	}
@@ -158,17 +164,21 @@ func (l *link) fetch(b *broker) {
 	if len(b.session.reads) < len(b.partitions) && l.now.Sub(b.starvedAt) > idleWait {
 		wait = min(max(l.now.Sub(b.heldAt), shortestWait), idleWait)
 	}
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxBytes
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = maxBytes
 	if req.SessionEpoch == 0 && b.count == 0 {
 		req.MaxWaitMillis = 0 // The ends are wanted at once.
 	}
-	b.fetching, b.sentAt = true, l.now
+	b.fetching = true
+	b.sentAt = l.now
 	byName := l.routing.byName
 	// There is no deadline, because a throttle may take any time. The client gives up a connection that is silent.
 	l.jobs.Go(func() {
 		resp, err := source.Fetch(l.ctx, b.fetches, req, byName)
 		l.post(func() {
-			if b.fetching = false; !b.closed {
+			b.fetching = false
+			if !b.closed {
 				l.fetched(b, req, resp, err)
 			}
 		})
@@ -216,7 +226,8 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 {
 		return
 	}
-	if b.answeredAt = l.now; from.bytes < int64(req.MaxBytes)/2 {
+	b.answeredAt = l.now
+	if from.bytes < int64(req.MaxBytes)/2 {
 		b.lastRoomy = b.count
 	}
 	// A partition that was listed and is not in the answer is as the broker last described it.
@@ -277,13 +288,16 @@ func (l *link) watchEnds(b *broker) {
 	if l.now.Sub(b.endsAt) < endsInterval {
 		return
 	}
-	if b.endsAt = l.now; b.fetching && l.now.Sub(b.sentAt) >= endsInterval {
+	b.endsAt = l.now
+	if b.fetching && l.now.Sub(b.sentAt) >= endsInterval {
 		l.reroute(b) // A broker that hangs tells nobody of its successors.
 	}
 	if b.askingEnds {
 		return
 	}
-	req, asked, index := kmsg.NewPtrListOffsetsRequest(), map[sourceKey]*partition{}, map[*topic]int{}
+	req := kmsg.NewPtrListOffsetsRequest()
+	asked := map[sourceKey]*partition{}
+	index := map[*topic]int{}
 	for p := range b.partitions {
 		if l.now.Sub(p.contact()) < endsInterval {
 			continue
@@ -296,13 +310,15 @@ func (l *link) watchEnds(b *broker) {
 		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.number, CurrentLeaderEpoch: p.fenceEpoch, Timestamp: -1, MaxNumOffsets: 1})
 		asked[sourceKey{name: t.Topic, number: p.number}] = p
 	}
-	if b.askingEnds = len(asked) > 0; !b.askingEnds {
+	b.askingEnds = len(asked) > 0
+	if !b.askingEnds {
 		return
 	}
 	l.start(func(ctx context.Context) func() {
 		resp, err := req.RequestWith(ctx, b.questions)
 		return func() {
-			if b.askingEnds = false; err != nil {
+			b.askingEnds = false
+			if err != nil {
 				l.questionFailed(b, err)
 				return
 			}

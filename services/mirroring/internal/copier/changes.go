@@ -51,14 +51,16 @@ func (l *link) sendChanges() {
 		sent, later   []partitionChange
 		request, cuts []mirror.Change
 	)
-	index, cutIndex := map[*topic]int{}, map[*topic]int{}
+	index := map[*topic]int{}
+	cutIndex := map[*topic]int{}
 	for _, c := range l.changes.waiting {
 		switch {
 		case !c.isCurrent():
 		case len(sent) > 0 && c.action != sent[0].action || len(sent) == maxChanges:
 			later = append(later, c)
 		default:
-			sent, request = append(sent, c), add(request, index, c.topic, c.action, c.change)
+			sent = append(sent, c)
+			request = add(request, index, c.topic, c.action, c.change)
 			if c.action != mirror.StopPartitions {
 				continue
 			}
@@ -68,7 +70,9 @@ func (l *link) sendChanges() {
 			}
 		}
 	}
-	if l.changes.waiting, l.changes.busy = later, len(sent) > 0; len(sent) == 0 {
+	l.changes.waiting = later
+	l.changes.busy = len(sent) > 0
+	if len(sent) == 0 {
 		return
 	}
 	l.start(func(ctx context.Context) func() {
@@ -86,7 +90,8 @@ func (l *link) sendChanges() {
 				if failure == nil {
 					failure = refusals[index[c.topic]]
 				}
-				if c.busy = false; failure != nil {
+				c.busy = false
+				if failure != nil {
 					l.fail(c.partition, fmt.Errorf("the change %s: %w", c.action, failure))
 				} else {
 					c.retryAt = l.now.Add(time.Second) // The image ends this pause.
@@ -99,7 +104,8 @@ func (l *link) sendChanges() {
 // cut resyncs partitions that have just been stopped. If that fails they stay stopped, for an operator.
 func (l *link) cut(ctx context.Context, cuts []mirror.Change) {
 	refusals, err := l.cluster.Change(ctx, cuts...)
-	if err = errors.Join(append(refusals, err)...); err != nil {
+	err = errors.Join(append(refusals, err)...)
+	if err != nil {
 		l.logger.Warn("diverged partitions could not be cut", "error", err)
 	}
 }

@@ -46,7 +46,8 @@ type Copier struct {
 // New creates a copier that follows the cluster's metadata.
 func New(cluster *local.Cluster) *Copier {
 	c := &Copier{cluster: cluster, codecs: recordbatch.NewCodecs(), images: make(chan *metadata.Image, 1), links: map[string]*link{}}
-	c.open, c.audits = c.dial, make(chan struct{}, maxAudits)
+	c.open = c.dial
+	c.audits = make(chan struct{}, maxAudits)
 	cluster.Metadata.Subscribe(metadata.PublisherFunc(func(_ context.Context, _ *metadata.Delta, image *metadata.Image) {
 		select {
 		case <-c.images:

@@ -20,7 +20,8 @@ func inBothEras(t *testing.T, partitions int, setup, test func(w *world)) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
 			inWorld(t, partitions, func(w *world) {
-				if w.source.old = old; setup != nil {
+				w.source.old = old
+				if setup != nil {
 					setup(w)
 				}
 			}, test)
@@ -45,7 +46,8 @@ func TestCopiesThroughRandomFaults(t *testing.T) {
 		inBothEras(t, 5, func(w *world) { w.source.declinesSessions = seed%4 == 0 }, func(w *world) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			for range 150 {
-				l, broker := w.source.logs[random.IntN(5)], random.Int32N(4)-1
+				l := w.source.logs[random.IntN(5)]
+				broker := random.Int32N(4) - 1
 				switch random.IntN(16) {
 				case 0:
 					w.do(func() { l.leader = random.Int32N(3); l.elect(l.epoch + 1 + random.Int32N(2)*700) })
@@ -86,7 +88,10 @@ func TestCopiesThroughRandomFaults(t *testing.T) {
 func TestIdlePartitionsAreNotListedAgain(t *testing.T) {
 	inWorld(t, 1000, nil, func(w *world) {
 		time.Sleep(2 * time.Second)
-		w.do(func() { w.source.fetches, w.source.listed = 0, 0 })
+		w.do(func() {
+			w.source.fetches = 0
+			w.source.listed = 0
+		})
 		time.Sleep(10 * time.Second)
 		w.write(7, "a")
 		w.wantCopied(10 * time.Millisecond)
@@ -139,7 +144,10 @@ func TestOneFaultDelaysNothingElse(t *testing.T) {
 				w.write(5, "live")
 				w.wantCopied(10*time.Millisecond, 5)
 				w.do(func() {
-					w.source.logs[0].failure, w.source.down[0], w.source.hangs[0], w.appendTime[0] = errcode.None, false, false, time.Millisecond
+					w.source.logs[0].failure = errcode.None
+					w.source.down[0] = false
+					w.source.hangs[0] = false
+					w.appendTime[0] = time.Millisecond
 				})
 				w.wantCopied(20 * time.Second)
 			})
@@ -230,7 +238,9 @@ func TestDivergence(t *testing.T) {
 	t.Run("without epochs is never cut", func(t *testing.T) {
 		inWorld(t, 1, func(w *world) {
 			twoBatches(w)
-			w.source.old, w.source.deniesEpochs, w.configs["unclean.leader.election.enable"] = true, true, "true"
+			w.source.old = true
+			w.source.deniesEpochs = true
+			w.configs["unclean.leader.election.enable"] = "true"
 		}, func(w *world) {
 			w.wantCopied(time.Second)
 			w.do(func() { w.source.logs[0].cut(2); w.source.logs[0].elect(1) })
@@ -244,7 +254,11 @@ func TestLaggingHighWatermarkIsNoDivergence(t *testing.T) {
 		inBothEras(t, 1, func(w *world) { twoBatches(w); w.source.deniesEpochs = deniesEpochs && w.source.old }, func(w *world) {
 			w.wantCopied(time.Second)
 			l := w.source.logs[0]
-			w.do(func() { l.leader, l.behind = 1, 2; l.elect(1) })
+			w.do(func() {
+				l.leader = 1
+				l.behind = 2
+				l.elect(1)
+			})
 			time.Sleep(5 * time.Second)
 			w.do(func() { l.behind = 0; l.write("e") })
 			w.wantCopied(10 * time.Second)
@@ -286,7 +300,8 @@ func TestRetentionAtTheSource(t *testing.T) {
 			w.do(func() {
 				twoBatches(w)
 				l := w.source.logs[0]
-				l.start, l.batches = 6, l.batches[3:]
+				l.start = 6
+				l.batches = l.batches[3:]
 			})
 			w.wantCopied(time.Second)
 			if c := w.copies()[0]; c.Skipped != 2 || c.SkippedMs == 0 || c.Problem() != "" || c.LagRecords() != 0 {
@@ -350,7 +365,8 @@ func TestRetentionAtTheSource(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, 1, func(w *world) {
 				twoBatches(w)
-				w.state.Followed, w.configs["retention.ms"] = map[string]string{"retention.ms": c.followed}, c.local
+				w.state.Followed = map[string]string{"retention.ms": c.followed}
+				w.configs["retention.ms"] = c.local
 			}, func(w *world) {
 				w.wantCopied(time.Second)
 				w.do(func() { w.source.logs[0].start = 3 })
@@ -370,7 +386,9 @@ func TestStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBothEras(t, 1, func(w *world) {
 				twoBatches(w)
-				w.configs["retention.ms"], w.source.logs[0].start, w.state.Partitions[0] = "-1", c.sourceStart, mirror.Partition{StartOffset: c.asked}
+				w.configs["retention.ms"] = "-1"
+				w.source.logs[0].start = c.sourceStart
+				w.state.Partitions[0] = mirror.Partition{StartOffset: c.asked}
 			}, func(w *world) {
 				time.Sleep(2 * time.Second)
 				w.do(func() {
@@ -403,7 +421,11 @@ func TestGapAtTheEndIsSkipped(t *testing.T) {
 
 func TestSlowRemoteTierIsNoGap(t *testing.T) {
 	for localStart, setup := range map[int64]func(*world){4: twoBatches, 2: compacted} {
-		inBothEras(t, 1, func(w *world) { setup(w); w.source.logs[0].cold, w.source.logs[0].localStart = true, localStart }, func(w *world) {
+		inBothEras(t, 1, func(w *world) {
+			setup(w)
+			w.source.logs[0].cold = true
+			w.source.logs[0].localStart = localStart
+		}, func(w *world) {
 			time.Sleep(time.Minute)
 			w.do(func() { w.source.logs[0].cold = false })
 			w.wantCopied(10 * time.Second)
@@ -430,7 +452,11 @@ func TestRemoteTierIsCopiedAsFastAsAConsumerReadsIt(t *testing.T) {
 }
 
 func TestSourceWithoutEpochQueries(t *testing.T) {
-	inWorld(t, 1, func(w *world) { twoBatches(w); w.source.old, w.source.lacksEpochs = true, true }, func(w *world) {
+	inWorld(t, 1, func(w *world) {
+		twoBatches(w)
+		w.source.old = true
+		w.source.lacksEpochs = true
+	}, func(w *world) {
 		w.wantCopied(time.Second)
 		w.restart()
 		w.write(0, "e")
@@ -470,7 +496,9 @@ func TestCompactionWhileBehind(t *testing.T) {
 				time.Sleep(time.Hour)
 				l := w.source.logs[0]
 				w.do(func() {
-					w.source.down[0], l.batches, l.end = false, l.batches[1:], l.end+1
+					w.source.down[0] = false
+					l.batches = l.batches[1:]
+					l.end = l.end + 1
 					l.start = c.sourceStart
 					l.write(strings.Split(c.written, "")...)
 				})
@@ -498,7 +526,8 @@ func TestAHoleIsSuspectWhateverTheConfigsSaid(t *testing.T) {
 		for _, restarts := range []bool{true, false} {
 			inWorld(t, 1, func(w *world) {
 				compacted(w)
-				w.state.Followed["cleanup.policy"], w.state.Followed["delete.retention.ms"] = policy, "86400000"
+				w.state.Followed["cleanup.policy"] = policy
+				w.state.Followed["delete.retention.ms"] = "86400000"
 			}, func(w *world) {
 				w.wantCopied(time.Second)
 				if restarts {
@@ -506,7 +535,8 @@ func TestAHoleIsSuspectWhateverTheConfigsSaid(t *testing.T) {
 				}
 				w.do(func() {
 					l := w.source.logs[0]
-					l.batches, l.end = l.batches[1:], l.end+1
+					l.batches = l.batches[1:]
+					l.end = l.end + 1
 					l.write("a")
 				})
 				if restarts {
@@ -518,7 +548,8 @@ func TestAHoleIsSuspectWhateverTheConfigsSaid(t *testing.T) {
 					})
 				}
 				time.Sleep(time.Minute)
-				if w.wantCopied(0); w.recopies != 1 {
+				w.wantCopied(0)
+				if w.recopies != 1 {
 					t.Errorf("%s, restart %v: got %d new copies, want 1", policy, restarts, w.recopies)
 				}
 			})
@@ -544,7 +575,8 @@ func TestFirstCopyMayOutlastTheTombstones(t *testing.T) {
 	for _, deletes := range []bool{false, true} {
 		inWorld(t, 1, func(w *world) {
 			compacted(w)
-			w.state.Followed["delete.retention.ms"], w.link.BytesPerSec = "1000", 100<<10
+			w.state.Followed["delete.retention.ms"] = "1000"
+			w.link.BytesPerSec = 100 << 10
 			for key := range byte(30) {
 				w.source.logs[0].end++
 				w.source.logs[0].write(string('A'+key) + strings.Repeat("x", 100<<10))
@@ -611,7 +643,9 @@ func TestOldFormatsAndEpochsSurviveARestart(t *testing.T) {
 	inBothEras(t, 1, func(w *world) {
 		l := w.source.logs[0]
 		l.batches = [][]byte{legacyMessage(0, "a"), legacyMessage(1, "b"), batchOf(2, 7, "c"), batchOf(3, 1, "d")}
-		l.end, l.epoch, l.epochStarts = 4, 1, map[int32]int64{1: 3}
+		l.end = 4
+		l.epoch = 1
+		l.epochStarts = map[int32]int64{1: 3}
 	}, func(w *world) {
 		time.Sleep(time.Second)
 		if c := w.copies()[0]; c.EndOffset != 4 || c.Converted != 2 || c.Restamped != 3 {
@@ -646,7 +680,11 @@ func TestLastEndIsKeptWhileTheSourceIsDead(t *testing.T) {
 		time.Sleep(time.Second)
 		w.write(0, "e")
 		time.Sleep(5 * time.Second)
-		w.edit(func() { w.source.down[-1], w.source.down[0], w.state.State = true, true, mirror.Mirroring })
+		w.edit(func() {
+			w.source.down[-1] = true
+			w.source.down[0] = true
+			w.state.State = mirror.Mirroring
+		})
 		time.Sleep(time.Minute)
 		c := w.copies()[0]
 		if c.LagRecords() != 1 || c.LagMs < 65_000 || c.LagMs > 67_000 || c.CatchUpMs != -1 || !strings.Contains(c.Error, errDown.Error()) {
@@ -671,7 +709,8 @@ func FuzzPrepare(f *testing.F) {
 	f.Add(slices.Concat(batchOf(1, 3, "b", "c"), batchOf(2, 3, "d")), uint8(2))
 	codecs := recordbatch.NewCodecs()
 	f.Fuzz(func(t *testing.T, run []byte, from uint8) {
-		end, epoch := int64(from), int32(1)
+		end := int64(from)
+		epoch := int32(1)
 		got := prepare(codecs, slices.Clone(run), position{tail: end, next: end, lastEpoch: epoch}, false)
 		all := slices.Concat(got.runs...)
 		it := recordbatch.Iterate(all)
@@ -680,7 +719,8 @@ func FuzzPrepare(f *testing.F) {
 			if h.Magic() != recordbatch.Magic || h.BaseOffset() < end || h.LeaderEpoch() < epoch {
 				t.Fatalf("%s follows offset %d and epoch %d", h, end, epoch)
 			}
-			end, epoch = h.NextOffset(), h.LeaderEpoch()
+			end = h.NextOffset()
+			epoch = h.LeaderEpoch()
 		}
 		if it.Position() != len(all) || len(all) != got.bytes || end != got.next {
 			t.Fatalf("%d of %d bytes are batches up to offset %d; got %+v", it.Position(), len(all), end, got)

@@ -48,7 +48,8 @@ func (l *link) suspectRecreation(p *partition) {
 		seen = later(seen, p.broker.answeredAt)
 	}
 	if l.routing.byName && p.isFetched() && !p.isEmpty() && l.now.Sub(seen) > unwatchedTime {
-		p.doubt, p.retryAt = unproven, l.now
+		p.doubt = unproven
+		p.retryAt = l.now
 	}
 }
 
@@ -78,7 +79,9 @@ func (l *link) startExaminations(b *broker) {
 		}
 		b.examinations++
 		pair, at := l.pair(c.partition)
-		doubt, offset, routeEpoch := c.doubt, c.next, c.routeEpoch
+		doubt := c.doubt
+		offset := c.next
+		routeEpoch := c.routeEpoch
 		maxBytes := max(l.fetchBytes(b)/maxExaminations, 1)
 		l.start(func(ctx context.Context) func() {
 			var (
@@ -97,7 +100,8 @@ func (l *link) startExaminations(b *broker) {
 				if !c.isCurrent() {
 					return
 				}
-				switch c.busy = false; {
+				c.busy = false
+				switch {
 				case c.broker != b || c.routeEpoch != routeEpoch || c.doubt != doubt:
 				case err != nil:
 					if doubt == unanswered {
@@ -125,7 +129,8 @@ func (l *link) readAlone(p *partition, chunk source.Chunk) {
 		if !l.mayPassHole(p, p.next) {
 			return
 		}
-		p.next, p.fetchEpoch = chunk.End, -1
+		p.next = chunk.End
+		p.fetchEpoch = -1
 	}
 	l.rate.Take(l.now, int64(len(chunk.Batches)))
 	l.take(p, chunk, &response{bytes: int64(len(chunk.Batches))})
@@ -163,7 +168,9 @@ func (l *link) judge(p *partition, f compare.Finding) {
 		}
 	case f.SourceStart > p.next && p.isEmpty() && p.end <= p.state.StartOffset:
 		// Nothing was copied yet, so the mirror only begins later.
-		p.next, p.floor, p.doubt = f.SourceStart, f.SourceStart, none
+		p.next = f.SourceStart
+		p.floor = f.SourceStart
+		p.doubt = none
 	case f.SourceStart > p.next && p.topic.followsStart && !p.topic.protected:
 		l.skipToStart(p, f)
 	case f.SourceStart > p.next:
@@ -172,7 +179,8 @@ func (l *link) judge(p *partition, f compare.Finding) {
 		if p.doubt == contradicted {
 			l.fail(p, fmt.Errorf("the source refuses offset %d, and has the offsets from %d up to %d", p.next, f.SourceStart, f.SourceEnd))
 		}
-		if p.doubt = none; !f.ByEpochs {
+		p.doubt = none
+		if !f.ByEpochs {
 			p.fetchEpoch = -1
 		}
 	}
@@ -181,13 +189,19 @@ func (l *link) judge(p *partition, f compare.Finding) {
 // skipToStart lets a partition follow a start that has passed its end. The log is emptied first, and examined again. An empty log
 // starts anew on all replicas, which ends the transactions whose markers were in the gap.
 func (l *link) skipToStart(p *partition, f compare.Finding) {
-	if p.sourceStart = f.SourceStart; !p.isEmpty() {
+	p.sourceStart = f.SourceStart
+	if !p.isEmpty() {
 		return
 	}
 	l.logger.Warn("the source has deleted records before they were copied, and the mirror goes on after them",
 		"topic", p.topic.here.Name, "partition", p.number, "from", p.next, "to", f.SourceStart)
 	gap := f.SourceStart - p.next
-	p.skipped, p.skippedAt, p.topic.skipped = p.skipped+gap, l.now, p.topic.skipped+gap
-	p.next, p.floor, p.fetchEpoch, p.doubt = f.SourceStart, f.SourceStart, -1, none
+	p.skipped = p.skipped + gap
+	p.skippedAt = l.now
+	p.topic.skipped = p.topic.skipped + gap
+	p.next = f.SourceStart
+	p.floor = f.SourceStart
+	p.fetchEpoch = -1
+	p.doubt = none
 	l.take(p, source.Chunk{Start: f.SourceStart, End: f.SourceEnd}, &response{})
 }

@@ -61,13 +61,15 @@ func (p piece) pin() {
 	if p.from.pins == nil {
 		p.from.pins = map[*leader]int{}
 	}
-	if p.from.pins[p.to]++; p.from.pins[p.to] == 1 {
+	p.from.pins[p.to]++
+	if p.from.pins[p.to] == 1 {
 		p.to.pinnedBytes += p.from.bytes
 	}
 }
 
 func (p piece) unpin() {
-	if p.from.pins[p.to]--; p.from.pins[p.to] == 0 {
+	p.from.pins[p.to]--
+	if p.from.pins[p.to] == 0 {
 		p.to.pinnedBytes -= p.from.bytes
 	}
 }
@@ -80,11 +82,13 @@ func (l *link) setLeader(p *partition, id int32) {
 		return
 	}
 	if old := p.leader; old != nil {
-		if old.partitions--; old.partitions == 0 {
+		old.partitions--
+		if old.partitions == 0 {
 			delete(l.leaders, old.id)
 		}
 	}
-	if p.leader = nil; id == metadata.NoLeader {
+	p.leader = nil
+	if id == metadata.NoLeader {
 		return
 	}
 	if l.leaders[id] == nil {
@@ -100,7 +104,8 @@ func (l *link) describe(to *leader) {
 		return
 	}
 	claims := to.undescribed
-	to.undescribed, to.describing = nil, true
+	to.undescribed = nil
+	to.describing = true
 	req := &storagev1.DescribeMirrorRequest{MetadataOffset: l.image.Offset()}
 	for _, c := range claims {
 		req.Partitions = append(req.Partitions, &storagev1.MirrorPartition{TopicId: c.topic.here.ID[:], Partition: c.number})
@@ -113,7 +118,8 @@ func (l *link) describe(to *leader) {
 				if !c.isCurrent() {
 					continue
 				}
-				if c.busy = false; err != nil {
+				c.busy = false
+				if err != nil {
 					l.fail(c.partition, err)
 				} else {
 					l.described(c.partition, logs[i])
@@ -129,7 +135,8 @@ func (l *link) described(p *partition, log *storagev1.MirrorLog) {
 		return
 	}
 	end := log.GetEndOffset()
-	if p.end = log.GetHighWatermark(); p.end < end {
+	p.end = log.GetHighWatermark()
+	if p.end < end {
 		l.fail(p, fmt.Errorf("the offsets from %d to %d are not on all in-sync replicas yet", p.end, end))
 		return
 	}
@@ -166,28 +173,38 @@ func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 	if got.hole >= 0 && !l.mayPassHole(p, got.hole) {
 		return
 	}
-	if p.sourceStart = chunk.Start; p.isEmpty() && got.bytes > 0 {
+	p.sourceStart = chunk.Start
+	if p.isEmpty() && got.bytes > 0 {
 		p.safeSince = l.now
 	}
 	if got.bytes == 0 {
 		if !p.appending && len(p.queue) == 0 && p.next >= chunk.End {
-			p.err, p.failures = nil, 0
+			p.err = nil
+			p.failures = 0
 		}
-		if got.tail = p.next; got.tail == p.tail {
+		got.tail = p.next
+		if got.tail == p.tail {
 			return
 		}
 	}
 	if len(got.runs) > maxRuns {
 		got.runs = [][]byte{slices.Concat(got.runs...)}
 	}
-	p.position, p.sourceEpoch, p.lastFetchBytes = got.position, max(p.sourceEpoch, got.maxEpoch), got.bytes
-	p.movedAt, p.movedAfter, p.shortSince = l.now, p.broker.count, time.Time{}
-	p.restamped, p.converted = p.restamped+got.restamped, p.converted+got.converted
-	p.topic.restamped, p.topic.converted = p.topic.restamped+got.restamped, p.topic.converted+got.converted
+	p.position = got.position
+	p.sourceEpoch = max(p.sourceEpoch, got.maxEpoch)
+	p.lastFetchBytes = got.bytes
+	p.movedAt = l.now
+	p.movedAfter = p.broker.count
+	p.shortSince = time.Time{}
+	p.restamped = p.restamped + got.restamped
+	p.converted = p.converted + got.converted
+	p.topic.restamped = p.topic.restamped + got.restamped
+	p.topic.converted = p.topic.converted + got.converted
 	queued := piece{runs: got.runs, bytes: got.bytes, end: got.tail, timestampMs: got.timestampMs, from: from, to: p.leader}
 	queued.pin()
 	p.queuedBytes += got.bytes
-	if p.queue = append(p.queue, queued); p.leader.pinnedBytes >= l.leaderBytes()/2 {
+	p.queue = append(p.queue, queued)
+	if p.leader.pinnedBytes >= l.leaderBytes()/2 {
 		p.waitForRoom()
 	}
 }
@@ -227,11 +244,13 @@ func (l *link) append(p *partition) {
 		start = max(start, p.sourceStart)
 	}
 	// Batches wait for a new leader epoch if they are too close to it.
-	if start = min(start, p.end); len(p.queue) == 0 && start <= p.start || p.sourceEpoch >= p.registration.LeaderEpoch {
+	start = min(start, p.end)
+	if len(p.queue) == 0 && start <= p.start || p.sourceEpoch >= p.registration.LeaderEpoch {
 		return
 	}
 	part := storage.PartitionAppend{TopicID: p.topic.here.ID, Partition: p.number, EndOffset: p.end, StartOffset: start}
-	n, bytes := 0, 0
+	n := 0
+	bytes := 0
 	for n < len(p.queue) && (n == 0 || bytes+p.queue[n].bytes <= maxAppendBytes) && part.SkipTo == 0 {
 		for _, run := range p.queue[n].runs {
 			part.Records = append(part.Records, mem.SliceBuffer(run))
@@ -247,8 +266,11 @@ func (l *link) append(p *partition) {
 		l.fail(p, err)
 		return
 	}
-	pieces, c := slices.Clone(p.queue[:n]), claim{p, p.generation}
-	p.queue, p.queuedBytes, p.appending = slices.Delete(p.queue, 0, n), p.queuedBytes-bytes, true
+	pieces := slices.Clone(p.queue[:n])
+	c := claim{p, p.generation}
+	p.queue = slices.Delete(p.queue, 0, n)
+	p.queuedBytes = p.queuedBytes - bytes
+	p.appending = true
 	node.Append(&storage.AppendRequest{
 		Acks: storage.AcksAll, TimeoutMs: int32(callTimeout.Milliseconds()), MetadataOffset: l.image.Offset(), WriterEpoch: storage.NoWriterEpoch,
 		CheckEndOffset: true, Mirrored: true, Partitions: []storage.PartitionAppend{part},
@@ -262,7 +284,8 @@ func (l *link) append(p *partition) {
 }
 
 func (l *link) appended(c claim, pieces []piece, start int64, outcome *storage.PartitionAppendResult) {
-	p, bytes := c.partition, int64(0)
+	p := c.partition
+	bytes := int64(0)
 	for _, piece := range pieces {
 		piece.unpin()
 		bytes += int64(piece.bytes)
@@ -276,14 +299,18 @@ func (l *link) appended(c claim, pieces []piece, start int64, outcome *storage.P
 	if !c.isCurrent() {
 		return
 	}
-	if p.appending = false; outcome.Error != errcode.None {
+	p.appending = false
+	if outcome.Error != errcode.None {
 		l.refused(p, outcome)
 		return
 	}
-	if p.start = max(p.start, start, outcome.LogStartOffset); len(pieces) > 0 {
+	p.start = max(p.start, start, outcome.LogStartOffset)
+	if len(pieces) > 0 {
 		last := pieces[len(pieces)-1]
-		if p.end = last.end; !errors.As(p.err, new(unreadableError)) || p.retryAt.IsZero() {
-			p.err, p.failures = nil, 0
+		p.end = last.end
+		if !errors.As(p.err, new(unreadableError)) || p.retryAt.IsZero() {
+			p.err = nil
+			p.failures = 0
 		}
 		p.copied(l.now, p.end, bytes, last.timestampMs)
 	}
@@ -298,7 +325,9 @@ func (l *link) refused(p *partition, outcome *storage.PartitionAppendResult) {
 	invalid := outcome.Error == errcode.CorruptMessage || outcome.Error == errcode.InvalidRecord
 	l.reset(p)
 	if invalid && p.checksums {
-		p.described, p.tail, p.next = true, p.end, p.end
+		p.described = true
+		p.tail = p.end
+		p.next = p.end
 		p.halt(l.now, mirror.Unreadable, "The source's batches from offset %d on cannot be stored: %s.", p.end, err)
 		l.advance(p)
 		return
@@ -309,5 +338,6 @@ func (l *link) refused(p *partition, outcome *storage.PartitionAppendResult) {
 
 // halt has a partition stopped, once what is queued has been appended.
 func (p *partition) halt(now time.Time, reason mirror.Reason, format string, args ...any) {
-	p.stop, p.cutAt = &mirror.Stop{Reason: reason, Detail: fmt.Sprintf(format, args...), SinceMs: now.UnixMilli()}, -1
+	p.stop = &mirror.Stop{Reason: reason, Detail: fmt.Sprintf(format, args...), SinceMs: now.UnixMilli()}
+	p.cutAt = -1
 }

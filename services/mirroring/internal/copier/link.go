@@ -164,7 +164,8 @@ func (l *link) follow(image *metadata.Image) {
 	if !sameSource(settings, l.settings) {
 		l.disconnect()
 	}
-	l.image, l.settings = image, settings
+	l.image = image
+	l.settings = settings
 	for id, t := range l.topics {
 		if state := image.Mirrors().Topic(id); !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
 			for _, p := range t.partitions {
@@ -173,7 +174,9 @@ func (l *link) follow(image *metadata.Image) {
 			delete(l.topics, id)
 		}
 	}
-	instances, copied, owned := source.Live(image), int64(0), int64(0)
+	instances := source.Live(image)
+	copied := int64(0)
+	owned := int64(0)
 	for id, state := range image.Mirrors().Topics() {
 		if !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
 			continue
@@ -191,7 +194,8 @@ func (l *link) follow(image *metadata.Image) {
 		}
 	}
 	l.memoryBytes = l.cluster.Node.Long("mirroring.memory.bytes") / int64(len(image.Mirrors().Links()))
-	if l.bytesPerSec = 0; settings.BytesPerSec > 0 && owned > 0 {
+	l.bytesPerSec = 0
+	if settings.BytesPerSec > 0 && owned > 0 {
 		l.bytesPerSec = max(1, int64(float64(settings.BytesPerSec)*float64(owned)/float64(copied)))
 	}
 	l.limitRate()

@@ -117,13 +117,17 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 		t = &topic{sourceName: l.settings.Prefix.Cut(here.Name)}
 		l.topics[here.ID] = t
 	}
-	t.here, t.state = here, state
+	t.here = here
+	t.state = state
 	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
 	t.followsStart = state.FollowsStart(configs.Resource)
-	t.cutsUnasked, t.tiered = configs.TopicValue("unclean.leader.election.enable").Bool, configs.TopicValue("remote.storage.enable").Bool
-	t.compacts, t.protected = slices.Contains(configs.TopicValue("cleanup.policy").List, "compact"), configdef.IsProtected(configs.Resource)
-	if t.tombstoneLife = forever; compare.SourceCompacts(state) {
+	t.cutsUnasked = configs.TopicValue("unclean.leader.election.enable").Bool
+	t.tiered = configs.TopicValue("remote.storage.enable").Bool
+	t.compacts = slices.Contains(configs.TopicValue("cleanup.policy").List, "compact")
+	t.protected = configdef.IsProtected(configs.Resource)
+	t.tombstoneLife = forever
+	if compare.SourceCompacts(state) {
 		ms, err := strconv.ParseInt(state.Followed["delete.retention.ms"], 10, 64)
 		if err != nil {
 			ms = configs.TopicValue("delete.retention.ms").Int
@@ -146,22 +150,29 @@ func (l *link) followPartition(t *topic, number int32, mine bool) {
 		}
 		t.partitions[number] = p
 	}
-	state, registration, copies := t.state.Partitions[number], t.here.Partitions[number], t.state.Copies(number)
+	state := t.state.Partitions[number]
+	registration := t.here.Partitions[number]
+	copies := t.state.Copies(number)
 	old := p.registration
 	moved := old == nil || old.Leader != registration.Leader || old.LeaderEpoch != registration.LeaderEpoch
 	changed := copies != p.copies || state.StartOffset != p.state.StartOffset || (state.CutOffset == nil) != (p.state.CutOffset == nil)
-	if changed = changed || state.Unproven != p.state.Unproven; changed {
+	changed = changed || state.Unproven != p.state.Unproven
+	if changed {
 		p.restartAudit(l.now, state.Unproven)
 	}
 	if t.tombstoneLife < p.trustedLife { // The source's configs arrive later than its records.
 		p.suspect(l.now)
 		changed = true
 	}
-	p.state, p.registration, p.copies = state, registration, copies
+	p.state = state
+	p.registration = registration
+	p.copies = copies
 	if moved || changed || p.followedStart != t.followsStart {
 		p.followedStart = t.followsStart
 		l.reset(p)
-		p.err, p.failures, p.retryAt = nil, 0, time.Time{}
+		p.err = nil
+		p.failures = 0
+		p.retryAt = time.Time{}
 		l.setLeader(p, registration.Leader)
 		l.advance(p)
 	}
@@ -181,11 +192,17 @@ func (l *link) release(p *partition) {
 // reset gives up the position and what was fetched. The local log's end is asked for again.
 func (l *link) reset(p *partition) {
 	p.generation++
-	p.described, p.busy, p.appending, p.waitsForRoom, p.stop, p.doubt = false, false, false, false, nil, none
+	p.described = false
+	p.busy = false
+	p.appending = false
+	p.waitsForRoom = false
+	p.stop = nil
+	p.doubt = none
 	for _, piece := range p.queue {
 		piece.unpin()
 	}
-	p.queue, p.queuedBytes = nil, 0
+	p.queue = nil
+	p.queuedBytes = 0
 	p.broker.touch(p)
 }
 
@@ -193,9 +210,11 @@ func (l *link) reset(p *partition) {
 func (l *link) fail(p *partition, err error) {
 	p.topic.errors++
 	p.lookAway(l.now)
-	p.err, p.retryAt = err, l.now.Add(backoff.Jitter(retryBackoff.Delay(p.failures+1)))
+	p.err = err
+	p.retryAt = l.now.Add(backoff.Jitter(retryBackoff.Delay(p.failures + 1)))
 	// The first failures are those of any leader change.
-	if p.failures++; p.failures == 7 && p.topic.logsFailure(l.now) {
+	p.failures++
+	if p.failures == 7 && p.topic.logsFailure(l.now) {
 		l.logger.Warn("a partition cannot be copied, and is tried again", "topic", p.topic.here.Name, "partition", p.number, "error", err)
 	}
 	p.broker.touch(p)

@@ -43,7 +43,8 @@ func (p *progress) observe(now time.Time, end int64) {
 		// What was written during a long silence did not come at the current rate.
 		p.sourceRate.add(now, float64(end-p.sourceEnd)*min(1, rateWindow.Seconds()/max(now.Sub(p.contactAt).Seconds(), 1e-9)))
 	}
-	p.sourceEnd, p.contactAt = end, now
+	p.sourceEnd = end
+	p.contactAt = now
 	for len(p.marks) > 0 && p.marks[len(p.marks)-1].end >= end {
 		p.marks = p.marks[:len(p.marks)-1]
 	}
@@ -94,10 +95,14 @@ func (p *progress) reach() {
 }
 
 // lookAway notes an interruption.
-func (p *progress) lookAway(now time.Time) { p.safeSince, p.interruptedAt = time.Time{}, now }
+func (p *progress) lookAway(now time.Time) {
+	p.safeSince = time.Time{}
+	p.interruptedAt = now
+}
 
 func (p *progress) advanceTo(at time.Time) {
-	if p.copiedAsOf = later(p.copiedAsOf, at); !p.safeSince.IsZero() {
+	p.copiedAsOf = later(p.copiedAsOf, at)
+	if !p.safeSince.IsZero() {
 		p.safeSince = later(p.safeSince, at)
 	}
 }
@@ -160,10 +165,12 @@ type rate struct {
 }
 
 func (r *rate) add(now time.Time, n float64) {
-	if r.sum = r.decayed(now); r.sum < 1e-3 {
+	r.sum = r.decayed(now)
+	if r.sum < 1e-3 {
 		r.first = now
 	}
-	r.sum, r.at = r.sum+n, now
+	r.sum = r.sum + n
+	r.at = now
 }
 
 func (r *rate) decayed(now time.Time) float64 {

@@ -70,7 +70,8 @@ func (l *link) copies(t *topic) (copies []report.Copy) {
 		if !p.contactAt.IsZero() {
 			row.ContactMs = p.contactAt.UnixMilli()
 		}
-		if row.Skipped = p.skipped; p.skipped > 0 {
+		row.Skipped = p.skipped
+		if p.skipped > 0 {
 			row.SkippedMs = p.skippedAt.UnixMilli()
 		}
 		if p.sourceStart >= 0 {

@@ -63,19 +63,25 @@ func (l *link) route() {
 	if len(r.wanted) == 0 {
 		return
 	}
-	asked, names := map[string]*topic{}, make([]string, 0, len(r.wanted))
+	asked := map[string]*topic{}
+	names := make([]string, 0, len(r.wanted))
 	for t := range r.wanted {
-		asked[t.sourceName], names = t, append(names, t.sourceName)
+		asked[t.sourceName] = t
+		names = append(names, t.sourceName)
 	}
-	r.wanted, r.busy = nil, true
-	client, settings, generation := r.client, l.settings, r.generation
+	r.wanted = nil
+	r.busy = true
+	client := r.client
+	settings := l.settings
+	generation := r.generation
 	if client == nil {
 		opened, err := l.open(settings, "")
 		if err != nil {
 			l.routingFailed(err)
 			return
 		}
-		client, r.client = opened, opened
+		client = opened
+		r.client = opened
 	}
 	l.start(func(ctx context.Context) func() {
 		resp, err := source.Metadata(ctx, client, settings, source.MetadataRequest(names...))
@@ -85,7 +91,10 @@ func (l *link) route() {
 			case err != nil:
 				l.routingFailed(err)
 			default:
-				r.busy, r.failures, r.err, r.retryAt = false, 0, nil, l.now.Add(tickInterval/2)
+				r.busy = false
+				r.failures = 0
+				r.err = nil
+				r.retryAt = l.now.Add(tickInterval / 2)
 				l.routed(resp, asked)
 			}
 		}
@@ -96,7 +105,8 @@ func (l *link) route() {
 func (l *link) routingFailed(err error) {
 	failures := l.routing.failures
 	l.closeRouting()
-	l.routing.failures, l.routing.retryAt = failures+1, l.now.Add(backoff.Jitter(retryBackoff.Delay(failures+1)))
+	l.routing.failures = failures + 1
+	l.routing.retryAt = l.now.Add(backoff.Jitter(retryBackoff.Delay(failures + 1)))
 	l.routing.err = fmt.Errorf("the source does not name its leaders: %w", err)
 }
 
@@ -140,7 +150,8 @@ func (l *link) routeTopic(t *topic, resp *kmsg.MetadataResponse, there *kmsg.Met
 	if there == nil {
 		there = &kmsg.MetadataResponseTopic{}
 	}
-	id, err := uuid.UUID(there.TopicID), source.Refusal(there.ErrorCode)
+	id := uuid.UUID(there.TopicID)
+	err := source.Refusal(there.ErrorCode)
 	if err == nil && t.state.SourceID != "" && !id.IsZero() && id.String() != t.state.SourceID {
 		err = fmt.Errorf("the source's topic has the id %s, expected %s", id, t.state.SourceID)
 	}
@@ -163,7 +174,8 @@ func (l *link) routeTopic(t *topic, resp *kmsg.MetadataResponse, there *kmsg.Met
 			continue
 		}
 		var b *broker
-		failure, route := err, routes[number]
+		failure := err
+		route := routes[number]
 		if failure == nil && (route == nil || addresses[route.Leader] == "") {
 			failure = errors.New("the source's partition has no leader")
 		}
@@ -179,7 +191,9 @@ func (l *link) routeTopic(t *topic, resp *kmsg.MetadataResponse, there *kmsg.Met
 		}
 		if b != p.broker || route.LeaderEpoch != p.routeEpoch {
 			l.setBroker(p, b)
-			p.routeEpoch, p.fenceEpoch, p.sourceEpoch = route.LeaderEpoch, source.LeaderEpoch(resp, route), max(p.sourceEpoch, route.LeaderEpoch)
+			p.routeEpoch = route.LeaderEpoch
+			p.fenceEpoch = source.LeaderEpoch(resp, route)
+			p.sourceEpoch = max(p.sourceEpoch, route.LeaderEpoch)
 			l.interrupted(p)
 			l.advance(p)
 		}

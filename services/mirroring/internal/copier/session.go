@@ -41,7 +41,8 @@ func newSession() session {
 // the session, and joined is called for each that enters it.
 func (s *session) request(byName bool, partitionBytes int32, wanted func(*partition) bool, joined func(*partition)) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	forgotten, changed := map[sourceKey]read{}, map[sourceKey]read{}
+	forgotten := map[sourceKey]read{}
+	changed := map[sourceKey]read{}
 	for p := range s.touched {
 		key := sourceKey{id: p.topic.sourceID, number: p.number}
 		if byName {
@@ -63,15 +64,19 @@ func (s *session) request(byName bool, partitionBytes int32, wanted func(*partit
 			joined(r.partition)
 		}
 		delete(s.keys, s.reads[key].partition)
-		s.reads[key], s.keys[r.partition] = r, key
+		s.reads[key] = r
+		s.keys[r.partition] = key
 		delete(forgotten, key)
 	}
 	if len(s.reads) == 0 {
 		s.restart()
 		return nil
 	}
-	if req.SessionID, req.SessionEpoch = s.id, s.epoch; s.epoch == 0 {
-		changed, forgotten = s.reads, nil
+	req.SessionID = s.id
+	req.SessionEpoch = s.epoch
+	if s.epoch == 0 {
+		changed = s.reads
+		forgotten = nil
 	}
 	// The order of a map is random, so that no partition is always last in a full request.
 	index := map[sourceKey]int{}
@@ -82,8 +87,11 @@ func (s *session) request(byName bool, partitionBytes int32, wanted func(*partit
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: r.topic.sourceName, TopicID: r.id})
 		}
 		entry := kmsg.NewFetchRequestTopicPartition()
-		entry.Partition, entry.FetchOffset, entry.PartitionMaxBytes = key.number, r.offset, partitionBytes
-		entry.CurrentLeaderEpoch, entry.LastFetchedEpoch = r.fenceEpoch, r.fetchEpoch
+		entry.Partition = key.number
+		entry.FetchOffset = r.offset
+		entry.PartitionMaxBytes = partitionBytes
+		entry.CurrentLeaderEpoch = r.fenceEpoch
+		entry.LastFetchedEpoch = r.fetchEpoch
 		req.Topics[index[of]].Partitions = append(req.Topics[index[of]].Partitions, entry)
 	}
 	for key, r := range forgotten {
@@ -94,7 +102,8 @@ func (s *session) request(byName bool, partitionBytes int32, wanted func(*partit
 
 // answered takes the session id of a response without an error.
 func (s *session) answered(id int32) {
-	switch s.id = id; {
+	s.id = id
+	switch {
 	case id == 0:
 		s.epoch = 0
 	case s.epoch == math.MaxInt32:

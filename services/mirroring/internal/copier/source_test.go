@@ -61,13 +61,17 @@ type sourceLog struct {
 	failure errcode.Code
 }
 
-func (l *sourceLog) elect(epoch int32) { l.epoch, l.epochStarts[epoch] = epoch, l.end }
+func (l *sourceLog) elect(epoch int32) {
+	l.epoch = epoch
+	l.epochStarts[epoch] = l.end
+}
 
 func (l *sourceLog) epochEnd(epoch int32) (found int32, end int64) {
 	if epoch > l.epoch {
 		return -1, -1
 	}
-	found, end = -1, l.end
+	found = -1
+	end = l.end
 	for e, start := range l.epochStarts {
 		if e <= epoch {
 			found = max(found, e)
@@ -120,7 +124,8 @@ var errDown = errors.New("connection refused")
 
 func (b *fakeBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	time.Sleep(time.Millisecond)
-	w, s := b.w, &b.w.source
+	w := b.w
+	s := &b.w.source
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if s.hangs[b.id] {
@@ -163,7 +168,8 @@ func (b *fakeBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Respon
 		}
 		p := req.Topics[0].Partitions[0]
 		answer := kmsg.OffsetForLeaderEpochResponseTopicPartition{ErrorCode: int16(b.refusal(s.logs[p.Partition], p.CurrentLeaderEpoch))}
-		if answer.LeaderEpoch, answer.EndOffset = s.logs[p.Partition].epochEnd(p.LeaderEpoch); s.deniesEpochs {
+		answer.LeaderEpoch, answer.EndOffset = s.logs[p.Partition].epochEnd(p.LeaderEpoch)
+		if s.deniesEpochs {
 			answer.ErrorCode = int16(errcode.ClusterAuthorizationFailed)
 		}
 		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{answer}}}}, nil
@@ -174,7 +180,8 @@ func (b *fakeBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Respon
 func (s *fakeSource) metadata() *kmsg.MetadataResponse {
 	resp := &kmsg.MetadataResponse{Version: 13, ClusterID: new("source"), Topics: []kmsg.MetadataResponseTopic{{Topic: new(topicName), TopicID: s.id}}}
 	if s.old {
-		resp.Version, resp.Topics[0].TopicID = 9, uuid.Zero
+		resp.Version = 9
+		resp.Topics[0].TopicID = uuid.Zero
 	}
 	for id := range int32(3) {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: strconv.Itoa(int(id)), Port: 1})
@@ -196,7 +203,8 @@ func (b *fakeBroker) refusal(l *sourceLog, epoch int32) errcode.Code {
 }
 
 func (b *fakeBroker) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
-	s, resp := &b.w.source, &kmsg.FetchResponse{Version: req.Version}
+	s := &b.w.source
+	resp := &kmsg.FetchResponse{Version: req.Version}
 	s.fetches++
 	session := s.sessions[req.SessionID]
 	switch {
@@ -248,9 +256,11 @@ func (b *fakeBroker) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fe
 	topic := kmsg.FetchResponseTopic{Topic: topicName, TopicID: s.id}
 	for _, a := range answers {
 		if now := [2]int64{a.HighWatermark + 1, a.LogStartOffset}; isNews(a) || now != session.told[a.Partition] {
-			session.told[a.Partition], topic.Partitions = now, append(topic.Partitions, a)
+			session.told[a.Partition] = now
+			topic.Partitions = append(topic.Partitions, a)
 		}
-		if s.sentBytes += len(a.RecordBatches); len(a.RecordBatches) > 0 {
+		s.sentBytes += len(a.RecordBatches)
+		if len(a.RecordBatches) > 0 {
 			session.order = append(slices.DeleteFunc(session.order, func(n int32) bool { return n == a.Partition }), a.Partition)
 		}
 	}
@@ -265,18 +275,25 @@ func isNews(a kmsg.FetchResponseTopicPartition) bool {
 func (b *fakeBroker) read(session *fakeSession, room int) (answers []kmsg.FetchResponseTopicPartition) {
 	first := true
 	for _, n := range session.order {
-		p, l, a := session.reads[n], b.w.source.logs[n], kmsg.NewFetchResponseTopicPartition()
-		a.Partition, a.HighWatermark, a.LogStartOffset, a.ErrorCode = n, l.end-l.behind, l.start, int16(max(l.failure, b.refusal(l, p.CurrentLeaderEpoch)))
+		p := session.reads[n]
+		l := b.w.source.logs[n]
+		a := kmsg.NewFetchResponseTopicPartition()
+		a.Partition = n
+		a.HighWatermark = l.end - l.behind
+		a.LogStartOffset = l.start
+		a.ErrorCode = int16(max(l.failure, b.refusal(l, p.CurrentLeaderEpoch)))
 		found, end := l.epochEnd(p.LastFetchedEpoch)
 		switch checks := p.LastFetchedEpoch >= 0; {
 		case a.ErrorCode != 0:
 		case checks && end >= 0 && p.FetchOffset >= l.start && (found < p.LastFetchedEpoch || end < p.FetchOffset):
-			a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset = found, end
+			a.DivergingEpoch.Epoch = found
+			a.DivergingEpoch.EndOffset = end
 		case checks && end < 0 || p.FetchOffset < l.start || p.FetchOffset > l.end:
 			a.ErrorCode = int16(errcode.OffsetOutOfRange)
 		case !l.cold || p.FetchOffset >= l.localStart:
 			a.RecordBatches = l.read(p.FetchOffset, a.HighWatermark, min(room, int(p.PartitionMaxBytes)), first)
-			room, first = room-len(a.RecordBatches), first && len(a.RecordBatches) == 0
+			room = room - len(a.RecordBatches)
+			first = first && len(a.RecordBatches) == 0
 		}
 		answers = append(answers, a)
 	}

@@ -46,7 +46,8 @@ func (p *partition) restartAudit(now time.Time, unproven bool) {
 	case unproven:
 		p.suspectAt = now
 	case p.stale: // The controller has agreed to drop the log, which is now copied again.
-		p.suspectAt, p.recopyEnd = time.Time{}, p.end
+		p.suspectAt = time.Time{}
+		p.recopyEnd = p.end
 	}
 	p.stale = false
 }
@@ -74,7 +75,8 @@ func (l *link) mayPassHole(p *partition, offset int64) bool {
 }
 
 func (a *audit) suspect(now time.Time) {
-	a.suspectAt, a.trustedLife = now, 0
+	a.suspectAt = now
+	a.trustedLife = 0
 	a.cancelAudit()
 }
 
@@ -110,7 +112,8 @@ func (l *link) startAudit(p *partition) {
 }
 
 func auditKeys(ctx context.Context, pair *compare.Pair) (difference string, sourceStart int64, err error) {
-	if difference, err = pair.Keys(ctx); err == nil {
+	difference, err = pair.Keys(ctx)
+	if err == nil {
 		sourceStart, _, err = pair.Source.Bounds(ctx)
 	}
 	return difference, sourceStart, err
@@ -137,7 +140,8 @@ func (l *link) audited(p *partition, difference string, sourceStart int64, err e
 	case err != nil:
 		l.fail(p, fmt.Errorf("comparing the keys with the source's: %w", err))
 	case difference == "":
-		p.suspectAt, p.recopyEnd = time.Time{}, 0
+		p.suspectAt = time.Time{}
+		p.recopyEnd = 0
 	case t.protected:
 		stop("The topic is protected from deletion.")
 	case !t.followsStart && (!t.compacts || p.start < sourceStart):

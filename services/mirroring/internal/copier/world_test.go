@@ -72,7 +72,8 @@ func inWorld(t *testing.T, partitions int, setup, test func(w *world)) {
 		}
 		for n := range int32(partitions) {
 			w.source.logs = append(w.source.logs, &sourceLog{leader: n % 3, epochStarts: map[int32]int64{0: 0}})
-			w.logs, w.epochs = append(w.logs, new(fakeLog)), append(w.epochs, mirror.EpochLead)
+			w.logs = append(w.logs, new(fakeLog))
+			w.epochs = append(w.epochs, mirror.EpochLead)
 		}
 		if setup != nil {
 			setup(w)
@@ -210,11 +211,13 @@ func (w *world) Handle(_ context.Context, e *commonv1.Envelope) (*commonv1.Envel
 			case mirror.StopPartitions:
 				p.Stop = change.Stop
 			case mirror.Resync:
-				p.Stop, p.CutOffset = nil, change.CutOffset
+				p.Stop = nil
+				p.CutOffset = change.CutOffset
 				w.epochs[change.Number]++
 				w.logs[change.Number].cut(*change.CutOffset)
 			case mirror.Review:
-				if p.Unproven = change.Unproven; change.CutOffset != nil {
+				p.Unproven = change.Unproven
+				if change.CutOffset != nil {
 					w.epochs[change.Number]++
 					*w.logs[change.Number] = fakeLog{}
 					w.recopies++
@@ -272,15 +275,18 @@ func (n fakeNode) append(p *storage.PartitionAppend) errcode.Code {
 		case h.LeaderEpoch() >= n.w.epochs[p.Partition]:
 			return errcode.FencedLeaderEpoch
 		}
-		l.batches, l.end = append(l.batches, it.Bytes()), it.Header().NextOffset()
+		l.batches = append(l.batches, it.Bytes())
+		l.end = it.Header().NextOffset()
 	}
 	if it.Position() != len(run) {
 		n.w.t.Error("an append ends with a part of a batch")
 	}
 	if p.SkipTo > l.end && l.start == l.end {
-		l.start, l.batches = p.SkipTo, nil
+		l.start = p.SkipTo
+		l.batches = nil
 	}
-	l.start, l.end = max(l.start, min(p.StartOffset, l.end)), max(l.end, p.SkipTo)
+	l.start = max(l.start, min(p.StartOffset, l.end))
+	l.end = max(l.end, p.SkipTo)
 	*n.w.logs[p.Partition] = l
 	return errcode.None
 }
@@ -322,7 +328,8 @@ func (n fakeNode) Fetch(_ context.Context, req *storage.FetchRequest) (*storage.
 // batchOf gives each record the first letter of its value as its key.
 func batchOf(offset int64, epoch int32, values ...string) []byte {
 	opts := recordbatch.NewOptions()
-	opts.BaseOffset, opts.LeaderEpoch = offset, epoch
+	opts.BaseOffset = offset
+	opts.LeaderEpoch = epoch
 	b := recordbatch.NewBuilder(nil, opts)
 	for _, value := range values {
 		b.Append(time.Now().UnixMilli(), []byte(value)[:min(len(value), 1)], []byte(value))
@@ -332,7 +339,8 @@ func batchOf(offset int64, epoch int32, values ...string) []byte {
 }
 
 func (l *sourceLog) write(values ...string) {
-	l.batches, l.end = append(l.batches, batchOf(l.end, l.epoch, values...)), l.end+int64(len(values))
+	l.batches = append(l.batches, batchOf(l.end, l.epoch, values...))
+	l.end = l.end + int64(len(values))
 }
 
 func (w *world) write(partition int, values ...string) {

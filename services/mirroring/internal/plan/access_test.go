@@ -58,7 +58,8 @@ func TestACLs(t *testing.T) {
 	} {
 		b := FenceACL(c.topic)
 		if !c.fence {
-			b.Principal, b.Permission = "User:"+c.user, acl.Allow
+			b.Principal = "User:" + c.user
+			b.Permission = acl.Allow
 		}
 		stored := b
 		stored.Principal = "User:" + prefix + c.user
@@ -91,27 +92,39 @@ func TestWhichDenyLimitsAnAllow(t *testing.T) {
 		edit func(*acl.Binding)
 		want bool
 	}{
-		"one of its topics":  {func(b *acl.Binding) { b.Name, b.PatternType = "payroll", acl.Literal }, true},
-		"a shorter prefix":   {func(b *acl.Binding) { b.Name = "p" }, true},
-		"all topics":         {func(b *acl.Binding) { b.Name, b.PatternType = acl.Wildcard, acl.Literal }, true},
-		"everyone":           {func(b *acl.Binding) { b.Principal = acl.Everyone }, true},
-		"what it implies":    {func(b *acl.Binding) { b.Operation = acl.Describe }, true},
-		"a shorter name":     {func(b *acl.Binding) { b.Name, b.PatternType = "p", acl.Literal }, false},
+		"one of its topics": {func(b *acl.Binding) {
+			b.Name = "payroll"
+			b.PatternType = acl.Literal
+		}, true},
+		"a shorter prefix": {func(b *acl.Binding) { b.Name = "p" }, true},
+		"all topics": {func(b *acl.Binding) {
+			b.Name = acl.Wildcard
+			b.PatternType = acl.Literal
+		}, true},
+		"everyone":        {func(b *acl.Binding) { b.Principal = acl.Everyone }, true},
+		"what it implies": {func(b *acl.Binding) { b.Operation = acl.Describe }, true},
+		"a shorter name": {func(b *acl.Binding) {
+			b.Name = "p"
+			b.PatternType = acl.Literal
+		}, false},
 		"another user":       {func(b *acl.Binding) { b.Principal = "User:carol" }, false},
 		"another operation":  {func(b *acl.Binding) { b.Operation = acl.Write }, false},
 		"groups of the name": {func(b *acl.Binding) { b.Type = acl.Group }, false},
 	} {
 		deny := allow
 		deny.Permission = acl.Deny
-		if c.edit(&deny); limits(deny, allow) != c.want {
+		c.edit(&deny)
+		if limits(deny, allow) != c.want {
 			t.Errorf("%s: got %t, want %t", name, !c.want, c.want)
 		}
 	}
 }
 
 func TestNoAllowFollowsWithoutItsDeny(t *testing.T) {
-	allow, deny := FenceACL(acl.Wildcard), FenceACL(strings.Repeat("x", maxKeyBytes))
-	allow.Permission, deny.Operation = acl.Allow, acl.All
+	allow := FenceACL(acl.Wildcard)
+	deny := FenceACL(strings.Repeat("x", maxKeyBytes))
+	allow.Permission = acl.Allow
+	deny.Operation = acl.All
 	if p := accessOf(t).ACLs(SourceACLs{Bindings: []acl.Binding{allow, deny}}); len(p.Create) > 0 || len(p.Skipped) != 2 {
 		t.Errorf("got %d ACLs to create and %d skipped, want both skipped", len(p.Create), len(p.Skipped))
 	}
@@ -168,7 +181,9 @@ func FuzzLedgerKeys(f *testing.F) {
 		mirror.ParseACLKey(junk)
 		parseQuotaKey(junk)
 		binding := FenceACL(a)
-		binding.Principal, binding.Host, binding.Operation = b, junk, acl.TwoPhaseCommit
+		binding.Principal = b
+		binding.Host = junk
+		binding.Operation = acl.TwoPhaseCommit
 		if got, ok := mirror.ParseACLKey(mirror.ACLKey(binding)); !ok || got != binding {
 			t.Errorf("got %+v, want %+v", got, binding)
 		}

@@ -92,7 +92,8 @@ func (p *aclPlanner) known() (all []knownACL) {
 		}
 		k := knownACL{stored, stored, mirror.ACLKey(stored), there, p.Image.ACLIndex().Contains(stored)}
 		k.Principal = p.Link.Prefix.CutFromPrincipal(stored.Principal)
-		all, seen[stored] = append(all, k), true
+		all = append(all, k)
+		seen[stored] = true
 	}
 	for _, b := range p.source.Bindings {
 		if _, user, _ := strings.Cut(b.Principal, ":"); Visible(p.Link, user) {
@@ -113,10 +114,13 @@ func (p *aclPlanner) known() (all []knownACL) {
 
 // planAllow lets a right end wherever it is revoked, in either cluster.
 func (p *aclPlanner) planAllow(k knownACL) {
-	entry, name, unfit := p.created[k.key], ACLName(k.Binding), p.unfit(k)
+	entry := p.created[k.key]
+	name := ACLName(k.Binding)
+	unfit := p.unfit(k)
 	switch {
 	case !p.Selects(k.Principal):
-		if p.forget(k); k.there {
+		p.forget(k)
+		if k.there {
 			p.Unselected = append(p.Unselected, name)
 		}
 	case p.isFrozen(k.Binding):
@@ -156,9 +160,12 @@ func (p *aclPlanner) followAllow(k knownACL) {
 		p.Skipped[ACLName(k.Binding)] = onlyThere
 		return
 	case entry == "":
-		p.Create, p.Remember[k.key], p.Settle[k.key] = append(p.Create, k.stored), mirror.ACLCreating, mirror.ACLCreated
+		p.Create = append(p.Create, k.stored)
+		p.Remember[k.key] = mirror.ACLCreating
+		p.Settle[k.key] = mirror.ACLCreated
 	case entry == mirror.ACLCreating:
-		if p.Settle[k.key] = mirror.ACLCreated; !k.here {
+		p.Settle[k.key] = mirror.ACLCreated
+		if !k.here {
 			p.Create = append(p.Create, k.stored)
 		}
 	case !k.here:
@@ -173,15 +180,19 @@ func (p *aclPlanner) followAllow(k knownACL) {
 
 // planDeny copies and keeps a DENY for as long as an ALLOW that it limits, whether or not the link selects it.
 func (p *aclPlanner) planDeny(k knownACL) {
-	entry, name, unfit := p.created[k.key], ACLName(k.Binding), p.unfit(k)
+	entry := p.created[k.key]
+	name := ACLName(k.Binding)
+	unfit := p.unfit(k)
 	limited := func(allow acl.Binding) bool { return limits(k.Binding, allow) }
-	selected, frozen := p.Selects(k.Principal), p.isFrozen(k.Binding)
+	selected := p.Selects(k.Principal)
+	frozen := p.isFrozen(k.Binding)
 	needed := !isFence(k.Binding) && len(k.key) <= maxKeyBytes && slices.ContainsFunc(p.following, limited)
 	switch {
 	case k.there && (needed || selected && !frozen && unfit == ""):
 		p.followDeny(k)
 	case !selected && !needed:
-		if p.forget(k); k.there {
+		p.forget(k)
+		if k.there {
 			p.Unselected = append(p.Unselected, name)
 		}
 	case !k.there && !k.here:
@@ -226,7 +237,8 @@ func (p *aclPlanner) remove(k knownACL) bool {
 		p.Skipped[ACLName(k.Binding)] = "it would be deleted here" + untilSwap
 		return false
 	}
-	if p.forget(k); k.here {
+	p.forget(k)
+	if k.here {
 		p.Delete = append(p.Delete, k.stored)
 	}
 	return true

@@ -21,7 +21,8 @@ const OldTimestampLimit = "message.timestamp.difference.max.ms"
 
 // Configs picks what follows from a topic's effective configs. It also returns why each value that is not valid here is left out.
 func Configs(effective map[string]string) (configs, invalid map[string]string) {
-	configs, invalid = map[string]string{}, map[string]string{}
+	configs = map[string]string{}
+	invalid = map[string]string{}
 	for _, name := range FollowedConfigs {
 		value, ok := effective[name]
 		if !ok && (name == "message.timestamp.after.max.ms" || name == "message.timestamp.before.max.ms") {

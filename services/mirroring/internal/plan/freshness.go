@@ -31,7 +31,9 @@ func (f *Freshness) List(at time.Time, groups []Group, complete bool) {
 	for _, g := range groups {
 		f.groups[g] = cmp.Or(earlier[g], freshness{asOf: f.whole})
 	}
-	if f.first, f.last = cmp.Or(f.first, at), at; complete {
+	f.first = cmp.Or(f.first, at)
+	f.last = at
+	if complete {
 		f.whole = at
 	}
 }

@@ -88,25 +88,32 @@ func (ps *Promotions) Observe(promoting Mirrors, o *Observation) Verdict {
 			}
 		}
 	}
-	earlier, overdue, straggler := ps.topics, false, ""
+	earlier := ps.topics
+	overdue := false
+	straggler := ""
 	ps.topics = map[string]*progress{}
 	for _, name := range promoting.Names() {
-		m, p := promoting[name], earlier[name]
+		m := promoting[name]
+		p := earlier[name]
 		waitsFor := obstacle(name, m, o)
 		if p == nil || p.sinceMs != m.SinceMs || waitsFor != "" {
 			p = &progress{sinceMs: m.SinceMs, fencedSince: o.Began}
 		}
-		if ps.topics[name] = p; waitsFor == "" {
+		ps.topics[name] = p
+		if waitsFor == "" {
 			waitsFor = ps.advance(name, p, offsets[name], o, &v)
 		}
 		if waitsFor != "" {
-			v.WaitsFor[name], p.readySince, straggler = waitsFor, time.Time{}, name
+			v.WaitsFor[name] = waitsFor
+			p.readySince = time.Time{}
+			straggler = name
 			continue
 		}
 		if p.readySince.IsZero() {
 			p.readySince = o.Ended
 		}
-		v.Seal[name], overdue = m, overdue || o.Ended.Sub(p.readySince) >= togetherQuiets*ps.Quiet
+		v.Seal[name] = m
+		overdue = overdue || o.Ended.Sub(p.readySince) >= togetherQuiets*ps.Quiet
 	}
 	if straggler != "" && !overdue {
 		for name := range v.Seal {
@@ -148,23 +155,29 @@ func obstacle(name string, m Mirror, o *Observation) string {
 
 // advance notes what has moved, and says what the topic waits for.
 func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o *Observation, v *Verdict) string {
-	partitions, fence := PartitionsOf(name, 0, len(o.Topics[name].Epochs)), o.Fences[name]
+	partitions := PartitionsOf(name, 0, len(o.Topics[name].Epochs))
+	fence := o.Fences[name]
 	ends := make(map[kafka.TopicPartition]int64, len(partitions))
 	var open []kafka.TopicPartition
 	for _, key := range partitions {
-		if ends[key] = o.Ends[key]; o.Stable[key] < o.Ends[key] {
+		ends[key] = o.Ends[key]
+		if o.Stable[key] < o.Ends[key] {
 			open = append(open, key)
 		}
 	}
 	if p.ends == nil || !maps.Equal(ends, p.ends) {
 		p.leaks = p.leaks || fence.Holds && !fence.ByState && p.ends != nil && !p.hadOpen && o.Began.Sub(p.fencedSince) > ps.Quiet
-		p.ends, p.endsSince = ends, o.Ended
+		p.ends = ends
+		p.endsSince = o.Ended
 	}
-	p.hadOpen, fence.Holds = len(open) > 0, fence.Holds && !p.leaks
+	p.hadOpen = len(open) > 0
+	fence.Holds = fence.Holds && !p.leaks
 	if p.offsets == nil || !maps.EqualFunc(offsets, p.offsets, maps.Equal) {
-		p.offsets, p.offsetsSince = offsets, o.Ended
+		p.offsets = offsets
+		p.offsetsSince = o.Ended
 	}
-	quiet, still := ps.Quiet, o.Began.Sub(p.endsSince)
+	quiet := ps.Quiet
+	still := o.Began.Sub(p.endsSince)
 	if !fence.Holds {
 		quiet *= 2
 	} else if !fence.ByState && ps.AbortAfter >= 0 && still >= ps.AbortAfter {

@@ -19,8 +19,11 @@ func still(now float64) *Observation {
 		Topics: map[string]SourceTopic{}, Ends: offsets{}, Stable: offsets{}, Copied: offsets{},
 	}
 	for _, p := range []kafka.TopicPartition{in, out} {
-		o.Fences[p.Topic], o.Topics[p.Topic] = Fence{Holds: true, ByState: true}, SourceTopic{Epochs: []int32{0}}
-		o.Ends[p], o.Stable[p], o.Copied[p] = 10, 10, 10
+		o.Fences[p.Topic] = Fence{Holds: true, ByState: true}
+		o.Topics[p.Topic] = SourceTopic{Epochs: []int32{0}}
+		o.Ends[p] = 10
+		o.Stable[p] = 10
+		o.Copied[p] = 10
 	}
 	return o
 }
@@ -35,7 +38,10 @@ func promoting(names ...string) Mirrors {
 
 func TestWhatAPromotionWaitsFor(t *testing.T) {
 	unfenced := func(o *Observation) { o.Fences["in"] = Fence{} }
-	open := func(o *Observation) { o.Stable[in], o.Fences["in"] = 4, Fence{Holds: true} }
+	open := func(o *Observation) {
+		o.Stable[in] = 4
+		o.Fences["in"] = Fence{Holds: true}
+	}
 	for _, c := range []struct {
 		name string
 		// first changes the first observation, last the second, and both each.
@@ -68,7 +74,9 @@ func TestWhatAPromotionWaitsFor(t *testing.T) {
 		{name: "new partition", last: func(o *Observation) { o.Topics["in"] = SourceTopic{Epochs: []int32{0, 0}} }, after: 9, want: "new partitions"},
 		{name: "deleted", last: func(o *Observation) { o.Topics["in"] = SourceTopic{Code: errcode.UnknownTopicOrPartition} }, after: 9, want: "gone"},
 	} {
-		ps, first, last := Promotions{Quiet: time.Second, AbortAfter: 1500 * time.Millisecond}, still(0), still(c.after)
+		ps := Promotions{Quiet: time.Second, AbortAfter: 1500 * time.Millisecond}
+		first := still(0)
+		last := still(c.after)
 		for o, changes := range map[*Observation][]func(*Observation){first: {c.first, c.both}, last: {c.last, c.both}} {
 			for _, change := range changes {
 				if change != nil {
@@ -106,7 +114,8 @@ func TestTopicsEndTogetherWhereTheyCan(t *testing.T) {
 }
 
 func TestAPromotionThatBeginsAgainWaitsAgain(t *testing.T) {
-	ps, again := Promotions{Quiet: time.Second}, promoting("in")
+	ps := Promotions{Quiet: time.Second}
+	again := promoting("in")
 	ps.Observe(promoting("in"), still(0))
 	again["in"].SinceMs = 5
 	if v := ps.Observe(again, still(9)); len(v.Seal) > 0 {

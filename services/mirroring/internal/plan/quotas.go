@@ -29,12 +29,14 @@ const quotaKeyFormat = "quota:%t %t %q %t %t %q %q"
 
 // LedgerKey returns the key by which a link remembers a quota.
 func (q Quota) LedgerKey() string {
-	user, client := q.Entity.User, q.Entity.ClientID
+	user := q.Entity.User
+	client := q.Entity.ClientID
 	return fmt.Sprintf(quotaKeyFormat, user.Set, user.Default, user.Name, client.Set, client.Default, client.Name, q.Key)
 }
 
 func parseQuotaKey(key string) (q Quota, ok bool) {
-	user, client := &q.Entity.User, &q.Entity.ClientID
+	user := &q.Entity.User
+	client := &q.Entity.ClientID
 	_, err := fmt.Sscanf(key, quotaKeyFormat, &user.Set, &user.Default, &user.Name, &client.Set, &client.Default, &client.Name, &q.Key)
 	return q, err == nil
 }
@@ -55,7 +57,8 @@ func (q Quota) String() string {
 
 // Quotas plans for the source's quotas. Those on addresses belong to a cluster's network, and do not follow.
 func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
-	p, wanted := QuotaPlan{Ledger: a.newLedger(), Set: map[Quota]float64{}}, map[string]bool{}
+	p := QuotaPlan{Ledger: a.newLedger(), Set: map[Quota]float64{}}
+	wanted := map[string]bool{}
 	for q, value := range source {
 		if !Visible(a.Link, q.Entity.User.Name) || !Visible(a.Link, q.Entity.ClientID.Name) {
 			continue
@@ -65,7 +68,8 @@ func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
 			continue
 		}
 		stored := a.storedQuota(q)
-		if wanted[stored.LedgerKey()] = true; q.Entity.User.Name != "" {
+		wanted[stored.LedgerKey()] = true
+		if q.Entity.User.Name != "" {
 			p.Users[q.Entity.User.Name] = true
 		}
 		if p.follow(stored.LedgerKey(), q.String(), quotaText(value), a.localQuota(stored)) {

@@ -185,17 +185,22 @@ func (m Mirror) StopAll(stop mirror.Stop) (mirror.Change, bool) {
 func Follow(
 	image metadata.Reader, link *mirror.Link, m Mirror, t SourceTopic, configs map[string]string, starts map[kafka.TopicPartition]int64,
 ) (mirror.Change, bool) {
-	c, existing := mirror.Change{Action: mirror.Follow, LinkName: link.Name, Topic: link.Prefix.Add(t.Name)}, 0
+	c := mirror.Change{Action: mirror.Follow, LinkName: link.Name, Topic: link.Prefix.Add(t.Name)}
+	existing := 0
 	c.SourceID = t.ID
 	if m.Local != nil {
-		c, existing = m.Change(mirror.Follow), len(m.Local.Partitions)
-		if c.SourceID = m.SourceID; c.SourceID == "" {
+		c = m.Change(mirror.Follow)
+		existing = len(m.Local.Partitions)
+		c.SourceID = m.SourceID
+		if c.SourceID == "" {
 			c.SourceID = t.ID
 		}
 	} else {
-		c.SourceReplicas, c.SourceMinISR = t.Replicas, t.MinISR
+		c.SourceReplicas = t.Replicas
+		c.SourceMinISR = t.MinISR
 	}
-	c.PartitionCount, c.Configs = int32(len(t.Epochs)), configs
+	c.PartitionCount = int32(len(t.Epochs))
+	c.Configs = configs
 	for p, epoch := range t.Epochs {
 		change := mirror.PartitionChange{Number: int32(p), SourceEpoch: max(epoch, 0)}
 		if p >= existing {

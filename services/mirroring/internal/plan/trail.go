@@ -65,7 +65,8 @@ func (t *Trail) Add(r Reading) {
 	for p, end := range r.Ends {
 		m, ok := t.behind[p]
 		if !ok || m.at.IsZero() {
-			m.end, m.at = end, r.At
+			m.end = end
+			m.at = r.At
 		}
 		m.end = min(m.end, end)
 		marks[p] = m
@@ -89,7 +90,8 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 		// A failover aborts transactions that the source may have committed. That moves the last stable offset, but not over the
 		// output that the offsets stand for.
 		if !mirrors[p.Topic].IsMirror() {
-			t.pending, t.behind = nil, nil
+			t.pending = nil
+			t.behind = nil
 			return nil, nil
 		}
 		if !m.at.IsZero() {
@@ -122,7 +124,8 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 // arrived returns a reading's offsets as far as the logs here go. A partition in which some transaction is always open never has
 // its last stable offset at the end, and its readers must follow all the same.
 func (t *Trail) arrived(r Reading, mirrors Mirrors, stable map[kafka.TopicPartition]int64) (GroupOffsets, map[Group]time.Time) {
-	offsets, asOf := GroupOffsets{}, map[Group]time.Time{}
+	offsets := GroupOffsets{}
+	asOf := map[Group]time.Time{}
 	for g, positions := range r.Offsets.Within(r.Ends) {
 		at := r.At
 		for p, c := range positions {

@@ -39,7 +39,8 @@ func TestWhatAReadingWaitsFor(t *testing.T) {
 	copying := mirror.Topic{State: mirror.Mirroring}
 	stopped := mirror.Topic{State: mirror.Mirroring, Partitions: map[int32]mirror.Partition{0: {Stop: &mirror.Stop{Reason: mirror.Diverged}}}}
 	both := GroupOffsets{app: {in: {Offset: 5}, out: {Offset: 1}}}
-	behind, there := offsets{in: 10, out: 19}, offsets{in: 10, out: 20}
+	behind := offsets{in: 10, out: 19}
+	there := offsets{in: 10, out: 20}
 	for _, c := range []struct {
 		name                   string
 		strict, noTransactions bool
@@ -75,7 +76,8 @@ func TestWhatAReadingWaitsFor(t *testing.T) {
 }
 
 func TestAnUnknownEndIsTakenFromALaterReading(t *testing.T) {
-	trail, mirrors := Trail{Strict: true}, inAndOut(mirror.Topic{State: mirror.Mirroring})
+	trail := Trail{Strict: true}
+	mirrors := inAndOut(mirror.Topic{State: mirror.Mirroring})
 	trail.Add(Reading{At: second(0), Offsets: at(1), Ends: offsets{in: 1, out: UnknownEnd}})
 	if r, _ := trail.Take(second(0), mirrors, offsets{in: 1, out: 7}); r != nil {
 		t.Fatalf("got %v, want nothing while an end is unknown", r)
@@ -91,8 +93,10 @@ func TestAnUnknownEndIsTakenFromALaterReading(t *testing.T) {
 func TestOffsetsTrailACopyThatIsAlwaysBehind(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		trail, mirrors := Trail{MaxWait: time.Minute, Strict: seed%2 == 0}, inAndOut(mirror.Topic{State: mirror.Mirroring})
-		stable, committed := offsets{in: 0, out: 0}, int64(0)
+		trail := Trail{MaxWait: time.Minute, Strict: seed%2 == 0}
+		mirrors := inAndOut(mirror.Topic{State: mirror.Mirroring})
+		stable := offsets{in: 0, out: 0}
+		committed := int64(0)
 		for now := range int64(300) {
 			if now%5 == 0 {
 				trail.Add(Reading{At: second(float64(now)), Offsets: at(now), Ends: offsets{in: now, out: now}})

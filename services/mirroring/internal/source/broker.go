@@ -66,7 +66,8 @@ func (b *Broker) Close() { b.client.Close() }
 // MetadataRequest asks for the brokers and the given topics, and creates none.
 func MetadataRequest(topics ...string) *kmsg.MetadataRequest {
 	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation, req.Topics = false, make([]kmsg.MetadataRequestTopic, len(topics))
+	req.AllowAutoTopicCreation = false
+	req.Topics = make([]kmsg.MetadataRequestTopic, len(topics))
 	for i := range topics {
 		req.Topics[i].Topic = &topics[i]
 	}

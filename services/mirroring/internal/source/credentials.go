@@ -93,7 +93,8 @@ func (c *credentials) renewLogin(p clientconfig.Properties) error {
 	if err != nil {
 		return c.unusable("its sasl settings are incomplete or wrong")
 	}
-	c.login, c.properties = login, p
+	c.login = login
+	c.properties = p
 	return nil
 }
 

@@ -42,10 +42,12 @@ func (in Instances) PartitionOwner(topicID uuid.UUID, partition int32) int32 {
 }
 
 func (in Instances) owner(key uint64) int32 {
-	owner, best := NoOwner, uint64(0)
+	owner := NoOwner
+	best := uint64(0)
 	for _, id := range in {
 		if score := hash.Rendezvous(key, id); owner == NoOwner || score > best {
-			owner, best = id, score
+			owner = id
+			best = score
 		}
 	}
 	return owner

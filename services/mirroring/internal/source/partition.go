@@ -66,7 +66,8 @@ var errLeftOut = errors.New("the source has left the partition out of its answer
 
 // Bounds returns the log's start and its high watermark.
 func (p *Partition) Bounds(ctx context.Context) (start, end int64, err error) {
-	if start, _, err = p.offset(ctx, earliest); err == nil {
+	start, _, err = p.offset(ctx, earliest)
+	if err == nil {
 		end, _, err = p.offset(ctx, latest)
 	}
 	return start, end, err
@@ -115,7 +116,8 @@ func (p *Partition) EpochEnd(ctx context.Context, epoch int32) (found int32, end
 // lacks reports whether the leader lists its APIs without one. The client's error for that cannot be told from others.
 func (p *Partition) lacks(ctx context.Context, key int16) bool {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "chancery", "1"
+	req.ClientSoftwareName = "chancery"
+	req.ClientSoftwareVersion = "1"
 	resp, err := req.RequestWith(ctx, p.Leader)
 	return err == nil && resp.ErrorCode == 0 &&
 		!slices.ContainsFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == key })
@@ -227,9 +229,14 @@ func (p *Partition) ask(
 	ctx context.Context, offset int64, maxBytes int32, wait time.Duration, isolation int8,
 ) (answer *kmsg.FetchResponseTopicPartition, throttled bool, _ error) {
 	read := kmsg.NewFetchRequestTopicPartition()
-	read.Partition, read.CurrentLeaderEpoch, read.FetchOffset, read.PartitionMaxBytes = p.Number, p.LeaderEpoch, offset, maxBytes
+	read.Partition = p.Number
+	read.CurrentLeaderEpoch = p.LeaderEpoch
+	read.FetchOffset = offset
+	read.PartitionMaxBytes = maxBytes
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxBytes
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = maxBytes
 	req.IsolationLevel = isolation
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: p.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{read}}}
 	resp, err := Fetch(ctx, p.Leader, req, p.TopicID.IsZero())

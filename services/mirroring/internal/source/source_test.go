@@ -135,7 +135,8 @@ func TestABrokerWithoutMetadataIsNotBelieved(t *testing.T) {
 
 func TestEachConnectionRereadsTheFileAndChecksTheCluster(t *testing.T) {
 	const login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=u\nsasl.password="
-	s, dir := startServer(t), t.TempDir()
+	s := startServer(t)
+	dir := t.TempDir()
 	writeFile(t, dir, login+"one")
 	b, err := OpenBroker(dir, &mirror.Link{Source: []string{s.address}, Credentials: "c", SourceClusterID: "first"}, s.address)
 	if err != nil {
@@ -168,8 +169,10 @@ func TestOwnersAreSpreadAndMoveOnlyToANewInstance(t *testing.T) {
 	owned := map[int32]int{}
 	for n := range int32(3000) {
 		id := uuid.UUID{byte(n % 5)}
-		before, after := Instances{1, 2}.PartitionOwner(id, n/5), Instances{1, 2, 3}.PartitionOwner(id, n/5)
-		if owned[after]++; after != before && after != 3 {
+		before := Instances{1, 2}.PartitionOwner(id, n/5)
+		after := Instances{1, 2, 3}.PartitionOwner(id, n/5)
+		owned[after]++
+		if after != before && after != 3 {
 			t.Fatalf("partition %d moves from %d to %d", n, before, after)
 		}
 	}

@@ -129,7 +129,9 @@ type past struct {
 }
 
 func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
-	if source, err = w.past.acls, w.past.err; err == nil {
+	source = w.past.acls
+	err = w.past.err
+	if err == nil {
 		source.Bindings, err = w.remote.acls(ctx, kmsg.ACLResourceTypeAny)
 	}
 	return source, err
@@ -139,7 +141,8 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 	var source plan.SourceACLs
 	var err error
 	if w.reads(w.link.ACLs) {
-		if source, err = w.readACLs(ctx); err != nil && (len(w.link.ACLs.Include) > 0 || errcode.Of(err) != errcode.SecurityDisabled) {
+		source, err = w.readACLs(ctx)
+		if err != nil && (len(w.link.ACLs.Include) > 0 || errcode.Of(err) != errcode.SecurityDisabled) {
 			return unreadable(err), nil
 		}
 	}
@@ -189,7 +192,8 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 			}
 		}
 		refused, err := w.home.changeACLs(ctx, step.create, bindings)
-		if noteRefused(refused); err != nil {
+		noteRefused(refused)
+		if err != nil {
 			return p.Ledger, err
 		}
 		refusedSome = refusedSome || len(refused) > 0

@@ -19,7 +19,10 @@ const prefix = "_t4k3x9q-"
 
 // withACLs is a setup in which the link selects the given ACLs and all others.
 func withACLs(bindings ...acl.Binding) func(*world) {
-	return func(w *world) { w.link.ACLs, w.source.acls = everyName(), bindings }
+	return func(w *world) {
+		w.link.ACLs = everyName()
+		w.source.acls = bindings
+	}
 }
 
 func aclRow(b acl.Binding) string { return "acl " + plan.ACLName(b) }
@@ -27,7 +30,8 @@ func aclRow(b acl.Binding) string { return "acl " + plan.ACLName(b) }
 func TestADenyFollowsWithTheAllowThatItLimits(t *testing.T) {
 	wanted := []acl.Binding{allow("bob", "*"), deny("bob", "payroll"), deny("bob", "salaries"), deny("*", "secrets")}
 	inWorld(t, func(w *world) {
-		w.link.ACLs.Include, w.source.acls = []string{"User:bob"}, append([]acl.Binding{deny("carol", "orders")}, wanted...)
+		w.link.ACLs.Include = []string{"User:bob"}
+		w.source.acls = append([]acl.Binding{deny("carol", "orders")}, wanted...)
 		w.createTopic("payroll")
 	}, func(w *world) {
 		w.wantACLs(wanted...)
@@ -92,12 +96,15 @@ func TestARightThatIsRevokedHereDoesNotComeBack(t *testing.T) {
 }
 
 func TestAFormerPrimaryLosesTheRightsThatWereRevokedMeanwhile(t *testing.T) {
-	revoked, uncopied, others := allow("leaver", "*"), allow("newcomer", "*"), allow("third", "*")
+	revoked := allow("leaver", "*")
+	uncopied := allow("newcomer", "*")
+	others := allow("third", "*")
 	inWorld(t, func(w *world) {
 		withACLs()(w)
 		w.source.topics["orders"].state = takenOver()
 		w.addACLs(revoked, uncopied, others)
-		w.source.chancery, w.source.revoked = true, []report.Revoked{
+		w.source.chancery = true
+		w.source.revoked = []report.Revoked{
 			{SourceClusterID: "here", ACLs: []string{mirror.ACLKey(revoked)}}, {SourceClusterID: "third", ACLs: []string{mirror.ACLKey(others)}},
 		}
 	}, func(w *world) {
@@ -109,11 +116,15 @@ func TestAFormerPrimaryLosesTheRightsThatWereRevokedMeanwhile(t *testing.T) {
 func TestNothingFollowsOnceTheLastMirrorHasEnded(t *testing.T) {
 	inWorld(t, func(w *world) {
 		withACLs(allow("bob", "*"))(w)
-		w.link.Quotas, w.source.quotas = everyName(), map[string]float64{"alice": 5}
+		w.link.Quotas = everyName()
+		w.source.quotas = map[string]float64{"alice": 5}
 	}, func(w *world) {
 		w.want("the users", w.report().UsersWithoutLogin, "[alice bob]")
 		w.after(aRound, func() { w.enter("orders", mirror.Sealed, false) })
-		w.after(aConfigRound, func() { w.source.acls, w.source.quotas = []acl.Binding{allow("carol", "*"), deny("bob", "x")}, nil })
+		w.after(aConfigRound, func() {
+			w.source.acls = []acl.Binding{allow("carol", "*"), deny("bob", "x")}
+			w.source.quotas = nil
+		})
 		w.wantACLs(allow("bob", "*"))
 		w.want("the quota", w.Image().ClientQuota(metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "alice"}})[quotaKey], 5)
 	})
@@ -127,7 +138,8 @@ func TestAFormerPrimaryKnowsWhatItsSourceHasTakenFromIt(t *testing.T) {
 		w.source.topics["orders"].state = takenOver()
 		w.set(metadata.ResourceGroup, "workers", level, "read_uncommitted")
 		w.source.groupConfigs["workers"] = map[string]string{level: "read_committed"}
-		w.source.chancery, w.source.revoked = true, []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
+		w.source.chancery = true
+		w.source.revoked = []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
 			mirror.ACLKey(revoked): mirror.ACLCreated, plan.GroupConfig{Group: "workers", Key: level}.LedgerKey(): "read_uncommitted",
 		}}}
 	}, func(w *world) {
@@ -153,8 +165,12 @@ func TestATrialChangesNothingInThePrimaryUntilTheRolesAreSwapped(t *testing.T) {
 	user := func(name string) metadata.QuotaEntity {
 		return metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: name}}
 	}
-	ofOrders, ofAll, ofInvoices := allow("leaver", "orders"), allow("leaver", "*"), allow("leaver", "invoices")
-	granted, denied, lifted := allow("tester", "*"), deny("app", "*"), deny("intern", "*")
+	ofOrders := allow("leaver", "orders")
+	ofAll := allow("leaver", "*")
+	ofInvoices := allow("leaver", "invoices")
+	granted := allow("tester", "*")
+	denied := deny("app", "*")
+	lifted := deny("intern", "*")
 	for name, c := range map[string]struct{ hidden, wroteItself bool }{
 		"the first time": {}, "after an earlier failback": {wroteItself: true}, "the link may describe only orders": {hidden: true},
 	} {
@@ -242,7 +258,9 @@ func TestATrialChangesNothingInThePrimaryUntilTheRolesAreSwapped(t *testing.T) {
 func TestGroupConfigsFollowIntoATenant(t *testing.T) {
 	const level, tags, limit = "share.isolation.level", "streams.rack.aware.assignment.tags", "share.delivery.count.limit"
 	inWorld(t, func(w *world) {
-		w.link.Prefix, w.link.Groups.Exclude, w.refused[limit] = prefix, []string{"private"}, true
+		w.link.Prefix = prefix
+		w.link.Groups.Exclude = []string{"private"}
+		w.refused[limit] = true
 		w.source.groupConfigs["workers"] = map[string]string{level: "read_committed", tags: "a, b", limit: "99"}
 		for _, group := range []string{"private", "elsewhere", "_t7k3x9q-foreign"} {
 			w.source.groupConfigs[group] = map[string]string{level: "read_committed"}

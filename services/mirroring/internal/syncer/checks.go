@@ -25,7 +25,8 @@ func (s *Syncer) proposed(q report.Query) (*worker, error) {
 		return nil, errors.New("there is no link to check")
 	}
 	link := *q.ProposedLink
-	if link.Prefix = ""; link.Tenant != "" {
+	link.Prefix = ""
+	if link.Tenant != "" {
 		t := s.cluster.Metadata.Image().Tenants().Named(link.Tenant)
 		if t == nil {
 			return nil, errors.New("the mirroring instance does not know the tenant yet")

@@ -92,7 +92,8 @@ func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []
 		}
 	}
 	states, isChancery, statesErr := w.remote.mirrors(ctx, append(sortedKeys(unalterable), noTopic))
-	if err = cmp.Or(err, statesErr); err != nil {
+	err = cmp.Or(err, statesErr)
+	if err != nil {
 		lacks["checking the source's APIs"] = err.Error()
 		return
 	}
@@ -138,7 +139,8 @@ func (w *worker) findExcess(ctx context.Context, groups *groupView, selected []r
 	var partitions []kafka.TopicPartition
 	isSelected := map[string]bool{}
 	for _, row := range selected {
-		partitions, isSelected[row.Topic] = append(partitions, plan.PartitionsOf(row.Topic, 0, int(row.Partitions))...), true
+		partitions = append(partitions, plan.PartitionsOf(row.Topic, 0, int(row.Partitions))...)
+		isSelected[row.Topic] = true
 	}
 	needs := map[tenant.Limit]int64{}
 	for g, positions := range groups.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return isSelected[p.Topic] }) {
@@ -151,7 +153,8 @@ func (w *worker) findExcess(ctx context.Context, groups *groupView, selected []r
 	}
 	if t.Limits[tenant.LocalBytes] > 0 && w.link.Start() == mirror.Earliest {
 		var err error
-		if needs[tenant.LocalBytes], err = w.remote.bytes(ctx, partitions); err != nil {
+		needs[tenant.LocalBytes], err = w.remote.bytes(ctx, partitions)
+		if err != nil {
 			lacks["checking "+tenant.LocalBytes.Key()] = err.Error()
 		}
 	}
@@ -203,13 +206,18 @@ func (r remote) users(ctx context.Context) (names []string) {
 
 // tryACLs returns the new ACLs that the controller would refuse. Their request cannot be validated.
 func (h home) tryACLs(bindings []acl.Binding) map[acl.Binding]error {
-	image, refused := h.Metadata.Image(), map[acl.Binding]error{}
-	t, used := image.Tenants().Get(h.prefix), image.TenantUsage(h.prefix)[tenant.ACLs]
+	image := h.Metadata.Image()
+	refused := map[acl.Binding]error{}
+	t := image.Tenants().Get(h.prefix)
+	used := image.TenantUsage(h.prefix)[tenant.ACLs]
 	for _, b := range bindings {
 		if err := b.Validate(image.FeatureLevel(feature.MetadataVersion)); err != nil {
 			refused[b] = err
-		} else if used++; t != nil && t.Limits[tenant.ACLs] > 0 && used > t.Limits[tenant.ACLs] {
-			refused[b] = fmt.Errorf("the tenant's %s is %d", tenant.ACLs.Key(), t.Limits[tenant.ACLs])
+		} else {
+			used++
+			if t != nil && t.Limits[tenant.ACLs] > 0 && used > t.Limits[tenant.ACLs] {
+				refused[b] = fmt.Errorf("the tenant's %s is %d", tenant.ACLs.Key(), t.Limits[tenant.ACLs])
+			}
 		}
 	}
 	return refused

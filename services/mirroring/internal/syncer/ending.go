@@ -20,7 +20,8 @@ func (w *worker) end(ctx context.Context) {
 		waitsFor := w.finish(ctx, mirrors.In(mirror.Sealed))
 		w.status.setWaits(mirror.Sealed, waitsFor)
 		if confirmed := w.confirmCuts(ctx, mirrors.Running()); confirmed && len(waitsFor) == 0 {
-			since, pause = time.Time{}, time.Hour
+			since = time.Time{}
+			pause = time.Hour
 			continue
 		}
 		if since.IsZero() {
@@ -33,11 +34,13 @@ func (w *worker) end(ctx context.Context) {
 // confirmCuts lets truncated partitions copy again, once no group is beyond the cut: it would skip the records that replace the
 // dropped ones. It reports whether nothing is left to do.
 func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
-	cuts, cut := offsets{}, plan.Mirrors{}
+	cuts := offsets{}
+	cut := plan.Mirrors{}
 	for name, m := range mirrors {
 		for n, p := range m.Partitions {
 			if p.CutOffset != nil {
-				cuts[kafka.TopicPartition{Topic: name, Partition: n}], cut[name] = *p.CutOffset, m
+				cuts[kafka.TopicPartition{Topic: name, Partition: n}] = *p.CutOffset
+				cut[name] = m
 			}
 		}
 	}
@@ -78,7 +81,8 @@ func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 		delete(sealed, name)
 	}
 	starts := w.home.logs(ctx, sealed, (*storagev1.MirrorLog).GetStartOffset)
-	names, limits := sealed.Names(), offsets{}
+	names := sealed.Names()
+	limits := offsets{}
 	changes := make([]mirror.Change, len(names))
 	for i, name := range names {
 		changes[i] = sealed[name].Change(mirror.Finish)

@@ -36,7 +36,8 @@ func promotionOf(name string, m plan.Mirror) promotion { return promotion{name, 
 
 // fence stops the source's writes to topics, as far as it can and has not done so.
 func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]plan.Fence {
-	fences, earlier := map[string]plan.Fence{}, w.fences
+	fences := map[string]plan.Fence{}
+	earlier := w.fences
 	w.fences = map[promotion]plan.Fence{}
 	var open []string
 	for name, m := range promoting {
@@ -96,7 +97,8 @@ func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, na
 			continue
 		}
 		for i, name := range some {
-			if fences[name] = w.holding(kind); refusals[i] != nil {
+			fences[name] = w.holding(kind)
+			if refusals[i] != nil {
 				fences[name] = plan.Fence{Problem: refusals[i].Error() + "; 'chancery mirrors failover' needs nothing of the source"}
 			}
 		}
@@ -237,14 +239,16 @@ func (w *worker) removeFences(ctx context.Context, kind string, names []string) 
 	var stands func(name string) bool
 	if kind == byACL {
 		resp, deleteErr := deleteACLsRequest(fenceACLs(names)).RequestWith(ctx, w.remote)
-		if refusals, err = deleteRefusals(resp, len(names), deleteErr); err != nil || errors.Join(refusals...) == nil {
+		refusals, err = deleteRefusals(resp, len(names), deleteErr)
+		if err != nil || errors.Join(refusals...) == nil {
 			return refusals, err
 		}
 		var existing []acl.Binding
 		existing, err = w.remote.acls(ctx, acl.Topic)
 		stands = func(name string) bool { return slices.Contains(existing, plan.FenceACL(name)) }
 	} else {
-		if refusals, err = w.changeSource(ctx, mirror.Unfence, names); err != nil || errors.Join(refusals...) == nil {
+		refusals, err = w.changeSource(ctx, mirror.Unfence, names)
+		if err != nil || errors.Join(refusals...) == nil {
 			return refusals, err
 		}
 		var states map[string]*report.Mirror

@@ -38,7 +38,8 @@ func (r remote) configuredGroups(ctx context.Context, existing []plan.Group) (na
 
 // unrelatedGroups returns the groups that read other topics than the link mirrors. A group here may have the same name.
 func (w *worker) unrelatedGroups(groups *groupView) map[string]bool {
-	mirrored, unrelated := map[string]bool{}, map[string]bool{}
+	mirrored := map[string]bool{}
+	unrelated := map[string]bool{}
 	for _, t := range w.status.round(w.link.Name).Topics {
 		mirrored[t.Topic] = w.mirrors[t.Topic].IsMirror() || w.mirrors[t.Topic].Local == nil && t.Skipped == ""
 	}
@@ -59,7 +60,8 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 	}
 	var names []string
 	if len(w.link.Groups.Include) > 0 {
-		if names, err = w.remote.configuredGroups(ctx, groups.asked); err != nil {
+		names, err = w.remote.configuredGroups(ctx, groups.asked)
+		if err != nil {
 			return unreadable(err), nil
 		}
 	}
@@ -115,7 +117,8 @@ func (w *worker) alterGroupConfigs(ctx context.Context, p *plan.GroupConfigPlan,
 	for _, c := range configs {
 		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Key, Op: kmsg.IncrementalAlterConfigOpDelete}
 		if value := p.Set[c]; value != "" {
-			change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, &value
+			change.Op = kmsg.IncrementalAlterConfigOpSet
+			change.Value = &value
 		}
 		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{
 			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: w.link.Prefix.Add(c.Group),

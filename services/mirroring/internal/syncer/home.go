@@ -55,7 +55,10 @@ func (h home) follow(ctx context.Context, link *mirror.Link, changes []mirror.Ch
 		return outcomes, refusals, err
 	}
 	brief := *link
-	brief.Topics, brief.Groups, brief.ACLs, brief.Quotas = mirror.Selection{}, mirror.Selection{}, mirror.Selection{}, mirror.Selection{}
+	brief.Topics = mirror.Selection{}
+	brief.Groups = mirror.Selection{}
+	brief.ACLs = mirror.Selection{}
+	brief.Quotas = mirror.Selection{}
 	for i := range changes {
 		changes[i].Link = &brief
 	}

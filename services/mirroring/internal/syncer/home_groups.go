@@ -101,7 +101,8 @@ func (h home) groups(ctx context.Context, groups []plan.Group) *groupView {
 	for _, g := range groups {
 		byShard[h.shardOf(g)] = append(byShard[h.shardOf(g)], g)
 	}
-	shards, v := slices.Collect(maps.Keys(byShard)), newGroupView(groups)
+	shards := slices.Collect(maps.Keys(byShard))
+	v := newGroupView(groups)
 	var mu sync.Mutex
 	workers.Each(len(shards), fanOut, func(i int) {
 		for some := range slices.Chunk(byShard[shards[i]], itemsPerRequest) {
@@ -155,10 +156,13 @@ func (h home) commit(ctx context.Context, all plan.GroupOffsets) map[plan.Group]
 }
 
 func (h home) commitGroup(ctx context.Context, g plan.Group, positions map[kafka.TopicPartition]plan.Committed) (failure error) {
-	partitions, size := map[string][]kmsg.OffsetCommitRequestTopicPartition{}, 0
+	partitions := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
+	size := 0
 	send := func() {
 		req := kmsg.NewPtrOffsetCommitRequest()
-		req.Version, req.Group, req.Generation = offsetCommitVersion, h.prefix.Add(g.Name), -1
+		req.Version = offsetCommitVersion
+		req.Group = h.prefix.Add(g.Name)
+		req.Generation = -1
 		for topic, list := range partitions {
 			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: h.prefix.Add(topic), Partitions: list})
 		}
@@ -178,7 +182,8 @@ func (h home) commitGroup(ctx context.Context, g plan.Group, positions map[kafka
 		partitions[p.Topic] = append(partitions[p.Topic], kmsg.OffsetCommitRequestTopicPartition{
 			Partition: p.Partition, Offset: c.Offset, LeaderEpoch: -1, Metadata: &c.Metadata,
 		})
-		if size += 128 + len(g.Name) + len(p.Topic) + len(c.Metadata); size > commitBytes {
+		size += 128 + len(g.Name) + len(p.Topic) + len(c.Metadata)
+		if size > commitBytes {
 			send()
 		}
 	}

@@ -29,7 +29,8 @@ func askLeaders[R coded](ctx context.Context, h home, mirrors plan.Mirrors,
 ) (map[kafka.TopicPartition]R, map[string]error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout+time.Second)
 	defer cancel()
-	image, byLeader := h.Metadata.Image(), map[int32][]kafka.TopicPartition{}
+	image := h.Metadata.Image()
+	byLeader := map[int32][]kafka.TopicPartition{}
 	for _, p := range mirrors.Partitions() {
 		leader := metadata.NoLeader
 		if local := image.Partition(mirrors[p.Topic].Local.ID, p.Partition); local != nil {
@@ -37,7 +38,9 @@ func askLeaders[R coded](ctx context.Context, h home, mirrors plan.Mirrors,
 		}
 		byLeader[leader] = append(byLeader[leader], p)
 	}
-	leaders, answers, failures := slices.Collect(maps.Keys(byLeader)), map[kafka.TopicPartition]R{}, map[string]error{}
+	leaders := slices.Collect(maps.Keys(byLeader))
+	answers := map[kafka.TopicPartition]R{}
+	failures := map[string]error{}
 	var mu sync.Mutex
 	workers.Each(len(leaders), 4*fanOut, func(i int) {
 		keys := byLeader[leaders[i]]

@@ -44,7 +44,8 @@ type trail struct {
 // addReading reads the source's ends, which completes a reading of its groups at a time. Complete says that all groups were listed
 // and that every selected topic that can be mirrored is.
 func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, topics sourceTopics, complete, checkTransactions bool) error {
-	intact, g := w.intact(topics), &w.groups
+	intact := w.intact(topics)
+	g := &w.groups
 	all := v.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return intact[p.Topic].Local != nil })
 	g.unread = v.unread()
 	g.freshness.List(at, slices.AppendSeq(slices.Collect(maps.Keys(all)), maps.Keys(v.failures)), complete)
@@ -89,12 +90,14 @@ func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, top
 	strict := plan.Reading{At: at, Offsets: plan.GroupOffsets{}}
 	for group, positions := range all {
 		if g.transactional[group] {
-			strict.Offsets[group], strict.Ends = positions, ends
+			strict.Offsets[group] = positions
+			strict.Ends = ends
 		} else {
 			plain.Offsets[group] = positions
 		}
 	}
-	if g.plain.Add(plain); complete {
+	g.plain.Add(plain)
+	if complete {
 		strict.NoTransactions = w.withoutTransactions(ctx, slices.Collect(maps.Keys(g.strict.troubles)))
 		g.strict.Add(strict)
 	}
@@ -104,7 +107,8 @@ func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, top
 // withoutTransactions returns those of the partitions in trouble that the source knows to have no transactional producer. The source
 // forgets idle producers, so one that was seen is remembered for as long as the trouble lasts.
 func (w *worker) withoutTransactions(ctx context.Context, troubled []kafka.TopicPartition) map[kafka.TopicPartition]bool {
-	earlier, without := w.groups.withTransactions, map[kafka.TopicPartition]bool{}
+	earlier := w.groups.withTransactions
+	without := map[kafka.TopicPartition]bool{}
 	w.groups.withTransactions = map[kafka.TopicPartition]bool{}
 	if len(troubled) == 0 {
 		return without
@@ -149,7 +153,8 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 		t.troubles = troubles
 		if reading != nil {
 			failures := w.commit(ctx, reading.Offsets)
-			t.groups, t.refused = len(reading.Offsets)-len(failures), reasons{}
+			t.groups = len(reading.Offsets) - len(failures)
+			t.refused = reasons{}
 			for group, err := range failures {
 				t.refused[group.Name] = err.Error()
 			}
@@ -176,7 +181,8 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 	stale := g.freshness.Stale(w.offsetsMaxWait)
 	w.status.update(func(row *report.MirrorLink) {
 		row.GroupsFollowed = g.plain.groups + g.strict.groups
-		row.OffsetsMs, row.StaleGroups = max(g.freshness.Oldest().UnixMilli(), 0), stale[:min(len(stale), maxSkipped)]
+		row.OffsetsMs = max(g.freshness.Oldest().UnixMilli(), 0)
+		row.StaleGroups = stale[:min(len(stale), maxSkipped)]
 	})
 	return next
 }

@@ -73,7 +73,8 @@ func (w *worker) observe(ctx context.Context, promoting plan.Mirrors) (*plan.Obs
 	o := &plan.Observation{Fences: w.fence(ctx, promoting), Unstable: map[string]string{}}
 	o.Began = time.Now()
 	groups, err := w.readGroups(ctx)
-	if err = cmp.Or(err, firstFailure(groups.failures)); err != nil {
+	err = cmp.Or(err, firstFailure(groups.failures))
+	if err != nil {
 		o.GroupsProblem = err.Error()
 	}
 	o.Offsets = groups.offsets
@@ -82,7 +83,8 @@ func (w *worker) observe(ctx context.Context, promoting plan.Mirrors) (*plan.Obs
 			o.Unstable[p.Topic] = max(o.Unstable[p.Topic], g.Name)
 		}
 	}
-	if o.Topics, err = w.contact(ctx, promoting.Names()); err != nil {
+	o.Topics, err = w.contact(ctx, promoting.Names())
+	if err != nil {
 		return nil, err
 	}
 	partitions := w.intact(o.Topics).Released().Partitions()
@@ -113,7 +115,8 @@ func (w *worker) abortTransactions(ctx context.Context, partitions []kafka.Topic
 	for _, resp := range answers {
 		for _, t := range resp.TransactionStates {
 			req := kmsg.NewPtrInitProducerIDRequest()
-			req.TransactionalID, req.TransactionTimeoutMillis = &t.TransactionalID, 1000
+			req.TransactionalID = &t.TransactionalID
+			req.TransactionTimeoutMillis = 1000
 			w.logger.Warn("aborting a transaction that is open at the fenced source", "transactional_id", t.TransactionalID)
 			resp, initErr := req.RequestWith(ctx, w.remote)
 			if initErr == nil && errcode.Code(resp.ErrorCode) != errcode.ConcurrentTransactions {
@@ -142,7 +145,8 @@ func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
 	growth := map[string]int64{}
 	var grown []string
 	for name, m := range watched {
-		if growth[name] = m.Growth(name, ends, len(topics[name].Epochs)); growth[name] > 0 {
+		growth[name] = m.Growth(name, ends, len(topics[name].Epochs))
+		if growth[name] > 0 {
 			grown = append(grown, name)
 		}
 	}

@@ -53,7 +53,8 @@ func TestAPromotionEndsWithAllRecordsPartitionsAndOffsets(t *testing.T) {
 func TestAnotherInstanceTakesAFenceBack(t *testing.T) {
 	for _, chancery := range []bool{false, true} {
 		inWorld(t, func(w *world) {
-			w.source.chancery, w.source.acls = chancery, []acl.Binding{allow("app", "orders")}
+			w.source.chancery = chancery
+			w.source.acls = []acl.Binding{allow("app", "orders")}
 			w.held["orders"] = fakeLog{}
 		}, func(w *world) {
 			w.after(aRound, func() { w.enter("orders", mirror.Promoting, true) })
@@ -67,7 +68,8 @@ func TestAnotherInstanceTakesAFenceBack(t *testing.T) {
 
 func TestTheFenceOfAnotherClusterStays(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.source.acls, w.held["orders"] = []acl.Binding{plan.FenceACL("orders")}, fakeLog{}
+		w.source.acls = []acl.Binding{plan.FenceACL("orders")}
+		w.held["orders"] = fakeLog{}
 	}, func(w *world) {
 		w.after(aRound, func() { w.enter("orders", mirror.Promoting, true) })
 		w.after(aRound, func() { w.enter("orders", mirror.Mirroring, false) })
@@ -82,7 +84,10 @@ func TestNoFenceIsSetWhereItWouldNotBind(t *testing.T) {
 		"no authorizer":      func(w *world) { w.source.noAuthorizer = true },
 		"has no ACL":         func(w *world) { w.source.acls = nil },
 		"IAM authentication": func(w *world) { w.source.login = "AWS_MSK_IAM" },
-		"Amazon MSK":         func(w *world) { w.source.login, w.link.Source = "OAUTHBEARER", []string{mskAddress} },
+		"Amazon MSK": func(w *world) {
+			w.source.login = "OAUTHBEARER"
+			w.link.Source = []string{mskAddress}
+		},
 	} {
 		inWorld(t, func(w *world) {
 			w.source.acls = []acl.Binding{allow("app", "orders")}
@@ -105,7 +110,8 @@ func TestOnlyAFenceThatHoldsAbortsTransactions(t *testing.T) {
 		writes, aborts int
 	}{{"source:9092", 0, 1}, {"source:9092", 5, 0}, {mskAddress, 0, 0}} {
 		inWorld(t, func(w *world) {
-			w.link.Source, w.source.acls = []string{c.address}, []acl.Binding{allow("app", "orders")}
+			w.link.Source = []string{c.address}
+			w.source.acls = []acl.Binding{allow("app", "orders")}
 		}, func(w *world) {
 			w.do(func() { w.enter("orders", mirror.Promoting, true) })
 			for range 2 * c.writes {

@@ -29,7 +29,8 @@ func (w *worker) readGroups(ctx context.Context) (*groupView, error) {
 	// Without an end, the start offset holds.
 	ends, _ := w.remote.listOffsets(ctx, slices.Collect(maps.Keys(partitions)), mirror.Latest, storage.ReadUncommitted)
 	groups := slices.Collect(maps.Keys(v.lags))
-	later, drained := newGroupView(groups), plan.GroupOffsets{}
+	later := newGroupView(groups)
+	drained := plan.GroupOffsets{}
 	w.remote.fetchOffsets(ctx, later, groups, false)
 	for g, lags := range later.lags {
 		for p, lag := range lags {

@@ -41,7 +41,8 @@ func (w *worker) followQuotas(ctx context.Context) (plan.Ledger, error) {
 	var source map[plan.Quota]float64
 	var err error
 	if w.reads(w.link.Quotas) {
-		if source, err = w.remote.quotas(ctx); err != nil {
+		source, err = w.remote.quotas(ctx)
+		if err != nil {
 			return unreadable(err), nil
 		}
 	}

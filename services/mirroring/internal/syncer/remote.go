@@ -128,7 +128,8 @@ func describeTopics(
 	ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string, rights bool,
 ) (sourceTopics, string, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = false, rights
+	req.AllowAutoTopicCreation = false
+	req.IncludeTopicAuthorizedOperations = rights
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
 		for i := range names {
@@ -169,7 +170,8 @@ func describeTopics(
 
 // configs returns the configs of topics or groups, and why each of the others has none.
 func (r remote) configs(ctx context.Context, kind kmsg.ConfigResourceType, names []string) (map[string]plan.Described, map[string]error) {
-	configs, failures := map[string]plan.Described{}, map[string]error{}
+	configs := map[string]plan.Described{}
+	failures := map[string]error{}
 	var err error
 	for some := range slices.Chunk(names, itemsPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
@@ -177,7 +179,8 @@ func (r remote) configs(ctx context.Context, kind kmsg.ConfigResourceType, names
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
 		}
 		var resp *kmsg.DescribeConfigsResponse
-		if resp, err = req.RequestWith(ctx, r); err != nil {
+		resp, err = req.RequestWith(ctx, r)
+		if err != nil {
 			break
 		}
 		for _, x := range resp.Resources {
@@ -230,7 +233,8 @@ func (r remote) listOffsets(ctx context.Context, partitions []kafka.TopicPartiti
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, n := range numbers {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = n, atMs
+			p.Partition = n
+			p.Timestamp = atMs
 			t.Partitions = append(t.Partitions, p)
 		}
 		req.Topics = append(req.Topics, t)

@@ -63,7 +63,8 @@ func (v *groupView) unread() reasons {
 }
 
 func (v *groupView) begin(g plan.Group, err error) {
-	if delete(v.failures, g); err != nil {
+	delete(v.failures, g)
+	if err != nil {
 		v.failures[g] = err
 	}
 }
@@ -105,7 +106,8 @@ func (v *groupView) addShared(resp *kmsg.DescribeShareGroupOffsetsResponse, cut 
 		v.begin(g, refusal(group.ErrorCode, group.ErrorMessage))
 		for _, t := range group.Topics {
 			for _, p := range t.Partitions {
-				key, start := kafka.TopicPartition{Topic: cut(t.Topic), Partition: p.Partition}, plan.Committed{Offset: p.StartOffset}
+				key := kafka.TopicPartition{Topic: cut(t.Topic), Partition: p.Partition}
+				start := plan.Committed{Offset: p.StartOffset}
 				v.add(g, key, start, p.ErrorCode)
 				if p.ErrorCode == 0 && p.StartOffset >= 0 && p.Lag >= 0 {
 					v.lags.Set(g, key, plan.Committed{Offset: p.Lag})

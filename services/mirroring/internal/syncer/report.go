@@ -26,11 +26,13 @@ func (s *Syncer) running() map[string]*worker {
 
 // links has a row for each link that this instance serves.
 func (s *Syncer) links(_ context.Context, q report.Query) (result report.Result[report.MirrorLink]) {
-	workers, image := s.running(), s.cluster.Metadata.Image()
+	workers := s.running()
+	image := s.cluster.Metadata.Image()
 	for _, link := range image.Mirrors().Links() {
 		if w := workers[link.Name]; w != nil && (q.Link == "" || q.Link == link.Name) {
 			row := w.status.report(plan.MirrorsOf(image, link))
-			row.Link, row.Instance = *link, s.cluster.ID
+			row.Link = *link
+			row.Instance = s.cluster.ID
 			result.Rows = append(result.Rows, row)
 		}
 	}

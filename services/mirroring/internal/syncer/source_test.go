@@ -97,7 +97,8 @@ func (c fakeClient) Request(_ context.Context, req kmsg.Request) (kmsg.Response,
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	s := &c.w.source
-	if s.requests[kmsg.Key(req.Key())]++; s.down {
+	s.requests[kmsg.Key(req.Key())]++
+	if s.down {
 		return nil, errors.New("connection refused")
 	}
 	switch q := req.(type) {
@@ -154,7 +155,8 @@ func (s *fakeSource) metadata(q *kmsg.MetadataRequest, stale bool) kmsg.Response
 		case t.lacks&(1<<acl.Describe) != 0:
 			out.ErrorCode = int16(errcode.TopicAuthorizationFailed)
 		default:
-			out.TopicID, out.AuthorizedOperations = t.id, acl.TopicOperations&^t.lacks
+			out.TopicID = t.id
+			out.AuthorizedOperations = acl.TopicOperations &^ t.lacks
 			for n := range int32(len(t.logs)) {
 				out.Partitions = append(out.Partitions, kmsg.MetadataResponseTopicPartition{Partition: n, Replicas: []int32{1}})
 			}
@@ -193,7 +195,8 @@ func (s *fakeSource) report(q *kmsg.DescribeClusterRequest) kmsg.Response {
 func (s *fakeSource) changeStates(q *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
 	for i := range q.Resources {
 		c, _ := mirror.ParseChange(&q.Resources[i])
-		if s.topics[c.Topic].state = nil; c.Action == mirror.Fence {
+		s.topics[c.Topic].state = nil
+		if c.Action == mirror.Fence {
 			s.topics[c.Topic].state = &report.Mirror{Topic: mirror.Topic{State: mirror.Fenced}}
 		}
 	}
@@ -204,11 +207,13 @@ func (s *fakeSource) describeConfigs(q *kmsg.DescribeConfigsRequest) kmsg.Respon
 	resp := new(kmsg.DescribeConfigsResponse)
 	for _, x := range q.Resources {
 		out := kmsg.DescribeConfigsResponseResource{ResourceName: x.ResourceName}
-		own, level := s.groupConfigs[x.ResourceName], kmsg.ConfigSourceGroupConfig
+		own := s.groupConfigs[x.ResourceName]
+		level := kmsg.ConfigSourceGroupConfig
 		all := map[string]string{"share.auto.offset.reset": "latest"}
 		if x.ResourceType == kmsg.ConfigResourceTypeTopic {
 			t := s.topics[x.ResourceName]
-			own, level = t.configs, kmsg.ConfigSourceDynamicTopicConfig
+			own = t.configs
+			level = kmsg.ConfigSourceDynamicTopicConfig
 			all = map[string]string{"segment.ms": "1000", "errors.deadletterqueue.group.enable": "false"}
 			if t.lacks&(1<<acl.DescribeConfigs) != 0 {
 				out.ErrorCode = int16(errcode.TopicAuthorizationFailed)
@@ -232,7 +237,8 @@ func (s *fakeSource) listOffsets(q *kmsg.ListOffsetsRequest) kmsg.Response {
 	for _, t := range q.Topics {
 		out := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			l, found := s.topics[t.Topic].logs[p.Partition], kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition}
+			l := s.topics[t.Topic].logs[p.Partition]
+			found := kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition}
 			if l.offline {
 				found.ErrorCode = int16(errcode.LeaderNotAvailable)
 			} else if p.Timestamp == mirror.Latest && q.IsolationLevel == storage.ReadCommitted {
@@ -312,7 +318,8 @@ func (s *fakeSource) administer(req kmsg.Request) kmsg.Response {
 	case *kmsg.InitProducerIDRequest:
 		for _, t := range s.topics {
 			if l := t.logs[0]; l.openSince > 0 {
-				l.openSince, l.end = 0, l.end+1
+				l.openSince = 0
+				l.end = l.end + 1
 			}
 		}
 		return new(kmsg.InitProducerIDResponse)

@@ -57,7 +57,10 @@ func (s *status) setGrowth(growth map[string]int64) {
 }
 
 func (s *status) setSelected(at time.Time, topics []report.SourceTopic) {
-	s.update(func(*report.MirrorLink) { s.selectedAt, s.selected = at, topics })
+	s.update(func(*report.MirrorLink) {
+		s.selectedAt = at
+		s.selected = topics
+	})
 }
 
 // round returns what the last round has selected.
@@ -79,7 +82,9 @@ func (s *status) update(change func(row *report.MirrorLink)) {
 
 func (s *status) setReachable(reachable bool) {
 	s.update(func(row *report.MirrorLink) {
-		if s.tried, s.reachable = true, reachable; reachable {
+		s.tried = true
+		s.reachable = reachable
+		if reachable {
 			row.ContactMs = time.Now().UnixMilli()
 		}
 	})
@@ -89,7 +94,8 @@ func (s *status) setReachable(reachable bool) {
 func (s *status) setError(err error) (changed bool) {
 	s.update(func(row *report.MirrorLink) {
 		changed = (row.Error == "") != (err == nil)
-		if row.Error = ""; err != nil {
+		row.Error = ""
+		if err != nil {
 			row.Error = err.Error()
 		}
 	})
@@ -134,7 +140,8 @@ func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
 		ending := report.Ending{Topic: m.Local.Name}
 		switch m.State {
 		case mirror.Promoting:
-			if ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer"); m.Hold {
+			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer")
+			if m.Hold {
 				ending.WaitsFor = "the operator, who holds the promotion"
 			}
 		case mirror.Sealed:

@@ -81,7 +81,8 @@ func (w *worker) followTopics(ctx context.Context, at time.Time, topics sourceTo
 			r.skipped[w.link.Prefix.Cut(changes[i].Topic)] = errcode.Text(refused)
 		}
 	}
-	if w.look(); err == nil {
+	w.look()
+	if err == nil {
 		w.noteDifferences(r, outcomes)
 	}
 	w.status.setSelected(at, w.selection(r))
@@ -108,7 +109,8 @@ func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
 	}
 	shared, sharedErr := w.sharedTopics(ctx, others)
 	w.status.skip(report.SkippedShared, shared)
-	image, loops := w.home.Metadata.Image(), reasons{}
+	image := w.home.Metadata.Image()
+	loops := reasons{}
 	for _, name := range matching {
 		if w.mirrors[name].Local != nil {
 			r.selected = append(r.selected, name)
@@ -152,12 +154,14 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 		if failures[name] != nil {
 			continue
 		}
-		t, d := r.topics[name], described[name]
+		t := r.topics[name]
+		d := described[name]
 		t.MinISR, _ = strconv.Atoi(d.Effective[mirror.MinISRConfig]) // A source that does not tell demands none.
 		t.Own = d.Own
 		configs, invalid := plan.Configs(d.Effective)
 		w.mirrors[name].AddChosen(configs, d)
-		r.topics[name], r.configs[name] = t, configs
+		r.topics[name] = t
+		r.configs[name] = configs
 		for config, why := range invalid {
 			r.skippedConfigs[name+" "+config] = why
 		}
@@ -196,7 +200,8 @@ func (w *worker) noteDifferences(r *topicRound, outcomes map[string]mirror.Outco
 		}
 	}
 	for name, m := range w.intact(r.topics) {
-		if outcomes[name] = m.Outcome(image); w.home.dry || r.skipped[name] != "" {
+		outcomes[name] = m.Outcome(image)
+		if w.home.dry || r.skipped[name] != "" {
 			delete(r.configs, name) // It has not been given them.
 		}
 	}
@@ -212,7 +217,8 @@ func (w *worker) noteDifferences(r *topicRound, outcomes map[string]mirror.Outco
 func (w *worker) selection(r *topicRound) []report.SourceTopic {
 	rows := make([]report.SourceTopic, len(r.selected))
 	for i, name := range r.selected {
-		t, m := r.topics[name], w.mirrors[name]
+		t := r.topics[name]
+		m := w.mirrors[name]
 		if m.IsMirror() && t.Code != errcode.None {
 			r.skipped[name] = "the source answers " + t.Code.Name()
 		} else if m.IsMirror() && !m.Matches(t) {
@@ -273,7 +279,8 @@ func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
 		_, isNews := m.StopAll(suspicion)
 		return isNews
 	})
-	earlier, unseen := w.suspects, reasons{}
+	earlier := w.suspects
+	unseen := reasons{}
 	w.suspects = map[string]time.Time{}
 	views := w.remote.opinions(ctx, w.link, doubtful.Names())
 	var changes []mirror.Change
@@ -281,8 +288,10 @@ func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
 		var stop *mirror.Stop
 		for _, view := range views {
 			t, answered := view[name]
-			if stop = m.Loss(t); stop == nil || !answered {
-				if stop = nil; t.Code != errcode.None {
+			stop = m.Loss(t)
+			if stop == nil || !answered {
+				stop = nil
+				if t.Code != errcode.None {
 					unseen[name] = "the source answers " + t.Code.Name()
 				}
 				break

@@ -81,7 +81,8 @@ func TestAskingForARoundFindsWhatWasJustCreated(t *testing.T) {
 func TestALinkStopsAtAnotherCluster(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.after(time.Minute, func() {
-			w.source.clusterID, w.source.chancery = "other", true
+			w.source.clusterID = "other"
+			w.source.chancery = true
 			w.source.create("foreign")
 			w.enter("orders", mirror.Promoting, false)
 		})
@@ -95,7 +96,10 @@ func TestOnlyEveryBrokersWordStopsAMirror(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.after(time.Minute, func() { w.source.staleBroker = true })
 		w.want("the stop while one broker is stale", w.stopOf("orders"), "")
-		w.after(time.Minute, func() { w.source.staleBroker, w.source.topics["orders"].lacks = false, 1<<acl.Describe })
+		w.after(time.Minute, func() {
+			w.source.staleBroker = false
+			w.source.topics["orders"].lacks = 1 << acl.Describe
+		})
 		w.want("the stop while the topic is hidden", w.stopOf("orders"), "")
 		w.wantSkipped(w.report().Skipped, "topic orders", "TOPIC_AUTHORIZATION_FAILED")
 		w.after(3*aRound, func() { delete(w.source.topics, "orders") })
@@ -107,8 +111,14 @@ func TestASourceThatStartsWithoutTopicsStopsNoMirror(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		var orders *fakeTopic
 		restart := func() {
-			w.after(2*aRound, func() { w.source.down, orders = true, w.source.topics["orders"] })
-			w.after(time.Minute, func() { w.source.down, w.source.topics = false, map[string]*fakeTopic{} })
+			w.after(2*aRound, func() {
+				w.source.down = true
+				orders = w.source.topics["orders"]
+			})
+			w.after(time.Minute, func() {
+				w.source.down = false
+				w.source.topics = map[string]*fakeTopic{}
+			})
 			w.want("the stop while the source knows no topic", w.stopOf("orders"), "")
 		}
 		restart()
@@ -180,13 +190,16 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 		w.source.create("forbidden")
 		w.source.create("unreadable").lacks = 1 << acl.Read
 		w.source.create("__consumer_offsets").lacks = 1 << acl.Read
-		w.source.acls, w.source.users = []acl.Binding{allow("alice", "other"), allow("root", "other")}, []string{"carol"}
+		w.source.acls = []acl.Binding{allow("alice", "other"), allow("root", "other")}
+		w.source.users = []string{"carol"}
 		w.source.quotas = map[string]float64{"alice": 5}
 		w.source.groupConfigs["workers"] = map[string]string{"share.isolation.level": "read_committed", "share.delivery.count.limit": "99"}
 		w.refused = map[string]bool{"forbidden": true, "max.message.bytes": true, "share.delivery.count.limit": true}
 	}, func(w *world) {
-		link, before := w.link, w.Image()
-		link.Name, link.ACLs.Include = "old", []string{"User:alice"}
+		link := w.link
+		before := w.Image()
+		link.Name = "old"
+		link.ACLs.Include = []string{"User:alice"}
 		got := w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Rows[0]
 		w.want("the topics", got.Topics, []report.SourceTopic{
 			{Topic: "forbidden", Partitions: 1, Replicas: 1, Records: 10, Skipped: errcode.Text(errcode.PolicyViolation.Err())},
@@ -200,7 +213,8 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 		w.want("whether the metadata is unchanged", w.Image() == before, true)
 
 		w.do(func() { w.source.roundTrip = time.Second })
-		slow, asked := report.Round{Unfinished: true}, 0
+		slow := report.Round{Unfinished: true}
+		asked := 0
 		for ; slow.Unfinished; asked++ {
 			slow = w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Rows[0]
 		}

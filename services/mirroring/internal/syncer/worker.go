@@ -68,7 +68,8 @@ func newWorker(s *Syncer, link *mirror.Link) *worker {
 		groups:     groupState{transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}, hadMembers: map[plan.Group]bool{}},
 	}
 	w.groups.plain.MaxWait = w.offsetsMaxWait
-	w.groups.strict.MaxWait, w.groups.strict.Strict = w.offsetsMaxWait, true
+	w.groups.strict.MaxWait = w.offsetsMaxWait
+	w.groups.strict.Strict = true
 	w.status.started = time.Now()
 	w.outage = time.Now() // It may have begun before this worker.
 	return w
@@ -110,7 +111,8 @@ func (w *worker) look() bool {
 	}
 	mirrors := plan.MirrorsOf(image, link)
 	if link != w.link {
-		w.nextRound, w.nextConfigs = time.Time{}, time.Time{}
+		w.nextRound = time.Time{}
+		w.nextConfigs = time.Time{}
 	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) {
 		w.nextRound = time.Time{}
 	}
@@ -122,7 +124,8 @@ func (w *worker) look() bool {
 			w.nextConfigs = time.Time{} // They follow one last time.
 		}
 	}
-	w.link, w.mirrors = link, mirrors
+	w.link = link
+	w.mirrors = mirrors
 	return true
 }
 
@@ -206,7 +209,8 @@ func (w *worker) round(ctx context.Context) error {
 		return err
 	}
 	unfenceErr := w.unfence(ctx)
-	readAt, groups := time.Now(), newGroupView(nil)
+	readAt := time.Now()
+	groups := newGroupView(nil)
 	var groupsErr error
 	if len(w.mirrors.Running()) > 0 {
 		groups, groupsErr = w.readGroups(ctx)
@@ -216,7 +220,8 @@ func (w *worker) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	withConfigs, hadMirrors := !time.Now().Before(w.nextConfigs), len(w.mirrors.Running()) > 0
+	withConfigs := !time.Now().Before(w.nextConfigs)
+	hadMirrors := len(w.mirrors.Running()) > 0
 	if withConfigs {
 		w.nextConfigs = time.Now().Add(w.configsInterval)
 	}

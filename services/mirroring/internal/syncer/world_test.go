@@ -178,7 +178,8 @@ func partition(id uuid.UUID, n int32) metarecord.Record {
 
 // editState changes the state of a topic, which has its local name.
 func (w *world) editState(topic string, edit func(*mirror.Topic)) {
-	id, state := w.image.TopicByName(topic).ID, mirror.Topic{}
+	id := w.image.TopicByName(topic).ID
+	state := mirror.Topic{}
 	if old := w.image.Mirrors().Topic(id); old != nil {
 		state = *old
 	}
@@ -193,7 +194,10 @@ func (w *world) editState(topic string, edit func(*mirror.Topic)) {
 // enter is an operator's command.
 func (w *world) enter(topic string, state mirror.State, fence bool) {
 	w.editState(topic, func(t *mirror.Topic) {
-		t.State, t.SinceMs, t.Fence, t.Failover = state, time.Now().UnixMilli(), fence, state == mirror.Sealed
+		t.State = state
+		t.SinceMs = time.Now().UnixMilli()
+		t.Fence = fence
+		t.Failover = state == mirror.Sealed
 	})
 }
 
@@ -261,7 +265,8 @@ func (c fakeController) answer(req kmsg.Request) kmsg.Response {
 	case *kmsg.CreateACLsRequest:
 		resp := new(kmsg.CreateACLsResponse)
 		for _, b := range createdBy(q) {
-			if resp.Results = append(resp.Results, kmsg.CreateACLsResponseResult{ErrorCode: c.codeOf(b.Principal)}); !w.refused[b.Principal] {
+			resp.Results = append(resp.Results, kmsg.CreateACLsResponseResult{ErrorCode: c.codeOf(b.Principal)})
+			if !w.refused[b.Principal] {
 				w.addACLs(b)
 			}
 		}
@@ -284,7 +289,8 @@ func (c fakeController) answer(req kmsg.Request) kmsg.Response {
 func (c fakeController) alter(r *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) kmsg.IncrementalAlterConfigsResponseResource {
 	out := kmsg.IncrementalAlterConfigsResponseResource{ResourceName: r.ResourceName}
 	if config := r.Configs[0]; r.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
-		if out.ErrorCode = c.codeOf(config.Name); out.ErrorCode == 0 && !validateOnly {
+		out.ErrorCode = c.codeOf(config.Name)
+		if out.ErrorCode == 0 && !validateOnly {
 			var value string
 			if config.Value != nil {
 				value = *config.Value
@@ -300,7 +306,8 @@ func (c fakeController) alter(r *kmsg.IncrementalAlterConfigsRequestResource, va
 	if change.Action == mirror.Follow {
 		maps.DeleteFunc(change.Configs, func(key, _ string) bool { return c.w.refused[key] })
 	}
-	switch out.ErrorCode = c.codeOf(change.Topic); {
+	out.ErrorCode = c.codeOf(change.Topic)
+	switch {
 	case out.ErrorCode != 0:
 	case validateOnly:
 		out.ErrorMessage = new(mirror.Encode(mirror.Outcome{Replicas: 1, Configs: change.Configs, Followed: change.Configs}))
@@ -324,7 +331,9 @@ func (c fakeController) change(change mirror.Change) {
 		if w.image.TopicByName(change.Topic) == nil {
 			w.createTopic(change.Topic)
 			w.editState(change.Topic, func(t *mirror.Topic) {
-				t.State, t.Link, t.SourceID = mirror.Mirroring, change.LinkName, change.SourceID
+				t.State = mirror.Mirroring
+				t.Link = change.LinkName
+				t.SourceID = change.SourceID
 			})
 		}
 		t := w.image.TopicByName(change.Topic)
@@ -477,7 +486,9 @@ func (w *world) wantWait(topic, text string) {
 
 func allow(user, topic string) acl.Binding {
 	b := plan.FenceACL(topic)
-	b.Principal, b.Operation, b.Permission = "User:"+user, acl.Read, acl.Allow
+	b.Principal = "User:" + user
+	b.Operation = acl.Read
+	b.Permission = acl.Allow
 	return b
 }
 

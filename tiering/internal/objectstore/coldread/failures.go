@@ -106,7 +106,8 @@ func (r *Reader) recordResult(s *objectstore.SegmentMetadata, part int32, err er
 		r.failures[s.ID] = known
 		logger.Warn("cannot read a remote segment", "reason", objectstore.KindName(err), "error", err)
 	}
-	known.Failure, known.at = Failure{s, err}, time.Now()
+	known.Failure = Failure{s, err}
+	known.at = time.Now()
 	count := known.parts[part].count // the first retry is immediate
 	known.parts[part] = failedPart{err, count + 1, known.at.Add(failureBackoff.Delay(count))}
 }

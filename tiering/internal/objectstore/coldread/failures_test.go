@@ -21,7 +21,8 @@ import (
 )
 
 func threeSegments(t *testing.T) (*fakeManager, *history) {
-	f, h := newFake(), &history{}
+	f := newFake()
+	h := &history{}
 	for range 3 {
 		h.write(t, f, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 10, batchBytes: sized(100_000)})
 	}
@@ -52,7 +53,8 @@ func TestFailuresAreRemembered(t *testing.T) {
 			consume(t, r, h, h.segments[1].BaseOffset, 1<<20)
 			time.Sleep(10 * time.Second)
 			f.logs[id] = good
-			if consume(t, r, h, 0, 1<<20); len(r.Failures()) != 0 {
+			consume(t, r, h, 0, 1<<20)
+			if len(r.Failures()) != 0 {
 				t.Errorf("failures %v after the object is back, want none", r.Failures())
 			}
 		})
@@ -115,7 +117,8 @@ func TestOffsetOfMaxTimestamp(t *testing.T) {
 }
 
 func TestOverlappingSegmentsListATransactionOnce(t *testing.T) {
-	f, h := newFake(), &history{}
+	f := newFake()
+	h := &history{}
 	for range 2 {
 		h.write(t, f, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 5, batchBytes: sized(1), aborted: []abortedEntry{{7, 2, 4, 5}}})
 	}

@@ -171,7 +171,8 @@ func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bo
 
 // fill reads blocks from disk if they are cached there, and otherwise from the store. It continues even if no waiters remain.
 func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight) {
-	ctx, left := r.ctx, flights
+	ctx := r.ctx
+	left := flights
 	err := r.slots.Acquire(ctx, 1)
 	if err == nil {
 		defer r.slots.Release(1)
@@ -235,7 +236,8 @@ func (r *Reader) fromDisk(ctx context.Context, s *objectstore.SegmentMetadata, f
 	if err != nil {
 		return false
 	}
-	data, crc := r.pool.Get(f.bytes), x.BlockCRCs[f.key.index]
+	data := r.pool.Get(f.bytes)
+	crc := x.BlockCRCs[f.key.index]
 	if !r.disk.get(f.key, *data, crc) {
 		r.pool.Put(data)
 		return false

@@ -43,14 +43,17 @@ func (f *fakeManager) CopyLogSegmentData(_ context.Context, s *objectstore.Segme
 	var sums storage.Checksummer
 	sums.Write(log)
 	x.BlockCRCs, x.SegmentCRC = sums.Sums()
-	f.logs[s.ID], f.indexes[s.ID] = log, &x
+	f.logs[s.ID] = log
+	f.indexes[s.ID] = &x
 	return nil, nil
 }
 
 func (f *fakeManager) FetchLogSegment(ctx context.Context, s *objectstore.SegmentMetadata, start, end int64) (io.ReadCloser, error) {
 	f.mu.Lock()
 	f.ranges = append(f.ranges, [2]int64{start, end})
-	log, hook, stream := f.logs[s.ID], f.onFetch, f.onStream
+	log := f.logs[s.ID]
+	hook := f.onFetch
+	stream := f.onStream
 	f.mu.Unlock()
 	if hook != nil {
 		if err := hook(ctx, s, start, end); err != nil {
@@ -91,7 +94,8 @@ func (d *damagedBody) Close() error { return d.r.Close() }
 func (f *fakeManager) FetchIndexes(_ context.Context, s *objectstore.SegmentMetadata) (*objectstore.Indexes, error) {
 	f.mu.Lock()
 	f.indexed++
-	x, hook := f.indexes[s.ID], f.onIndex
+	x := f.indexes[s.ID]
+	hook := f.onIndex
 	f.mu.Unlock()
 	if hook != nil {
 		if err := hook(s); err != nil {
@@ -154,7 +158,9 @@ func (h *history) write(t testing.TB, f *fakeManager, random *rand.Rand, shape s
 	since := 0
 	for range shape.batches {
 		options := recordbatch.NewOptions()
-		options.BaseOffset, options.LeaderEpoch, options.Codec = h.end, 3, shape.codec
+		options.BaseOffset = h.end
+		options.LeaderEpoch = 3
+		options.Codec = shape.codec
 		b := recordbatch.NewBuilder(codecs, options)
 		for left := shape.batchBytes(); ; {
 			n := min(left, 1+random.IntN(100_000))
@@ -164,7 +170,8 @@ func (h *history) write(t testing.TB, f *fakeManager, random *rand.Rand, shape s
 			}
 			b.Append(1000+10*h.end, nil, value)
 			h.end++
-			if left -= n; left <= 0 {
+			left -= n
+			if left <= 0 {
 				break
 			}
 		}

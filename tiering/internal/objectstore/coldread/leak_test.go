@@ -39,7 +39,8 @@ func TestNoReferenceIsLost(t *testing.T) {
 			}
 		},
 		"damaged and broken": func(t *testing.T, f *fakeManager, r *coldread.Reader, h *history) {
-			random, faults := rand.New(rand.NewPCG(1, 2)), rand.New(rand.NewPCG(3, 4))
+			random := rand.New(rand.NewPCG(1, 2))
+			faults := rand.New(rand.NewPCG(3, 4))
 			var mu sync.Mutex
 			f.onStream = func(p []byte, _ int64) (int, error) {
 				mu.Lock()
@@ -83,7 +84,8 @@ func TestNoReferenceIsLost(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, 2))
 			var wg sync.WaitGroup
 			for range 300 {
-				offset, patience := random.Int64N(h.end), time.Duration(random.IntN(5_000))*time.Microsecond
+				offset := random.Int64N(h.end)
+				patience := time.Duration(random.IntN(5_000)) * time.Microsecond
 				wg.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), patience)
 					defer cancel()

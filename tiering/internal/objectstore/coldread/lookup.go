@@ -75,7 +75,8 @@ func (r *Reader) OffsetOfMaxTimestamp(ctx context.Context, segments []Segment, a
 		err := r.search(ctx, s, &q)
 		if err == nil && !q.ok {
 			// The segment's newest record was deleted or truncated, so only a scan can tell.
-			q.atLeastMs, q.largest = best.TimestampMs, true
+			q.atLeastMs = best.TimestampMs
+			q.largest = true
 			err = r.search(ctx, s, &q)
 		}
 		if err != nil {
@@ -147,7 +148,8 @@ func (w *walk) searchBatch(ctx context.Context, size int, q *timeSearch) error {
 	parts.Free()
 	err = w.r.codecs.Stamps(batch, func(offset, timestampMs int64) bool {
 		if q.wants(timestampMs, offset) && offset <= w.segment().LastOffset {
-			q.found, q.ok = TimestampOffset{offset, timestampMs, recordbatch.Header(batch).LeaderEpoch()}, true
+			q.found = TimestampOffset{offset, timestampMs, recordbatch.Header(batch).LeaderEpoch()}
+			q.ok = true
 		}
 		return true
 	})

@@ -79,7 +79,8 @@ func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*R
 	if config.DiskPath != "" {
 		var err error
 		// A cache that cannot be used is no reason to copy and read nothing.
-		if r.disk, err = openDisk(config.DiskPath, config.DiskBytes, deps.Logger); err != nil {
+		r.disk, err = openDisk(config.DiskPath, config.DiskBytes, deps.Logger)
+		if err != nil {
 			deps.Logger.Warn("the disk cache is disabled until the next start: its directory cannot be used",
 				"dir", config.DiskPath, "error", err)
 		}
@@ -155,7 +156,9 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	if i < 0 {
 		return nil, errcode.OffsetOutOfRange.Errorf("offset %d is in no remote segment", req.Offset)
 	}
-	topic, partition, began := req.Segments[i].TopicID, req.Segments[i].Partition, time.Now()
+	topic := req.Segments[i].TopicID
+	partition := req.Segments[i].Partition
+	began := time.Now()
 	r.mu.Lock()
 	st, sequential := r.streams.resume(streamKey{topic, partition, req.Offset})
 	partitions := r.streams.notePartition(began, kafka.TopicIDPartition{TopicID: topic, Partition: partition})
@@ -268,7 +271,8 @@ func (w *walk) hold(ctx context.Context, s *objectstore.SegmentMetadata, index, 
 		return nil, err
 	}
 	w.release()
-	w.held, w.heldKey = data, key
+	w.held = data
+	w.heldKey = key
 	return data, nil
 }
 
@@ -283,7 +287,9 @@ func (w *walk) begin(ctx context.Context, sequential bool) error {
 		if err != nil {
 			return err
 		}
-		w.position, w.guessed, w.seeking = positionOf(x, s.BaseOffset, w.next), true, true
+		w.position = positionOf(x, s.BaseOffset, w.next)
+		w.guessed = true
+		w.seeking = true
 		if w.position < 0 || w.position >= s.SizeBytes {
 			w.position = 0
 		}
@@ -374,7 +380,8 @@ func (w *walk) batch(ctx context.Context, s *Segment, h recordbatch.Header) (don
 		w.withheld = size
 		return true, nil
 	}
-	next, position := h.NextOffset(), w.position
+	next := h.NextOffset()
+	position := w.position
 	parts, err := w.at(ctx, position, size)
 	if err != nil || parts == nil {
 		return parts == nil, err
@@ -397,15 +404,18 @@ func (w *walk) withholds(size int) bool {
 // advance moves past a batch that has joined the result.
 func (w *walk) advance(size int, nextOffset int64) {
 	w.bytes += size
-	w.next, w.seeking = nextOffset, false
+	w.next = nextOffset
+	w.seeking = false
 	w.position += int64(size)
-	w.stream.segment, w.stream.position = w.segment().ID, w.position
+	w.stream.segment = w.segment().ID
+	w.stream.position = w.position
 }
 
 // add appends a batch. Batches from the same block are merged into one part.
 func (w *walk) add(parts mem.BufferSlice, position int64) {
 	for _, part := range parts {
-		key, from := blockKey{w.segment().ID, int32(position / objectstore.BlockBytes)}, int(position%objectstore.BlockBytes)
+		key := blockKey{w.segment().ID, int32(position / objectstore.BlockBytes)}
+		from := int(position % objectstore.BlockBytes)
 		to := from + part.Len()
 		position += int64(part.Len())
 		if n := len(w.out); n > 0 && w.lastKey == key && w.lastTo == from && w.heldKey == key {
@@ -416,7 +426,9 @@ func (w *walk) add(parts mem.BufferSlice, position int64) {
 			continue
 		}
 		w.out = append(w.out, part)
-		w.lastKey, w.lastFrom, w.lastTo = key, from, to
+		w.lastKey = key
+		w.lastFrom = from
+		w.lastTo = to
 	}
 }
 

@@ -52,7 +52,8 @@ func TestConsumeAll(t *testing.T) {
 func TestAFirstBatchAboveItsBoundIsWithheld(t *testing.T) {
 	f := newFake()
 	h := made(t, f)
-	r, size := newReader(t, f, nil), recordbatch.Header(h.from(0)).Size()
+	r := newReader(t, f, nil)
+	size := recordbatch.Header(h.from(0)).Size()
 	for bound, want := range map[int][2]int{size - 1: {0, size}, size: {size, 0}} {
 		req := coldread.ReadRequest{Segments: h.segments, MaxBytes: 1, MinOneBatch: true, MaxFirstBatchBytes: bound}
 		data, result, err := read(t.Context(), r, req)
@@ -126,9 +127,11 @@ func TestBoundsWithinSegments(t *testing.T) {
 		h.write(t, f, random, segmentShape{batches: 50, batchBytes: sized(1)})
 	}
 	// Each batch has one record.
-	h.segments[0].FirstOffset, h.segments[0].LastOffset = 10, 39
+	h.segments[0].FirstOffset = 10
+	h.segments[0].LastOffset = 39
 	h.segments[1].SegmentMetadata = h.segments[0].SegmentMetadata
-	h.segments[1].FirstOffset, h.segments[1].LastOffset = 40, 49
+	h.segments[1].FirstOffset = 40
+	h.segments[1].LastOffset = 49
 	h.segments[2].FirstOffset = 120
 	r := newReader(t, f, nil)
 	data, result, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: 15, MaxBytes: 1 << 20, MinOneBatch: true})
@@ -172,8 +175,10 @@ func TestGaps(t *testing.T) {
 	h.write(t, f, random, segmentShape{batches: 5, batchBytes: sized(1)})
 	h.end += 5
 	h.write(t, f, random, segmentShape{batches: 5, batchBytes: sized(1)})
-	h.segments[0].EndOffset, h.segments[0].LastOffset = 7, 7
-	h.segments[1].EndOffset, h.segments[1].LastOffset = 20, 20
+	h.segments[0].EndOffset = 7
+	h.segments[0].LastOffset = 7
+	h.segments[1].EndOffset = 20
+	h.segments[1].LastOffset = 20
 	r := newReader(t, f, nil)
 	for _, c := range []struct{ offset, first, next int64 }{{6, 10, 15}, {9, 10, 15}, {15, -1, 21}, {20, -1, 21}} {
 		data, result, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: c.offset, MaxBytes: 1000, MinOneBatch: true})
@@ -230,7 +235,9 @@ func TestDamage(t *testing.T) {
 				return hurt(p, at)
 			}
 			r := newReader(t, f, func(c *coldread.Config, _ *coldread.Deps) { c.MemoryBytes = 8 << 20 })
-			want, failures, offset := h.from(0), 0, int64(0)
+			want := h.from(0)
+			failures := 0
+			offset := int64(0)
 			for offset < h.end && failures < 2000 {
 				data, result, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: offset, MaxBytes: 1 << 20, MinOneBatch: true})
 				if err != nil {
@@ -244,7 +251,8 @@ func TestDamage(t *testing.T) {
 				if !bytes.HasPrefix(want, data) {
 					t.Fatalf("wrong bytes at offset %d", offset)
 				}
-				want, offset = want[len(data):], result.NextOffset
+				want = want[len(data):]
+				offset = result.NextOffset
 			}
 			if len(want) > 0 {
 				t.Errorf("%d bytes are missing after %d failures", len(want), failures)
@@ -264,7 +272,8 @@ func TestDamagedObject(t *testing.T) {
 	h.write(t, f, random, segmentShape{batches: 50, batchBytes: sized(90_000)})
 	f.logs[h.segments[0].ID][2*objectstore.BlockBytes+5] ^= 1
 	r := newReader(t, f, nil)
-	good, bad := 0, 0
+	good := 0
+	bad := 0
 	for i, start := range h.starts {
 		data, _, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: start, MaxBytes: 1, MinOneBatch: true})
 		switch {
@@ -447,7 +456,8 @@ func TestReadAheadOfASlowReader(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			offset, got = result.NextOffset, got+int64(len(data))
+			offset = result.NextOffset
+			got = got + int64(len(data))
 			synctest.Wait()
 			var asked int64
 			for _, g := range f.requests() {
@@ -525,7 +535,8 @@ func TestForgetInFlight(t *testing.T) {
 	h.write(t, f, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 4, batchBytes: sized(1000)})
 	r := newReader(t, f, func(*coldread.Config, *coldread.Deps) {})
 	s := h.segments[0]
-	asked, goOn := make(chan struct{}, 100), make(chan struct{})
+	asked := make(chan struct{}, 100)
+	goOn := make(chan struct{})
 	f.onFetch = func(context.Context, *objectstore.SegmentMetadata, int64, int64) error {
 		asked <- struct{}{}
 		<-goOn
@@ -584,7 +595,9 @@ func TestDiskTier(t *testing.T) {
 		h.write(t, f, random, segmentShape{batches: 60, batchBytes: sized(100_000)})
 	}
 	small := func(c *coldread.Config, _ *coldread.Deps) {
-		c.MemoryBytes, c.DiskPath, c.ReadAheadMaxBytes = 8<<20, dir, 0
+		c.MemoryBytes = 8 << 20
+		c.DiskPath = dir
+		c.ReadAheadMaxBytes = 0
 	}
 	files := func() []string {
 		names, err := filepath.Glob(filepath.Join(dir, "*.block"))
@@ -643,7 +656,10 @@ func TestDiskFull(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cache")
 	f := newFake()
 	h := made(t, f)
-	r := newReader(t, f, func(c *coldread.Config, _ *coldread.Deps) { c.MemoryBytes, c.DiskPath = 8<<20, dir })
+	r := newReader(t, f, func(c *coldread.Config, _ *coldread.Deps) {
+		c.MemoryBytes = 8 << 20
+		c.DiskPath = dir
+	})
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -709,7 +725,8 @@ func TestAbortedTransactions(t *testing.T) {
 	}
 	// Where a segment goes over to another history before a transaction has ended, its end says nothing.
 	cut := slices.Clone(h.segments)
-	cut[0].LastOffset, cut[1].FirstOffset = 55, 56
+	cut[0].LastOffset = 55
+	cut[1].FirstOffset = 56
 	got, _, err := r.AbortedTransactions(t.Context(), cut, 0, 40)
 	if want := []storage.AbortedTransaction{{ProducerID: 1, FirstOffset: 5}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("of a segment that is cut: got %v %v, want %v", got, err, want)

@@ -52,7 +52,9 @@ func long(t *testing.T, f *fakeManager, segments int) *history {
 	h := &history{}
 	h.write(t, f, random, segmentShape{batches: 64, batchBytes: sized(256 << 10)})
 	first := h.segments[0]
-	log, x, records := f.logs[first.ID], *f.indexes[first.ID], first.EndOffset+1
+	log := f.logs[first.ID]
+	x := *f.indexes[first.ID]
+	records := first.EndOffset + 1
 	for range segments - 1 {
 		next := bytes.Clone(log)
 		for at := 0; at < len(next); {
@@ -61,7 +63,9 @@ func long(t *testing.T, f *fakeManager, segments int) *history {
 			at += b.Size()
 		}
 		m := *first.SegmentMetadata
-		m.ID, m.BaseOffset, m.EndOffset = uuid.Random(), h.end, h.end+records-1
+		m.ID = uuid.Random()
+		m.BaseOffset = h.end
+		m.EndOffset = h.end + records - 1
 		if _, err := f.CopyLogSegmentData(t.Context(), &m, &objectstore.SegmentData{Log: bytes.NewReader(next), Indexes: x}); err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +84,8 @@ func TestSpeed(t *testing.T) {
 		far(f)
 		standard := func(c *coldread.Config, _ *coldread.Deps) {
 			d := coldread.DefaultConfig()
-			c.MemoryBytes, c.ReadAheadMaxBytes = d.MemoryBytes, d.ReadAheadMaxBytes
+			c.MemoryBytes = d.MemoryBytes
+			c.ReadAheadMaxBytes = d.ReadAheadMaxBytes
 		}
 		fetch := func(r *coldread.Reader, offset int64) (int, int64, time.Duration) {
 			begun := time.Now()
@@ -97,7 +102,9 @@ func TestSpeed(t *testing.T) {
 		begun := time.Now()
 		for offset := int64(0); offset < h.end; {
 			n, next, took := fetch(r, offset)
-			total, offset, times = total+n, next, append(times, took)
+			total = total + n
+			offset = next
+			times = append(times, took)
 		}
 		rate := float64(total) / 1e6 / time.Since(begun).Seconds()
 		first := times[0]

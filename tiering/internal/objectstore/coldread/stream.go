@@ -149,7 +149,8 @@ func (r *Reader) Reachable(segments iter.Seq[Segment], maxBytes int) []Segment {
 		if len(list) > 0 && s.FirstOffset == s.BaseOffset && s.LastOffset == s.EndOffset {
 			leftBytes -= segmentobject.Blocks(s.SizeBytes) * objectstore.BlockBytes
 		}
-		if list = append(list, s); leftBytes < 0 {
+		list = append(list, s)
+		if leftBytes < 0 {
 			break
 		}
 	}
@@ -162,14 +163,16 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 		return
 	}
 	count := requestBlocks(st.window)
-	at, ai := int32(position/objectstore.BlockBytes), i
+	at := int32(position / objectstore.BlockBytes)
+	ai := i
 	ahead := int64(at)*objectstore.BlockBytes - position
 	// Resume from the read-ahead position, unless the reader has passed it.
 	skipped := ahead
 	for j, first := i, at; j < len(segments) && skipped <= st.window; j, first = j+1, 0 {
 		if segments[j].ID == st.aheadSegment && st.aheadBlock >= first {
 			ahead = skipped + int64(st.aheadBlock-first)*objectstore.BlockBytes
-			at, ai = st.aheadBlock, j
+			at = st.aheadBlock
+			ai = j
 			break
 		}
 		skipped += (segmentobject.Blocks(segments[j].SizeBytes) - int64(first)) * objectstore.BlockBytes
@@ -177,7 +180,8 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 	for ai < len(segments) && ahead+int64(count)*objectstore.BlockBytes <= st.window {
 		left := segmentobject.Blocks(segments[ai].SizeBytes) - int64(at)
 		if left <= 0 {
-			ai, at = ai+1, 0
+			ai = ai + 1
+			at = 0
 			continue
 		}
 		n := int32(min(int64(count), left))
@@ -188,6 +192,7 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 		ahead += int64(n) * objectstore.BlockBytes
 	}
 	if ai < len(segments) {
-		st.aheadSegment, st.aheadBlock = segments[ai].ID, at
+		st.aheadSegment = segments[ai].ID
+		st.aheadBlock = at
 	}
 }

@@ -49,7 +49,8 @@ func (w *walk) skipsCache() bool {
 // segment or with blocks.
 func (w *walk) readUncached(ctx context.Context) (done bool, err error) {
 	s := w.segment()
-	room, rest := min(w.req.MaxBytes-w.bytes, maxUncachedBytes), int(s.SizeBytes-w.position)
+	room := min(w.req.MaxBytes-w.bytes, maxUncachedBytes)
+	rest := int(s.SizeBytes - w.position)
 	if w.bytes > 0 && room < recordbatch.HeaderSize {
 		return true, nil
 	}
@@ -60,11 +61,13 @@ func (w *walk) readUncached(ctx context.Context) (done bool, err error) {
 	}
 	first = min(max(first, recordbatch.HeaderSize), rest)
 	w.stream.batchBytes -= w.stream.batchBytes / 8
-	w.stream.segment, w.stream.position = s.ID, w.position
+	w.stream.segment = s.ID
+	w.stream.position = w.position
 
 	d := w.r.newDownload(s.SegmentMetadata, w.position, max(first, min(room, rest)))
 	defer w.keep(d)
-	if err = d.extend(ctx, first); err == nil {
+	err = d.extend(ctx, first)
+	if err == nil {
 		done, err = w.acceptBatches(ctx, d, room)
 	}
 	if errors.Is(err, errUnverified) {
@@ -92,7 +95,8 @@ func (w *walk) acceptBatches(ctx context.Context, d *download, room int) (done b
 		if !w.isPlausible(h) || h.BaseOffset() != max(w.next, s.BaseOffset) || h.LeaderEpoch() != s.epochAt(h.BaseOffset()) {
 			return false, errUnverified
 		}
-		size, next := h.Size(), h.NextOffset()
+		size := h.Size()
+		next := h.NextOffset()
 		w.stream.batchBytes = max(w.stream.batchBytes, size)
 		switch {
 		case w.isFull(size), w.bytes > 0 && d.accepted+size > room:
@@ -118,7 +122,8 @@ func (w *walk) keep(d *download) {
 	all := mem.NewBuffer(d.data, &w.r.pool)
 	defer all.Free()
 	if d.accepted > 0 {
-		w.out, w.lastKey = append(w.out, all.Slice(0, d.accepted)), blockKey{}
+		w.out = append(w.out, all.Slice(0, d.accepted))
+		w.lastKey = blockKey{}
 	}
 }
 
@@ -155,7 +160,8 @@ func (d *download) extend(ctx context.Context, n int) error {
 	if n <= d.filled {
 		return nil
 	}
-	r, block := d.r, int32(d.start/objectstore.BlockBytes)
+	r := d.r
+	block := int32(d.start / objectstore.BlockBytes)
 	r.mu.Lock()
 	err := r.refusal(d.segment.ID, block)
 	r.mu.Unlock()

@@ -21,8 +21,10 @@ func spread(store *fakeManager, h *history, partitions int) [][]coldread.Segment
 	for p := range all {
 		for _, s := range h.segments {
 			m := *s.SegmentMetadata
-			m.ID, m.Partition = uuid.Random(), int32(p)
-			store.logs[m.ID], store.indexes[m.ID] = store.logs[s.ID], store.indexes[s.ID]
+			m.ID = uuid.Random()
+			m.Partition = int32(p)
+			store.logs[m.ID] = store.logs[s.ID]
+			store.indexes[m.ID] = store.indexes[s.ID]
 			s.SegmentMetadata = &m
 			all[p] = append(all[p], s)
 		}
@@ -33,7 +35,8 @@ func spread(store *fakeManager, h *history, partitions int) [][]coldread.Segment
 // backfill reads partitions in turn as a consumer does, checks their records, and returns how many bytes they have.
 func backfill(t *testing.T, r *coldread.Reader, h *history, partitions [][]coldread.Segment, from int64, maxBytes int) (delivered int64) {
 	t.Helper()
-	next, left := slices.Repeat([]int64{from}, len(partitions)), slices.Repeat([][]byte{h.from(from)}, len(partitions))
+	next := slices.Repeat([]int64{from}, len(partitions))
+	left := slices.Repeat([][]byte{h.from(from)}, len(partitions))
 	for round := 0; slices.Min(next) < h.end; round++ {
 		for p, segments := range partitions {
 			if next[p] == h.end {
@@ -46,7 +49,9 @@ func backfill(t *testing.T, r *coldread.Reader, h *history, partitions [][]coldr
 				t.Fatalf("partition %d at %d: got %d bytes and %v, want the next batches", p, next[p], len(data), err)
 			}
 			synctest.Wait()
-			delivered, next[p], left[p] = delivered+int64(len(data)), result.NextOffset, left[p][len(data):]
+			delivered = delivered + int64(len(data))
+			next[p] = result.NextOffset
+			left[p] = left[p][len(data):]
 		}
 	}
 	if all, kept := r.Out(); all != kept || delivered != int64(len(partitions)*len(h.from(from))) {
@@ -73,11 +78,13 @@ func TestManyPartitionsAreReadOnce(t *testing.T) {
 		"from within a batch":   {8 << 20, segmentShape{batches: 50, batchBytes: sized(150_000)}, 7, 1 << 20},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			store, h := newFake(), &history{}
+			store := newFake()
+			h := &history{}
 			h.write(t, store, random, tt.shape)
 			h.write(t, store, random, tt.shape)
 			r := newReader(t, store, func(c *coldread.Config, _ *coldread.Deps) { c.MemoryBytes = tt.cacheBytes })
-			delivered, sent := backfill(t, r, h, spread(store, h, 24), tt.from, tt.maxBytes), int64(0)
+			delivered := backfill(t, r, h, spread(store, h, 24), tt.from, tt.maxBytes)
+			sent := int64(0)
 			for _, span := range store.requests() {
 				sent += span[1] - span[0]
 			}
@@ -91,7 +98,8 @@ func TestManyPartitionsAreReadOnce(t *testing.T) {
 func TestIndexesAreReadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 8
-		store, h := newFake(), &history{}
+		store := newFake()
+		h := &history{}
 		shape := segmentShape{batches: 1000, batchBytes: sized(4200), aborted: []abortedEntry{{producerID: 1, first: 5, last: 900, lastStable: 901}}}
 		h.write(t, store, rand.New(rand.NewPCG(1, 1)), shape)
 		r := newReader(t, store, func(c *coldread.Config, _ *coldread.Deps) { c.IndexBytes = 50_000 }) // That holds two whole ones.
@@ -114,7 +122,8 @@ func TestNoDamagedByteIsReturnedPastTheCache(t *testing.T) {
 	for at := range recordbatch.HeaderSize + 5 {
 		for _, inTransit := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				store, h := newFake(), &history{}
+				store := newFake()
+				h := &history{}
 				h.write(t, store, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 3, batchBytes: sized(2000)})
 				r := newReader(t, store, nil)
 				crowd(t, r, store)
@@ -131,8 +140,10 @@ func TestNoDamagedByteIsReturnedPastTheCache(t *testing.T) {
 				var err error
 				for req := (coldread.ReadRequest{Segments: h.segments, MaxBytes: 1 << 20, MinOneBatch: true}); err == nil && req.Offset < h.end; {
 					data, result, failure := read(t.Context(), r, req)
-					if err = failure; err == nil {
-						got, req.Offset = append(got, data...), result.NextOffset
+					err = failure
+					if err == nil {
+						got = append(got, data...)
+						req.Offset = result.NextOffset
 					}
 				}
 				if inTransit && !bytes.Equal(got, intact) || !inTransit && (!bytes.Equal(got, h.batches[0]) || !errors.Is(err, objectstore.ErrCorrupt)) {
@@ -145,7 +156,8 @@ func TestNoDamagedByteIsReturnedPastTheCache(t *testing.T) {
 
 func TestFailuresPastTheCacheAreRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, h := newFake(), &history{}
+		store := newFake()
+		h := &history{}
 		h.write(t, store, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 3, batchBytes: sized(2000)})
 		r := newReader(t, store, nil)
 		crowd(t, r, store)
@@ -164,10 +176,12 @@ func TestFailuresPastTheCacheAreRemembered(t *testing.T) {
 
 func TestALookupByTimeReadsOneBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, h := newFake(), &history{}
+		store := newFake()
+		h := &history{}
 		h.write(t, store, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 400, batchBytes: sized(16_000)})
 		_, found, err := newReader(t, store, nil).OffsetForTimestamp(t.Context(), h.segments, 1100, 0)
-		if synctest.Wait(); !found || err != nil || !slices.Equal(store.requests(), [][2]int64{{0, objectstore.BlockBytes}}) {
+		synctest.Wait()
+		if !found || err != nil || !slices.Equal(store.requests(), [][2]int64{{0, objectstore.BlockBytes}}) {
 			t.Errorf("got %t and %v with the requests %v, want one for the first block", found, err, store.requests())
 		}
 	})
@@ -177,7 +191,8 @@ func TestALookupByTimeReadsOneBlock(t *testing.T) {
 func TestSmallSegmentsStayWithinTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const memoryBytes = 8 << 20
-		store, h := newFake(), &history{}
+		store := newFake()
+		h := &history{}
 		random := rand.New(rand.NewPCG(1, 1))
 		for range 20 {
 			h.write(t, store, random, segmentShape{batches: 1, batchBytes: sized(200)})

@@ -234,7 +234,8 @@ func (s *Store) Get(ctx context.Context, key string, start, end int64) (io.ReadC
 		if err != nil {
 			return err
 		}
-		if size, err = b.open(name, start, end); err == nil && start >= size && end > start {
+		size, err = b.open(name, start, end)
+		if err == nil && start >= size && end > start {
 			return fmt.Errorf("%w: the object has %d bytes, the range begins at %d", objectstore.ErrCorrupt, size, start)
 		}
 		return err
@@ -272,7 +273,8 @@ func (b *body) open(name string, start, end int64) (size int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		from, to := max(start-size, 0), min(end-size, info.Size())
+		from := max(start-size, 0)
+		to := min(end-size, info.Size())
 		if from < to {
 			readers = append(readers, io.NewSectionReader(f, from, to-from))
 		}

@@ -32,7 +32,8 @@ func open(t *testing.T, root string, layout segmentobject.Layout, deps segmentst
 		t.Fatal(err)
 	}
 	config := segmentstore.DefaultConfig()
-	config.ClusterID, config.Layout = "cluster", layout
+	config.ClusterID = "cluster"
+	config.Layout = layout
 	deps.Logger = slog.New(slog.DiscardHandler)
 	m, err := segmentstore.New(store, config, deps)
 	if err != nil {
@@ -372,7 +373,8 @@ func TestAListingHasPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, prefix := range []string{"v1/", ""} {
-		got, pages := map[string]int{}, 0
+		got := map[string]int{}
+		pages := 0
 		for token := ""; pages == 0 || token != ""; pages++ {
 			page, err := store.List(t.Context(), prefix, token)
 			if err != nil {

@@ -42,7 +42,8 @@ func (s *Store) checkMounted(ctx context.Context, op, key string) error {
 				return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: fmt.Errorf("cannot tell yet whether %s is a new store: %w", s.root, err)}
 			}
 		}
-		if err = os.MkdirAll(mark, 0o755); err == nil {
+		err = os.MkdirAll(mark, 0o755)
+		if err == nil {
 			err = vfs.OS{}.SyncDir(s.root)
 		}
 	}

@@ -316,7 +316,8 @@ func (s *Store) ListUploads(ctx context.Context, prefix string, visit func(blob.
 		if !out.IsTruncated || out.NextKeyMarker == "" {
 			return nil
 		}
-		keyMarker, idMarker = out.NextKeyMarker, out.NextUploadIDMarker
+		keyMarker = out.NextKeyMarker
+		idMarker = out.NextUploadIDMarker
 	}
 }
 

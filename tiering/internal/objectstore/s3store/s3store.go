@@ -92,7 +92,8 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	if !ok {
 		cache = aws.NewCredentialsCache(loaded.Credentials)
 	}
-	s.credentials, loaded.Credentials = cache, aws.CredentialsProviderFunc(s.retrieveCredentials)
+	s.credentials = cache
+	loaded.Credentials = aws.CredentialsProviderFunc(s.retrieveCredentials)
 	s.client = s3.NewFromConfig(loaded, func(o *s3.Options) {
 		o.HTTPClient = client
 		o.Logger = logging.Nop{} // The SDK would write to standard error, beside the log. Failures arrive as errors.
@@ -126,7 +127,8 @@ func fileCredentials(file, profile string) aws.CredentialsProvider {
 	profile = cmp.Or(profile, "default")
 	return aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
 		shared, err := config.LoadSharedConfigProfile(ctx, profile, func(o *config.LoadSharedConfigOptions) {
-			o.CredentialsFiles, o.ConfigFiles = []string{file}, []string{}
+			o.CredentialsFiles = []string{file}
+			o.ConfigFiles = []string{}
 		})
 		if err == nil && !shared.Credentials.HasKeys() {
 			err = fmt.Errorf("profile %s has no keys", profile)
@@ -135,7 +137,8 @@ func fileCredentials(file, profile string) aws.CredentialsProvider {
 			return aws.Credentials{}, fmt.Errorf("credentials.file %s: %w", file, err)
 		}
 		c := shared.Credentials
-		c.CanExpire, c.Expires = true, time.Now().Add(fileCredentialsLife)
+		c.CanExpire = true
+		c.Expires = time.Now().Add(fileCredentialsLife)
 		return c, nil
 	})
 }
@@ -162,7 +165,8 @@ func (s *Store) failed(op, key string, err error) error {
 		status = answer.HTTPStatusCode()
 	}
 	if errors.As(err, &apiError) {
-		code, message = apiError.ErrorCode(), apiError.ErrorMessage()
+		code = apiError.ErrorCode()
+		message = apiError.ErrorMessage()
 	}
 	e := s.settings.Failed(op, key, status, code, message, err)
 	if s.renewal.IsDue(e) {
@@ -249,7 +253,8 @@ func (s *Store) CompleteUpload(ctx context.Context, uploadID string, parts []blo
 		Bucket: &s.settings.Bucket, Key: &o.Key, UploadId: &uploadID, MultipartUpload: &types.CompletedMultipartUpload{Parts: list},
 	}
 	if o.Checksums == blob.ObjectChecksums {
-		in.ChecksumCRC32C, in.ChecksumType = aws.String(s3wire.Checksum(o.CRC32C)), types.ChecksumTypeFullObject
+		in.ChecksumCRC32C = aws.String(s3wire.Checksum(o.CRC32C))
+		in.ChecksumType = types.ChecksumTypeFullObject
 		in.MpuObjectSize = &o.Bytes
 	}
 	if o.IfAbsent {
@@ -349,11 +354,13 @@ func (s *Store) ListVersions(ctx context.Context, prefix string, visit func(blob
 		if !aws.ToBool(out.IsTruncated) {
 			return nil
 		}
-		key, id := aws.ToString(out.NextKeyMarker), aws.ToString(out.NextVersionIdMarker)
+		key := aws.ToString(out.NextKeyMarker)
+		id := aws.ToString(out.NextVersionIdMarker)
 		if key == "" || key == aws.ToString(in.KeyMarker) && id == aws.ToString(in.VersionIdMarker) {
 			return s.failed("list_versions", prefix, errors.New("the listing is truncated, but does not say where it goes on"))
 		}
-		in.KeyMarker, in.VersionIdMarker = &key, optional(id)
+		in.KeyMarker = &key
+		in.VersionIdMarker = optional(id)
 	}
 }
 
@@ -368,7 +375,8 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 		page.Objects[i] = blob.Info{Key: aws.ToString(o.Key), Bytes: aws.ToInt64(o.Size), LastModified: aws.ToTime(o.LastModified), StorageClass: string(o.StorageClass)}
 	}
 	if aws.ToBool(out.IsTruncated) {
-		if page.Next = aws.ToString(out.NextContinuationToken); page.Next == "" {
+		page.Next = aws.ToString(out.NextContinuationToken)
+		if page.Next == "" {
 			return blob.Page{}, s.failed("list", prefix, errors.New("the listing is truncated, but has no continuation token"))
 		}
 	}
@@ -391,14 +399,16 @@ func (s *Store) ListUploads(ctx context.Context, prefix string, visit func(blob.
 		if !aws.ToBool(out.IsTruncated) || aws.ToString(out.NextKeyMarker) == "" {
 			return nil
 		}
-		in.KeyMarker, in.UploadIdMarker = out.NextKeyMarker, out.NextUploadIdMarker
+		in.KeyMarker = out.NextKeyMarker
+		in.UploadIdMarker = out.NextUploadIdMarker
 	}
 }
 
 // AbortUpload aborts a multipart upload.
 func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
 	_, err := s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &s.settings.Bucket, Key: &key, UploadId: &uploadID})
-	if err = s.failed("abort_upload", key, err); errors.Is(err, objectstore.ErrNotFound) {
+	err = s.failed("abort_upload", key, err)
+	if errors.Is(err, objectstore.ErrNotFound) {
 		return nil
 	}
 	return err

@@ -47,7 +47,8 @@ func TestCorrectedSecret(t *testing.T) {
 		if err := newSigner().SignHTTP(r.Context(), c, again, r.Header.Get("X-Amz-Content-Sha256"), "s3", "us-east-1", at); err != nil {
 			t.Error(err)
 		}
-		if refused = again.Header.Get("Authorization") != r.Header.Get("Authorization"); refused {
+		refused = again.Header.Get("Authorization") != r.Header.Get("Authorization")
+		if refused {
 			w.WriteHeader(http.StatusForbidden)
 		}
 	}))

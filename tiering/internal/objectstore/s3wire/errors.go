@@ -104,9 +104,11 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 	case errors.Is(err, errRedirect):
 		kind = objectstore.ErrRejected
 	case errors.Is(err, errNoVersions):
-		kind, meaning = objectstore.ErrRejected, blob.ErrUnsupported
+		kind = objectstore.ErrRejected
+		meaning = blob.ErrUnsupported
 	case status == http.StatusPreconditionFailed:
-		kind, meaning = objectstore.ErrRejected, blob.ErrExists
+		kind = objectstore.ErrRejected
+		meaning = blob.ErrExists
 	case code == "ConditionalRequestConflict":
 		meaning = blob.ErrConflict
 	case status == http.StatusServiceUnavailable:
@@ -116,7 +118,8 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 		status == http.StatusBadRequest && errors.Is(kind, objectstore.ErrRejected),
 		// Each part has been verified, so the store computes the object's checksum in another way.
 		op == "complete_upload" && (code == "BadDigest" || code == "XAmzContentChecksumMismatch"):
-		kind, meaning = objectstore.ErrRejected, blob.ErrUnsupported
+		kind = objectstore.ErrRejected
+		meaning = blob.ErrUnsupported
 	}
 	return &objectstore.Error{Kind: kind, Op: op, Key: key, Code: code, Err: &cause{s.explain(code, message, err), errors.Join(meaning, err)}}
 }
@@ -256,7 +259,8 @@ func CheckRange(header string, start int64) (objectBytes int64, err error) {
 	if total == "*" {
 		return -1, nil
 	}
-	if objectBytes, err = strconv.ParseInt(total, 10, 64); err != nil {
+	objectBytes, err = strconv.ParseInt(total, 10, 64)
+	if err != nil {
 		return 0, fmt.Errorf("%w: the response's range is %q", objectstore.ErrTransient, header)
 	}
 	return objectBytes, nil

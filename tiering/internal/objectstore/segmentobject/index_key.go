@@ -38,7 +38,8 @@ func ParseIndexKey(prefix, clusterID, key string) (*remotelog.IndexObject, bool)
 	}
 	o := &remotelog.IndexObject{Partition: kafka.TopicIDPartition{TopicID: topic, Partition: int32(partition)}, ID: id, Prefix: prefix}
 	if IndexKey(prefix, clusterID, o) != key {
-		o.Layout, o.Topic = int8(ByTopicName), m[1]
+		o.Layout = int8(ByTopicName)
+		o.Topic = m[1]
 	}
 	return o, IndexKey(prefix, clusterID, o) == key
 }

@@ -111,7 +111,8 @@ func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool
 	s := &objectstore.SegmentMetadata{TopicID: topic, Partition: int32(partition), BaseOffset: base, ID: id}
 	layout := ByTopicID
 	if m[7] == "log" {
-		layout, s.Topic = ByTopicName, m[1]
+		layout = ByTopicName
+		s.Topic = m[1]
 	}
 	if epoch >= 0 {
 		s.LeaderEpochs = []kafka.EpochStart{{Epoch: int32(epoch), StartOffset: base}}

@@ -218,17 +218,22 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 func addSection(x *objectstore.Indexes, kind uint16, section []byte) (itemBytes int) {
 	switch kind {
 	case kindOffsetIndex:
-		x.Offset, itemBytes = section, 8
+		x.Offset = section
+		itemBytes = 8
 	case kindTimeIndex:
-		x.Time, itemBytes = section, 12
+		x.Time = section
+		itemBytes = 12
 	case kindProducerSnapshot:
 		x.ProducerSnapshot = section
 	case kindTransactionIndex:
-		x.Transaction, itemBytes = section, 34
+		x.Transaction = section
+		itemBytes = 34
 	case kindLeaderEpochs:
-		x.LeaderEpochs, itemBytes = decode[kafka.EpochStart](section), 12
+		x.LeaderEpochs = decode[kafka.EpochStart](section)
+		itemBytes = 12
 	case kindBlockCRCs:
-		x.BlockCRCs, itemBytes = decode[uint32](section), 4
+		x.BlockCRCs = decode[uint32](section)
+		itemBytes = 4
 	}
 	return max(itemBytes, 1)
 }

@@ -92,7 +92,8 @@ func TestTailDamage(t *testing.T) {
 func TestTailsOfOthers(t *testing.T) {
 	const logBytes = objectstore.BlockBytes + 5
 	id, _, good := example(t, logBytes)
-	footer, entry := len(good)-64, 16
+	footer := len(good) - 64
+	entry := 16
 	table := footer - 6*entry
 	patched := func(patch func(b []byte) []byte) []byte {
 		b := patch(bytes.Clone(good))

@@ -64,10 +64,15 @@ func (b *breaker) done(now time.Time, key string, o outcome, err error, random f
 	b.probing = b.probing && !wasProbe
 	switch o {
 	case answered:
-		b.failures, b.rounds, b.last, b.failed, b.probing = 0, 0, nil, nil, false
+		b.failures = 0
+		b.rounds = 0
+		b.last = nil
+		b.failed = nil
+		b.probing = false
 	case unreachable:
 		if b.failed == nil || len(b.failed) >= maxFailedKeys {
-			b.failed, b.probing = map[string]bool{}, false
+			b.failed = map[string]bool{}
+			b.probing = false
 		}
 		b.failed[key] = true
 		b.failures++

@@ -218,7 +218,8 @@ func (m *Manager) uploadParts(ctx context.Context, store blob.Multipart, uploadI
 	for i := range parts {
 		uploads.Go(func() error {
 			part, err := m.part(o, blocks, int64(i)*size, size)
-			if err = cmp.Or(context.Cause(ctx), err); err == nil {
+			err = cmp.Or(context.Cause(ctx), err)
+			if err == nil {
 				parts[i], err = m.uploadPart(ctx, store, uploadID, int32(i+1), part)
 			}
 			return err
@@ -288,7 +289,8 @@ type joined struct {
 // ReadAt implements io.ReaderAt.
 func (j *joined) ReadAt(p []byte, at int64) (n int, err error) {
 	if inFirst := min(int64(len(p)), j.firstBytes-at); inFirst > 0 {
-		if n, err = j.first.ReadAt(p[:inFirst], at); int64(n) < inFirst {
+		n, err = j.first.ReadAt(p[:inFirst], at)
+		if int64(n) < inFirst {
 			return n, cmp.Or(err, io.ErrNoProgress)
 		}
 	}

@@ -25,15 +25,18 @@ func (m *Manager) Describe(ctx context.Context, o objectstore.Object) (*objectst
 	if err != nil {
 		return nil, nil, err
 	}
-	s.SizeBytes, s.Custom = o.SizeBytes-int64(custom.TailBytes), custom.Encode()
+	s.SizeBytes = o.SizeBytes - int64(custom.TailBytes)
+	s.Custom = custom.Encode()
 	x, err := m.FetchIndexes(ctx, &s)
 	if err != nil {
 		return nil, nil, err
 	}
-	s.TxnIndexEmpty, s.LeaderEpochs = len(x.Transaction) == 0, nil
+	s.TxnIndexEmpty = len(x.Transaction) == 0
+	s.LeaderEpochs = nil
 	for _, e := range x.LeaderEpochs {
 		if e.StartOffset <= s.BaseOffset {
-			s.LeaderEpochs, e.StartOffset = nil, s.BaseOffset
+			s.LeaderEpochs = nil
+			e.StartOffset = s.BaseOffset
 		}
 		s.LeaderEpochs = append(s.LeaderEpochs, e)
 	}
@@ -58,7 +61,8 @@ func (m *Manager) CheckFooter(ctx context.Context, s *objectstore.SegmentMetadat
 
 // scanEnd sets a segment's last offset and largest timestamp from the last index entries and the batches after them.
 func (m *Manager) scanEnd(ctx context.Context, s *objectstore.SegmentMetadata, x *objectstore.Indexes) error {
-	s.EndOffset, s.MaxTimestampMs = s.BaseOffset-1, recordbatch.NoTimestamp
+	s.EndOffset = s.BaseOffset - 1
+	s.MaxTimestampMs = recordbatch.NoTimestamp
 	if n := len(x.Time); n > 0 {
 		s.MaxTimestampMs = int64(binary.BigEndian.Uint64(x.Time[n-12:]))
 	}
@@ -77,7 +81,8 @@ func (m *Manager) scanEnd(ctx context.Context, s *objectstore.SegmentMetadata, x
 	}
 	for it := recordbatch.Iterate(batches); it.Next() && it.CheckCRC(); {
 		h := it.Header()
-		s.EndOffset, s.MaxTimestampMs = h.LastOffset(), max(s.MaxTimestampMs, h.MaxTimestamp())
+		s.EndOffset = h.LastOffset()
+		s.MaxTimestampMs = max(s.MaxTimestampMs, h.MaxTimestamp())
 		position += int64(h.Size())
 	}
 	if position != s.SizeBytes {

@@ -77,7 +77,8 @@ func TestReadsEnd(t *testing.T) {
 				// More often than there are slots, and less often than it takes to believe that the store is unavailable.
 				for range 3 {
 					if tt.before != nil || tt.kind != nil {
-						store.before, store.body = nil, nil
+						store.before = nil
+						store.body = nil
 						storetest.Read(t, m, s, 0, 10) // the store is there
 						store.before = tt.before
 						store.body = func(r io.ReadCloser) io.ReadCloser {
@@ -110,7 +111,8 @@ func TestReadsEnd(t *testing.T) {
 						t.Errorf("%d bodies are open", n)
 					}
 				}
-				store.before, store.body = nil, nil
+				store.before = nil
+				store.body = nil
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				if _, err := m.FetchIndexes(ctx, s); err != nil {
@@ -151,9 +153,11 @@ func TestDamagedIndexes(t *testing.T) {
 		s, d, _ := storetest.Segment(uuid.Random(), 0, 1000)
 		storetest.Copy(t, m, s, d)
 		for _, bad := range []int{0, 1, 2} {
-			left, calls := bad, store.count("get")
+			left := bad
+			calls := store.count("get")
 			store.body = func(r io.ReadCloser) io.ReadCloser {
-				if left--; left >= 0 {
+				left--
+				if left >= 0 {
 					data, _ := io.ReadAll(r)
 					data[3]++
 					return io.NopCloser(bytes.NewReader(data))
@@ -243,7 +247,8 @@ type someFail struct {
 
 func (s *someFail) Delete(_ context.Context, keys []string) []error {
 	s.asked = append(s.asked, slices.Clone(keys))
-	if s.times--; s.times < 0 || s.kinds == nil {
+	s.times--
+	if s.times < 0 || s.kinds == nil {
 		return nil
 	}
 	errs := make([]error, len(keys))

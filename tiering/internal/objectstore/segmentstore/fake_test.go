@@ -52,7 +52,9 @@ func refused(kind error, op string, cause error) error {
 func (f *fakeStore) request(ctx context.Context, op string, do func() error) error {
 	f.mu.Lock()
 	f.calls[op]++
-	n, before, after := f.calls[op], f.before, f.after
+	n := f.calls[op]
+	before := f.before
+	after := f.after
 	f.mu.Unlock()
 	if before != nil {
 		if err := before(ctx, op, n); err != nil {

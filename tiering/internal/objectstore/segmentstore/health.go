@@ -26,7 +26,8 @@ func (m *Manager) Watch(ctx context.Context) {
 			return
 		case err != nil:
 			m.unavailable.Store(&err)
-			if failures++; failures == 1 {
+			failures++
+			if failures == 1 {
 				m.deps.Logger.Warn("the object store cannot be used; segments stay on the storage nodes meanwhile", "error", err)
 			}
 		case failures > 0:

@@ -10,7 +10,8 @@ import (
 
 // PlaceIndex implements objectstore.IndexStore.
 func (m *Manager) PlaceIndex(o *remotelog.IndexObject) {
-	o.Layout, o.Prefix = int8(m.config.Layout), m.config.Prefix
+	o.Layout = int8(m.config.Layout)
+	o.Prefix = m.config.Prefix
 }
 
 // IndexKey implements objectstore.IndexStore.

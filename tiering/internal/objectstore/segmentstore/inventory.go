@@ -74,7 +74,8 @@ func (m *Manager) ListObjects(ctx context.Context, scope objectstore.Scope, visi
 			if s, ok := segmentobject.ParseKey(keys, m.config.ClusterID, info.Key); ok {
 				o.Segment = s
 			} else if x, ok := segmentobject.ParseIndexKey(keys, m.config.ClusterID, info.Key); ok {
-				o.Index, x.SizeBytes = x, int32(info.Bytes)
+				o.Index = x
+				x.SizeBytes = int32(info.Bytes)
 			}
 			if !inScope(scope, o) {
 				continue

@@ -207,7 +207,8 @@ func withKind(op, key string, err error) error {
 // Head implements objectstore.Objects. If the answer is a bare refusal, a read of one byte finds out its reason.
 func (l *lane) Head(ctx context.Context, key string) (info blob.Info, err error) {
 	err = l.do(ctx, "head", key, 0, func(ctx context.Context) error {
-		if info, err = l.store.Head(ctx, key); !errors.Is(err, blob.ErrNoReason) {
+		info, err = l.store.Head(ctx, key)
+		if !errors.Is(err, blob.ErrNoReason) {
 			return err
 		}
 		body, _, reason := l.store.Get(ctx, key, 0, 1)

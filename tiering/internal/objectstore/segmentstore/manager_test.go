@@ -23,7 +23,9 @@ import (
 func manager(t testing.TB, store blob.Store, change func(*segmentstore.Config, *segmentstore.Deps)) *segmentstore.Manager {
 	t.Helper()
 	config := segmentstore.DefaultConfig()
-	config.ClusterID, config.PutMaxBytes, config.PartBytes = "cluster", 6<<20, 5<<20
+	config.ClusterID = "cluster"
+	config.PutMaxBytes = 6 << 20
+	config.PartBytes = 5 << 20
 	deps := segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)}
 	if change != nil {
 		change(&config, &deps)
@@ -95,7 +97,8 @@ func TestCopyRecovers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := newFakeStore()
-				store.before, store.after = c.before, c.after
+				store.before = c.before
+				store.after = c.after
 				m := manager(t, store, nil)
 				s, d, log := storetest.Segment(uuid.Random(), 0, c.bytes)
 				storetest.Copy(t, m, s, d)
@@ -227,7 +230,8 @@ func TestAnUploadThatAnOutageHasLeftIsAbortedLater(t *testing.T) {
 
 func TestAnAbortThatIsRefusedFailsOnlyOneSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, failure := newFakeStore(), objectstore.ErrTransient
+		store := newFakeStore()
+		failure := objectstore.ErrTransient
 		store.before = func(_ context.Context, op string, _ int) error {
 			if op == "create_upload" {
 				return nil
@@ -347,7 +351,10 @@ func TestReadsGoOn(t *testing.T) {
 func TestAdaptiveConcurrency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newFakeStore()
-		m := manager(t, store, func(c *segmentstore.Config, _ *segmentstore.Deps) { c.RequestConcurrency, c.Attempts = 32, 50 })
+		m := manager(t, store, func(c *segmentstore.Config, _ *segmentstore.Deps) {
+			c.RequestConcurrency = 32
+			c.Attempts = 50
+		})
 		s, d, _ := storetest.Segment(uuid.Random(), 0, 1000)
 		storetest.Copy(t, m, s, d)
 		var inFlight, peak, limit atomic.Int64

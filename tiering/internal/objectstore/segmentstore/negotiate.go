@@ -47,7 +47,8 @@ const fallbackLifetime = time.Hour
 
 // upload stores an object. If the store lacks a feature, this and later uploads go without it.
 func (m *Manager) upload(ctx context.Context, s *objectstore.SegmentMetadata, o blob.PutObject, blocks []uint32) error {
-	learned, mode := &m.smallUploads, uploadMode{checksums: m.config.Checksums, ifAbsent: m.config.IfAbsent}
+	learned := &m.smallUploads
+	mode := uploadMode{checksums: m.config.Checksums, ifAbsent: m.config.IfAbsent}
 	if s.SizeBytes > m.config.PutMaxBytes {
 		learned = &m.largeUploads
 		_, mode.multipart = m.store.(blob.Multipart)
@@ -82,7 +83,8 @@ func (m *Manager) negotiate(ctx context.Context, s objectstore.SegmentMetadata, 
 	probe := func(mode uploadMode) error {
 		// Under a segment's key, so that the sweeper deletes what a crash or a failed deletion leaves.
 		s.ID = uuid.Random()
-		key, body := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, &s), []byte("probe")
+		key := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, &s)
+		body := []byte("probe")
 		o := blob.PutObject{Key: key, Body: bytes.NewReader(body), Bytes: int64(len(body)), CRC32C: segmentobject.Checksum(body)}
 		err := m.uploadAs(ctx, mode, s.Topic, o, nil)
 		if !errors.Is(err, blob.ErrUnsupported) {
@@ -115,7 +117,8 @@ func firstAccepted(mode uploadMode, probe func(uploadMode) error) uploadMode {
 }
 
 func (m *Manager) uploadAs(ctx context.Context, mode uploadMode, topic string, o blob.PutObject, blocks []uint32) (err error) {
-	o.IfAbsent, o.Checksums = mode.ifAbsent, mode.checksums
+	o.IfAbsent = mode.ifAbsent
+	o.Checksums = mode.checksums
 	requests := int64(1)
 	if store, ok := m.store.(blob.Multipart); ok && mode.multipart {
 		requests = 2 + (o.Bytes-1)/m.partBytes(o.Bytes) + 1

@@ -33,7 +33,8 @@ func (l *lane) Put(ctx context.Context, key string, data []byte) error {
 // putBytes sends a checksum if it can: some stores refuse one, and a bucket with Object Lock demands one.
 func (l *lane) putBytes(ctx context.Context, key string, data []byte) error {
 	o := blob.PutObject{Key: key, Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: segmentobject.Checksum(data), DefaultClass: true}
-	first, second := l.config.Checksums, blob.NoChecksums
+	first := l.config.Checksums
+	second := blob.NoChecksums
 	if at := l.checksumRefusedAt.Load(); at != nil && time.Since(*at) < fallbackLifetime {
 		first, second = second, first
 	}

@@ -25,7 +25,8 @@ func TestOnlyPointsOutlastThrottling(t *testing.T) {
 func outlast(t *testing.T, kind, cause error) {
 	for use, wantStored := range map[objectstore.Use]bool{objectstore.ForPoints: true, objectstore.ForClaims: false, objectstore.ForRelay: false} {
 		synctest.Test(t, func(t *testing.T) {
-			store, began := newFakeStore(), time.Now()
+			store := newFakeStore()
+			began := time.Now()
 			store.before = func(_ context.Context, op string, _ int) error {
 				if time.Since(began) < 15*time.Second {
 					return refused(kind, op, cause)

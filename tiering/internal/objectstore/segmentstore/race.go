@@ -40,7 +40,8 @@ type raceBudget struct {
 func (b *raceBudget) take(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.spent, b.updated = max(0, b.spent-float64(now.Sub(b.updated))/float64(raceRefill)), now
+	b.spent = max(0, b.spent-float64(now.Sub(b.updated))/float64(raceRefill))
+	b.updated = now
 	if b.spent+1 > maxRaces {
 		return false
 	}
@@ -103,7 +104,8 @@ func (r *rangeReader) race(ctx context.Context, start int64, data []byte) error 
 	got := 0
 	body, size, err := r.m.store.Get(ctx, r.key, start, start+int64(len(data)))
 	if err == nil {
-		if err = r.checkSize(size); err == nil {
+		err = r.checkSize(size)
+		if err == nil {
 			got, err = io.ReadFull(body, data)
 		}
 		body.Close()

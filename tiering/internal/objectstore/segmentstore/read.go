@@ -132,11 +132,13 @@ func (r *rangeReader) openOnce() error {
 	r.request, r.cancel = context.WithCancelCause(r.ctx)
 	cancel := r.cancel
 	r.stall = time.AfterFunc(r.m.config.StallTimeout, func() { cancel(errStalled) })
-	r.begun, r.got = time.Now(), 0
+	r.begun = time.Now()
+	r.got = 0
 	body, size, err := r.m.store.Get(r.request, r.key, r.at, r.end)
 	r.stall.Stop()
 	if err == nil {
-		if err = r.checkSize(size); err != nil {
+		err = r.checkSize(size)
+		if err != nil {
 			body.Close()
 		}
 	}
@@ -144,7 +146,8 @@ func (r *rangeReader) openOnce() error {
 		return r.finish(err)
 	}
 	r.m.metrics.ops.Of("get").firstByte.Observe(time.Since(r.begun))
-	r.body, r.progress = body, &progress{}
+	r.body = body
+	r.progress = &progress{}
 	r.progress.at.Store(r.at)
 	go r.watch(r.request, cancel, r.progress)
 	return nil
@@ -187,7 +190,8 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		}
 		if len(r.ahead) > 0 {
 			n := copy(p, r.ahead)
-			r.ahead, r.at = r.ahead[n:], r.at+int64(n)
+			r.ahead = r.ahead[n:]
+			r.at = r.at + int64(n)
 			return n, nil
 		}
 		if r.body == nil {
@@ -215,13 +219,15 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		}
 		if won := r.progress.winner.Load(); won != nil {
 			_ = r.closeBody(nil) // It adds no error of its own.
-			r.ahead, r.failures = won.data[min(r.at-won.start, int64(len(won.data))):], 0
+			r.ahead = won.data[min(r.at-won.start, int64(len(won.data))):]
+			r.failures = 0
 			continue
 		}
 		if errors.Is(err, io.EOF) {
 			err = fmt.Errorf("%w: %d bytes are missing", io.ErrUnexpectedEOF, r.end-r.at)
 		}
-		if err = r.closeBody(err); !r.awaitRetry(err) {
+		err = r.closeBody(err)
+		if !r.awaitRetry(err) {
 			return 0, err
 		}
 	}

@@ -20,7 +20,8 @@ func (l *lane) send(ctx context.Context, op string, o blob.PutObject, request fu
 	return l.retry(ctx, op, o.Key, func(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		slowness, began := l.slowness.Load(), time.Now()
+		slowness := l.slowness.Load()
+		began := time.Now()
 		timeout := max(l.timeout(o.Bytes), l.config.RequestTimeout<<(2*slowness))
 		timer := time.AfterFunc(timeout, func() { cancel(errStalled) })
 		defer timer.Stop()

@@ -30,7 +30,8 @@ func TestBreaker(t *testing.T) {
 	allowed(true)
 	b.done(now, "key", answered, nil, 0.5)
 	fail(breakerFailures - 1)
-	if allowed(true); b.failures >= breakerFailures {
+	allowed(true)
+	if b.failures >= breakerFailures {
 		t.Fatal("an answer did not count")
 	}
 	fail(1)
@@ -154,7 +155,8 @@ func TestGateBound(t *testing.T) {
 		t.Helper()
 		now = now.Add(after)
 		g.enter(t.Context())
-		if g.leave(now, true, false); g.bound() != want {
+		g.leave(now, true, false)
+		if g.bound() != want {
 			t.Fatalf("%d requests may be in flight, want %d", g.bound(), want)
 		}
 	}
@@ -165,7 +167,8 @@ func TestGateBound(t *testing.T) {
 	refuse(gateSettle, 2)
 	for n := range 10_000 {
 		g.enter(t.Context())
-		if g.leave(now, false, true); n == 8 && g.bound() != 2 {
+		g.leave(now, false, true)
+		if n == 8 && g.bound() != 2 {
 			t.Fatal("it grows too fast")
 		}
 	}
@@ -179,7 +182,8 @@ func TestGateBound(t *testing.T) {
 
 // TestJoined reads two runs of bytes as one, at any place and in any pieces, as HTTP clients do.
 func TestJoined(t *testing.T) {
-	first, second := []byte("0123456789"), []byte("abcde")
+	first := []byte("0123456789")
+	second := []byte("abcde")
 	whole := string(first) + string(second)
 	j := &joined{first: readerAt(first), firstBytes: 10, second: second}
 	for at := range len(whole) + 2 {

@@ -97,7 +97,8 @@ func byFolder(keys []string) [][]string {
 // versionsOf returns what must be deleted of some sorted keys of one folder.
 func (l *lane) versionsOf(ctx context.Context, keys []string) ([]blob.Version, error) {
 	// Names begin with a time or an offset. If the newest object has no version, the bucket had no versioning when the others were written.
-	first, last := keys[0], keys[len(keys)-1]
+	first := keys[0]
+	last := keys[len(keys)-1]
 	switch versioned, err := l.IsVersioned(ctx, last); {
 	case errors.Is(err, objectstore.ErrNotFound): // A delete marker may hide it.
 	case err != nil:

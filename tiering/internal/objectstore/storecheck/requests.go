@@ -138,7 +138,8 @@ func (c *checker) tryUploads(ctx context.Context) {
 			c.note(check, permission, Warning, err)
 		}
 	}
-	key, uploadID := c.newKey("v1"), "none"
+	key := c.newKey("v1")
+	uploadID := "none"
 	err := ask(ctx, c, "create_upload", key, func(ctx context.Context, store blob.Multipart) error {
 		id, err := store.CreateUpload(ctx, blob.PutObject{Key: key, Checksums: blob.NoChecksums})
 		if err == nil {

@@ -36,7 +36,8 @@ func (c *checker) readRules(ctx context.Context) {
 		c.judgeRule(r)
 	}
 
-	status, known := "Enabled", true
+	status := "Enabled"
+	known = true
 	if !c.versioned {
 		status, known = read(ctx, c, "versioning", "s3:GetBucketVersioning", blob.Ruled.Versioning)
 	}

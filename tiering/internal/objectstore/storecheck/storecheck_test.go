@@ -148,7 +148,8 @@ func TestExternalStoreWithRules(t *testing.T) {
 	if given == "" {
 		t.Skip("CHANCERY_TEST_STORE is not set")
 	}
-	values, ctx := parse(given), t.Context()
+	values := parse(given)
+	ctx := t.Context()
 	admin, err := minio.New(strings.TrimPrefix(values["endpoint"], "http://"), &minio.Options{
 		Creds: credentials.NewStaticV4(values["access.key"], values["secret.key"], ""),
 	})

@@ -45,7 +45,8 @@ func FuzzStoreAnswers(f *testing.F) {
 		if status < 200 || status > 599 || status == 204 || status == 304 {
 			return // net/http writes no body with these
 		}
-		answer.status, answer.body = status, body
+		answer.status = status
+		answer.body = body
 		for _, name := range []string{"s3", "minio"} {
 			answered(t, name, server.URL, body)
 		}
@@ -104,7 +105,8 @@ func answered(t *testing.T, name, endpoint string, body []byte) {
 	s, d, log := storetest.Segment(uuid.UUID{1}, 0, 100)
 	custom, err := m.CopyLogSegmentData(ctx, s, d)
 	kind("copy", err)
-	if s.Custom = custom; err != nil {
+	s.Custom = custom
+	if err != nil {
 		s.Custom = (&segmentobject.Custom{TailBytes: 500}).Encode()
 	}
 	r, err := m.FetchLogSegment(ctx, s, 0, s.SizeBytes)
@@ -131,7 +133,8 @@ func answered(t *testing.T, name, endpoint string, body []byte) {
 	}
 	pages := 0
 	kind("list", m.ListObjects(ctx, objectstore.Scope{}, func(objectstore.Object) error {
-		if pages++; pages > 100 {
+		pages++
+		if pages > 100 {
 			return objectstore.ErrTransient // a store that says forever that there is more
 		}
 		return nil

@@ -106,7 +106,8 @@ func cpuSeconds() float64 {
 // heapPeak watches the heap until stop is called, which gives the largest size that was in use.
 func heapPeak() (stop func() uint64) {
 	var peak atomic.Uint64
-	done, ended := make(chan struct{}), make(chan struct{})
+	done := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		tick := time.NewTicker(5 * time.Millisecond)
@@ -157,7 +158,8 @@ func BenchmarkCopy(b *testing.B) {
 		b.Fatal(err)
 	}
 	runtime.GC()
-	stopHeap, cpu := heapPeak(), cpuSeconds()
+	stopHeap := heapPeak()
+	cpu := cpuSeconds()
 	b.SetBytes(benchSegments * s.SizeBytes)
 	b.ResetTimer()
 	for range b.N {
@@ -183,7 +185,8 @@ func BenchmarkCopy(b *testing.B) {
 		b.StartTimer()
 	}
 	b.StopTimer()
-	cpu, peak := cpuSeconds()-cpu, stopHeap()
+	cpu = cpuSeconds() - cpu
+	peak := stopHeap()
 	after, err := s3.RemoteStats(endpoint)
 	if err != nil {
 		b.Fatal(err)
@@ -218,7 +221,8 @@ func BenchmarkColdRead(b *testing.B) {
 	}
 	var firsts, all []time.Duration
 	runtime.GC()
-	stopHeap, cpu := heapPeak(), cpuSeconds()
+	stopHeap := heapPeak()
+	cpu := cpuSeconds()
 	b.SetBytes(total)
 	b.ResetTimer()
 	for range b.N {
@@ -254,14 +258,16 @@ func BenchmarkColdRead(b *testing.B) {
 		b.StartTimer()
 	}
 	b.StopTimer()
-	cpu, peak := cpuSeconds()-cpu, stopHeap()
+	cpu = cpuSeconds() - cpu
+	peak := stopHeap()
 	after, err := s3.RemoteStats(endpoint)
 	if err != nil {
 		b.Fatal(err)
 	}
 	slices.Sort(all)
 	slices.Sort(firsts)
-	gets, moved := float64(after.Requests["get"]-before.Requests["get"]), float64(int64(b.N)*total)/gib
+	gets := float64(after.Requests["get"] - before.Requests["get"])
+	moved := float64(int64(b.N)*total) / gib
 	b.ReportMetric(float64(firsts[len(firsts)/2].Milliseconds()), "first-ms")
 	b.ReportMetric(float64(all[len(all)*99/100].Milliseconds()), "p99-ms")
 	b.ReportMetric(gets/moved, "GETs/GiB")

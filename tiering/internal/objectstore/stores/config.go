@@ -113,7 +113,8 @@ func (c *Config) checkDir() error {
 
 func parse(values map[string]string, prefix, clusterID string) (*Config, []Problem) {
 	c := &Config{Store: segmentstore.DefaultConfig(), ColdRead: coldread.DefaultConfig(), settingPrefix: prefix}
-	c.Store.ClusterID, c.S3.KeyPrefix = clusterID, prefix
+	c.Store.ClusterID = clusterID
+	c.S3.KeyPrefix = prefix
 	var known []string
 	var problems []Problem
 	for _, s := range c.settings() {

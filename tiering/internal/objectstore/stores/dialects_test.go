@@ -66,7 +66,8 @@ func TestStoresThatLackAFeature(t *testing.T) {
 					}
 					return f
 				})
-				m, topic := open(t, client, bucketAt(proxy.Endpoint)), uuid.Random()
+				m := open(t, client, bucketAt(proxy.Endpoint))
+				topic := uuid.Random()
 				for range 2 {
 					refusals.Store(0)
 					for _, size := range []int{1000, 2<<20 + 1} {

@@ -77,14 +77,16 @@ func TestFaults(t *testing.T) {
 					"put.max.bytes": "2097152", "part.size.bytes": "5242880", "request.timeout.ms": "1000", "read.stall.timeout.ms": "300",
 				})
 				var mu sync.Mutex
-				asked, hurt := 0, 0
+				asked := 0
+				hurt := 0
 				proxy.Script(func(op string, _ *http.Request) s3.Fault {
 					mu.Lock()
 					defer mu.Unlock()
 					if !applies(f.fault, op) {
 						return s3.Fault{}
 					}
-					if asked++; asked%f.every != 1%f.every {
+					asked++
+					if asked%f.every != 1%f.every {
 						return s3.Fault{}
 					}
 					hurt++
@@ -139,7 +141,8 @@ func readAll(t *testing.T, m objectstore.Manager, segments []coldread.Segment, w
 			if err != nil || len(data) == 0 || !bytes.HasPrefix(want, data) {
 				t.Fatalf("at offset %d: %d bytes that are wrong, %v", offset, len(data), err)
 			}
-			want, offset = want[len(data):], result.NextOffset
+			want = want[len(data):]
+			offset = result.NextOffset
 			return nil
 		})
 	}

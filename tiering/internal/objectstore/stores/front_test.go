@@ -51,7 +51,8 @@ func TestAnswersOfAProxyAreNoVerdict(t *testing.T) {
 				t.Run(name+" "+client+" delete.versions="+versions, func(t *testing.T) {
 					proxy := s3.NewProxy(t, store.Endpoint)
 					settings := bucketAt(proxy.Endpoint)
-					settings["request.attempts"], settings["delete.versions"] = "1", versions
+					settings["request.attempts"] = "1"
+					settings["delete.versions"] = versions
 					m := open(t, client, settings)
 					s, d, _ := storetest.Segment(uuid.Random(), 0, 100)
 					storetest.Copy(t, m, s, d)

@@ -32,7 +32,9 @@ func Open(ctx context.Context, name string, config *Config, deps segmentstore.De
 	}
 	managed := config.Store
 	if name == Dir {
-		managed.Layout, managed.PutDollars, managed.GetDollars = segmentobject.ByTopicName, 0, 0
+		managed.Layout = segmentobject.ByTopicName
+		managed.PutDollars = 0
+		managed.GetDollars = 0
 	}
 	m, err := segmentstore.New(store, managed, deps)
 	if err != nil {
@@ -46,7 +48,8 @@ func open(ctx context.Context, name string, config *Config, logger *slog.Logger,
 ) (store blob.Store, err error) {
 	switch name {
 	case Dir:
-		if err = config.checkDir(); err == nil {
+		err = config.checkDir()
+		if err == nil {
 			folder := segmentobject.Root(config.Store.Prefix, config.Store.ClusterID)
 			store, err = dirstore.Open(dirstore.Config{Root: config.DirPath, ClusterFolder: folder, HasSegments: hasSegments})
 		}

@@ -19,7 +19,8 @@ func Batches(t testing.TB, topic uuid.UUID, base int64, batches, recordBytes int
 	since := 0
 	for i := range batches {
 		options := recordbatch.NewOptions()
-		options.BaseOffset, options.LeaderEpoch = base+int64(i), 5
+		options.BaseOffset = base + int64(i)
+		options.LeaderEpoch = 5
 		b := recordbatch.NewBuilder(nil, options)
 		b.Append(options.BaseOffset*1000, nil, randomBytes(recordBytes, options.BaseOffset))
 		batch, err := b.Build()

@@ -160,7 +160,8 @@ func readsLogOnce(t *testing.T, m objectstore.Manager) {
 			}
 			counted = &countingReader{ReaderAt: d.Log}
 			d.Log = counted
-			if Copy(t, m, s, d); counted.bytes.Load() == int64(size) {
+			Copy(t, m, s, d)
+			if counted.bytes.Load() == int64(size) {
 				break
 			}
 		}
@@ -194,7 +195,8 @@ func manyAtOnce(t *testing.T, m objectstore.Manager) {
 		wg.Go(func() {
 			s, d, log := Segment(topic, int64(i*100), 100_000+i)
 			var err error
-			if s.Custom, err = m.CopyLogSegmentData(t.Context(), s, d); err != nil {
+			s.Custom, err = m.CopyLogSegmentData(t.Context(), s, d)
+			if err != nil {
 				t.Error(err)
 				return
 			}
