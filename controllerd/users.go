@@ -22,14 +22,14 @@ func bootstrapUsers(node *configdef.Node, more string) ([]*scram.Credential, err
 	if path == "" {
 		return scram.ParseUsers(more, rand.Text)
 	}
-	text, err := config.ReadFile(path)
+	text, err := config.ReadText(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s %s does not exist: %w", key, path, errNoUsers)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
-	users, err := scram.ParseUsers(string(text)+"\n"+more, rand.Text)
+	users, err := scram.ParseUsers(text+"\n"+more, rand.Text)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", key, path, err)
 	}

@@ -40,10 +40,10 @@ func (v *variables) readBitnamiFiles() error {
 			continue
 		}
 		where := v.Where(key + ".file")
-		text, err := config.ReadFile(path)
+		text, err := config.ReadText(path)
 		switch {
 		case err == nil:
-			v.override(key, strings.TrimRight(string(text), "\r\n"), where)
+			v.override(key, strings.TrimRight(text, "\r\n"), where)
 		case isSecured(v.Node()):
 			return fmt.Errorf("%s: %w; mount a file there that this user can read, or remove the variable", where, err)
 		default:

@@ -176,11 +176,11 @@ func (v *variables) translate() error {
 			v.rename(part+".filename", part+".location")
 		}
 		if name, ok := v.Get(part + ".credentials"); ok {
-			password, err := config.ReadFile(filepath.Join(dir, name))
+			password, err := config.ReadText(filepath.Join(dir, name))
 			if err != nil {
 				return fmt.Errorf("%s: %w", v.Where(part+".credentials"), err)
 			}
-			v.Set(part+".credentials", strings.TrimRight(string(password), "\r\n"), v.Where(part+".credentials"))
+			v.Set(part+".credentials", strings.TrimRight(password, "\r\n"), v.Where(part+".credentials"))
 			v.rename(part+".credentials", part+".password")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -181,7 +182,7 @@ func (c *Copy) open(now time.Time) error {
 	if err := c.openSegments(); err != nil {
 		return err
 	}
-	return replaceFile(filepath.Join(c.Dir, "partition.metadata"), "version: 0\ntopic_id: "+uuid.Metadata.String()+"\n")
+	return vfs.WriteSecret(filepath.Join(c.Dir, "partition.metadata"), []byte("version: 0\ntopic_id: "+uuid.Metadata.String()+"\n"))
 }
 
 // openSegments checks the segments, and discards all of them if they are not contiguous: a new copy is cheap.
@@ -333,7 +334,7 @@ func (c *Copy) storeEpochs() error {
 	for _, e := range c.epochs {
 		fmt.Fprintf(&b, "%d %d\n", e.Epoch, e.StartOffset)
 	}
-	return replaceFile(filepath.Join(c.Dir, "leader-epoch-checkpoint"), b.String())
+	return vfs.WriteSecret(filepath.Join(c.Dir, "leader-epoch-checkpoint"), []byte(b.String()))
 }
 
 // noteHolder records the quorum's leader, as Kafka's voters do.
@@ -342,7 +343,7 @@ func (c *Copy) noteHolder(h metalog.Holder) error {
 		return nil
 	}
 	text := fmt.Sprintf(`{"leaderId":%d,"leaderEpoch":%d,"votedId":-1,"votedDirectoryId":"%s","data_version":1}`, h.ID, h.Epoch, uuid.UUID{})
-	if err := replaceFile(filepath.Join(c.Dir, "quorum-state"), text); err != nil {
+	if err := vfs.WriteSecret(filepath.Join(c.Dir, "quorum-state"), []byte(text)); err != nil {
 		return err
 	}
 	c.holder = h

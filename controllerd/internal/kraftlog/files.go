@@ -168,15 +168,6 @@ func tornOr(err error) error {
 	return err
 }
 
-// replaceFile writes a small file atomically.
-func replaceFile(path, text string) error {
-	temporary := path + partialSuffix
-	if err := os.WriteFile(temporary, []byte(text), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(temporary, path)
-}
-
 // privateDir creates dir, and closes it and the files already in it to other users: the log holds SCRAM credentials.
 func privateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {

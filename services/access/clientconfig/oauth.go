@@ -82,8 +82,8 @@ func (p Properties) oauth(module Properties) (sasl.Mechanism, error) {
 
 func (s *tokenSource) get(ctx context.Context) (string, error) {
 	if s.endpoint.Scheme == "file" {
-		token, err := config.ReadFile(cmp.Or(s.endpoint.Path, s.endpoint.Opaque))
-		return strings.TrimSpace(string(token)), err
+		token, err := config.ReadText(cmp.Or(s.endpoint.Path, s.endpoint.Opaque))
+		return strings.TrimSpace(token), err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -89,11 +89,11 @@ func (l *listener) jaasOptions(node *configdef.Node, mechanism string) (map[stri
 	if path == "" {
 		return nil, nil
 	}
-	text, err := config.ReadFile(path)
+	text, err := config.ReadText(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", fileKey, err)
 	}
-	sections, err := jaas.ParseFile(string(text))
+	sections, err := jaas.ParseFile(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", fileKey, path, err)
 	}

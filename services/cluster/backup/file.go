@@ -44,16 +44,10 @@ func Write(path string, c Content) error {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s exists and is not a regular file", path)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil {
+	if err := vfs.WriteSecret(path, data); err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(f.Name(), path), vfs.OS{}.SyncDir(filepath.Dir(path)))
+	return vfs.OS{}.SyncDir(filepath.Dir(path))
 }
 
 // Read verifies a file and decodes it.

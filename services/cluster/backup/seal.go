@@ -44,14 +44,11 @@ func ReadKeys(path string) (keys Keys, _ error) {
 	if path == "" {
 		return nil, errors.New("recovery.points.key.file is not set: expected a file with a key; " + keyHint)
 	}
-	data, err := config.ReadFile(path)
-	if err == nil {
-		data, err = io.ReadAll(config.UTF8(bytes.NewReader(data)))
-	}
+	text, err := config.ReadText(path)
 	if err != nil {
 		return nil, fmt.Errorf("recovery.points.key.file: %w", err)
 	}
-	for _, secret := range strings.Fields(string(data)) {
+	for _, secret := range strings.Fields(text) {
 		if len(secret) < minKeyLength || strings.ContainsFunc(secret, func(r rune) bool { return r < '!' || r > '~' }) {
 			return nil, fmt.Errorf("recovery.points.key.file: key %d in %s is not %d or more ASCII characters without spaces; %s",
 				len(keys)+1, path, minKeyLength, keyHint)

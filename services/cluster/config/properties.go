@@ -1,14 +1,14 @@
 package config
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 )
 
 // property is a key with its value and the line on which it begins.
@@ -28,17 +28,12 @@ var variableLine = regexp.MustCompile(`^[ \t]*(export\s+)?[A-Z][A-Z0-9_]*[ \t]*=
 // the end of a line continues on the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
 // UTF-8 is taken for Latin-1, as Java reads all of it.
 func parse(data []byte) ([]property, error) {
-	data, err := io.ReadAll(UTF8(bytes.NewReader(data)))
+	text, err := decode(data)
+	if err == nil && !utf8.ValidString(text) {
+		text, err = charmap.ISO8859_1.NewDecoder().String(text)
+	}
 	if err != nil {
 		return nil, err
-	}
-	text := string(data)
-	if !utf8.ValidString(text) {
-		runes := make([]rune, len(data))
-		for i, b := range data {
-			runes[i] = rune(b)
-		}
-		text = string(runes)
 	}
 	var properties []property
 	for _, l := range logicalLines(text) {

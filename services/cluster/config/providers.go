@@ -69,8 +69,11 @@ func (s *Settings) provide(provider, path, key string) (string, error) {
 		return fromProperties(path, key, setting("param.allowed.paths"))
 	case class == dirProvider && path != "" && key == filepath.Base(key):
 		data, err := readAllowed(filepath.Join(path, key), setting("param.allowed.paths"))
-		// The line end that editors add is not part of the secret.
-		return strings.TrimRight(strings.TrimPrefix(string(data), "\ufeff"), "\r\n"), err
+		if err != nil {
+			return "", err
+		}
+		text, err := decode(data)
+		return strings.TrimRight(text, "\r\n"), err // The line end that editors add is not part of the secret.
 	case class == envProvider, class == fileProvider, class == dirProvider:
 		return "", errors.New("expected the form ${env:NAME}, ${file:PATH:KEY} or ${dir:PATH:FILE}")
 	}

@@ -13,9 +13,13 @@ func TestProviders(t *testing.T) {
 	if err := os.WriteFile("secrets", []byte("\ufeffa=from-file\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.WriteFile("utf16", []byte("\xff\xfef\x00r\x00o\x00m\x00-\x00\xe4\x00\r\x00\n\x00"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ value, setting, want, wantErr string }{
 		{value: "${env:RACK}/${file:secrets:a}", want: "from-env/from-file"},
 		{value: "${dir:.:secrets}", want: "a=from-file"},
+		{value: "${dir:.:utf16}", want: "from-ä"},
 		{value: "${own:RACK}", setting: "config.providers.own.class=" + envProvider, want: "from-env"},
 		{value: "${other:x} ${x}", want: "${other:x} ${x}"},
 		{value: "${own:x}", wantErr: "config.providers.own.class must be"},

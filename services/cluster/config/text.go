@@ -2,6 +2,7 @@ package config
 
 import (
 	"bufio"
+	"bytes"
 	"io"
 
 	"golang.org/x/text/encoding/unicode"
@@ -17,4 +18,18 @@ func UTF8(r io.Reader) io.Reader {
 		return buffered
 	}
 	return transform.NewReader(buffered, unicode.BOMOverride(transform.Nop))
+}
+
+// ReadText is ReadFile for a file that an editor or a shell has written.
+func ReadText(path string) (string, error) {
+	data, err := ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	return decode(data)
+}
+
+func decode(data []byte) (string, error) {
+	text, err := io.ReadAll(UTF8(bytes.NewReader(data)))
+	return string(text), err
 }

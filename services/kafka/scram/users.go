@@ -19,7 +19,7 @@ var (
 // start with # are skipped. Errors never quote the text, which holds passwords.
 func ParseUsers(text string, newSalt func() string) ([]*Credential, error) {
 	var users []*Credential
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue

@@ -9,7 +9,7 @@ import (
 func fixedSalt() string { return "salt" }
 
 func TestParseUsers(t *testing.T) {
-	got, err := ParseUsers("\ufeff# users\n\nSCRAM-SHA-256=[name=a,password=\"x,y=]\"]\r\n"+
+	got, err := ParseUsers("# users\n\nSCRAM-SHA-256=[name=a,password=\"x,y=]\"]\r\n"+
 		"SCRAM-SHA-512=[name=b, iterations=8192, salt=\"cw==\", saltedpassword=cA==]", fixedSalt)
 	a, _ := SHA256.FromPassword("a", "x,y=]", []byte("salt"), 4096)
 	if want := []*Credential{a, SHA512.FromSaltedPassword("b", []byte("p"), []byte("s"), 8192)}; !reflect.DeepEqual(got, want) {

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -110,7 +111,7 @@ func (d Dir) Issue(o Options) error {
 		if err != nil {
 			return err
 		}
-		if err := replace(path, keystore); err != nil {
+		if err := vfs.WriteSecret(path, keystore); err != nil {
 			return err
 		}
 	}
@@ -173,7 +174,7 @@ func (d Dir) authority() (tls.Certificate, error) {
 		if err != nil {
 			return tls.Certificate{}, err
 		}
-		if err := replace(keystore, created); err != nil {
+		if err := vfs.WriteSecret(keystore, created); err != nil {
 			return tls.Certificate{}, err
 		}
 	}
@@ -230,20 +231,6 @@ func Sign(template *x509.Certificate, validity time.Duration, ca *tls.Certificat
 		return nil, err
 	}
 	return append(encode("PRIVATE KEY", pkcs8), encode("CERTIFICATE", certificate)...), nil
-}
-
-// replace is atomic, since running processes reload their key stores.
-func replace(path string, keystore []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(keystore)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
 }
 
 func encode(kind string, der []byte) []byte {
