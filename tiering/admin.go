@@ -7,7 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/access/adminport"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/fsck"
+	"chancery.example/chancery.git/tiering/internal/checks/fsck"
 )
 
 // Offer registers the routes that the command line uses on an admin port.

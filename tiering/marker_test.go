@@ -21,8 +21,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/owner"
-	"chancery.example/chancery.git/tiering/internal/relaying"
+	"chancery.example/chancery.git/tiering/internal/ownership"
+	"chancery.example/chancery.git/tiering/internal/relay"
 )
 
 func (w *world) register(id int32) {
@@ -75,7 +75,7 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 					"the store's state": w.s.identity.StoreUnavailable(), "fsck": checkErr, "an upload for another instance": uploadErr,
 					"the relay's sweep": w.s.relay.MayDelete(), "a take-over beside another instance": takeOverErr,
 				} {
-					if !errors.Is(err, owner.ErrWrongStore) {
+					if !errors.Is(err, ownership.ErrWrongStore) {
 						t.Errorf("%s: got %v, want the wrong store", what, err)
 					}
 				}
@@ -114,7 +114,7 @@ func TestTheRelayUploadsOnlyIntoTheClustersStore(t *testing.T) {
 				w.rounds()
 			}
 			_, err := w.s.relay.Upload(w.t.Context(), &storagerpc.RelayBytes{Payload: mem.BufferSlice{mem.SliceBuffer("records")}})
-			if refused := errors.Is(err, relaying.ErrNoRelay); refused != c.other || !refused && err != nil {
+			if refused := errors.Is(err, relay.ErrNoRelay); refused != c.other || !refused && err != nil {
 				t.Errorf("%s: got %v, want refused=%t", name, err, c.other)
 			}
 		})
@@ -215,7 +215,7 @@ func TestOfTwoFirstMarkersOneCounts(t *testing.T) {
 		w.s.identity.Record = func(ctx context.Context, m clustersettings.StoreMarker) error {
 			return errors.Join(w.recordMarker(ctx, clustersettings.StoreMarker{ID: "faster"}), w.recordMarker(ctx, m))
 		}
-		if err := w.s.identity.UseStore(t.Context()); !errors.Is(err, owner.ErrWrongStore) {
+		if err := w.s.identity.UseStore(t.Context()); !errors.Is(err, ownership.ErrWrongStore) {
 			t.Errorf("got %v, want the wrong store", err)
 		}
 		if has, err := w.s.Claims.HasObjects(t.Context(), nil); has || err != nil {

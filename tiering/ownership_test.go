@@ -16,7 +16,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 var repairAll = tieringclient.CheckOptions{Repair: true, OlderThan: ever}
@@ -46,7 +46,7 @@ func (w *world) clone() *world {
 // rounds runs long enough for any wait for a claim to end.
 func (w *world) rounds() {
 	for range 20 {
-		w.s.identity.EachGuard(w.t.Context(), (*owner.Guard).Tend)
+		w.s.identity.EachGuard(w.t.Context(), (*ownership.Guard).Tend)
 		w.round()
 	}
 }

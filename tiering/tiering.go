@@ -25,19 +25,19 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
-	"chancery.example/chancery.git/tiering/internal/checks"
-	"chancery.example/chancery.git/tiering/internal/fsck"
+	"chancery.example/chancery.git/tiering/internal/checks/continuous"
+	"chancery.example/chancery.git/tiering/internal/checks/fsck"
 	"chancery.example/chancery.git/tiering/internal/identity"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/ownership/takeover"
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/pointkeeping"
 	"chancery.example/chancery.git/tiering/internal/reads"
-	"chancery.example/chancery.git/tiering/internal/relaying"
+	"chancery.example/chancery.git/tiering/internal/relay"
 	"chancery.example/chancery.git/tiering/internal/status"
-	"chancery.example/chancery.git/tiering/internal/takeover"
 )
 
 // What an instance is given.
@@ -53,10 +53,10 @@ type Server struct {
 	*instance.Instance
 	shards    *metashards.Set
 	identity  *identity.Identity
-	relay     *relaying.Service
+	relay     *relay.Service
 	passes    *passes.Scheduler
 	points    *pointkeeping.Points
-	checks    *checks.Checker
+	checks    *continuous.Checker
 	reads     *reads.Service
 	fsck      *fsck.Fsck
 	status    *status.Reporter
@@ -97,10 +97,10 @@ func New(config Config, deps Deps) (*Server, error) {
 func wire(in *instance.Instance) *Server {
 	s := &Server{Instance: in, shards: metashards.New(in)}
 	s.identity = identity.New(in, s.shards)
-	s.relay = &relaying.Service{Instance: in, Identity: s.identity}
+	s.relay = &relay.Service{Instance: in, Identity: s.identity}
 	s.passes = passes.New(in, s.shards, s.identity)
 	s.points = &pointkeeping.Points{Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes}
-	s.checks = checks.New(s.passes, s.points)
+	s.checks = continuous.New(s.passes, s.points)
 	s.reads = &reads.Service{Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks}
 	s.fsck = &fsck.Fsck{
 		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Relay: s.relay,

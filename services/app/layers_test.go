@@ -76,7 +76,7 @@ var external = map[string][]string{
 // pure are the folders whose code takes events and time and gives effects: no clock, file, socket or goroutine.
 var pure = []string{
 	"gateway/internal/spread",
-	"tiering/internal/marker",
+	"tiering/internal/ownership/marker",
 	"controllerd/internal/rules",
 	"controllerd/internal/balancer",
 	"controllerd/internal/sessions",

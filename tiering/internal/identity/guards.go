@@ -9,19 +9,19 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/tiering/internal/metashards"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 // claimsAtOnce is how many shards' claims are read or written at a time.
 const claimsAtOnce = 16
 
 // GuardOf returns the guard of a loaded shard.
-func (s *Identity) GuardOf(o metashards.Shard) *owner.Guard {
+func (s *Identity) GuardOf(o metashards.Shard) *ownership.Guard {
 	s.guardsMu.Lock()
 	defer s.guardsMu.Unlock()
 	if s.guards[o] == nil {
-		maps.DeleteFunc(s.guards, func(old metashards.Shard, _ *owner.Guard) bool { return old.Context().Err() != nil })
-		s.guards[o] = owner.New(owner.Config{
+		maps.DeleteFunc(s.guards, func(old metashards.Shard, _ *ownership.Guard) bool { return old.Context().Err() != nil })
+		s.guards[o] = ownership.NewGuard(ownership.GuardConfig{
 			Claims: s.Claims, Shard: o, Number: o.Number, Epoch: o.Epoch, Interval: s.Settings.Interval, Logger: s.Deps.Logger,
 			RestoreEpoch: metadata.RestoreEpoch(s.Image()),
 			Moves:        s.Moves(),
@@ -54,7 +54,7 @@ func (s *Identity) WhyNotOwner() string {
 }
 
 // EachGuard calls a method of the guards of all loaded shards, and returns the first error.
-func (s *Identity) EachGuard(ctx context.Context, call func(*owner.Guard, context.Context) error) error {
+func (s *Identity) EachGuard(ctx context.Context, call func(*ownership.Guard, context.Context) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(claimsAtOnce)
 	for _, o := range s.Shards.Serving() {

@@ -16,10 +16,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/instance"
-	"chancery.example/chancery.git/tiering/internal/marker"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
+	"chancery.example/chancery.git/tiering/internal/ownership/marker"
 )
 
 // Identity is safe for concurrent use.
@@ -38,7 +38,7 @@ type Identity struct {
 	relayed atomic.Bool
 
 	guardsMu sync.Mutex
-	guards   map[metashards.Shard]*owner.Guard
+	guards   map[metashards.Shard]*ownership.Guard
 }
 
 // New returns the identity of a store that has not been asked yet.
@@ -52,7 +52,7 @@ func New(in *instance.Instance, shards *metashards.Set) *Identity {
 // Reset forgets all that is known of the store. Nothing else may run meanwhile.
 func (s *Identity) Reset() {
 	s.become(marker.Machine{})
-	s.guards = map[metashards.Shard]*owner.Guard{}
+	s.guards = map[metashards.Shard]*ownership.Guard{}
 }
 
 func (s *Identity) known() marker.Machine      { return *s.machine.Load() }

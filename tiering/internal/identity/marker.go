@@ -13,9 +13,9 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/tiering/internal/marker"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
+	"chancery.example/chancery.git/tiering/internal/ownership/marker"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -83,7 +83,7 @@ func (s *Identity) findMarker(ctx context.Context, m clustersettings.StoreMarker
 	case err != nil: // The store has said that it lacks the marker, and only evidence outweighs that.
 		s.Deps.Logger.Debug("the claims in the object store do not stand in for its marker", "error", err)
 	}
-	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it lacks the object %s", owner.ErrWrongStore, s.Claims.MarkerKey(m.Prefix, m.ID))}, nil
+	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it lacks the object %s", ownership.ErrWrongStore, s.Claims.MarkerKey(m.Prefix, m.ID))}, nil
 }
 
 // hasOwnClaims reports whether a store without the marker has claims of this cluster from since the last take-over.
@@ -101,7 +101,7 @@ func (s *Identity) hasOwnClaims(ctx context.Context, m clustersettings.StoreMark
 		}
 	}
 	var vouched atomic.Bool
-	err := s.EachGuard(ctx, func(g *owner.Guard, ctx context.Context) error {
+	err := s.EachGuard(ctx, func(g *ownership.Guard, ctx context.Context) error {
 		vouches, err := g.Vouches(ctx)
 		vouched.CompareAndSwap(false, vouches)
 		return err
@@ -133,7 +133,7 @@ func (s *Identity) findObjects(ctx context.Context, _ clustersettings.StoreMarke
 	if found {
 		return marker.Search{State: marker.Found}, nil
 	}
-	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it has none of the objects that the cluster has written", owner.ErrWrongStore)}, nil
+	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it has none of the objects that the cluster has written", ownership.ErrWrongStore)}, nil
 }
 
 // UseStore is RecognizeStore for an instance that is about to write. It marks the store if the cluster has no marker.
@@ -240,7 +240,7 @@ func (s *Identity) AdoptStore(ctx context.Context) error {
 	return s.inTurn(ctx, func() error {
 		s.become(s.known().Doubted())
 		err := s.searchStore(ctx)
-		if !errors.Is(err, owner.ErrWrongStore) {
+		if !errors.Is(err, ownership.ErrWrongStore) {
 			return err
 		}
 		lacking := s.known().ID
@@ -276,7 +276,7 @@ func lacksStore(image *metadata.Image, instance *metadata.Service) bool {
 func (s *Identity) WatchMarker(ctx context.Context, usesStore func() bool) {
 	for {
 		pause := markerTick
-		if err := s.tendMarker(ctx, usesStore); err != nil && !errors.Is(err, owner.ErrWrongStore) {
+		if err := s.tendMarker(ctx, usesStore); err != nil && !errors.Is(err, ownership.ErrWrongStore) {
 			s.Deps.Logger.Debug("cannot tell yet whether the object store is the cluster's", "error", err)
 			pause = marker.Retry
 		}
@@ -299,7 +299,7 @@ func (s *Identity) tendMarker(ctx context.Context, usesStore func() bool) error 
 	if !s.isOldest() || !usesStore() {
 		return nil
 	}
-	return s.EachGuard(ctx, func(g *owner.Guard, ctx context.Context) error {
+	return s.EachGuard(ctx, func(g *ownership.Guard, ctx context.Context) error {
 		_, err := g.Standing(ctx) // The first claim marks the store. A copy of a cluster makes none.
 		return err
 	})

@@ -22,7 +22,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 )
 
@@ -71,7 +71,7 @@ type Instance struct {
 	Store    objectstore.Manager
 	Reader   *coldread.Reader
 	Indexes  *remoteindex.Cache
-	Claims   owner.Claims
+	Claims   ownership.Claims
 	Location string
 
 	opened atomic.Bool

@@ -6,12 +6,12 @@ import (
 	"fmt"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/tiering/internal/inspect"
+	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/points"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 )
@@ -43,7 +43,7 @@ func (s *Instance) SetStore(store objectstore.Manager, config *stores.Config) er
 	s.Reader = reader
 	s.Location = config.Location(s.Settings.Node.String(stores.ClassNameConfig))
 	s.Indexes = remoteindex.NewCache(store, s.Settings.Node.Long("remote.log.metadata.index.cache.bytes"))
-	s.Claims = owner.Claims{Store: store.Objects(objectstore.ForClaims), ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}
+	s.Claims = ownership.Claims{Store: store.Objects(objectstore.ForClaims), ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -91,7 +91,7 @@ func (p *Pass) deleteOrPostpone(ctx context.Context, due []remotestate.Entry, in
 		return nil
 	}
 	switch err := p.Owner.MayDelete(ctx); {
-	case errors.Is(err, owner.ErrRefused):
+	case errors.Is(err, ownership.ErrRefused):
 		return nil
 	case err != nil:
 		p.Env.Metrics.Of(p.Topic).DeleteErrors.Add(int64(len(due)))

@@ -10,7 +10,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -21,7 +21,7 @@ func (superseded) Standing(context.Context) (remotestate.Standing, error) {
 	return remotestate.Superseded, nil
 }
 
-func (superseded) MayDelete(context.Context, ...string) error { return owner.ErrRefused }
+func (superseded) MayDelete(context.Context, ...string) error { return ownership.ErrRefused }
 
 // fourRemote has the offsets 0 to 39 in both tiers, and returns their segments.
 func fourRemote(t *testing.T) (*world, []remotestate.Entry) {

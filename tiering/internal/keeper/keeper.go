@@ -34,10 +34,10 @@ type Metadata interface {
 	Write(ctx context.Context, r remotelog.Record) error
 }
 
-// Owner knows whether the shard's objects are this cluster's; *owner.Guard implements it.
+// Owner knows whether the shard's objects are this cluster's; *ownership.Guard implements it.
 type Owner interface {
 	Standing(ctx context.Context) (remotestate.Standing, error)
-	// MayDelete asks the store each time. It refuses with owner.ErrRefused.
+	// MayDelete asks the store each time. It refuses with ownership.ErrRefused.
 	MayDelete(ctx context.Context, morePrefixes ...string) error
 }
 

@@ -44,17 +44,17 @@ func (o Shard) Removed(ctx context.Context, p kafka.TopicIDPartition) (bool, err
 	return ask[bool](ctx, o, remotestate.Removed{Partition: p})
 }
 
-// Claim implements owner.Shard.
+// Claim implements ownership.Shard.
 func (o Shard) Claim(ctx context.Context) (remotelog.Claim, error) {
 	return ask[remotelog.Claim](ctx, o, remotestate.LastClaim{})
 }
 
-// History implements owner.Shard.
+// History implements ownership.Shard.
 func (o Shard) History(ctx context.Context) (remotestate.History, error) {
 	return ask[remotestate.History](ctx, o, remotestate.AllClaims{})
 }
 
-// Prefixes implements owner.Shard.
+// Prefixes implements ownership.Shard.
 func (o Shard) Prefixes(ctx context.Context) ([]string, error) {
 	views, err := o.List(ctx)
 	var prefixes []string

@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 // envOf has an empty bucket, keeps points for an hour, and writes one each minute.
@@ -72,7 +72,7 @@ func TestWhatKeepsAPointAndItsPack(t *testing.T) {
 		"the last atomic one":           {doubts: []doubt{{reason: "a coordinator is away"}}, point: true, pack: true},
 		"the last atomic one for north": {doubts: []doubt{{north + "orders", "it has no leader"}}, point: true, pack: true},
 		"a restore":                     {restored: true, point: true, pack: true},
-		"the claim":                     {refusal: owner.ErrRefused, point: true, pack: true},
+		"the claim":                     {refusal: ownership.ErrRefused, point: true, pack: true},
 		"the time is in doubt":          {clock: clustertime.NewClock(), point: true, pack: true},
 		"a later point needs its pack":  {inherited: true, pack: true},
 	} {
@@ -143,7 +143,7 @@ func TestWhatKeepsATopicFromAPurge(t *testing.T) {
 		"another name":                {purged: north + "card", deletedMs: "150", left: 2, done: true},
 		"another tenant":              {purged: south, deletedMs: "150", left: 2, done: true},
 		"the last point still has it": {purged: north + "cards", deletedMs: "150", inLastPoint: true, left: 2},
-		"the claim":                   {purged: north + "cards", deletedMs: "150", claims: fixedClaims{refusal: owner.ErrRefused}, left: 2},
+		"the claim":                   {purged: north + "cards", deletedMs: "150", claims: fixedClaims{refusal: ownership.ErrRefused}, left: 2},
 		"the former prefix's claim":   {purged: north + "cards", deletedMs: "150", claims: fixedClaims{formerLost: true}, left: 1},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
-// Owner knows whether the store is this cluster's; *owner.Guard implements it.
+// Owner knows whether the store is this cluster's; *ownership.Guard implements it.
 type Owner interface {
 	MayWrite(ctx context.Context) error
 	MayDelete(ctx context.Context, morePrefixes ...string) error

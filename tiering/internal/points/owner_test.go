@@ -9,7 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 // failingOwner gives an error until some time.
@@ -35,7 +35,7 @@ func TestTheCheckOfTheClaimOutlastsThrottling(t *testing.T) {
 	}{
 		"a brief spell": {throttled, 10 * time.Second, nil},
 		"an outage":     {throttled, time.Minute, objectstore.ErrThrottled},
-		"another owner": {owner.ErrRefused, time.Millisecond, owner.ErrRefused},
+		"another owner": {ownership.ErrRefused, time.Millisecond, ownership.ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

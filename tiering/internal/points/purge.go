@@ -106,7 +106,7 @@ func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[s
 	return "", err
 }
 
-// FormerPrefixes knows where a cluster has kept its objects before; *owner.Guard implements it.
+// FormerPrefixes knows where a cluster has kept its objects before; *ownership.Guard implements it.
 type FormerPrefixes interface {
 	FormerPrefixes(ctx context.Context) ([]string, error)
 	OwnsFormer(ctx context.Context, prefix string) (bool, error)

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 const (
@@ -133,7 +133,7 @@ func (w *Writer) attempt(ctx context.Context) error {
 		return ctx.Err()
 	}
 	w.update(func() { w.failure = err })
-	if errors.Is(err, owner.ErrRefused) {
+	if errors.Is(err, ownership.ErrRefused) {
 		w.chain = nil // The owner may write and delete points before this cluster gets the store back.
 	}
 	if err == nil && w.chain.last.Doubt != "" {
@@ -181,7 +181,7 @@ func (w *Writer) round(ctx context.Context) error {
 
 // noteDeletion keeps the outcome of a purge or a sweep for reports.
 func (w *Writer) noteDeletion(ctx context.Context, failure *error, err error) {
-	if err == nil || errors.Is(err, owner.ErrRefused) || ctx.Err() != nil {
+	if err == nil || errors.Is(err, ownership.ErrRefused) || ctx.Err() != nil {
 		w.update(func() { *failure = nil })
 		return
 	}

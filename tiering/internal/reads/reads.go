@@ -22,7 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
-	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/identity"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -39,7 +39,7 @@ type Service struct {
 	Shards   *metashards.Set
 	Identity *identity.Identity
 	Passes   *passes.Scheduler
-	Checks   *checks.Checker
+	Checks   *continuous.Checker
 
 	// waiting counts reads that want a slot (remote.log.reader.threads).
 	waiting   atomic.Int64

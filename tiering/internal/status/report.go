@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 // Reports returns the instance's parts of reports.
@@ -72,7 +72,7 @@ func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[r
 	}
 	if err := s.Identity.StoreUnavailable(); err != nil {
 		row.Failure = err.Error()
-		row.WrongStore = errors.Is(err, owner.ErrWrongStore)
+		row.WrongStore = errors.Is(err, ownership.ErrWrongStore)
 	}
 	return report.Result[report.Store]{Rows: []report.Store{row}}
 }

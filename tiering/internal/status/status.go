@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/identity"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/metashards"
@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/pointkeeping"
 	"chancery.example/chancery.git/tiering/internal/reads"
-	"chancery.example/chancery.git/tiering/internal/relaying"
+	"chancery.example/chancery.git/tiering/internal/relay"
 )
 
 // Reporter is safe for concurrent use.
@@ -28,10 +28,10 @@ type Reporter struct {
 	Shards   *metashards.Set
 	Identity *identity.Identity
 	Passes   *passes.Scheduler
-	Checks   *checks.Checker
+	Checks   *continuous.Checker
 	Reads    *reads.Service
 	Points   *pointkeeping.Points
-	Relay    *relaying.Service
+	Relay    *relay.Service
 	Member   *controllerclient.Member
 
 	traffic trafficHistory

@@ -1,9 +1,9 @@
-// Package owner keeps a copy of a cluster from deleting the original's objects.
+// Package ownership keeps a copy of a cluster from deleting the original's objects.
 //
 // It owns a shard's claim: a number that the shard's holder keeps raising, first in the shard's log and then in the store. A copy's log
 // stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete anything but claims and
 // unused markers, nor replace another cluster's claim unless it is told to.
-package owner
+package ownership
 
 import (
 	"context"
@@ -53,8 +53,8 @@ type Shard interface {
 	Write(ctx context.Context, r remotelog.Record) error
 }
 
-// Config is what a Guard needs.
-type Config struct {
+// GuardConfig is what a Guard needs.
+type GuardConfig struct {
 	Claims        Claims
 	Shard         Shard
 	Number, Epoch int32
@@ -73,7 +73,7 @@ type Config struct {
 
 // Guard has one shard's claim, for as long as this instance holds the shard. It is safe for concurrent use.
 type Guard struct {
-	config Config
+	config GuardConfig
 	token  uuid.UUID
 	// standing is nil before the first look.
 	standing atomic.Pointer[remotestate.Standing]
@@ -96,8 +96,8 @@ type Guard struct {
 	numbered map[string]bool
 }
 
-// New creates the guard of a shard that has been loaded.
-func New(config Config) *Guard {
+// NewGuard creates the guard of a shard that has been loaded.
+func NewGuard(config GuardConfig) *Guard {
 	return &Guard{config: config, token: uuid.Random(), turn: semaphore.NewWeighted(1), numbered: map[string]bool{}}
 }
 

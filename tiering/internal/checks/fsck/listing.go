@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/inspect"
+	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"

@@ -1,11 +1,11 @@
-package checks
+package continuous
 
 import (
 	"cmp"
 	"context"
 	"errors"
 
-	"chancery.example/chancery.git/tiering/internal/inspect"
+	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )

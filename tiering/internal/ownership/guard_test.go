@@ -1,4 +1,4 @@
-package owner
+package ownership
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func (c *cluster) Put(ctx context.Context, o blob.PutObject) error {
 // restart is also what a move of the shard is.
 func (c *cluster) restart() *cluster {
 	c.epoch++
-	c.guard = New(Config{
+	c.guard = NewGuard(GuardConfig{
 		Claims: Claims{Store: storetest.Objects(c.t, c), ClusterID: "c", Prefix: c.prefix}, Shard: c, Epoch: c.epoch, Interval: interval,
 		Logger: slog.New(slog.DiscardHandler),
 	})

@@ -1,6 +1,4 @@
-// Package relaying serves the relay, which package relay implements.
-// It must never let the relay write into a store that is not the cluster's, or during a drill.
-package relaying
+package relay
 
 import (
 	"context"
@@ -17,16 +15,16 @@ import (
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
-	"chancery.example/chancery.git/tiering/internal/relay"
 )
 
 // Service serves the relay, which is registered before it is started.
+// It must never let the relay write into a store that is not the cluster's, or during a drill.
 type Service struct {
 	*instance.Instance
 	Identity *identity.Identity
 
 	// Open sets these.
-	relay             atomic.Pointer[relay.Relay]
+	relay             atomic.Pointer[Relay]
 	unregisterMetrics func()
 }
 
@@ -38,12 +36,12 @@ func (s *Service) Relays() bool {
 // Open starts the relay.
 func (s *Service) Open(config *stores.Config) {
 	node := s.Settings.Node
-	r := relay.New(relay.Config{
-		ID: s.Config.NodeID, Zone: s.Config.Rack, Prefix: relay.Prefix(config.Store.Prefix, config.Store.ClusterID),
+	r := New(Config{
+		ID: s.Config.NodeID, Zone: s.Config.Rack, Prefix: Prefix(config.Store.Prefix, config.Store.ClusterID),
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
 		MemoryBytes: node.Long("relay.memory.bytes"),
 		Retention:   func() time.Duration { return s.Configs().Duration("relay.retention.ms") },
-	}, relay.Deps{
+	}, Deps{
 		Store: s.Store.Objects(objectstore.ForRelay), Sweeps: s.Store.Objects(objectstore.ForRelaySweep),
 		MayDelete: s.MayDelete, LoadIn: s.Deps.LoadIn, Clock: s.Deps.Clock, Logger: s.Deps.Logger,
 	})
@@ -60,7 +58,7 @@ func (s *Service) Close() {
 }
 
 // Running returns the relay, or nil.
-func (s *Service) Running() *relay.Relay {
+func (s *Service) Running() *Relay {
 	return s.relay.Load()
 }
 

@@ -1,5 +1,5 @@
-// Package checks runs the continuous check, and owns its findings. It must never give up or delete a segment.
-package checks
+// Package continuous runs the continuous check, and owns its findings. It must never give up or delete a segment.
+package continuous
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"

@@ -16,15 +16,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/checks/continuous"
+	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/pointkeeping"
-	"chancery.example/chancery.git/tiering/internal/relaying"
+	"chancery.example/chancery.git/tiering/internal/relay"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -35,9 +35,9 @@ type Fsck struct {
 	Shards   *metashards.Set
 	Identity *identity.Identity
 	Passes   *passes.Scheduler
-	Checks   *checks.Checker
+	Checks   *continuous.Checker
 	Points   *pointkeeping.Points
-	Relay    *relaying.Service
+	Relay    *relay.Service
 }
 
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an

@@ -7,7 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/metashards"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 )
 
 // Two things need an upload before anything can be deleted: the first claim of a shard that has just been loaded, and the recovery
@@ -46,7 +46,7 @@ func (s *Ownership) Unblock(ctx context.Context, q url.Values) (*tieringclient.U
 	}
 	if report.Blocked > 0 || report.DiscardsPoints {
 		// The shards that have found room for a tentative claim may find none for the firm one.
-		if err := s.Identity.EachGuard(ctx, (*owner.Guard).Unblock); err != nil {
+		if err := s.Identity.EachGuard(ctx, (*ownership.Guard).Unblock); err != nil {
 			return nil, err
 		}
 		s.Deps.Logger.Warn("deleting from the object store without a new claim, on request", "shards", report.Shards)

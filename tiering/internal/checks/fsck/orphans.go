@@ -9,11 +9,11 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/inspect"
+	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -149,7 +149,7 @@ func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o obje
 		return nil
 	}
 	err := c.server.Identity.GuardOf(shard).MayDelete(ctx, o.Prefix)
-	if errors.Is(err, owner.ErrRefused) {
+	if errors.Is(err, ownership.ErrRefused) {
 		d.Detail += "; " + err.Error()
 		return nil
 	}
@@ -174,7 +174,7 @@ func (c *check) staleUploads(ctx context.Context) (int, error) {
 	}
 	for _, shard := range c.shards {
 		switch err := c.server.Identity.GuardOf(shard).MayDelete(ctx); {
-		case errors.Is(err, owner.ErrRefused):
+		case errors.Is(err, ownership.ErrRefused):
 			return stale, nil
 		case err != nil:
 			return stale, err

@@ -14,11 +14,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/identity"
 	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/metashards"
-	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/pointkeeping"
 	"chancery.example/chancery.git/tiering/internal/status"
@@ -30,7 +30,7 @@ type Ownership struct {
 	Shards   *metashards.Set
 	Identity *identity.Identity
 	Passes   *passes.Scheduler
-	Checks   *checks.Checker
+	Checks   *continuous.Checker
 	Points   *pointkeeping.Points
 	Status   *status.Reporter
 }
@@ -45,7 +45,7 @@ func (s *Ownership) TendClaims(ctx context.Context) {
 		if !s.UsesStore() {
 			continue
 		}
-		err := errors.Join(s.takeOverConfirmed(ctx), s.Identity.EachGuard(ctx, (*owner.Guard).Tend))
+		err := errors.Join(s.takeOverConfirmed(ctx), s.Identity.EachGuard(ctx, (*ownership.Guard).Tend))
 		if err != nil && !failing && ctx.Err() == nil {
 			s.Deps.Logger.Warn("cannot renew the claim to the object store; a shard that is loaded meanwhile deletes nothing there", "error", err)
 		}
@@ -85,7 +85,7 @@ func (s *Ownership) takeOverConfirmed(ctx context.Context) error {
 func (s *Ownership) RenewBeforeStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastRenewalTimeout)
 	defer cancel()
-	if err := s.Identity.EachGuard(ctx, (*owner.Guard).Renew); err != nil {
+	if err := s.Identity.EachGuard(ctx, (*ownership.Guard).Renew); err != nil {
 		s.Deps.Logger.Info("stopping without a last renewal of the claim to the object store", "error", err)
 	}
 }
