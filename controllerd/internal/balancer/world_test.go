@@ -15,6 +15,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -253,10 +254,23 @@ func (w *world) step() {
 	w.finish(round)
 }
 
+// finishHandovers lets all leaders that are to be replaced get their notices, and confirm them.
+func (w *world) finishHandovers() {
+	for w.manager.FollowUpIsDue(w.now) {
+		w.apply(w.manager.FollowUp())
+		for k, stamp := range metadata.Notices(w.image()) {
+			var req kmsg.BrokerHeartbeatRequest
+			heartbeat.SetHeeded(&req, []int64{stamp.Offset})
+			w.beat(w.image().Partition(k.TopicID, k.Partition).Leader, req)
+		}
+	}
+}
+
 func (w *world) finish(round *rules.Balancing) {
 	w.t.Helper()
 	done := w.apply(w.manager.ApplyBalancing(round)).(*rules.Balanced)
 	w.balancer.Applied(w.now, round.Seen, done)
+	w.finishHandovers()
 	w.started = append(w.started, done.Started...)
 	w.cancelled = append(w.cancelled, done.Cancelled...)
 	for _, s := range done.Started {
@@ -301,6 +315,7 @@ func (w *world) replicate(k kafka.TopicIDPartition, p *metadata.Partition) {
 	w.handle(&kmsg.AlterPartitionRequest{BrokerID: p.Leader, BrokerEpoch: w.image().Broker(p.Leader).Epoch, Topics: []kmsg.AlterPartitionRequestTopic{{
 		TopicID: k.TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{in},
 	}}})
+	w.finishHandovers()
 	for _, id := range balance.Settled(p.Replicas, w.image().Partition(k.TopicID, k.Partition).Replicas) {
 		w.left[replica{k, id}] = w.now
 	}

@@ -105,9 +105,6 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 	if err := m.checkLogDirs(req); err != nil {
 		return err
 	}
-	if err := m.mirrors().checkKnowsMirrors(req); err != nil {
-		return err
-	}
 	return m.checkRegistrationFeatures(req)
 }
 

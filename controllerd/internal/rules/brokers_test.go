@@ -280,15 +280,16 @@ func TestBalanceLeaders(t *testing.T) {
 	w.silence(1)
 	w.beat(1, nil)
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
-	if d, _ := w.m.BalanceLeaders(); len(d.Records) != 0 {
+	if d, _ := w.m.BalanceLeaders(); len(d.Records)+len(w.m.notices) != 0 {
 		t.Fatal("a replica out of sync was elected")
 	}
 	w.alterISR("a", 0, nil, 2, 1)
 	d, more := w.m.BalanceLeaders()
-	if more || len(d.Records) != 1 {
-		t.Fatalf("got %d records, want 1 and no more work", len(d.Records))
+	if more || len(w.m.notices) != 1 {
+		t.Fatalf("got %d notices, want 1 and no more work", len(w.m.notices))
 	}
 	w.apply(d)
+	w.finishHandovers()
 	w.wantPartition("a", 0, 1, []int32{2, 1}, nil)
 }
 
@@ -569,6 +570,7 @@ func TestReassignmentReplaced(t *testing.T) {
 			if p.IsReassigning() {
 				w.alterISR("a", 0, nil, p.Replicas...)
 			}
+			w.finishHandovers()
 			p = w.partition("a", 0)
 			if !slices.Equal(p.Replicas, c.second) || p.IsReassigning() {
 				t.Fatalf("got %+v, want replicas %v and no reassignment", p, c.second)
@@ -620,6 +622,7 @@ func TestReassignment(t *testing.T) {
 	if code := w.alterISR("a", 0, nil, 1, 2, 3); code != 0 {
 		t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 	}
+	w.m.sessions.Node(1).FullDirs = []uuid.UUID{w.dirs[1]} // A leader that is unfit is replaced without a notice.
 	if code := w.alterISR("a", 0, nil, 1, 2, 3, 4); code != errcode.NewLeaderElected {
 		t.Fatalf("AlterPartition returned %s, want NEW_LEADER_ELECTED", code.Name())
 	}

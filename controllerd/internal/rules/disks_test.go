@@ -101,6 +101,7 @@ func TestLeadershipReturnsOnceTheDiskIsTrusted(t *testing.T) {
 	w.report(5, diskStates{recovering: []int32{1}})
 	w.wantPartition("t", 0, 2, []int32{2, 3, 1}, nil)
 	w.beat(1, nil) // No balancing is needed.
+	w.finishHandovers()
 	w.wantPartition("t", 0, 1, []int32{2, 3, 1}, nil)
 }
 

@@ -91,7 +91,7 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 	if c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest {
 		return nil, errcode.InvalidPartitions.Errorf("A new mirror can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)
 	}
-	if err := cmp.Or(checkListedPartitions(c, int(c.PartitionCount)), m.checkNodesKnowMirrors()); err != nil {
+	if err := checkListedPartitions(c, int(c.PartitionCount)); err != nil {
 		return nil, err
 	}
 	// The source's configs come first. If the link's tiering does not go with compaction, the topic must stay compacted.

@@ -77,9 +77,6 @@ func (m *mirrorRules) createLink(q *mirrorRequest, link mirror.Link) ([]metareco
 	case len(m.image.Mirrors().Links())+q.newLinks >= maxMirrorLinks:
 		return nil, errcode.PolicyViolation.Errorf("A cluster can have at most %d links.", maxMirrorLinks)
 	}
-	if err := m.checkNodesKnowMirrors(); err != nil {
-		return nil, err
-	}
 	q.newLinks++
 	return append(m.storeLink(&link), m.leaveSharedProducerIDs()...), nil
 }

@@ -386,7 +386,7 @@ func (e *mirrorEdit) fence() error {
 		return errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be fenced.", name)
 	}
 	e.enter(mirror.Fenced)
-	return e.m.checkNodesKnowMirrors()
+	return nil
 }
 
 func (e *mirrorEdit) unfence() {

@@ -203,32 +203,3 @@ func (m *mirrorRules) checkNotMirror(name string) error {
 	}
 	return nil
 }
-
-// checkNodesKnowMirrors refuses the first step towards a read-only topic while a node would accept writes to it.
-func (m *mirrorRules) checkNodesKnowMirrors() error {
-	for _, b := range m.image.Brokers() {
-		if !b.Supports(metadata.KnowsMirrors) {
-			return errcode.UnsupportedVersion.Errorf("Storage node %d runs a release without mirroring, and would accept writes to a mirror. "+
-				"Upgrade it, or unregister it if it is gone.", b.ID)
-		}
-	}
-	return nil
-}
-
-// checkKnowsMirrors keeps such a node out while there are links or read-only topics.
-func (m *mirrorRules) checkKnowsMirrors(req *kmsg.BrokerRegistrationRequest) error {
-	announces := func(l kmsg.BrokerRegistrationRequestListener) bool { return l.Name == string(metadata.KnowsMirrors) }
-	if slices.ContainsFunc(req.Listeners, announces) {
-		return nil
-	}
-	const refusal = "The node runs a release without mirroring, and the cluster has %s. Upgrade the node, or %s."
-	if links := m.image.Mirrors().Links(); len(links) > 0 {
-		return errcode.UnsupportedVersion.Errorf(refusal, "the link "+links[0].Name, "end the mirrors and delete the links")
-	}
-	for id, state := range m.image.Mirrors().Topics() {
-		if state.HoldsClients() && m.image.Topic(id) != nil {
-			return errcode.UnsupportedVersion.Errorf(refusal, "fenced topics", "unfence or delete them")
-		}
-	}
-	return nil
-}

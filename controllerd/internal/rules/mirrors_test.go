@@ -423,29 +423,6 @@ func TestATopicGoesBackAndForth(t *testing.T) {
 	}
 }
 
-func TestOlderNodesAndMirrorsExcludeEachOther(t *testing.T) {
-	w := newWorld(t, nil)
-	w.olderNodes = true
-	w.up(1)
-	w.mustCreate(newTopic("t", 1, 1))
-	create := mirror.Change{Action: mirror.CreateLink, Link: testLink("old")}
-	remove := mirror.Change{Action: mirror.DeleteLink, LinkName: "old"}
-	w.wantRefusal(create, errcode.UnsupportedVersion, "node 1")
-	w.wantRefusal(onTopic(mirror.Fence), errcode.UnsupportedVersion, "node 1")
-	w.silence(1)
-	w.olderNodes = false
-	w.up(1)
-	w.olderNodes = true
-	for _, pair := range [][2]mirror.Change{{create, remove}, {onTopic(mirror.Fence), onTopic(mirror.Unfence)}} {
-		w.mustMirror(pair[0])
-		if got := errcode.Code(w.register(2, "").ErrorCode); got != errcode.UnsupportedVersion {
-			t.Errorf("after %s: got %s, want UNSUPPORTED_VERSION", pair[0].Action, got.Name())
-		}
-		w.mustMirror(pair[1])
-	}
-	w.up(2)
-}
-
 func TestTheFirstLinkAndARestoreMoveProducerIDs(t *testing.T) {
 	w := newWorld(t, nil)
 	w.up(1)

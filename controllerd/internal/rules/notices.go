@@ -78,13 +78,9 @@ func (n notices) due(image *metadata.Image, now time.Time) (keys []kafka.TopicID
 
 func (n *notice) holds(p *metadata.Partition) bool { return p != nil && p.LeaderEpoch == n.LeaderEpoch }
 
-// needsNotice reports whether the leader may be replaced only after a notice. One that is in trouble, or of a release that does not
-// know notices, is replaced at once.
+// needsNotice reports whether the leader may be replaced only after a notice. One that is in trouble is replaced at once.
 func (c *change) needsNotice() bool {
-	if c.noticeServed || leaderless(c.was) || !c.isFitLeader(c.was.Leader) {
-		return false
-	}
-	return c.m.image.Broker(c.was.Leader).Supports(metadata.HeedsNotices)
+	return !c.noticeServed && !leaderless(c.was) && c.isFitLeader(c.was.Leader)
 }
 
 // giveNotice leaves the change of leader to advanceNotices.

@@ -18,6 +18,16 @@ func (w *world) followUp() {
 	}
 }
 
+// finishHandovers lets all leaders that are to be replaced get their notices, and confirm them.
+func (w *world) finishHandovers() {
+	w.t.Helper()
+	w.followUp()
+	for _, stamp := range metadata.Notices(w.m.Image()) {
+		w.m.notices.heed([]int64{stamp.Offset})
+	}
+	w.followUp()
+}
+
 // moveTo reassigns the first partition of the topic t, or without replicas cancels that.
 func (w *world) moveTo(replicas ...int32) {
 	w.t.Helper()
@@ -29,7 +39,7 @@ func (w *world) moveTo(replicas ...int32) {
 	}
 }
 
-func (w *world) heedNotices(node int32) {
+func (w *world) reportNotices(node int32) {
 	w.t.Helper()
 	var offsets []int64
 	for _, stamp := range metadata.Notices(w.m.Image()) {
@@ -43,9 +53,8 @@ func (w *world) electPreferred() *kmsg.ElectLeadersResponse {
 	return w.apply(w.m.ElectLeaders(&kmsg.ElectLeadersRequest{TimeoutMillis: 1000})).(*kmsg.ElectLeadersResponse)
 }
 
-func heedingWorld(t *testing.T) *world {
+func worldOfThree(t *testing.T) *world {
 	w := newWorld(t, nil)
-	w.heedingNodes = true
 	w.up(1, 2, 3)
 	return w
 }
@@ -79,12 +88,12 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 			w.alterISR("t", 0, nil, 2, 1)
 			w.electPreferred()
 			w.followUp()
-			w.heedNotices(2)
+			w.reportNotices(2)
 			w.moveTo()
 		},
 	}
 	ends := map[string]func(w *world){
-		"it is heeded": func(w *world) { w.heedNotices(1) },
+		"it is heeded": func(w *world) { w.reportNotices(1) },
 		"it is heeded late": func(w *world) {
 			w.advance(metadata.HandoverTimeout)
 			w.followUp()
@@ -96,18 +105,18 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 				w.electPreferred()
 				w.followUp()
 			}
-			w.heedNotices(1)
+			w.reportNotices(1)
 		},
 		"the leader stops": func(w *world) { w.beat(1, func(req *kmsg.BrokerHeartbeatRequest) { req.WantShutdown = true }) },
 		"after a failover": func(w *world) {
 			w.m.Reset(w.m.Image(), w.loader.NextOffset(), w.now)
-			w.heedNotices(1)
+			w.reportNotices(1)
 		},
 	}
 	for planName, plan := range plans {
 		for endName, end := range ends {
 			t.Run(planName+"/"+endName, func(t *testing.T) {
-				w := heedingWorld(t)
+				w := worldOfThree(t)
 				plan(w)
 				w.followUp()
 				w.beat(1, func(req *kmsg.BrokerHeartbeatRequest) { heartbeat.SetHeeded(req, []int64{1}) })
@@ -128,12 +137,12 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 }
 
 func TestAReassignmentSurvivesAFailoverBeforeItsNotice(t *testing.T) {
-	w := heedingWorld(t)
+	w := worldOfThree(t)
 	w.mustCreate(assigned("t", []int32{1, 2}))
 	w.moveTo(2)
 	w.m.Reset(w.m.Image(), w.loader.NextOffset(), w.now)
 	w.followUp()
-	w.heedNotices(1)
+	w.reportNotices(1)
 	if p := w.partition("t", 0); !slices.Equal(p.Replicas, []int32{2}) {
 		t.Errorf("got the replicas %v, want [2]", p.Replicas)
 	}
@@ -142,13 +151,13 @@ func TestAReassignmentSurvivesAFailoverBeforeItsNotice(t *testing.T) {
 func TestAnElectionIsAnsweredByItsOutcome(t *testing.T) {
 	for want, end := range map[errcode.Code]func(*world){
 		errcode.RequestTimedOut: func(*world) {},
-		errcode.None:            func(w *world) { w.heedNotices(1) },
+		errcode.None:            func(w *world) { w.reportNotices(1) },
 		errcode.PreferredLeaderNotAvailable: func(w *world) {
 			w.alterISR("t", 0, nil, 1)
-			w.heedNotices(1)
+			w.reportNotices(1)
 		},
 	} {
-		w := heedingWorld(t)
+		w := worldOfThree(t)
 		w.mustCreate(assigned("t", []int32{1, 2}))
 		w.moveTo(2, 1)
 		began := w.electPreferred()

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -78,9 +77,6 @@ func (m *Manager) checkPolicies(name string, before *topicpolicy.Topic, after to
 	if m.ownRequest && before == nil && after.Name == configdef.SchemaTopic {
 		return nil // The schema registry works only with the settings that it asks for.
 	}
-	if err := checkGatewaysValidate(m.image, before, after); err != nil {
-		return err
-	}
 	for _, scope := range topicpolicy.Scopes(name) {
 		for _, rule := range m.rulesOf(scope) {
 			// The operator's tools throttle a reassignment with configs of the topic.
@@ -89,24 +85,6 @@ func (m *Manager) checkPolicies(name string, before *topicpolicy.Topic, after to
 			}
 			if err := rule.Check(before, after); err != nil {
 				return err
-			}
-		}
-	}
-	return nil
-}
-
-// withoutValidation matches the versions whose gateways ignore the configs of schema validation.
-var withoutValidation = regexp.MustCompile(`^0\.[1-6]\.`)
-
-// checkGatewaysValidate refuses to turn validation on while a gateway would accept every record.
-func checkGatewaysValidate(image metadata.Reader, before *topicpolicy.Topic, after topicpolicy.Topic) error {
-	for key, value := range after.Configs.Resource {
-		if !strings.HasSuffix(key, ".validation") || !sameValue(value, "true") || before != nil && before.Configs.Resource[key] == value {
-			continue
-		}
-		for _, g := range image.Services(metadata.Gateway) {
-			if !g.Fenced && withoutValidation.MatchString(g.Version) {
-				return errcode.InvalidConfig.Errorf("Gateway %d runs release %s, which ignores %s. Upgrade it first.", g.ID, g.Version, key)
 			}
 		}
 	}

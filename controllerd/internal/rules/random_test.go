@@ -175,6 +175,7 @@ func (w *life) leaderSteps() map[string]func(*rapid.T) {
 			req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: []int32{partition}}}
 			w.apply(w.m.ElectLeaders(req))
 		},
+		"finish handovers": func(*rapid.T) { w.finishHandovers() },
 		"balance": func(*rapid.T) {
 			d, _ := w.m.BalanceLeaders()
 			w.apply(d)

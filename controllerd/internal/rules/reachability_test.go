@@ -68,6 +68,7 @@ func (n *network) run(seconds int) {
 			d, more = n.m.CheckReachability()
 			n.apply(d)
 		}
+		n.finishHandovers()
 		n.assign()
 	}
 }
@@ -352,7 +353,9 @@ func TestOneScanServesAllDecisionsOfACut(t *testing.T) {
 			if len(d.Records) > 0 && !d.Atomic {
 				changed = append(changed, len(d.Records))
 				if len(changed) == 1 {
-					n.apply(Decision{Records: []metarecord.Record{n.m.activeChange(n.m.Image().Topic(topic.ID), 0).electOnly(1)}})
+					back := metarecord.NewPartitionChange(topic.ID, 0)
+					back.Leader = 1
+					n.apply(Decision{Records: []metarecord.Record{back}})
 				}
 			}
 		}

@@ -39,7 +39,7 @@ func TestOnlyAnAcceptedMoveIsPinnedAndListed(t *testing.T) {
 }
 
 func TestACancelledMoveLeavesTheOriginalReplicas(t *testing.T) {
-	w := heedingWorld(t)
+	w := worldOfThree(t)
 	w.mustCreate(assigned("t", []int32{1}))
 	w.moveTo(2)
 	w.moveTo()

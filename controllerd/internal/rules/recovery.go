@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -181,7 +180,10 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 	default:
 		_, records, err = m.createTopic(topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) { return id, nil })
 	}
-	if err := cmp.Or(err, kafka.CheckTopicName(c.Restore.Topic), m.checkNodesKnowMirrors()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := kafka.CheckTopicName(c.Restore.Topic); err != nil {
 		return nil, err
 	}
 	for _, record := range records {

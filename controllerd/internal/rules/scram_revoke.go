@@ -48,9 +48,6 @@ func (m *Manager) passwordRecords(both []kmsg.AlterUserSCRAMCredentialsRequestUp
 	case scram.HandOver:
 		return append(records, pastRecord(tenant.PrefixOf(user), handOverKey(user), new(pairDigest(first, second)))), nil
 	case scram.Revoke:
-		if err := metadata.RequireAll(m.image, metadata.RevokesUsers, "close a user's connections", metadata.Gateway); err != nil {
-			return nil, err
-		}
 		return slices.Concat(records, m.forgetHandOver(user), m.revoke([]string{user})), nil
 	}
 	return nil, errcode.InvalidRequest.Errorf("Unknown purpose %.40q of a password", purpose)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/scram"
@@ -28,9 +27,9 @@ func TestWhatEndsAPasswordAndItsTokens(t *testing.T) {
 	}
 	first := set(scram.HandOver, 2, 1)
 	for name, c := range map[string]struct {
-		requests            []request
-		left                []int8
-		oldGateway, revoked bool
+		requests []request
+		left     []int8
+		revoked  bool
 	}{
 		"independent passwords": {requests: []request{set("", 1), set("", 2), set("", 2)}, left: []int8{1, 2}},
 		"nobody to revoke":      {requests: []request{set(scram.Revoke, 1, 2)}},
@@ -44,13 +43,9 @@ func TestWhatEndsAPasswordAndItsTokens(t *testing.T) {
 		"both deleted":          {requests: []request{first, remove(1), remove(2)}, revoked: true},
 		"created again":         {requests: []request{set("", 1), remove(1), set("", 1)}, left: []int8{1}, revoked: true},
 		"revoked":               {requests: []request{first, set(scram.Revoke, 1, 2)}, left: []int8{1, 2}, revoked: true},
-		"an old gateway":        {requests: []request{first, set(scram.Revoke, 1, 2)}, left: []int8{1, 2}, oldGateway: true},
 		"malformed":             {requests: []request{set(scram.Revoke), set(scram.Revoke, 1, 1), set(scram.Revoke, 1, 3), set("x", 1, 2)}},
 	} {
 		w := newWorld(t, nil)
-		if c.oldGateway {
-			w.registerService(controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, 1)
-		}
 		p := w.limitedTenant(map[string]string{"principals": "User:eve"})
 		ended := map[string]bool{"User:eve": c.revoked, p.AddToPrincipal("User:eve"): c.revoked, "User:bob": false}
 		for owner := range ended {

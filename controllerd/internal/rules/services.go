@@ -52,9 +52,6 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 			Name: e.GetName(), Host: e.GetHost(), Port: uint16(e.GetPort()), SecurityProtocol: securityProtocol(e.GetSecurityProtocol()),
 		})
 	}
-	if err := m.checkHeedsSuspensions(record); err != nil {
-		return Decision{}, err
-	}
 	if old != nil && old.IncarnationID == incarnation {
 		// The answer to an earlier attempt was lost, or its endpoints have changed, as a stopping gateway's do: it stays the same member.
 		record.Epoch = old.Epoch

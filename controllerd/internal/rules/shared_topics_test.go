@@ -15,10 +15,7 @@ import (
 
 func TestSharedTopicsFromTheirStartToTheirEnd(t *testing.T) {
 	w := newWorld(t, nil)
-	node := w.registration(1, "")
-	node.Listeners = append(node.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.SharesTopics)})
-	w.epochs[1] = w.apply(w.m.RegisterBroker(node)).(*kmsg.BrokerRegistrationResponse).BrokerEpoch
-	w.beat(1, nil)
+	w.up(1)
 	act := func(name string, action tenant.Action, changes map[string][]string) errcode.Code {
 		req, _ := tenant.Request(name, action, changes)
 		return w.outcomeFor("", req)
@@ -66,9 +63,6 @@ func TestSharedTopicsFromTheirStartToTheirEnd(t *testing.T) {
 		expect("a new start", change(tenant.Share, "@acme/stock", "feed"), errcode.None, "feed orders")
 	}
 	expect("the topic's deletion", w.deleteTopic(owner.Add("stock")), errcode.None, "orders")
-	w.mustCreate(newTopic(owner.Add("stock"), 1, 1))
-	w.up(2)
-	expect("beside an older node", change(tenant.Share, "@acme/stock", ""), errcode.PolicyViolation, "orders")
 	expect("the reader's deletion", act("globex", tenant.DeleteWithTopics, nil), errcode.None, "")
 	if w.m.image.TopicByName(owner.Add("orders")) == nil {
 		t.Error("the owner's topic has gone with its reader")

@@ -47,7 +47,7 @@ func (m *Manager) changeShare(name string, action tenant.Action, asked map[strin
 	if as == "" {
 		as = tenant.PrefixOf(stored).Cut(stored)
 	}
-	if err := cmp.Or(m.checkShare(topic, reader, as), m.checkAllKnowShares()); err != nil {
+	if err := m.checkShare(topic, reader, as); err != nil {
 		return nil, err
 	}
 	records := m.endShares(reader.Prefix, map[string]bool{topic.ID.String(): true}) // The reader's own topic may hide an earlier one.
@@ -74,16 +74,6 @@ func (m *Manager) checkShare(topic *metadata.Topic, reader *tenant.Tenant, as st
 		return errcode.TopicAlreadyExists.Errorf("tenant %s has a topic %s already; share this one under another name", reader.Name, as)
 	}
 	return nil
-}
-
-func (m *Manager) checkAllKnowShares() error {
-	const task = "serve shared topics"
-	for _, node := range m.image.Brokers() {
-		if !node.Supports(metadata.SharesTopics) {
-			return errcode.PolicyViolation.Errorf("node %d is too old to %s; upgrade it first", node.ID, task)
-		}
-	}
-	return metadata.RequireAll(m.image, metadata.SharesTopics, task, metadata.Gateway, metadata.Coordinator)
 }
 
 // unshare takes the topic's stored name at its owner or at the reader, or the reader's own name for it.

@@ -23,7 +23,7 @@ func confined(t *tenant.Tenant) []string {
 }
 
 // changeClaims returns what metadata.ChooseTenant must know of a change. Before is nil for a new tenant, and after for a deleted one.
-func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record, _ error) {
+func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record) {
 	former := m.image.Config(metadata.ResourcePast, metadata.FormerClaims)
 	claimed := map[string]bool{}
 	for _, claim := range confined(after) {
@@ -33,7 +33,7 @@ func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metareco
 		}
 	}
 	if before == nil {
-		return records, nil
+		return records
 	}
 	isEnded := func(claim string) bool { return !claimed[claim] }
 	for _, claim := range confined(before) {
@@ -41,13 +41,11 @@ func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metareco
 			records = append(records, formerClaimRecord(claim, &before.Name))
 		}
 	}
-	if !slices.ContainsFunc(before.Principals, isEnded) {
-		return records, nil
-	}
-	if after != nil && len(after.Principals) == 0 {
+	losesAllPrincipals := after != nil && len(before.Principals) > 0 && len(after.Principals) == 0
+	if losesAllPrincipals {
 		records = append(records, pastRecord(after.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
-	return records, metadata.RequireAll(m.image, metadata.HeedsFormerClaims, "keep out the users that a tenant loses", metadata.Gateway)
+	return records
 }
 
 // releaseClaims decides on tenant.Release. The tenant may have been deleted.

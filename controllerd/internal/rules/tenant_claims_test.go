@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -119,7 +118,6 @@ func TestWhatAdmitsAClientAgain(t *testing.T) {
 
 func TestRefusedChangesOfClaims(t *testing.T) {
 	w := withClaims(t, "delete initech")
-	w.registerService(controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, 1)
 	for command, want := range map[string]string{
 		"release acme principals=User:alice":  "still belongs",
 		"release acme principals=User:carol":  "tenant initech",
@@ -128,17 +126,11 @@ func TestRefusedChangesOfClaims(t *testing.T) {
 		"release initech super.users=User:me": "principals or listeners",
 		"release initech":                     "principals or listeners",
 		"open acme":                           "first remove them",
-		"alter acme principals=User:bob":      "too old",
-		"alter globex closed=true":            "too old",
 		"alter globex closed=":                "tenants open",
 		"alter globex closed=false":           "tenants open",
-		"delete acme":                         "too old",
 	} {
 		if err := w.tryTenants(command); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", command, err, want)
 		}
-	}
-	if err := w.tryTenants("alter acme principals=User:alice;User:bob;User:dave", "delete globex"); err != nil {
-		t.Errorf("beside an older gateway: got %v, want changes that remove no principal to work", err)
 	}
 }

@@ -4,11 +4,9 @@ import (
 	"testing"
 	"time"
 
-	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func (w *world) actOnAcme(action tenant.Action, suspended string, want errcode.Code) {
@@ -19,39 +17,10 @@ func (w *world) actOnAcme(action tenant.Action, suspended string, want errcode.C
 	}
 }
 
-func TestASuspensionNeedsServicesThatEnforceIt(t *testing.T) {
-	for _, kind := range suspenders() {
-		w := newWorld(t, nil)
-		w.limitedTenant(map[string]string{})
-		incarnation := uuid.Random()
-		register := func(id int32, endpoint string) error {
-			d, err := w.m.RegisterService(&controllerv1.RegisterServiceRequest{
-				Kind: controllerv1.ServiceKind(kind), Id: id, IncarnationId: incarnation[:], Endpoints: []*controllerv1.Endpoint{{Name: endpoint}},
-			})
-			w.apply(d)
-			return err
-		}
-		register(1, "OLD")
-		w.actOnAcme(tenant.Alter, "true", errcode.PolicyViolation)
-		w.actOnAcme(tenant.Alter.DryRun(true), "read-only", errcode.PolicyViolation)
-		w.actOnAcme(tenant.Alter, "false", errcode.None)
-
-		register(1, metadata.StoppingEndpoint(string(metadata.SuspendsTenants)))
-		w.actOnAcme(tenant.Alter, "yes", errcode.InvalidConfig)
-		w.actOnAcme(tenant.Alter, "true", errcode.None)
-		if err := register(2, "OLD"); errcode.Of(err) != errcode.PolicyViolation {
-			t.Errorf("an old %s during a suspension: got %v, want it refused", kind, err)
-		}
-		w.actOnAcme(tenant.Alter, "false", errcode.None)
-		if err := register(2, "OLD"); err != nil {
-			t.Errorf("an old %s after the suspension: got %v, want it registered", kind, err)
-		}
-	}
-}
-
 func TestASuspensionAndItsEndSurviveARestore(t *testing.T) {
 	w := newWorld(t, nil)
 	group := w.limitedTenant(map[string]string{}).Add("g")
+	w.actOnAcme(tenant.Alter, "yes", errcode.InvalidConfig)
 	for _, step := range []struct {
 		action tenant.Action
 		value  string

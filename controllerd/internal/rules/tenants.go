@@ -105,18 +105,11 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	if err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
-	claims, err := m.changeClaims(m.image.Tenants().Named(name), t)
-	if err != nil {
-		return nil, err
-	}
+	claims := m.changeClaims(m.image.Tenants().Named(name), t)
 	if isClosing {
-		if err := metadata.RequireAll(m.image, metadata.HeedsFormerClaims, "keep a tenant closed", metadata.Gateway); err != nil {
-			return nil, err
-		}
 		claims = append(claims, pastRecord(t.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
-	resumed, err := m.changeSuspension(t)
-	return slices.Concat(records, claims, resumed), err
+	return slices.Concat(records, claims, m.noteResumption(t)), nil
 }
 
 // checkServerNames refuses a new server name that a gateway could take for a broker's host name.
@@ -146,10 +139,7 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
 		}
 	}
-	claims, err := m.changeClaims(t, nil)
-	if err != nil {
-		return nil, err
-	}
+	claims := m.changeClaims(t, nil)
 	var deleted []uuid.UUID
 	for r := range m.image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {

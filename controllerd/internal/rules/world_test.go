@@ -39,10 +39,8 @@ type world struct {
 	nextID byte
 	epochs map[int32]int64
 	dirs   map[int32][16]byte
-	// olderNodes makes nodes register as those of a release without mirroring.
+	// olderNodes makes tiering instances register as those that cannot read converted metadata.
 	olderNodes bool
-	// heedingNodes makes nodes announce that they heed notices.
-	heedingNodes bool
 }
 
 func newWorld(t tester, properties map[string]string) *world {
@@ -111,12 +109,6 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 		w.dirs[id] = uuid.Random()
 	}
 	req.LogDirs = [][16]byte{w.dirs[id]}
-	if !w.olderNodes {
-		req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: string(metadata.KnowsMirrors)}}
-	}
-	if w.heedingNodes {
-		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.HeedsNotices)})
-	}
 	for _, f := range feature.Bootstrap() {
 		e := kmsg.NewBrokerRegistrationRequestFeature()
 		e.Name = f.Name
