@@ -1,38 +1,34 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
-	"io"
-	"reflect"
 	"regexp"
 	"strings"
 	"testing"
-	"testing/iotest"
-	"time"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
-	"pgregory.net/rapid"
+	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/cli/help"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 func testRoot(env map[string]string) *cobra.Command {
 	root := &cobra.Command{Use: "chancery", SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(Env{Getenv: func(name string) string { return env[name] }}.Commands()...)
+	root.AddCommand(Commands(session.Env{Getenv: func(name string) string { return env[name] }})...)
 	return root
 }
 
 func shellWords(line string) []string {
-	return mapped(regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1), func(word string) string { return strings.Trim(word, "'") })
+	return output.Map(regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1), func(word string) string { return strings.Trim(word, "'") })
 }
 
 func TestExamplesParse(t *testing.T) {
 	invocation := regexp.MustCompile(`(?:  |\| )chancery ((?:'[^']*'|[^|<>\n])*)`)
-	for _, c := range descendants(testRoot(nil)) {
+	for _, c := range help.Descendants(testRoot(nil)) {
 		examples := invocation.FindAllStringSubmatch(c.Example, -1)
 		if len(examples) == 0 && !c.HasSubCommands() {
 			t.Errorf("%s has no example", c.CommandPath())
@@ -98,58 +94,9 @@ func TestUsageErrorsNeedNoCluster(t *testing.T) {
 	} {
 		root := testRoot(map[string]string{"CHANCERY_BOOTSTRAP_SERVER": nobody[0]})
 		root.SetArgs(shellWords(line))
-		if err := root.ExecuteContext(t.Context()); err == nil || errors.As(err, new(Failure)) || !strings.Contains(err.Error(), want) {
+		if err := root.ExecuteContext(t.Context()); err == nil || errors.As(err, new(session.Failure)) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %T %[2]v, want a usage error with %q", line, err, want)
 		}
-	}
-}
-
-func TestYAMLMeansTheSameAsJSON(t *testing.T) {
-	text := rapid.OneOf(rapid.StringN(0, 30, -1), rapid.SampledFrom([]string{"no", "Null", "1e3", "2026-01-01", "a: b", "\u202e", "\U000e0041"}))
-	rapid.Check(t, func(t *rapid.T) {
-		encoded, err := marshal(rapid.SliceOfN(rapid.MapOfN(text, rapid.SliceOfN(rapid.Ptr(text, true), 0, 3), 0, 3), 0, 3).Draw(t, "value"))
-		converted, convertErr := appendYAML(nil, encoded)
-		var want, got any
-		if err := errors.Join(err, convertErr, json.Unmarshal(encoded, &want), yaml.Unmarshal(converted, &got)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("%s became\n%s%v", encoded, converted, err)
-		}
-		if both := strings.ReplaceAll(string(encoded)+string(converted), "\n", ""); browse.Escape(both) != both {
-			t.Fatalf("%q is not safe for a terminal", both)
-		}
-	})
-}
-
-func TestTableAlignsWideCharacters(t *testing.T) {
-	var got strings.Builder
-	table{header: "NAME LAG | MORE", rows: []row{{"日本語", new(int64(7)), 1}, {"a\tb", (*int64)(nil), 2}}}.write(&got, false, nil)
-	if want := "NAME    LAG\n日本語  7\na\\tb    -\n"; got.String() != want {
-		t.Errorf("got\n%swant\n%s", &got, want)
-	}
-}
-
-func TestProgressEstimates(t *testing.T) {
-	var out strings.Builder
-	p := progress{out: &out}
-	for _, step := range []struct {
-		second, left int64
-		want         string
-	}{{0, 1000, "x"}, {10, 900, "x, about 1m31s to go"}, {50, 950, "x, not catching up"}} {
-		out.Reset()
-		p.update(time.Unix(step.second, 0), step.left, "x")
-		if out.String() != "\r"+step.want+"\x1b[K" {
-			t.Errorf("at %d s: got %q, want %q", step.second, &out, step.want)
-		}
-	}
-}
-
-func TestInterruptedLineIsNotProduced(t *testing.T) {
-	var got []string
-	err := new(recordReader).pieces(io.MultiReader(strings.NewReader("whole\nhal"), iotest.ErrReader(io.ErrClosedPipe)), func(line []byte) error {
-		got = append(got, string(line))
-		return nil
-	})
-	if !errors.Is(err, io.ErrClosedPipe) || len(got) != 1 {
-		t.Errorf("got %q, %v; want the whole line and the error", got, err)
 	}
 }
 
@@ -164,11 +111,15 @@ func TestNoFallbackToTheDefaultCluster(t *testing.T) {
 	}
 }
 
-func TestManPage(t *testing.T) {
-	page := manPage(Env{}.build(produceCommand))
-	for _, want := range []string{".TH PRODUCE 1", `\fB\-k, \-\-key KEY\fP`, `\(aq\et\(aq`, `\-\-bootstrap\-server`, ".SH EXAMPLES\n.nf\n"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("no %q in\n%s", want, page)
-		}
+func TestDurationFlagsTakeDays(t *testing.T) {
+	for commands := Commands(session.Env{}); len(commands) > 0; commands = append(commands[1:], commands[0].Commands()...) {
+		commands[0].Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() != "duration" {
+				return
+			}
+			if err := f.Value.Set("2d"); err != nil {
+				t.Errorf("%s --%s 2d: got %v, want it accepted", commands[0].CommandPath(), f.Name, err)
+			}
+		})
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/servers"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/services/testkit"
@@ -159,7 +160,7 @@ chancery tenants list -o wide; chancery tenants shares; chancery playground stat
 
 func TestEveryCommandThatChangesAClusterHasADryRun(t *testing.T) {
 	exempt := regexp.MustCompile(`,\s+`).Split(withoutDryRun, -1)
-	for left := append(cli.Env{}.Commands(), servers.Commands(cli.Env{})...); len(left) > 0; left = append(left[1:], left[0].Commands()...) {
+	for left := append(cli.Commands(session.Env{}), servers.Commands(session.Env{})...); len(left) > 0; left = append(left[1:], left[0].Commands()...) {
 		c := left[0]
 		changes := !c.HasSubCommands() && !slices.Contains(exempt, c.CommandPath())
 		hasFlag := c.Flags().Lookup("dry-run") != nil
@@ -177,7 +178,7 @@ func TestDryRunsChangeNothing(t *testing.T) {
 	for line := range strings.SplitSeq(dryRuns, "\n") {
 		line, refusal, _ := strings.Cut(line, " # ")
 		// The context is protected, and a dry run needs no confirmation.
-		expect(t, shell, "CHANCERY_BOOTSTRAP_SERVER= CHANCERY_CONTEXT=prod chancery "+line+" --dry-run", cmp.Or(refusal, cli.DryRunNote))
+		expect(t, shell, "CHANCERY_BOOTSTRAP_SERVER= CHANCERY_CONTEXT=prod chancery "+line+" --dry-run", cmp.Or(refusal, session.DryRunNote))
 	}
 	if after := shell.MustRun(clusterState); after != before {
 		t.Errorf("the cluster was\n%s\nand is now\n%s", before, after)

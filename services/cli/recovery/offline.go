@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/controllerd"
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/storaged"
@@ -101,7 +101,7 @@ func (s Stopped) PreviewRestore(ctx context.Context) error {
 		}
 		rows = append(rows, []any{shown(name), len(p.Topics[name]), offsets})
 	}
-	_ = cli.WriteColumns(s.Out, rows)
+	_ = output.WriteColumns(s.Out, rows)
 	for _, warning := range p.Warnings {
 		fmt.Fprintf(s.Out, "Warning: %s\n", warning)
 	}
@@ -138,7 +138,7 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 			rows = append(rows, []any{shown, l.Partition, l.Start, l.End})
 		}
 	}
-	_ = cli.WriteColumns(s.Out, rows)
+	_ = output.WriteColumns(s.Out, rows)
 	for _, reason := range slices.Sorted(maps.Keys(short.Skipped)) {
 		fmt.Fprintf(s.Out, "Skipped %d objects: %s\n", short.Skipped[reason], reason)
 	}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/tiering"
 )
 
@@ -35,7 +35,7 @@ func (s Stopped) printStoreReport(r *tiering.StoreReport) error {
 		}
 		rows = append(rows, []any{f.Check, string(f.Result), f.Detail})
 	}
-	if err := cli.WriteColumns(s.Out, rows); err != nil || !r.Works {
+	if err := output.WriteColumns(s.Out, rows); err != nil || !r.Works {
 		return err
 	}
 	_, err := fmt.Fprintln(s.Out, "The object store will work.")

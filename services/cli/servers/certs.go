@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/flags"
+	"chancery.example/chancery.git/services/cli/session"
 )
 
 // CertsCommand returns the command that creates a cluster's certificates.
@@ -26,7 +27,7 @@ The host names stay too, unless --host gives a new list.
   admin.pem, monitor.pem  for callers of the admin port
   listener.pem            ssl.keystore.location of Kafka listeners
   client-NAME.pem         for a Kafka client with the principal User:CN=NAME`,
-		Args: cli.NoArgs,
+		Args: session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.Validity <= 0 {
 				return fmt.Errorf("--valid-for %s: expected a positive duration, such as 720h", o.Validity)
@@ -35,15 +36,15 @@ The host names stay too, unless --host gives a new list.
 				return err
 			}
 			if err := certs.Dir(dir).Issue(o); err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "wrote certificates to %s, valid until %s\n", dir, time.Now().Add(o.Validity).Format(time.DateOnly))
-			return cli.Failed(err)
+			return session.Failed(err)
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "certs", "output `DIR`")
 	c.Flags().StringSliceVar(&o.Hosts, "host", nil, "DNS `NAME` or IP address that clients dial, beside localhost; repeatable")
 	c.Flags().StringSliceVar(&o.Clients, "client", nil, "`NAME` of a Kafka client that gets a certificate; repeatable")
-	cli.DurationFlag(c.Flags(), &o.Validity, "valid-for", certs.DefaultValidity, "lifetime of the certificates")
+	flags.Duration(c.Flags(), &o.Validity, "valid-for", certs.DefaultValidity, "lifetime of the certificates")
 	return c
 }

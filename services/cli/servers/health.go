@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/session"
 )
 
 const (
@@ -29,13 +29,13 @@ func healthCommand() *cobra.Command {
 		Short: "Check that the service in this container is ready",
 		Long: "Check that the service in this container is ready.\n\n" +
 			"It asks at the Unix socket in " + healthVariable + ", which the image sets for both. It needs no port and no password.",
-		Args: cli.NoArgs,
+		Args: session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := askHealth(c.Context(), os.Getenv(healthVariable)); err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
 			_, err := fmt.Fprintln(c.OutOrStdout(), "ready")
-			return cli.Failed(err)
+			return session.Failed(err)
 		},
 	}
 }

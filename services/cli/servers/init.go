@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/clusterdir"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/cli/session"
 )
 
 // InitCommand returns the command that writes a production cluster's files.
@@ -32,7 +32,7 @@ To change the cluster, edit cluster.yaml and run the command again with only --d
 and shows what changes and what must restart.`,
 		Example: `  chancery init --machines 10.0.0.1,10.0.0.2,10.0.0.3 --address kafka.example.com --dir cluster
   chancery init --dir cluster --renew`,
-		Args: cli.NoArgs,
+		Args: session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if o.Dir == "" {
 				return errors.New("--dir is empty: expected a folder for the cluster's files")
@@ -43,7 +43,7 @@ and shows what changes and what must restart.`,
 			}
 			o.Out = c.OutOrStdout()
 			o.Warnings = c.ErrOrStderr()
-			return cli.Failed(clusterdir.Run(o))
+			return session.Failed(clusterdir.Run(o))
 		},
 	}
 	f := c.Flags()

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -24,7 +24,7 @@ func playgroundCommand() *cobra.Command {
 		Short: "Run a cluster of real processes on this machine",
 		Long: "Run a cluster of real processes on this machine, in the foreground. The processes are called controller-1, storage-1, gateway-1,\n" +
 			"coordinator-1, tiering-1, mirroring-1 and so on, and can be killed, stopped, paused and started again by name.",
-		Args: cli.NoArgs,
+		Args: session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if shape.LogDirs < 1 {
 				return fmt.Errorf("--log-dirs %d: must be at least 1", shape.LogDirs)
@@ -42,9 +42,9 @@ func playgroundCommand() *cobra.Command {
 			}
 			// Report bad settings once here, instead of from every process.
 			if _, err := config.Load(flags.file, flags.sets); err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
-			return cli.Failed(runPlayground(c, shape, flags))
+			return session.Failed(runPlayground(c, shape, flags))
 		},
 	}
 	f := c.Flags()

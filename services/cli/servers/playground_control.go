@@ -13,14 +13,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/flags"
+	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/cli/session"
 )
 
 // controlling makes a command act on the playground that runs in the directory of --data.
 func controlling(c *cobra.Command, run func(ctx context.Context, dir string, args []string) error) *cobra.Command {
 	dir := c.Flags().String("data", "playground", "`DIR` of the playground")
-	c.RunE = func(c *cobra.Command, args []string) error { return cli.Failed(run(c.Context(), *dir, args)) }
+	c.RunE = func(c *cobra.Command, args []string) error { return session.Failed(run(c.Context(), *dir, args)) }
 	return c
 }
 
@@ -60,7 +62,7 @@ func processCommand(name, short string) *cobra.Command {
 }
 
 func downCommand() *cobra.Command {
-	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: cli.NoArgs}
+	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: session.NoArgs}
 	return changing(c, func(ctx context.Context, dir string, _ []string) error { return playground.Down(ctx, dir) })
 }
 
@@ -131,8 +133,8 @@ func rollCommand() *cobra.Command {
 		Long:  "Restart the named processes, or all that are running, one at a time. Each must be ready, with its replicas in sync, before the next stops.",
 	}
 	c.Flags().StringVar(&o.Binary, "binary", "", "run this `FILE` from now on, to upgrade or roll back")
-	cli.DurationFlag(c.Flags(), &o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
-	cli.DurationFlag(c.Flags(), &o.GatewayPause, "gateway-pause", 11*time.Second,
+	flags.Duration(c.Flags(), &o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
+	flags.Duration(c.Flags(), &o.GatewayPause, "gateway-pause", 11*time.Second,
 		"how long to wait before each gateway, since clients limit how often they refresh metadata")
 	return changing(c, func(ctx context.Context, dir string, names []string) error {
 		o.Names = names
@@ -141,7 +143,7 @@ func rollCommand() *cobra.Command {
 }
 
 func statusCommand() *cobra.Command {
-	c := &cobra.Command{Use: "status [--json] --data DIR", Short: "Show the processes", Args: cli.NoArgs}
+	c := &cobra.Command{Use: "status [--json] --data DIR", Short: "Show the processes", Args: session.NoArgs}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	return controlling(c, func(ctx context.Context, dir string, _ []string) error {
 		return printStatus(ctx, c.OutOrStdout(), dir, *asJSON)
@@ -173,5 +175,5 @@ func printStatus(ctx context.Context, w io.Writer, dir string, asJSON bool) erro
 		}
 		rows = append(rows, []any{p.Name, p.Service, pid, strings.Join(addresses, " "), p.State})
 	}
-	return cli.WriteColumns(w, rows)
+	return output.WriteColumns(w, rows)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/recovery"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -34,7 +34,7 @@ func recoveryCommands(target app.Target) []*cobra.Command {
 // onlineCommand calls the admin port of a controller.
 func onlineCommand(use, short string, run func(*cobra.Command, recovery.Controller) error) *cobra.Command {
 	var controller recovery.Controller
-	c := &cobra.Command{Use: use, Short: short, Args: cli.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return cli.Failed(run(c, controller)) }}
+	c := &cobra.Command{Use: use, Short: short, Args: session.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return session.Failed(run(c, controller)) }}
 	c.Flags().StringVar(&controller.Address, "admin", "127.0.0.1:9644", "admin `HOST:PORT` of the controller (admin.listeners)")
 	adminTLSFlags(c, &controller.Keystore, &controller.Truststore)
 	return c
@@ -43,13 +43,13 @@ func onlineCommand(use, short string, run func(*cobra.Command, recovery.Controll
 // offlineCommand works with the settings of a stopped service.
 func offlineCommand(use, short string, run func(context.Context, recovery.Stopped) error) *cobra.Command {
 	var flags settingFlags
-	c := &cobra.Command{Use: use, Short: short, Args: cli.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
+	c := &cobra.Command{Use: use, Short: short, Args: session.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
 		settings, err := config.Load(flags.file, flags.sets)
 		if err != nil {
-			return cli.Failed(err)
+			return session.Failed(err)
 		}
 		logger := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
-		return cli.Failed(run(c.Context(), recovery.Stopped{Settings: settings, Out: c.OutOrStdout(), Logger: logger}))
+		return session.Failed(run(c.Context(), recovery.Stopped{Settings: settings, Out: c.OutOrStdout(), Logger: logger}))
 	}}
 	flags.add(c)
 	return c

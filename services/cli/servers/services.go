@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/base/heaptuning"
 	"chancery.example/chancery.git/services/base/telemetry"
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
 )
@@ -36,7 +36,7 @@ var services = []service{
 }
 
 // Commands returns the commands that run a cluster or one of its services.
-func Commands(env cli.Env) []*cobra.Command {
+func Commands(env session.Env) []*cobra.Command {
 	commands := []*cobra.Command{allCommand(env.Version), playgroundCommand(), healthCommand()}
 	for _, s := range services {
 		commands = append(commands, serviceCommand(s, env))
@@ -44,7 +44,7 @@ func Commands(env cli.Env) []*cobra.Command {
 	return commands
 }
 
-// CheckFile is cli.Env.CheckFile.
+// CheckFile is session.Env.CheckFile.
 func CheckFile(service, path string, container bool) ([]configcheck.Verdict, error) {
 	return app.CheckFile(service, path, container)
 }
@@ -60,30 +60,30 @@ func (f *settingFlags) add(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as `key=value`, over the file; repeatable")
 }
 
-func serviceCommand(s service, env cli.Env) *cobra.Command {
+func serviceCommand(s service, env session.Env) *cobra.Command {
 	var flags settingFlags
 	var container bool
 	c := &cobra.Command{
 		Use:   string(s.target) + " --config FILE.properties [--set key=value ...]",
 		Short: s.short,
-		Args:  cli.NoArgs,
+		Args:  session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if flags.file == "" && len(flags.sets) == 0 {
 				return errors.New("expected --config FILE.properties, or settings with --set")
 			}
 			settings, err := config.Load(flags.file, flags.sets)
 			if err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
 			app.IgnoreVariables(settings, os.Environ())
-			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Container: container, Version: env.Version}, ""))
+			return session.Failed(run(c, app.Options{Target: s.target, Settings: settings, Container: container, Version: env.Version}, ""))
 		},
 	}
 	flags.add(c)
 	c.AddCommand(recoveryCommands(s.target)...)
 	if s.target == app.Gateway {
 		c.Flags().BoolVar(&container, "container", false, "let the console and the schema registry of a listener without TLS listen on all interfaces")
-		c.Args = func(c *cobra.Command, args []string) error { return suggestGateways(args, cli.NoArgs(c, args)) }
+		c.Args = func(c *cobra.Command, args []string) error { return suggestGateways(args, session.NoArgs(c, args)) }
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return suggestGateways(c.Flags().Args(), err) })
 	}
 	if s.target == app.Tiering {
@@ -107,11 +107,11 @@ func allCommand(version string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "all [--data DIR] [--kafka-listen HOST:PORT] [--config FILE.properties] [--set key=value ...]",
 		Short: "Run everything in this process",
-		Args:  cli.NoArgs,
+		Args:  session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			settings, err := config.Load(flags.file, flags.sets)
 			if err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
 			all.DirGiven = c.Flags().Changed("data")
 			all.KafkaListenGiven = c.Flags().Changed("kafka-listen")
@@ -120,12 +120,12 @@ func allCommand(version string) *cobra.Command {
 			}
 			users, err := app.CompleteFromEnvironment(settings, all, os.Environ())
 			if err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
 			if settings.Where("log.dirs") != "--data" {
 				all.Dir, _ = settings.Get("log.dirs")
 			}
-			return cli.Failed(run(c, app.Options{Target: app.All, Settings: settings, Users: users, Container: container, Version: version}, all.Dir))
+			return session.Failed(run(c, app.Options{Target: app.All, Settings: settings, Users: users, Container: container, Version: version}, all.Dir))
 		},
 	}
 	c.Flags().StringVar(&all.Dir, "data", all.Dir, "`DIR` for all data")

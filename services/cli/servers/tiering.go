@@ -14,7 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/term"
 
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/flags"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cli/tieringadmin"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
@@ -26,8 +27,8 @@ func askingInstances(c *cobra.Command, run func(context.Context, io.Writer, tier
 	c.Flags().StringSliceVar(&i.Addresses, "admin", []string{"127.0.0.1:9644"}, "admin `HOST:PORT` of each tiering instance (admin.listeners)")
 	adminTLSFlags(c, &i.Keystore, &i.Truststore)
 	c.Flags().BoolVar(&i.JSON, "json", false, "print JSON")
-	c.Args = cli.NoArgs
-	c.RunE = func(c *cobra.Command, _ []string) error { return cli.Failed(run(c.Context(), c.OutOrStdout(), i)) }
+	c.Args = session.NoArgs
+	c.RunE = func(c *cobra.Command, _ []string) error { return session.Failed(run(c.Context(), c.OutOrStdout(), i)) }
 	return c
 }
 
@@ -37,7 +38,7 @@ func adminTLSFlags(c *cobra.Command, keystore, truststore *string) {
 	c.MarkFlagsRequiredTogether("keystore", "truststore")
 }
 
-func tieringStatusCommand(env cli.Env) *cobra.Command {
+func tieringStatusCommand(env session.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [-b HOST:PORT | --context NAME | --admin HOST:PORT,...] [--json]",
 		Short: "Show each tiered partition's remote segments, backlog and failures",
@@ -46,7 +47,7 @@ func tieringStatusCommand(env cli.Env) *cobra.Command {
 			"this machine's admin port, and if no tiering instance answers there, the same cluster as the other commands.",
 	}
 	cluster := env.ClusterOf(c, "admin", "keystore")
-	format := cli.FormatFlag(c.Flags())
+	format := flags.Format(c.Flags())
 	return askingInstances(c, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		of.JSON = of.JSON || *format == "json"
 		askCluster := func() error {
@@ -115,7 +116,7 @@ func tieringCheckCommand() *cobra.Command {
 	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "discard missing segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "discard and delete damaged segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetOrphans, "forget-orphans", false, "delete the orphans that --repair keeps, which may hold the only copy")
-	cli.DurationFlag(c.Flags(), &o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
+	flags.Duration(c.Flags(), &o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); repeatable")
 	return withDryRun(c, &dryRun)

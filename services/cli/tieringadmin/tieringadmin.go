@@ -19,8 +19,8 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/adminclient"
+	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
@@ -85,10 +85,10 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
 		"BEING DELETED", "REASON"}}
 	for _, p := range all {
-		rows = append(rows, []any{topicOf(p), p.Partition, p.RemoteSegments, cli.ByteCount(p.RemoteBytes), p.CopyLagSegments,
-			cli.ByteCount(p.CopyLagBytes), p.DeleteLagSegments, p.Reason})
+		rows = append(rows, []any{topicOf(p), p.Partition, p.RemoteSegments, output.ByteCount(p.RemoteBytes), p.CopyLagSegments,
+			output.ByteCount(p.CopyLagBytes), p.DeleteLagSegments, p.Reason})
 	}
-	_ = cli.WriteColumns(out, rows)
+	_ = output.WriteColumns(out, rows)
 	printed := map[string]bool{"": true}
 	for _, p := range all {
 		if !printed[p.StoreFailure] {
@@ -198,7 +198,7 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 func printReports(out *bufio.Writer, reports []tieringclient.CheckReport) {
 	rows := [][]any{{"KIND", "STATE", "PARTITION", "SEGMENT", "BYTES", "OBJECT", "DETAIL"}}
 	add := func(d tieringclient.Difference, state string) {
-		rows = append(rows, []any{d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), cli.ByteCount(d.Bytes), d.Key, d.Detail})
+		rows = append(rows, []any{d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), output.ByteCount(d.Bytes), d.Key, d.Detail})
 	}
 	for _, r := range reports {
 		for _, d := range r.Differences {
@@ -213,7 +213,7 @@ func printReports(out *bufio.Writer, reports []tieringclient.CheckReport) {
 		}
 	}
 	if len(rows) > 1 {
-		_ = cli.WriteColumns(out, rows)
+		_ = output.WriteColumns(out, rows)
 	}
 	for _, r := range reports {
 		for _, e := range r.Errors {

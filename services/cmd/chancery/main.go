@@ -17,7 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/configs"
+	"chancery.example/chancery.git/services/cli/help"
 	"chancery.example/chancery.git/services/cli/servers"
+	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cli/tieringadmin"
 )
 
@@ -34,7 +37,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// The first signal starts a graceful shutdown; a second one kills the process.
 	context.AfterFunc(ctx, stop)
-	cli.WarnOfVariables(os.Stderr, os.Environ())
+	configs.WarnOfVariables(os.Stderr, os.Environ())
 	os.Exit(execute(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -44,13 +47,13 @@ func execute(ctx context.Context, args []string, out, errOut io.Writer) int {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	command, err := root.ExecuteContextC(ctx)
-	var failed cli.Failure
+	var failed session.Failure
 	switch {
 	case err == nil:
 		return exitOK
 	case errors.As(err, &failed):
 		fmt.Fprintf(errOut, "%s: %v\n", command.CommandPath(), failed)
-		if errors.Is(err, tieringadmin.ErrDifferences) || errors.Is(err, cli.ErrFound) {
+		if errors.Is(err, tieringadmin.ErrDifferences) || errors.Is(err, session.ErrFound) {
 			return exitDifferences
 		}
 		return exitFailed
@@ -68,12 +71,12 @@ func rootCommand(args ...string) *cobra.Command {
 		Version:       versionText(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          cli.NoArgs,
+		Args:          session.NoArgs,
 		// It runs before every subcommand.
-		PersistentPreRunE: cli.RefusePastedFlags,
+		PersistentPreRunE: session.RefusePastedFlags,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := c.Help(); err != nil {
-				return cli.Failed(err)
+				return session.Failed(err)
 			}
 			return errors.New("no command given")
 		},
@@ -89,13 +92,13 @@ func rootCommand(args ...string) *cobra.Command {
 
 Every command that changes a cluster takes --dry-run.
 Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a problem.`
-	env := cli.Env{Version: version, Getenv: os.Getenv, CheckFile: servers.CheckFile}
+	env := session.Env{Version: version, Getenv: os.Getenv, CheckFile: servers.CheckFile}
 	serve := servers.Commands(env)
 	if len(args) == 0 || !slices.ContainsFunc(serve, func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		root.AddCommand(env.Commands()...)
+		root.AddCommand(cli.Commands(env)...)
 	}
 	root.AddCommand(serve...)
-	root.AddCommand(servers.InitCommand(), servers.CertsCommand(), cli.ManCommand(), versionCommand())
-	cli.GroupByTask(root)
+	root.AddCommand(servers.InitCommand(), servers.CertsCommand(), help.ManCommand(), versionCommand())
+	help.GroupByTask(root)
 	return root
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/session"
 )
 
 // versionFile is the one place of the product's version. make dist and make docs take it from there for the packages, the image and
@@ -46,14 +46,14 @@ func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Args:  cli.NoArgs,
+		Args:  session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			build, ok := debug.ReadBuildInfo()
 			if !ok {
 				build = new(debug.BuildInfo)
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "chancery %s\ncommit %s\n", versionText(), commitOf(build))
-			return cli.Failed(err)
+			return session.Failed(err)
 		},
 	}
 }

@@ -1,0 +1,197 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/term"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/flags"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+func usersList(*pflag.FlagSet) session.Command {
+	return session.Command{
+		Use: "list [PATTERN...]", Short: "List users with their mechanisms", Examples: []string{"users list"}, Complete: session.UserNames,
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			all, err := s.Admin.Credentials(ctx)
+			session.SortByShownName(s, all, session.CredentialUser)
+			all = session.Matching(s.ShownTenants, all, args, session.CredentialUser)
+			return session.List(s, "users", all, err, "USER MECHANISM ITERATIONS", func(c kafkaadmin.Credential) output.Row {
+				return output.Row{tenantname.Name(c.User), c.Mechanism, c.Iterations}
+			})
+		},
+	}
+}
+
+func usersSet(f *pflag.FlagSet) session.Command {
+	var only string
+	flags.Choice(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
+	iterations := f.Int32("iterations", kafkaadmin.DefaultIterations, "hash the password `N` times")
+	revoke := f.Bool("close-connections", false, "also close the user's connections and end its delegation tokens, as after a leak; the user must exist")
+	return session.Command{
+		Use: "set USER", Short: "Create a user, or change a password", Risky: true, Exclusive: []string{"close-connections", "mechanism"},
+		Long:     "It asks for the password, or reads it from standard input, and sets it for both SCRAM mechanisms.",
+		Examples: []string{"users set alice", "users set alice --mechanism SCRAM-SHA-512 < password.txt"}, Unbounded: true, Complete: session.UserNames,
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			if *iterations < 4096 || *iterations > 16384 {
+				return session.Usagef("--iterations %d: expected 4096 to 16384", *iterations)
+			}
+			password, err := readPassword(ctx, s)
+			if err != nil {
+				return err
+			}
+			if err := kafkaadmin.CheckPassword(password); err != nil {
+				return fmt.Errorf("%w on standard input", err)
+			}
+			ctx, cancel := s.Step(ctx)
+			defer cancel()
+			warnOfNamesakes(ctx, s, args)
+			if *revoke {
+				return revokePassword(ctx, s, args[0], password, *iterations)
+			}
+			s.Warn(kafkaadmin.CheckUserName(args[0]))
+			if s.DryRun {
+				return s.DoneUnless(precheckUser(ctx, s, args[0]), "USER", session.StatusValid, args[0])
+			}
+			for _, mechanism := range slices.DeleteFunc(kafkaadmin.ScramMechanisms(), func(m string) bool { return only != "" && m != only }) {
+				if err := s.Admin.SetCredential(ctx, kafkaadmin.Credential{User: args[0], Mechanism: mechanism, Iterations: *iterations}, password); err != nil {
+					return fmt.Errorf("%s: %w", mechanism, err)
+				}
+			}
+			noteLogin(ctx, s, args[0])
+			return s.Done("USER", "set", nil, args[0])
+		},
+	}
+}
+
+// noteLogin tells a tenant its user's full name. The operator has had to type that name.
+func noteLogin(ctx context.Context, s *session.Session, user string) {
+	if !s.ForPeople() {
+		return
+	}
+	if own := s.Admin.TenantOf(ctx, ""); own != "" {
+		s.Say("The user logs in as @%s/%s.", own, user)
+	}
+}
+
+func revokePassword(ctx context.Context, s *session.Session, written, password string, iterations int32) error {
+	credentials, err := s.Admin.UserToRevoke(ctx, written)
+	if err != nil {
+		return fmt.Errorf("nothing was revoked: %w", err)
+	}
+	user := credentials[0].User
+	if !s.DryRun {
+		if err := s.Admin.RevokePassword(ctx, user, password, iterations); err != nil {
+			return err
+		}
+		s.Say("%s", s.Admin.Remains(ctx, user))
+	}
+	return s.Done("USER", "set", nil, user)
+}
+
+// precheckUser fails if a user is new, and its tenant has no room for it.
+func precheckUser(ctx context.Context, s *session.Session, user string) error {
+	if _, err := s.Admin.Credentials(ctx, user); !errors.Is(err, kerr.ResourceNotFound) {
+		return err
+	}
+	growth := kafkaadmin.Growth{}
+	growth.Add(s.Admin.TenantOf(ctx, tenant.PrefixOf(user)), tenant.Users, 1)
+	return s.HandlePrecheck(s.Admin.ForeseeGrowth(ctx, growth, nil))
+}
+
+// warnOfNamesakes finds those who are really called @acme/alice. A command means the tenant's user by that name, but a login means them.
+func warnOfNamesakes(ctx context.Context, s *session.Session, users []string) {
+	for _, user := range users {
+		login := tenantname.Name(user).Show(s.ShownTenants)
+		if tenant.PrefixOf(user) == "" || login == user {
+			continue
+		}
+		found, _ := s.Admin.Credentials(ctx, login) // It fails if there is no such user.
+		if len(found) > 0 {
+			s.Say("warning: this changes the tenant's user, but a login as %q means another user who really has that name; write %q for that one",
+				tenantname.Name(user), tenantname.Name(login))
+		}
+	}
+}
+
+func readPassword(ctx context.Context, s *session.Session) (string, error) {
+	tty, ok := s.Cmd.InOrStdin().(*os.File)
+	if !ok || !output.IsTerminal(tty) {
+		data, err := s.ReadUpTo(ctx, "-", 2*kafkaadmin.MaxPasswordBytes)
+		return strings.TrimRight(string(data), "\r\n"), err
+	}
+	// In raw mode Ctrl-C is input, so the terminal is always restored.
+	state, err := term.MakeRaw(int(tty.Fd()))
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = term.Restore(int(tty.Fd()), state) }()
+	prompt := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{session.Interruptible(ctx, tty), s.Cmd.ErrOrStderr()}, "")
+	password, err := prompt.ReadPassword("Password: ")
+	if err != nil {
+		return "", context.Canceled
+	}
+	if again, _ := prompt.ReadPassword("Again: "); again != password {
+		return "", errors.New("the passwords differ")
+	}
+	return password, nil
+}
+
+func usersDelete(f *pflag.FlagSet) session.Command {
+	var only string
+	flags.Choice(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
+	return session.Command{
+		Use: "delete USER...", Short: "Delete the passwords of users",
+		Long:     "With its last password, a user loses its connections and delegation tokens. Its ACLs and quotas stay.",
+		Examples: []string{"users delete alice"}, Destructive: true, Complete: session.UserNames,
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			warnOfNamesakes(ctx, s, args)
+			deleted, err := session.ForEach(ctx, session.Found{Names: lists.Distinct(args)}, func(written string) (string, error) {
+				return deletePasswords(ctx, s, written, only)
+			})
+			return s.Done("USER", "deleted", err, lists.Filter(deleted, func(user string) bool { return user != "" })...)
+		},
+	}
+}
+
+// deletePasswords deletes a user's password for one mechanism, or for all. It returns the user's name if there was such a password.
+func deletePasswords(ctx context.Context, s *session.Session, written, only string) (deleted string, _ error) {
+	credentials, err := s.Admin.UserToRevoke(ctx, written)
+	if err != nil {
+		return "", err
+	}
+	var kept []string
+	for _, c := range credentials {
+		if only != "" && c.Mechanism != only {
+			kept = append(kept, c.Mechanism)
+			continue
+		}
+		if err := s.UnlessDryRun(func() error { return s.Admin.DeleteCredential(ctx, c) }); err != nil {
+			return "", fmt.Errorf("%s: %w", c.Mechanism, err)
+		}
+		deleted = c.User
+	}
+	if !s.DryRun {
+		kept = slices.DeleteFunc(kept, func(mechanism string) bool {
+			return s.Admin.Lacks(ctx, kafkaadmin.Credential{User: credentials[0].User, Mechanism: mechanism})
+		})
+		s.Say("%s", s.Admin.Remains(ctx, credentials[0].User, kept...))
+	}
+	return deleted, nil
+}

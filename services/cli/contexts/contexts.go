@@ -1,0 +1,155 @@
+package contexts
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+)
+
+func contextsUse(*pflag.FlagSet) session.Command {
+	return editContexts(session.Command{Use: "use NAME", Short: "Make a context the current one", Examples: []string{"contexts use prod"}},
+		"current", func(_ *session.Session, all *connect.Contexts, name string) error {
+			_, err := all.Find(name)
+			all.Current = name
+			return err
+		})
+}
+
+func contextsDelete(*pflag.FlagSet) session.Command {
+	return editContexts(session.Command{Use: "delete NAME", Short: "Delete a context", Examples: []string{"contexts delete prod"}},
+		"deleted", func(_ *session.Session, all *connect.Contexts, name string) error {
+			_, err := all.Find(name)
+			delete(all.Contexts, name)
+			if all.Current == name {
+				all.Current = ""
+			}
+			return err
+		})
+}
+
+func contextsList(*pflag.FlagSet) session.Command {
+	type listed struct {
+		Name             string   `json:"name"`
+		Current          bool     `json:"current"`
+		Protected        bool     `json:"protected"`
+		BootstrapServers []string `json:"bootstrap_servers"`
+		SecurityProtocol string   `json:"security_protocol"`
+		CommandConfig    string   `json:"command_config"`
+	}
+	return session.Command{
+		Use: "list", Short: "List the contexts, without their secrets", Examples: []string{"contexts list"}, Local: true,
+		Run: func(_ context.Context, s *session.Session, _ []string) error {
+			all, err := connect.LoadContexts(s.Getenv)
+			if err != nil {
+				return err
+			}
+			items := output.Map(all.Names(), func(name string) listed {
+				c := all.Contexts[name]
+				l := listed{Name: name, Current: name == all.CurrentName(s.Getenv), Protected: c.Protected, CommandConfig: c.CommandConfig}
+				p, err := c.Load()
+				if err == nil {
+					l.SecurityProtocol = p.Protocol()
+					l.BootstrapServers, err = connect.Target{Properties: p}.Servers()
+				}
+				s.Warn(err)
+				return l
+			})
+			return session.List(s, "contexts; 'chancery contexts set' adds one", items, nil, "CONTEXT CURRENT PROTECTED SERVERS PROTOCOL | COMMAND-CONFIG", func(l listed) output.Row {
+				return output.Row{l.Name, l.Current, l.Protected, l.BootstrapServers, l.SecurityProtocol, l.CommandConfig}
+			})
+		},
+	}
+}
+
+func contextsSet(f *pflag.FlagSet) session.Command {
+	var given connect.Context
+	session.ConnectionFlags(f, &given)
+	unset := f.StringArray("unset", nil, "remove the property `KEY`; repeatable")
+	f.BoolVar(&given.Protected, "protected", false, "ask for the context's name before destructive commands")
+	use := f.Bool("use", false, "make it the current context")
+	return editContexts(session.Command{
+		Use: "set NAME", Short: "Create or change a context",
+		Long: "Contexts are in ~/.config/chancery/config.yaml, which only you can read. A properties file is referred to, not copied.",
+		Examples: []string{
+			"contexts set local -b localhost:9092 --use", "contexts set prod -b kafka.example.com:9093 --command-config client.properties --protected",
+		},
+	}, "saved", func(s *session.Session, all *connect.Contexts, name string) error {
+		c := all.Contexts[name]
+		changed := s.Cmd.Flags().Changed
+		if changed("bootstrap-server") {
+			c.BootstrapServers = given.BootstrapServers
+		}
+		if changed("command-config") {
+			c.CommandConfig = absolute(given.CommandConfig)
+		}
+		if changed("protected") {
+			c.Protected = given.Protected
+		}
+		merged := connect.Properties{}
+		maps.Copy(merged, c.Properties)
+		for key, value := range given.Properties {
+			merged[key] = value
+			if strings.HasSuffix(key, ".location") {
+				merged[key] = absolute(value)
+			}
+		}
+		for _, key := range *unset {
+			delete(merged, key)
+		}
+		c.Properties = merged
+		all.Contexts[name] = c
+		if *use {
+			all.Current = name
+		}
+		p, err := c.Load()
+		if err != nil {
+			return err
+		}
+		target := connect.Target{Properties: p}
+		_, err = target.Options()
+		if err := cmp.Or(target.CheckServer(given), err); err != nil {
+			return err
+		}
+		s.Warn(target.Unused(p))
+		s.Warn(target.IgnoredScheme())
+		s.Warn(c.RelativePaths(p))
+		return nil
+	})
+}
+
+// absolute makes the path of a file work from any directory, and leaves other text alone.
+func absolute(path string) string {
+	if _, err := os.Stat(path); err != nil {
+		return path
+	}
+	abs, _ := filepath.Abs(path)
+	return cmp.Or(abs, path)
+}
+
+func editContexts(spec session.Command, status string, edit func(s *session.Session, all *connect.Contexts, name string) error) session.Command {
+	spec.Local = true
+	spec.Complete = session.ContextNames
+	spec.Run = func(_ context.Context, s *session.Session, args []string) error {
+		if args[0] == "" {
+			return session.Usagef("the context's name is empty")
+		}
+		all, err := connect.LoadContexts(s.Getenv)
+		if err != nil {
+			return err
+		}
+		if err := edit(s, all, args[0]); err != nil {
+			return err
+		}
+		return s.DoneUnless(all.Save(), "CONTEXT", status, args[0])
+	}
+	return spec
+}

@@ -1,0 +1,107 @@
+package mirrors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+// settleTime is how long an obstacle must last to count. A topic that was just created has no leaders or configs at first.
+const settleTime = 2 * time.Second
+
+// coverage compares a command's mirrors with what their links select at the sources, as of its first check or later.
+type coverage struct {
+	scope mirrorScope
+	since time.Time
+	// gap is set by check. It names what the mirrors lack and will not get by waiting.
+	gap error
+}
+
+func leftOutOf(topics []report.SourceTopic) []report.SourceTopic {
+	return lists.Filter(topics, func(t report.SourceTopic) bool { return t.Skipped != "" })
+}
+
+func leftOutSentence(link string, topics []report.SourceTopic) string {
+	const text = "link %q selects %s that it does not mirror, such as %q: %s"
+	return fmt.Sprintf(text, link, output.Count(len(topics), "topic"), topics[0].Topic, topics[0].Skipped)
+}
+
+// await returns the mirrors once nothing more is to come.
+func (c *coverage) await(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
+	return c.scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) { return c.check(ctx, s, mirrors), nil })
+}
+
+// check says what is still to come.
+func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) (pending string) {
+	c.since = cmp.Or(c.since, time.Now())
+	c.gap = nil
+	waited := time.Since(c.since)
+	ctx, cancel := s.Step(ctx)
+	defer cancel()
+	rounds, err := s.Admin.LinkRounds(ctx, c.scope.link)
+	if errors.Is(err, report.ErrUnsupported) { // An older release tells only of its last round.
+		if sentence := c.scope.leftOut(ctx, s, mirrors); sentence != "" {
+			c.gap = errors.New(sentence)
+		}
+		return ""
+	}
+	if err != nil && waited < s.Timeout {
+		return err.Error()
+	}
+	c.gap = err
+	for _, r := range rounds {
+		fresh := r.AgeMs >= 0 && r.AgeMs <= waited.Milliseconds()
+		lack, lasting := c.lack(r, mirrors, fresh)
+		switch {
+		case lack == "":
+		case lasting && waited >= settleTime, !fresh && waited >= s.Timeout:
+			c.gap = errors.Join(c.gap, errors.New(lack))
+		default:
+			pending = lack
+		}
+	}
+	return pending
+}
+
+// lack says what the mirrors lack of a round's topics, and whether that needs the operator. A fresh round began after c.since.
+func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool) (lack string, lasting bool) {
+	own := map[string]kafkaadmin.Mirror{}
+	runs := false
+	for _, m := range mirrors {
+		if m.Link == r.Link {
+			own[m.Name] = m
+			runs = runs || m.IsMirror()
+		}
+	}
+	switch {
+	case len(own) == 0 && len(c.scope.topics) > 0 && c.scope.link == "": // The names are those of other links.
+		return "", false
+	case !fresh && r.Error != "" && !runs && len(own) > 0: // After a migration or a failover, the source is expected to go.
+		return "", false
+	case !fresh:
+		return fmt.Sprintf("link %q has not read its source's topics: %s", r.Link, cmp.Or(r.Error, "there is no answer yet")), r.Error != ""
+	}
+	selected := session.Matching(c.scope.tenants, r.Topics, c.scope.topics, func(t report.SourceTopic) string { return t.Topic })
+	for _, t := range selected {
+		if m, mirrored := own[t.Topic]; t.Skipped == "" && (!mirrored || m.IsMirror() && len(m.Copies) < int(t.Partitions)) {
+			return fmt.Sprintf("topic %q has partitions that are not here yet", t.Topic), false
+		}
+	}
+	// A pattern stands for mirrors, and so is the way to do without the topics that cannot become one.
+	leftOut := slices.DeleteFunc(leftOutOf(selected), func(t report.SourceTopic) bool {
+		return len(c.scope.topics) > 0 && own[t.Topic].Name == ""
+	})
+	if len(leftOut) > 0 {
+		return leftOutSentence(r.Link, leftOut), true
+	}
+	return "", false
+}

@@ -1,0 +1,297 @@
+package mirrors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
+)
+
+// ending is a promotion or a failover.
+type ending struct {
+	mirrorScope
+	noWait, hold bool
+}
+
+func (n *ending) flags(f *pflag.FlagSet) {
+	f.BoolVar(&n.noWait, "no-wait", false, "return once it has begun; the cluster finishes it")
+}
+
+// run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
+// are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
+func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
+	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
+	if !s.Execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) { // No client waits for it.
+		s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
+			return s.Admin.RetentionCost(ctx, output.Map(open, mirrorName)), nil
+		})
+	}
+	if _, err := changeMirrors(ctx, s, true, open, change); err != nil || !s.Execute {
+		return mirrors, err
+	}
+	if _, err := changeMirrors(ctx, s, false, open, change); err != nil {
+		return nil, err
+	}
+	n.topics = output.Map(mirrors, mirrorName)
+	began := time.Now()
+	said := map[string]bool{}
+	return n.await(ctx, s, func(now []kafkaadmin.Mirror) (pending string, _ error) {
+		if len(now) < len(mirrors) {
+			return "", errors.New("one of the topics has been deleted")
+		}
+		for _, m := range now {
+			switch {
+			case m.Ended() || m.State == mirror.Fenced || (n.noWait || n.hold) && m.HoldsClients():
+			case m.RefusesClients() && time.Since(began) > s.Timeout: // Before that, the gateway may only be behind.
+				return "", fmt.Errorf("topic %q is %s again: somebody has taken the promotion back", m.Name, m.State)
+			case m.WaitsFor == "":
+				pending = cmp.Or(pending, fmt.Sprintf("topic %q is %s", m.Name, m.State))
+			default:
+				pending = fmt.Sprintf("topic %q waits for %s", m.Name, m.WaitsFor)
+				// A terminal shows that all the time. A log gets it once, if it lasts.
+				if !output.IsTerminal(s.Cmd.ErrOrStderr()) && !said[m.Name] && time.Since(began) > slowEnding {
+					said[m.Name] = true
+					s.Say("%s", tenantname.Message(pending))
+				}
+			}
+		}
+		return pending, nil
+	})
+}
+
+// slowEnding is longer than an ending takes if nothing holds it up.
+const slowEnding = 10 * time.Second
+
+// findMirrors leaves out the fenced topics that a link or a pattern stands for.
+func (n *ending) findMirrors(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
+	mirrors, err := n.find(ctx, s)
+	mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Fenced && !slices.Contains(n.topics, m.Name) })
+	if err == nil && len(mirrors) == 0 {
+		err = errors.New("these topics are fenced, and no mirrors: run this command on the cluster that mirrors them")
+	}
+	return mirrors, err
+}
+
+func mirrorsPromote(f *pflag.FlagSet) session.Command {
+	var n ending
+	fence := f.Bool("fence", false, "deny writes to the topics at the source with an ACL")
+	partial := f.Bool("partial", false, "also promote mirrors that lack the source's oldest records")
+	f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
+	n.flags(f)
+	return n.command(f, true, session.Command{
+		Use: "promote [TOPIC...]", Short: "Make mirrors writable without losing a record, after a preview",
+		Destructive: true, Previews: true,
+		Long: "Producers and the replicated groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
+			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
+			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
+			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + session.PatternHelp,
+		Examples: []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
+		Run: func(ctx context.Context, s *session.Session, _ []string) error {
+			scope := n.mirrorScope
+			mirrors, gap, err := n.findAll(ctx, s)
+			if err != nil {
+				return err
+			}
+			if err := n.precheck(ctx, s, mirrors); err != nil {
+				return err
+			}
+			if err := n.checkLag(ctx, s, mirrors); err != nil {
+				return err
+			}
+			if now, _, err := n.read(ctx, s); err != nil { // A mirror that has just begun to copy may not have known.
+				return err
+			} else if err := checkComplete(now); err != nil && !*partial {
+				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
+			}
+			warnOfExpired(ctx, s, mirrors)
+			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
+				change := m.Change(mirror.Promote)
+				change.Fence = *fence
+				change.Hold = n.hold
+				return change
+			})
+			if err != nil {
+				return err
+			}
+			if s.Execute && !n.hold && !n.noWait && scope.isOpen() {
+				gap = leftBehind(ctx, s, scope)
+			}
+			defer s.PreviewNote(s.Execute)
+			defer noteTrouble(s, mirrors)
+			return errors.Join(gap, s.Print(mirrors, mirrorTable(mirrors)))
+		},
+	})
+}
+
+// isOpen reports whether a topic that is created at the source can belong to the scope.
+func (m *mirrorScope) isOpen() bool {
+	return len(m.topics) == 0 || slices.ContainsFunc(m.topics, func(name string) bool { return strings.ContainsAny(name, "*?") })
+}
+
+// findAll is findMirrors for a promotion, which must have all that the links select at this moment. If they lack some, none begins
+// to be promoted. Those that have begun go on, because their clients wait, and the gap is returned.
+func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, gap, err error) {
+	covered := coverage{scope: n.mirrorScope}
+	if n.isOpen() {
+		if _, err := covered.await(ctx, s); err != nil {
+			return nil, nil, err
+		}
+	}
+	mirrors, err = n.findMirrors(ctx, s)
+	begun := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.HoldsClients() })
+	open := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() })
+	if covered.gap != nil && s.Execute && open && !begun {
+		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or name '*' to promote the others", covered.gap)
+	}
+	return mirrors, covered.gap, err
+}
+
+// leftBehind returns an error unless everything that the links select after a promotion takes writes.
+func leftBehind(ctx context.Context, s *session.Session, scope mirrorScope) error {
+	covered := coverage{scope: scope}
+	mirrors, err := covered.await(ctx, s)
+	errs := []error{err, covered.gap}
+	for _, m := range mirrors {
+		if m.IsReadOnly() {
+			errs = append(errs, fmt.Errorf("topic %q has appeared meanwhile, and is still a mirror: run this command again", m.Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// precheck fails the dry run of a promotion that would wait for ever. Holding clients needs nothing of the source.
+func (n *ending) precheck(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) error {
+	if !s.DryRun || n.hold {
+		return nil
+	}
+	ctx, cancel := s.Step(ctx)
+	defer cancel()
+	return s.Admin.ForeseePromotion(ctx, mirrors)
+}
+
+// checkLag keeps the writers from waiting for as long as a mirror needs to catch up.
+func (n *ending) checkLag(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) error {
+	pending, err := untilCaughtUp(mirrors)
+	if pending == "" {
+		return err
+	}
+	if !s.Execute {
+		s.Say("warning: %s; the promotion would begin only when it has caught up", tenantname.Message(pending))
+		return nil
+	}
+	began := time.Now()
+	_, err = n.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
+		pending, err := untilCaughtUp(mirrors)
+		if pending != "" && time.Since(began) > s.Timeout {
+			err = fmt.Errorf("nothing was changed, because %s: wait with 'chancery mirrors list --wait', or fail over if the source is gone", pending)
+		}
+		return pending, err
+	})
+	return err
+}
+
+func mirrorsFailover(f *pflag.FlagSet) session.Command {
+	var n ending
+	n.flags(f)
+	return n.command(f, true, session.Command{
+		Use: "failover [TOPIC...]", Short: "Make mirrors writable without their source, after a preview", Destructive: true, Previews: true,
+		Long: "What is not copied yet stays behind, and open transactions are aborted. NOT-COPIED counts the offsets up to the source's last\n" +
+			"known end; it may have taken more before it failed. Run it again to see the result once more. " + session.PatternHelp,
+		Examples: []string{"mirrors failover --link primary", "mirrors failover --link primary --execute"},
+		Run: func(ctx context.Context, s *session.Session, _ []string) error {
+			mirrors, err := n.findMirrors(ctx, s)
+			if err != nil {
+				return err
+			}
+			n.warnLeftOut(ctx, s, mirrors)
+			warnOfStaleCopies(ctx, s, mirrors)
+			warnOfExpired(ctx, s, mirrors)
+			var lagSeconds float64
+			for _, m := range mirrors {
+				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
+			}
+			mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover)
+			if err != nil {
+				return err
+			}
+			defer s.PreviewNote(s.Execute)
+			if lagSeconds > 0 {
+				defer s.Note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", output.Estimate(lagSeconds))
+			}
+			losses := lists.Flat(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.FailoverLoss { return m.Losses() })
+			if slices.ContainsFunc(losses, func(l kafkaadmin.FailoverLoss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
+				defer s.Note("If a mirror has never caught up, groups may have no offsets here. They skip records unless they have auto.offset.reset=earliest.")
+			}
+			aborted := output.Table{Header: "PARTITION ABORTED-PRODUCER FIRST-OFFSET"}
+			for _, l := range losses {
+				for _, t := range l.Aborted {
+					aborted.Rows = append(aborted.Rows, output.Row{l.Shown(), t.ProducerID, t.FirstOffset})
+				}
+			}
+			return s.Print(losses, output.TableOf(losses, "PARTITION END NOT-COPIED ABORTED-TRANSACTIONS", func(l kafkaadmin.FailoverLoss) output.Row {
+				if !s.Execute && l.AbortedCount == 0 {
+					return output.Row{l.Shown(), l.EndOffset, l.NotCopied, nil}
+				}
+				return output.Row{l.Shown(), l.EndOffset, l.NotCopied, l.AbortedCount}
+			}), aborted)
+		},
+	})
+}
+
+// warnOfExpired names the archives that were told to keep less than their source does.
+func warnOfExpired(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A failover must not wait for a partition without a leader.
+	defer cancel()
+	expired, err := s.Admin.Expired(ctx, mirrors)
+	if err != nil {
+		s.Say("warning: it is not known what the archives have deleted by their own retention: %v", err)
+	}
+	for _, m := range mirrors {
+		if n := expired[m.Name]; n > 0 {
+			s.Say("warning: topic %q lacks %s that its source has, because of its own retention", tenantname.Name(m.Name), output.Count(n, "older offset"))
+		}
+	}
+}
+
+// warnOfStaleCopies names what a failover would open in an older state than the lag suggests.
+func warnOfStaleCopies(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) {
+	running := map[string]bool{}
+	for _, m := range mirrors {
+		running[m.Link] = running[m.Link] || m.IsMirror()
+		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil }); i >= 0 {
+			s.Say("warning: topic %q is no longer replicated from its source (%s)", tenantname.Name(m.Name), m.Copies[i].Stop.Reason)
+		}
+		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Missing > 0 }); i >= 0 {
+			s.Say("warning: %s:%d lacks %d of the source's oldest offsets", tenantname.Name(m.Name), m.Copies[i].Number, m.Copies[i].Missing)
+		}
+		if slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven }) {
+			s.Say("warning: the keys of topic %q are not compared yet, and it may have some that the source has deleted", tenantname.Name(m.Name))
+		}
+	}
+	ctx, cancel := s.Step(ctx)
+	defer cancel()
+	links, _, _ := s.Admin.Links(ctx) // Tenants may not see links, and a failover must not depend on the answer.
+	for _, l := range links {
+		switch {
+		case !running[l.Name] || len(l.Groups.Include) == 0:
+		case len(l.StaleGroups) > 0:
+			names := output.Map(l.StaleGroups, func(g report.StaleGroup) string { return fmt.Sprintf("%q (%s)", g.Group, staleness(g)) })
+			s.Say("warning: the offsets of %s are older than the source's: %s", output.Count(len(names), "group"), tenantname.Join[tenantname.Name](names, ", "))
+		case l.OffsetsMs == 0:
+			s.Say("warning: link %q does not know how old the group offsets here are", l.Name)
+		}
+	}
+}

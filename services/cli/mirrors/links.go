@@ -1,0 +1,283 @@
+package mirrors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/shell"
+	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/cli/flags"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
+)
+
+func linkNames(ctx context.Context, s *session.Session, _ []string) []string {
+	links, _, _ := s.Admin.Links(ctx)
+	return output.Map(links, func(l report.MirrorLink) string { return l.Name })
+}
+
+// ageOf formats the time since Unix milliseconds, of which 0 or less means never.
+func ageOf(ms int64) string {
+	if ms <= 0 {
+		return ""
+	}
+	return output.Since(new(time.UnixMilli(ms)))
+}
+
+func linksList(*pflag.FlagSet) session.Command {
+	return session.Command{
+		Use: "list", Short: "List the links", Examples: []string{"links list"},
+		Run: func(ctx context.Context, s *session.Session, _ []string) error {
+			links, missing, err := s.Admin.Links(ctx)
+			s.WarnMissing(missing)
+			return session.List(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT | CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) output.Row {
+				return output.Row{l.Name, l.Status(), l.Source, l.Topics, l.Tenant, l.Credentials, ageOf(l.ContactMs), l.Error}
+			})
+		},
+	}
+}
+
+func linksDescribe(*pflag.FlagSet) session.Command {
+	return session.Command{
+		Use: "describe LINK", Short: "Show a link's settings, its topics, and what it leaves out", Complete: linkNames,
+		Long:     "OFFSETS-AGE is how long ago the source had the oldest group offsets that are here. It is empty if that is not known.",
+		Examples: []string{"links describe old"},
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			l, missing, err := s.Admin.Link(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			s.WarnMissing(missing)
+			mirrors, _, err := s.Admin.Mirrors(ctx, l.Name)
+			if err != nil {
+				return err
+			}
+			rate := ""
+			if l.BytesPerSec > 0 {
+				rate = output.PerSecond(float64(l.BytesPerSec))
+			}
+			configs := output.Map(slices.Sorted(maps.Keys(l.Configs)), func(key string) string { return key + "=" + units.Readable(key, l.Configs[key]) })
+			summary := output.Fields("LINK STATUS ERROR SOURCE SOURCE-CLUSTER CREDENTIALS TENANT TOPICS GROUPS ACLS QUOTAS CONFIGS RATE LAST-CONTACT "+
+				"GROUPS-REPLICATED OFFSETS-AGE USERS-WITHOUT-LOGIN", output.Row{
+				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Topics, l.Groups,
+				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
+			})
+			stale := output.TableOf(l.StaleGroups, "STALE-GROUP BEHIND", func(g report.StaleGroup) output.Row { return output.Row{tenantname.Name(g.Group), staleness(g)} })
+			return s.Print(struct {
+				report.MirrorLink
+				Mirrors []kafkaadmin.Mirror `json:"mirrors"`
+			}{l, mirrors}, summary, mirrorTable(mirrors), skippedTable(l.Skipped), stale)
+		},
+	}
+}
+
+func skippedTable(skipped []report.Skipped) output.Table {
+	return output.TableOf(skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) output.Row {
+		return output.Row{k.Kind, tenantname.Name(k.Name), tenantname.Message(k.Reason)}
+	})
+}
+
+func staleness(g report.StaleGroup) string {
+	if g.Never {
+		return "not copied in full"
+	}
+	return output.Age(float64(g.BehindMs) / 1000)
+}
+
+// linkFlags are the settings of a link, as changes to those that it has.
+type linkFlags struct {
+	settings map[string][]string
+	// configs has an empty value for the removal of a key.
+	configs           map[string]string
+	unchecked         bool
+	acceptsCollisions bool
+}
+
+func (l *linkFlags) add(f *pflag.FlagSet) {
+	const repeatable = "; repeatable"
+	l.settings = map[string][]string{}
+	l.configs = map[string]string{}
+	setting := func(name, short, usage string) {
+		f.FuncP(name, short, usage, func(text string) error {
+			if !strings.HasSuffix(usage, repeatable) {
+				delete(l.settings, name)
+			}
+			l.settings[name] = append(l.settings[name], text)
+			return kafkaadmin.SetLinkSetting(&mirror.Link{}, name, l.settings[name], time.Now())
+		})
+	}
+	setting("source", "", "`HOST:PORT,...` of the other cluster")
+	setting("credentials", "", "connect with the client properties in `NAME`.properties, in mirroring.credentials.dir")
+	setting("topics", "", "mirror the topics that a `REGEXP` matches"+repeatable)
+	setting("exclude-topics", "", "except those that a `REGEXP` matches"+repeatable)
+	setting("groups", "", "copy the offsets of the groups that a `REGEXP` matches, '' for none (default: all)"+repeatable)
+	setting("exclude-groups", "", "except those that a `REGEXP` matches"+repeatable)
+	setting("acls", "", "copy the ACLs of the principals that a `REGEXP` matches, such as 'User:.*'"+repeatable)
+	setting("quotas", "", "copy the quotas of the users and client ids that a `REGEXP` matches"+repeatable)
+	setting("from", "", "where new mirrors begin: start, end or a `TIME`, such as -7d (default start)")
+	setting("rate", "", "copy at most `BYTES` a second, such as 50MB; 0 for no limit")
+	setting("replication-factor", "r", "`N` replicas for new mirrors (default: the source's, as far as the nodes allow)")
+	flags.Pairs(f, l.configs, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's")
+	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
+	flags.AcceptCollisions(f, &l.acceptsCollisions)
+}
+
+func (l *linkFlags) change(link *mirror.Link) (err error) {
+	for name, texts := range l.settings {
+		_ = kafkaadmin.SetLinkSetting(link, name, texts, time.Now()) // The flag has checked it.
+	}
+	if link.Configs == nil {
+		link.Configs = map[string]string{}
+	}
+	for key, value := range l.configs {
+		if value == "" {
+			delete(link.Configs, key)
+		} else {
+			link.Configs[key], err = units.Plain(key, value)
+			if err != nil {
+				return session.AsUsage(err)
+			}
+		}
+	}
+	return nil
+}
+
+// linkOutcome is the output of a link's creation or change.
+type linkOutcome struct {
+	session.Outcome
+	Topics            []report.SourceTopic `json:"topics"`
+	Skipped           []report.Skipped     `json:"skipped,omitempty"`
+	UsersWithoutLogin []string             `json:"users_without_login,omitempty"`
+}
+
+// apply has the controller check the link before the source is dialled, and stores it only if the source answers.
+func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror.Action, link mirror.Link, status string) error {
+	if err := l.change(&link); err != nil {
+		return err
+	}
+	if err := s.Admin.ChangeLink(ctx, action, link, true); err != nil {
+		return err
+	}
+	out := linkOutcome{Outcome: session.Outcome{Name: link.Name, Status: session.StatusValid}}
+	if !l.unchecked {
+		round, err := s.Admin.CheckLink(ctx, link)
+		if err != nil {
+			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is unavailable"))
+		}
+		out.Topics = round.Topics
+		out.Skipped = round.Skipped
+		out.UsersWithoutLogin = round.UsersWithoutLogin
+		matchesShared := slices.ContainsFunc(out.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedShared })
+		if len(out.Topics) == 0 && !matchesShared {
+			s.Say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
+		}
+	}
+	if !l.unchecked && !l.acceptsCollisions {
+		if err := s.HandleObjections(s.Admin.CheckLinkSchemas(ctx, link)); err != nil {
+			return err
+		}
+	}
+	var found error
+	if n := len(leftOutOf(out.Topics)); s.DryRun && n > 0 {
+		out.Status = "incomplete"
+		found = fmt.Errorf("%w %s that the link would leave out", session.ErrFound, output.Count(n, "topic"))
+	}
+	if !s.DryRun {
+		if err := s.Admin.ChangeLink(ctx, action, link, false); err != nil {
+			return err
+		}
+		out.Status = status
+		defer s.Note("To follow the copying: %s", s.Suggest("chancery mirrors list --link "+shell.Word(link.Name)))
+	}
+	topics := output.TableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) output.Row {
+		return output.Row{tenantname.Name(t.Topic), t.Partitions, t.Records, t.Skipped}
+	})
+	users := output.TableOf(out.UsersWithoutLogin, "USER-WITHOUT-LOGIN", func(user string) output.Row { return output.Row{tenantname.Name(user)} })
+	summary := output.Table{Header: "LINK STATUS", Rows: []output.Row{{out.Name, out.Status}}}
+	return errors.Join(found, s.Print(out, summary, topics, skippedTable(out.Skipped), users))
+}
+
+func linksCreate(f *pflag.FlagSet) session.Command {
+	var flags linkFlags
+	link := kafkaadmin.NewLink("")
+	flags.add(f)
+	f.StringVar(&link.Tenant, "tenant", "", "put the topics, groups and ACLs into the tenant `NAME`")
+	return session.Command{
+		Use: "create LINK --source HOST:PORT --topics REGEXP", Short: "Start to mirror the topics of another cluster", Risky: true,
+		Required: []string{"source", "topics"},
+		Long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
+			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.\n" +
+			"--dry-run checks the source, and lists what would not be mirrored; the exit code is 3 if that is a topic.",
+		Examples: []string{
+			"links create old --source kafka1:9092 --topics 'orders.*' --dry-run",
+			"links create old --source kafka1:9093 --credentials old --topics '.*' --acls 'User:.*' --tenant acme",
+			"links create archive --source kafka1:9092 --topics events -c remote.storage.enable=true -c retention.ms=365d",
+		},
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			link.Name = args[0]
+			if strings.HasPrefix(cmp.Or(flags.settings["from"]...), "-") { // A repeated command must not fail because time has passed.
+				if old, _, err := s.Admin.Link(ctx, link.Name); err == nil && old.StartMs > 0 {
+					s.Say("warning: the link exists, and keeps its start at %s", time.UnixMilli(old.StartMs).UTC().Format(time.RFC3339))
+					flags.settings["from"] = kafkaadmin.LinkSettings(old.Link)["from"]
+				}
+			}
+			return flags.apply(ctx, s, mirror.CreateLink, link, "created")
+		},
+	}
+}
+
+func linksAlter(f *pflag.FlagSet) session.Command {
+	var flags linkFlags
+	flags.add(f)
+	return session.Command{
+		Use: "alter LINK", Short: "Change a link's settings", Risky: true, Complete: linkNames,
+		Long:     "A flag replaces its whole list, and -c KEY= removes a config. Topics that are mirrored already stay so, with their configs.",
+		Examples: []string{"links alter old --rate 20MB", "links alter old --topics 'orders.*' --topics payments"},
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			if len(flags.settings)+len(flags.configs) == 0 {
+				return session.Usagef("nothing to change: expected a flag such as --topics or --rate")
+			}
+			old, _, err := s.Admin.Link(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return flags.apply(ctx, s, mirror.AlterLink, old.Link, "altered")
+		},
+	}
+}
+
+func linksDelete(f *pflag.FlagSet) session.Command {
+	ifExists := f.Bool("if-exists", false, "succeed if there is no such link")
+	return session.Command{
+		Use: "delete LINK", Short: "Delete a link", Destructive: true, Complete: linkNames,
+		Long: "No record is deleted. The link's mirrors must have been promoted, failed over or deleted. To give a mirror up, first take it\n" +
+			"out of the link with 'links alter --exclude-topics', and then delete the topic.",
+		Examples: []string{"links delete old"},
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			l, _, err := s.Admin.Link(ctx, args[0])
+			if *ifExists && errors.Is(err, kerr.ResourceNotFound) {
+				return s.Done("LINK", "absent", nil, args[0])
+			}
+			if err == nil {
+				err = s.Admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, s.DryRun)
+			}
+			if err != nil {
+				return fmt.Errorf("link %q was not deleted: %w", args[0], err)
+			}
+			return s.Done("LINK", "deleted", nil, l.Name)
+		},
+	}
+}

@@ -1,0 +1,126 @@
+package mirrors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/records"
+	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// This file saves the records that a resync or a reversal takes from readers.
+
+// lostSpans are the offsets among which those records are.
+func lostSpans(p *kafkaadmin.RepairPlan) browse.Cursor {
+	return lists.Pick(p.Repairs, func(r kafkaadmin.Repair) (browse.Span, bool) {
+		return browse.Span{Partition: r.Partition, Next: r.LostFrom(), End: r.DropTo}, r.LosesAny()
+	})
+}
+
+func withLosses(plans []kafkaadmin.RepairPlan) []kafkaadmin.RepairPlan {
+	return slices.DeleteFunc(slices.Clone(plans), func(p kafkaadmin.RepairPlan) bool { return len(lostSpans(&p)) == 0 })
+}
+
+// checkSaving tries what saveDropped needs: the right to read, and a new file. A protected topic's records are never discarded.
+func (r *repairing) checkSaving(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) error {
+	plans = withLosses(plans)
+	if r.discard {
+		return checkUnprotected(ctx, s, output.Map(plans, func(p kafkaadmin.RepairPlan) string { return p.Change.Topic }))
+	}
+	for _, p := range plans {
+		first := browse.Query{Topic: p.Change.Topic, Resume: lostSpans(&p), Uncommitted: true, MaxRecords: 1}
+		if _, err := browse.Scan(ctx, s.Client, first, func(*browse.Record) error { return nil }); err != nil {
+			return fmt.Errorf("the records to save cannot be read: %w", err)
+		}
+	}
+	if len(plans) == 0 || r.save == "" {
+		return nil
+	}
+	f, err := createNew(r.save)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(r.save))
+}
+
+func checkUnprotected(ctx context.Context, s *session.Session, topics []string) error {
+	configs, err := s.Admin.ConfigsOf(ctx, kafkaadmin.TopicResource, topics, configdef.DeletionProtection)
+	for _, topic := range topics {
+		if kafkaadmin.Values(configs[topic])[configdef.DeletionProtection] == "true" {
+			return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtection)
+		}
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil // Whoever may not see a topic's configs could always reverse it.
+	}
+	return err
+}
+
+// createNew never replaces a file, which may be the only copy of what an earlier run has dropped.
+func createNew(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return nil, fmt.Errorf("%s exists: save to another file", path)
+	}
+	return f, err
+}
+
+func (r *repairing) saveDropped(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) (err error) {
+	plans = withLosses(plans)
+	if r.discard || len(plans) == 0 {
+		return nil
+	}
+	path := r.save
+	if path == "" {
+		path, err = s.NewStatePath("dropped-records", ".jsonl")
+		if err != nil {
+			return err
+		}
+	}
+	f, err := createNew(path)
+	if err != nil {
+		return err
+	}
+	out := records.NewJSONWriter(f)
+	for i := 0; i < len(plans) && err == nil; i++ {
+		err = writeLost(ctx, s, out, &plans[i])
+	}
+	err = errors.Join(err, out.Flush(), f.Sync(), f.Close())
+	if err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	s.Say("Saved %s to %s.", output.Count(out.Written(), "record"), path)
+	return nil
+}
+
+// writeLost reads past a mirror's open transactions, since committed records can lie behind them. It leaves out the aborted ones.
+func writeLost(ctx context.Context, s *session.Session, out *records.Writer, plan *kafkaadmin.RepairPlan) error {
+	var doubtful int64
+	repairs := lists.Index(plan.Repairs, func(r kafkaadmin.Repair) (int32, *kafkaadmin.Repair) { return r.Partition, &r })
+	q := browse.Query{Topic: plan.Change.Topic, Resume: lostSpans(plan), Uncommitted: true, Patience: s.Timeout}
+	_, err := browse.Scan(ctx, s.Client, q, func(r *browse.Record) error {
+		lost, sure := repairs[r.Partition].Loses(r.Offset, r.ProducerID, r.Attrs.IsTransactional())
+		if !lost || r.Transaction == browse.Aborted {
+			return nil
+		}
+		if !sure {
+			doubtful++
+		}
+		return out.Write(ctx, r, 0)
+	})
+	if doubtful > 0 {
+		s.Warn(fmt.Errorf("topic %q had too many open transactions to list them: the new primary may have up to %d of the saved records",
+			plan.Change.Topic, doubtful))
+	}
+	return err
+}

@@ -1,0 +1,117 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/adminclient"
+	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+const defaultAdminPort = "127.0.0.1:9644"
+
+// adminPort is what --admin selects for the commands on tenants and throttling. It needs no Kafka login.
+type adminPort struct {
+	adminclient.Client
+	// Addresses is empty if the command uses Kafka's protocol.
+	Addresses []string
+	JSON      bool
+}
+
+func (p *adminPort) add(c *cobra.Command) {
+	f := c.Flags()
+	p.Of = "a gateway"
+	f.StringSliceVar(&p.Addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol")
+	f.StringVar(&p.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
+	f.StringVar(&p.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
+	f.BoolVar(&p.JSON, "json", false, "print one line of JSON, with the admin port's field names")
+	c.MarkFlagsRequiredTogether("keystore", "truststore")
+}
+
+// choosingPort settles whether a run uses the admin port.
+func choosingPort(run Runner) Runner {
+	return func(ctx context.Context, s *Session, args []string) error {
+		p := &s.Port
+		if err := errors.Join(s.withoutClusterFlags("admin", "keystore"), s.Exclusive("json", "output")); err != nil {
+			return err
+		}
+		servers, _ := s.Target.Servers() // The session has checked them.
+		named := slices.ContainsFunc(clusterFlags, s.Cmd.Flags().Changed) || s.Target.Context != "" || !slices.Equal(servers, []string{connect.DefaultServer}) ||
+			s.Getenv("CHANCERY_BOOTSTRAP_SERVER") != ""
+		switch {
+		case len(p.Addresses) > 0:
+		case s.Cmd.Flags().Changed("admin"):
+			return Usagef("--admin is empty")
+		case p.Keystore != "":
+			p.Addresses = []string{defaultAdminPort}
+		case !named && onlyAdminPortAnswers(ctx, s):
+			s.Say("No cluster is named, and %s does not admit this command; using --admin %s.", connect.DefaultServer, defaultAdminPort)
+			p.Addresses = []string{defaultAdminPort}
+			s.IgnoreConnectionFailures()
+			var cancel context.CancelFunc
+			ctx, cancel = s.Step(s.Cmd.Context()) // The failed connection has ended the other one.
+			defer cancel()
+		}
+		if p.JSON {
+			s.Format = output.FormatLine
+		}
+		return run(ctx, s, args)
+	}
+}
+
+// onlyAdminPortAnswers keeps command lines working that rely on the local admin port, on a host whose Kafka listener has another
+// port or wants a login.
+func onlyAdminPortAnswers(ctx context.Context, s *Session) bool {
+	port, err := (&net.Dialer{Timeout: connect.DialTimeout}).DialContext(ctx, "tcp", defaultAdminPort)
+	if err != nil {
+		return false
+	}
+	_ = port.Close()
+	ctx, cancel := context.WithTimeout(ctx, connect.DialTimeout)
+	defer cancel()
+	_, err = report.Tenants.Get(ctx, s.Client, report.Query{Limit: 1})
+	return err != nil
+}
+
+func (p *adminPort) Used() bool { return len(p.Addresses) > 0 }
+
+// AskEach returns the responses of the admin ports that answer, and the errors of the rest.
+func AskEach[T any](ctx context.Context, p *adminPort, path string, q url.Values) (answers []T, _ error) {
+	addresses := lists.Distinct(p.Addresses)
+	all := make([]T, len(addresses))
+	errs := make([]error, len(addresses))
+	var asking sync.WaitGroup
+	for i, address := range addresses {
+		asking.Go(func() { errs[i] = p.Ask(ctx, http.MethodGet, address, path, q, &all[i]) })
+	}
+	asking.Wait()
+	for i, err := range errs {
+		if err == nil {
+			answers = append(answers, all[i])
+		}
+	}
+	return answers, errors.Join(errs...)
+}
+
+// PortRows gets a report, or the same rows from a route of the admin port.
+func PortRows[T any](ctx context.Context, s *Session, kind report.Kind[T], path string, q report.Query) (rows []T, err error) {
+	if !s.Port.Used() {
+		return ReportRows(ctx, s, kind, q)
+	}
+	params := url.Values{"tenant": {q.TenantName}, "from": {q.From}, "to": {q.To}}
+	if q.Rule != nil {
+		params.Set("rule", q.Rule.Encode())
+	}
+	err = s.Port.Ask(ctx, http.MethodGet, s.Port.Addresses[0], path, params, &rows)
+	return rows, err
+}
