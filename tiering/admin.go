@@ -26,19 +26,19 @@ func (s *Server) Offer(a *adminport.Server) {
 		})
 	})
 	a.Handle("GET "+tieringclient.TakeOverPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.ownership.PreviewTakeOver(r.Context())
+		report, err := s.takeover.PreviewTakeOver(r.Context())
 		respond(w, report, err)
 	})
 	a.Handle("POST "+tieringclient.TakeOverPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.ownership.TakeOver(r.Context())
+		report, err := s.takeover.TakeOver(r.Context())
 		respond(w, report, err)
 	})
 	a.Handle("GET "+tieringclient.UnblockPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.ownership.PreviewUnblock(r.Context(), r.URL.Query())
+		report, err := s.takeover.PreviewUnblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
 	a.Handle("POST "+tieringclient.UnblockPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.ownership.Unblock(r.Context(), r.URL.Query())
+		report, err := s.takeover.Unblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
 	a.Handle("POST "+tieringclient.ConvertPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {

@@ -34,9 +34,10 @@ func (f *indexFetches) FetchIndex(ctx context.Context, o *remotelog.IndexObject)
 
 // emptyIndexCache lets the next reads find nothing cached.
 func (w *world) emptyIndexCache() *indexFetches {
-	fetches := &indexFetches{IndexStore: w.s.Store}
-	w.s.Indexes = remoteindex.NewCache(fetches, 1<<20)
-	w.s.passes.Env.Indexes = w.s.Indexes
+	fetches := &indexFetches{IndexStore: w.s.store.Manager()}
+	store := *w.s.store.Current()
+	store.Indexes = remoteindex.NewCache(fetches, 1<<20)
+	w.s.store.Hold(&store)
 	return fetches
 }
 
@@ -117,8 +118,8 @@ func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {
 
 func TestAReadThatMeetsALostIndexObjectGetsItRebuilt(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		key := w.s.Store.IndexKey(&w.view(tiered).Segments.Indexes()[1].Object)
-		if errs := w.s.Store.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
+		key := w.s.store.Manager().IndexKey(&w.view(tiered).Segments.Indexes()[1].Object)
+		if errs := w.s.store.Manager().DeleteObjects(w.t.Context(), []string{key}); errs != nil {
 			w.t.Fatal(errs)
 		}
 		w.emptyIndexCache()
@@ -164,7 +165,7 @@ func (n *pruningNode) DeleteRecords(_ context.Context, req *storagev1.DeleteReco
 func TestALogIsTrimmedOnceItsRewriteHasSettled(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		node := &pruningNode{fakeNode: w.node}
-		w.s.Deps.Nodes = func(int32) (storage.Node, error) { return node, nil }
+		w.nodes = func(int32) (storage.Node, error) { return node, nil }
 		w.node.set(func() { w.node.end = 505 })
 		w.round()
 		o, err := w.s.shards.Of(tiered)
@@ -177,7 +178,7 @@ func TestALogIsTrimmedOnceItsRewriteHasSettled(t *testing.T) {
 			if err := w.s.shards.TendLog(w.t.Context(), o, state); err != nil || !slices.Equal(node.offsets, want) {
 				w.t.Fatalf("after %d intervals: got %v and trims to %v, want %v", interval, err, node.offsets, want)
 			}
-			time.Sleep(w.s.Settings.Interval)
+			time.Sleep(w.s.settings.Interval)
 		}
 		// The log has lost the end of a rewrite, and the shard has loaded again.
 		if err := w.s.shards.TendLog(w.t.Context(), o, &metashards.Trim{Done: end, Next: end + 1}); err != nil || len(node.offsets) > 1 {

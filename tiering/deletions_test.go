@@ -41,7 +41,7 @@ func oldHistory(t *testing.T, play func(w *world, expire func())) {
 		w.node.local = 30
 		time.Sleep(5 * pointsRetention)
 
-		objects := w.s.PointsBucket().Store
+		objects := w.s.points.Bucket().Store
 		key := fmt.Sprintf("recovery/c/points/%013d.0", time.Now().UnixMilli())
 		if err := objects.Put(w.t.Context(), key, []byte("a manifest")); err != nil {
 			w.t.Fatal(err)
@@ -68,7 +68,7 @@ func (w *world) firstSegment() *objectstore.SegmentMetadata {
 
 func (w *world) damage(s *objectstore.SegmentMetadata) {
 	w.t.Helper()
-	files, _ := filepath.Glob(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*"+s.ID.String()+"*"))
+	files, _ := filepath.Glob(filepath.Join(w.s.settings.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*"+s.ID.String()+"*"))
 	if len(files) == 0 {
 		w.t.Fatalf("segment %s has no files", s.ID)
 	}
@@ -220,8 +220,8 @@ func TestWhatKeepsAnIncompleteUpload(t *testing.T) {
 				w.rounds()
 				options := tieringclient.CheckOptions{Repair: true, OlderThan: time.Hour}
 				keep(w, &options)
-				store := &withUpload{Manager: w.s.Store, began: time.Now().Add(-2 * time.Hour)}
-				w.s.Store = store
+				store := &withUpload{Manager: w.s.store.Manager(), began: time.Now().Add(-2 * time.Hour)}
+				w.swapStore(store)
 				_, err := w.s.fsck.Check(w.t.Context(), options)
 				if want := name == "nothing"; err != nil || store.aborted != want {
 					w.t.Errorf("got aborted=%t and %v, want aborted=%t", store.aborted, err, want)
@@ -244,11 +244,12 @@ func TestNothingIsGivenUpWithoutAListing(t *testing.T) {
 		unfinished.State = remotelog.CopyStarted
 		w.loseMetadata()
 		w.write(unfinished)
-		w.s.passes.Env.Store = unlistable{w.s.Store}
+		intact := w.s.store.Manager()
+		w.swapStore(unlistable{intact})
 		w.rounds()
-		w.wantObjects("while listings fail", 9)
 		w.expectRead("while listings fail", -1, errcode.CoordinatorLoadInProgress, at(15))
-		w.s.passes.Env.Store = w.s.Store
+		w.swapStore(intact)
+		w.wantObjects("after listings have failed", 9)
 		w.rounds()
 		w.expectRead("after a listing", 5, errcode.None, at(5))
 	})
@@ -258,7 +259,7 @@ func TestUntieringWaitsForEachReplica(t *testing.T) {
 	for name, follower := range map[string]*fakeNode{"incomplete": {local: 1, end: 35}, "failing": {err: errors.New("timed out")}} {
 		threeRemote(t, func(w *world) {
 			nodes := map[int32]*fakeNode{9: w.node, 8: follower}
-			w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
+			w.nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 			w.node.local = 0
 			w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 			w.configure("remote.log.delete.on.disable", "true")
@@ -271,7 +272,7 @@ func TestUntieringWaitsForEachReplica(t *testing.T) {
 
 func (w *world) inventory() (backup.Log, *Shortfall) {
 	w.t.Helper()
-	inventory, short, err := TakeInventory(w.t.Context(), w.s.Config.Properties, w.image, nil, slog.New(slog.DiscardHandler))
+	inventory, short, err := TakeInventory(w.t.Context(), w.s.settings.Properties, w.image, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -315,7 +316,7 @@ func TestAnOrphanOfATopicThatIsNotTieredStays(t *testing.T) {
 }
 
 func (w *world) doubtTheTime(pause time.Duration) {
-	w.s.Deps.Clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true, Pause: pause})
+	w.s.deps.Clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true, Pause: pause})
 }
 
 func TestNoSegmentExpiresWhileTheTimeIsInDoubt(t *testing.T) {

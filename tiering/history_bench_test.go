@@ -210,18 +210,16 @@ func (a *archive) start() {
 		"log.segment.delete.delay.ms": "0", "log.retention.ms": "-1", "remote.log.manager.task.interval.ms": "3600000",
 		"remote.log.check.sample.bytes.per.second": "0", // Most synthetic segments have no bytes.
 	}}
-	s, err := New(config, Deps{Clock: clock, Metadata: a, Nodes: func(int32) (storage.Node, error) { return a, nil }, Logger: logger})
-	a.must(err)
-	settings, err := s.Settings.Store(config, "c")
+	deps := Deps{Clock: clock, Metadata: a, Nodes: func(int32) (storage.Node, error) { return a, nil }, Logger: logger}
+	s := wire(config, deps, standIns{openLog: func(spec shards.Spec) statemachine.Log { return &a.logs[spec.Number] }})
+	settings, err := s.settings.Store("c")
 	a.must(err)
 	store, err := segmentstore.New(a.bucket, settings.Store, segmentstore.Deps{Logger: logger})
 	a.must(err)
-	a.must(s.use(store, settings))
-	a.must(s.Claims.PutMarker(a.b.Context(), "marker"))
-	var loaded sync.WaitGroup
-	loaded.Add(archiveShards)
-	s.shards.OpenLog = func(spec shards.Spec) statemachine.Log { return &a.logs[spec.Number] }
-	s.shards.OnServing = loaded.Done
+	opened, err := s.store.Wrap(store, settings)
+	a.must(err)
+	s.use(opened)
+	a.must(s.ownership.Claims().PutMarker(a.b.Context(), "marker"))
 	var assignments []metarecord.Record
 	for number := range int32(archiveShards) {
 		epoch := a.image.Shard(metadata.RemoteLogShard, number).Epoch + 1
@@ -230,7 +228,9 @@ func (a *archive) start() {
 	a.s = s
 	a.trims = [archiveShards]metashards.Trim{}
 	a.apply(assignments...)
-	loaded.Wait()
+	for len(s.shards.Serving()) < archiveShards {
+		<-s.shards.Loaded()
+	}
 }
 
 func (a *archive) stop() {

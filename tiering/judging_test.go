@@ -101,14 +101,16 @@ func inOddBucket(t *testing.T, offsets int64, play func(*world, *oddBucket)) {
 		bucket := new(oddBucket)
 		config, err := stores.Parse(map[string]string{"bucket": "b"}, "", "c")
 		must(w.t, err)
-		store, err := segmentstore.New(bucket, config.Store, segmentstore.Deps{Logger: w.s.Deps.Logger})
+		store, err := segmentstore.New(bucket, config.Store, segmentstore.Deps{Logger: w.s.deps.Logger})
 		must(w.t, err)
 		must(w.t, w.s.closeStore())
-		must(w.t, w.s.use(store, config))
+		opened, err := w.s.store.Wrap(store, config)
+		must(w.t, err)
+		w.s.use(opened)
 		ended, cancel := context.WithCancel(w.t.Context())
 		cancel()
 		var loops sync.WaitGroup
-		w.s.fsck.Points.Start(ended, &loops)
+		w.s.points.Start(ended, &loops)
 		loops.Wait()
 		w.node.end = offsets + 5
 		w.round()
@@ -119,7 +121,7 @@ func inOddBucket(t *testing.T, offsets int64, play func(*world, *oddBucket)) {
 }
 
 func (w *world) keyOf(segment int) string {
-	key, err := w.s.Store.ObjectKey(keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[segment]))
+	key, err := w.s.store.Manager().ObjectKey(keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[segment]))
 	must(w.t, err)
 	return key
 }
@@ -128,7 +130,7 @@ func (w *world) keyOf(segment int) string {
 func (w *world) cutPoint() *points.Point {
 	pack := func(data []byte, next int64) points.Piece {
 		p := points.Piece{Key: "packs/1." + uuid.Random().String(), Bytes: int64(len(data)), CRC32C: segmentobject.Checksum(data), Next: next}
-		must(w.t, w.s.PointsBucket().Store.Put(w.t.Context(), "recovery/c/"+p.Key, data))
+		must(w.t, w.s.points.Bucket().Store.Put(w.t.Context(), "recovery/c/"+p.Key, data))
 		return p
 	}
 	shards := points.Topic{Name: internaltopic.RemoteLogMetadata, ID: uuid.UUID{1}}
@@ -173,7 +175,7 @@ func (w *world) verdictOfFsck() string {
 }
 
 func (w *world) verdictOfRestore(p *points.Point) string {
-	err := w.s.PointsBucket().Check(w.t.Context(), w.s.Store, p)
+	err := w.s.points.Bucket().Check(w.t.Context(), w.s.store.Manager(), p)
 	if err == nil {
 		return isIntact
 	}
@@ -268,7 +270,7 @@ func TestARefusedIndexObjectIsRebuiltOnlyIfAWholeListingLacksIt(t *testing.T) {
 		inOddBucket(t, 250, func(w *world, b *oddBucket) {
 			w.push(clustersettings.Converted())
 			w.round()
-			b.key = w.s.Store.IndexKey(&w.view(tiered).Segments.Indexes()[0].Object)
+			b.key = w.s.store.Manager().IndexKey(&w.view(tiered).Segments.Indexes()[0].Object)
 			b.objectState = state
 			w.emptyIndexCache()
 			w.expectVerdict(fmt.Sprintf("%+v", state), w.verdictOfCheck(), want)

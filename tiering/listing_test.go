@@ -47,8 +47,8 @@ func (s *watchedStore) FetchIndex(ctx context.Context, o *remotelog.IndexObject)
 }
 
 func (w *world) watchStore() *watchedStore {
-	store := &watchedStore{Manager: w.s.Store}
-	w.s.Store = store
+	store := &watchedStore{Manager: w.s.store.Manager()}
+	w.swapStore(store)
 	return store
 }
 
@@ -59,7 +59,7 @@ func (w *world) secondIndex() *remotelog.Index {
 }
 
 func (w *world) deleteKey(key string) {
-	if errs := w.s.Store.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
+	if errs := w.s.store.Manager().DeleteObjects(w.t.Context(), []string{key}); errs != nil {
 		w.t.Fatal(errs)
 	}
 }
@@ -69,7 +69,7 @@ const wholeHistory = "75 objects, 75 segments, map[], 0 repaired"
 func TestACheckListsEachRecordedPrefixOnce(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		for listings, prefix := range []string{"", "next"} {
-			w.s.Config.Properties["rsm.config.prefix"] = prefix
+			w.s.settings.Properties["rsm.config.prefix"] = prefix
 			if err := errors.Join(w.s.closeStore(), w.s.open(w.t.Context())); err != nil {
 				w.t.Fatal(err)
 			}
@@ -84,11 +84,11 @@ func TestACheckListsEachRecordedPrefixOnce(t *testing.T) {
 
 func TestACheckFindsAMissingSegmentOfAnIndexObject(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.Store))
+		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.store.Manager()))
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		key, _ := w.s.Store.ObjectKey(keeper.SegmentMetadata(&entries[3]))
+		key, _ := w.s.store.Manager().ObjectKey(keeper.SegmentMetadata(&entries[3]))
 		w.deleteKey(key)
 		w.expectCheck(tieringclient.CheckOptions{}, "74 objects, 75 segments, map[missing:1], 0 repaired")
 		w.expectCheck(tieringclient.CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
@@ -99,7 +99,7 @@ func TestACheckFindsAMissingSegmentOfAnIndexObject(t *testing.T) {
 
 func TestACheckRebuildsALostIndexObject(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
+		w.deleteKey(w.s.store.Manager().IndexKey(&w.secondIndex().Object))
 		w.expectCheck(tieringclient.CheckOptions{ForgetOrphans: true, OlderThan: ever}, "75 objects, 75 segments, map[missing:1], 0 repaired")
 		w.expectCheck(repairAll, "75 objects, 75 segments, map[missing:1], 1 repaired")
 		w.round()
@@ -109,13 +109,13 @@ func TestACheckRebuildsALostIndexObject(t *testing.T) {
 
 func TestACheckSaysThatARebuildHasDiscardedOffsets(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.Store))
+		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.store.Manager()))
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		key, _ := w.s.Store.ObjectKey(keeper.SegmentMetadata(&entries[3]))
+		key, _ := w.s.store.Manager().ObjectKey(keeper.SegmentMetadata(&entries[3]))
 		w.deleteKey(key)
-		w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
+		w.deleteKey(w.s.store.Manager().IndexKey(&w.secondIndex().Object))
 		report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true})
 		if err != nil || len(report.Differences) != 2 || !strings.Contains(fmt.Sprint(report.Differences), "discarded offsets 110-119") {
 			w.t.Errorf("got %+v, %v; want the rebuild, and a repair that names its loss", report, err)
@@ -127,7 +127,7 @@ func TestAnObjectThatReturnsAfterARebuildIsUsed(t *testing.T) {
 	for name, notice := range map[string]func(w *world){
 		"while a reader waits": func(w *world) {
 			w.expectRead("before the next check", -1, errcode.UnknownServerError, at(113))
-			w.watchFor(w.s.Settings.Interval + 2*time.Second)
+			w.watchFor(w.s.settings.Interval + 2*time.Second)
 		},
 		"when orphans are discarded": func(w *world) {
 			w.expectCheck(tieringclient.CheckOptions{ForgetOrphans: true, OlderThan: ever}, "map[missing:1], 1 repaired")
@@ -140,7 +140,7 @@ func TestAnObjectThatReturnsAfterARebuildIsUsed(t *testing.T) {
 				path = file
 				return os.Rename(file, aside)
 			}, 110)
-			w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
+			w.deleteKey(w.s.store.Manager().IndexKey(&w.secondIndex().Object))
 			w.watchFor(20 * time.Minute) // The pauses between the checks grow meanwhile.
 			w.expectFaults("[missing 110-119]")
 			w.expectRead("behind the missing range", 123, errcode.None, at(123))
@@ -173,7 +173,7 @@ func TestAnIndexObjectThatNothingRefersToIsDeleted(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		stray := w.secondIndex().Object
 		stray.ID = uuid.Random()
-		if err := w.s.Store.PutIndex(w.t.Context(), &stray, []byte("late")); err != nil {
+		if err := w.s.store.Manager().PutIndex(w.t.Context(), &stray, []byte("late")); err != nil {
 			w.t.Fatal(err)
 		}
 		w.expectCheck(tieringclient.CheckOptions{OlderThan: ever}, "map[orphan:1], 0 repaired")

@@ -14,7 +14,6 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -41,8 +40,8 @@ func (w *world) recordMarker(_ context.Context, m clustersettings.StoreMarker) e
 
 // restartWith gives the instance another setting of its store.
 func (w *world) restartWith(key, value string) {
-	w.s.Config.Properties[key] = value
-	w.s.identity.Reset()
+	w.s.settings.Properties[key] = value
+	w.s.ownership.Reset()
 	w.register(1)
 	must(w.t, errors.Join(w.s.closeStore(), w.s.open(w.t.Context())))
 }
@@ -70,9 +69,9 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 				_, checkErr := w.s.fsck.Check(ctx, tieringclient.CheckOptions{ForgetMissing: true})
 				_, uploadErr := peers{s: w.s}.Upload(ctx, &tieringv1.UploadRequest{TopicId: tieredID[:]})
 				w.register(2)
-				_, takeOverErr := w.s.ownership.TakeOver(ctx)
+				_, takeOverErr := w.s.takeover.TakeOver(ctx)
 				for what, err := range map[string]error{
-					"the store's state": w.s.identity.StoreUnavailable(), "fsck": checkErr, "an upload for another instance": uploadErr,
+					"the store's state": w.s.ownership.StoreUnavailable(), "fsck": checkErr, "an upload for another instance": uploadErr,
 					"the relay's sweep": w.s.relay.MayDelete(), "a take-over beside another instance": takeOverErr,
 				} {
 					if !errors.Is(err, ownership.ErrWrongStore) {
@@ -84,7 +83,7 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 				}
 
 				w.push(&metarecord.UnregisterServiceRecord{Kind: int8(metadata.Tiering), ID: 2, Epoch: w.image.Service(metadata.Tiering, 2).Epoch})
-				_, err := w.s.ownership.TakeOver(ctx)
+				_, err := w.s.takeover.TakeOver(ctx)
 				w.rounds()
 				if err != nil || w.objects() != 6 {
 					t.Errorf("after a take-over: got %v and %d objects, want the 6 new ones", err, w.objects())
@@ -102,9 +101,8 @@ func TestTheRelayUploadsOnlyIntoTheClustersStore(t *testing.T) {
 		"another store after an upgrade": {other: true, upgraded: true},
 	} {
 		threeRemote(t, func(w *world) {
-			w.s.Config.Rack = "a"
-			w.s.Deps.LoadIn = func(context.Context, string, storage.RelayObject) error { return nil }
-			dir := w.s.Config.Properties["rsm.config.dir.path"]
+			w.s.settings.Rack = "a"
+			dir := w.s.settings.Properties["rsm.config.dir.path"]
 			if c.other {
 				dir = otherStore(t)
 			}
@@ -125,15 +123,15 @@ func TestAFormerPrefixMayBeDeleted(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.restartWith("rsm.config.prefix", "new")
 		w.round()
-		must(t, os.RemoveAll(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], "owner")))
+		must(t, os.RemoveAll(filepath.Join(w.s.settings.Properties["rsm.config.dir.path"], "owner")))
 		w.restartWith("rsm.config.prefix", "new")
-		if err := w.s.identity.RecognizeStore(w.t.Context()); err != nil {
+		if err := w.s.ownership.RecognizeStore(w.t.Context()); err != nil {
 			t.Errorf("got %v, want the cluster's store", err)
 		}
 	})
 }
 
-func (w *world) storeDir() string { return w.s.Config.Properties["rsm.config.dir.path"] }
+func (w *world) storeDir() string { return w.s.settings.Properties["rsm.config.dir.path"] }
 
 func (w *world) markers() []string {
 	files, _ := filepath.Glob(filepath.Join(w.storeDir(), "owner/*/store.*"))
@@ -155,14 +153,14 @@ func TestALostMarkerIsWrittenAgainOnlyBesideCurrentClaims(t *testing.T) {
 		"with claims from before a take-over": {func(w *world) {
 			former := w.storeDir()
 			w.restartWith("rsm.config.dir.path", otherStore(w.t))
-			_, err := w.s.ownership.TakeOver(w.t.Context())
+			_, err := w.s.takeover.TakeOver(w.t.Context())
 			must(w.t, err)
 			w.restartWith("rsm.config.dir.path", former)
 		}, false},
 		"in a drill": {func(w *world) {
 			for _, o := range w.s.shards.Serving() { // The log goes back to before the last claim.
 				snapshot, _ := o.Claim(w.t.Context())
-				must(w.t, w.s.identity.GuardOf(o).Renew(w.t.Context()))
+				must(w.t, w.s.ownership.GuardOf(o).Renew(w.t.Context()))
 				must(w.t, o.Write(w.t.Context(), snapshot.Record(0)))
 			}
 			restart(w)
@@ -172,10 +170,10 @@ func TestALostMarkerIsWrittenAgainOnlyBesideCurrentClaims(t *testing.T) {
 			threeRemote(t, func(w *world) {
 				must(w.t, os.Remove(w.markers()[0]))
 				c.then(w)
-				ctx, cancel := context.WithTimeout(w.t.Context(), 11*max(w.s.Settings.Interval, time.Second))
+				ctx, cancel := context.WithTimeout(w.t.Context(), 11*max(w.s.settings.Interval, time.Second))
 				defer cancel()
-				w.s.identity.WatchMarker(ctx, w.s.ownership.UsesStore)
-				if err := w.s.identity.WrongStore(); (len(w.markers()) == 1) != c.written || (err == nil) != c.written {
+				w.s.ownership.WatchMarker(ctx, w.s.takeover.UsesStore)
+				if err := w.s.ownership.WrongStore(); (len(w.markers()) == 1) != c.written || (err == nil) != c.written {
 					w.t.Errorf("got the markers %q and %v, want the store to be marked and used: %t", w.markers(), err, c.written)
 				}
 			})
@@ -188,12 +186,12 @@ func TestAClusterThatOnlyRelaysWritesALostMarkerAgain(t *testing.T) {
 	for _, onlyRelays := range []bool{true, false} {
 		threeRemote(t, func(w *world) {
 			must(t, os.RemoveAll(filepath.Join(w.storeDir(), "owner")))
-			w.s.identity.NoteRelayed()
-			ctx, cancel := context.WithTimeout(w.t.Context(), 11*max(w.s.Settings.Interval, time.Second))
+			w.s.ownership.NoteRelayed()
+			ctx, cancel := context.WithTimeout(w.t.Context(), 11*max(w.s.settings.Interval, time.Second))
 			defer cancel()
-			w.s.identity.WatchMarker(ctx, func() bool { return !onlyRelays })
+			w.s.ownership.WatchMarker(ctx, func() bool { return !onlyRelays })
 			w.restartWith("rsm.config.dir.path", w.storeDir())
-			if got := w.s.identity.MayRelay(w.t.Context()); got != onlyRelays {
+			if got := w.s.ownership.MayRelay(w.t.Context()); got != onlyRelays {
 				t.Errorf("may relay after a restart: got %t, want %t", got, onlyRelays)
 			}
 		})
@@ -204,7 +202,7 @@ func TestAnEmptiedMarkerCounts(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		must(w.t, os.Truncate(w.markers()[0], 0))
 		w.restartWith("rsm.config.dir.path", w.storeDir())
-		must(w.t, w.s.identity.RecognizeStore(w.t.Context()))
+		must(w.t, w.s.ownership.RecognizeStore(w.t.Context()))
 	})
 }
 
@@ -212,13 +210,13 @@ func TestOfTwoFirstMarkersOneCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.stop()
-		w.s.identity.Record = func(ctx context.Context, m clustersettings.StoreMarker) error {
+		w.record = func(ctx context.Context, m clustersettings.StoreMarker) error {
 			return errors.Join(w.recordMarker(ctx, clustersettings.StoreMarker{ID: "faster"}), w.recordMarker(ctx, m))
 		}
-		if err := w.s.identity.UseStore(t.Context()); !errors.Is(err, ownership.ErrWrongStore) {
+		if err := w.s.ownership.UseStore(t.Context()); !errors.Is(err, ownership.ErrWrongStore) {
 			t.Errorf("got %v, want the wrong store", err)
 		}
-		if has, err := w.s.Claims.HasObjects(t.Context(), nil); has || err != nil {
+		if has, err := w.s.ownership.Claims().HasObjects(t.Context(), nil); has || err != nil {
 			t.Errorf("got %t and %v, want an empty store", has, err)
 		}
 	})
@@ -228,7 +226,7 @@ func TestCopiesGoOnUnderAControllerThatRecordsNoMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.stop()
-		w.s.identity.Record = func(context.Context, clustersettings.StoreMarker) error { return nil }
+		w.record = func(context.Context, clustersettings.StoreMarker) error { return nil }
 		w.node.end = 35
 		w.round()
 		if w.objects() != 9 {

@@ -4,16 +4,17 @@ import (
 	"context"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 )
 
 // publish tracks shard ownership, and wakes the loop for partitions whose leader or configs have changed.
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
 	s.passes.NoteDeletions(delta)
-	s.SetImage(image)
+	s.view.Advance(image)
 	for resource := range delta.Configs() {
 		if resource.Type == metadata.ResourceBroker {
-			s.FollowLimits(image)
+			s.limits.Follow(image)
+			s.store.FollowLimits()
 			s.passes.Wake() // There may be more slots now.
 			break
 		}
@@ -30,9 +31,9 @@ func (s *Server) reportMissingStore(_ context.Context, delta *metadata.Delta, im
 	}
 	for resource := range delta.Configs() {
 		name := resource.Name
-		if resource.Type == metadata.ResourceTopic && image.TopicByName(name) != nil && s.TopicConfig(image, name).RemoteStorageEnable {
+		if resource.Type == metadata.ResourceTopic && image.TopicByName(name) != nil && s.view.TopicConfig(image, name).RemoteStorageEnable {
 			s.missed.Store(true)
-			s.Deps.Logger.Error("a topic has remote.storage.enable=true, but remote.log.storage.system.enable is not set: what is remote cannot be read, "+
+			s.deps.Logger.Error("a topic has remote.storage.enable=true, but remote.log.storage.system.enable is not set: what is remote cannot be read, "+
 				"and nothing is copied or deleted; set it, or delete all such topics first", "topic", name)
 			return
 		}
@@ -40,12 +41,12 @@ func (s *Server) reportMissingStore(_ context.Context, delta *metadata.Delta, im
 }
 
 // announced returns the endpoints that the instance registers.
-func (s *Server) announced() []metadata.Endpoint {
-	endpoints := metadata.Announce(s.Config.Endpoints, metadata.IndexesSegments)
+func (s *Server) announced(endpoints []metadata.Endpoint) []metadata.Endpoint {
+	endpoints = metadata.Announce(endpoints, metadata.IndexesSegments)
 	if s.relay.Relays() {
 		endpoints = metadata.Announce(endpoints, metadata.Relays)
 	}
-	if s.KeepsPoints() {
+	if s.settings.KeepsPoints() {
 		endpoints = metadata.Announce(endpoints, metadata.KeepsPoints)
 		endpoints = metadata.Announce(endpoints, metadata.IndexesPoints)
 	}
@@ -53,4 +54,6 @@ func (s *Server) announced() []metadata.Endpoint {
 }
 
 // ShownTopic returns a tenant's topic as tables show it, such as @acme/orders. It is empty for any other topic.
-func ShownTopic(image *metadata.Image, topic string) string { return instance.ShownTopic(image, topic) }
+func ShownTopic(image *metadata.Image, topic string) string {
+	return clusterview.ShownTopic(image, topic)
+}

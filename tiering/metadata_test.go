@@ -10,14 +10,13 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/tiering/internal/instance"
 )
 
 // TestTieredTopicWithoutAStore wants one complaint where tiered storage was switched off and tiered topics are left.
 func TestTieredTopicWithoutAStore(t *testing.T) {
 	var log bytes.Buffer
-	s := wire(instance.New(Config{}, Deps{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
 	image := metadata.Empty("cluster")
+	s := wire(Config{}, Deps{Metadata: &world{image: image}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, standIns{})
 	for i, enable := range []string{"false", "true", "true"} {
 		delta := metadata.NewDelta(image)
 		name := fmt.Sprint("topic-", i)

@@ -21,7 +21,7 @@ func TestMetricsOfWork(t *testing.T) {
 		w.round()
 		answer := httptest.NewRecorder()
 		all.Handler().ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
-		topic := w.s.Image().Topic(tieredID).Name
+		topic := w.s.view.Newest().Topic(tieredID).Name
 		for _, want := range []string{
 			`remote_copy_requests_total{topic="` + topic + `"} 6`, `remote_fetch_requests_total{topic="` + topic + `"} 1`, `remote_copy_errors_total{topic="` + topic + `"} 0`,
 			`remote_log_metadata_count{partition="0",topic="` + topic + `"} 2`, `remote_log_reader_avg_idle_percent 100`,

@@ -23,7 +23,7 @@ var repairAll = tieringclient.CheckOptions{Repair: true, OlderThan: ever}
 
 // clone starts a cluster with copies of the logs and the same store. The original renews its claims afterwards.
 func (w *world) clone() *world {
-	c := newWorld(w.t, "rsm.config.dir.path", w.s.Config.Properties["rsm.config.dir.path"])
+	c := newWorld(w.t, "rsm.config.dir.path", w.s.settings.Properties["rsm.config.dir.path"])
 	c.node.local = w.node.local
 	c.node.end = w.node.end
 	for number, o := range w.s.shards.Serving() {
@@ -39,14 +39,14 @@ func (w *world) clone() *world {
 			}
 		}
 	}
-	w.s.ownership.RenewBeforeStop(w.t.Context())
+	w.s.takeover.RenewBeforeStop(w.t.Context())
 	return c
 }
 
 // rounds runs long enough for any wait for a claim to end.
 func (w *world) rounds() {
 	for range 20 {
-		w.s.identity.EachGuard(w.t.Context(), (*ownership.Guard).Tend)
+		w.s.ownership.EachGuard(w.t.Context(), (*ownership.Guard).Tend)
 		w.round()
 	}
 }
@@ -99,7 +99,7 @@ func TestATakeOverKeepsTopicsThatTheMetadataLacks(t *testing.T) {
 		c := w.clone()
 		defer c.stop()
 		c.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
-		if report, err := c.s.ownership.TakeOver(w.t.Context()); err != nil || report.Shards != 2 {
+		if report, err := c.s.takeover.TakeOver(w.t.Context()); err != nil || report.Shards != 2 {
 			t.Fatalf("got %+v, %v; want 2 shards", report, err)
 		}
 		c.rounds()
@@ -118,7 +118,7 @@ func TestLostMetadataIsAdoptedAgain(t *testing.T) {
 		"by a pass": (*world).round,
 		"by fsck":   func(w *world) { w.expectCheck(repairAll, "map[orphan:3], 3 repaired") },
 		"although the copy seems unfinished": func(w *world) {
-			w.s.passes.Env.Store.ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
+			w.s.store.Manager().ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
 				s := keeper.RecordOf("tiered", o.Segment, 0)
 				s.State = remotelog.CopyStarted
 				w.write(s)
@@ -211,7 +211,7 @@ func TestInventoryNamesGaps(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		expect := func(want string) {
 			t.Helper()
-			_, short, err := TakeInventory(w.t.Context(), w.s.Config.Properties, w.image, nil, slog.New(slog.DiscardHandler))
+			_, short, err := TakeInventory(w.t.Context(), w.s.settings.Properties, w.image, nil, slog.New(slog.DiscardHandler))
 			if err != nil || fmt.Sprint(short.Gaps) != want {
 				t.Errorf("got %+v, %v; want the gaps %s", short, err, want)
 			}
@@ -224,18 +224,18 @@ func TestInventoryNamesGaps(t *testing.T) {
 
 func TestATakeOverWarnsOfTheOwnersPoints(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		key := path.Join("recovery", w.s.Claims.ClusterID, "points/1772366400000.0")
-		if err := w.s.PointsBucket().Store.Put(w.t.Context(), key, []byte("a manifest")); err != nil {
+		key := path.Join("recovery", w.s.ownership.Claims().ClusterID, "points/1772366400000.0")
+		if err := w.s.points.Bucket().Store.Put(w.t.Context(), key, []byte("a manifest")); err != nil {
 			t.Fatal(err)
 		}
 		w.rounds()
 		c := w.clone()
 		defer c.stop()
-		if got, err := w.s.ownership.PreviewTakeOver(w.t.Context()); err != nil || got.Points != "" {
+		if got, err := w.s.takeover.PreviewTakeOver(w.t.Context()); err != nil || got.Points != "" {
 			t.Errorf("the owner got %+v and %v, want no warning", got, err)
 		}
-		got, err := c.s.ownership.PreviewTakeOver(w.t.Context())
-		if err != nil || !strings.Contains(got.Points, "up to 2026-03-01T12:00:00Z") || c.s.identity.WhyNotOwner() == "" {
+		got, err := c.s.takeover.PreviewTakeOver(w.t.Context())
+		if err != nil || !strings.Contains(got.Points, "up to 2026-03-01T12:00:00Z") || c.s.ownership.WhyNotOwner() == "" {
 			t.Errorf("the clone got %+v and %v, want a warning and no take-over", got, err)
 		}
 	})

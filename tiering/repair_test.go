@@ -106,11 +106,11 @@ func TestDamagedSegment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			threeRemote(t, func(w *world) {
 				nodes := map[int32]*fakeNode{9: w.node, 8: {follows: true, epochs: w.node.epochs, local: tt.followerStart, end: 35}}
-				w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
+				w.nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 				w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 				m := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[1])
-				key, _ := w.s.Store.ObjectKey(m)
-				if err := os.WriteFile(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
+				key, _ := w.s.store.Manager().ObjectKey(m)
+				if err := os.WriteFile(filepath.Join(w.s.settings.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
 					w.t.Fatal(err)
 				}
 				code := errcode.UnknownServerError
@@ -166,7 +166,7 @@ func TestLargestDeleteDelayKeepsObjects(t *testing.T) {
 
 func TestRestartWithoutTheMountGivesNothingUp(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		root := w.s.Config.Properties["rsm.config.dir.path"]
+		root := w.s.settings.Properties["rsm.config.dir.path"]
 		if err := errors.Join(w.s.closeStore(), os.Rename(root, root+".away"), w.s.open(w.t.Context())); err != nil {
 			w.t.Fatal(err)
 		}
@@ -203,11 +203,12 @@ func (s understating) ListObjects(ctx context.Context, scope objectstore.Scope, 
 
 func TestOnlyWhatWasReadAndFoundWrongIsGivenUp(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		intact := w.s.Store
-		for _, w.s.Store = range []objectstore.Manager{unfindable{intact}, understating{intact}} {
+		intact := w.s.store.Manager()
+		for _, store := range []objectstore.Manager{unfindable{intact}, understating{intact}} {
+			w.swapStore(store)
 			report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
 			if err != nil || len(report.Differences) > 0 {
-				t.Errorf("%T: got %+v, %v; want no differences", w.s.Store, report, err)
+				t.Errorf("%T: got %+v, %v; want no differences", w.s.store.Manager(), report, err)
 			}
 		}
 	})

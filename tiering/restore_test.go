@@ -20,13 +20,13 @@ func (w *world) pushUnseen(records ...metarecord.Record) {
 		w.t.Fatal(err)
 	}
 	w.image = d.Image()
-	w.s.SetImage(w.image)
+	w.s.view.Advance(w.image)
 }
 
 // restore does to the shards what a restore does that follows another within seconds. Their logs stay as they are.
 func (w *world) restore(epoch int32) {
 	w.pushUnseen(metadata.RestoreRecord(epoch))
-	w.s.identity.Reset()
+	w.s.ownership.Reset()
 	for _, o := range w.s.shards.Serving() {
 		o.Epoch = epoch
 	}
@@ -34,7 +34,7 @@ func (w *world) restore(epoch int32) {
 
 func (w *world) takeOver() (expiring int64) {
 	w.t.Helper()
-	report, err := w.s.ownership.TakeOver(w.t.Context())
+	report, err := w.s.takeover.TakeOver(w.t.Context())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestRetentionNeedsThePolicyDelete(t *testing.T) {
 func TestUntieringWaitsForAReplicaThatIsAway(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		away := errors.New("connection refused")
-		w.s.Deps.Nodes = func(id int32) (storage.Node, error) {
+		w.nodes = func(id int32) (storage.Node, error) {
 			if id == 8 {
 				return w.node, away
 			}

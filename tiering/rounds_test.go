@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/passes"
 )
 
 // watchFor runs the continuous check for a time.
@@ -36,7 +37,7 @@ func (w *world) watchFor(d time.Duration) {
 }
 
 func (w *world) watchRounds(count time.Duration) {
-	w.watchFor(count*w.s.Settings.CheckInterval + time.Second)
+	w.watchFor(count*w.s.settings.CheckInterval + time.Second)
 }
 
 // watched plays a test after the first check of five remote segments, which the leader still has.
@@ -67,7 +68,7 @@ func (w *world) expectFaults(want string) {
 func (w *world) spoil(change func(file string) error, bases ...int64) {
 	w.t.Helper()
 	for _, base := range bases {
-		files, _ := filepath.Glob(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], fmt.Sprintf("v1/c/tiered/*/0/%020d.*.log", base)))
+		files, _ := filepath.Glob(filepath.Join(w.s.settings.Properties["rsm.config.dir.path"], fmt.Sprintf("v1/c/tiered/*/0/%020d.*.log", base)))
 		if len(files) == 0 {
 			w.t.Fatalf("the store has no segment at offset %d", base)
 		}
@@ -105,7 +106,7 @@ func (w *world) expectConfirm(from, end int64, want string, epochs ...*storagev1
 // addFollower gives the first partition a replica whose local log begins at an offset.
 func (w *world) addFollower(local int64) {
 	nodes := map[int32]*fakeNode{9: w.node, 8: {follows: true, epochs: w.node.epochs, local: local, end: w.node.end}}
-	w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
+	w.nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 	w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 }
 
@@ -181,9 +182,9 @@ func TestConfirmStopsAtTheFirstDoubt(t *testing.T) {
 		w.expectConfirm(3, 47, "47 PRESENT", &storagev1.EpochStart{})
 		w.expectConfirm(0, 55, "50 UNKNOWN")
 		w.expectConfirm(0, 50, "35 UNKNOWN", &storagev1.EpochStart{}, &storagev1.EpochStart{Epoch: 1, StartOffset: 35})
-		intact := w.s.Store
+		intact := w.s.store.Manager()
 		for _, answer := range []error{objectstore.ErrTransient, objectstore.ErrArchived, objectstore.ErrCredentials, context.DeadlineExceeded} {
-			w.s.Store = footerStore{intact, func(ctx context.Context, m *objectstore.SegmentMetadata) error {
+			w.swapStore(footerStore{intact, func(ctx context.Context, m *objectstore.SegmentMetadata) error {
 				if m.BaseOffset != 30 {
 					return nil
 				}
@@ -191,10 +192,10 @@ func TestConfirmStopsAtTheFirstDoubt(t *testing.T) {
 					<-ctx.Done()
 				}
 				return answer
-			}}
+			}})
 			w.expectConfirm(0, 50, "30 UNKNOWN")
 		}
-		w.s.Store = intact
+		w.swapStore(intact)
 		w.expectConfirm(0, 50, "50 PRESENT")
 		w.spoil(os.Remove, 10)
 		w.expectConfirm(0, 50, "10 MISSING")
@@ -214,9 +215,9 @@ func TestAReplicaDoesNotWaitForARepairThatCannotCome(t *testing.T) {
 
 func TestRepairsBackOffWhileTheBucketExpiresEverything(t *testing.T) {
 	watched(t, func(w *world) {
-		intact := w.s.passes.Env.Store
+		intact := w.s.store.Manager()
 		store := &forgetfulStore{Manager: intact}
-		w.s.passes.Env.Store = store
+		w.swapStore(store)
 		w.spoil(os.Remove, 0)
 		for range 4 * 60 {
 			w.expectConfirm(0, 50, "0 MISSING")
@@ -226,7 +227,7 @@ func TestRepairsBackOffWhileTheBucketExpiresEverything(t *testing.T) {
 		if got := store.uploads.Load(); got != 10 || !w.checked().LostAgain {
 			w.t.Errorf("got %d uploads in four hours and %+v, want 10, and a report that they are lost again", got, w.checked())
 		}
-		w.s.passes.Env.Store = intact
+		w.swapStore(intact)
 		w.watchFor(time.Hour)
 		w.expectConfirm(0, 50, "50 PRESENT")
 	})
@@ -250,14 +251,14 @@ func TestAnOutageIsNeitherALossNorAProof(t *testing.T) {
 		w.spoil(os.Remove, 0, 10)
 		w.watchRounds(1)
 		ended := w.checked().Ended
-		intact := w.s.Store
-		w.s.Store = unlistable{intact}
+		intact := w.s.store.Manager()
+		w.swapStore(unlistable{intact})
 		w.watchRounds(2)
 		w.expectFaults("[missing 0-19]")
 		if got := w.checked(); !got.Ended.Equal(ended) || !got.Overdue || got.Unchecked == "" {
 			w.t.Errorf("got %+v, want a check that is overdue since %v, with the reason", got, ended)
 		}
-		w.s.Store = intact
+		w.swapStore(intact)
 		w.watchRounds(1)
 		if got := w.checked(); got.Overdue || got.Unchecked != "" {
 			w.t.Errorf("after the outage: got %+v, want a check that has ended", got)
@@ -311,7 +312,7 @@ func TestALostIndexObjectIsRebuiltFromWhatIsLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			upgradedWithHistory(t, func(w *world) {
 				w.node.local = tt.local
-				w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
+				w.deleteKey(w.s.store.Manager().IndexKey(&w.secondIndex().Object))
 				w.spoil(os.Remove, tt.lost...)
 				w.emptyIndexCache()
 				w.expectConfirm(120, 250, "120 MISSING")
@@ -362,7 +363,7 @@ func TestASwitchToAnEmptyStoreIsReported(t *testing.T) {
 		if got := w.checked(); len(got.Faults) > 0 || got.Unchecked == "" {
 			w.t.Errorf("in the wrong store: got %+v, want the partition to be unchecked", got)
 		}
-		_, err := w.s.ownership.TakeOver(w.t.Context())
+		_, err := w.s.takeover.TakeOver(w.t.Context())
 		must(w.t, err)
 		w.watchFor(0)
 		w.expectFaults("[missing 0-29]")
@@ -376,7 +377,7 @@ func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
 		upgradedWithHistory(t, func(w *world) {
 			w.node.local = 250
 			w.addFollower(followersStart)
-			w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
+			w.deleteKey(w.s.store.Manager().IndexKey(&w.secondIndex().Object))
 			w.spoil(os.Remove, 110, 120, 150)
 			w.emptyIndexCache()
 			w.expectConfirm(120, 250, "120 MISSING")
@@ -397,7 +398,9 @@ func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
 
 func TestAnObjectThatReturnsWhilePointsKeepItsSegmentIsAdopted(t *testing.T) {
 	watched(t, func(w *world) {
-		w.s.passes.Env.Needed = func(context.Context, string, uuid.UUID, time.Time) bool { return true }
+		w.rewire(func(deps *passes.Deps) {
+			deps.Needed = func(context.Context, string, uuid.UUID, time.Time) bool { return true }
+		})
 		w.node.local = 50
 		w.spoil(alterFile, 10)
 		w.expectCheck(tieringclient.CheckOptions{Verify: true, ForgetDamaged: true}, "map[damaged:1], 1 repaired")
@@ -412,7 +415,7 @@ func TestAnObjectThatReturnsWhilePointsKeepItsSegmentIsAdopted(t *testing.T) {
 func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.addFollower(0)
-		follower, _ := w.s.Deps.Nodes(8)
+		follower, _ := w.nodes(8)
 		follower.(*fakeNode).err = errcode.NetworkException.Err()
 		w.deleteObject(10)
 		forget := tieringclient.CheckOptions{ForgetMissing: true}
@@ -428,7 +431,7 @@ func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
 // forgetChecks leaves what a new owner of the shards knows. It reads no sample, which would soon find any damage in so few segments.
 func (w *world) forgetChecks() {
 	w.s.checks.Follow(nil)
-	w.s.Settings.SampleRate = 0
+	w.s.settings.SampleRate = 0
 	w.look()
 }
 
@@ -437,10 +440,10 @@ func TestANewOwnerKnowsOfAlteredBytes(t *testing.T) {
 		w.node.local = 50
 		w.spoil(alterFile, 20)
 		w.watchRounds(5)
-		intact := w.s.Store
-		w.s.Store = unlistable{intact}
+		intact := w.s.store.Manager()
+		w.swapStore(unlistable{intact})
 		w.watchRounds(1)
-		w.s.Store = intact
+		w.swapStore(intact)
 
 		w.forgetChecks()
 		w.watchFor(0)

@@ -68,7 +68,7 @@ func (n slowNode) DescribeSegment(ctx context.Context, req *storagev1.DescribeSe
 func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 	const partitions, segments = 40, 5
 	run(t, func(w *world) {
-		w.s.Deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
+		w.nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
 		w.node.end = 10*segments + 5
 		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
 		w.topic("tiered", uuid.UUID{8}, partitions)
@@ -100,7 +100,7 @@ func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 func TestATenantGainsNoUploadsByHavingManyTopics(t *testing.T) {
 	const segments = 5
 	run(t, func(w *world) {
-		w.s.Deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
+		w.nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
 		w.node.end = 10*segments + 5
 		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
 		addTiered := func(name string, id uuid.UUID) {

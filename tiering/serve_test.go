@@ -24,7 +24,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
-	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/passes"
@@ -66,7 +65,7 @@ func copied(t *testing.T, play func(w *world), properties ...string) {
 // deleteObject takes the object of the segment that begins at an offset away, and what was kept of it.
 func (w *world) deleteObject(base int64) {
 	w.t.Helper()
-	inventory := w.s.Store
+	inventory := w.s.store.Manager()
 	for e := range w.view(tiered).Segments.All() {
 		if e.StartOffset == base {
 			m := keeper.SegmentMetadata(&e)
@@ -77,7 +76,7 @@ func (w *world) deleteObject(base int64) {
 			if errs := inventory.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
 				w.t.Fatalf("Delete returned %v, want no errors", errs)
 			}
-			w.s.Reader.Forget(m)
+			w.s.store.Reader().Forget(m)
 		}
 	}
 }
@@ -203,7 +202,7 @@ func TestReadsOfWhatIsGone(t *testing.T) {
 // TestReadsWait for a place, in bounded numbers, and give it back.
 func TestReadsWait(t *testing.T) {
 	copied(t, func(w *world) {
-		if err := w.s.Settings.Limits.Readers.Acquire(w.t.Context()); err != nil {
+		if err := w.s.limits.Readers.Acquire(w.t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(w.t.Context())
@@ -220,7 +219,7 @@ func TestReadsWait(t *testing.T) {
 		if code := <-codes; code == errcode.None {
 			t.Error("a read that was given up has been made")
 		}
-		w.s.Settings.Limits.Readers.Release()
+		w.s.limits.Readers.Release()
 		if code := <-codes; code != errcode.None {
 			t.Errorf("got %v, want no error", code.Name())
 		}
@@ -344,7 +343,7 @@ func TestCheck(t *testing.T) {
 func (w *world) copy(s *objectstore.SegmentMetadata) {
 	w.t.Helper()
 	data := w.node.data(s.BaseOffset)
-	if _, err := w.s.Store.CopyLogSegmentData(w.t.Context(), s, &objectstore.SegmentData{
+	if _, err := w.s.store.Manager().CopyLogSegmentData(w.t.Context(), s, &objectstore.SegmentData{
 		Log: readerAt(data), Indexes: objectstore.Indexes{LeaderEpochs: s.LeaderEpochs},
 	}); err != nil {
 		w.t.Fatal(err)
@@ -384,8 +383,8 @@ func (s *editedStore) AbortStaleUploads(context.Context, time.Time, bool) (int, 
 func TestCheckOfOddObjects(t *testing.T) {
 	copied(t, func(w *world) {
 		time.Sleep(2 * time.Minute)
-		store := &editedStore{Manager: w.s.Store, stale: 3, edit: func(*objectstore.Object) {}}
-		w.s.Store = store
+		store := &editedStore{Manager: w.s.store.Manager(), stale: 3, edit: func(*objectstore.Object) {}}
+		w.swapStore(store)
 		report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{})
 		if err != nil || report.StaleUploads != 3 {
 			t.Errorf("got %+v, %v, want 3 stale uploads", report, err)
@@ -395,7 +394,7 @@ func TestCheckOfOddObjects(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 		store.extra = nil
-		indexes, _ := filepath.Glob(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*.indexes"))
+		indexes, _ := filepath.Glob(filepath.Join(w.s.settings.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*.indexes"))
 		for _, name := range indexes {
 			if err := os.Remove(name); err != nil {
 				t.Fatal(err)
@@ -437,9 +436,9 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 		stray.ID = uuid.UUID{9}
 		stray.Custom = nil
 		w.copy(stray)
-		key, err := w.s.Store.ObjectKey(stray)
+		key, err := w.s.store.Manager().ObjectKey(stray)
 		must(t, err)
-		w.s.Store = &racedStore{Manager: w.s.Store, before: func(listing int) {
+		w.swapStore(&racedStore{Manager: w.s.store.Manager(), before: func(listing int) {
 			switch listing {
 			case 2: // The check has read the partition's metadata, which lacks the next copy.
 				w.node.set(func() { w.node.end += 10 })
@@ -447,7 +446,7 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 			case 3: // It has listed the stray object twice.
 				w.deleteKey(key)
 			}
-		}}
+		}})
 		report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, OlderThan: ever})
 		if err != nil || len(report.Differences) != 0 || len(report.Errors) != 0 || w.objects() != 9 {
 			t.Errorf("got %+v and %v, want no differences, and all 9 objects kept", report, err)
@@ -458,7 +457,8 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 // TestCheckWithoutAStore says so.
 func TestCheckWithoutAStore(t *testing.T) {
 	enabled := Config{Properties: map[string]string{"remote.log.storage.system.enable": "true"}}
-	for _, s := range []*Server{wire(instance.New(Config{}, Deps{})), wire(instance.New(enabled, Deps{}))} {
+	for _, config := range []Config{{}, enabled} {
+		s := wire(config, Deps{Metadata: &world{image: metadata.Empty("c")}}, standIns{})
 		if _, err := s.fsck.Check(t.Context(), tieringclient.CheckOptions{}); err == nil {
 			t.Error("a store that is not there was compared")
 		}
@@ -469,7 +469,9 @@ func TestCheckWithoutAStore(t *testing.T) {
 func TestWakes(t *testing.T) {
 	run(t, func(w *world) {
 		var listed atomic.Bool
-		w.s.passes.OnPartitions = func([]passes.Job) { listed.Store(true) }
+		w.rewire(func(deps *passes.Deps) {
+			deps.OnPartitions = func([]passes.Job) { listed.Store(true) }
+		})
 		woken := func() bool { return listed.Swap(false) }
 		defer w.runPasses()()
 		slots := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "remote.log.manager.copier.thread.pool.size", Value: new("20")}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/statemachine"
@@ -26,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/checks/fsck"
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -194,6 +196,9 @@ type world struct {
 	passes sync.WaitGroup
 	// shardLogs has a *memoryLog for each shard's number.
 	shardLogs sync.Map
+	// A test may replace the storage nodes, and the controller that records markers.
+	nodes  func(id int32) (storage.Node, error)
+	record func(context.Context, clustersettings.StoreMarker) error
 }
 
 func (w *world) Image() *metadata.Image {
@@ -231,23 +236,17 @@ func newWorld(t *testing.T, properties ...string) *world {
 	}
 	clock := clustertime.NewClock()
 	clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true})
-	var err error
-	w.s, err = New(config, Deps{
-		Clock:    clock,
-		Metadata: w, Nodes: func(int32) (storage.Node, error) { return w.node, nil }, Logger: slog.New(slog.DiscardHandler),
+	w.nodes = func(int32) (storage.Node, error) { return w.node, nil }
+	w.record = w.recordMarker
+	w.s = wire(config, Deps{
+		Metadata: w, Clock: clock, Logger: slog.New(slog.DiscardHandler),
+		Nodes:  func(id int32) (storage.Node, error) { return w.nodes(id) },
+		LoadIn: func(context.Context, string, storage.RelayObject) error { return nil },
+	}, standIns{
+		openLog:      w.openLog,
+		recordMarker: func(ctx context.Context, m clustersettings.StoreMarker) error { return w.record(ctx, m) },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.s.open(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	w.s.shards.OpenLog = func(spec shards.Spec) statemachine.Log {
-		l := new(memoryLog)
-		w.shardLogs.Store(spec.Number, l)
-		return l
-	}
-	w.s.identity.Record = w.recordMarker
+	must(t, w.s.open(t.Context()))
 	w.register(1)
 	w.topic(internaltopic.RemoteLogMetadata, uuid.UUID{1}, 2)
 	w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 1, Epoch: 5},
@@ -255,6 +254,27 @@ func newWorld(t *testing.T, properties ...string) *world {
 	w.topic("tiered", tieredID, 3)
 	w.configure("remote.storage.enable", "true")
 	return w
+}
+
+func (w *world) openLog(spec shards.Spec) statemachine.Log {
+	l := new(memoryLog)
+	w.shardLogs.Store(spec.Number, l)
+	return l
+}
+
+// swapStore puts another store in the place of the open one. Consumers' reads stay with that.
+func (w *world) swapStore(manager objectstore.Manager) {
+	store := *w.s.store.Current()
+	store.Manager = manager
+	w.s.store.Hold(&store)
+}
+
+// rewire creates the scheduler anew, and fsck, which uses it.
+func (w *world) rewire(change func(*passes.Deps)) {
+	deps := w.s.depsOfPasses()
+	change(&deps)
+	w.s.passes = passes.New(deps)
+	w.s.fsck = fsck.New(w.s.depsOfFsck())
 }
 
 func (w *world) stop() {
@@ -305,7 +325,7 @@ func (w *world) look() {
 
 // round lets all passes become due, and manages each once.
 func (w *world) round() {
-	time.Sleep(w.s.Settings.Interval)
+	time.Sleep(w.s.settings.Interval)
 	for range 3 {
 		w.look()
 	}
@@ -340,7 +360,7 @@ func (w *world) remote(p kafka.TopicIDPartition) string {
 // objects is how many objects the store has.
 func (w *world) objects() (n int) {
 	w.t.Helper()
-	inventory := w.s.Store
+	inventory := w.s.store.Manager()
 	if err := inventory.ListObjects(w.t.Context(), objectstore.Scope{Partition: objectstore.AllPartitions}, func(objectstore.Object) error { n++; return nil }); err != nil {
 		w.t.Fatal(err)
 	}
@@ -494,7 +514,7 @@ func TestFailures(t *testing.T) {
 		}
 		w.node.set(func() { w.node.err = nil })
 		w.look()
-		if got := w.task(tiered); got.Failures != 0 || time.Until(got.Due) < w.s.Settings.Interval*9/10 || time.Until(got.Due) > w.s.Settings.Interval {
+		if got := w.task(tiered); got.Failures != 0 || time.Until(got.Due) < w.s.settings.Interval*9/10 || time.Until(got.Due) > w.s.settings.Interval {
 			t.Fatalf("%+v, due in %s", got, time.Until(got.Due))
 		}
 	}, "remote.log.manager.task.retry.jitter", "0", "remote.log.manager.task.retry.backoff.ms", "100")
@@ -521,7 +541,7 @@ func TestChanges(t *testing.T) {
 					w.round()
 					if during {
 						w.node.set(func() { w.node.held = make(chan struct{}) })
-						time.Sleep(w.s.Settings.Interval)
+						time.Sleep(w.s.settings.Interval)
 						w.look()
 						tt.do(w)
 						close(w.node.held)

@@ -8,8 +8,8 @@ import (
 	"chancery.example/chancery.git/services/base/spelling"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
-	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
 
 // CheckSettings reports invalid object store settings with their locations.
@@ -75,4 +75,4 @@ func JudgeSetting(s *config.Settings, key string, runsTiering bool) (configcheck
 }
 
 // NamesBucket reports whether the settings point to a bucket, whichever store they select.
-func NamesBucket(properties map[string]string) bool { return instance.NamesBucket(properties) }
+func NamesBucket(properties map[string]string) bool { return settings.NamesBucket(properties) }

@@ -12,57 +12,94 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
-	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/processload"
+	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/coordinatorclient"
+	"chancery.example/chancery.git/services/rpc/crosszone"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/checks/fsck"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/metashards"
-	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/ownership/takeover"
 	"chancery.example/chancery.git/tiering/internal/passes"
-	"chancery.example/chancery.git/tiering/internal/pointkeeping"
+	"chancery.example/chancery.git/tiering/internal/points"
 	"chancery.example/chancery.git/tiering/internal/reads"
 	"chancery.example/chancery.git/tiering/internal/relay"
+	"chancery.example/chancery.git/tiering/internal/replicas"
+	"chancery.example/chancery.git/tiering/internal/settings"
 	"chancery.example/chancery.git/tiering/internal/status"
 )
 
-// What an instance is given.
-type (
-	// Config identifies this instance and holds its settings.
-	Config = instance.Config
-	// Deps are the dependencies of the instance.
-	Deps = instance.Deps
-)
+// Config identifies this instance and holds its settings.
+type Config = controllerclient.Instance
+
+// Metadata is the instance's view of the metadata log; *metadata.Follower implements it.
+type Metadata = clusterview.Metadata
+
+// Deps are the dependencies of the instance.
+type Deps struct {
+	Metadata   Metadata
+	Controller *controllerclient.Client
+	// Nodes returns the storage nodes by id.
+	Nodes func(id int32) (storage.Node, error)
+	// Coordinators take part in the cuts of recovery points.
+	Coordinators *coordinatorclient.Client
+	// Peers reaches the other instances.
+	Peers *tieringclient.Client
+	// CrossZone has the process's bytes between zones, for the report.
+	CrossZone *crosszone.Meter
+	// CPU is nil if the process also runs a gateway, which reports it.
+	CPU *processload.Meter
+	// LoadIn makes another zone load a relay object; without it the instance does not relay.
+	LoadIn func(ctx context.Context, zone string, object storage.RelayObject) error
+	// Usage has the tenants' limits and what they use; nil has none.
+	Usage   *tenantusage.Meter
+	Metrics *telemetry.Metrics
+	Logger  *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
+}
 
 // Server is one instance. It is a lifecycle.Service, and only wires its parts. Each of them uses only those above it.
 type Server struct {
-	*instance.Instance
+	deps Deps
+
+	settings  *settings.Settings
+	limits    *settings.Limits
+	view      *clusterview.View
+	replicas  *replicas.Finder
+	store     *openstore.Holder
 	shards    *metashards.Set
-	identity  *identity.Identity
+	ownership *ownership.Tracker
 	relay     *relay.Service
+	points    *points.Service
 	passes    *passes.Scheduler
-	points    *pointkeeping.Points
 	checks    *continuous.Checker
 	reads     *reads.Service
 	fsck      *fsck.Fsck
+	member    *controllerclient.Member
 	status    *status.Reporter
-	ownership *takeover.Ownership
+	takeover  *takeover.Service
 
-	member *controllerclient.Member
 	// missed is set once tiered topics without a store have been reported.
 	missed atomic.Bool
 
@@ -81,44 +118,13 @@ func New(config Config, deps Deps) (*Server, error) {
 	if config.NodeID < 0 {
 		return nil, fmt.Errorf("node.id is %d, expected 0 or more", config.NodeID)
 	}
-	s := wire(instance.New(config, deps))
-	s.SetImage(deps.Metadata.Image())
-	if s.Settings.Enabled {
-		if _, err := s.Settings.Store(config, config.ClusterID); err != nil {
+	s := wire(config, deps, standIns{})
+	if s.settings.Enabled {
+		if _, err := s.settings.Store(config.ClusterID); err != nil {
 			return nil, err
 		}
 	}
-	config.Endpoints = s.announced()
-	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_TIERING, deps.Metadata.Image, deps.Logger)
-	s.status.Member = s.member
 	return s, nil
-}
-
-func wire(in *instance.Instance) *Server {
-	s := &Server{Instance: in, shards: metashards.New(in)}
-	s.identity = identity.New(in, s.shards)
-	s.relay = &relay.Service{Instance: in, Identity: s.identity}
-	s.passes = passes.New(in, s.shards, s.identity)
-	s.points = &pointkeeping.Points{Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes}
-	s.checks = continuous.New(s.passes, s.points)
-	s.reads = &reads.Service{Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks}
-	s.fsck = &fsck.Fsck{
-		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Relay: s.relay,
-	}
-	s.status = &status.Reporter{
-		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Relay: s.relay, Reads: s.reads,
-	}
-	s.ownership = &takeover.Ownership{
-		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Status: s.status,
-	}
-
-	s.shards.OnServing = s.passes.Wake
-	s.passes.OnLeader = s.reads.Learn
-	s.passes.OnPartitions = func(managed []passes.Job) {
-		s.checks.Follow(managed)
-		s.reads.Follow(managed)
-	}
-	return s
 }
 
 // Register registers the service on a gRPC server or a local channel.
@@ -131,29 +137,29 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 
 // Start begins to register, and to manage the shards that the controller gives to this instance.
 func (s *Server) Start(ctx context.Context) error {
-	if s.Settings.Enabled {
+	if s.settings.Enabled {
 		if err := s.open(ctx); err != nil {
 			return err
 		}
 	}
-	s.unregisterMetrics = s.Deps.Metrics.Register(s.status.Collect)
+	s.unregisterMetrics = s.deps.Metrics.Register(s.status.Collect)
 	loopCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
-	if s.Settings.Enabled {
-		s.Deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
+	if s.settings.Enabled {
+		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
 		s.points.Start(loopCtx, &s.loops)
 		s.loops.Go(func() { s.shards.EnsureTopic(loopCtx) })
 		s.loops.Go(func() { s.passes.Run(loopCtx) })
 		s.loops.Go(func() { s.checks.Run(loopCtx) })
 		s.loops.Go(func() { s.fsck.Sweep(loopCtx) })
-		s.loops.Go(func() { s.identity.WatchMarker(loopCtx, s.ownership.UsesStore) })
-		s.loops.Go(func() { s.ownership.TendClaims(loopCtx) })
+		s.loops.Go(func() { s.ownership.WatchMarker(loopCtx, s.takeover.UsesStore) })
+		s.loops.Go(func() { s.takeover.TendClaims(loopCtx) })
 		s.loops.Go(func() { s.shards.TendLogs(loopCtx) })
 		s.loops.Go(func() { s.reads.ExpireBorrowed(loopCtx) })
-		s.loops.Go(func() { s.Store.Watch(loopCtx) })
+		s.loops.Go(func() { s.store.Manager().Watch(loopCtx) })
 		s.loops.Go(func() { s.status.RecordTraffic(loopCtx) })
 	} else {
-		s.Deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
+		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
 	}
 	if err := s.member.Start(ctx); err != nil {
 		cancel()
@@ -165,40 +171,33 @@ func (s *Server) Start(ctx context.Context) error {
 }
 
 func (s *Server) open(ctx context.Context) error {
-	store, config, err := s.OpenStore(ctx, s.shards.HasSegments)
+	store, err := s.store.Open(ctx, s.shards.HasSegments)
 	if err != nil {
 		return err
 	}
-	return s.use(store, config)
-}
-
-// use hands a store to the parts.
-func (s *Server) use(store objectstore.Manager, config *stores.Config) error {
-	if err := s.SetStore(store, config); err != nil {
-		return err
-	}
-	s.passes.Env.Store = s.identity.OwnStore()
-	s.passes.Env.Forget = s.Reader.Forget
-	s.passes.Env.Indexes = s.Indexes
-	if s.relay.Relays() {
-		s.relay.Open(config)
-	}
-	s.SetOpen(true)
+	s.use(store)
 	return nil
 }
 
+// use hands a store to the parts.
+func (s *Server) use(store *openstore.Store) {
+	s.store.Hold(store)
+	if s.relay.Relays() {
+		s.relay.Open()
+	}
+}
+
 func (s *Server) closeStore() error {
-	if s.Store == nil {
+	if !s.store.IsOpen() {
 		return nil
 	}
-	s.SetOpen(false)
 	s.relay.Close()
-	return errors.Join(s.Reader.Close(), s.Store.Close())
+	return s.store.Close()
 }
 
 // Stop lets the controller give the shards to other instances, cancels running work, and deregisters.
 func (s *Server) Stop(ctx context.Context) error {
-	s.ownership.RenewBeforeStop(ctx)
+	s.takeover.RenewBeforeStop(ctx)
 	leaveCtx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	if s.member.Leave(leaveCtx) == nil {
 		s.shards.AwaitEmpty(leaveCtx)
@@ -216,10 +215,10 @@ func (s *Server) Stop(ctx context.Context) error {
 func (s *Server) Failed() <-chan error { return nil }
 
 // Ready returns nil while the instance is a member and has loaded the metadata.
-func (s *Server) Ready() error { return errors.Join(s.Deps.Metadata.Ready(), s.member.Ready()) }
+func (s *Server) Ready() error { return errors.Join(s.deps.Metadata.Ready(), s.member.Ready()) }
 
 // StoreUnavailable returns why the object store cannot be used, or nil.
-func (s *Server) StoreUnavailable() error { return s.identity.StoreUnavailable() }
+func (s *Server) StoreUnavailable() error { return s.ownership.StoreUnavailable() }
 
 // RemoteSizes lists the bytes of each partition that count towards its tenant's limit.
 func (s *Server) RemoteSizes(add func(topic string, bytes int64)) { s.status.RemoteSizes(add) }

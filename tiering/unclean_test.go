@@ -32,7 +32,7 @@ func (hangingIndexes) FetchIndexes(ctx context.Context, _ *objectstore.SegmentMe
 
 func TestFindEnd(t *testing.T) {
 	type epochs = []*storagev1.EpochStart
-	hang := func(w *world) { w.s.Store = hangingIndexes{w.s.Store} }
+	hang := func(w *world) { w.swapStore(hangingIndexes{w.s.store.Manager()}) }
 	lose := func(bases ...int64) func(*world) { return func(w *world) { w.spoil(os.Remove, bases...) } }
 	trim := func(w *world) {
 		w.node.start = 30
@@ -91,7 +91,7 @@ func TestAWaitingLeaderNeedsNoIndexObject(t *testing.T) {
 				var err error
 				resp, err = w.s.reads.FindEnd(w.t.Context(), &tieringv1.FindEndRequest{TopicId: tieredID[:], LastEpoch: -1})
 				must(w.t, err)
-				w.watchFor(2 * w.s.Settings.Interval)
+				w.watchFor(2 * w.s.settings.Interval)
 			}
 			if got := resp.GetStart().GetLocalLogStartOffset(); got != want || resp.GetEndOffset() != 40 {
 				w.t.Fatalf("got %v, want to go on at %d of 40", resp, want)
@@ -104,7 +104,7 @@ func TestAWaitingLeaderNeedsNoIndexObject(t *testing.T) {
 		w.node.follows = true
 		w.node.end = 0
 		for _, x := range w.view(tiered).Segments.Indexes() {
-			must(w.t, os.RemoveAll(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], w.s.Store.IndexKey(&x.Object))))
+			must(w.t, os.RemoveAll(filepath.Join(w.s.settings.Properties["rsm.config.dir.path"], w.s.store.Manager().IndexKey(&x.Object))))
 		}
 		w.emptyIndexCache()
 		var last string

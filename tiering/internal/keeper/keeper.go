@@ -51,7 +51,7 @@ type Env struct {
 	// Copying bounds the bytes copied per second.
 	Copying *ratelimit.Limiter
 	// Pace lets copies yield to producers.
-	Pace Pace
+	Pace *Pace
 	// MaxCustom is the largest custom metadata of a segment, remote.log.metadata.custom.metadata.max.bytes.
 	MaxCustom int
 	// ShortOfRoom, if set, reports whether a topic's tenant will soon need the space of segments that wait for deletion.
@@ -61,7 +61,7 @@ type Env struct {
 	// Forget is notified of segments that nobody reads any more.
 	Forget func(segments ...*objectstore.SegmentMetadata)
 	// Metrics counts what passes and reads do, by topic.
-	Metrics telemetry.Vec[string, Counters]
+	Metrics *telemetry.Vec[string, Counters]
 	Now     func() time.Time
 	NewID   func() uuid.UUID
 	Logger  *slog.Logger

@@ -15,6 +15,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/base/ratelimit"
+	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
@@ -75,6 +76,7 @@ func newWorld(t *testing.T) *world {
 	w.leader = &fakeLeader{world: w, epoch: 4, epochs: []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 4, StartOffset: 25}}}
 	w.config = configdef.Topic{CleanupDelete: true, RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
 	w.env = &Env{
+		Pace: new(Pace), Metrics: new(telemetry.Vec[string, Counters]),
 		Store: store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
 		Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
 	}

@@ -311,7 +311,7 @@ func TestSource(t *testing.T) {
 		for i := range l.data {
 			l.data[i] = byte(i * 7 >> 5)
 		}
-		s := newSource(t.Context(), &replica{pass: &Pass{Env: &Env{}}, node: Node{Tier: l}}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: int64(len(l.data))})
+		s := newSource(t.Context(), &replica{pass: &Pass{Env: &Env{Pace: new(Pace)}}, node: Node{Tier: l}}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: int64(len(l.data))})
 		for _, piece := range []int{sourceChunk - 1, sourceChunk + 1, 3 * sourceChunk} {
 			clear(l.asked)
 			for at := 0; at < len(l.data); at += piece {
@@ -339,7 +339,7 @@ func TestSource(t *testing.T) {
 		}
 		// A chunk that was damaged on its way, or refused, is asked for again, and the copy knows of it.
 		for range 3 {
-			s = newSource(t.Context(), &replica{pass: &Pass{Env: &Env{}}, node: Node{Tier: l}}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: int64(len(l.data))})
+			s = newSource(t.Context(), &replica{pass: &Pass{Env: &Env{Pace: new(Pace)}}, node: Node{Tier: l}}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: int64(len(l.data))})
 			l.damage = 1
 			if _, err := s.ReadAt(make([]byte, 1), 0); err == nil || s.refused() == nil {
 				t.Error("damaged bytes were taken")
@@ -358,7 +358,7 @@ func TestSource(t *testing.T) {
 
 func TestSourceRefusesABlockThatChangedAfterValidation(t *testing.T) {
 	l := &wideLeader{data: []byte("rotten"), asked: map[int64]int{}}
-	s := newSource(t.Context(), &replica{pass: &Pass{Env: &Env{}}, node: Node{Tier: l}}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: 6, BlockCrc32C: []uint32{1}})
+	s := newSource(t.Context(), &replica{pass: &Pass{Env: &Env{Pace: new(Pace)}}, node: Node{Tier: l}}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: 6, BlockCrc32C: []uint32{1}})
 	if _, err := s.ReadAt(make([]byte, 6), 0); !errors.Is(err, objectstore.ErrCorrupt) {
 		t.Errorf("got %v, want corrupt", err)
 	}

@@ -22,17 +22,17 @@ const settleIntervals = 2
 
 // Convert lets the cluster keep the metadata of old segments in index objects, from now on and for good.
 func (s *Set) Convert(ctx context.Context) (*tieringclient.ConvertReport, error) {
-	isConverted := func() bool { return clustersettings.IsConverted(s.Deps.Metadata.Image()) }
+	isConverted := func() bool { return clustersettings.IsConverted(s.deps.View.Applied()) }
 	if isConverted() {
 		return &tieringclient.ConvertReport{Already: true}, nil
 	}
-	if err := s.AskController(ctx, clustersettings.ConvertRequest()); err != nil {
+	if err := s.deps.View.AskController(ctx, clustersettings.ConvertRequest()); err != nil {
 		return nil, err
 	}
 	if !isConverted() {
 		return nil, errors.New("the active controller is older than 0.9; upgrade all controllers, and try again")
 	}
-	s.Deps.Logger.Warn("converted the cluster on request; releases before 0.9 can no longer run its tiering")
+	s.deps.Logger.Warn("converted the cluster on request; releases before 0.9 can no longer run its tiering")
 	return &tieringclient.ConvertReport{}, nil
 }
 
@@ -45,8 +45,8 @@ type Trim struct {
 // TendLogs rewrites and trims the shards' logs when most of their records are obsolete.
 func (s *Set) TendLogs(ctx context.Context) {
 	trims := map[Shard]*Trim{}
-	for lifecycle.Tick(ctx, s.Settings.Interval) == nil {
-		if !clustersettings.IsConverted(s.Image()) {
+	for lifecycle.Tick(ctx, s.deps.Settings.Interval) == nil {
+		if !clustersettings.IsConverted(s.deps.View.Newest()) {
 			continue
 		}
 		maps.DeleteFunc(trims, func(o Shard, _ *Trim) bool { return o.Context().Err() != nil })
@@ -55,7 +55,7 @@ func (s *Set) TendLogs(ctx context.Context) {
 				trims[o] = &Trim{}
 			}
 			if err := s.TendLog(o.Context(), o, trims[o]); err != nil && o.Context().Err() == nil {
-				s.Deps.Logger.Info("cannot trim a shard of remote log metadata now", "shard", o.Number, "error", err)
+				s.deps.Logger.Info("cannot trim a shard of remote log metadata now", "shard", o.Number, "error", err)
 			}
 		}
 	}
@@ -70,7 +70,7 @@ func (s *Set) TendLog(ctx context.Context, o Shard, t *Trim) error {
 		}
 		t.Next = min(t.Next, offset)
 		if t.Next > t.Done { // A shard that has loaded again vouches for no earlier rewrite.
-			spec := shards.Spec{Number: o.Number, Epoch: o.Epoch, TopicID: o.TopicID, Image: s.Image()}
+			spec := shards.Spec{Number: o.Number, Epoch: o.Epoch, TopicID: o.TopicID, Image: s.deps.View.Newest()}
 			if err := s.logOf(spec).Prune(ctx, t.Next); err != nil {
 				return err
 			}
@@ -84,7 +84,7 @@ func (s *Set) TendLog(ctx context.Context, o Shard, t *Trim) error {
 		}
 		if t.Next <= t.Done && progress.TrimOffset > t.Done {
 			t.Next = progress.TrimOffset
-			t.At = time.Now().Add(saturate.Millis(saturate.Mul(settleIntervals, s.Settings.Interval.Milliseconds())))
+			t.At = time.Now().Add(saturate.Millis(saturate.Mul(settleIntervals, s.deps.Settings.Interval.Milliseconds())))
 		}
 		if !progress.More {
 			return nil

@@ -5,20 +5,25 @@ package metashards
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/cluster/statemachine/shards"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
 
 const (
@@ -34,28 +39,38 @@ const (
 	answerTimeout = 30 * time.Second
 )
 
+// Deps are what a Set uses.
+type Deps struct {
+	Settings *settings.Settings
+	View     *clusterview.View
+	Clock    *clustertime.Clock
+	Logger   *slog.Logger
+	Nodes    func(id int32) (storage.Node, error)
+	// OpenLog returns the log that a shard loads and appends to; nil means its partition.
+	OpenLog func(shards.Spec) statemachine.Log
+}
+
 // Set holds the shards that the metadata assigns to this instance.
 type Set struct {
-	*instance.Instance
+	deps Deps
 	*shards.Set[remotestate.Command, remotelog.Record, remotestate.Reply]
-	// OnServing is called when a shard has loaded.
-	OnServing func()
-	// OpenLog returns the log that a shard loads and appends to; by default its partition.
-	OpenLog func(shards.Spec) statemachine.Log
 
 	codecs *recordbatch.Codecs
 	slots  chan struct{}
+	loaded chan struct{}
 }
 
 // New returns an empty set.
-func New(in *instance.Instance) *Set {
-	s := &Set{Instance: in, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots)}
-	s.OpenLog = func(spec shards.Spec) statemachine.Log { return s.logOf(spec) }
+func New(deps Deps) *Set {
+	s := &Set{deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots), loaded: make(chan struct{}, 1)}
 	s.Set = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		NodeID: in.Config.NodeID, Kind: metadata.RemoteLogShard, Image: in.Image, Build: s.newShard,
+		NodeID: deps.Settings.NodeID, Kind: metadata.RemoteLogShard, Image: deps.View.Newest, Build: s.newShard,
 	})
 	return s
 }
+
+// Loaded has a signal when a shard has loaded. It is for one receiver.
+func (s *Set) Loaded() <-chan struct{} { return s.loaded }
 
 // Serving returns the loaded shards, by number.
 func (s *Set) Serving() map[int32]Shard {
@@ -91,26 +106,33 @@ func (s *Set) HasSegments(ctx context.Context) (bool, error) {
 }
 
 // images is the metadata as shards see it.
-type images struct{ instance.Metadata }
+type images struct{ clusterview.Metadata }
 
 func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 
 func (s *Set) newShard(spec shards.Spec) *statemachine.Shard[remotestate.Command, remotelog.Record, remotestate.Reply] {
 	return statemachine.NewShard(statemachine.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
 		Name:  fmt.Sprintf("%s-%d", internaltopic.RemoteLogMetadata, spec.Number),
-		Clock: s.Deps.Clock,
+		Clock: s.deps.Clock,
 		New: func() statemachine.Machine[remotestate.Command, remotelog.Record, remotestate.Reply] {
 			return remotestate.New()
 		},
 		Codec:          remotestate.Codec{},
-		Log:            s.OpenLog(spec),
+		Log:            s.openLog(spec),
 		Codecs:         s.codecs,
 		MaxBatchBytes:  func() int { return maxBatchBytes },
 		MaxQueuedBytes: maxQueuedBytes,
 		AnswerTimeout:  answerTimeout,
-		OnServing:      s.OnServing,
-		Logger:         s.Deps.Logger,
+		OnServing:      func() { lifecycle.Wake(s.loaded) },
+		Logger:         s.deps.Logger,
 	})
+}
+
+func (s *Set) openLog(spec shards.Spec) statemachine.Log {
+	if s.deps.OpenLog != nil {
+		return s.deps.OpenLog(spec)
+	}
+	return s.logOf(spec)
 }
 
 // logOf returns the log of a shard.
@@ -121,12 +143,12 @@ func (s *Set) logOf(spec shards.Spec) *statemachine.Partition {
 		Partition:   spec.Number,
 		WriterEpoch: spec.Epoch,
 		AssignedAt:  spec.Image.Offset(),
-		Images:      images{s.Deps.Metadata},
-		Nodes:       s.Deps.Nodes,
+		Images:      images{s.deps.View.Follower()},
+		Nodes:       s.deps.Nodes,
 		Codecs:      s.codecs,
 		LoadSlots:   s.slots,
 		FetchBytes:  fetchBytes,
-		Logger:      s.Deps.Logger,
+		Logger:      s.deps.Logger,
 	})
 }
 
@@ -149,7 +171,7 @@ func Count(image *metadata.Image) int {
 
 // Of returns the owned shard of a partition.
 func (s *Set) Of(p kafka.TopicIDPartition) (Shard, error) {
-	number, ok := NumberOf(s.Image(), p)
+	number, ok := NumberOf(s.deps.View.Newest(), p)
 	if o := s.Find(number); ok && o != nil {
 		return Shard{o}, nil
 	}

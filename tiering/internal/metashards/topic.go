@@ -14,7 +14,6 @@ import (
 	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/rpc/controllerclient"
 )
 
 const (
@@ -28,7 +27,7 @@ const (
 func (s *Set) EnsureTopic(ctx context.Context) {
 	told := false
 	for ctx.Err() == nil {
-		image := s.Image()
+		image := s.deps.View.Newest()
 		waits := image.Offset() < 0 || metadata.RestoreStage(image) == recovery.Filling
 		if waits || image.TopicByName(internaltopic.RemoteLogMetadata) != nil || !enoughNodes(image, s.spec().ReplicationFactor) {
 			s.pause(ctx, image)
@@ -36,7 +35,7 @@ func (s *Set) EnsureTopic(ctx context.Context) {
 		}
 		if err := s.createTopic(ctx); err != nil && ctx.Err() == nil {
 			if !told {
-				s.Deps.Logger.Warn("cannot create __remote_log_metadata yet", "error", err)
+				s.deps.Logger.Warn("cannot create __remote_log_metadata yet", "error", err)
 			}
 			told = true
 			s.pause(ctx, image)
@@ -48,7 +47,7 @@ func (s *Set) EnsureTopic(ctx context.Context) {
 func (s *Set) pause(ctx context.Context, image *metadata.Image) {
 	wait, cancel := context.WithTimeout(ctx, topicRetry)
 	defer cancel()
-	if s.Deps.Metadata.Await(wait, image.Offset()+1) == nil {
+	if s.deps.View.Await(wait, image.Offset()+1) == nil {
 		_ = lifecycle.Sleep(ctx, 10*time.Millisecond) // The caller checks the context.
 	}
 }
@@ -64,7 +63,7 @@ func enoughNodes(image *metadata.Image, replicas int16) bool {
 }
 
 func (s *Set) spec() internaltopic.Spec {
-	spec, _ := internaltopic.For(internaltopic.RemoteLogMetadata, s.Configs())
+	spec, _ := internaltopic.For(internaltopic.RemoteLogMetadata, s.deps.View.Configs())
 	return spec
 }
 
@@ -84,7 +83,7 @@ func (s *Set) createTopic(ctx context.Context) error {
 	req.Version = 7
 	req.TimeoutMillis = int32(topicTimeout.Milliseconds())
 	req.Topics = append(req.Topics, t)
-	resp, err := s.Deps.Controller.Request(ctx, req, controllerclient.Sender{MetadataOffset: s.Image().Offset(), Trusted: true})
+	resp, err := s.deps.View.Request(ctx, req, s.deps.View.Newest().Offset())
 	if err != nil {
 		return err
 	}

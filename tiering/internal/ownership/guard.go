@@ -1,6 +1,7 @@
-// Package ownership keeps a copy of a cluster from deleting the original's objects.
+// Package ownership keeps an instance from writing into the wrong store, and a copy of a cluster from deleting the original's objects.
 //
-// It owns a shard's claim: a number that the shard's holder keeps raising, first in the shard's log and then in the store. A copy's log
+// A marker in the store shows that it is the cluster's; package marker has the pure state of that. Who may delete there is shown by
+// each shard's claim: a number that the shard's holder keeps raising, first in the shard's log and then in the store. A copy's log
 // stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete anything but claims and
 // unused markers, nor replace another cluster's claim unless it is told to.
 package ownership

@@ -2,14 +2,18 @@ package passes
 
 import (
 	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 )
+
+// CountersOf returns the counters of a topic.
+func (s *Scheduler) CountersOf(topic string) *keeper.Counters { return s.counters.Of(topic) }
 
 // Collect reports the counters of the topics, and the use of the slots.
 func (s *Scheduler) Collect(to *telemetry.Scrape) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropUnwantedMetrics()
-	for topic, c := range s.Env.Metrics.All() {
+	for topic, c := range s.counters.All() {
 		to.Counter("remote_copy_bytes_total", "Bytes of segments copied to the store.", c.CopyBytes.Load(), "topic", topic)
 		to.Counter("remote_copy_requests_total", "Segments copied to the store.", c.Copies.Load(), "topic", topic)
 		to.Counter("remote_copy_errors_total", "Copies that failed.", c.CopyErrors.Load(), "topic", topic)
@@ -20,7 +24,7 @@ func (s *Scheduler) Collect(to *telemetry.Scrape) {
 		to.Counter("remote_delete_errors_total", "Deletions that failed.", c.DeleteErrors.Load(), "topic", topic)
 		to.Counter("chancery_tiering_expired_segments_total", "Remote segments expired by retention.", c.Expired.Load(), "topic", topic)
 	}
-	passes := s.Settings.Limits.Passes.Load()
+	passes := s.deps.Limits.Passes.Load()
 	to.Gauge("remote_log_manager_tasks_avg_idle_percent", "Share of the copier pool that is idle.",
 		max(0, 100*(passes-int64(s.running))/passes))
 }
@@ -31,8 +35,8 @@ func (s *Scheduler) dropUnwantedMetrics() {
 	for _, t := range s.tasks {
 		left[t.Topic] = true
 	}
-	image := s.Image()
+	image := s.deps.View.Newest()
 	wanted := func(topic string) bool { return left[topic] || image.TopicByName(topic) != nil }
-	s.Store.KeepTopics(wanted)
-	s.Env.Metrics.Keep(wanted)
+	s.deps.Store.Manager().KeepTopics(wanted)
+	s.counters.Keep(wanted)
 }

@@ -5,9 +5,9 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/tiering/internal/instance"
-	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/openstore"
 )
 
 // countingStore is a store that counts by topic.
@@ -29,9 +29,13 @@ func (s countingStore) KeepTopics(wanted func(string) bool) {
 func TestSeriesEndWithTheirTopic(t *testing.T) {
 	store := countingStore{topics: map[string]bool{"deleted": true}}
 	p := kafka.TopicIDPartition{Partition: 3}
-	s := &Scheduler{Instance: &instance.Instance{Store: store}, Env: &keeper.Env{}, tasks: map[kafka.TopicIDPartition]*task{p: {Progress: Progress{Topic: "deleted"}}}}
-	s.SetImage(metadata.Empty("cluster"))
-	m := &s.Env.Metrics
+	holder := openstore.NewHolder(openstore.Deps{})
+	holder.Hold(&openstore.Store{Manager: store})
+	view := new(clusterview.View)
+	view.Advance(metadata.Empty("cluster"))
+	s := New(Deps{Store: holder, View: view})
+	s.tasks[p] = &task{Progress: Progress{Topic: "deleted"}}
+	m := &s.counters
 	m.Of("deleted").CopyBytes.Add(5)
 	s.dropUnwantedMetrics()
 	if got := m.All(); len(got) != 1 || got["deleted"].CopyBytes.Load() != 5 || len(store.topics) != 1 {

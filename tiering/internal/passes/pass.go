@@ -11,15 +11,31 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// env returns what a pass or an upload works with.
+func (s *Scheduler) env() *keeper.Env {
+	return &keeper.Env{
+		Store: s.deps.Ownership.OwnStore(), Indexes: s.deps.Store.Indexes(), Forget: s.deps.Store.Reader().Forget,
+		BrokerID: s.deps.Settings.NodeID, MaxCustom: s.deps.Settings.MaxCustom, Copying: s.deps.Limits.Copying,
+		Pace: &s.pace, Metrics: &s.counters, ShortOfRoom: s.isShortOfRoom, Needed: s.deps.Needed,
+		Now: s.deps.Clock.Now, TimeInDoubt: s.deps.Clock.InDoubt, NewID: uuid.Random, Logger: s.deps.Logger,
+	}
+}
+
+func (s *Scheduler) isShortOfRoom(topic string) bool {
+	return s.deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes)
+}
+
 // NewPass returns a pass that has no node yet. Only the scheduler and InPlaceOfPass may let it copy or expire.
 func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
 	return &keeper.Pass{
-		Env: s.Env, Metadata: j.Shard, Owner: s.Identity.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
-		Config: s.TopicConfig(image, j.Topic), Shard: j.Shard.Number, ShardEpoch: j.Shard.Epoch, MetadataOffset: image.Offset(),
+		Env: s.env(), Metadata: j.Shard, Owner: s.deps.Ownership.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
+		Config: s.deps.View.TopicConfig(image, j.Topic), Shard: j.Shard.Number, ShardEpoch: j.Shard.Epoch, MetadataOffset: image.Offset(),
 		IndexSegments: s.indexSegments(image), Mirror: image.Mirrors().Topic(j.Partition.TopicID),
 		RestoreEpoch: metadata.RestoreEpoch(image), Outdated: func() bool { return s.outdated(j.task) },
 		Report: func(lag keeper.Lag) {
@@ -33,7 +49,7 @@ func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
 // Pass makes one pass over a partition.
 func (s *Scheduler) Pass(ctx context.Context, p *keeper.Pass, image *metadata.Image, lag *keeper.Lag) error {
 	// While the store does not answer, records must still expire. Copies and claims ask again.
-	if err := s.Identity.WrongStore(); err != nil {
+	if err := s.deps.Ownership.WrongStore(); err != nil {
 		return err
 	}
 	view, err := p.Metadata.View(ctx, p.Partition)
@@ -58,14 +74,14 @@ func (s *Scheduler) Pass(ctx context.Context, p *keeper.Pass, image *metadata.Im
 		}
 		return nil
 	}
-	p.Node, err = s.LeaderOf(image, p.Partition)
+	p.Node, err = s.deps.Replicas.LeaderOf(image, p.Partition)
 	if err != nil {
 		return err
 	}
 	p.Uploader = s.uploaderNear(image, p.Partition)
 	err = p.Run(ctx, lag)
 	if log, epoch, ok := p.Leader(); ok {
-		s.OnLeader(p.Partition, log, epoch)
+		s.deps.OnLeader(p.Partition, log, epoch)
 	}
 	return err
 }
@@ -81,7 +97,7 @@ func (s *Scheduler) indexSegments(image *metadata.Image) int {
 	if !clustersettings.IsConverted(image) || metadata.RestoreStage(image).IsPending() {
 		return 0
 	}
-	return s.Settings.Node.Int("remote.log.metadata.index.segments")
+	return s.deps.Settings.Node.Int("remote.log.metadata.index.segments")
 }
 
 // removeUntiered deletes the remote part of a partition that is no longer tiered, once no replica needs it. One that was moved has
@@ -96,7 +112,7 @@ func (s *Scheduler) removeUntiered(
 	}
 	*lag = keeper.Lag{}
 	lag.CountRemote(view)
-	if _, err := s.LeaderOf(image, p.Partition); err != nil {
+	if _, err := s.deps.Replicas.LeaderOf(image, p.Partition); err != nil {
 		return err
 	}
 	for _, id := range at.Replicas {
@@ -109,7 +125,7 @@ func (s *Scheduler) removeUntiered(
 
 // hasWholeLog reports whether a node has its replica's records locally, from the log start offset on.
 func (s *Scheduler) hasWholeLog(ctx context.Context, id int32, p kafka.TopicIDPartition, metadataOffset int64) (bool, error) {
-	node, err := s.Deps.Nodes(id)
+	node, err := s.deps.Replicas.Node(id)
 	if err != nil {
 		return false, err
 	}

@@ -35,7 +35,7 @@ func (s *Scheduler) Repair(ctx context.Context, shard metashards.Shard, lost []r
 	// refusal is why nothing is given up. The replicas are asked first, so that one which returns meanwhile is not passed over.
 	refusal := keeper.ErrNoReplica
 	if mayForget {
-		refusal = s.NewPass(j, s.Image()).RequireAnswers(ctx, s.ReplicasOf(j.Partition))
+		refusal = s.NewPass(j, s.deps.View.Newest()).RequireAnswers(ctx, s.deps.Replicas.ReplicasOf(j.Partition))
 	}
 	outcomes, left := s.restore(ctx, j, lost, mayForget)
 	if len(left) == 0 {
@@ -62,8 +62,8 @@ func (s *Scheduler) Repair(ctx context.Context, shard metashards.Shard, lost []r
 
 // restore copies segments from the replicas, and returns what none of them has. Passes may run between two segments.
 func (s *Scheduler) restore(ctx context.Context, j Job, lost []remotestate.Entry, mayForget bool) (outcomes []Outcome, left []remotestate.Entry) {
-	nodes := s.ReplicasOf(j.Partition)
-	logs := s.LogsOf(ctx, j.Partition)
+	nodes := s.deps.Replicas.ReplicasOf(j.Partition)
+	logs := s.deps.Replicas.LogsOf(ctx, j.Partition)
 	var failure error
 	for _, e := range lost {
 		rest := []remotestate.Entry{e}
@@ -130,9 +130,9 @@ func (s *Scheduler) InPlaceOfPass(ctx context.Context, j Job, work func(*keeper.
 	j.task = t
 	lag := t.Lag
 	defer func() { s.releaseTask(t, lag) }()
-	image := s.Image()
+	image := s.deps.View.Newest()
 	p := s.NewPass(j, image)
-	p.Node, err = s.LeaderOf(image, j.Partition)
+	p.Node, err = s.deps.Replicas.LeaderOf(image, j.Partition)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ package passes
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -13,31 +14,54 @@ import (
 
 	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/quota/fairqueue"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/services/quota/tenantusage"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/replicas"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
 
-// Scheduler is safe for concurrent use.
-type Scheduler struct {
-	*instance.Instance
-	Shards   *metashards.Set
-	Identity *identity.Identity
-	// Env is that of all passes.
-	Env *keeper.Env
+// Deps are what a Scheduler uses.
+type Deps struct {
+	Settings  *settings.Settings
+	Limits    *settings.Limits
+	View      *clusterview.View
+	Replicas  *replicas.Finder
+	Store     *openstore.Holder
+	Shards    *metashards.Set
+	Ownership *ownership.Tracker
+	Peers     *tieringclient.Client
+	Usage     *tenantusage.Meter
+	Clock     *clustertime.Clock
+	Logger    *slog.Logger
+	// Needed is keeper.Env.Needed; it is nil while recovery points are off.
+	Needed func(ctx context.Context, topic string, id uuid.UUID, marked time.Time) bool
 	// OnPartitions gets all managed partitions each time that they are listed, and must not keep the slice.
 	OnPartitions func([]Job)
 	// OnLeader gets the log that a leader has described to a pass.
 	OnLeader func(p kafka.TopicIDPartition, log remotestate.Log, leaderEpoch int32)
+}
+
+// Scheduler is safe for concurrent use.
+type Scheduler struct {
+	deps Deps
 
 	deletions metadata.Deletions
+	// All passes share pace and counters.
+	pace     keeper.Pace
+	counters telemetry.Vec[string, keeper.Counters]
 	// kick makes the loop look for passes that are due, and slotFreed makes it start the next one.
 	kick, slotFreed chan struct{}
 
@@ -49,17 +73,10 @@ type Scheduler struct {
 	running int
 }
 
-// New returns a scheduler whose Env still lacks the store.
-func New(in *instance.Instance, shards *metashards.Set, store *identity.Identity) *Scheduler {
-	deps := in.Deps
+// New returns a scheduler without partitions.
+func New(deps Deps) *Scheduler {
 	return &Scheduler{
-		Instance: in, Shards: shards, Identity: store,
-		Env: &keeper.Env{
-			BrokerID: in.Config.NodeID, Copying: in.Settings.Limits.Copying,
-			ShortOfRoom: func(topic string) bool { return deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes) },
-			Now:         deps.Clock.Now, TimeInDoubt: deps.Clock.InDoubt, NewID: uuid.Random, MaxCustom: in.Settings.MaxCustom, Logger: deps.Logger,
-		},
-		kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1),
+		deps: deps, kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1),
 		tasks: map[kafka.TopicIDPartition]*task{}, turns: map[string]turn{},
 	}
 }
@@ -120,7 +137,7 @@ func (s *Scheduler) NoteChanges(delta *metadata.Delta) {
 // Run starts the passes that are due. Finding them takes a walk over all partitions, so a free slot goes to the next one that has
 // been found already. Otherwise a round of passes would take quadratic time.
 func (s *Scheduler) Run(ctx context.Context) {
-	tick := time.NewTicker(min(max(s.Settings.Interval/10, minTick), maxTick))
+	tick := time.NewTicker(min(max(s.deps.Settings.Interval/10, minTick), maxTick))
 	defer tick.Stop()
 	var passes sync.WaitGroup
 	defer passes.Wait()
@@ -137,6 +154,8 @@ func (s *Scheduler) Run(ctx context.Context) {
 				})
 			}
 		case <-s.kick:
+			due = s.FindDue(ctx)
+		case <-s.deps.Shards.Loaded():
 			due = s.FindDue(ctx)
 		case <-s.slotFreed:
 		case <-ctx.Done():
@@ -170,10 +189,10 @@ type Job struct {
 func (s *Scheduler) FindDue(ctx context.Context) []Job {
 	// Read the image second: one that predates our ownership of a shard might lack the shard's topics, which would then look
 	// lost.
-	owned := s.Shards.Serving()
-	image := s.Image()
+	owned := s.deps.Shards.Serving()
+	image := s.deps.View.Newest()
 	jobs := s.jobs(ctx, image, owned)
-	s.OnPartitions(jobs)
+	s.deps.OnPartitions(jobs)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetTasks(jobs)
@@ -200,12 +219,12 @@ func (s *Scheduler) startPasses(due []Job, passes *sync.WaitGroup) []Job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, j := range due {
-		if s.running >= int(s.Settings.Limits.Passes.Load()) {
+		if s.running >= int(s.deps.Limits.Passes.Load()) {
 			return due[i:]
 		}
 		// Since the pass was found, a repair may have come, or the shard may have gone.
 		t := j.task
-		if t.Running || t.repairs > 0 || s.Shards.Find(j.Shard.Number) != j.Shard.Owned {
+		if t.Running || t.repairs > 0 || s.deps.Shards.Find(j.Shard.Number) != j.Shard.Owned {
 			continue
 		}
 		t.Running = true
@@ -214,7 +233,7 @@ func (s *Scheduler) startPasses(due []Job, passes *sync.WaitGroup) []Job {
 		s.running++
 		s.passTime.Begin(tenant.PrefixOf(j.Topic))
 		// Whatever has been noted as a change is in the current image.
-		image := s.Image()
+		image := s.deps.View.Newest()
 		passes.Go(func() { s.runPass(j, image) })
 	}
 	return nil
@@ -240,7 +259,7 @@ func (s *Scheduler) jobs(ctx context.Context, image *metadata.Image, owned map[i
 	}
 	for _, name := range image.ConfigResources(metadata.ResourceTopic) {
 		topic := image.TopicByName(name)
-		if topic == nil || !s.TopicConfig(image, name).RemoteStorageEnable {
+		if topic == nil || !s.deps.View.TopicConfig(image, name).RemoteStorageEnable {
 			continue
 		}
 		for i := range topic.Partitions {
@@ -286,18 +305,18 @@ func (s *Scheduler) runPass(j Job, image *metadata.Image) {
 		t.Due = time.Time{}
 	case err == nil:
 		if t.Failures >= warnEvery {
-			s.Deps.Logger.Warn("tiering of a partition has recovered", "topic", j.Topic, "partition", j.Partition.Partition, "failures", t.Failures)
+			s.deps.Logger.Warn("tiering of a partition has recovered", "topic", j.Topic, "partition", j.Partition.Partition, "failures", t.Failures)
 		}
 		t.Failures = 0
-		t.Due = time.Now().Add(s.Settings.Interval - time.Duration(rand.Int64N(int64(s.Settings.Interval/10)+1)))
+		t.Due = time.Now().Add(s.deps.Settings.Interval - time.Duration(rand.Int64N(int64(s.deps.Settings.Interval/10)+1)))
 	case j.Shard.Context().Err() != nil:
 		t.Due = time.Time{}
 	default:
 		t.Failures++
-		t.Due = time.Now().Add(backoff.Shorten(s.Settings.Retry.Delay(t.Failures), s.Settings.Jitter*rand.Float64()))
-		log := s.Deps.Logger.Debug
+		t.Due = time.Now().Add(backoff.Shorten(s.deps.Settings.Retry.Delay(t.Failures), s.deps.Settings.Jitter*rand.Float64()))
+		log := s.deps.Logger.Debug
 		if !errors.Is(err, keeper.ErrLeader) && t.Failures == 1 || t.Failures%warnEvery == 0 {
-			log = s.Deps.Logger.Warn
+			log = s.deps.Logger.Warn
 		}
 		log("tiering of a partition failed", "topic", j.Topic, "partition", j.Partition.Partition, "failures", t.Failures, "error", err)
 	}

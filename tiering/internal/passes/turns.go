@@ -61,7 +61,7 @@ func (s *Scheduler) measureWaiting(ctx context.Context, waiting []Job) {
 		now := time.Now()
 		lag := t.Lag
 		measured := t.measured
-		isStale := !t.Running && now.Sub(t.Due) >= maxTick && now.Sub(measured) >= s.Settings.Interval
+		isStale := !t.Running && now.Sub(t.Due) >= maxTick && now.Sub(measured) >= s.deps.Settings.Interval
 		s.mu.Unlock()
 		if ctx.Err() != nil {
 			return
@@ -69,9 +69,9 @@ func (s *Scheduler) measureWaiting(ctx context.Context, waiting []Job) {
 		if !isStale {
 			continue
 		}
-		image := s.Image()
+		image := s.deps.View.Newest()
 		p := s.NewPass(j, image)
-		leader, err := s.LeaderOf(image, j.Partition)
+		leader, err := s.deps.Replicas.LeaderOf(image, j.Partition)
 		if err != nil || silent[leader.ID] || !p.Config.RemoteStorageEnable {
 			continue
 		}

@@ -20,13 +20,13 @@ import (
 func (s *Scheduler) uploaderNear(image *metadata.Image, p kafka.TopicIDPartition) keeper.Uploader {
 	leader := image.Partition(p.TopicID, p.Partition).Leader
 	zone := image.Broker(leader).Zone()
-	self := metadata.Member{Kind: metadata.Tiering, ID: s.Config.NodeID}
+	self := metadata.Member{Kind: metadata.Tiering, ID: s.deps.Settings.NodeID}
 	id, ok := tieringclient.InZone(image, self, zone, tieringclient.PartitionKey(p.TopicID, p.Partition))
-	if !ok || zone == s.Config.Rack {
+	if !ok || zone == s.deps.Settings.Rack {
 		return nil
 	}
 	return func(ctx context.Context, u keeper.Upload) ([]byte, error) {
-		resp, err := s.Deps.Peers.Upload(ctx, id, &tieringv1.UploadRequest{
+		resp, err := s.deps.Peers.Upload(ctx, id, &tieringv1.UploadRequest{
 			TopicId: p.TopicID[:], Partition: p.Partition, Leader: leader, LeaderEpoch: u.LeaderEpoch,
 			Segment: keeper.ProtoSegment(u.Segment), Description: u.Description, Epochs: storage.ProtoEpochs(u.Epochs),
 		})
@@ -39,9 +39,9 @@ func (s *Scheduler) uploaderNear(image *metadata.Image, p kafka.TopicIDPartition
 
 // Upload is part of the Peers service.
 func (s *Scheduler) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*tieringv1.UploadResponse, error) {
-	p, err := s.Identity.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err == nil {
-		err = s.Identity.RecognizeStore(ctx)
+		err = s.deps.Ownership.RecognizeStore(ctx)
 	}
 	if err != nil {
 		return nil, errcode.UnsupportedVersion.Wrap(err) // It tells the owner that nothing was begun.
@@ -50,15 +50,15 @@ func (s *Scheduler) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	node, err := s.Deps.Nodes(req.GetLeader())
+	node, err := s.deps.Replicas.Node(req.GetLeader())
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Settings.Limits.Uploads.Acquire(ctx); err != nil {
+	if err := s.deps.Limits.Uploads.Acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer s.Settings.Limits.Uploads.Release()
-	custom, err := s.Env.Upload(ctx, keeper.Node{ID: req.GetLeader(), Tier: node}, keeper.Upload{
+	defer s.deps.Limits.Uploads.Release()
+	custom, err := s.env().Upload(ctx, keeper.Node{ID: req.GetLeader(), Tier: node}, keeper.Upload{
 		Segment: segment, LeaderEpoch: req.GetLeaderEpoch(), Description: req.GetDescription(), Epochs: storage.Epochs(req.GetEpochs()),
 	})
 	return &tieringv1.UploadResponse{CustomMetadata: custom}, err

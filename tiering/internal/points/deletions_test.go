@@ -112,7 +112,7 @@ func TestWhatKeepsAPointAndItsPack(t *testing.T) {
 			store.Set(e.Bucket.root()+packKey(metadataFolder, now+1, uuid.Zero), "bystander without a manifest yet")
 			store.Set(e.Bucket.root()+packsFolder+"notes.txt", "bystander of somebody else")
 
-			w := NewWriter(e, fixedClaims{refusal: c.refusal})
+			w := NewWriter(e, fixedClaims{refusal: c.refusal}, nil)
 			w.startSweep(t.Context(), &last)
 			succeed(t, w.sweeping.Wait())
 			succeed(t, w.sweepFailure)
@@ -162,8 +162,8 @@ func TestWhatKeepsATopicFromAPurge(t *testing.T) {
 				last.Deleted = nil
 			}
 
-			w := NewWriter(e, c.claims)
-			w.Former = c.claims
+			w := NewWriter(e, c.claims, nil)
+			w.former = c.claims
 			_, err := w.look(t.Context(), e.Metadata.Image())
 			succeed(t, err)
 			err = w.purge(t.Context(), last, e.Metadata.Image())
@@ -255,8 +255,8 @@ func TestAPurgeFindsTheOrphansOfARestoredClusterAndOfFormerPrefixes(t *testing.T
 		e, store := envOf(t, metadata.RestoreRecord(restoreEpoch), configRecord(metadata.ResourceRecovery, recovery.PurgesResource, "cards", "200"))
 		e.Bucket.under("old").add(t, Point{ID: 100, Topics: []Topic{cards}})
 		store.Set(segmentobject.ByTopicID.Key("old", "cluster", &objectstore.SegmentMetadata{TopicID: cards.ID}), "secret")
-		w := NewWriter(e, fixedClaims{})
-		w.Former = fixedClaims{}
+		w := NewWriter(e, fixedClaims{}, nil)
+		w.former = fixedClaims{}
 		_, err := w.look(t.Context(), e.Metadata.Image())
 		succeed(t, err)
 		succeed(t, w.purge(t.Context(), &Point{Time: ID(300).Time()}, e.Metadata.Image()))
@@ -292,7 +292,7 @@ func TestASweepBesideALinksMirrorReportsTheStoresRefusal(t *testing.T) {
 	mirrored := configRecord(metadata.ResourceMirror, mirror.TopicResource(id), mirror.ValueKey, state)
 	e, store := envOf(t, append(topicRecords("orders", id), mirrored)...)
 	store.Deny = func(string, string) bool { return true }
-	err := NewWriter(e, fixedClaims{}).runSweep(t.Context(), newSweep(e.Bucket, &Point{ID: 200}, 100))
+	err := NewWriter(e, fixedClaims{}, nil).runSweep(t.Context(), newSweep(e.Bucket, &Point{ID: 200}, 100))
 	if !objectstore.IsRefusal(err) {
 		t.Errorf("got %v, want the store's refusal", err)
 	}

@@ -39,7 +39,7 @@ func TestTheCheckOfTheClaimOutlastsThrottling(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := NewWriter(new(Env), failingOwner{err: c.err, until: time.Now().Add(c.lasts)})
+				w := NewWriter(new(Env), failingOwner{err: c.err, until: time.Now().Add(c.lasts)}, nil)
 				if err := w.mayWrite(t.Context(), metadata.Empty("cluster")); !errors.Is(err, c.want) {
 					t.Errorf("got %v, want %v", err, c.want)
 				}

@@ -206,7 +206,7 @@ func (w *Writer) carryOut(ctx context.Context, p *purge, formerErr error) error 
 }
 
 func (w *Writer) clearFormer(ctx context.Context, p *purge, prefix string) error {
-	owned, err := w.Former.OwnsFormer(ctx, prefix)
+	owned, err := w.former.OwnsFormer(ctx, prefix)
 	if err != nil {
 		return err
 	}
@@ -223,10 +223,10 @@ func (b Bucket) under(prefix string) Bucket {
 
 // readFormerTopics reads the last point under each former prefix, once. Nothing expires there, so its topics can still be purged.
 func (w *Writer) readFormerTopics(ctx context.Context) error {
-	if w.Former == nil {
+	if w.former == nil {
 		return nil
 	}
-	prefixes, failure := w.Former.FormerPrefixes(ctx)
+	prefixes, failure := w.former.FormerPrefixes(ctx)
 	for _, prefix := range prefixes {
 		if _, read := w.purges.formerTopics[prefix]; read {
 			continue

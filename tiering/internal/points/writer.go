@@ -34,8 +34,8 @@ var (
 // Writer writes and deletes the cluster's points, for as long as its instance has the first shard.
 type Writer struct {
 	*Env
-	// Former, if it is set before Run, lets purges reach the former prefixes.
-	Former FormerPrefixes
+	// former lets purges reach the former prefixes; it may be nil.
+	former FormerPrefixes
 	purges purges
 
 	owner Owner
@@ -77,10 +77,10 @@ type Writer struct {
 }
 
 // NewWriter creates a writer; Run makes it work.
-func NewWriter(e *Env, owner Owner) *Writer {
+func NewWriter(e *Env, owner Owner, former FormerPrefixes) *Writer {
 	return &Writer{
-		Env: e, owner: owner, began: time.Now(), blindAt: time.Now(), failure: errStarting, purges: newPurges(),
-		busy: semaphore.NewWeighted(1),
+		Env: e, owner: owner, former: former, began: time.Now(), blindAt: time.Now(), failure: errStarting,
+		purges: newPurges(), busy: semaphore.NewWeighted(1),
 	}
 }
 

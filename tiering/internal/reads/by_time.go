@@ -10,18 +10,18 @@ import (
 
 // FindOffset is part of the Tiering service.
 func (s *Service) FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {
-	p, err := s.Identity.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
 		return nil, err
 	}
-	o, err := s.Shards.Of(p)
+	o, err := s.deps.Shards.Of(p)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.takeSlot(ctx); err != nil {
 		return nil, err
 	}
-	defer s.Settings.Limits.Readers.Release()
+	defer s.deps.Limits.Readers.Release()
 	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool { return h.reaches(req.GetLocalLogStartOffset()) })
 	if err != nil {
 		return nil, err
@@ -43,14 +43,14 @@ func (s *Service) searchByTime(ctx context.Context, h *history, req *tieringv1.F
 	if req.MaxTimestampAtLeastMs != nil {
 		return s.searchNewest(ctx, h, start, end, req.GetMaxTimestampAtLeastMs())
 	}
-	for span, err := range h.line.SpansSince(start, req.GetTimestampMs(), s.Indexes.Loader(ctx)) {
+	for span, err := range h.line.SpansSince(start, req.GetTimestampMs(), s.deps.Store.Indexes().Loader(ctx)) {
 		if span.First >= end {
 			break
 		}
 		if err != nil {
 			return coldread.TimestampOffset{}, false, err
 		}
-		if found, ok, err := s.Reader.OffsetForTimestamp(ctx, []coldread.Segment{coldSegment(span)}, req.GetTimestampMs(), start); ok || err != nil {
+		if found, ok, err := s.deps.Store.Reader().OffsetForTimestamp(ctx, []coldread.Segment{coldSegment(span)}, req.GetTimestampMs(), start); ok || err != nil {
 			return found, ok, err
 		}
 	}
@@ -62,7 +62,7 @@ func (s *Service) searchByTime(ctx context.Context, h *history, req *tieringv1.F
 func (s *Service) searchNewest(ctx context.Context, h *history, start, end, atLeastMs int64) (coldread.TimestampOffset, bool, error) {
 	for _, sinceMs := range slices.Compact([]int64{max(atLeastMs, h.line.MaxTimestampMs(start, end)), atLeastMs}) {
 		var segments []coldread.Segment
-		for span, err := range h.line.SpansSince(start, sinceMs, s.Indexes.Loader(ctx)) {
+		for span, err := range h.line.SpansSince(start, sinceMs, s.deps.Store.Indexes().Loader(ctx)) {
 			if span.First >= end {
 				break
 			}
@@ -71,7 +71,7 @@ func (s *Service) searchNewest(ctx context.Context, h *history, start, end, atLe
 			}
 			segments = append(segments, coldSegment(span))
 		}
-		if found, ok, err := s.Reader.OffsetOfMaxTimestamp(ctx, segments, sinceMs, start); ok || err != nil {
+		if found, ok, err := s.deps.Store.Reader().OffsetOfMaxTimestamp(ctx, segments, sinceMs, start); ok || err != nil {
 			return found, ok, err
 		}
 	}

@@ -22,11 +22,11 @@ const footersAtOnce = 16
 // Confirm is part of the Tiering service. It remembers no answer: the replica that asks last has the last copy, and the object may
 // have gone since another has asked.
 func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*tieringv1.ConfirmResponse, error) {
-	p, err := s.Identity.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
 		return nil, err
 	}
-	o, err := s.Shards.Of(p)
+	o, err := s.deps.Shards.Of(p)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	}
 	ctx, cancel := beforeDeadline(ctx)
 	defer cancel()
-	suspects, err := s.Checks.SuspectsOf(ctx, o, p)
+	suspects, err := s.deps.Checks.SuspectsOf(ctx, o, p)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ type confirmation struct {
 
 // advance confirms offsets up to an end, a gap, or the error that it returns.
 func (c *confirmation) advance(ctx context.Context, h *history, end int64) error {
-	if err := c.server.Identity.MayAskStore(ctx); err != nil {
+	if err := c.server.deps.Ownership.MayAskStore(ctx); err != nil {
 		return err
 	}
 	for c.next < end {
@@ -114,7 +114,7 @@ func (c *confirmation) advance(ctx context.Context, h *history, end int64) error
 		spans, err := c.nextSpans(ctx, &h.line, end)
 		if len(spans) == 0 {
 			if failed, ok := errors.AsType[*remotestate.IndexError](err); ok && inspect.KindOf(err) != "" {
-				c.server.Checks.Suspect(c.partition, failed.Index.Object.ID, failed.Index.EndOffset, inspect.Footer)
+				c.server.deps.Checks.Suspect(c.partition, failed.Index.Object.ID, failed.Index.EndOffset, inspect.Footer)
 				c.awaitsRepair = inspect.KindOf(err).IsLoss()
 			}
 			return err
@@ -132,7 +132,7 @@ func (c *confirmation) advance(ctx context.Context, h *history, end int64) error
 // nextSpans returns some consecutive spans from the first offset on that is not confirmed.
 func (c *confirmation) nextSpans(ctx context.Context, line *remotestate.Lineage, end int64) (spans []remotestate.Span, _ error) {
 	next := c.next
-	for span, err := range line.Spans(next, c.server.Indexes.Loader(ctx)) {
+	for span, err := range line.Spans(next, c.server.deps.Store.Indexes().Loader(ctx)) {
 		if span.First > next {
 			break
 		}
@@ -157,7 +157,9 @@ func (c *confirmation) ask(ctx context.Context, spans []remotestate.Span) []erro
 		if !isSuspect {
 			part = inspect.Footer
 		}
-		reads.Go(func() { _, errs[i] = c.server.Inspector().Verify(ctx, keeper.SegmentMetadata(&span.Entry), part) })
+		reads.Go(func() {
+			_, errs[i] = c.server.deps.Checks.Inspector().Verify(ctx, keeper.SegmentMetadata(&span.Entry), part)
+		})
 	}
 	reads.Wait()
 	return errs
@@ -170,10 +172,10 @@ func (c *confirmation) stopAt(ctx context.Context, span remotestate.Span, err er
 	if kind == "" {
 		return err
 	}
-	c.server.Checks.Suspect(c.partition, span.ID, span.EndOffset, inspect.Footer)
+	c.server.deps.Checks.Suspect(c.partition, span.ID, span.EndOffset, inspect.Footer)
 	// Replicas roll at different offsets. One that has only the end of a lost segment would fill its disk for a repair that cannot come.
 	needsAll := !remotestate.IsPlaceholder(span.SizeBytes)
-	if kind.IsLoss() && needsAll && c.from > span.First && !c.server.LogsOf(ctx, c.partition).Have(span.StartOffset, span.EndOffset) {
+	if kind.IsLoss() && needsAll && c.from > span.First && !c.server.deps.Replicas.LogsOf(ctx, c.partition).Have(span.StartOffset, span.EndOffset) {
 		return fmt.Errorf("%w; no replica has all these records", err)
 	}
 	c.awaitsRepair = kind.IsLoss()

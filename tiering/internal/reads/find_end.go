@@ -28,12 +28,12 @@ func (s *Service) FindEnd(ctx context.Context, req *tieringv1.FindEndRequest) (*
 		return nil, errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
 	}
 	p := kafka.TopicIDPartition{TopicID: id, Partition: req.GetPartition()}
-	if s.Image().Offset() < req.GetMetadataOffset() {
-		if err := s.Deps.Metadata.Await(ctx, req.GetMetadataOffset()); err != nil {
+	if s.deps.View.Newest().Offset() < req.GetMetadataOffset() {
+		if err := s.deps.View.Await(ctx, req.GetMetadataOffset()); err != nil {
 			return nil, err
 		}
 	}
-	o, err := s.Shards.Of(p)
+	o, err := s.deps.Shards.Of(p)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Service) FindEnd(ctx context.Context, req *tieringv1.FindEndRequest) (*
 	defer cancel()
 	reason := s.findEnd(ctx, view, req, resp)
 	if inspect.KindOf(reason).IsLoss() {
-		s.Checks.CheckSoon(p)
+		s.deps.Checks.CheckSoon(p)
 		if _, ofIndex := errors.AsType[*remotestate.IndexError](reason); ofIndex {
 			reason = fmt.Errorf("%s: %w", report.RebuildingIndex, reason)
 		}
@@ -69,7 +69,7 @@ func (s *Service) findEnd(ctx context.Context, view *remotestate.View, req *tier
 	line := remotestate.LineageOf(view.Segments, log)
 	resp.StableOffset = line.RemoteEnd()
 	var lost error
-	for e, err := range view.Segments.Beyond(log.End, req.GetLastEpoch(), s.Indexes.Loader(ctx)) {
+	for e, err := range view.Segments.Beyond(log.End, req.GetLastEpoch(), s.deps.Store.Indexes().Loader(ctx)) {
 		if s.wasCut(view.Partition, e.Segment) || lost != nil && e.EndOffset >= resp.GetEndOffset() {
 			continue
 		}
@@ -77,7 +77,7 @@ func (s *Service) findEnd(ctx context.Context, view *remotestate.View, req *tier
 		if err != nil {
 			return err
 		}
-		if err := s.Identity.MayAskStore(ctx); err != nil {
+		if err := s.deps.Ownership.MayAskStore(ctx); err != nil {
 			return err
 		}
 		x, err := s.stateBehind(ctx, e)
@@ -106,9 +106,9 @@ func (s *Service) findEnd(ctx context.Context, view *remotestate.View, req *tier
 
 // stateBehind reads the epochs and the producers at a segment's end.
 func (s *Service) stateBehind(ctx context.Context, e remotestate.Entry) (*objectstore.Indexes, error) {
-	x, err := s.Store.FetchIndexes(ctx, keeper.SegmentMetadata(&e))
-	if key, keyErr := s.Store.ObjectKey(keeper.SegmentMetadata(&e)); err != nil && keyErr == nil {
-		err = objectstore.ExplainRefusal(ctx, s.Claims.Store, key, err)
+	x, err := s.deps.Store.Manager().FetchIndexes(ctx, keeper.SegmentMetadata(&e))
+	if key, keyErr := s.deps.Store.Manager().ObjectKey(keeper.SegmentMetadata(&e)); err != nil && keyErr == nil {
+		err = objectstore.ExplainRefusal(ctx, s.deps.Ownership.Claims().Store, key, err)
 	}
 	if err == nil && len(x.LeaderEpochs) == 0 {
 		err = fmt.Errorf("%w: the object has no leader epochs", objectstore.ErrCorrupt)
@@ -121,7 +121,7 @@ func (s *Service) stateBehind(ctx context.Context, e remotestate.Entry) (*object
 
 // wasCut reports whether a segment is from a partition's time as a mirror, but lies beyond the record at which that has ended.
 func (s *Service) wasCut(p kafka.TopicIDPartition, segment *remotelog.Segment) bool {
-	t := s.Image().Mirrors().Topic(p.TopicID)
+	t := s.deps.View.Newest().Mirrors().Topic(p.TopicID)
 	if t == nil || t.IsMirror() {
 		return false
 	}

@@ -135,8 +135,8 @@ func (s *Service) historyOfRead(ctx context.Context, o metashards.Shard, p kafka
 
 // lookup asks a leader for its log.
 func (s *Service) lookup(ctx context.Context, p kafka.TopicIDPartition) (remotestate.Log, int32, error) {
-	image := s.Image()
-	node, err := s.LeaderOf(image, p)
+	image := s.deps.View.Newest()
+	node, err := s.deps.Replicas.LeaderOf(image, p)
 	if err != nil {
 		return remotestate.Log{}, -1, err
 	}

@@ -53,11 +53,11 @@ func (s *Service) FindAborted(ctx context.Context, req *tieringv1.FindAbortedReq
 
 // ownedHistory returns the history for a read that another instance makes. It takes no slot: that instance holds one of its own.
 func (s *Service) ownedHistory(ctx context.Context, req *tieringv1.ReadRequest) (*history, error) {
-	p, err := s.Identity.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
 		return nil, err
 	}
-	o, err := s.Shards.Of(p)
+	o, err := s.deps.Shards.Of(p)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (s *Service) ownedHistory(ctx context.Context, req *tieringv1.ReadRequest) 
 
 // readForOwner reads a partition of another instance's shard.
 func (s *Service) readForOwner(ctx context.Context, p kafka.TopicIDPartition, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
-	located, err := s.Deps.Peers.Locate(ctx, req)
+	located, err := s.deps.Peers.Locate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (s *Service) readForOwner(ctx context.Context, p kafka.TopicIDPartition, re
 		return nil, errcode.NotCoordinator.Errorf("no remote batch follows offset %d, so only the shard's owner can answer", req.GetFetchOffset())
 	}
 	if !got.AbortedComplete && located.GetLaterAborts() {
-		later, err := s.Deps.Peers.FindAborted(ctx, &tieringv1.FindAbortedRequest{
+		later, err := s.deps.Peers.FindAborted(ctx, &tieringv1.FindAbortedRequest{
 			Read: req, EndOffset: got.NextOffset, SearchedOffset: segments[len(segments)-1].LastOffset + 1,
 		})
 		if err != nil {

@@ -22,30 +22,47 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/replicas"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
+
+// Deps are what a Service uses.
+type Deps struct {
+	Settings  *settings.Settings
+	Limits    *settings.Limits
+	View      *clusterview.View
+	Replicas  *replicas.Finder
+	Store     *openstore.Holder
+	Shards    *metashards.Set
+	Ownership *ownership.Tracker
+	Passes    *passes.Scheduler
+	Checks    *continuous.Checker
+	Peers     *tieringclient.Client
+}
 
 // Service is the Tiering service, and the reading part of the Peers service.
 type Service struct {
-	*instance.Instance
-	Shards   *metashards.Set
-	Identity *identity.Identity
-	Passes   *passes.Scheduler
-	Checks   *continuous.Checker
+	deps Deps
 
 	// waiting counts reads that want a slot (remote.log.reader.threads).
 	waiting   atomic.Int64
 	histories histories
 	borrowed  borrowed
 }
+
+// New returns a service that knows no history yet.
+func New(deps Deps) *Service { return &Service{deps: deps} }
 
 // Waiting returns how many reads wait for a slot.
 func (s *Service) Waiting() int64 { return s.waiting.Load() }
@@ -65,7 +82,9 @@ func (s *Service) Follow(managed []passes.Job) {
 }
 
 // ExpireBorrowed evicts the segments of other owners that are not read any more, until the context ends.
-func (s *Service) ExpireBorrowed(ctx context.Context) { s.borrowed.expire(ctx, s.Reader.Forget) }
+func (s *Service) ExpireBorrowed(ctx context.Context) {
+	s.borrowed.expire(ctx, s.deps.Store.Reader().Forget)
+}
 
 // errNotCached ends the segments of a read at an index object that only its read-ahead would need.
 var errNotCached = errors.New("the index object is not cached")
@@ -76,14 +95,14 @@ func (s *Service) segmentsFrom(ctx context.Context, h *history, offset int64, ma
 	first := true
 	load := func(o *remotelog.IndexObject) (remotelog.Rows, error) {
 		if first {
-			return s.Indexes.Loader(ctx)(o)
+			return s.deps.Store.Indexes().Loader(ctx)(o)
 		}
-		if rows, ok := s.Indexes.Cached(o.ID); ok {
+		if rows, ok := s.deps.Store.Indexes().Cached(o.ID); ok {
 			return rows, nil
 		}
 		return remotelog.Rows{}, errNotCached
 	}
-	segments := s.Reader.Reachable(func(yield func(coldread.Segment) bool) {
+	segments := s.deps.Store.Reader().Reachable(func(yield func(coldread.Segment) bool) {
 		for span, err := range h.line.Spans(offset, load) {
 			if err != nil && first {
 				failure = err
@@ -107,10 +126,10 @@ func coldSegment(s remotestate.Span) coldread.Segment {
 // takeSlot waits for one of the readers' slots.
 func (s *Service) takeSlot(ctx context.Context) error {
 	defer s.waiting.Add(-1)
-	if s.waiting.Add(1) > int64(s.Settings.Pending) {
+	if s.waiting.Add(1) > int64(s.deps.Settings.Pending) {
 		return errcode.ThrottlingQuotaExceeded.Errorf("remote.log.reader.max.pending.tasks reads are already waiting")
 	}
-	return s.Settings.Limits.Readers.Acquire(ctx)
+	return s.deps.Limits.Readers.Acquire(ctx)
 }
 
 // maxSlotTime is how long a read holds its slot. After that it is only waiting for the store, and must not keep cached data from
@@ -120,11 +139,11 @@ const maxSlotTime = 500 * time.Millisecond
 // Read is part of the Tiering service.
 func (s *Service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	ctx, watch := stopwatch.StartIf(ctx, req.GetTimed())
-	p, err := s.Identity.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
 		return nil, err
 	}
-	o, err := s.Shards.Of(p)
+	o, err := s.deps.Shards.Of(p)
 	owned := err == nil
 	if !owned && !req.GetAnyInstance() {
 		return nil, err
@@ -132,7 +151,7 @@ func (s *Service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storag
 	if err := s.takeSlot(ctx); err != nil {
 		return nil, err
 	}
-	release := sync.OnceFunc(s.Settings.Limits.Readers.Release)
+	release := sync.OnceFunc(s.deps.Limits.Readers.Release)
 	defer release()
 	defer time.AfterFunc(maxSlotTime, release).Stop()
 	watch.Lap("queue")
@@ -146,7 +165,7 @@ func (s *Service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storag
 	}
 	switch {
 	case err == nil:
-		resp.Timing = watch.Stop("read", s.Config.NodeID)
+		resp.Timing = watch.Stop("read", s.deps.Settings.NodeID)
 		counters.FetchBytes.Add(int64(resp.Records.Len()))
 	case !owned: // The owner is asked next, and counts the error.
 	case ctx.Err() == nil && errcode.Of(err) != errcode.OffsetOutOfRange && errcode.Of(err) != errcode.CoordinatorLoadInProgress:
@@ -157,8 +176,8 @@ func (s *Service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storag
 
 // CountersOf returns the counters of a partition's topic.
 func (s *Service) CountersOf(p kafka.TopicIDPartition) *keeper.Counters {
-	if topic := s.Image().Topic(p.TopicID); topic != nil {
-		return s.Passes.Env.Metrics.Of(topic.Name)
+	if topic := s.deps.View.Newest().Topic(p.TopicID); topic != nil {
+		return s.deps.Passes.CountersOf(topic.Name)
 	}
 	return &keeper.Counters{} // it has just been deleted
 }
@@ -220,7 +239,7 @@ func (h *history) skip(from, to int64) *storagerpc.TierRead {
 }
 
 func (s *Service) readSegments(ctx context.Context, segments []coldread.Segment, offset int64, req *tieringv1.ReadRequest) (*coldread.ReadResult, error) {
-	return s.Reader.Read(ctx, coldread.ReadRequest{
+	return s.deps.Store.Reader().Read(ctx, coldread.ReadRequest{
 		Segments: segments, Offset: offset, LimitOffset: req.GetLimitOffset(), ReadCommitted: req.GetReadCommitted(),
 		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), MaxFirstBatchBytes: int(req.GetMaxFirstBatchBytes()),
 		NoReadAhead: req.GetNoReadAhead(),
@@ -235,11 +254,11 @@ func tierRead(got *coldread.ReadResult) *storagerpc.TierRead {
 
 // addLaterAborts adds the transactions whose abort markers are beyond the segments of a read. On failure it releases the records.
 func (s *Service) addLaterAborts(ctx context.Context, got *coldread.ReadResult, h *history, offset, searched int64) error {
-	for span, err := range h.line.SpansWithAborts(searched, s.Indexes.Loader(ctx)) {
+	for span, err := range h.line.SpansWithAborts(searched, s.deps.Store.Indexes().Loader(ctx)) {
 		var aborted []storage.AbortedTransaction
 		var complete bool
 		if err == nil {
-			aborted, complete, err = s.Reader.AbortedTransactions(ctx, []coldread.Segment{coldSegment(span)}, offset, got.NextOffset)
+			aborted, complete, err = s.deps.Store.Reader().AbortedTransactions(ctx, []coldread.Segment{coldSegment(span)}, offset, got.NextOffset)
 		}
 		if err != nil && !objectstore.MayRetry(err) && s.transactionsEndBefore(ctx, h, got.NextOffset, span.First) {
 			return nil
@@ -261,14 +280,14 @@ func (s *Service) addLaterAborts(ctx context.Context, got *coldread.ReadResult, 
 func (s *Service) transactionsEndBefore(ctx context.Context, h *history, below, lost int64) bool {
 	var segments []coldread.Segment
 	for _, offset := range []int64{below - 1, lost - 1} {
-		for span, err := range h.line.Spans(offset, s.Indexes.Loader(ctx)) {
+		for span, err := range h.line.Spans(offset, s.deps.Store.Indexes().Loader(ctx)) {
 			if err == nil && span.Last < lost {
 				segments = append(segments, coldSegment(span))
 			}
 			break
 		}
 	}
-	return s.Reader.TransactionsEndIn(ctx, segments, below)
+	return s.deps.Store.Reader().TransactionsEndIn(ctx, segments, below)
 }
 
 // gapEnd returns where a reader continues whose offset is in no remote segment. Only gaps that a pass has confirmed are skipped.
@@ -281,7 +300,7 @@ func (s *Service) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.Re
 	if offset < h.log.Start || offset >= end || h.view.Segments.Overlaps(offset, end) {
 		return 0, errcode.OffsetOutOfRange.Errorf("The remote tier has no record at offset %d of epoch %d.", offset, req.GetEpoch())
 	}
-	lostBelow := s.Passes.Of(p).Lag.LostBelow
+	lostBelow := s.deps.Passes.Of(p).Lag.LostBelow
 	if offset >= lostBelow {
 		return 0, errcode.CoordinatorLoadInProgress.Errorf("offset %d is in no remote segment; the next pass decides whether it is lost", offset)
 	}
@@ -305,7 +324,7 @@ func (s *Service) ErrorOfRead(ctx context.Context, o metashards.Shard, p kafka.T
 			return errcode.OffsetOutOfRange.Wrap(err)
 		}
 	}
-	if repairable := s.Checks.SuspectRead(ctx, p, offset, err); repairable {
+	if repairable := s.deps.Checks.SuspectRead(ctx, p, offset, err); repairable {
 		return errcode.KafkaStorageError.Wrap(err)
 	}
 	return errcode.UnknownServerError.Wrap(err)

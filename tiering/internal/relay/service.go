@@ -4,48 +4,68 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/clustertime"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
+
+// ServiceDeps are what a Service uses.
+type ServiceDeps struct {
+	Settings  *settings.Settings
+	View      *clusterview.View
+	Store     *openstore.Holder
+	Ownership *ownership.Tracker
+	LoadIn    func(ctx context.Context, zone string, object storage.RelayObject) error
+	Clock     *clustertime.Clock
+	Metrics   *telemetry.Metrics
+	Logger    *slog.Logger
+}
 
 // Service serves the relay, which is registered before it is started.
 // It must never let the relay write into a store that is not the cluster's, or during a drill.
 type Service struct {
-	*instance.Instance
-	Identity *identity.Identity
+	deps ServiceDeps
 
 	// Open sets these.
 	relay             atomic.Pointer[Relay]
 	unregisterMetrics func()
 }
 
+// NewService returns a service that refuses all calls until Open.
+func NewService(deps ServiceDeps) *Service { return &Service{deps: deps} }
+
 // Relays reports whether the instance has what the relay needs: a store, and a zone.
 func (s *Service) Relays() bool {
-	return s.Settings.Enabled && s.Config.Rack != "" && s.Deps.LoadIn != nil
+	return s.deps.Settings.Enabled && s.deps.Settings.Rack != "" && s.deps.LoadIn != nil
 }
 
-// Open starts the relay.
-func (s *Service) Open(config *stores.Config) {
-	node := s.Settings.Node
+// Open starts the relay on the open store.
+func (s *Service) Open() {
+	store := s.deps.Store.Current()
+	node := s.deps.Settings.Node
 	r := New(Config{
-		ID: s.Config.NodeID, Zone: s.Config.Rack, Prefix: Prefix(config.Store.Prefix, config.Store.ClusterID),
+		ID: s.deps.Settings.NodeID, Zone: s.deps.Settings.Rack, Prefix: Prefix(store.Prefix, store.ClusterID),
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
 		MemoryBytes: node.Long("relay.memory.bytes"),
-		Retention:   func() time.Duration { return s.Configs().Duration("relay.retention.ms") },
+		Retention:   func() time.Duration { return s.deps.View.Configs().Duration("relay.retention.ms") },
 	}, Deps{
-		Store: s.Store.Objects(objectstore.ForRelay), Sweeps: s.Store.Objects(objectstore.ForRelaySweep),
-		MayDelete: s.MayDelete, LoadIn: s.Deps.LoadIn, Clock: s.Deps.Clock, Logger: s.Deps.Logger,
+		Store: store.Manager.Objects(objectstore.ForRelay), Sweeps: store.Manager.Objects(objectstore.ForRelaySweep),
+		MayDelete: s.MayDelete, LoadIn: s.deps.LoadIn, Clock: s.deps.Clock, Logger: s.deps.Logger,
 	})
-	s.unregisterMetrics = s.Deps.Metrics.Register(r.Collect)
+	s.unregisterMetrics = s.deps.Metrics.Register(r.Collect)
 	s.relay.Store(r)
 }
 
@@ -64,13 +84,13 @@ func (s *Service) Running() *Relay {
 
 // MayDelete returns why the relay must not delete its objects, or nil.
 func (s *Service) MayDelete() error {
-	if s.Unconfirmed() {
+	if s.deps.View.Unconfirmed() {
 		return errors.New("the restore of this cluster is not confirmed")
 	}
-	if problem := s.Identity.WhyNotOwner(); problem != "" {
+	if problem := s.deps.Ownership.WhyNotOwner(); problem != "" {
 		return fmt.Errorf("this cluster does not own the store: %s", problem)
 	}
-	return s.Identity.WrongStore()
+	return s.deps.Ownership.WrongStore()
 }
 
 // States is the source of report.Relays.
@@ -86,8 +106,8 @@ var ErrNoRelay = errcode.CoordinatorNotAvailable.Errorf("this tiering instance d
 
 // Upload implements storagerpc.Relay.
 func (s *Service) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
-	if r := s.relay.Load(); r != nil && s.Identity.MayRelay(ctx) {
-		s.Identity.NoteRelayed()
+	if r := s.relay.Load(); r != nil && s.deps.Ownership.MayRelay(ctx) {
+		s.deps.Ownership.NoteRelayed()
 		return r.Upload(ctx, req)
 	}
 	req.Payload.Free()

@@ -13,29 +13,29 @@ import (
 // Collect reports the metrics.
 func (s *Reporter) Collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_tiering_registered", "1 while this instance is registered with the controller.",
-		telemetry.OneIf(s.Member.Ready() == nil))
-	to.Gauge("chancery_tiering_metadata_offset", "Last metadata offset applied.", s.Deps.Metadata.Image().Offset())
-	if !s.Settings.Enabled {
+		telemetry.OneIf(s.deps.Member.Ready() == nil))
+	to.Gauge("chancery_tiering_metadata_offset", "Last metadata offset applied.", s.deps.View.Applied().Offset())
+	if !s.deps.Settings.Enabled {
 		return
 	}
-	s.Points.Collect(to)
-	s.Checks.Collect(to)
+	s.deps.Points.Collect(to)
+	s.deps.Checks.Collect(to)
 	for objects, blocked := range s.blockedDeletions() {
 		to.Gauge("chancery_tiering_deletions_blocked", "1 while segments, points or the relay's objects cannot be deleted from the object store.",
 			telemetry.OneIf(blocked), "objects", objects)
 	}
-	to.Gauge("remote_log_reader_avg_idle_percent", "Share of the reader pool that is idle.", s.Settings.Limits.Readers.IdlePercent())
-	to.Gauge("remote_log_reader_task_queue_size", "Reads that wait for the reader pool.", s.Reads.Waiting())
-	serving := int64(len(s.Shards.Serving()))
-	for state, n := range map[string]int64{"serving": serving, "loading": max(0, int64(len(s.Shards.All()))-serving)} {
+	to.Gauge("remote_log_reader_avg_idle_percent", "Share of the reader pool that is idle.", s.deps.Limits.Readers.IdlePercent())
+	to.Gauge("remote_log_reader_task_queue_size", "Reads that wait for the reader pool.", s.deps.Reads.Waiting())
+	serving := int64(len(s.deps.Shards.Serving()))
+	for state, n := range map[string]int64{"serving": serving, "loading": max(0, int64(len(s.deps.Shards.All()))-serving)} {
 		to.Gauge("chancery_tiering_shards", "Shards of this instance, serving or loading.", n, "state", state)
 	}
 	to.Gauge("chancery_tiering_unowned_shards", "Shards that delete nothing, because this cluster does not own the object store.",
-		int64(len(s.Identity.NotOwner())))
-	s.Passes.Collect(to)
+		int64(len(s.deps.Ownership.NotOwner())))
+	s.deps.Passes.Collect(to)
 	unreadable := s.unreadable()
 	var partitions []partitionLag
-	for p, t := range s.Passes.All() {
+	for p, t := range s.deps.Passes.All() {
 		if t.Running && t.Lag == (keeper.Lag{}) {
 			continue // the first pass has not reported yet
 		}

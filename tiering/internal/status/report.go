@@ -7,10 +7,12 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/ownership"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
 
 // Reports returns the instance's parts of reports.
@@ -18,12 +20,12 @@ func (s *Reporter) Reports() *reportrpc.Sources {
 	sources := new(reportrpc.Sources)
 	reportrpc.Provide(sources, report.Tiering, s.tierStates)
 	reportrpc.Provide(sources, report.Stores, s.StoreState)
-	reportrpc.Provide(sources, report.Relays, s.Relay.States)
-	reportrpc.Provide(sources, report.Recovery, s.Points.State)
-	reportrpc.Provide(sources, report.Restorable, s.Points.Restorable)
-	reportrpc.Provide(sources, report.RestorePreview, s.Points.RestorePreview)
+	reportrpc.Provide(sources, report.Relays, s.deps.Relay.States)
+	reportrpc.Provide(sources, report.Recovery, s.deps.Points.State)
+	reportrpc.Provide(sources, report.Restorable, s.restorable)
+	reportrpc.Provide(sources, report.RestorePreview, s.deps.Points.RestorePreview)
 	reportrpc.Provide(sources, report.InstanceLoads, s.instanceLoad)
-	s.Deps.CrossZone.Provide(sources)
+	s.deps.CrossZone.Provide(sources)
 	return sources
 }
 
@@ -48,29 +50,34 @@ func (s *Reporter) tierStates(_ context.Context, q report.Query) (out report.Res
 	return out
 }
 
+func (s *Reporter) restorable(ctx context.Context, q report.Query) report.Result[report.RestorableTopic] {
+	lagOf := func(p kafka.TopicIDPartition) keeper.Lag { return s.deps.Passes.Of(p).Lag }
+	return s.deps.Points.Restorable(ctx, q, lagOf)
+}
+
 func (s *Reporter) instanceLoad(context.Context, report.Query) report.Result[report.InstanceLoad] {
-	return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{{ID: s.Config.NodeID, CPU: s.Deps.CPU.Recent()}}}
+	return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{{ID: s.deps.Settings.NodeID, CPU: s.deps.CPU.Recent()}}}
 }
 
 // StoreState is the source of report.Stores.
 func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[report.Store] {
-	if !s.Settings.Enabled {
+	if !s.deps.Settings.Enabled {
 		return report.Result[report.Store]{}
 	}
-	isDir := s.Settings.Node.String(stores.ClassNameConfig) == stores.Dir
-	row := report.Store{Instance: s.Config.NodeID, IgnoresBucket: isDir && instance.NamesBucket(s.Config.Properties)}
-	row.Unconverted = !clustersettings.IsConverted(s.Image())
-	row.BlockedShards = s.Identity.BlockedShards()
-	if s.IsOpen() {
-		row.Location = s.Location
+	isDir := s.deps.Settings.Node.String(stores.ClassNameConfig) == stores.Dir
+	row := report.Store{Instance: s.deps.Settings.NodeID, IgnoresBucket: isDir && settings.NamesBucket(s.deps.Settings.Properties)}
+	row.Unconverted = !clustersettings.IsConverted(s.deps.View.Newest())
+	row.BlockedShards = s.deps.Ownership.BlockedShards()
+	if s.deps.Store.IsOpen() {
+		row.Location = s.deps.Store.Current().Location
 	}
 	if q.History {
 		row.History = s.traffic.recent()
 	}
-	if err := s.StoreFull(); err != nil {
+	if err := s.deps.Store.Full(); err != nil {
 		row.Full = err.Error()
 	}
-	if err := s.Identity.StoreUnavailable(); err != nil {
+	if err := s.deps.Ownership.StoreUnavailable(); err != nil {
 		row.Failure = err.Error()
 		row.WrongStore = errors.Is(err, ownership.ErrWrongStore)
 	}

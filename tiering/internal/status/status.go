@@ -7,55 +7,72 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/cluster/processload"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/crosszone"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/passes"
-	"chancery.example/chancery.git/tiering/internal/pointkeeping"
+	"chancery.example/chancery.git/tiering/internal/points"
 	"chancery.example/chancery.git/tiering/internal/reads"
 	"chancery.example/chancery.git/tiering/internal/relay"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
+
+// Deps are what a Reporter uses.
+type Deps struct {
+	Settings  *settings.Settings
+	Limits    *settings.Limits
+	View      *clusterview.View
+	Store     *openstore.Holder
+	Shards    *metashards.Set
+	Ownership *ownership.Tracker
+	Relay     *relay.Service
+	Points    *points.Service
+	Passes    *passes.Scheduler
+	Checks    *continuous.Checker
+	Reads     *reads.Service
+	Member    *controllerclient.Member
+	CrossZone *crosszone.Meter
+	CPU       *processload.Meter
+}
 
 // Reporter is safe for concurrent use.
 type Reporter struct {
-	*instance.Instance
-	Shards   *metashards.Set
-	Identity *identity.Identity
-	Passes   *passes.Scheduler
-	Checks   *continuous.Checker
-	Reads    *reads.Service
-	Points   *pointkeeping.Points
-	Relay    *relay.Service
-	Member   *controllerclient.Member
+	deps Deps
 
 	traffic trafficHistory
 }
 
+// New returns a reporter without a history of traffic.
+func New(deps Deps) *Reporter { return &Reporter{deps: deps} }
+
 // Partitions is what this instance knows of the partitions that it manages, by name.
 func (s *Reporter) Partitions() []tieringclient.PartitionStatus {
-	out := make([]tieringclient.PartitionStatus, 0, s.Passes.Len())
-	if s.Passes.Len() == 0 {
+	out := make([]tieringclient.PartitionStatus, 0, s.deps.Passes.Len())
+	if s.deps.Passes.Len() == 0 {
 		return out // the store may not be open yet
 	}
 	unreadable := s.unreadable()
 	storeFailure := s.storeFailure()
-	image := s.Image()
-	notOwner := s.Identity.NotOwner()
-	for p, t := range s.Passes.All() {
+	image := s.deps.View.Newest()
+	notOwner := s.deps.Ownership.NotOwner()
+	for p, t := range s.deps.Passes.All() {
 		number, _ := metashards.NumberOf(image, p)
 		out = append(out, tieringclient.PartitionStatus{
 			Topic: t.Topic, Partition: p.Partition, RemoteSegments: t.Lag.RemoteSegments, RemoteBytes: t.Lag.RemoteBytes, CopyLagSegments: t.Lag.CopySegments,
 			CopyLagBytes: t.Lag.CopyBytes, Reason: t.Lag.Reason, Failure: t.Lag.Failure, Failures: t.Failures,
 			Unreadable: unreadable[p], LostOffsets: t.Lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
 			ExpiredSegments: t.Lag.ExpiredSegments, ExpiredBytes: t.Lag.ExpiredBytes, DeleteFailure: t.Lag.DeleteFailure,
-			DeleteLagSegments: t.Lag.DeleteSegments + t.Lag.UnmarkedSegments, ShownTopic: instance.ShownTopic(image, t.Topic),
-			Check: s.Checks.Report(p), OldestMs: t.Lag.OldestMs, LeftBehind: t.Lag.LeftBehind,
+			DeleteLagSegments: t.Lag.DeleteSegments + t.Lag.UnmarkedSegments, ShownTopic: clusterview.ShownTopic(image, t.Topic),
+			Check: s.deps.Checks.Report(p), OldestMs: t.Lag.OldestMs, LeftBehind: t.Lag.LeftBehind,
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
@@ -66,17 +83,17 @@ func (s *Reporter) Partitions() []tieringclient.PartitionStatus {
 
 // blockedDeletions reports for each kind of object whether this instance fails to delete it. A drill is meant to delete nothing.
 func (s *Reporter) blockedDeletions() map[string]bool {
-	if s.Unconfirmed() {
+	if s.deps.View.Unconfirmed() {
 		return nil
 	}
-	blocked := map[string]bool{"segments": s.Identity.WhyNotOwner() != ""}
-	if w := s.Points.Writer(); w != nil {
+	blocked := map[string]bool{"segments": s.deps.Ownership.WhyNotOwner() != ""}
+	if w := s.deps.Points.Writer(); w != nil {
 		blocked["points"] = strings.HasPrefix(w.State().Failure, report.CannotDelete)
 	}
-	if r := s.Relay.Running(); r != nil {
+	if r := s.deps.Relay.Running(); r != nil {
 		blocked["relay"] = r.State().Undeleted != ""
 	}
-	for _, t := range s.Passes.All() {
+	for _, t := range s.deps.Passes.All() {
 		if t.Lag.DeleteFailure != "" {
 			blocked["segments"] = true
 		}
@@ -86,18 +103,18 @@ func (s *Reporter) blockedDeletions() map[string]bool {
 
 // unreadable returns the segments and index objects whose last read failed, by partition.
 func (s *Reporter) unreadable() map[kafka.TopicIDPartition][]tieringclient.UnreadableSegment {
-	if s.Reader == nil {
+	if s.deps.Store.Reader() == nil {
 		return nil
 	}
 	out := map[kafka.TopicIDPartition][]tieringclient.UnreadableSegment{}
-	for _, f := range s.Reader.Failures() {
+	for _, f := range s.deps.Store.Reader().Failures() {
 		p := kafka.TopicIDPartition{TopicID: f.Segment.TopicID, Partition: f.Segment.Partition}
 		out[p] = append(out[p], tieringclient.UnreadableSegment{
 			Segment: f.Segment.ID.String(), StartOffset: f.Segment.BaseOffset, EndOffset: f.Segment.EndOffset,
 			Reason: objectstore.KindName(f.Err), Failure: f.Err.Error(),
 		})
 	}
-	for p, t := range s.Passes.All() {
+	for p, t := range s.deps.Passes.All() {
 		if x := t.Lag.UnreadableIndex; x != nil {
 			out[p] = append(out[p], tieringclient.UnreadableSegment{
 				Segment: x.Index.Object.ID.String(), StartOffset: x.Index.StartOffset, EndOffset: x.Index.EndOffset,
@@ -110,7 +127,7 @@ func (s *Reporter) unreadable() map[kafka.TopicIDPartition][]tieringclient.Unrea
 
 // storeFailure returns why the object store cannot be used, or "".
 func (s *Reporter) storeFailure() string {
-	if err := s.Identity.StoreUnavailable(); err != nil {
+	if err := s.deps.Ownership.StoreUnavailable(); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -119,8 +136,8 @@ func (s *Reporter) storeFailure() string {
 // RemoteSizes lists the size of each partition's remote segments, including those that wait for deletion. With recovery points
 // those wait for a day, so they are left out: deleting must free a tenant's room.
 func (s *Reporter) RemoteSizes(add func(topic string, bytes int64)) {
-	for _, t := range s.Passes.All() {
-		if s.KeepsPoints() {
+	for _, t := range s.deps.Passes.All() {
+		if s.deps.Settings.KeepsPoints() {
 			add(t.Topic, t.Lag.RemoteBytes)
 		} else {
 			add(t.Topic, t.Lag.SizeBytes)

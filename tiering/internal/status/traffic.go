@@ -57,4 +57,6 @@ func (h *trafficHistory) recent() []report.StoreSample {
 }
 
 // RecordTraffic samples the traffic with the store until the context ends.
-func (s *Reporter) RecordTraffic(ctx context.Context) { s.traffic.record(ctx, s.Store.Traffic) }
+func (s *Reporter) RecordTraffic(ctx context.Context) {
+	s.traffic.record(ctx, s.deps.Store.Manager().Traffic)
+}

@@ -29,13 +29,13 @@ func (s *Checker) repairFindings(ctx context.Context, j check, found []inspect.F
 			continue
 		}
 		// The next check follows at once, and finds the ranges that are missing.
-		if _, err := s.Passes.RebuildIndex(ctx, j.Shard, f.OfIndex); err != nil {
+		if _, err := s.deps.Passes.RebuildIndex(ctx, j.Shard, f.OfIndex); err != nil {
 			failure = cmp.Or(failure, err)
 			continue
 		}
 		done = append(done, f)
 	}
-	for i, outcome := range s.Passes.Repair(ctx, j.Shard, lost, false) {
+	for i, outcome := range s.deps.Passes.Repair(ctx, j.Shard, lost, false) {
 		switch f := ofSegments[i]; {
 		case outcome.Err == nil, outcome.Partly:
 			done = append(done, f)
@@ -48,12 +48,12 @@ func (s *Checker) repairFindings(ctx context.Context, j check, found []inspect.F
 
 // mayRepair returns why a partition's faults are only reported, or nil.
 func (s *Checker) mayRepair(ctx context.Context, j check) error {
-	switch standing, err := s.Identity.GuardOf(j.Shard).Standing(ctx); {
+	switch standing, err := s.deps.Ownership.GuardOf(j.Shard).Standing(ctx); {
 	case err != nil:
 		return err
-	case !standing.MayCopy() || s.Unconfirmed():
+	case !standing.MayCopy() || s.deps.View.Unconfirmed():
 		return errors.New("this cluster does not own the store, and repairs nothing")
-	case !s.TopicConfig(s.Image(), j.Topic).RemoteStorageEnable:
+	case !s.deps.View.TopicConfig(s.deps.View.Newest(), j.Topic).RemoteStorageEnable:
 		return errors.New("the topic is not tiered, so nothing is uploaded")
 	}
 	return nil

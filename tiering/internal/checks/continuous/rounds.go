@@ -4,6 +4,7 @@ package continuous
 import (
 	"context"
 	"encoding/binary"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -15,16 +16,20 @@ import (
 	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/saturate"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/passes"
-	"chancery.example/chancery.git/tiering/internal/pointkeeping"
+	"chancery.example/chancery.git/tiering/internal/points"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/replicas"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
 
 // The continuous check compares each partition with the store once in a round, and at once when a read or Confirm has met a fault.
@@ -45,13 +50,24 @@ const (
 	extraRoundPause = time.Hour
 )
 
+// Deps are what a Checker uses.
+type Deps struct {
+	Settings  *settings.Settings
+	Limits    *settings.Limits
+	View      *clusterview.View
+	Replicas  *replicas.Finder
+	Store     *openstore.Holder
+	Shards    *metashards.Set
+	Ownership *ownership.Tracker
+	Points    *points.Service
+	Passes    *passes.Scheduler
+	Clock     *clustertime.Clock
+	Logger    *slog.Logger
+}
+
 // Checker is safe for concurrent use. It never calls the scheduler while it holds its mutex.
 type Checker struct {
-	*instance.Instance
-	Shards   *metashards.Set
-	Identity *identity.Identity
-	Passes   *passes.Scheduler
-	Points   *pointkeeping.Points
+	deps Deps
 
 	checks, repairs *semaphore.Weighted
 	kick            chan struct{}
@@ -79,9 +95,9 @@ type check struct {
 }
 
 // New returns a checker without partitions.
-func New(scheduler *passes.Scheduler, points *pointkeeping.Points) *Checker {
+func New(deps Deps) *Checker {
 	return &Checker{
-		Instance: scheduler.Instance, Shards: scheduler.Shards, Identity: scheduler.Identity, Passes: scheduler, Points: points,
+		deps:   deps,
 		checks: semaphore.NewWeighted(checksAtOnce), repairs: semaphore.NewWeighted(repairsAtOnce), kick: make(chan struct{}, 1),
 	}
 }
@@ -106,9 +122,9 @@ func (s *Checker) Follow(managed []passes.Job) {
 }
 
 func (s *Checker) firstState(p kafka.TopicIDPartition, partitions int) *inspect.State {
-	interval := s.Settings.CheckInterval
+	interval := s.deps.Settings.CheckInterval
 	place := rand.NewPCG(binary.BigEndian.Uint64(p.TopicID[:]), uint64(p.Partition)).Uint64()
-	pause := max(s.Settings.Interval, maxTick)
+	pause := max(s.deps.Settings.Interval, maxTick)
 	retry := backoff.Policy{Base: pause, Max: saturate.Mul(pause, maxRetryIntervals)}
 	spread := min(interval, time.Duration(partitions+1)*firstCheckPace)
 	schedule := inspect.Schedule{Interval: interval, Phase: time.Duration(place % uint64(interval)), Retry: retry}
@@ -144,7 +160,7 @@ func (s *Checker) CheckAllNow() {
 func (s *Checker) Run(ctx context.Context) {
 	var checks sync.WaitGroup
 	defer checks.Wait()
-	tick := min(s.Settings.CheckInterval/2, maxTick)
+	tick := min(s.deps.Settings.CheckInterval/2, maxTick)
 	for {
 		if all := s.StartChecks(ctx, &checks); !all {
 			lifecycle.Wake(s.kick)
@@ -192,7 +208,7 @@ func (s *Checker) dueChecks() (due []check) {
 		if t.checking || at.After(now) {
 			continue
 		}
-		if shard, err := s.Shards.Of(p); err == nil {
+		if shard, err := s.deps.Shards.Of(p); err == nil {
 			due = append(due, check{Job: passes.Job{Partition: p, Topic: t.topic, Shard: shard}, task: t, queued: at})
 		}
 	}
@@ -204,24 +220,29 @@ func (s *Checker) beginCheck(j check) inspect.Plan {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j.task.checking = true
-	ofRound := float64(s.Settings.SampleRate) * s.Settings.CheckInterval.Seconds()
+	ofRound := float64(s.deps.Settings.SampleRate) * s.deps.Settings.CheckInterval.Seconds()
 	return j.task.objects.Begin(time.Now(), ofRound/float64(max(1, len(s.tasks))))
+}
+
+// Inspector returns the reader for checks, which counts towards the quota of fetches.
+func (s *Checker) Inspector() inspect.Reader {
+	return inspect.Reader{Store: s.deps.Store.Manager(), Quota: s.deps.Limits.Fetching}
 }
 
 // NewCheck returns a check of one partition. Its result is the caller's alone.
 func (s *Checker) NewCheck(ctx context.Context, j passes.Job, plan inspect.Plan) *inspect.Check {
 	return &inspect.Check{
-		Judge: inspect.Judge{Reader: s.Inspector(), Prefix: s.Claims.Prefix, Moves: s.Moves(), Plan: plan},
+		Judge: inspect.Judge{Reader: s.Inspector(), Prefix: s.deps.Store.Prefix(), Moves: s.deps.View.Moves(), Plan: plan},
 		Segments: func(ctx context.Context) (remotestate.Segments, error) {
 			segments, err := j.Shard.Segments(ctx, j.Partition)
 			if err != nil || segments.IsEmpty() {
 				return segments, err
 			}
-			return segments, s.Identity.MayAskStore(ctx)
+			return segments, s.deps.Ownership.MayAskStore(ctx)
 		},
-		Replicas: func(ctx context.Context) keeper.Logs { return s.LogsOf(ctx, j.Partition) },
+		Replicas: func(ctx context.Context) keeper.Logs { return s.deps.Replicas.LogsOf(ctx, j.Partition) },
 		Needed: func(markedMs int64) bool { // A clock in doubt makes everything look needed, even what a pass is deleting.
-			return !s.Deps.Clock.InDoubt() && s.Points.Need(ctx, j.Topic, j.Partition.TopicID, time.UnixMilli(markedMs))
+			return !s.deps.Clock.InDoubt() && s.deps.Points.Need(ctx, j.Topic, j.Partition.TopicID, time.UnixMilli(markedMs))
 		},
 	}
 }
@@ -238,7 +259,7 @@ func (s *Checker) endCheck(j check, plan inspect.Plan, result inspect.Result) []
 	s.forgetFailedReads(j, before)
 	for _, f := range objects.Report(now).Faults {
 		if !slices.ContainsFunc(before, func(known report.RemoteFault) bool { return known.Segment == f.Segment }) {
-			s.Deps.Logger.Warn("the check of the object store has found a fault", "topic", j.Topic, "partition", j.Partition.Partition,
+			s.deps.Logger.Warn("the check of the object store has found a fault", "topic", j.Topic, "partition", j.Partition.Partition,
 				"fault", f.String(), "on_a_replica", f.Local, "error", f.Failure, "runbook", "remote-lost")
 			if f.Kind == report.ObjectMissing {
 				s.beginExtraRound(now)
@@ -259,7 +280,7 @@ func (s *Checker) beginExtraRound(now time.Time) {
 		t.objects.CheckBy(due)
 		due = due.Add(firstCheckPace)
 	}
-	s.Points.Suspect()
+	s.deps.Points.Suspect()
 }
 
 // forgetFailedReads ends the reports of the reads that have met faults which are gone. The mutex is held.
@@ -267,12 +288,12 @@ func (s *Checker) forgetFailedReads(j check, before []report.RemoteFault) {
 	if len(before) == 0 {
 		return
 	}
-	for _, f := range s.Reader.Failures() {
+	for _, f := range s.deps.Store.Reader().Failures() {
 		m := f.Segment
 		wasFaulty := slices.ContainsFunc(before, func(fault report.RemoteFault) bool { return fault.Overlaps(m.BaseOffset, m.EndOffset) })
 		_, isFaulty := j.task.objects.FaultAt(m.EndOffset)
 		if m.TopicID == j.Partition.TopicID && m.Partition == j.Partition.Partition && wasFaulty && !isFaulty {
-			s.Reader.Forget(m)
+			s.deps.Store.Reader().Forget(m)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (s *Checker) SuspectRead(ctx context.Context, p kafka.TopicIDPartition, off
 	}
 	m := s.failedSegment(p, offset, err)
 	if m == nil { // A repair has replaced the segment during the read, unless no replica has the records.
-		return kind.IsLoss() && s.LogsOf(ctx, p).Have(offset, offset)
+		return kind.IsLoss() && s.deps.Replicas.LogsOf(ctx, p).Have(offset, offset)
 	}
 	if remotestate.IsPlaceholder(m.SizeBytes) { // Only a check finds the objects that are put back, and this reader waits for them.
 		s.CheckSoon(p)
@@ -89,18 +89,18 @@ func (s *Checker) SuspectRead(ctx context.Context, p kafka.TopicIDPartition, off
 	}
 	fault, known := s.Suspect(p, m.ID, m.EndOffset, part)
 	if remotestate.IsPlaceholder(m.SizeBytes) { // A repair needs no replica with all of it.
-		return kind.IsLoss() && s.LogsOf(ctx, p).Have(offset, offset)
+		return kind.IsLoss() && s.deps.Replicas.LogsOf(ctx, p).Have(offset, offset)
 	}
 	if known || !kind.IsLoss() {
 		return kind.IsLoss() && fault.Local
 	}
-	return s.LogsOf(ctx, p).Have(m.BaseOffset, m.EndOffset)
+	return s.deps.Replicas.LogsOf(ctx, p).Have(m.BaseOffset, m.EndOffset)
 }
 
 // failedSegment returns the segment that has failed a read; nil if the reader has forgotten it. A search by time or for aborted
 // transactions may fail far from its offset.
 func (s *Checker) failedSegment(p kafka.TopicIDPartition, offset int64, err error) (atOffset *objectstore.SegmentMetadata) {
-	for _, f := range s.Reader.Failures() {
+	for _, f := range s.deps.Store.Reader().Failures() {
 		switch m := f.Segment; {
 		case m.TopicID != p.TopicID || m.Partition != p.Partition:
 		case errors.Is(err, f.Err):
@@ -114,5 +114,5 @@ func (s *Checker) failedSegment(p kafka.TopicIDPartition, offset int64, err erro
 
 // CheckSoon is for somebody who waits for a repair, or for an object to be put back.
 func (s *Checker) CheckSoon(p kafka.TopicIDPartition) {
-	s.WithObjects(p, func(objects *inspect.State) { objects.CheckBy(time.Now().Add(max(s.Settings.Interval, maxTick))) })
+	s.WithObjects(p, func(objects *inspect.State) { objects.CheckBy(time.Now().Add(max(s.deps.Settings.Interval, maxTick))) })
 }

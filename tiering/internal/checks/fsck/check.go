@@ -8,37 +8,53 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"log/slog"
 	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/base/saturate"
+	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
-	"chancery.example/chancery.git/tiering/internal/identity"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/openstore"
+	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/passes"
-	"chancery.example/chancery.git/tiering/internal/pointkeeping"
+	"chancery.example/chancery.git/tiering/internal/points"
 	"chancery.example/chancery.git/tiering/internal/relay"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/replicas"
 )
+
+// Deps are what a Fsck uses.
+type Deps struct {
+	View      *clusterview.View
+	Replicas  *replicas.Finder
+	Store     *openstore.Holder
+	Shards    *metashards.Set
+	Ownership *ownership.Tracker
+	Relay     *relay.Service
+	Points    *points.Service
+	Passes    *passes.Scheduler
+	Checks    *continuous.Checker
+	Clock     *clustertime.Clock
+	Logger    *slog.Logger
+}
 
 // Fsck is safe for concurrent use.
 type Fsck struct {
-	*instance.Instance
-	Shards   *metashards.Set
-	Identity *identity.Identity
-	Passes   *passes.Scheduler
-	Checks   *continuous.Checker
-	Points   *pointkeeping.Points
-	Relay    *relay.Service
+	deps Deps
 }
+
+// New returns the fsck of an instance.
+func New(deps Deps) *Fsck { return &Fsck{deps: deps} }
 
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
 // orphan: it knows of every copy before its object exists.
@@ -47,19 +63,19 @@ func (s *Fsck) Check(ctx context.Context, o tieringclient.CheckOptions) (*tierin
 }
 
 func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckReport, error) {
-	if s.Store == nil {
+	if !s.deps.Store.IsOpen() {
 		return nil, errors.New("this instance has no store that can be listed")
 	}
-	if err := s.Identity.RecognizeStore(ctx); err != nil {
+	if err := s.deps.Ownership.RecognizeStore(ctx); err != nil {
 		return nil, err
 	}
-	c.began = s.Deps.Clock.Now()
-	c.shards = s.Shards.Serving()
+	c.began = s.deps.Clock.Now()
+	c.shards = s.deps.Shards.Serving()
 	c.seed = maphash.MakeSeed()
 	c.listed = map[kafka.TopicIDPartition]*listed{}
 	c.unsound = map[kafka.TopicIDPartition]bool{}
 	c.report.Shards = len(c.shards)
-	c.report.ShardsInAll = metashards.Count(s.Image())
+	c.report.ShardsInAll = metashards.Count(s.deps.View.Newest())
 	views := c.views(ctx)
 	if err := c.list(ctx, views); err != nil {
 		return nil, fmt.Errorf("list the store: %w", err)
@@ -83,7 +99,7 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 		}
 		c.updateFindings(p)
 	}
-	if r := s.Relay.Running(); r != nil {
+	if r := s.deps.Relay.Running(); r != nil {
 		var err error
 		c.report.RelayObjects, c.report.RelayOverdue, err = r.Count(ctx)
 		c.failed(err)
@@ -91,10 +107,10 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 	stale, err := c.staleUploads(ctx)
 	c.failed(err)
 	c.report.StaleUploads = stale
-	c.report.NotOwner = s.Identity.WhyNotOwner()
+	c.report.NotOwner = s.deps.Ownership.WhyNotOwner()
 	for _, differences := range [][]tieringclient.Difference{c.report.Differences, c.report.OfPoints} {
 		for i, d := range differences {
-			differences[i].ShownTopic = instance.ShownTopic(s.Image(), d.Topic)
+			differences[i].ShownTopic = clusterview.ShownTopic(s.deps.View.Newest(), d.Topic)
 		}
 		slices.SortFunc(differences, func(a, b tieringclient.Difference) int {
 			return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Key, b.Key))
@@ -130,7 +146,7 @@ func (c *check) failed(err error) {
 // updateFindings lets the continuous check follow: at once where its findings may be outdated, and soon where it has missed something.
 // The pause keeps a command that only reports from causing repairs while the operator reads its answer.
 func (c *check) updateFindings(p kafka.TopicIDPartition) {
-	c.server.Checks.WithObjects(p, func(objects *inspect.State) {
+	c.server.deps.Checks.WithObjects(p, func(objects *inspect.State) {
 		if now := time.Now(); len(objects.Report(now).Faults) > 0 {
 			objects.CheckBy(now)
 		} else if c.unsound[p] {
@@ -141,7 +157,7 @@ func (c *check) updateFindings(p kafka.TopicIDPartition) {
 
 // shardOf returns a partition's shard, if it is one of those that are checked.
 func (c *check) shardOf(p kafka.TopicIDPartition) (metashards.Shard, bool) {
-	number, exists := metashards.NumberOf(c.server.Image(), p)
+	number, exists := metashards.NumberOf(c.server.deps.View.Newest(), p)
 	owned, here := c.shards[number]
 	return owned, exists && here
 }
@@ -163,8 +179,8 @@ func (c *check) views(ctx context.Context) (all []*remotestate.View) {
 
 // suspectsOf returns the segments of a partition in which a check or a consumer has found a fault, and where.
 func (c *check) suspectsOf(ctx context.Context, owned metashards.Shard, p kafka.TopicIDPartition) (map[uuid.UUID]inspect.Part, error) {
-	suspects, err := c.server.Checks.SuspectsOf(ctx, owned, p)
-	for _, f := range c.server.Reader.Failures() {
+	suspects, err := c.server.deps.Checks.SuspectsOf(ctx, owned, p)
+	for _, f := range c.server.deps.Store.Reader().Failures() {
 		if f.Segment.TopicID == p.TopicID && f.Segment.Partition == p.Partition && errors.Is(f.Err, objectstore.ErrCorrupt) {
 			suspects[f.Segment.ID] = inspect.Whole
 		}
@@ -192,13 +208,13 @@ func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed
 	}
 	if !c.sweeping {
 		j := passes.Job{Partition: p, Topic: l.topic, Shard: owned}
-		objects := c.server.Checks.NewCheck(ctx, j, inspect.Plan{Suspects: suspects, Thorough: true, ReadsAll: c.options.Verify})
+		objects := c.server.deps.Checks.NewCheck(ctx, j, inspect.Plan{Suspects: suspects, Thorough: true, ReadsAll: c.options.Verify})
 		objects.UseListing(found)
 		c.takeResult(ctx, j, objects.Compare(ctx, segments))
 	}
 	known := map[uuid.UUID]bool{}
 	var unread []*remotelog.Index
-	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.Store)) {
+	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.deps.Store.Manager())) {
 		if failed, ok := errors.AsType[*remotestate.IndexError](err); ok {
 			unread = append(unread, failed.Index)
 			isNeedless := failed.Index.State == remotelog.DeleteStarted && remoteindex.IsLost(failed) // Its deletion does without it.
@@ -243,7 +259,7 @@ func (c *check) index(ctx context.Context, owned metashards.Shard, f *inspect.Fi
 	}
 	d := c.differenceOf(f)
 	if c.options.Repair || c.options.ForgetMissing || c.options.ForgetDamaged {
-		missing, err := c.server.Passes.RebuildIndex(ctx, owned, index)
+		missing, err := c.server.deps.Passes.RebuildIndex(ctx, owned, index)
 		if err != nil {
 			c.failed(fmt.Errorf("rebuild %s: %w", d.Key, err))
 		} else {
@@ -266,14 +282,14 @@ func (c *check) isOverdue(ctx context.Context, e *remotestate.Entry) bool {
 		return false
 	}
 	// A finished copy's grace begins when recovery points let it go. It is over when they would let go one that was marked that much later.
-	return e.CustomMetadata == nil || !c.server.Points.Need(ctx, e.Topic, e.Partition.TopicID, marked.Add(max(0, grace)))
+	return e.CustomMetadata == nil || !c.server.deps.Points.Need(ctx, e.Topic, e.Partition.TopicID, marked.Add(max(0, grace)))
 }
 
 // leftover reports a segment whose copy or deletion does not end.
 func (c *check) leftover(ctx context.Context, owned metashards.Shard, e *remotestate.Entry, found map[string]objectstore.Object) {
 	var d tieringclient.Difference
 	switch {
-	case e.State == remotelog.CopyStarted && !c.server.Passes.Of(e.Partition).Running:
+	case e.State == remotelog.CopyStarted && !c.server.deps.Passes.Of(e.Partition).Running:
 		// The next pass over the partition starts deleting it; until then it stays.
 		d = c.ofSegment("unfinished", e)
 		d.Bytes = found[d.Key].SizeBytes
@@ -289,7 +305,7 @@ func (c *check) leftover(ctx context.Context, owned metashards.Shard, e *remotes
 
 // isListedRight is all that a sweep asks about a segment, because it reads none.
 func (c *check) isListedRight(e *remotestate.Entry, found map[string]objectstore.Object) bool {
-	at, err := c.server.Inspector().Locate(e)
+	at, err := c.server.deps.Checks.Inspector().Locate(e)
 	object, isListed := found[at.Key]
 	return err == nil && at.Shown(isListed, object.SizeBytes, object.StorageClass) == nil
 }
@@ -298,7 +314,7 @@ func (c *check) isListedRight(e *remotestate.Entry, found map[string]objectstore
 func (c *check) unchanged(ctx context.Context, owned metashards.Shard, e *remotestate.Entry) bool {
 	segments, err := owned.Segments(ctx, e.Partition)
 	c.failed(err)
-	now, ok, err := segments.Find(e.ID, e.StartOffset, c.server.Indexes.Loader(ctx))
+	now, ok, err := segments.Find(e.ID, e.StartOffset, c.server.deps.Store.Indexes().Loader(ctx))
 	c.failed(err)
 	return ok && now.State == e.State
 }

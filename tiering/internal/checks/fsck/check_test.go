@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/openstore"
 )
 
 // listing is a store that lists some objects of each partition.
@@ -27,7 +27,9 @@ func (s listing) ListObjects(_ context.Context, scope objectstore.Scope, visit f
 // TestDeletedObjectsAreNoOrphans: a segment may be deleted, and forgotten, between the look at the store and that at the metadata.
 func TestDeletedObjectsAreNoOrphans(t *testing.T) {
 	store := listing{objects: map[int32][]objectstore.Object{1: {{Key: "a"}, {Key: "left"}}, 2: {{Key: "gone"}}}}
-	c := &check{server: &Fsck{Instance: &instance.Instance{Store: store}}}
+	holder := openstore.NewHolder(openstore.Deps{})
+	holder.Hold(&openstore.Store{Manager: store})
+	c := &check{server: New(Deps{Store: holder})}
 	for key, want := range map[string]bool{"left": true, "gone": false} {
 		there, err := c.isListed(t.Context(), objectstore.Object{Key: key}, kafka.TopicIDPartition{Partition: 1})
 		if there != want || err != nil {

@@ -78,12 +78,12 @@ func partitionOf(o objectstore.Object) (kafka.TopicIDPartition, bool) {
 
 // list goes over the current prefix, those that the options name, and those that the partitions have recorded.
 func (c *check) list(ctx context.Context, views []*remotestate.View) error {
-	c.searched = slices.Concat([]string{c.server.Claims.Prefix}, c.options.FormerPrefixes)
+	c.searched = slices.Concat([]string{c.server.deps.Store.Prefix()}, c.options.FormerPrefixes)
 	slices.Sort(c.searched)
 	c.searched = slices.Compact(c.searched)
 	listAll := func(prefix string) error {
 		visited := 0
-		return c.server.Store.ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, func(o objectstore.Object) error {
+		return c.server.deps.Store.Manager().ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, func(o objectstore.Object) error {
 			c.visit(o)
 			visited++
 			if visited%sweepStep != 0 {
@@ -108,7 +108,7 @@ func (c *check) list(ctx context.Context, views []*remotestate.View) error {
 
 // recordedPrefixes returns the prefixes that have objects of some partitions, and are not searched.
 func (c *check) recordedPrefixes(views []*remotestate.View) (prefixes []string) {
-	moves := metadata.ClusterRestore(c.server.Image()).Moves
+	moves := metadata.ClusterRestore(c.server.deps.View.Newest()).Moves
 	for _, v := range views {
 		for _, recorded := range remoteindex.Prefixes(v.Segments) {
 			if prefix := moves.Resolve(recorded); !slices.Contains(c.searched, prefix) && !slices.Contains(prefixes, prefix) {
@@ -164,7 +164,7 @@ func (c *check) screen(ctx context.Context) error {
 		needsHead := l.mayHaveArchived || p.Partition == 0
 		if agrees && needsHead && oldest.Key != "" && !c.sweeping {
 			heads.Go(func() error {
-				_, l.agrees = c.server.Inspector().Head(ctx, oldest)
+				_, l.agrees = c.server.deps.Checks.Inspector().Head(ctx, oldest)
 				return nil
 			})
 		}
@@ -189,11 +189,11 @@ func (c *check) agrees(ctx context.Context, p kafka.TopicIDPartition, l *listed)
 		return oldest, false
 	}
 	var recorded digest
-	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.Store)) {
+	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.deps.Store.Manager())) {
 		if err != nil || e.State == remotelog.CopyStarted || c.isOverdue(ctx, &e) {
 			return oldest, false
 		}
-		at, err := c.server.Inspector().Locate(&e)
+		at, err := c.server.deps.Checks.Inspector().Locate(&e)
 		if err != nil {
 			return oldest, false
 		}
@@ -206,7 +206,7 @@ func (c *check) agrees(ctx context.Context, p kafka.TopicIDPartition, l *listed)
 	for _, index := range segments.Indexes() {
 		if !seen[index.Object.ID] {
 			seen[index.Object.ID] = true
-			recorded.add(c.seed, c.server.Store.IndexKey(&index.Object), int64(index.Object.SizeBytes))
+			recorded.add(c.seed, c.server.deps.Store.Manager().IndexKey(&index.Object), int64(index.Object.SizeBytes))
 		}
 	}
 	return oldest, recorded == l.digest
@@ -216,7 +216,7 @@ func (c *check) agrees(ctx context.Context, p kafka.TopicIDPartition, l *listed)
 func (c *check) listAgain(ctx context.Context, p kafka.TopicIDPartition, l *listed) (map[string]objectstore.Object, error) {
 	found := map[string]objectstore.Object{}
 	for _, at := range l.locations {
-		err := c.server.Store.ListObjects(ctx, at.scope(p), func(o objectstore.Object) error {
+		err := c.server.deps.Store.Manager().ListObjects(ctx, at.scope(p), func(o objectstore.Object) error {
 			found[o.Key] = o
 			return nil
 		})

@@ -26,9 +26,9 @@ func (s *Fsck) Sweep(ctx context.Context) {
 	for pause := firstSweep; lifecycle.Sleep(ctx, pause) == nil; pause = sweepInterval {
 		report, err := s.SweepOnce(ctx)
 		if err != nil {
-			s.Deps.Logger.Warn("cannot sweep the store", "error", err)
+			s.deps.Logger.Warn("cannot sweep the store", "error", err)
 		} else if n := len(report.Differences); n > 0 || len(report.Errors) > 0 {
-			s.Deps.Logger.Warn("the store and the metadata differed", "differences", n, "stale_uploads", report.StaleUploads, "errors", report.Errors)
+			s.deps.Logger.Warn("the store and the metadata differed", "differences", n, "stale_uploads", report.StaleUploads, "errors", report.Errors)
 		}
 	}
 }

@@ -1,9 +1,8 @@
-// Package identity knows whether an instance's store is the cluster's, and whether the cluster owns it.
-// It owns the state of the marker, and the guard of each shard. It must never write a segment or delete one.
-package identity
+package ownership
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,19 +14,29 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/ownership"
+	"chancery.example/chancery.git/tiering/internal/openstore"
 	"chancery.example/chancery.git/tiering/internal/ownership/marker"
+	"chancery.example/chancery.git/tiering/internal/settings"
 )
 
-// Identity is safe for concurrent use.
-type Identity struct {
-	*instance.Instance
-	Shards *metashards.Set
-	// Record asks the controller to record a marker, and returns when the image has the outcome.
-	Record func(context.Context, clustersettings.StoreMarker) error
+// TrackerDeps are what a Tracker uses.
+type TrackerDeps struct {
+	Settings *settings.Settings
+	View     *clusterview.View
+	Store    *openstore.Holder
+	Shards   *metashards.Set
+	Logger   *slog.Logger
+	// RecordMarker asks the controller to record a marker, and returns when the image has the outcome.
+	RecordMarker func(context.Context, clustersettings.StoreMarker) error
+}
+
+// Tracker knows whether an instance's store is the cluster's, and whether the cluster owns it. It has the state of the marker, and the
+// guard of each shard. It is safe for concurrent use.
+type Tracker struct {
+	deps TrackerDeps
 
 	// turn is held during requests about the marker. Only its holder changes machine and waited, but anybody may read machine.
 	turn    *semaphore.Weighted
@@ -38,31 +47,36 @@ type Identity struct {
 	relayed atomic.Bool
 
 	guardsMu sync.Mutex
-	guards   map[metashards.Shard]*ownership.Guard
+	guards   map[metashards.Shard]*Guard
 }
 
-// New returns the identity of a store that has not been asked yet.
-func New(in *instance.Instance, shards *metashards.Set) *Identity {
-	s := &Identity{Instance: in, Shards: shards, turn: semaphore.NewWeighted(1)}
-	s.Record = s.recordMarker
+// NewTracker returns the tracker of a store that has not been asked yet.
+func NewTracker(deps TrackerDeps) *Tracker {
+	s := &Tracker{deps: deps, turn: semaphore.NewWeighted(1)}
 	s.Reset()
 	return s
 }
 
 // Reset forgets all that is known of the store. Nothing else may run meanwhile.
-func (s *Identity) Reset() {
+func (s *Tracker) Reset() {
 	s.become(marker.Machine{})
-	s.guards = map[metashards.Shard]*ownership.Guard{}
+	s.guards = map[metashards.Shard]*Guard{}
 }
 
-func (s *Identity) known() marker.Machine      { return *s.machine.Load() }
-func (s *Identity) become(next marker.Machine) { s.machine.Store(&next) }
+// Claims returns where the claims and the marker are.
+func (s *Tracker) Claims() Claims {
+	store := s.deps.Store.Current()
+	return Claims{Store: store.Manager.Objects(objectstore.ForClaims), ClusterID: store.ClusterID, Prefix: store.Prefix}
+}
 
-func (s *Identity) note(id string, search marker.Search) {
+func (s *Tracker) known() marker.Machine      { return *s.machine.Load() }
+func (s *Tracker) become(next marker.Machine) { s.machine.Store(&next) }
+
+func (s *Tracker) note(id string, search marker.Search) {
 	s.become(s.known().Searched(id, search, time.Now()))
 }
 
-func (s *Identity) inTurn(ctx context.Context, step func() error) error {
+func (s *Tracker) inTurn(ctx context.Context, step func() error) error {
 	if err := s.turn.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -71,50 +85,50 @@ func (s *Identity) inTurn(ctx context.Context, step func() error) error {
 }
 
 // WrongStore returns why the store is not the cluster's, as far as that is known.
-func (s *Identity) WrongStore() error { return s.known().Problem }
+func (s *Tracker) WrongStore() error { return s.known().Problem }
 
 // StoreUnavailable returns why the object store cannot be used, or nil.
-func (s *Identity) StoreUnavailable() error {
+func (s *Tracker) StoreUnavailable() error {
 	if err := s.WrongStore(); err != nil {
 		return err
 	}
-	if s.IsOpen() {
-		return s.Store.Unavailable()
+	if s.deps.Store.IsOpen() {
+		return s.deps.Store.Manager().Unavailable()
 	}
 	return nil
 }
 
 // MayAskStore returns nil if the store's answers are about the cluster's objects.
-func (s *Identity) MayAskStore(ctx context.Context) error {
-	if err := s.Store.Unavailable(); err != nil {
+func (s *Tracker) MayAskStore(ctx context.Context) error {
+	if err := s.deps.Store.Manager().Unavailable(); err != nil {
 		return err
 	}
 	return s.RecognizeStore(ctx)
 }
 
 // Admit checks a request's partition, and catches up with the sender's metadata.
-func (s *Identity) Admit(ctx context.Context, topicID []byte, partition int32, metadataOffset int64) (kafka.TopicIDPartition, error) {
+func (s *Tracker) Admit(ctx context.Context, topicID []byte, partition int32, metadataOffset int64) (kafka.TopicIDPartition, error) {
 	id, ok := uuid.FromBytes(topicID)
 	p := kafka.TopicIDPartition{TopicID: id, Partition: partition}
 	switch wrongStore := s.WrongStore(); {
 	case !ok:
 		return p, errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
-	case !s.Settings.Enabled:
+	case !s.deps.Settings.Enabled:
 		return p, errcode.NotCoordinator.Errorf("remote.log.storage.system.enable is not set here")
-	case !s.IsOpen():
+	case !s.deps.Store.IsOpen():
 		return p, errcode.NotCoordinator.Errorf("the instance is starting or stopping")
 	case wrongStore != nil:
 		return p, errcode.NotCoordinator.Wrap(wrongStore)
-	case s.Deps.Metadata.Image().Offset() < metadataOffset:
-		return p, s.Deps.Metadata.Await(ctx, metadataOffset)
+	case s.deps.View.Applied().Offset() < metadataOffset:
+		return p, s.deps.View.Await(ctx, metadataOffset)
 	}
 	return p, nil
 }
 
 // MayRelay reports whether the relay may upload.
-func (s *Identity) MayRelay(ctx context.Context) bool {
+func (s *Tracker) MayRelay(ctx context.Context) bool {
 	switch {
-	case s.Unconfirmed():
+	case s.deps.View.Unconfirmed():
 		return false
 	case s.recorded().ID == "": // Producers must not wait for the first marker, which is written in the background.
 		return s.WrongStore() == nil
@@ -123,15 +137,15 @@ func (s *Identity) MayRelay(ctx context.Context) bool {
 }
 
 // NoteRelayed has the store marked in the background, unless the cluster has a marker.
-func (s *Identity) NoteRelayed() { s.relayed.Store(true) }
+func (s *Tracker) NoteRelayed() { s.relayed.Store(true) }
 
 // OwnStore returns the store for passes, which refuses uploads unless it is the cluster's.
-func (s *Identity) OwnStore() objectstore.Manager { return ownStore{s.Store, s} }
+func (s *Tracker) OwnStore() objectstore.Manager { return ownStore{s.deps.Store.Manager(), s} }
 
 // ownStore copies segments only into the cluster's store.
 type ownStore struct {
 	objectstore.Manager
-	s *Identity
+	s *Tracker
 }
 
 // CopyLogSegmentData implements objectstore.RemoteStorageManager.

@@ -1,4 +1,4 @@
-package pointkeeping
+package points
 
 import (
 	"context"
@@ -8,11 +8,12 @@ import (
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 )
 
 // State is the source of report.Recovery.
-func (s *Points) State(context.Context, report.Query) (out report.Result[report.RecoveryState]) {
+func (s *Service) State(context.Context, report.Query) (out report.Result[report.RecoveryState]) {
 	if w := s.Writer(); w != nil && w.HasLooked() {
 		state := w.State()
 		watch := &s.points.Load().watch
@@ -25,8 +26,10 @@ func (s *Points) State(context.Context, report.Query) (out report.Result[report.
 	return out
 }
 
-// Restorable is the source of report.Restorable.
-func (s *Points) Restorable(ctx context.Context, q report.Query) (out report.Result[report.RestorableTopic]) {
+// Restorable is the source of report.Restorable. lagOf returns what the last pass over a partition has found.
+func (s *Service) Restorable(
+	ctx context.Context, q report.Query, lagOf func(kafka.TopicIDPartition) keeper.Lag,
+) (out report.Result[report.RestorableTopic]) {
 	p := s.points.Load()
 	if p == nil {
 		return out
@@ -40,15 +43,15 @@ func (s *Points) Restorable(ctx context.Context, q report.Query) (out report.Res
 		out.Rows = append(out.Rows, w.Topics()...)
 	}
 	// A purged topic stays in the report until its remote segments are gone.
-	for _, o := range s.Shards.All() {
+	for _, o := range s.deps.Shards.All() {
 		views, err := metashards.Shard{Owned: o}.List(ctx)
 		if err != nil {
-			out.Missing = []string{fmt.Sprintf("tiering instance %d is loading a shard", s.Config.NodeID)}
+			out.Missing = []string{fmt.Sprintf("tiering instance %d is loading a shard", s.deps.Settings.NodeID)}
 		}
 		for _, v := range views {
 			if image.Topic(v.Partition.TopicID) == nil {
 				out.Rows = append(out.Rows, report.RestorableTopic{
-					Topic: v.Topic, TopicID: v.Partition.TopicID.String(), Failure: s.undeleted(v.Partition),
+					Topic: v.Topic, TopicID: v.Partition.TopicID.String(), Failure: undeleted(v.Partition, lagOf(v.Partition)),
 				})
 			}
 		}
@@ -59,7 +62,7 @@ func (s *Points) Restorable(ctx context.Context, q report.Query) (out report.Res
 }
 
 // RestorePreview is the source of report.RestorePreview.
-func (s *Points) RestorePreview(ctx context.Context, q report.Query) report.Result[report.TopicPreview] {
+func (s *Service) RestorePreview(ctx context.Context, q report.Query) report.Result[report.TopicPreview] {
 	p := s.points.Load()
 	if p == nil || len(q.Topics) != 1 {
 		return report.Result[report.TopicPreview]{Rows: []report.TopicPreview{{Refusal: "a tiering instance has recovery.points.enable=false"}}}
@@ -72,7 +75,7 @@ func (s *Points) RestorePreview(ctx context.Context, q report.Query) report.Resu
 }
 
 // Collect reports the metrics.
-func (s *Points) Collect(to *telemetry.Scrape) {
+func (s *Service) Collect(to *telemetry.Scrape) {
 	if w := s.Writer(); w != nil {
 		state := w.State()
 		to.FloatGauge("chancery_recovery_point_age_seconds", "Time since the cut of the newest recovery point.", state.AgeSeconds)
@@ -85,8 +88,7 @@ func (s *Points) Collect(to *telemetry.Scrape) {
 }
 
 // undeleted names the segments of a partition that the store refuses to delete; it is empty if there are none.
-func (s *Points) undeleted(p kafka.TopicIDPartition) string {
-	lag := s.Passes.Of(p).Lag
+func undeleted(p kafka.TopicIDPartition, lag keeper.Lag) string {
 	if !lag.DeleteRefused {
 		return ""
 	}

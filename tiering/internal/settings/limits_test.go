@@ -1,4 +1,4 @@
-package instance
+package settings
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
 )
 
 // The limits of the remote tier are those of the properties, until the cluster has others, or the node itself.
@@ -17,9 +18,8 @@ func TestLimitsFollowTheCluster(t *testing.T) {
 		readers  = "remote.log.reader.threads"
 		indexes  = "remote.log.index.file.cache.total.size.bytes"
 	)
-	config := Config{NodeID: 3, Properties: map[string]string{copying: "1000", passes: "4"}}
-	s := New(config, Deps{})
-	l := s.Settings.Limits
+	config := controllerclient.Instance{NodeID: 3, Properties: map[string]string{copying: "1000", passes: "4"}}
+	l := NewLimits(New(config))
 	// expect passes a large piece, if it may pass, and says whether the next one has to wait.
 	expect := func(when string, copied, fetched bool, passes int64, readers int, indexes int64) {
 		t.Helper()
@@ -55,12 +55,12 @@ func TestLimitsFollowTheCluster(t *testing.T) {
 		newest = delta.Image()
 		return newest
 	}
-	s.FollowLimits(image("", map[string]string{copying: "1000000000", fetching: "1000", passes: "8", readers: "20", indexes: "1000"}))
+	l.Follow(image("", map[string]string{copying: "1000000000", fetching: "1000", passes: "8", readers: "20", indexes: "1000"}))
 	expect("by the cluster", false, true, 8, 20, 1000)
-	s.FollowLimits(image("4", map[string]string{passes: "5"}))
+	l.Follow(image("4", map[string]string{passes: "5"}))
 	expect("by another node", false, true, 8, 20, 1000)
-	s.FollowLimits(image("3", map[string]string{passes: "6", readers: "19"}))
+	l.Follow(image("3", map[string]string{passes: "6", readers: "19"}))
 	expect("by the node", false, true, 6, 19, 1000)
-	s.FollowLimits(metadata.Empty("cluster"))
+	l.Follow(metadata.Empty("cluster"))
 	expect("by the properties again", true, false, 4, 10, 1<<30)
 }

@@ -1,4 +1,5 @@
-package instance
+// Package settings holds what a tiering instance was started with, and the limits that follow the dynamic configs.
+package settings
 
 import (
 	"strings"
@@ -6,28 +7,36 @@ import (
 
 	"chancery.example/chancery.git/services/base/backoff"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )
 
-// Settings are the parsed Properties.
+// Settings never change.
 type Settings struct {
-	Node     *configdef.Node
-	Enabled  bool
-	Interval time.Duration
-	Retry    backoff.Policy
-	Jitter   float64
-	Pending  int
-	// Limits may change while the instance runs.
-	Limits    *Limits
+	NodeID int32
+	// Rack is the instance's zone.
+	Rack string
+	// Properties are the settings as they were written, and the rest is parsed from them.
+	Properties map[string]string
+
+	Node      *configdef.Node
+	Enabled   bool
+	Interval  time.Duration
+	Retry     backoff.Policy
+	Jitter    float64
+	Pending   int
 	MaxCustom int
 	// CheckInterval is the length of a round of the continuous check, and SampleRate what it may read in a second.
 	CheckInterval time.Duration
 	SampleRate    int64
 }
 
-func newSettings(c Config) Settings {
+// New parses the settings.
+func New(c controllerclient.Instance) *Settings {
 	node := configdef.NewNodeOf(configdef.Tiering, c.Properties)
-	return Settings{
+	return &Settings{
+		NodeID: c.NodeID, Rack: c.Rack, Properties: c.Properties,
+
 		Node:     node,
 		Enabled:  node.Bool("remote.log.storage.system.enable"),
 		Interval: node.Duration("remote.log.manager.task.interval.ms"),
@@ -36,7 +45,6 @@ func newSettings(c Config) Settings {
 		},
 		Jitter:    node.Double("remote.log.manager.task.retry.jitter"),
 		Pending:   node.Int("remote.log.reader.max.pending.tasks"),
-		Limits:    newLimits(node),
 		MaxCustom: node.Int("remote.log.metadata.custom.metadata.max.bytes"),
 
 		CheckInterval: node.Duration("remote.log.check.interval.ms"),
@@ -45,8 +53,13 @@ func newSettings(c Config) Settings {
 }
 
 // Store returns the settings of the store and of its reader.
-func (s *Settings) Store(c Config, clusterID string) (*stores.Config, error) {
-	return stores.Parse(c.Properties, s.Node.String("remote.log.storage.manager.impl.prefix"), clusterID)
+func (s *Settings) Store(clusterID string) (*stores.Config, error) {
+	return stores.Parse(s.Properties, s.Node.String("remote.log.storage.manager.impl.prefix"), clusterID)
+}
+
+// KeepsPoints reports whether recovery points are on.
+func (s *Settings) KeepsPoints() bool {
+	return s.Enabled && s.Node.Bool("recovery.points.enable")
 }
 
 // NamesBucket reports whether the settings point to a bucket, whichever store they select.

@@ -1,17 +1,18 @@
-package instance
+package clusterview
 
 import (
 	"testing"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func TestAMirrorsSegmentsDoNotExpireByItsSourcesLimits(t *testing.T) {
 	id := uuid.Random()
-	s := New(Config{}, Deps{})
+	s := &View{node: configdef.NewNodeOf(configdef.Tiering, nil)}
 	for state, want := range map[mirror.State]int64{mirror.Mirroring: -1, mirror.Promoted: 5} {
 		stored := mirror.Encode(&mirror.Topic{State: state, Followed: map[string]string{"retention.ms": "5"}})
 		delta, err := metadata.Empty("c").Apply(3, 1,

@@ -1,4 +1,4 @@
-package identity
+package ownership
 
 import (
 	"context"
@@ -12,9 +12,7 @@ import (
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/ownership/marker"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -31,19 +29,19 @@ const (
 	recheckIntervals = 10
 )
 
-func (s *Identity) recorded() clustersettings.StoreMarker {
-	return clustersettings.StoreMarkerOf(s.Deps.Metadata.Image())
+func (s *Tracker) recorded() clustersettings.StoreMarker {
+	return clustersettings.StoreMarkerOf(s.deps.View.Applied())
 }
 
 // RecognizeStore returns nil unless the store is the wrong one, or does not answer. It writes nothing.
-func (s *Identity) RecognizeStore(ctx context.Context) error {
+func (s *Tracker) RecognizeStore(ctx context.Context) error {
 	if known := s.known(); !known.MustSearch(s.recorded().ID, time.Now()) {
 		return known.Problem
 	}
 	return s.inTurn(ctx, func() error { return s.searchStore(ctx) })
 }
 
-func (s *Identity) searchStore(ctx context.Context) error {
+func (s *Tracker) searchStore(ctx context.Context) error {
 	m := s.recorded()
 	if known := s.known(); !known.MustSearch(m.ID, time.Now()) {
 		return known.Problem
@@ -59,19 +57,19 @@ func (s *Identity) searchStore(ctx context.Context) error {
 		return err
 	}
 	if result.State == marker.Wrong && s.WrongStore() == nil {
-		s.Deps.Logger.Error("this instance writes nothing into its object store, and leaves its work to the others",
+		s.deps.Logger.Error("this instance writes nothing into its object store, and leaves its work to the others",
 			"reason", result.Problem, "runbook", "store-away")
 	}
 	s.note(m.ID, result)
 	return s.WrongStore()
 }
 
-func (s *Identity) findMarker(ctx context.Context, m clustersettings.StoreMarker) (marker.Search, error) {
-	for _, prefix := range slices.Compact([]string{s.Claims.Prefix, m.Prefix}) {
-		switch found, err := s.Claims.HasMarker(ctx, prefix, m.ID); {
+func (s *Tracker) findMarker(ctx context.Context, m clustersettings.StoreMarker) (marker.Search, error) {
+	for _, prefix := range slices.Compact([]string{s.deps.Store.Prefix(), m.Prefix}) {
+		switch found, err := s.Claims().HasMarker(ctx, prefix, m.ID); {
 		case err != nil:
 			return marker.Search{}, err
-		case found && prefix == s.Claims.Prefix:
+		case found && prefix == s.deps.Store.Prefix():
 			return marker.Search{State: marker.Found}, nil
 		case found:
 			return marker.Search{State: marker.FoundElsewhere}, nil
@@ -81,27 +79,27 @@ func (s *Identity) findMarker(ctx context.Context, m clustersettings.StoreMarker
 	case own:
 		return marker.Search{State: marker.Unmarked}, nil
 	case err != nil: // The store has said that it lacks the marker, and only evidence outweighs that.
-		s.Deps.Logger.Debug("the claims in the object store do not stand in for its marker", "error", err)
+		s.deps.Logger.Debug("the claims in the object store do not stand in for its marker", "error", err)
 	}
-	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it lacks the object %s", ownership.ErrWrongStore, s.Claims.MarkerKey(m.Prefix, m.ID))}, nil
+	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it lacks the object %s", ErrWrongStore, s.Claims().MarkerKey(m.Prefix, m.ID))}, nil
 }
 
 // hasOwnClaims reports whether a store without the marker has claims of this cluster from since the last take-over.
-func (s *Identity) hasOwnClaims(ctx context.Context, m clustersettings.StoreMarker) (bool, error) {
-	if s.Unconfirmed() {
+func (s *Tracker) hasOwnClaims(ctx context.Context, m clustersettings.StoreMarker) (bool, error) {
+	if s.deps.View.Unconfirmed() {
 		return false, nil
 	}
-	if used, err := s.Claims.HasObjects(ctx, nil); err == nil && !used { // This spares the requests for each shard.
+	if used, err := s.Claims().HasObjects(ctx, nil); err == nil && !used { // This spares the requests for each shard.
 		return false, nil
 	}
 	// A take-over goes shard by shard, so the store that it has left may still have the last claims of some.
 	if m.Replaces != "" && m.Replaces != m.ID {
-		if former, err := s.Claims.HasMarker(ctx, s.Claims.Prefix, m.Replaces); err != nil || former {
+		if former, err := s.Claims().HasMarker(ctx, s.deps.Store.Prefix(), m.Replaces); err != nil || former {
 			return false, err
 		}
 	}
 	var vouched atomic.Bool
-	err := s.EachGuard(ctx, func(g *ownership.Guard, ctx context.Context) error {
+	err := s.EachGuard(ctx, func(g *Guard, ctx context.Context) error {
 		vouches, err := g.Vouches(ctx)
 		vouched.CompareAndSwap(false, vouches)
 		return err
@@ -111,10 +109,10 @@ func (s *Identity) hasOwnClaims(ctx context.Context, m clustersettings.StoreMark
 
 // findObjects judges the store of a cluster that has no marker since an upgrade or a restore. The state is Unknown if this instance's shards
 // know of no object.
-func (s *Identity) findObjects(ctx context.Context, _ clustersettings.StoreMarker) (marker.Search, error) {
-	used, _ := s.Shards.HasSegments(ctx) // A shard that is loading asks again before it writes, and markFirst waits for it.
+func (s *Tracker) findObjects(ctx context.Context, _ clustersettings.StoreMarker) (marker.Search, error) {
+	used, _ := s.deps.Shards.HasSegments(ctx) // A shard that is loading asks again before it writes, and markFirst waits for it.
 	var prefixes []string
-	for _, o := range s.Shards.Serving() {
+	for _, o := range s.deps.Shards.Serving() {
 		claim, claimErr := o.Claim(ctx)
 		former, prefixErr := s.GuardOf(o).FormerPrefixes(ctx)
 		if err := errors.Join(claimErr, prefixErr); err != nil {
@@ -126,18 +124,18 @@ func (s *Identity) findObjects(ctx context.Context, _ clustersettings.StoreMarke
 	if !used {
 		return marker.Search{State: marker.Unknown}, nil
 	}
-	found, err := s.Claims.HasObjects(ctx, prefixes)
+	found, err := s.Claims().HasObjects(ctx, prefixes)
 	if err != nil {
 		return marker.Search{}, err
 	}
 	if found {
 		return marker.Search{State: marker.Found}, nil
 	}
-	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it has none of the objects that the cluster has written", ownership.ErrWrongStore)}, nil
+	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it has none of the objects that the cluster has written", ErrWrongStore)}, nil
 }
 
 // UseStore is RecognizeStore for an instance that is about to write. It marks the store if the cluster has no marker.
-func (s *Identity) UseStore(ctx context.Context) error {
+func (s *Tracker) UseStore(ctx context.Context) error {
 	return s.inTurn(ctx, func() error {
 		if err := s.markFirst(ctx); err != nil {
 			return err
@@ -149,7 +147,7 @@ func (s *Identity) UseStore(ctx context.Context) error {
 	})
 }
 
-func (s *Identity) markFirst(ctx context.Context) error {
+func (s *Tracker) markFirst(ctx context.Context) error {
 	if s.recorded().ID != "" || !s.known().IsMarkDue(time.Now()) {
 		return nil
 	}
@@ -164,83 +162,75 @@ func (s *Identity) markFirst(ctx context.Context) error {
 	if err != nil && !objectstore.IsRefusal(err) {
 		return err
 	}
-	s.become(s.known().TriedToMark(time.Now(), s.Settings.Interval))
+	s.become(s.known().TriedToMark(time.Now(), s.deps.Settings.Interval))
 	return nil
 }
 
 // awaitFirstMarker gives the oldest instance its head start, and this one's shards the time to load.
-func (s *Identity) awaitFirstMarker(ctx context.Context) {
+func (s *Tracker) awaitFirstMarker(ctx context.Context) {
 	const poll = 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, headStart)
 	defer cancel()
-	for !s.waited && s.recorded().ID == "" && (!s.isOldest() || s.Shards.IsLoading()) {
+	for !s.waited && s.recorded().ID == "" && (!s.isOldest() || s.deps.Shards.IsLoading()) {
 		s.waited = lifecycle.Sleep(ctx, poll) != nil
 	}
 }
 
-func (s *Identity) isOldest() bool {
-	image := s.Deps.Metadata.Image()
-	self := image.Service(metadata.Tiering, s.Config.NodeID)
+func (s *Tracker) isOldest() bool {
+	image := s.deps.View.Applied()
+	self := image.Service(metadata.Tiering, s.deps.Settings.NodeID)
 	isOlder := func(other *metadata.Service) bool { return !other.Fenced && other.Epoch < self.Epoch }
 	return self != nil && !slices.ContainsFunc(image.Services(metadata.Tiering), isOlder)
 }
 
 // mark writes a marker before it is recorded, so that the cluster's store always has the recorded one.
-func (s *Identity) mark(ctx context.Context, replaces string) error {
-	image := s.Deps.Metadata.Image()
-	self := image.Service(metadata.Tiering, s.Config.NodeID)
+func (s *Tracker) mark(ctx context.Context, replaces string) error {
+	image := s.deps.View.Applied()
+	self := image.Service(metadata.Tiering, s.deps.Settings.NodeID)
 	if self == nil {
 		return errors.New("this instance cannot mark the object store before it is registered")
 	}
 	m := clustersettings.StoreMarker{
-		ID: self.IncarnationID.String(), Prefix: s.Claims.Prefix, Replaces: replaces, RestoreEpoch: metadata.RestoreEpoch(image),
+		ID: self.IncarnationID.String(), Prefix: s.deps.Store.Prefix(), Replaces: replaces, RestoreEpoch: metadata.RestoreEpoch(image),
 	}
-	if err := s.Claims.PutMarker(ctx, m.ID); err != nil {
+	if err := s.Claims().PutMarker(ctx, m.ID); err != nil {
 		return err
 	}
-	if err := s.Record(ctx, m); err != nil {
+	if err := s.deps.RecordMarker(ctx, m); err != nil {
 		return fmt.Errorf("record the object store's marker: %w", err)
 	}
 	if s.recorded().ID == m.ID {
 		s.note(m.ID, marker.Search{State: marker.Found})
-	} else if err := s.Claims.DeleteMarker(ctx, m.ID); err != nil {
-		s.Deps.Logger.Debug("an unused marker stays in the object store", "error", err)
+	} else if err := s.Claims().DeleteMarker(ctx, m.ID); err != nil {
+		s.deps.Logger.Debug("an unused marker stays in the object store", "error", err)
 	}
 	return nil
 }
 
 // rewriteMarker replaces a marker that is gone, or lets the operator delete everything under a former prefix.
-func (s *Identity) rewriteMarker(ctx context.Context) error {
+func (s *Tracker) rewriteMarker(ctx context.Context) error {
 	known := s.known()
 	if !known.LacksMarker() {
 		return nil
 	}
-	err := s.Claims.PutMarker(ctx, known.ID)
+	err := s.Claims().PutMarker(ctx, known.ID)
 	if err != nil && !objectstore.IsRefusal(err) {
 		return err
 	}
 	if err == nil && known.State == marker.Unmarked {
-		s.Deps.Logger.Warn("wrote the object store's marker again; check that no lifecycle rule expires the cluster's objects",
-			"key", s.Claims.MarkerKey(s.Claims.Prefix, known.ID), "runbook", "remote-lost")
+		s.deps.Logger.Warn("wrote the object store's marker again; check that no lifecycle rule expires the cluster's objects",
+			"key", s.Claims().MarkerKey(s.deps.Store.Prefix(), known.ID), "runbook", "remote-lost")
 	}
 	s.note(known.ID, marker.Search{State: marker.Found})
 	return nil
 }
 
-func (s *Identity) recordMarker(ctx context.Context, m clustersettings.StoreMarker) error {
-	err := s.AskController(ctx, m.Request())
-	if code := errcode.Of(err); code == errcode.InvalidRequest || code == errcode.ClusterAuthorizationFailed {
-		return nil // A controller before 0.7 takes no such request.
-	}
-	return err
-}
-
 // AdoptStore makes this instance's store the cluster's, unless another instance still has that.
-func (s *Identity) AdoptStore(ctx context.Context) error {
+func (s *Tracker) AdoptStore(ctx context.Context) error {
 	return s.inTurn(ctx, func() error {
 		s.become(s.known().Doubted())
 		err := s.searchStore(ctx)
-		if !errors.Is(err, ownership.ErrWrongStore) {
+		if !errors.Is(err, ErrWrongStore) {
 			return err
 		}
 		lacking := s.known().ID
@@ -255,11 +245,11 @@ func (s *Identity) AdoptStore(ctx context.Context) error {
 }
 
 // otherWithStore finds a running instance that can use the cluster's store. One that has just marked it may not have reported that yet.
-func (s *Identity) otherWithStore(markerID string) (int32, bool) {
-	image := s.Deps.Metadata.Image()
+func (s *Tracker) otherWithStore(markerID string) (int32, bool) {
+	image := s.deps.View.Applied()
 	for _, other := range image.Services(metadata.Tiering) {
 		hasStore := !lacksStore(image, other) || other.IncarnationID.String() == markerID
-		if hasStore && !other.Fenced && other.ID != s.Config.NodeID {
+		if hasStore && !other.Fenced && other.ID != s.deps.Settings.NodeID {
 			return other.ID, true
 		}
 	}
@@ -273,11 +263,11 @@ func lacksStore(image *metadata.Image, instance *metadata.Service) bool {
 }
 
 // WatchMarker finds a wrong store before any work does, keeps the marker in the right one, and lets the oldest instance use its head start.
-func (s *Identity) WatchMarker(ctx context.Context, usesStore func() bool) {
+func (s *Tracker) WatchMarker(ctx context.Context, usesStore func() bool) {
 	for {
 		pause := markerTick
-		if err := s.tendMarker(ctx, usesStore); err != nil && !errors.Is(err, ownership.ErrWrongStore) {
-			s.Deps.Logger.Debug("cannot tell yet whether the object store is the cluster's", "error", err)
+		if err := s.tendMarker(ctx, usesStore); err != nil && !errors.Is(err, ErrWrongStore) {
+			s.deps.Logger.Debug("cannot tell yet whether the object store is the cluster's", "error", err)
 			pause = marker.Retry
 		}
 		if lifecycle.Tick(ctx, pause) != nil {
@@ -286,7 +276,7 @@ func (s *Identity) WatchMarker(ctx context.Context, usesStore func() bool) {
 	}
 }
 
-func (s *Identity) tendMarker(ctx context.Context, usesStore func() bool) error {
+func (s *Tracker) tendMarker(ctx context.Context, usesStore func() bool) error {
 	if s.recorded().ID != "" {
 		return s.inTurn(ctx, func() error { return s.keepMarker(ctx, usesStore) })
 	}
@@ -299,14 +289,14 @@ func (s *Identity) tendMarker(ctx context.Context, usesStore func() bool) error 
 	if !s.isOldest() || !usesStore() {
 		return nil
 	}
-	return s.EachGuard(ctx, func(g *ownership.Guard, ctx context.Context) error {
+	return s.EachGuard(ctx, func(g *Guard, ctx context.Context) error {
 		_, err := g.Standing(ctx) // The first claim marks the store. A copy of a cluster makes none.
 		return err
 	})
 }
 
 // keepMarker writes the marker again if it has gone from the cluster's store.
-func (s *Identity) keepMarker(ctx context.Context, usesStore func() bool) error {
+func (s *Tracker) keepMarker(ctx context.Context, usesStore func() bool) error {
 	if err := s.searchStore(ctx); err != nil {
 		return err
 	}
@@ -328,12 +318,12 @@ func (s *Identity) keepMarker(ctx context.Context, usesStore func() bool) error 
 }
 
 // recheckPause is short while an instance cannot use the store. That one gets no shards, so it has no claims to go by.
-func (s *Identity) recheckPause() time.Duration {
-	image := s.Image()
+func (s *Tracker) recheckPause() time.Duration {
+	image := s.deps.View.Newest()
 	for _, other := range image.Services(metadata.Tiering) {
 		if !other.Fenced && lacksStore(image, other) {
 			return marker.Retry
 		}
 	}
-	return saturate.Mul(s.Settings.Interval, recheckIntervals)
+	return saturate.Mul(s.deps.Settings.Interval, recheckIntervals)
 }

@@ -1,4 +1,4 @@
-package instance
+package settings
 
 import (
 	"sync/atomic"
@@ -20,10 +20,18 @@ type Limits struct {
 	Uploads *ratelimit.Semaphore
 	// IndexBytes bounds the indexes that are kept in memory.
 	IndexBytes atomic.Int64
+
+	startup *Settings
 }
 
-func newLimits(node *configdef.Node) *Limits {
-	l := &Limits{Copying: newLimiter(node, "copy"), Fetching: newLimiter(node, "fetch"), Readers: ratelimit.NewSemaphore(0), Uploads: ratelimit.NewSemaphore(0)}
+// NewLimits returns the limits that the instance starts with.
+func NewLimits(s *Settings) *Limits {
+	node := s.Node
+	l := &Limits{
+		Copying: newLimiter(node, "copy"), Fetching: newLimiter(node, "fetch"),
+		Readers: ratelimit.NewSemaphore(0), Uploads: ratelimit.NewSemaphore(0),
+		startup: s,
+	}
 	l.set(node)
 	return l
 }
@@ -45,10 +53,7 @@ func (l *Limits) set(node *configdef.Node) {
 	l.IndexBytes.Store(node.Long("remote.log.index.file.cache.total.size.bytes"))
 }
 
-// FollowLimits applies the current dynamic limits: the cluster-wide ones and those of the node with this instance's id.
-func (s *Instance) FollowLimits(image *metadata.Image) {
-	s.Settings.Limits.set(metadata.BrokerConfigs(image, s.Settings.Node, s.Config.NodeID))
-	if s.Reader != nil {
-		s.Reader.SetIndexBytes(s.Settings.Limits.IndexBytes.Load())
-	}
+// Follow applies the current dynamic limits: the cluster-wide ones and those of the node with this instance's id.
+func (l *Limits) Follow(image *metadata.Image) {
+	l.set(metadata.BrokerConfigs(image, l.startup.Node, l.startup.NodeID))
 }
