@@ -1,8 +1,11 @@
-// Package planner plans where replicas and leaders belong. The active controller runs it for the balancer, and the commands run it
-// against clusters that have no balancer, such as Apache Kafka. It is pure, and must never change its input or depend on a map's order.
+// Package planner plans where replicas and leaders belong. The active controller runs it for new partitions and the balancer,
+// and the commands run it against clusters that have no balancer, such as Apache Kafka.
+//
+// It is pure, and must never change its input or depend on a map's order.
 package planner
 
 import (
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/balance"
@@ -11,12 +14,33 @@ import (
 
 // Cluster is the input of the planner. Figures that are not known are zero, and it then balances by count.
 type Cluster struct {
-	// Nodes must include every node that has a replica. A plan depends on the order of nodes and topics, so sort them.
+	// Nodes are set by SetNodes. A plan depends on the order of the topics, so sort them.
 	Nodes  []Node
 	Topics []Topic
 	// Asked means that an operator has asked for a balance.
 	Asked bool
 }
+
+// SetNodes lists the nodes that are registered or have a replica, by id. The topics must have been set.
+func (c *Cluster) SetNodes(registered []int32, describe func(id int32) Node) {
+	all := slices.Sorted(slices.Values(registered))
+	for i := range c.Topics {
+		for j := range c.Topics[i].Partitions {
+			for _, id := range c.Topics[i].Partitions[j].Replicas {
+				if at, listed := slices.BinarySearch(all, id); !listed {
+					all = slices.Insert(all, at, id)
+				}
+			}
+		}
+	}
+	c.Nodes = make([]Node, len(all))
+	for i, id := range all {
+		c.Nodes[i] = describe(id)
+	}
+}
+
+// UnregisteredNode describes a node that is known only from the lists of replicas.
+func UnregisteredNode(id int32) Node { return Node{ID: id, Down: true, Unregistered: true} }
 
 // Node is a storage node.
 type Node struct {
@@ -25,13 +49,15 @@ type Node struct {
 	// Down means fenced, shutting down or unregistered. For is how long it has been down, or else up.
 	Down bool
 	For  time.Duration
+	// ShuttingDown means that it gives its leaderships away in order to stop.
+	ShuttingDown bool
 	// Unregistered nodes are known only from the lists of replicas.
 	Unregistered bool
 	// Cordoned means that none of its directories takes new replicas.
 	Cordoned bool
-	// Leaving nodes are emptied. LeavingBy is the Change.By of whoever asked for that.
-	Leaving   bool
-	LeavingBy string
+	// Draining nodes are emptied. DrainingBy is the Change.By of whoever asked for that.
+	Draining   bool
+	DrainingBy string
 	// Filling nodes are new or have returned, and have yet to get their share.
 	Filling bool
 	Dirs    []Dir

@@ -148,7 +148,7 @@ func (c *Cluster) carryOut(t testing.TB, moves []balance.Move) (copied int64) {
 			t.Fatalf("%+v adds several replicas, or has one twice", m)
 		case p.Leader < 0 || p.IsReassigning() && p.Mark == nil:
 			t.Fatalf("%+v touches a partition that has no leader, or that another tool moves", m)
-		case copies && (c.node(target).Down || c.node(target).Leaving || c.node(target).Cordoned):
+		case copies && (c.node(target).Down || c.node(target).Draining || c.node(target).Cordoned):
 			t.Fatalf("%+v goes to %+v", m, c.node(target))
 		case m.Goal == balance.Rebuild && len(m.To) == len(m.From)-1 && slices.Contains(p.Lost, balance.Settled(m.From, m.To)[0]):
 			c.topic(m.Topic).TargetReplicas = len(m.From)

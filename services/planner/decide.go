@@ -97,13 +97,13 @@ func (pl *planner) whyNotDue() string {
 	return fmt.Sprintf("the imbalance has not lasted for %s", pl.settings.ImbalanceDelay)
 }
 
-// outage returns why too much is down to rebuild anything, or "". Nodes that are empty or leaving are not missed.
+// outage returns why too much is down to rebuild anything, or "". Nodes that are empty or draining are not missed.
 func (pl *planner) outage() string {
 	var all, down int
 	inRack := make([]int, pl.rackCount)
 	downInRack := make([]int, pl.rackCount)
 	for _, n := range pl.nodes {
-		if n.Leaving || n.Down && n.now.Replicas == 0 {
+		if n.Draining || n.Down && n.now.Replicas == 0 {
 			continue
 		}
 		all++
@@ -131,7 +131,7 @@ func (pl *planner) unrest() string {
 	}
 	for _, n := range pl.nodes {
 		switch {
-		case n.Leaving:
+		case n.Draining:
 		case n.Down && !n.dead:
 			return fmt.Sprintf("node %d is down, and may be restarting", n.ID)
 		case !n.Down && n.For < pl.settings.JoinDelay && !pl.options.Settled && !pl.cluster.Asked:
@@ -145,7 +145,7 @@ func (pl *planner) nodeBalances() []balance.NodeBalance {
 	all := make([]balance.NodeBalance, len(pl.nodes))
 	for i, n := range pl.nodes {
 		b := balance.NodeBalance{
-			ID: n.ID, Rack: n.Rack, State: n.state(), LeavingBy: n.LeavingBy, Down: n.Down, Imagined: n.imagined,
+			ID: n.ID, Rack: n.Rack, State: n.state(), LeavingBy: n.DrainingBy, Down: n.Down, Imagined: n.imagined,
 			Now: n.now, After: loadOf(&n.load), Share: loadOf(&n.share),
 		}
 		for _, d := range n.Dirs {
@@ -159,7 +159,7 @@ func (pl *planner) nodeBalances() []balance.NodeBalance {
 
 func (n *node) state() balance.NodeState {
 	switch {
-	case n.Leaving:
+	case n.Draining:
 		return balance.NodeLeaving
 	case n.dead:
 		return balance.NodeDead

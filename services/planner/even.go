@@ -165,7 +165,10 @@ func (e *evening) change(p *part, to []*node, m Measure) {
 
 // mayReceive reports whether a node may get a replica that it does not have yet.
 func (e *evening) mayReceive(p *part, from, to *node) bool {
-	return to.open && !p.planned && (!e.filling || to.Filling) && !slices.Contains(p.Avoid, to.ID) && !slices.Contains(p.Replicas, to.ID) && e.fitsEasily(p, from, to)
+	if p.planned || e.filling && !to.Filling || !to.takesNow(p.topic) {
+		return false
+	}
+	return !slices.Contains(p.Avoid, to.ID) && !slices.Contains(p.Replicas, to.ID) && e.fitsEasily(p, from, to)
 }
 
 // mayStep reports whether a partition's replica, or for a measure of leaders its leadership, may go from one open node to another.

@@ -130,7 +130,7 @@ func randomCluster(random *rand.Rand) *Cluster {
 	for range 2 + random.IntN(9) {
 		n := c.join(fmt.Sprint(random.IntN(racks)))
 		n.Filling = random.IntN(6) == 0
-		n.Leaving = random.IntN(10) == 0
+		n.Draining = random.IntN(10) == 0
 		n.Cordoned = random.IntN(15) == 0
 		if random.IntN(30) == 0 {
 			n.Dirs = nil
@@ -224,7 +224,7 @@ func BenchmarkRound(b *testing.B) {
 			{"one dies and five leave", 1, func(c *Cluster) {
 				c.stop(1, time.Hour)
 				for id := range int32(5) {
-					c.node(10 + id).Leaving = true
+					c.node(10 + id).Draining = true
 				}
 			}},
 		} {

@@ -15,7 +15,7 @@ type planner struct {
 
 	nodes []*node
 	byID  map[int32]*node
-	// open are the nodes that may receive replicas, in openRacks different racks.
+	// open are the nodes that may receive the replicas of some topic, in openRacks different racks.
 	open                 []*node
 	rackCount, openRacks int
 	topics               []topic
@@ -112,7 +112,7 @@ func newPlanner(c *Cluster, s Settings, o Options) *planner {
 func (pl *planner) addNode(in *Node, rack int) *node {
 	n := &node{
 		Node: in, index: len(pl.nodes), rack: rack,
-		open: !in.Down && !in.Leaving && !in.Cordoned, dead: in.Down && in.For >= pl.settings.RebuildDelay,
+		open: CheckEligible(in, nil, ForMove()) == nil, dead: in.Down && in.For >= pl.settings.RebuildDelay,
 	}
 	for i := range in.Dirs {
 		if in.Dirs[i].TotalBytes > 0 {
@@ -134,7 +134,7 @@ func (pl *planner) survey() (partitions, replicas int, traffic float64) {
 			traffic += p.InBytesPerSec + p.OutBytesPerSec
 			for _, id := range p.Replicas {
 				if pl.byID[id] == nil {
-					pl.addNode(&Node{ID: id, Down: true, Unregistered: true}, pl.rackCount)
+					pl.addNode(new(UnregisteredNode(id)), pl.rackCount)
 					pl.rackCount++
 				}
 			}

@@ -37,7 +37,7 @@ func Try(c *Cluster, s Settings, o Options, p balance.Preview) (d Decision, refu
 	}
 	drains := slices.ContainsFunc(p.Drain, func(id int32) bool {
 		i := c.indexOf(id)
-		return i >= 0 && !c.Nodes[i].Leaving
+		return i >= 0 && !c.Nodes[i].Draining
 	})
 	return d, pl.refusal(&p.Change, drains, false), nil
 }
@@ -104,7 +104,7 @@ func (c *Cluster) markNodes(change *balance.Change) error {
 		drain := slices.Contains(change.Drain, id)
 		if i < 0 && drain && c.hasReplicasOn(id) {
 			i = len(c.Nodes)
-			c.Nodes = append(c.Nodes, Node{ID: id, Down: true, Unregistered: true})
+			c.Nodes = append(c.Nodes, UnregisteredNode(id))
 		}
 		if i < 0 && change.By == "" {
 			return errcode.BrokerIdNotRegistered.Errorf("there is no node %d", id)
@@ -113,14 +113,14 @@ func (c *Cluster) markNodes(change *balance.Change) error {
 			continue
 		}
 		switch n := &c.Nodes[i]; {
-		case !change.Overrides(n.LeavingBy, n.Leaving):
+		case !change.Overrides(n.DrainingBy, n.Draining):
 		case drain:
-			n.Leaving = true
-			n.LeavingBy = change.By
+			n.Draining = true
+			n.DrainingBy = change.By
 			n.Filling = false
-		case n.Leaving:
-			n.Leaving = false
-			n.LeavingBy = ""
+		case n.Draining:
+			n.Draining = false
+			n.DrainingBy = ""
 			n.Filling = true
 		}
 	}

@@ -19,7 +19,7 @@ func (pl *planner) relieveDisks() {
 	var pressed []*dir
 	for _, n := range pl.nodes {
 		for _, d := range n.dirs {
-			if level := d.outlook(); !n.Down && !n.Leaving && (level >= pl.settings.DiskHigh || d.Relieving && level > pl.settings.DiskLow) {
+			if level := d.outlook(); !n.Down && !n.Draining && (level >= pl.settings.DiskHigh || d.Relieving && level > pl.settings.DiskLow) {
 				pressed = append(pressed, d)
 			}
 		}

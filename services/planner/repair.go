@@ -13,10 +13,10 @@ import (
 // This file has the goals that need no statistics: rebuilding, draining, replication factors and racks.
 
 // isLost reports whether a replica has to be rebuilt.
-func (p *part) isLost(n *node) bool { return n.dead && !n.Leaving || slices.Contains(p.Lost, n.ID) }
+func (p *part) isLost(n *node) bool { return n.dead && !n.Draining || slices.Contains(p.Lost, n.ID) }
 
 // isGoing reports whether a replica is to be replaced.
-func (p *part) isGoing(n *node) bool { return n.Leaving || p.isLost(n) }
+func (p *part) isGoing(n *node) bool { return n.Draining || p.isLost(n) }
 
 // needing returns the partitions that have a certain replica, the most endangered first.
 func (pl *planner) needing(test func(*part, *node) bool) (found []*part) {
@@ -106,7 +106,7 @@ func (pl *planner) renewals() (count int) {
 func (pl *planner) suitsRenewal(p *part, n *node) bool {
 	rest := without(p.at, n)
 	switch {
-	case !slices.Contains(pl.open, n) || !pl.fits(p, n) || p.planned || p.IsReassigning():
+	case !n.takesNow(p.topic) || !pl.fits(p, n) || p.planned || p.IsReassigning():
 		return false
 	case len(rest) < p.topic.MinISR || slices.ContainsFunc(rest, func(r *node) bool { return !p.willBeInSync(r) }):
 		return false // Fewer replicas would be enough for a write, or the failed disk may have the only other copy.
@@ -120,11 +120,11 @@ func (pl *planner) suitsRenewal(p *part, n *node) bool {
 }
 
 func (pl *planner) drain() {
-	parts := pl.needing(func(_ *part, n *node) bool { return n.Leaving })
+	parts := pl.needing(func(_ *part, n *node) bool { return n.Draining })
 	parts = slices.DeleteFunc(parts, func(p *part) bool { return !pl.mayTouch(p, balance.Drain) })
 	for _, p := range parts {
 		// A change of leader costs no copy, and takes the clients' traffic off the node at once.
-		if old, successor := p.at[0], p.successor(p.at); old.Leaving && !old.Down && successor != nil && !p.planned && p.Mark == nil {
+		if old, successor := p.at[0], p.successor(p.at); old.Draining && !old.Down && successor != nil && !p.planned && p.Mark == nil {
 			pl.move(p, ledBy(p.at, successor), balance.Drain, balance.Normal,
 				fmt.Sprintf("node %d is leaving, and gives up its leaders first", old.ID))
 		}
@@ -133,7 +133,7 @@ func (pl *planner) drain() {
 		pl.shrink(p)
 		before := p.at
 		for _, n := range before {
-			if n.Leaving {
+			if n.Draining {
 				pl.replace(p, n, balance.Drain, fmt.Sprintf("node %d is leaving", n.ID))
 			}
 		}
@@ -211,7 +211,7 @@ func (pl *planner) bestTarget(p *part, from *node, allowed func(*node) bool) *no
 	}
 	var best candidate
 	for _, n := range pl.open {
-		if p.isOn(n) || slices.Contains(p.Removing, n.ID) {
+		if !n.takesNow(p.topic) || p.isOn(n) || slices.Contains(p.Removing, n.ID) {
 			continue
 		}
 		c := candidate{node: n, newRack: !slices.ContainsFunc(p.at, func(r *node) bool { return r.rack == n.rack && r != from && !p.isGoing(r) })}
@@ -235,13 +235,10 @@ func (pl *planner) bestTarget(p *part, from *node, allowed func(*node) bool) *no
 	return best.node
 }
 
-// isUsable reports whether a node takes replicas, now or after its restart.
-func (n *node) isUsable() bool { return !n.dead && !n.Leaving && !n.Cordoned && !n.Unregistered }
-
 // couldTake returns the suitable nodes that could take a replica if they were up and had space.
 func (pl *planner) couldTake(p *part, suitable func(*node) bool) (found []*node) {
 	for _, n := range pl.nodes {
-		if n.isUsable() && !p.isOn(n) && suitable(n) {
+		if pl.takesLater(n, p.topic.Topic) && !p.isOn(n) && suitable(n) {
 			found = append(found, n)
 		}
 	}
@@ -263,7 +260,7 @@ func (pl *planner) explain(p *part, goal balance.Goal, subject string, suitable 
 	}
 	usable := 0
 	for _, n := range pl.nodes {
-		if n.isUsable() {
+		if pl.takesLater(n, p.topic.Topic) {
 			usable++
 		}
 	}
@@ -353,7 +350,7 @@ func (pl *planner) spreadRacks() {
 	// One usable node stands for each rack.
 	var racks []*node
 	for _, n := range pl.nodes {
-		if n.isUsable() && !inRack(racks, n.rack, nil) {
+		if pl.takesLater(n, nil) && !inRack(racks, n.rack, nil) {
 			racks = append(racks, n)
 		}
 	}

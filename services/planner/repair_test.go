@@ -12,14 +12,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-func TestALeavingOrDeadNodeIsEmptiedWithinItsRack(t *testing.T) {
+func TestADrainingOrDeadNodeIsEmptiedWithinItsRack(t *testing.T) {
 	forSeeds(t, 40, func(t *testing.T, random *rand.Rand) {
 		c := clusterOf("a", "b", "c", "a", "b", "c", "a", "b", "c")
 		c.addTopics(random, 4, 3)
 		id := int32(1 + random.IntN(9))
 		goal := balance.Drain
 		if random.IntN(2) == 0 {
-			c.node(id).Leaving = true
+			c.node(id).Draining = true
 		} else {
 			c.stop(id, time.Hour)
 			goal = balance.Rebuild
@@ -103,7 +103,7 @@ func TestModesStartTheirGoals(t *testing.T) {
 	c.assign("one rack", []int32{2, 6})
 	c.assign("grows", []int32{5}).TargetReplicas = 2
 	c.stop(1, time.Hour)
-	c.node(4).Leaving = true
+	c.node(4).Draining = true
 	for mode, want := range map[balance.Mode][]balance.Goal{balance.Off: nil, balance.Advise: {balance.Drain, balance.Replicas}, balance.Repair: {balance.Rebuild, balance.Drain, balance.Replicas, balance.Racks}} {
 		var got []balance.Goal
 		all := Decide(c, settings(mode), Options{}).Moves

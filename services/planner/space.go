@@ -14,8 +14,8 @@ type dir struct {
 	*Dir
 	node *node
 	// forecast is balancer.disk.forecast.ms in seconds.
-	forecast                                  float64
-	arrivingBytes, leavingBytes, growthPerSec float64
+	forecast                                    float64
+	arrivingBytes, departingBytes, growthPerSec float64
 }
 
 func (n *node) capacity() (bytes float64) {
@@ -40,7 +40,7 @@ func (d *dir) forecastWith(p *part) float64 {
 
 // outlook is its fill at the end of the forecast, when all moves have ended.
 func (d *dir) outlook() float64 {
-	return d.fill() + (d.arrivingBytes-d.leavingBytes-float64(d.FreeingBytes)+max(d.growthPerSec, 0)*d.forecast)/float64(d.TotalBytes)
+	return d.fill() + (d.arrivingBytes-d.departingBytes-float64(d.FreeingBytes)+max(d.growthPerSec, 0)*d.forecast)/float64(d.TotalBytes)
 }
 
 func (d *dir) arrive(p *part, sign float64) {
@@ -49,7 +49,7 @@ func (d *dir) arrive(p *part, sign float64) {
 }
 
 func (d *dir) leave(p *part, sign float64) {
-	d.leavingBytes += sign * float64(p.SizeBytes)
+	d.departingBytes += sign * float64(p.SizeBytes)
 	d.growthPerSec -= sign * p.GrowthBytesPerSec
 }
 

@@ -227,7 +227,7 @@ func TestAPreviewListsTheMovesThatThenHappen(t *testing.T) {
 	}
 }
 
-func TestALeavingNodeEmptiesAndIsUnregisteredOnceItHasStopped(t *testing.T) {
+func TestADrainingNodeEmptiesAndIsUnregisteredOnceItHasStopped(t *testing.T) {
 	w := sixNodes(t, 3)
 	w.ask(balance.Change{Drain: []int32{4}})
 	w.ask(balance.Change{Drain: []int32{4, 5, 99}, By: "helm"})

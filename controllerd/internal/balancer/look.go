@@ -12,7 +12,6 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
@@ -62,10 +61,11 @@ func (r *round) lookAtTopics() {
 		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())
 		target, _ := strconv.Atoi(state[balance.ReplicasKey])
 		minISR := configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)).TopicValue("min.insync.replicas").Int
-		out := planner.Topic{
-			Name: t.Name, Internal: internaltopic.ShardKindOf(t.Name) != internaltopic.NoShard, MinISR: int(minISR),
-			TargetReplicas: target, Excluded: scope != "" && !included[t.Name], Partitions: make([]planner.Partition, len(t.Partitions)),
-		}
+		out := rules.PlannerTopic(t.Name)
+		out.MinISR = int(minISR)
+		out.TargetReplicas = target
+		out.Excluded = scope != "" && !included[t.Name]
+		out.Partitions = make([]planner.Partition, len(t.Partitions))
 		_, out.Rebuilding = state[rules.RebuildingKey]
 		known := r.topics[t.ID]
 		if more := len(t.Partitions) - len(known); more > 0 {
@@ -142,35 +142,23 @@ func directoryOf(p *metadata.Partition, node int32) uuid.UUID {
 }
 
 func (r *round) lookAtNodes() {
-	exists := map[int32]bool{}
+	var registered []int32
 	for _, b := range r.image.Brokers() {
-		exists[b.ID] = true
+		registered = append(registered, b.ID)
 	}
-	for t := range r.image.Topics() {
-		for _, p := range t.Partitions {
-			for _, id := range p.Replicas {
-				if !slices.Contains(p.ISR, id) {
-					exists[id] = true
-				}
-			}
-		}
-	}
-	maps.DeleteFunc(r.nodes, func(id int32, _ *node) bool { return !exists[id] })
-	for _, id := range slices.Sorted(maps.Keys(exists)) {
-		r.cluster.Nodes = append(r.cluster.Nodes, r.lookAtNode(id))
-	}
+	r.cluster.SetNodes(registered, r.lookAtNode)
+	maps.DeleteFunc(r.nodes, func(id int32, _ *node) bool { return r.planned(id) == nil })
 }
 
 func (r *round) lookAtNode(id int32) planner.Node {
 	n := r.node(id)
 	b := r.image.Broker(id)
-	out := planner.Node{ID: id, Rack: b.Zone(), Down: b == nil || b.Fenced || b.InControlledShutdown, Unregistered: b == nil}
+	out := rules.PlannerNode(r.image, id)
 	if n.since.IsZero() || n.down != out.Down || !out.Down && n.epoch != b.Epoch {
 		n.since = r.now
 		n.down = out.Down
 	}
 	out.For = max(r.now.Sub(n.since), 0)
-	out.LeavingBy, out.Leaving = metadata.LeavingBy(r.image, id)
 	_, out.Filling = clusterState(r.image, balance.NodeKey(balance.FillingPrefix, id))
 	n.unread = nil
 	if b == nil {
@@ -180,13 +168,11 @@ func (r *round) lookAtNode(id int32) planner.Node {
 	if !out.Down && r.now.Sub(n.reported) > max(missedReports*r.settings.Interval, minSilence) {
 		n.dirs = nil
 	}
-	isCordoned := func(dir uuid.UUID) bool { return slices.Contains(b.CordonedDirectories, dir) }
-	out.Cordoned = len(b.Directories) > 0 && !slices.ContainsFunc(b.Directories, func(dir uuid.UUID) bool { return !isCordoned(dir) })
 	for _, d := range n.dirs {
 		if !slices.Contains(b.Directories, d.ID) {
 			continue
 		}
-		d.Cordoned = isCordoned(d.ID)
+		d.Cordoned = slices.Contains(b.CordonedDirectories, d.ID)
 		d.Relieving = slices.Contains(r.relieving, d.ID)
 		for _, a := range r.freeing {
 			if a.dir == d.ID {

@@ -151,7 +151,7 @@ func (r *round) whyCancel(k kafka.TopicIDPartition, run *running) string {
 	switch {
 	case r.isGone(target):
 		return fmt.Sprintf("node %d is down", id)
-	case target.Leaving:
+	case target.Draining:
 		return fmt.Sprintf("node %d is leaving", id)
 	case hasLostDirectory(r.image, p, id) || run.move.Dir != nil && !target.Down && !slices.Contains(r.image.Broker(id).Directories, dir):
 		return fmt.Sprintf("a log directory of node %d has failed", id)
@@ -173,7 +173,7 @@ func (r *round) whyNeedless(k kafka.TopicIDPartition, p *metadata.Partition, run
 	id, _ := run.move.Source()
 	source := r.planned(id)
 	switch {
-	case source == nil || source.Down || source.Leaving || hasLostDirectory(r.image, p, id):
+	case source == nil || source.Down || source.Draining || hasLostDirectory(r.image, p, id):
 	case run.copiedBytes < 0 || run.copiedBytes >= r.bytesLeft(k, run):
 	case run.move.Goal == balance.Rebuild:
 		return fmt.Sprintf("node %d is back", id)

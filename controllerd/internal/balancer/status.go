@@ -1,7 +1,6 @@
 package balancer
 
 import (
-	"cmp"
 	"reflect"
 	"time"
 
@@ -48,8 +47,12 @@ func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance
 func (b *Balancer) Admit(now time.Time, image *metadata.Image, c *balance.Change) error {
 	r := b.look(now, image)
 	r.options.Follow = false
-	if _, refusal, err := planner.Try(&r.cluster, r.settings, r.options, balance.Preview{Change: *c}); err != nil || refusal != nil {
-		return cmp.Or(err, refusal)
+	_, refusal, err := planner.Try(&r.cluster, r.settings, r.options, balance.Preview{Change: *c})
+	if err != nil {
+		return err
+	}
+	if refusal != nil {
+		return refusal
 	}
 	b.follow = false
 	if now.Before(b.previewed.until) && reflect.DeepEqual(*c, b.previewed.change) {

@@ -30,10 +30,10 @@ func (r *round) ended(starting []rules.Step) (keys []kafka.TopicIDPartition) {
 	return keys
 }
 
-// left returns a leaving node that is empty and has stopped, or -1. The delay keeps its mark through a restart.
+// left returns a draining node that is empty and has stopped, or -1. The delay keeps its mark through a restart.
 func (r *round) left(nodes []balance.NodeBalance) int32 {
 	for _, b := range nodes {
-		if n := r.planned(b.ID); n != nil && n.Leaving && n.Down && n.For >= r.settings.JoinDelay && b.Now.Replicas == 0 {
+		if n := r.planned(b.ID); n != nil && n.Draining && n.Down && n.For >= r.settings.JoinDelay && b.Now.Replicas == 0 {
 			return b.ID
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // Balancing is what a round of the balancer wants done. It was planned off the event loop, on the image Seen, so each part is
@@ -113,14 +114,17 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 func (m *Manager) startMove(s Step) []metarecord.Record {
 	c := m.activeChange(m.image.Topic(s.Key.TopicID), s.Key.Partition)
 	target, copies := s.Target()
-	if leaderless(c.was) || c.was.IsReassigning() || !slices.Equal(c.was.Replicas, s.From) || copies && !m.isActive(target) {
+	if leaderless(c.was) || c.was.IsReassigning() || !slices.Equal(c.was.Replicas, s.From) {
 		return nil
 	}
 	mark := balance.Mark{To: s.To, Dir: s.Dir, Goal: s.Goal, Urgency: s.Urgency, Reason: s.Reason, StartedMs: m.now.UnixMilli()}
-	if s.Dir != nil {
+	if s.Dir != nil { // The replica stays on its node.
+		if !m.isActive(target) {
+			return nil
+		}
 		return []metarecord.Record{markRecord(s.Key, new(mark.String()))}
 	}
-	if m.beginReassignment(c, s.To, true) != nil {
+	if c.beginReassignment(s.To, true, planner.ForMove()) != nil {
 		return nil
 	}
 	if !copies {
@@ -196,11 +200,11 @@ func (b *balancing) keepFactors(started []Step) (records []metarecord.Record) {
 	return records
 }
 
-// unregisterLeft unregisters a leaving node, if it is still stopped and empty.
+// unregisterLeft unregisters a draining node, if it is still stopped and empty.
 func (m *Manager) unregisterLeft(node int32) []metarecord.Record {
 	b := m.image.Broker(node)
 	stopped := b != nil && b.Fenced && !m.holdsID(metadata.StorageNode(node), b.Epoch)
-	if !stopped || !m.balancing.isMarked(balance.LeavingPrefix, node) || m.balancing.held[node].replicas > 0 {
+	if !stopped || !m.balancing.isDraining(node) || m.balancing.held[node].Replicas > 0 {
 		return nil
 	}
 	m.logger.Info("unregistering a storage node that has left", "node", node)

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // This file stores what operators ask of the balancer, directly or by placing replicas themselves.
@@ -21,7 +22,7 @@ import (
 // balancing is what placement and the balancer's rules know: the marks in the image, and what the nodes hold.
 type balancing struct {
 	image *metadata.Image
-	held  map[int32]holding
+	held  map[int32]planner.Holding
 	// nearlyFull are the nodes that the balancer last found short of space.
 	nearlyFull []int32
 	// withoutHistory is Balancing.WithoutHistory of the last round.
@@ -39,6 +40,8 @@ func (b *balancing) isMarked(prefix string, node int32) bool {
 	return marked
 }
 
+func (b *balancing) isDraining(node int32) bool { return b.isMarked(balance.LeavingPrefix, node) }
+
 // ChangeBalancer stores a change that the planner has found possible.
 func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	records, err := m.topicRequests(c)
@@ -46,13 +49,13 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 		return Decision{}, err
 	}
 	for _, node := range c.Drain {
-		by, leaving := metadata.LeavingBy(m.image, node)
-		if c.Overrides(by, leaving) && (m.image.Broker(node) != nil || m.balancing.held[node].replicas > 0) {
+		by, isDraining := metadata.LeavingBy(m.image, node)
+		if c.Overrides(by, isDraining) && (m.image.Broker(node) != nil || m.balancing.held[node].Replicas > 0) {
 			records = append(records, nodeRecord(balance.LeavingPrefix, node, &c.By), nodeRecord(balance.FillingPrefix, node, nil))
 		}
 	}
 	for _, node := range c.Undrain {
-		if by, leaving := metadata.LeavingBy(m.image, node); leaving && c.Overrides(by, leaving) {
+		if by, isDraining := metadata.LeavingBy(m.image, node); isDraining && c.Overrides(by, isDraining) {
 			records = append(records, nodeRecord(balance.LeavingPrefix, node, nil), nodeRecord(balance.FillingPrefix, node, new("")))
 		}
 	}
@@ -158,9 +161,6 @@ func (b *balancing) disown(placed placedManually) (records []metarecord.Record) 
 	return slices.DeleteFunc(records, b.isStored)
 }
 
-// holding is what a node holds.
-type holding struct{ replicas, leaders int }
-
 // countHeld adds a partition, which may be nil, to its nodes' holdings, or with -1 takes it off.
 func (b *balancing) countHeld(p *metadata.Partition, sign int) {
 	if p == nil {
@@ -168,6 +168,10 @@ func (b *balancing) countHeld(p *metadata.Partition, sign int) {
 	}
 	for i, node := range p.Replicas {
 		h := b.held[node]
-		b.held[node] = holding{h.replicas + sign, h.leaders + sign*btoi(i == 0)}
+		h.Replicas += sign
+		if i == 0 {
+			h.Leaders += sign
+		}
+		b.held[node] = h
 	}
 }

@@ -85,7 +85,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 	m.logger.Info("registering a storage node", "node", req.BrokerID, "epoch", m.next, "incarnation", record.IncarnationID.String(),
 		"clean_shutdown", clean, "partitions_changed", len(records))
 	records = append(records, record)
-	if old == nil && m.image.TopicCount() > 0 && !m.balancing.isMarked(balance.LeavingPrefix, req.BrokerID) {
+	if old == nil && m.image.TopicCount() > 0 && !m.balancing.isDraining(req.BrokerID) {
 		records = append(records, nodeRecord(balance.FillingPrefix, req.BrokerID, new("")))
 	}
 	return records, m.next, nil

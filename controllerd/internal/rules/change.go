@@ -307,3 +307,10 @@ func without(list, out []int32) []int32 {
 func containsAll(list, all []int32) bool {
 	return !slices.ContainsFunc(all, func(n int32) bool { return !slices.Contains(list, n) })
 }
+
+func btoi(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

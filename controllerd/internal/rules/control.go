@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // maxRecordsPerOperation is how many records one request of a client may lead to.
@@ -70,7 +71,7 @@ type Decision struct {
 // In addition to the image it holds what is not in the log, such as the members' sessions and the history of broken paths.
 type Manager struct {
 	settings Settings
-	random   Random
+	random   planner.Random
 	newID    func() uuid.UUID
 	logger   Logger
 
@@ -116,17 +117,11 @@ type Manager struct {
 	minISRChanged int64
 }
 
-// Random is the source of the choices in replica placement; *rand.Rand implements it.
-type Random interface {
-	IntN(n int) int
-	Shuffle(n int, swap func(i, j int))
-}
-
 // Logger receives events for operators; *slog.Logger implements it.
 type Logger = reachability.Logger
 
 // New creates a manager without a state; Reset gives it one.
-func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
+func New(s Settings, random planner.Random, newID func() uuid.UUID, logger Logger) *Manager {
 	return &Manager{settings: s, random: random, newID: newID, logger: logger}
 }
 
@@ -136,7 +131,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.next = next
 	m.now = now
 	m.names = topicNames{}
-	m.balancing = balancing{image: image, held: map[int32]holding{}}
+	m.balancing = balancing{image: image, held: map[int32]planner.Holding{}}
 	for t := range image.Topics() {
 		m.names.add(t.Name)
 		for _, p := range t.Partitions {

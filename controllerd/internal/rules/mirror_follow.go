@@ -145,8 +145,8 @@ func outcomeOf(records []metarecord.Record) string {
 func (m *mirrorRules) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
 	least := int(m.defaultReplicationFactor())
 	for n := min(c.SourceReplicas, math.MaxInt16); n > least; n-- {
-		fits := m.newPlacer(int16(n)).check(int16(n)) == nil
-		if fits && m.allowsMirror(c, n, m.withMinISR(c, n, configs)) {
+		_, err := m.newPlacer(c.Topic, int16(n))
+		if err == nil && m.allowsMirror(c, n, m.withMinISR(c, n, configs)) {
 			return n
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // maxMirrorRecords is the number of records after which the remaining changes of a request are refused. It is above the limit of
@@ -36,7 +37,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	newGrants() *tenantlimit.Grants
 	createPartitions(*kmsg.CreatePartitionsRequestTopic, *tenantlimit.Grants, int) ([]metarecord.Record, error)
 	newPartitions(*kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error)
-	newPlacer(replicationFactor int16) *placer
+	newPlacer(topic string, replicationFactor int16) (*planner.Placer, error)
 	newTopicID() uuid.UUID
 	retire([]uuid.UUID) []metarecord.Record
 	clearELR([]metarecord.Record) []metarecord.Record

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // AlterPartitionReassignments starts or cancels partition reassignments.
@@ -56,7 +57,7 @@ func (m *Manager) reassign(topic string, in *kmsg.AlterPartitionAssignmentsReque
 	if in.Replicas == nil {
 		err = cancelReassignment(c, topic, config.UncleanLeaderElectionEnable)
 	} else {
-		err = m.beginReassignment(c, in.Replicas, allowFactor)
+		err = c.beginReassignment(in.Replicas, allowFactor, planner.ForManualAssignment())
 		if err == nil {
 			err = m.checkTopicChange(t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
 		}
@@ -104,8 +105,8 @@ func cancelReassignment(c *change, topic string, unclean bool) error {
 
 // beginReassignment adds the new replicas to a partition; the old ones stay until the new ones are in sync. It replaces a running
 // reassignment: replicas that were being added and are still wanted must still catch up, and those being removed may stay.
-func (m *Manager) beginReassignment(c *change, target []int32, allowFactor bool) error {
-	if err := m.checkAssignment(target, -1, c.was.Replicas); err != nil {
+func (c *change) beginReassignment(target []int32, allowFactor bool, tolerated planner.Tolerance) error {
+	if err := checkReplicas(c.m.image, c.m.image.Topic(c.topicID).Name, target, c.was.Replicas, tolerated); err != nil {
 		return err
 	}
 	if now := len(c.was.SettledReplicas()); !allowFactor && now != len(target) {

@@ -19,8 +19,8 @@ func (m *Manager) holdsID(key metadata.Member, epoch int64) bool {
 	return !m.settings.SingleProcess && s != nil && s.Epoch == epoch && m.sessions.IsAlive(s, m.now)
 }
 
-// isLeaving reports whether a storage node gives its leaderships away.
-func (m *Manager) isLeaving(b *metadata.Broker) bool {
+// isShuttingDown reports whether a storage node gives its leaderships away.
+func (m *Manager) isShuttingDown(b *metadata.Broker) bool {
 	s := m.sessions.Node(b.ID)
 	return b.InControlledShutdown && !b.Fenced || s != nil && s.Epoch == b.Epoch && s.Shutdown >= 0
 }
@@ -29,7 +29,7 @@ func (m *Manager) isLeaving(b *metadata.Broker) bool {
 func (m *Manager) lowestActiveOffset() int64 {
 	lowest := int64(1<<63 - 1)
 	for _, b := range m.image.Brokers() {
-		if b.Fenced || m.isLeaving(b) {
+		if b.Fenced || m.isShuttingDown(b) {
 			continue
 		}
 		if s := m.sessions.Node(b.ID); s != nil {

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // doomed is what a DeleteTopics request says of one topic: by name, by id, or wrongly.
@@ -199,10 +200,11 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 	}); err != nil {
 		return nil, err
 	}
-	var placer *placer
+	var placer *planner.Placer
 	if req.Assignment == nil {
-		placer = m.newPlacer(factor)
-		if err := placer.check(factor); err != nil {
+		var err error
+		placer, err = m.newPlacer(t.Name, factor)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -211,13 +213,13 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		index := int32(have + i)
 		var p *metadata.Partition
 		if placer != nil {
-			p = m.newPartition(placer.place(factor))
+			p = m.newPartition(placer.Place())
 			if p == nil {
 				return nil, allFenced(factor)
 			}
 		} else {
 			replicas := req.Assignment[i].Replicas
-			if err := m.checkAssignment(replicas, int(factor), nil); err != nil {
+			if err := checkAssignment(m.image, t.Name, replicas, int(factor)); err != nil {
 				return nil, err
 			}
 			p = m.newPartition(replicas)

@@ -8,7 +8,6 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -251,13 +250,13 @@ func (m *Manager) newPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.P
 	if factor == -1 {
 		factor = m.defaultReplicationFactor()
 	}
-	placer := m.newPlacer(factor)
-	if err := placer.check(factor); err != nil {
+	placer, err := m.newPlacer(t.Topic, factor)
+	if err != nil {
 		return nil, errcode.InvalidReplicationFactor.Errorf("Unable to replicate the partition %d time(s): %s", factor, errcode.Text(err))
 	}
 	partitions := make([]*metadata.Partition, count)
 	for i := range partitions {
-		partitions[i] = m.newPartition(placer.place(factor))
+		partitions[i] = m.newPartition(placer.Place())
 		if partitions[i] == nil {
 			return nil, allFenced(factor)
 		}
@@ -283,7 +282,7 @@ func (m *Manager) assignedPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metad
 		if byIndex[a.Partition] != nil {
 			return nil, errcode.InvalidReplicaAssignment.Errorf("Found multiple manual partition assignments for partition %d", a.Partition)
 		}
-		if err := m.checkAssignment(a.Replicas, factor, nil); err != nil {
+		if err := checkAssignment(m.image, t.Topic, a.Replicas, factor); err != nil {
 			return nil, err
 		}
 		factor = len(a.Replicas)
@@ -321,36 +320,6 @@ func (m *Manager) newPartition(replicas []int32) *metadata.Partition {
 	p := &metadata.Partition{Replicas: slices.Clone(replicas), ISR: isr, Directories: directories}
 	p.Leader = isr[max(0, slices.IndexFunc(isr, func(n int32) bool { return !m.unfitToLead(kafka.TopicIDPartition{}, p, n) }))]
 	return p
-}
-
-// checkAssignment reports whether a partition can have the replicas that a client chose; factor is how many it must be, or -1.
-// Those that it has already may stay wherever they are, so that they can be replaced one at a time.
-func (m *Manager) checkAssignment(replicas []int32, factor int, existing []int32) error {
-	if len(replicas) == 0 {
-		return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes an empty replica list.")
-	}
-	sorted := slices.Sorted(slices.Values(replicas))
-	for i, n := range sorted {
-		b := m.image.Broker(n)
-		switch {
-		case i > 0 && sorted[i-1] == n:
-			return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes the broker %d more than once.", n)
-		case slices.Contains(existing, n):
-		case b == nil:
-			return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes broker %d, but no such broker is "+
-				"registered.", n)
-		case !hasUncordonedDirectory(b):
-			return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes broker %d, but all its log "+
-				"directories are cordoned.", n)
-		case m.balancing.isMarked(balance.LeavingPrefix, n):
-			return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes broker %d, but that is being drained.", n)
-		}
-	}
-	if factor >= 0 && len(replicas) != factor {
-		return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes a partition with %d replica(s), but "+
-			"this is not consistent with previous partitions, which have %d replica(s).", len(replicas), factor)
-	}
-	return nil
 }
 
 // leadersOf returns the leaders of the partitions that the records create.

@@ -1,9 +1,9 @@
 package kafkaadmin
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -64,7 +64,14 @@ func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, select
 	defer cancel()
 	loads, _ := report.HotPartitions.Get(details, a.client, report.Query{})
 	dirs, _ := a.logDirs(details, nil)
-	cluster := &planner.Cluster{Nodes: plannerNodes(c.Nodes, dirs, topics), Topics: plannerTopics(topics, running, dirs, loads.Rows)}
+	cluster := &planner.Cluster{Topics: plannerTopics(topics, running, dirs, loads.Rows)}
+	registered := lists.Index(c.Nodes, func(n Node) (int32, Node) { return n.ID, n })
+	cluster.SetNodes(slices.Collect(maps.Keys(registered)), func(id int32) planner.Node {
+		if n, ok := registered[id]; ok {
+			return plannerNode(n, dirs)
+		}
+		return planner.UnregisteredNode(id)
+	})
 	for i := range cluster.Topics {
 		t := &cluster.Topics[i]
 		t.MinISR, _ = strconv.Atoi(Values(configs[t.Name])["min.insync.replicas"])
@@ -88,32 +95,17 @@ func pinUnselected(t *planner.Topic, selections []Selection) {
 	}
 }
 
-func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []planner.Node {
-	var nodes []planner.Node
-	listed := map[int32]bool{}
-	for _, n := range registered {
-		node := planner.Node{ID: n.ID, Rack: n.Rack, Down: n.Fenced}
-		usable := false
-		for _, d := range dirs {
-			if d.Node == n.ID && d.Error == "" {
-				node.Dirs = append(node.Dirs, planner.Dir{Path: d.Path, TotalBytes: deref(d.TotalBytes), FreeBytes: deref(d.FreeBytes), Cordoned: d.Cordoned})
-				usable = usable || !d.Cordoned
-			}
-		}
-		node.Cordoned = len(node.Dirs) > 0 && !usable
-		nodes = append(nodes, node)
-		listed[n.ID] = true
-	}
-	for _, p := range partitionsOf(topics) {
-		for _, id := range p.Replicas {
-			if !listed[id] {
-				nodes = append(nodes, planner.Node{ID: id, Down: true, Unregistered: true})
-				listed[id] = true
-			}
+func plannerNode(n Node, dirs []LogDir) planner.Node {
+	node := planner.Node{ID: n.ID, Rack: n.Rack, Down: n.Fenced}
+	usable := false
+	for _, d := range dirs {
+		if d.Node == n.ID && d.Error == "" {
+			node.Dirs = append(node.Dirs, planner.Dir{Path: d.Path, TotalBytes: deref(d.TotalBytes), FreeBytes: deref(d.FreeBytes), Cordoned: d.Cordoned})
+			usable = usable || !d.Cordoned
 		}
 	}
-	slices.SortFunc(nodes, func(a, b planner.Node) int { return cmp.Compare(a.ID, b.ID) })
-	return nodes
+	node.Cordoned = len(node.Dirs) > 0 && !usable
+	return node
 }
 
 func plannerTopics(topics []Topic, running []Move, dirs []LogDir, loads []report.PartitionLoad) []planner.Topic {
