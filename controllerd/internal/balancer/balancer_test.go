@@ -281,20 +281,28 @@ func TestMovesAreCancelled(t *testing.T) {
 		happen func(w *world, target int32)
 		want   string
 	}{
-		"stalled":          {func(w *world, target int32) { w.nodes[target].stuck = true }, "no progress"},
-		"dead target":      {func(w *world, target int32) { w.stop(target) }, "is down"},
-		"full target":      {func(w *world, target int32) { w.nodes[target].otherBytes = 950 * gib }, "out of space"},
-		"leaving target":   {func(w *world, target int32) { w.ask(balance.Change{Drain: []int32{target}}) }, "is leaving"},
-		"source is back":   {func(w *world, _ int32) { w.start(1) }, "node 1 is back"},
-		"late return":      {func(w *world, _ int32) { w.run(12 * time.Minute); w.start(1) }, ""},
-		"an older release": {func(w *world, target int32) { w.nodes[target].silent = true }, ""},
+		"stalled":                  {func(w *world, target int32) { w.nodes[target].stuck = true }, "no progress"},
+		"dead target":              {func(w *world, target int32) { w.stop(target) }, "is down"},
+		"full target":              {func(w *world, target int32) { w.nodes[target].otherBytes = 950 * gib }, "out of space"},
+		"draining target":          {func(w *world, target int32) { w.ask(balance.Change{Drain: []int32{target}}) }, "is leaving"},
+		"failed directory":         {func(w *world, target int32) { w.failDirectory(target, 0) }, "has failed"},
+		"another full directory":   {func(w *world, target int32) { w.nodes[target].spareBytes = 990 * gib }, ""},
+		"another failed directory": {func(w *world, target int32) { w.failDirectory(target, 1) }, ""},
+		"source is back":           {func(w *world, _ int32) { w.start(1) }, "node 1 is back"},
+		"late return":              {func(w *world, _ int32) { w.run(12 * time.Minute); w.start(1) }, ""},
+		"an older release":         {func(w *world, target int32) { w.nodes[target].silent = true }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1, map[string]string{"balancer.mode": "repair"}, "", "", "", "", "", "", "")
-			w.loads[key(w.create("t", -1, -1, 0, 0, []int32{1, 2}), 0)].bytes = 30 * gib
+			for id := int32(3); id <= 7; id++ {
+				w.addDirectory(id, 920*gib) // That leaves no room for the replica.
+			}
+			k := key(w.create("t", -1, -1, 0, 0, []int32{1, 2}), 0)
+			w.loads[k].bytes = 30 * gib
 			w.stop(1)
 			w.run(17 * time.Minute)
 			target := w.partition("t", 0).AddingReplicas[0]
+			w.assignFirstDirectory(target, k)
 			if r := w.status.Running[0]; r.BytesLeft != 27*gib || r.SecondsLeft != (27*tick).Seconds() || r.Bytes != 30*gib {
 				t.Errorf("after three ticks of copying: %+v", r)
 			}
@@ -309,6 +317,25 @@ func TestMovesAreCancelled(t *testing.T) {
 				t.Errorf("cancelled %d moves because %q, want %q; the partition is %+v", len(w.cancelled), got, test.want, p)
 			}
 		})
+	}
+}
+
+func TestNewPartitionsAvoidANodeOnlyIfNoDirectoryHasRoom(t *testing.T) {
+	w := newWorld(t, 1, nil, "", "", "", "", "")
+	w.addDirectory(1, 950*gib)
+	for id := int32(2); id <= 4; id++ {
+		w.nodes[id].otherBytes = 950 * gib
+	}
+	w.addDirectory(2, 0)
+	w.addDirectory(3, 950*gib)
+	w.addDirectory(4, 0)
+	w.beat(4, kmsg.BrokerHeartbeatRequest{CordonedLogDirs: [][16]byte{w.nodes[4].dirs[1]}})
+	w.step()
+	w.create("t", 30, 2, 0, 0)
+	for id, hasRoom := range map[int32]bool{1: true, 2: true, 3: false, 4: false, 5: true} {
+		if got := w.held(id); (got > 0) != hasRoom {
+			t.Errorf("node %d: got %d replicas, and it has room: %t", id, got, hasRoom)
+		}
 	}
 }
 

@@ -65,8 +65,9 @@ type node struct {
 	dirs []uuid.UUID
 	// A stuck node copies nothing, and a silent one reports nothing.
 	stuck, silent bool
-	otherBytes    int64
-	copied        map[kafka.TopicIDPartition]int64
+	// otherBytes are used in the first directory besides the replicas, and spareBytes in each further one.
+	otherBytes, spareBytes int64
+	copied                 map[kafka.TopicIDPartition]int64
 }
 
 type load struct {
@@ -128,6 +129,30 @@ func (w *world) join(rack string) {
 	id := int32(len(w.nodes) + 1)
 	w.nodes[id] = &node{rack: rack, dirs: []uuid.UUID{w.newID()}, copied: map[kafka.TopicIDPartition]int64{}}
 	w.start(id)
+}
+
+// addDirectory restarts a node with a further directory, of which some bytes are used.
+func (w *world) addDirectory(id int32, usedBytes int64) {
+	n := w.nodes[id]
+	n.dirs = append(n.dirs, w.newID())
+	n.spareBytes = usedBytes
+	w.stop(id)
+	w.start(id)
+}
+
+// assignFirstDirectory reports where a node keeps a new replica, as one with several directories does.
+func (w *world) assignFirstDirectory(id int32, k kafka.TopicIDPartition) {
+	topic := kmsg.AssignReplicasToDirsRequestDirectoryTopic{
+		TopicID: k.TopicID, Partitions: []kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{{Partition: k.Partition}},
+	}
+	dir := kmsg.AssignReplicasToDirsRequestDirectory{ID: w.nodes[id].dirs[0], Topics: []kmsg.AssignReplicasToDirsRequestDirectoryTopic{topic}}
+	w.handle(&kmsg.AssignReplicasToDirsRequest{
+		BrokerID: id, BrokerEpoch: w.image().Broker(id).Epoch, Directories: []kmsg.AssignReplicasToDirsRequestDirectory{dir},
+	})
+}
+
+func (w *world) failDirectory(id int32, index int) {
+	w.beat(id, kmsg.BrokerHeartbeatRequest{OfflineLogDirs: [][16]byte{w.nodes[id].dirs[index]}})
 }
 
 func (w *world) start(id int32) {
@@ -344,8 +369,11 @@ func (w *world) report(b *metadata.Broker) *controllerv1.ReportLoadRequest {
 		w.t.Fatalf("the disk of node %d is full", b.ID)
 	}
 	for _, dir := range b.Directories {
-		req.Directories = append(req.Directories, &controllerv1.DirectoryLoad{Id: dir[:], Path: "/data", TotalBytes: diskBytes, FreeBytes: diskBytes - used})
-		used = 0
+		free := diskBytes - n.spareBytes
+		if dir == n.dirs[0] {
+			free = diskBytes - used
+		}
+		req.Directories = append(req.Directories, &controllerv1.DirectoryLoad{Id: dir[:], Path: "/data", TotalBytes: diskBytes, FreeBytes: free})
 	}
 	return req
 }

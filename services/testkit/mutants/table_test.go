@@ -267,6 +267,13 @@ func mutants() []mutant {
 			tests: []selection{{"services/planner", "FullDirectory"}},
 		},
 		{
+			name:  "any-full-disk-cancels-a-move",
+			file:  "controllerd/internal/balancer/running.go",
+			old:   "d.ID == dir && fill(d)",
+			new:   "fill(d)",
+			tests: []selection{{"controllerd/internal/balancer", "MovesAreCancelled"}},
+		},
+		{
 			name:  "full-disk-hides-its-neighbour",
 			file:  "services/admin/diagnose/rules_nodes.go",
 			old:   "full.Node == d.Node && full.Path == d.Path",
