@@ -136,7 +136,7 @@ func (s *Server) forgetAtLeaders(ctx context.Context, group string, entries []*s
 		if err == nil {
 			_, err = node.ShareForget(ctx, req)
 		}
-		if err == nil || errcode.Of(err) == errcode.UnsupportedVersion { // a node that predates share groups holds nothing
+		if err == nil {
 			continue
 		}
 		for _, e := range led {

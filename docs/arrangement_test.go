@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"chancery.example/chancery.git/docs"
 )
 
 func TestOnlyTheChangelogNamesReleases(t *testing.T) {
@@ -42,23 +40,6 @@ func TestOrdinaryTasksAreOneLinkFromTheReadme(t *testing.T) {
 	} {
 		if !strings.Contains(linked, "\n    "+command) {
 			t.Errorf("no page that the README links to shows how to %s with %q", task, command)
-		}
-	}
-}
-
-func TestLinksOfReleasedAlertsLeadSomewhere(t *testing.T) {
-	for page, headings := range map[string][]string{
-		"docs/authentication.md": {"Replacing certificates"},
-		"docs/deploy.md":         {"Scale gateways"},
-		"docs/monitoring.md":     {"The collector"},
-		"docs/operations.md":     {"Health", "Several disks", "Compaction"},
-		"docs/relay.md":          {"When something fails"},
-	} {
-		embedded, _ := docs.Find(page)
-		for _, heading := range headings {
-			if want := "# " + heading + "\n"; !strings.Contains(read(t, page), want) || !strings.Contains(embedded.Markdown, want) {
-				t.Errorf("%s: want the heading %q in that file, and in the page that the binary finds for it", page, heading)
-			}
 		}
 	}
 }

@@ -189,7 +189,6 @@ func capabilities() []metadata.Capability {
 		metadata.SharesTopics,
 		metadata.SuspendsTenants,
 		metadata.RevokesUsers,
-		metadata.HeedsFormerClaims,
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
@@ -30,10 +31,7 @@ type timekeeper struct {
 	// waiting says why Start has not returned.
 	waiting atomic.Pointer[error]
 
-	confirmed bool
-	// outvoted means that the system's clock was off at the last answer of a controller.
-	outvoted               bool
-	loggedOff, loggedPause bool
+	confirmed, loggedOff, loggedPause bool
 }
 
 func buildTimekeeper(p *parts) (lifecycle.Service, error) {
@@ -59,6 +57,9 @@ func (k *timekeeper) Start(ctx context.Context) error {
 		err := k.compare(ctx)
 		if err == nil {
 			break
+		}
+		if errcode.Of(err) == errcode.UnsupportedVersion {
+			return checkController(clustersettings.BeforeSetups)
 		}
 		k.waiting.Store(new(fmt.Errorf("ask the active controller for the time: %w", err)))
 		if err := lifecycle.Sleep(ctx, unconfirmedInterval); err != nil {
@@ -91,24 +92,11 @@ func (k *timekeeper) interval() time.Duration {
 }
 
 func (k *timekeeper) compare(ctx context.Context) error {
-	clock := k.p.clock
 	answer, err := k.ask(ctx)
-	switch {
-	case err == nil:
-		clock.Take(answer)
-		k.outvoted = k.isOff() && !clock.InDoubt()
-	case errcode.Of(err) == errcode.UnsupportedVersion:
-		// Under an older controller a process has only its own clock, unless it knows better from a newer one.
-		k.outvoted = k.outvoted && k.isOff()
-		support := clustertime.MostClocks
-		if k.outvoted {
-			support = clustertime.TooFewClocks
-		}
-		answer = clock.Weigh(time.Now(), support)
-		clock.Take(answer)
-	default:
+	if err != nil {
 		return err
 	}
+	k.p.clock.Take(answer)
 	k.confirmed = k.confirmed || answer.Confirmed
 	k.logChanges(answer)
 	return nil

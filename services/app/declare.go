@@ -36,8 +36,10 @@ type declarer struct {
 	self        metadata.Member
 	image       func() metadata.Reader
 	controllers *controllerclient.Client
-	// tried is set after the first attempt. Its failure leaves the process ready, because the controller may be of an older release.
+	// tried is set after the first attempt. Its failure leaves the process ready, because the controller may only be away.
 	tried atomic.Bool
+	// failed gets the reason why this process must leave a cluster whose controller is too old.
+	failed chan error
 
 	file clustersettings.File
 	// sent is the last declaration that needs no repetition.
@@ -63,9 +65,13 @@ func newDeclarer(p *parts, service lifecycle.Service) *declarer {
 		d.image = p.image
 		d.controllers = p.controllers
 	}
+	d.failed = make(chan error, 1)
 	d.run = d.watch
 	return d
 }
+
+// Failed ends the process under a controller that is too old.
+func (d *declarer) Failed() <-chan error { return d.failed }
 
 // Ready holds a rolling restart back until this process's file counts.
 func (d *declarer) Ready() error {
@@ -84,11 +90,17 @@ func (d *declarer) watch(ctx context.Context) {
 	}
 	d.file = clustersettings.FileOf(processOf(d.p.target, d.p.settings), d.image().ClusterID())
 	d.file.Place = d.place()
-	d.declare(ctx)
+	if err := d.declare(ctx); err != nil {
+		d.failed <- err
+		return
+	}
 	d.tried.Store(true)
 	for lifecycle.Tick(ctx, problemInterval) == nil {
 		if d.service.Ready() == nil {
-			d.declare(ctx)
+			if err := d.declare(ctx); err != nil {
+				d.failed <- err
+				return
+			}
 		}
 		d.logDisagreements()
 	}
@@ -109,35 +121,57 @@ func (d *declarer) place() string {
 	return address + " on " + host
 }
 
-func (d *declarer) declare(ctx context.Context) {
+// declare fails only if the active controller is too old. After other failures, the next call tries again.
+func (d *declarer) declare(ctx context.Context) error {
 	d.readPointKey()
 	d.file.Setup = d.p.setup()
 	image := d.image()
 	incarnation, isStored := clustersettings.Standing(image, d.self, d.file)
 	if isStored {
 		d.sent = sentFile{} // It must be sent again if the controller forgets this process.
-		return
+		return nil
 	}
 	file, _ := json.Marshal(d.file) // It has only strings.
 	next := sentFile{incarnation, image.Epoch(), string(file)}
 	if incarnation.IsZero() || next == d.sent {
-		return
+		return nil
 	}
 	limited, cancel := context.WithTimeout(ctx, declareTimeout)
 	defer cancel()
 	resp, err := d.controllers.DeclareSettings(limited, &controllerv1.DeclareSettingsRequest{
 		Kind: d.p.memberKind(), Id: d.self.ID, IncarnationId: incarnation[:], File: file,
 	})
-	if err == nil && d.p.follower != nil {
-		err = d.p.follower.Await(limited, resp.GetMetadataOffset())
+	if err == nil {
+		err = d.await(limited, resp.GetMetadataOffset())
 	}
 	switch {
 	case err == nil:
 		d.sent = next
-	case errcode.Of(err) == errcode.UnsupportedVersion: // An older controller says so even when it is no longer the active one.
+		// A controller stores only the fields that it knows, so one before 1.0 drops the Setup.
+		return checkController(clustersettings.DeclaredVersion(d.image(), d.self, incarnation))
+	case errcode.Of(err) == errcode.UnsupportedVersion:
+		return checkController(clustersettings.BeforeSetups)
 	case ctx.Err() == nil:
 		d.p.logger.Info("cannot send this process's settings to the controller yet", "error", err)
 	}
+	return nil
+}
+
+func checkController(version string) error {
+	return clustersettings.CheckMember("the controller", version)
+}
+
+// await returns when this process's image has an offset.
+func (d *declarer) await(ctx context.Context, offset int64) error {
+	if d.p.follower != nil {
+		return d.p.follower.Await(ctx, offset)
+	}
+	for d.image().Offset() < offset {
+		if err := lifecycle.Sleep(ctx, registrationPoll); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readPointKey reads a controller's keys again, because they can be rotated without a restart.

@@ -93,11 +93,6 @@ func upgradeWithRelay(t *testing.T, released string) {
 	createTopics(recoveryContext(t), t, l.adm, 1, 3, map[string]*string{"relay.enable": set("true")}, "with-the-config")
 	c.awaitRelaying()
 	older := []string{"storage-2", "tiering-3", "gateway-1", "controller-1"}
-	for _, name := range older {
-		for _, key := range []string{"relay.min.object.bytes", "relay.linger.ms", "relay.retention.ms"} {
-			c.UnsetProperty(c.Process(name), key)
-		}
-	}
 	for _, build := range []string{released, testkit.Binary(t)} {
 		for _, name := range older {
 			o.run("gateway-2", "chancery playground roll --gateway-pause 0s --data /tmp/pg --binary "+build+" "+name)

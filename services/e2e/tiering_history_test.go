@@ -96,13 +96,8 @@ func TestUpgradeKeepsTheHistory(t *testing.T) {
 	testkit.FromEachRelease(t, func(t *testing.T, released string) {
 		store := filepath.Join(t.TempDir(), "store")
 		o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Tiering: 2, Binary: released, Properties: withOneShard(store)})
-		// A release that has the command converts its new clusters from the start.
-		if testkit.HasCommand(t, released, "tiering convert") {
-			exchangeIndexObjects(t, o, store)
-			rollBackAfterARebuild(t, o, store)
-		} else {
-			upgradeAndConvert(t, o, store)
-		}
+		exchangeIndexObjects(t, o, store)
+		rollBackAfterARebuild(t, o, store)
 	})
 }
 
@@ -156,42 +151,4 @@ func rollBackAfterARebuild(t *testing.T, o *operator, store string) {
 	readIntact()
 	o.run("tiering-1", "chancery tiering fsck --repair --admin localhost:9644")
 	readFrom(t, o.Bootstrap, topic, 0, 0, hoursOfHistory+1)
-}
-
-func upgradeAndConvert(t *testing.T, o *operator, store string) {
-	const topic = "archive"
-	fillHistory(t, o.Bootstrap, topic)
-	roll := func(build, processes string) {
-		o.run("gateway-1", "chancery playground roll --gateway-pause 0s --data /tmp/pg --binary "+build+" "+processes)
-	}
-	convert := testkit.ManualCommands(t, "CHANGELOG.md", "Convert tiering's metadata")[0] + " --admin localhost:9644"
-	roll(testkit.Binary(t), "tiering-1")
-	o.refused("tiering-1", convert, "")
-	roll(testkit.Binary(t), "controller-1 storage-1 gateway-1")
-	o.refused("tiering-1", convert, "is too old to read the converted metadata")
-
-	// The upgraded instance owns the shard, and leaves it as the release can read it.
-	o.Stop("tiering-2")
-	readFrom(t, o.Bootstrap, topic, 0, 0, hoursOfHistory+1)
-	o.Start("tiering-2")
-	o.AwaitReady("tiering-2")
-	o.Stop("tiering-1")
-	readFrom(t, o.Bootstrap, topic, 0, 0, hoursOfHistory+1)
-	o.Start("tiering-1")
-	o.AwaitReady("tiering-1")
-
-	o.Stop("tiering-2")
-	if out, _ := o.try("gateway-1", "chancery diagnose -b gateway:9092"); !strings.Contains(out, "chancery tiering convert") {
-		t.Errorf("diagnose does not suggest the conversion:\n%s", out)
-	}
-	o.run("tiering-1", convert)
-	awaitTrim(t, o.Bootstrap)
-	o.Start("tiering-2")
-	o.AwaitReady("tiering-2")
-	o.Stop("tiering-1") // Its shard would go to the older instance, and stay there.
-	o.Start("tiering-1")
-	readFrom(t, o.Bootstrap, topic, 0, 0, hoursOfHistory+1)
-	if len(indexObjects(store)) == 0 {
-		t.Error("the converted cluster has no index object")
-	}
 }

@@ -99,16 +99,12 @@ func upgradeAndBack(t *testing.T, released string) {
 	options := rolledCluster
 	options.Binary = released
 	o := startOperator(t, options)
-	// Only the gateways of 0.1 need a pause between their restarts. That release alone has no commands for clients.
-	isFirstRelease := !testkit.HasCommand(t, released, "topics")
 	random := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0))
 	processes := o.Processes()
 	rollUnderLoad(t, o, func() {
 		for _, build := range []string{testkit.Binary(t), released} {
 			line := strings.Replace(testkit.ManualCommands(t, "docs/production/upgrade.md", "Rehearse it")[1], "./chancery-new", build, 1)
-			if !isFirstRelease {
-				line += " --gateway-pause 0s"
-			}
+			line += " --gateway-pause 0s"
 			for _, i := range random.Perm(len(processes)) {
 				line += " " + processes[i].Name
 			}

@@ -20,7 +20,6 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/mirroring/internal/copier"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/schemas"
@@ -130,10 +129,5 @@ func (s *Server) Failed() <-chan error { return nil }
 
 // Ready returns nil while the instance is a member and has loaded the metadata. A source that is away does not change that.
 func (s *Server) Ready() error {
-	err := s.member.Ready()
-	if errcode.Of(err) == errcode.InvalidRequest {
-		// The active controller is of a release without mirroring. A rolling upgrade that waited for this process would never reach it.
-		err = nil
-	}
-	return errors.Join(s.deps.Metadata.Ready(), err)
+	return errors.Join(s.deps.Metadata.Ready(), s.member.Ready())
 }

@@ -99,6 +99,9 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 		m.holdsID(metadata.StorageNode(req.BrokerID), old.Epoch) {
 		return errcode.DuplicateBrokerRegistration.Errorf("Another broker is registered with that broker id.")
 	}
+	if err := checkListeners(req); err != nil {
+		return err
+	}
 	if req.IsMigratingZkBroker {
 		return errcode.BrokerIdNotRegistered.Errorf("Controller does not support registering ZK brokers.")
 	}
@@ -252,6 +255,9 @@ func (m *Manager) stateOf(b *metadata.Broker, s *sessions.Session) brokerState {
 }
 
 func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker, s *sessions.Session) brokerState {
+	if !req.WantShutdown && m.keepsFenced(b) {
+		return stateFenced
+	}
 	switch m.stateOf(b, s) {
 	case stateFenced:
 		switch {

@@ -22,7 +22,7 @@ func TestTheFileOfADeadControllerStopsCounting(t *testing.T) {
 		w.apply(w.m.RegisterController(req, true))
 		d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
 			Kind: controllerv1.ServiceKind(metadata.Voter), Id: id, IncarnationId: req.IncarnationID[:],
-			File: []byte(`{"lines": {"num.partitions": "num.partitions=` + partitions + `"}}`),
+			File: []byte(`{"setup": {"version": "1.1.0"}, "lines": {"num.partitions": "num.partitions=` + partitions + `"}}`),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -56,7 +56,7 @@ func (w *world) startStorageWith(line string) {
 	incarnation := w.m.image.Broker(1).IncarnationID
 	d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
 		Kind: controllerv1.ServiceKind(metadata.Storage), Id: 1, IncarnationId: incarnation[:],
-		File: []byte(`{"lines": {"` + configdef.SettingName(key) + `": "` + line + `"}}`),
+		File: []byte(`{"setup": {"version": "1.1.0"}, "lines": {"` + configdef.SettingName(key) + `": "` + line + `"}}`),
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -126,7 +126,7 @@ func (m *Manager) changeRecovery(req *kmsg.IncrementalAlterConfigsRequest) Decis
 	case action == clustersettings.MarkStore:
 		records, err = clustersettings.DecideStoreMarker(m.image, name)
 	case action == clustersettings.Convert:
-		records, err = clustersettings.DecideConversion(m.image)
+		records = clustersettings.DecideConversion(m.image)
 	case action == recovery.Admit && stage == recovery.Filling:
 		records = append(records, stageRecord(recovery.Unconfirmed))
 	case action == recovery.Confirm && stage == recovery.Unconfirmed:

@@ -33,6 +33,9 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 		return Decision{}, errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s",
 			m.image.ClusterID(), req.GetClusterId())
 	}
+	if err := clustersettings.CheckMember(metadata.Member{Kind: kind, ID: req.GetId()}.String(), req.GetVersion()); err != nil {
+		return Decision{}, err
+	}
 	old := m.image.Service(kind, req.GetId())
 	if old != nil && old.IncarnationID != incarnation && m.holdsID(metadata.Member{Kind: old.Kind, ID: old.ID}, old.Epoch) {
 		return Decision{}, metadata.IDInUse(kind.String(), old.ID, old.Endpoints)
@@ -84,13 +87,17 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	if epoch := *cmp.Or(req.MirroringEpoch, &req.Epoch); service.Epoch != epoch {
 		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, epoch)
 	}
-	s := m.sessions.Of(metadata.Member{Kind: service.Kind, ID: service.ID})
+	member := metadata.Member{Kind: service.Kind, ID: service.ID}
+	if err := clustersettings.CheckMember(member.String(), service.Version); err != nil && !req.GetWantShutdown() {
+		return Decision{}, err // An earlier controller has admitted it. Its session now expires.
+	}
+	s := m.sessions.Of(member)
 	m.sessions.Hear(s, m.now)
 	s.Applied = max(s.Applied, req.GetAppliedOffset())
 	if req.GetWantShutdown() {
 		return m.releaseService(service, s), nil
 	}
-	if kind == metadata.Gateway && m.image.Reachability().Avoided[metadata.Member{Kind: service.Kind, ID: service.ID}] {
+	if kind == metadata.Gateway && m.image.Reachability().Avoided[member] {
 		// It stays fenced, which it knows from its image. In the response that would make it ask again at once.
 		return Decision{Reply: &controllerv1.ServiceHeartbeatResponse{}}, nil
 	}
@@ -145,13 +152,12 @@ func (m *Manager) hasReplacement(silent *metadata.Service, s *sessions.Session) 
 }
 
 // liveOwners returns the instances of a kind that can own shards, without one that is leaving. Those with broken paths count only
-// if there are no others. A tiering instance must be able to read the shards' logs.
+// if there are no others.
 func (m *Manager) liveOwners(kind metadata.ServiceKind, leaving int32) []int32 {
 	var live, avoided []int32
 	for _, c := range m.image.Services(kind) {
 		switch s := m.sessions.Of(metadata.Member{Kind: c.Kind, ID: c.ID}); {
 		case c.Fenced || c.ID == leaving || s != nil && s.Draining:
-		case kind == metadata.Tiering && !c.Supports(metadata.IndexesSegments) && clustersettings.IsConverted(m.image):
 		case m.image.Reachability().Avoided[metadata.Member{Kind: c.Kind, ID: c.ID}]:
 			avoided = append(avoided, c.ID)
 		default:

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -23,7 +24,7 @@ func confined(t *tenant.Tenant) []string {
 }
 
 // changeClaims returns what metadata.ChooseTenant must know of a change. Before is nil for a new tenant, and after for a deleted one.
-func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record) {
+func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record, _ error) {
 	former := m.image.Config(metadata.ResourcePast, metadata.FormerClaims)
 	claimed := map[string]bool{}
 	for _, claim := range confined(after) {
@@ -33,7 +34,7 @@ func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metareco
 		}
 	}
 	if before == nil {
-		return records
+		return records, nil
 	}
 	isEnded := func(claim string) bool { return !claimed[claim] }
 	for _, claim := range confined(before) {
@@ -41,11 +42,13 @@ func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metareco
 			records = append(records, formerClaimRecord(claim, &before.Name))
 		}
 	}
-	losesAllPrincipals := after != nil && len(before.Principals) > 0 && len(after.Principals) == 0
-	if losesAllPrincipals {
+	if !slices.ContainsFunc(before.Principals, isEnded) {
+		return records, nil
+	}
+	if after != nil && len(after.Principals) == 0 {
 		records = append(records, pastRecord(after.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
-	return records
+	return records, clustersettings.Require(m.image, clustersettings.FormerClaims)
 }
 
 // releaseClaims decides on tenant.Release. The tenant may have been deleted.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/access/naming"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -105,8 +106,14 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	if err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
-	claims := m.changeClaims(m.image.Tenants().Named(name), t)
+	claims, err := m.changeClaims(m.image.Tenants().Named(name), t)
+	if err != nil {
+		return nil, err
+	}
 	if isClosing {
+		if err := clustersettings.Require(m.image, clustersettings.FormerClaims); err != nil {
+			return nil, err
+		}
 		claims = append(claims, pastRecord(t.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
 	return slices.Concat(records, claims, m.noteResumption(t)), nil
@@ -139,7 +146,10 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
 		}
 	}
-	claims := m.changeClaims(t, nil)
+	claims, err := m.changeClaims(t, nil)
+	if err != nil {
+		return nil, err
+	}
 	var deleted []uuid.UUID
 	for r := range m.image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {

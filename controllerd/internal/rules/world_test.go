@@ -39,8 +39,6 @@ type world struct {
 	nextID byte
 	epochs map[int32]int64
 	dirs   map[int32][16]byte
-	// olderNodes makes tiering instances register as those that cannot read converted metadata.
-	olderNodes bool
 }
 
 func newWorld(t tester, properties map[string]string) *world {
@@ -269,10 +267,7 @@ func (w *world) alterISR(topic string, partition int32, change func(*kmsg.AlterP
 func (w *world) registerService(kind controllerv1.ServiceKind, id int32) int64 {
 	w.t.Helper()
 	incarnation := uuid.Random()
-	req := &controllerv1.RegisterServiceRequest{Kind: kind, Id: id, IncarnationId: incarnation[:], ClusterId: testClusterID}
-	if kind == controllerv1.ServiceKind_SERVICE_KIND_TIERING && !w.olderNodes {
-		req.Endpoints = []*controllerv1.Endpoint{{Name: string(metadata.IndexesSegments)}}
-	}
+	req := &controllerv1.RegisterServiceRequest{Kind: kind, Id: id, IncarnationId: incarnation[:], ClusterId: testClusterID, Version: "test"}
 	d, err := w.m.RegisterService(req)
 	if err != nil {
 		w.t.Fatal(err)

@@ -216,6 +216,9 @@ func call[R any](ctx context.Context, s *Server, decide func(*rules.Manager) (ru
 	if err != nil {
 		return nil, err
 	}
+	if refusal, ok := answer.Reply.(error); ok { // It comes with records.
+		return nil, refusal
+	}
 	r, ok := answer.Reply.(*R)
 	if !ok {
 		return nil, errcode.UnknownServerError.Wrap(fmt.Errorf("no response but %T", answer.Reply))

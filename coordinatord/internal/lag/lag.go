@@ -166,11 +166,6 @@ func (p *partition) lagAt(o group.Position, nowMs int64) report.PartitionLag {
 	row.Records = b.GetRecords()
 	row.Estimated = b.GetEstimated()
 	row.Blocked = max(0, high-max(row.End, o.Offset))
-	if p.asked.GetReadUncommitted() && row.Blocked > 0 { // The leader is of release 0.2, and has stopped at an open transaction.
-		row.Records = row.Records + row.Blocked
-		row.Estimated = true
-		row.Blocked = 0
-	}
 	if o.Offset >= 0 {
 		row.Records = min(row.Records, max(0, high-o.Offset-o.Completed))
 		row.Expired = max(0, row.LogStart-o.Offset)

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -72,19 +73,17 @@ func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *shardPart, 
 		e.More = append(e.More, rs[i].Body)
 	}
 	reply, err := h.askOwner(ctx, first, metadata.GroupShard, p.shard, e)
+	if err == nil && len(reply.GetMore()) != len(e.More) {
+		err = errcode.UnknownServerError.Errorf("the coordinator has answered %d of %d commits", 1+len(reply.GetMore()), len(p.items))
+	}
+	if err != nil {
+		p.err = err
+		return
+	}
 	for k, i := range p.items {
 		body := reply.GetBody()
-		switch {
-		case err != nil:
-		case k > 0 && k <= len(reply.GetMore()):
+		if k > 0 {
 			body = reply.GetMore()[k-1]
-		case k > 0:
-			// A coordinator that does not know Envelope.More has answered only the first.
-			body, err = h.askShardOf(ctx, rs[i], metadata.GroupShard, p.shard, rs[i].Body)
-		}
-		if err != nil {
-			p.err = err
-			return
 		}
 		answers[i] = h.passOn(rs[i], body)
 	}

@@ -75,7 +75,8 @@ func (p *produce) refusal(img metadata.Reader, part *producePart) (code errcode.
 			return errcode.PolicyViolation, err.Error()
 		}
 	}
-	if p.r.Conn.Tally != nil && !p.leaderJudgesRoom(img, part) {
+	// An idempotent batch is judged by its leader, which alone knows whether it is a retry of a stored batch.
+	if p.r.Conn.Tally != nil && !part.id.idempotent {
 		if err := p.checkRoom(img, part.knownTopic); err != nil {
 			return errcode.Of(err), errcode.Text(err)
 		}
@@ -98,14 +99,4 @@ func (p *produce) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
 func (h *Handler) enabled(img metadata.Reader, topic *metadata.Topic, config string) bool {
 	node := metadata.Configs(img, h.Node)
 	return node.Layers(img.Config(metadata.ResourceTopic, topic.Name)).TopicValue(config).Bool
-}
-
-// leaderJudgesRoom reports whether a batch is idempotent and its leader, which alone knows whether it is a retry of a stored batch,
-// enforces a tenant's limits. All releases that know mirrors do.
-func (p *produce) leaderJudgesRoom(img metadata.Reader, part *producePart) bool {
-	if !part.id.idempotent {
-		return false
-	}
-	leader := img.Broker(part.knownPartition.Leader)
-	return leader == nil || leader.Supports(metadata.KnowsMirrors)
 }

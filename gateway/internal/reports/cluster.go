@@ -6,8 +6,10 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -58,7 +60,11 @@ func sortByConnections(clients []report.Client) {
 // unsupportedClients refuses nobody, so that an application's own user can learn why it is shut out.
 func unsupportedClients(ctx context.Context, r request) (report.Result[report.UnsupportedClient], error) {
 	type row = report.UnsupportedClient
-	out := fromMeasuringGateways(ctx, r, report.UnsupportedClients)
+	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.UnsupportedClients, r.query)
+	for _, older := range clustersettings.Read(r.from.Image()).Lacking(clustersettings.UnsupportedClients) {
+		// It has nothing to add, so it is not missed.
+		out.Missing = slices.DeleteFunc(out.Missing, func(sentence string) bool { return strings.HasPrefix(sentence, older.String()+" ") })
+	}
 	seesAll := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
 	out.Rows = merge(out.Rows, func(c *row) row { return *c }, func(_, _ *row) {})
 	out.Rows = keep(out.Rows, func(c *row) bool { return (seesAll || c.Principal == r.Principal) && r.revealClient(&c.Identity) })

@@ -70,13 +70,6 @@ func stateOf(s report.Service, missing []string) string {
 	return report.GatewayRunning
 }
 
-// fromMeasuringGateways gathers what not every release measures. An older gateway has nothing to add, so it is not missed.
-func fromMeasuringGateways[T any](ctx context.Context, r request, kind report.Kind[T]) report.Result[T] {
-	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, kind, r.query)
-	out.Missing = slices.DeleteFunc(out.Missing, fromOlderRelease)
-	return out
-}
-
 // saturations refuses nobody, because pages and commands ask for it beside what their user has asked for.
 func saturations(ctx context.Context, r request) (report.Result[report.Saturation], error) {
 	out := report.Result[report.Saturation]{Rows: []report.Saturation{}}
@@ -85,7 +78,7 @@ func saturations(ctx context.Context, r request) (report.Result[report.Saturatio
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportrpc.Timeout+explainTimeout)
 	defer cancel()
-	delays := fromMeasuringGateways(ctx, r, load.Delays)
+	delays := reportrpc.Gather(ctx, r.from, mtls.Gateway, load.Delays, r.query)
 	out.Missing = delays.Missing
 	if len(delays.Rows) == 0 {
 		return out, nil
@@ -141,7 +134,7 @@ func gatherTraffic[T any](ctx context.Context, r request, kind report.Kind[T]) (
 	var fromGateways report.Result[T]
 	ask := []func(){func() { local = reportrpc.Gather(ctx, r.from, mtls.Storage, kind, r.query) }}
 	if r.from.Image().TopicByName(internaltopic.RemoteLogShard.Topic()) != nil {
-		ask = append(ask, func() { fromGateways = fromMeasuringGateways(ctx, r, kind) })
+		ask = append(ask, func() { fromGateways = reportrpc.Gather(ctx, r.from, mtls.Gateway, kind, r.query) })
 	}
 	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
 	local.Missing = append(local.Missing, fromGateways.Missing...)

@@ -20,11 +20,6 @@ func withoutLogin(image metadata.Reader, link *mirror.Link, users []string) []st
 	return slices.DeleteFunc(users, func(user string) bool { return image.HasScramUser(link.Prefix.Add(user)) })
 }
 
-// fromOlderRelease tells whether a sentence of Result.Missing is about an instance that lacks the report.
-func fromOlderRelease(sentence string) bool {
-	return strings.HasSuffix(sentence, reportrpc.Explain(errcode.UnsupportedVersion.Err()))
-}
-
 // tryLink has one instance connect to the source of a proposed link.
 func tryLink[T any](ctx context.Context, r request, kind report.Kind[T]) (out report.Result[T], _ error) {
 	link := r.query.ProposedLink
@@ -61,9 +56,6 @@ func linkPreview(ctx context.Context, r request) (report.Result[report.SourceTop
 
 func linkCheck(ctx context.Context, r request) (report.Result[report.Round], error) {
 	out, err := tryLink(ctx, r, report.LinkCheck)
-	if slices.ContainsFunc(out.Missing, fromOlderRelease) {
-		return out, report.ErrUnsupported
-	}
 	for i := range out.Rows {
 		row := &out.Rows[i]
 		link := r.query.ProposedLink
@@ -89,9 +81,6 @@ func linkRounds(ctx context.Context, r request) (report.Result[report.Round], er
 		return out, nil
 	}
 	parts := fromInstances(ctx, r, report.LinkRounds, r.query)
-	if slices.ContainsFunc(parts.Missing, fromOlderRelease) {
-		return out, report.ErrUnsupported
-	}
 	for _, link := range links {
 		row := report.Round{Link: link.Name, AgeMs: -1, Error: strings.Join(parts.Missing, "; ")}
 		for _, part := range parts.Rows { // Two instances answer while a link moves between them.

@@ -314,8 +314,7 @@ type ServiceHeartbeatRequest struct {
 	WantShutdown bool `protobuf:"varint,4,opt,name=want_shutdown,json=wantShutdown,proto3" json:"want_shutdown,omitempty"`
 	// The last metadata offset that the member has applied.
 	AppliedOffset int64 `protobuf:"varint,5,opt,name=applied_offset,json=appliedOffset,proto3" json:"applied_offset,omitempty"`
-	// A mirroring instance sends its epoch here, and -1 above. Controllers before release 0.6 replay its registration but keep no
-	// session for it, and would panic on a heartbeat that they took for valid.
+	// A mirroring instance of release 1.0 sends its epoch here, and -1 above.
 	MirroringEpoch *int64 `protobuf:"varint,6,opt,name=mirroring_epoch,json=mirroringEpoch,proto3,oneof" json:"mirroring_epoch,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -1,7 +1,7 @@
 // Package clustersettings makes one value of what the properties files of a cluster's processes say, and finds where they differ.
 //
 // Each process declares its File to the active controller, which stores it in the metadata and derives the cluster's values. The
-// package is pure. It must never stop a process, nor put a secret into the metadata.
+// package is pure. It also knows the processes' releases. A file must never stop a process, nor put a secret into the metadata.
 package clustersettings
 
 import (

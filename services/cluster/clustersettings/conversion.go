@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// Convert is the action of a tiering instance's recovery.Request. Controllers before 0.9 accept it, and record nothing.
+// Convert is the action of a tiering instance's recovery.Request.
 const Convert = "convert"
 
 const convertedKey = "indexed"
@@ -27,13 +27,9 @@ func ConvertRequest() *kmsg.IncrementalAlterConfigsRequest {
 }
 
 // DecideConversion returns the records for such a request.
-func DecideConversion(image metadata.Reader) ([]metarecord.Record, error) {
+func DecideConversion(image metadata.Reader) []metarecord.Record {
 	if IsConverted(image) {
-		return nil, nil
+		return nil
 	}
-	err := metadata.RequireAll(image, metadata.IndexesSegments, "read the converted metadata of 0.9", metadata.Tiering)
-	if err != nil {
-		return nil, err
-	}
-	return []metarecord.Record{Converted()}, nil
+	return []metarecord.Record{Converted()}
 }

@@ -29,7 +29,7 @@ const (
 // process is a registered member, fenced or not.
 type process struct {
 	metadata.Member
-	// File is nil until the process has declared it, which releases before 0.9 never do.
+	// File is nil until the process has declared it.
 	*File
 	incarnation uuid.UUID
 	fenced      bool

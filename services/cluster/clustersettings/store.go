@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// MarkStore is the action of a tiering instance's recovery.Request. Controllers before 0.9 accept it, and record nothing.
+// MarkStore is the action of a tiering instance's recovery.Request.
 const MarkStore = "mark-store"
 
 const (

@@ -3,8 +3,6 @@ package metadata
 import (
 	"slices"
 	"strings"
-
-	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Capability is something that a member's release can do. It is stored as the name of an endpoint with the address of GRPCEndpoint,
@@ -33,8 +31,6 @@ const (
 	SuspendsTenants Capability = capabilityPrefix + "suspend"
 	// RevokesUsers means that a gateway closes the connections of a user in RevokedUsers.
 	RevokesUsers Capability = capabilityPrefix + "revoke"
-	// HeedsFormerClaims means that a gateway refuses the users in FormerClaims.
-	HeedsFormerClaims Capability = capabilityPrefix + "former-claims"
 )
 
 // Announce returns a member's endpoints with a capability added.
@@ -57,22 +53,4 @@ func (c Capability) isAmong(endpoints []Endpoint) bool {
 // ClientEndpoints returns a gateway's endpoints without its capabilities.
 func (s *Service) ClientEndpoints() []Endpoint {
 	return slices.DeleteFunc(slices.Clone(s.Endpoints), func(e Endpoint) bool { return strings.Contains(e.Name, capabilityPrefix) })
-}
-
-// RequireAll refuses a change unless all instances of some services have a capability. A fenced one counts, because it may come back.
-// The task completes "is too old to".
-func RequireAll(image Reader, c Capability, task string, kinds ...ServiceKind) error {
-	for _, kind := range kinds {
-		for _, s := range image.Services(kind) {
-			switch {
-			case s.Supports(c):
-			case s.Fenced:
-				return errcode.PolicyViolation.Errorf("%s %d is too old to %s, and is fenced; if it does not come back, "+
-					"the controller forgets it, by default after 15 minutes", kind, s.ID, task)
-			default:
-				return errcode.PolicyViolation.Errorf("%s %d is too old to %s; upgrade it or shut it down first", kind, s.ID, task)
-			}
-		}
-	}
-	return nil
 }

@@ -19,14 +19,13 @@ func TestChartRefusesMistakes(t *testing.T) {
 	ports := withBrokerPorts + ",gateway.brokerPorts."
 	eks := strings.Join(inCloud("eks", withTenants, withBrokerPorts), " ")
 	for flags, want := range map[string]string{
-		ports + "maxNodes=2":                              "need 3 ports",
-		ports + "first.internal=9050":                     "range 9050-9099 of first.internal contains port",
-		ports + "first.internal=65500":                    "beyond port 65535",
-		ports + "first.inside=9050":                       "inside",
-		withBrokerPorts + " --set-string=image.tag=0.8.1": "0.9 or later",
-		eks + " --set=gateway.brokerPorts.maxNodes=101":   "overlaps",
-		eks + " --set=gateway.external.port=9310":         "contains port 9310",
-		eks + " --set=storage.replicas=25":                "52 ports",
+		ports + "maxNodes=2":                            "need 3 ports",
+		ports + "first.internal=9050":                   "range 9050-9099 of first.internal contains port",
+		ports + "first.internal=65500":                  "beyond port 65535",
+		ports + "first.inside=9050":                     "inside",
+		eks + " --set=gateway.brokerPorts.maxNodes=101": "overlaps",
+		eks + " --set=gateway.external.port=9310":       "contains port 9310",
+		eks + " --set=storage.replicas=25":              "52 ports",
 		withBrokerPorts + " " + setting("gateway.config", "broker.ports", "INTERNAL:7000-7009"): "gateway.brokerPorts.first",
 		eks + " " + withBrokerHosts + " --set=gateway.external.host=10.0.0.1":                   "not an IP address",
 		withBrokerHosts + " " + withExternal + ",gateway.external.allowAnonymous=true":          "brokerHosts requires tls.enabled",
@@ -169,9 +168,7 @@ func TestChartAdaptsToVersions(t *testing.T) {
 		{"", defaultImage(t), true},
 		{"", ":latest", false},
 		{"--set=image.repository=example.com/own", "example.com/own:latest", true},
-		{"--set-string=image.tag=0.10.0", "kind: Job", true},
-		{"--set-string=image.tag=0.4.0", "kind: Job", false},
-		{"--set-string=image.tag=0.4.0,gateway.imageTag=0.5.0", "kind: Job", true},
+		{"", "kind: Job", true},
 		{"--set=storage.allowScaleDown=true", "kind: Job", false},
 	} {
 		if got := strings.Contains(run(t, "helm", append([]string{"template", chart}, strings.Fields(c.flags)...)...), c.text); got != c.want {

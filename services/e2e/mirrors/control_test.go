@@ -300,27 +300,10 @@ func takeBackTheController(t *testing.T, released string) {
 	source.CreateTopic("t", 1, -1)
 	c.Runf("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
-	knowsMirrors := testkit.HasCommand(t, released, "links")
-	for key := range quick(nil) {
-		if (strings.HasPrefix(key, "mirroring.") || strings.HasPrefix(key, "balancer.")) && !knowsMirrors {
-			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)
-		}
-	}
 	c.Runf("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), released)
-	wait.Until(t, "a controller without mirroring to refuse the instance's heartbeat", func() error {
-		if c.playground.HasFailed("controller-1") {
-			t.Fatal("the controller has crashed")
-		}
-		if !knowsMirrors && len(filesWith(t, c.playground.Dir(), "no service of kind 7")) == 0 {
-			return fs.ErrNotExist
-		}
-		return nil
-	})
 	c.CreateTopic("ordinary", 1, -1)
-	if knowsMirrors {
-		source.write("t", 0, "under the released controller")
-		c.awaitCopy(source, "t")
-	}
+	source.write("t", 0, "under the released controller")
+	c.awaitCopy(source, "t")
 	c.Runf("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), testkit.Binary(t))
 	source.write("t", 0, "a")
 	c.awaitCopy(source, "t")

@@ -71,13 +71,10 @@ func startCluster(t *testing.T, binary string) *cluster {
 }
 
 // play returns the outcome of each line, except those that a version lacks.
-func (c *cluster) play(t *testing.T, lines []*line, version string) map[*line]outcome {
+func (c *cluster) play(t *testing.T, lines []*line) map[*line]outcome {
 	outcomes := map[*line]outcome{}
 	before := c.state(t)
 	for _, l := range lines {
-		if slices.Contains(l.notIn, version) {
-			continue
-		}
 		var stdout, stderr strings.Builder
 		shell := exec.CommandContext(wait.Context(t), "sh", "-ec", l.text)
 		shell.Dir = c.places["HOME"]

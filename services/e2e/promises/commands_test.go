@@ -15,10 +15,10 @@ const table = "testdata/commands.txt"
 
 // line is a command line of the table.
 type line struct {
-	number        int
-	text          string
-	fails         bool
-	varies, notIn []string
+	number int
+	text   string
+	fails  bool
+	varies []string
 	// intended has the differences from each version.
 	intended map[string][]string
 }
@@ -35,8 +35,6 @@ func readTable(t *testing.T) (lines []*line) {
 			differing = nil
 		case word == "varies":
 			last.varies = strings.Fields(rest)
-		case word == "not-in":
-			last.notIn = strings.Fields(rest)
 		case word == "unlike" && strings.Contains(strings.TrimSpace(rest), ": "):
 			versions, _, _ := strings.Cut(rest, ":")
 			differing = strings.Fields(versions)
@@ -60,12 +58,12 @@ func TestCommandLinesDoTheSame(t *testing.T) {
 	var playing sync.WaitGroup
 	for i, r := range all {
 		playing.Go(func() {
-			t.Run(r.version, func(t *testing.T) { released[i] = startCluster(t, r.binary).play(t, lines, r.version) })
+			t.Run(r.version, func(t *testing.T) { released[i] = startCluster(t, r.binary).play(t, lines) })
 		})
 	}
 	t.Run("this build", func(t *testing.T) {
 		c := startCluster(t, testkit.Binary(t))
-		current = c.play(t, lines, "")
+		current = c.play(t, lines)
 		c.checkRoutesAreServed(t)
 	})
 	playing.Wait()

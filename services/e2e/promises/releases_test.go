@@ -12,7 +12,7 @@ import (
 )
 
 type release struct {
-	// version has two numbers, such as 0.9.
+	// version has two numbers, such as 1.0.
 	version          string
 	revision, binary string
 }

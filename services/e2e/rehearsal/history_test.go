@@ -54,14 +54,8 @@ func (r *rehearsal) ageHistory(t testing.TB) {
 	})
 }
 
-// convertHistory gives the command that follows an upgrade, and waits for its effect.
+// convertHistory gives the command for an unconverted cluster, which must be harmless in this one, and waits for the index objects.
 func (r *rehearsal) convertHistory(t testing.TB) {
-	// A release that has the command converts its new clusters from the start. The command must then be harmless.
-	wasConverted := testkit.HasCommand(t, earlierBinary(), "tiering convert")
-	if early := r.cluster.store.indexObjects.Load(); early > 0 && !wasConverted {
-		t.Fatalf("%d index objects were written before the command, so the cluster could not have gone back", early)
-	}
-	// It is refused until the last instance of the earlier release has left the metadata.
 	await(t, "the conversion to begin", func() error {
 		admin := r.cluster.address(t, r.cluster.pods("tiering")[0].String(), adminPort)
 		_, err := output(exec.Command(testkit.Binary(t), "tiering", "convert", "--admin", admin,

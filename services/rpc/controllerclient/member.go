@@ -313,10 +313,6 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 		WantShutdown:  m.wantShutdown,
 		AppliedOffset: m.config.AppliedOffset(),
 	}
-	if req.Kind == controllerv1.ServiceKind_SERVICE_KIND_MIRRORING {
-		req.Epoch = -1
-		req.MirroringEpoch = new(m.epoch)
-	}
 	m.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, max(m.config.HeartbeatInterval, attemptTimeout))
 	defer cancel()

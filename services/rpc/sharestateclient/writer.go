@@ -31,7 +31,7 @@ func NewWriter(image func() metadata.Reader, owners Owners) Writer {
 }
 
 // TryWrite writes states with one call to each coordinator, and reports which are durable. The others may or may not be, and
-// should be repeated with Do. That includes all those of a coordinator before release 0.6, which refuses a call for several shards.
+// should be repeated with Do.
 func (w Writer) TryWrite(ctx context.Context, group string, entries []sharestate.Entry) (written []bool) {
 	written = make([]bool, len(entries))
 	image := w.Image()

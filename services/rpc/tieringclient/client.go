@@ -97,7 +97,7 @@ func (c *Client) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReques
 }
 
 // FindEnd asks for the remote segments that continue a log, waiting as Read does. It finds none in a cluster that has never tiered
-// anything, or if the owner is of a release before 1.0.
+// anything.
 func (c *Client) FindEnd(ctx context.Context, req *tieringv1.FindEndRequest) (*tieringv1.FindEndResponse, error) {
 	if c.config.Image().TopicByName(internaltopic.RemoteLogMetadata) == nil {
 		return &tieringv1.FindEndResponse{}, nil
@@ -108,9 +108,6 @@ func (c *Client) FindEnd(ctx context.Context, req *tieringv1.FindEndRequest) (*t
 		resp, err = tieringv1.NewTieringClient(to.conn).FindEnd(ctx, req)
 		return err
 	})
-	if errcode.Of(err) == errcode.UnsupportedVersion {
-		return &tieringv1.FindEndResponse{}, nil
-	}
 	return resp, err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Presence is what the store has said of an offset's object.
@@ -17,8 +16,6 @@ const (
 	Present
 	// Missing means that the object is gone, truncated or damaged. It is uploaded again, for which a replica must keep the records.
 	Missing
-	// Unchecked means that the owner is of a release that cannot ask the store.
-	Unchecked
 )
 
 // Confirmation says how much of a range of offsets the store has.
@@ -39,10 +36,7 @@ func (c *Client) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) Con
 		resp, err = tieringv1.NewTieringClient(to.conn).Confirm(ctx, req)
 		return err
 	})
-	switch {
-	case errcode.Of(err) == errcode.UnsupportedVersion:
-		return Confirmation{Offset: req.GetFromOffset(), Presence: Unchecked, Reason: "the tiering instance is of a release before 0.9"}
-	case err != nil:
+	if err != nil {
 		return Confirmation{Offset: req.GetFromOffset(), Presence: Unknown, Reason: err.Error()}
 	}
 	answer := Confirmation{Offset: resp.GetConfirmedOffset(), Reason: resp.GetReason()}

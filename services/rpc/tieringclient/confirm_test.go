@@ -34,7 +34,6 @@ func TestOnlyAnAnswerConfirmsOffsets(t *testing.T) {
 		"missing":           {confirming{presence: tieringv1.Presence_PRESENCE_MISSING}, 20, Missing},
 		"a later release's": {confirming{presence: 99}, 20, Unknown},
 		"loading for ever":  {confirming{code: errcode.CoordinatorLoadInProgress}, 10, Unknown},
-		"an older release":  {confirming{code: errcode.UnsupportedVersion}, 10, Unchecked},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newTestClient(owned(t), &instance{})

@@ -155,9 +155,6 @@ func (s *servedStream) execute(ctx context.Context, call *transportv1.Call) {
 func (c *callServer) call(ctx context.Context, name string, request []byte) ([]byte, error) {
 	m, ok := c.methods[name]
 	if !ok {
-		if c.options.Self.lacksRoleOf(name) {
-			hangUp(ctx)
-		}
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("no method %s", strings.TrimPrefix(name, "/")))
 	}
 	response, err := m.handler(m.impl, ctx, func(in any) error {

@@ -29,15 +29,6 @@ const (
 	wrongPeer = "the address leads to the wrong process: "
 )
 
-// mainServices are the services that a role has in every release, and no other role has. They tell the role where one end is of release
-// 0.6 or older, which neither sends nor reads the header.
-var mainServices = map[string]mtls.Role{
-	"chancery.controller.v1.Controller":   mtls.Controller,
-	"chancery.storage.v1.Storage":         mtls.Storage,
-	"chancery.coordinator.v1.Coordinator": mtls.Coordinator,
-	"chancery.tiering.v1.Tiering":         mtls.Tiering,
-}
-
 // Self says who a process is. Its functions must not block.
 type Self struct {
 	Role mtls.Role
@@ -70,13 +61,9 @@ func (s *Self) admit(ctx context.Context, call *tap.Info) (context.Context, erro
 	if s == nil {
 		return ctx, nil
 	}
-	wanted := call.Header[wantedHeader]
-	problem := s.mismatch(wanted, call.Header[":authority"])
-	if problem == "" && !s.lacksRoleOf(call.FullMethodName) {
+	problem := s.mismatch(call.Header[wantedHeader], call.Header[":authority"])
+	if problem == "" {
 		return ctx, nil
-	}
-	if len(wanted) == 0 {
-		hangUp(ctx) // An older caller would keep the connection.
 	}
 	return ctx, status.Errorf(codes.Unavailable, "%s%s %d%s", wrongPeer, s.Role, s.ID, problem)
 }
@@ -104,22 +91,6 @@ func (s *Self) mismatch(wanted, dialed []string) string {
 	}
 }
 
-// lacksRoleOf reports whether a method belongs to the main service of another role.
-func (s *Self) lacksRoleOf(method string) bool {
-	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	role, ok := mainServices[service]
-	return ok && s != nil && role != s.Role
-}
-
-// hangUp closes the connection of an incoming call.
-func hangUp(ctx context.Context) {
-	if p, ok := peer.FromContext(ctx); ok {
-		if addr, ok := p.Addr.(*watchedAddr); ok {
-			_ = addr.conn.Close() // gRPC notices, and cleans up.
-		}
-	}
-}
-
 // dialedInfo leads from an outgoing call to its connection.
 type dialedInfo struct {
 	credentials.AuthInfo
@@ -129,10 +100,8 @@ type dialedInfo struct {
 // fromPeer is FromStatus for a call that went to a peer over the network. A wrong peer counts as one that was not reached.
 func fromPeer(ctx context.Context, to *peer.Peer, err error) error {
 	st := status.Convert(err)
-	service, unknown := strings.CutPrefix(st.Message(), "unknown service ")
 	refused := st.Code() == codes.Unavailable && strings.HasPrefix(st.Message(), wrongPeer)
-	olderStranger := st.Code() == codes.Unimplemented && unknown && mainServices[service] != ""
-	if to == nil || !refused && !olderStranger {
+	if to == nil || !refused {
 		return FromStatus(ctx, err)
 	}
 	if info, ok := to.AuthInfo.(dialedInfo); ok {

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -22,7 +21,7 @@ func self(cluster string, role mtls.Role, id int32) *Self {
 	return &Self{Role: role, ID: id, Cluster: func() string { return cluster }, IsSibling: func(string) bool { return false }}
 }
 
-// serveAs starts a server, which has the controllers' service if that is its role. Without a Self it is like one of release 0.6.
+// serveAs starts a server, which has the controllers' service if that is its role.
 func serveAs(t *testing.T, who *Self, controller bool) string {
 	t.Helper()
 	s, err := NewServer("127.0.0.1:0", Options{Self: who}, slog.New(slog.DiscardHandler))
@@ -101,7 +100,6 @@ func TestWrongPeerCountsAsUnreachable(t *testing.T) {
 		"another cluster":             serveAs(t, self("theirs", mtls.Controller, 1), true),
 		"a cluster that is not known": serveAs(t, self("", mtls.Controller, 1), true),
 		"another's address":           serveAs(t, sibling, true),
-		"another role of release 0.6": serveAs(t, nil, false),
 	} {
 		for kind, call := range kindsOfCalls {
 			t.Run(name+", "+kind, func(t *testing.T) {
@@ -116,35 +114,6 @@ func TestWrongPeerCountsAsUnreachable(t *testing.T) {
 				}
 				wait.For(t, "a call to reach the right server", func() bool { return call(t.Context(), conn) == nil })
 			})
-		}
-	}
-}
-
-func TestOlderCallerLosesItsConnectionToAnotherRole(t *testing.T) {
-	wrong := serveAs(t, self("ours", mtls.Coordinator, 1), false)
-	right := serveAs(t, self("ours", mtls.Controller, 1), true)
-	for name, wrap := range map[string]func(Conn) Conn{"plain": func(c Conn) Conn { return c }, "multiplexed": Multiplexed} {
-		t.Run(name, func(t *testing.T) {
-			plain, err := grpc.NewClient(passthroughTo+reusedAddress(t, wrong, right), grpc.WithTransportCredentials(insecure.NewCredentials()))
-			if err != nil {
-				t.Fatal(err)
-			}
-			conn := wrap(plain)
-			defer conn.Close()
-			wait.For(t, "a call to reach the right server", func() bool { return kindsOfCalls["unary"](t.Context(), conn) == nil })
-		})
-	}
-}
-
-func TestOlderServerIsReached(t *testing.T) {
-	conn, err := NewDialer(Options{Self: self("ours", mtls.Gateway, 7)}, nil).To(mtls.Controller).Instance(1).Dial(serveAs(t, nil, true))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	for kind, call := range kindsOfCalls {
-		if err := call(t.Context(), conn); err != nil {
-			t.Errorf("%s: %v", kind, err)
 		}
 	}
 }

@@ -33,7 +33,6 @@ func TestLocalRetentionWaitsForTheStore(t *testing.T) {
 		"an object is missing":     {func(b *bucket) { delete(b.batches, 3) }, 3, 3},
 		"the store is away":        {func(b *bucket) { b.away = true }, 0, remoteEnd},
 		"the store hangs":          {func(b *bucket) { b.hangs = true }, 0, remoteEnd},
-		"tiering cannot ask":       {func(b *bucket) { b.old = true }, remoteEnd, remoteEnd},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

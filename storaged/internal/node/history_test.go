@@ -45,9 +45,9 @@ type bucket struct {
 	mu      sync.Mutex
 	batches map[int64][]byte
 	away    bool
-	// hangs makes Confirm wait for its deadline, and old makes it a call that tiering does not know.
-	hangs, old bool
-	reads      int
+	// hangs makes Confirm wait for its deadline.
+	hangs bool
+	reads int
 	// end is the answer to FindEnd, which fails without one. asked are its requests.
 	end   *tieringv1.FindEndResponse
 	asked []*tieringv1.FindEndRequest
@@ -83,10 +83,6 @@ func (b *bucket) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) tie
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.old {
-		answer.Presence = tieringclient.Unchecked
-		return answer
-	}
 	for ; answer.Offset < req.GetEndOffset(); answer.Offset++ {
 		switch data := b.batches[answer.Offset]; {
 		case b.away, data != nil && recordbatch.Header(data).Count() == 0:

@@ -226,7 +226,7 @@ func TestAGatewayThatEndsUsesUpNoLastDelivery(t *testing.T) {
 		q.receives("x", last)
 
 		stopping := []metarecord.Endpoint{{Name: metadata.StoppingEndpoint("PLAINTEXT")}}
-		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 6, Version: "0.9.0", EndPoints: stopping})
+		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 6, EndPoints: stopping})
 		synctest.Wait()
 		q.receives("y", "")
 
@@ -237,14 +237,11 @@ func TestAGatewayThatEndsUsesUpNoLastDelivery(t *testing.T) {
 
 		// The restarted gateway has taken this lock before it registers.
 		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 6, Fenced: true})
-		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 7, Version: "0.8.0"})
+		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 7})
 		synctest.Wait()
 		q.receives("y", "")
 
-		q.commit(&metarecord.UnregisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 7})
-		synctest.Wait()
-		q.receives("y", "")
-		q.want("locks while a gateway of 0.8 stops", ask(&storagev1.ShareAcknowledgeRequest{CheckLocks: true}), "true")
+		q.want("locks of the restarted gateway", ask(&storagev1.ShareAcknowledgeRequest{CheckLocks: true}), "true")
 		ask(&storagev1.ShareAcknowledgeRequest{CloseSession: true, ClosedByGateway: true})
 		q.receives("x", last)
 

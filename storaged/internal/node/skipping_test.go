@@ -35,19 +35,16 @@ func TestEveryEmptyReplicaSkipsWhatIsConfirmed(t *testing.T) {
 	}
 	for way, join := range ways {
 		for state, test := range map[string]struct {
-			old, hangs, lacks, skips bool
+			hangs, lacks, skips bool
 		}{
-			"present":                {skips: true},
-			"missing":                {lacks: true},
-			"no answer":              {hangs: true},
-			"older tiering, present": {old: true, skips: true},
-			"older tiering, missing": {old: true, lacks: true},
+			"present":   {skips: true},
+			"missing":   {lacks: true},
+			"no answer": {hangs: true},
 		} {
 			t.Run(way+"/"+state, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					h := newHistory(t, 9)
 					h.store.change(func() {
-						h.store.old = test.old
 						h.store.hangs = test.hangs
 						if test.lacks {
 							delete(h.store.batches, 3)
@@ -62,7 +59,7 @@ func TestEveryEmptyReplicaSkipsWhatIsConfirmed(t *testing.T) {
 					h.wantLocalStart(t, 2, start)
 					h.wantAbortedAt(t, 2, remoteEnd)
 					h.store.change(func() {
-						if h.store.reads > 0 && !test.old && !test.hangs {
+						if h.store.reads > 0 && !test.hangs {
 							t.Errorf("got %d reads of records, want none beside a confirmation", h.store.reads)
 						}
 					})

@@ -110,7 +110,7 @@ func (s *Set) deleteIfConfirmed(r *replica.Replica, u *unconfirmed, end int64) {
 		TopicId: k.TopicID[:], Partition: k.Partition, LeaderEpoch: v.LeaderEpoch,
 		FromOffset: v.LocalStart, EndOffset: end, Epochs: storage.ProtoEpochs(r.Log().Epochs()),
 	})
-	deletable := s.takeAnswer(r, u, end, answer)
+	deletable := s.takeAnswer(r, u, answer)
 	if deletable > v.LocalStart {
 		r.DeleteConfirmed(v, deletable) // It does nothing after a new leader epoch or a truncation since v.
 	}
@@ -130,7 +130,7 @@ func (s *Set) confirm(ctx context.Context, req *tieringv1.ConfirmRequest) tierin
 }
 
 // takeAnswer records the answer for the offsets up to end, and returns the offset below which segments may go.
-func (s *Set) takeAnswer(r *replica.Replica, u *unconfirmed, end int64, answer tieringclient.Confirmation) int64 {
+func (s *Set) takeAnswer(r *replica.Replica, u *unconfirmed, answer tieringclient.Confirmation) int64 {
 	c := &s.confirmations
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +142,7 @@ func (s *Set) takeAnswer(r *replica.Replica, u *unconfirmed, end int64, answer t
 		s.o.Logger.Warn("keeping segments past local retention, because the store lacks their records",
 			"partition", r.String(), "offset", answer.Offset, "reason", answer.Reason)
 	}
-	return u.take(answer, r.View().LocalStart, end, now)
+	return u.take(answer, r.View().LocalStart, now)
 }
 
 // freeUnconfirmed takes the report of an upload for the store's answer where there is none, and waiting would soon stop producers. It
@@ -155,7 +155,7 @@ func (s *Set) freeUnconfirmed() {
 			continue
 		}
 		v := r.View()
-		end := u.withoutProof(u.dueEnd)
+		end := u.withoutProof()
 		if s.ctx.Err() != nil || end <= v.LocalStart || r.Disk().Hung {
 			continue
 		}

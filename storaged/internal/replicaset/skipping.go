@@ -8,11 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -41,8 +38,8 @@ func (s *Set) confirmSkip(ctx context.Context, k kafka.TopicIDPartition, d *stor
 	if s.o.Tiering == nil {
 		return errNoTiering
 	}
-	from, ends := s.segmentsBelow(ctx, k, d, p.Leader, slices.Concat([]int32{s.o.ID}, p.RemovingReplicas))
-	if len(ends) == 0 {
+	from, end := s.segmentsBelow(ctx, k, d, p.Leader, slices.Concat([]int32{s.o.ID}, p.RemovingReplicas))
+	if end == 0 {
 		return nil
 	}
 	if err := s.probing.Acquire(ctx, 1); err != nil {
@@ -50,7 +47,7 @@ func (s *Set) confirmSkip(ctx context.Context, k kafka.TopicIDPartition, d *stor
 	}
 	answer := s.confirm(ctx, &tieringv1.ConfirmRequest{
 		TopicId: k.TopicID[:], Partition: k.Partition, LeaderEpoch: d.GetLeaderEpoch(),
-		FromOffset: from, EndOffset: slices.Max(ends), Epochs: d.GetEpochs(),
+		FromOffset: from, EndOffset: end, Epochs: d.GetEpochs(),
 	})
 	s.probing.Release(1)
 	switch answer.Presence {
@@ -58,8 +55,6 @@ func (s *Set) confirmSkip(ctx context.Context, k kafka.TopicIDPartition, d *stor
 		return nil
 	case tieringclient.Missing:
 		return fmt.Errorf("%w: offset %d: %s", fetcher.ErrNotInTier, answer.Offset, answer.Reason)
-	case tieringclient.Unchecked:
-		return s.probeSegments(ctx, k, d, p, from)
 	default:
 		// A read tells a gap or an object that cannot be read from a store that is away.
 		readErr := s.probeOffset(ctx, k, d, answer.Offset)
@@ -67,10 +62,10 @@ func (s *Set) confirmSkip(ctx context.Context, k kafka.TopicIDPartition, d *stor
 	}
 }
 
-// segmentsBelow returns the first offset and the ends of the segments that the leader and some followers have below a description's
-// local start.
+// segmentsBelow returns the first offset and the end of the segments that the leader and some followers have below a description's
+// local start. The end is 0 if they have none.
 func (s *Set) segmentsBelow(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription, leader int32,
-	followers []int32) (from int64, ends []int64) {
+	followers []int32) (from, to int64) {
 	segments := slices.Clone(d.GetSegments())
 	for _, id := range followers {
 		if id != leader {
@@ -83,24 +78,10 @@ func (s *Set) segmentsBelow(ctx context.Context, k kafka.TopicIDPartition, d *st
 		end := min(segment.GetEndOffset(), d.GetLocalLogStartOffset())
 		if base < end {
 			from = min(from, base)
-			ends = append(ends, end)
+			to = max(to, end)
 		}
 	}
-	return from, ends
-}
-
-// probeSegments stands in for Confirm while tiering is of a release before 0.9. Each object was a segment of some replica, so one read
-// for the end of each replica's segments finds any that is missing.
-func (s *Set) probeSegments(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription, p *metadata.Partition, from int64) error {
-	_, ends := s.segmentsBelow(ctx, k, d, p.Leader, p.Replicas)
-	ends = slices.DeleteFunc(ends, func(end int64) bool { return end <= from })
-	slices.Sort(ends)
-	probes, ctx := errgroup.WithContext(ctx)
-	probes.SetLimit(tierProbes)
-	for _, end := range slices.Compact(ends) {
-		probes.Go(func() error { return s.probeOffset(ctx, k, d, end-1) })
-	}
-	return probes.Wait()
+	return from, to
 }
 
 // segmentsOn returns nothing for a replica that does not answer. It may never return, and waiting would cost another copy.

@@ -9,13 +9,12 @@ import (
 )
 
 // This file decides which local segments of a tiered replica may go. A segment is due when it is past local retention and tiering has
-// reported its upload. Its object may have been lost since, so a due segment is deleted in only three cases:
+// reported its upload. Its object may have been lost since, so a due segment is deleted in only two cases:
 //
 //  1. The store confirms its records. They then exist elsewhere.
-//  2. Tiering is of a release that cannot ask the store. The report is all that there will be, as it is in Kafka.
-//  3. The store gives no answer, and room is short. Waiting would stop producers for certain, while a loss is only possible.
+//  2. The store gives no answer, and room is short. Waiting would stop producers for certain, while a loss is only possible.
 //
-// Cases 2 and 3 have no proof, so they stop before an offset that is known to be missing. Tiering repairs the store from that copy.
+// Case 2 has no proof, so it stops before an offset that is known to be missing. Tiering repairs the store from that copy.
 // For example, offsets 0 to 299 are due, and the store lacks 100. Then 0 to 99 go, and the rest stays even if the disk fills.
 
 const (
@@ -77,9 +76,9 @@ func (u *unconfirmed) nextQuestion() int64 {
 	return u.dueEnd
 }
 
-// take records the answer for the offsets from localStart to end, and returns the offset below which segments may go.
+// take records the answer for the offsets from localStart on, and returns the offset below which segments may go.
 // Whatever else an answer says, it confirms the records below its offset (case 1).
-func (u *unconfirmed) take(answer tieringclient.Confirmation, localStart, end int64, now time.Time) int64 {
+func (u *unconfirmed) take(answer tieringclient.Confirmation, localStart int64, now time.Time) int64 {
 	u.reason = answer.Reason
 	if answer.Offset > max(u.confirmed, localStart) {
 		u.confirmed = answer.Offset
@@ -97,14 +96,12 @@ func (u *unconfirmed) take(answer tieringclient.Confirmation, localStart, end in
 		u.missingAt = now
 	case tieringclient.Unknown:
 		u.doubt = cmp.Or(answer.Reason, "unknown")
-	case tieringclient.Unchecked: // Case 2.
-		return u.withoutProof(end)
 	}
 	return answer.Offset
 }
 
-// withoutProof returns how far segments that are due up to end may go on tiering's report alone.
-func (u *unconfirmed) withoutProof(end int64) int64 { return min(end, u.missing) }
+// withoutProof returns how far the segments that are due may go on tiering's report alone.
+func (u *unconfirmed) withoutProof() int64 { return min(u.dueEnd, u.missing) }
 
 // forgetOutdated drops what concerns segments that have gone, and a loss that the store has stopped reporting.
 func (u *unconfirmed) forgetOutdated(localStart int64, now time.Time) {
@@ -121,7 +118,7 @@ func (u *unconfirmed) isSettled() bool {
 	return u.dueEnd == nothingDue && u.missing == noneMissing && !u.asking
 }
 
-// waitsInVain reports whether the store gives no answer (case 3). answeredAt is when it has last answered any replica of the node.
+// waitsInVain reports whether the store gives no answer (case 2). answeredAt is when it has last answered any replica of the node.
 func (u *unconfirmed) waitsInVain(answeredAt, now time.Time) bool {
 	switch {
 	case u.dueEnd == nothingDue:

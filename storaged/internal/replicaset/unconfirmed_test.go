@@ -10,11 +10,10 @@ import (
 func TestHowFarDueSegmentsMayGo(t *testing.T) {
 	type answers = []tieringclient.Confirmation
 	var (
-		present   = tieringclient.Confirmation{Presence: tieringclient.Present, Offset: 300}
-		missing   = tieringclient.Confirmation{Presence: tieringclient.Missing, Offset: 100}
-		unknown   = tieringclient.Confirmation{Presence: tieringclient.Unknown}
-		partly    = tieringclient.Confirmation{Presence: tieringclient.Unknown, Offset: 200}
-		unchecked = tieringclient.Confirmation{Presence: tieringclient.Unchecked}
+		present = tieringclient.Confirmation{Presence: tieringclient.Present, Offset: 300}
+		missing = tieringclient.Confirmation{Presence: tieringclient.Missing, Offset: 100}
+		unknown = tieringclient.Confirmation{Presence: tieringclient.Unknown}
+		partly  = tieringclient.Confirmation{Presence: tieringclient.Unknown, Offset: 200}
 	)
 	for _, c := range []struct {
 		name              string
@@ -24,8 +23,6 @@ func TestHowFarDueSegmentsMayGo(t *testing.T) {
 	}{
 		{"confirmed", answers{present}, 0, 0, 300, 0},
 		{"missing", answers{missing}, 0, 0, 100, 0},
-		{"an older tiering", answers{unchecked}, 0, 0, 300, 0},
-		{"an older tiering after a loss", answers{missing, unchecked}, 0, 0, 100, 0},
 		{"an outage", answers{unknown}, 0, 0, 0, 300},
 		{"an outage after a loss", answers{missing, unknown}, missingTime, 0, 0, 100},
 		{"a long outage after a loss", answers{missing, unknown}, missingTime + 1, 0, 0, 300},
@@ -39,12 +36,12 @@ func TestHowFarDueSegmentsMayGo(t *testing.T) {
 		u.noteDue(300, now)
 		var atOnce, whenShort int64
 		for _, answer := range c.answers {
-			atOnce = u.take(answer, 0, 300, now)
+			atOnce = u.take(answer, 0, now)
 		}
 		now = now.Add(c.waited)
 		u.forgetOutdated(0, now)
 		if u.waitsInVain(now.Add(-c.silence), now) {
-			whenShort = u.withoutProof(u.dueEnd)
+			whenShort = u.withoutProof()
 		}
 		if atOnce != c.atOnce || whenShort != c.whenShort {
 			t.Errorf("%s: got %d at once and %d when room is short, want %d and %d", c.name, atOnce, whenShort, c.atOnce, c.whenShort)

@@ -9,7 +9,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -187,16 +186,12 @@ func (m *Manager) ImageApplied() {
 	})
 }
 
-// unregistersEarly matches the versions whose gateways unregister at SIGTERM, let their consumers finish, and then end their
-// sessions themselves.
-var unregistersEarly = regexp.MustCompile(`^0\.[1-8]\.`)
-
 // hasEnded compares a gateway's registrations in two images; now is nil if it has none. The images need not be neighbours, so
 // the gateway may have been fenced and unregistered in between. One that was fenced has ended already, and what is locked under
 // its id since then may belong to its restart, which serves clients before it registers.
 func hasEnded(was, now *metadata.Service) bool {
 	if now == nil {
-		return was.Fenced || !unregistersEarly.MatchString(was.Version)
+		return true
 	}
 	return !was.Fenced && (now.Fenced || now.Epoch != was.Epoch)
 }

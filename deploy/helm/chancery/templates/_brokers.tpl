@@ -74,9 +74,6 @@ Nodes that this upgrade removes keep theirs until the next: clients still know t
 {{- if and $ranges (or (hasKey ($v.gateway.config | default dict) "broker.ports") (hasKey ($v.config | default dict) "broker.ports")) }}
   {{- fail "broker.ports in config would replace the ranges that the Services forward; choose them with gateway.brokerPorts.first" }}
 {{- end }}
-{{- if and (or $ranges $hasHosts) (regexMatch "^v?0\\.[1-8]([^0-9]|$)" ($gateway.imageTag | default $v.image.tag | toString)) }}
-  {{- fail "gateway.brokerPorts and gateway.external.brokerHosts require an image of 0.9 or later; upgrade the gateways first" }}
-{{- end }}
 {{- if and $ranges (gt $nodes (int $ports.maxNodes)) }}
   {{- fail (printf "storage.replicas and gateway.brokerPorts.spare need %d ports, but gateway.brokerPorts.maxNodes is %d; raise it first, in an upgrade of its own" $nodes (int $ports.maxNodes)) }}
 {{- end }}

@@ -106,12 +106,6 @@ on the server side and the autoscaler has taken the field over. Takes the root c
 {{ .Values.image.tag | default (ternary .Chart.AppVersion "latest" (eq .Values.image.repository "localhost/chancery")) }}
 {{- end }}
 
-{{/* Not empty if resize.yaml applies. Its command came with 0.5; a tag that names no version is taken to be new enough. */}}
-{{- define "chancery.drainsNodes" -}}
-{{- $tag := .Values.gateway.imageTag | default .Values.pods.imageTag | default .Values.image.tag | toString -}}
-{{ if not (or .Values.storage.allowScaleDown (regexMatch "^v?0\\.[1-4]([^0-9]|$)" $tag)) }}true{{ end }}
-{{- end }}
-
 {{/* Not empty if clients are sent to a gateway in their own zone. The value is missing after --reuse-values from a chart without it. */}}
 {{- define "chancery.keepsClientsInZone" -}}
 {{ if and .Values.zones.enabled (ne (toString .Values.zones.localGateways) "false") }}true{{ end }}

@@ -108,8 +108,3 @@
     {{- fail (printf "controller.replicas must stay %d: the quorum's voters were fixed at installation" (int .spec.replicas)) }}
   {{- end }}
 {{- end }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $services.storage.fullName }}
-  {{- if and (gt (int .spec.replicas) (int $v.storage.replicas)) (not $v.storage.allowScaleDown) (not (include "chancery.drainsNodes" $)) }}
-    {{- fail (printf "storage.replicas would remove the nodes from id %d up, and an image before 0.5 cannot empty them; run 'chancery nodes drain' for each, then set storage.allowScaleDown" (int $v.storage.replicas)) }}
-  {{- end }}
-{{- end }}

@@ -4,7 +4,7 @@ its removal from a restart.
 */}}
 {{- $v := .Values }}
 {{- $services := include "chancery.services" . | fromJson }}
-{{- if include "chancery.drainsNodes" . }}
+{{- if not .Values.storage.allowScaleDown }}
 {{- $name := printf "%s-resize" (include "chancery.name" .) }}
 {{- $labels := include "chancery.jobSelector" (list $ "resize") | fromYaml }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $services.storage.fullName }}

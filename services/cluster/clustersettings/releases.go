@@ -1,0 +1,165 @@
+package clustersettings
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// Feature is something that processes can do from some release on.
+type Feature int
+
+// The features. Each has a row in the table below.
+const (
+	// Membership is to run in one cluster with this release.
+	Membership Feature = iota
+	// FormerClaims is to refuse the users that a tenant has lost, and the clients of a closed tenant.
+	FormerClaims
+	// UnsupportedClients is to report the clients whose requests are too old.
+	UnsupportedClients
+)
+
+// need says who must have a feature, and its first release.
+type need struct {
+	since    release
+	services configdef.Services
+	// task completes "is too old to".
+	task string
+}
+
+func (f Feature) need() need {
+	return [...]need{
+		Membership:         {release{1, 0}, configdef.AllServices, "run beside this release"},
+		FormerClaims:       {release{1, 1}, configdef.Gateway, "keep out those whom a tenant no longer admits"},
+		UnsupportedClients: {release{1, 1}, configdef.Gateway, "report unsupported clients"},
+	}[f]
+}
+
+// release leaves out the rest of a version, so that 1.1.0-rc.1 has what 1.1.0 has.
+type release struct{ major, minor int }
+
+func (r release) String() string { return fmt.Sprintf("%d.%d", r.major, r.minor) }
+
+var (
+	numbered = regexp.MustCompile(`^v?(\d{1,9})\.(\d{1,9})`)
+	// unnumbered matches what releases 0.1 and 0.2 call themselves.
+	unnumbered = regexp.MustCompile(`^(unknown|[0-9a-f]{7,}(-dirty)?)$`)
+)
+
+// BeforeSetups is the version of a process that shows its age only by what it lacks, such as the Setup of its declaration.
+const BeforeSetups = "0.9 or earlier"
+
+// IsMissingIn reports whether a version is known to lack the feature. An empty one is unknown. Any other without a number is that
+// of a development build, which has every feature.
+func (f Feature) IsMissingIn(version string) bool {
+	parts := numbered.FindStringSubmatch(version)
+	if parts == nil {
+		return unnumbered.MatchString(version)
+	}
+	major, _ := strconv.Atoi(parts[1]) // Nine digits fit.
+	minor, _ := strconv.Atoi(parts[2])
+	since := f.need().since
+	return cmp.Or(cmp.Compare(major, since.major), cmp.Compare(minor, since.minor)) < 0
+}
+
+// CheckMember returns the refusal of a process whose version is too old for this release's cluster. An unknown one passes.
+func CheckMember(who, version string) error {
+	if !Membership.IsMissingIn(version) {
+		return nil
+	}
+	need := Membership.need()
+	return errcode.PolicyViolation.Errorf("%s has the version %s, which is too old to %s; upgrade all processes to %s first, "+
+		"or stop the whole cluster and start it with the new release", who, version, need.task, need.since)
+}
+
+// Lack is a process that is not known to have a feature.
+type Lack struct {
+	metadata.Member
+	// Version is empty if the process has not declared it yet.
+	Version string
+	Fenced  bool
+}
+
+// Lacking answers whether all processes have a feature: they do if the result is empty. A fenced process counts, because it may come
+// back. So does one whose release is unknown, because it may turn out to be too old.
+func (c *Cluster) Lacking(f Feature) (lacking []Lack) {
+	for _, p := range c.processes.of(f.need().services) {
+		if p.isWhole { // It is the process that asks.
+			continue
+		}
+		if version := c.versionOf(p); version == "" || f.IsMissingIn(version) {
+			lacking = append(lacking, Lack{p.Member, version, p.fenced})
+		}
+	}
+	return lacking
+}
+
+// versionOf prefers a service's registration, which is there before its declaration.
+func (c *Cluster) versionOf(p process) string {
+	return cmp.Or(c.registeredSetup(p.Member).Version, p.Version())
+}
+
+// Version returns the version that a file declares; empty for none.
+func (f *File) Version() string {
+	switch {
+	case f == nil:
+		return ""
+	case f.Setup == nil:
+		return BeforeSetups
+	}
+	return f.Setup.Version
+}
+
+// DeclaredVersion returns the version that one run of a member has declared; empty if it has not.
+func DeclaredVersion(image metadata.Reader, m metadata.Member, incarnation uuid.UUID) string {
+	var d declaration
+	stored := image.Config(metadata.ResourceSettings, filesResource)[process{Member: m}.key()]
+	if stored == "" || json.Unmarshal([]byte(stored), &d) != nil || d.Incarnation != incarnation.String() {
+		return ""
+	}
+	return d.Version()
+}
+
+// Require refuses a change unless all processes have a feature. The refusal names each of the others, and what to do about it.
+func Require(image metadata.Reader, f Feature) error {
+	lacking := Read(image).Lacking(f)
+	if len(lacking) == 0 {
+		return nil
+	}
+	need := f.need()
+	var reasons []string
+	for _, l := range lacking {
+		reasons = append(reasons, l.explain())
+	}
+	code := errcode.PolicyViolation
+	if !slices.ContainsFunc(lacking, func(l Lack) bool { return l.Version != "" || l.Fenced }) {
+		code = errcode.RequestTimedOut // They are starting, and clients retry this code.
+	}
+	return code.Errorf("it takes release %s to %s, but %s", need.since, need.task, strings.Join(reasons, "; "))
+}
+
+func (l Lack) explain() string {
+	isForgotten := l.Kind != metadata.Storage && l.Kind != metadata.Voter
+	state := "has not declared its release yet"
+	if l.Version != "" {
+		state = "has the version " + l.Version
+	}
+	switch {
+	case l.Fenced && isForgotten:
+		return fmt.Sprintf("%s %s, and is fenced (if it does not come back, the controller forgets it, by default after 15 minutes)", l.Member, state)
+	case l.Fenced:
+		return fmt.Sprintf("%s %s, and is fenced (start it with the new release, or remove it)", l.Member, state)
+	case l.Version == "":
+		return fmt.Sprintf("%s %s (try again once it is ready)", l.Member, state)
+	}
+	return fmt.Sprintf("%s %s (upgrade it first)", l.Member, state)
+}

@@ -1,0 +1,148 @@
+package e2e_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// installation is the path from which a playground's processes start. Running processes do not notice a change.
+type installation struct {
+	t    *testing.T
+	path string
+}
+
+func install(t *testing.T, binary string) installation {
+	i := installation{t, filepath.Join(t.TempDir(), "chancery")}
+	testkit.Must(t, os.Symlink(binary, i.path))
+	return i
+}
+
+func (i installation) replace(binary string) {
+	testkit.Must(i.t, os.Remove(i.path))
+	testkit.Must(i.t, os.Symlink(binary, i.path))
+}
+
+// forEveryRelease leaves out the keys that a playground sets by itself, and that the first releases do not know.
+func forEveryRelease(properties map[string]string) map[string]string {
+	for _, key := range []string{"console.listeners", "schema.registry.listeners", "broker.ports"} {
+		properties[key] = ""
+	}
+	return properties
+}
+
+// The load runs on while the cluster is stopped, so its clients' sequence numbers and group must survive too.
+func TestOlderReleaseUpgradesWhileStopped(t *testing.T) {
+	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
+		store := filepath.Join(t.TempDir(), "store")
+		installed := install(t, released)
+		o := startOperator(t, testkit.PlaygroundOptions{Tiering: 1, Binary: installed.path, Properties: forEveryRelease(withOneShard(store))})
+		fillHistory(t, o.Bootstrap, "archive")
+		l := startLoad(t, o.Playground, "loaded")
+		createTopics(t.Context(), t, l.adm, 1, 3, nil, "ledger")
+		transact(t, o, "committed", kgo.TryCommit)
+		transact(t, o, "aborted", kgo.TryAbort)
+		beginTransaction(t, o, "left open")
+
+		for _, p := range slices.Backward(o.Processes()) {
+			o.Stop(p.Name)
+		}
+		installed.replace(testkit.Binary(t))
+		o.startAll()
+
+		l.awaitProgress("the upgrade")
+		l.finish(o.Bootstrap)
+		transact(t, o, "upgraded", kgo.TryCommit) // Its id ends the open transaction.
+		wantLedger(t, o, "committed", "upgraded")
+		readFrom(t, o.Bootstrap, "archive", 0, 0, hoursOfHistory+1)
+		// A release that has the command converts its new clusters from the start.
+		if !testkit.HasCommand(t, released, "tiering convert") {
+			convertHistory(t, o, store)
+		}
+	})
+}
+
+func beginTransaction(t *testing.T, o *operator, value string) *kgo.Client {
+	t.Helper()
+	cl := newClient(t, o.Bootstrap, kgo.TransactionalID("bookkeeper"))
+	testkit.Must(t, cl.BeginTransaction())
+	testkit.Must(t, cl.ProduceSync(recoveryContext(t), &kgo.Record{Topic: "ledger", Value: []byte(value)}).FirstErr())
+	return cl
+}
+
+func transact(t *testing.T, o *operator, value string, end kgo.TransactionEndTry) {
+	t.Helper()
+	testkit.Must(t, beginTransaction(t, o, value).EndTransaction(recoveryContext(t), end))
+}
+
+func wantLedger(t *testing.T, o *operator, want ...string) {
+	t.Helper()
+	cl := newClient(t, o.Bootstrap, kgo.ConsumeTopics("ledger"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	ctx := recoveryContext(t)
+	var got []string
+	for len(got) < len(want) && ctx.Err() == nil {
+		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the committed records %q, want %q", got, want)
+	}
+}
+
+func convertHistory(t *testing.T, o *operator, store string) {
+	if out, _ := o.try("gateway-1", "chancery diagnose -b gateway:9092"); !strings.Contains(out, "chancery tiering convert") {
+		t.Errorf("diagnose does not suggest the conversion:\n%s", out)
+	}
+	if found := indexObjects(store); len(found) > 0 {
+		t.Errorf("got the index objects %v before the conversion, want none", found)
+	}
+	o.run("tiering-1", testkit.ManualCommands(t, "CHANGELOG.md", "Convert tiering's metadata")[0]+" --admin localhost:9644")
+	awaitTrim(t, o.Bootstrap)
+	o.Stop("tiering-1")
+	o.Restart("tiering-1")
+	readFrom(t, o.Bootstrap, "archive", 0, 0, hoursOfHistory+1)
+	if len(indexObjects(store)) == 0 {
+		t.Error("the converted cluster has no index object")
+	}
+}
+
+const wayToUpgrade = "upgrade all processes to 1.0 first, or stop the whole cluster"
+
+func TestOlderReleaseIsLeftByNewProcesses(t *testing.T) {
+	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
+		installed := install(t, released)
+		o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Binary: installed.path, Properties: forEveryRelease(map[string]string{})})
+		installed.replace(testkit.Binary(t))
+		for _, name := range []string{"controller-3", "gateway-1", "coordinator-1", "storage-1"} {
+			o.Stop(name)
+			o.Start(name)
+			wait.Within(recoveryContext(t), t, name+" to exit", func() (bool, error) { return o.HasFailed(name), nil })
+			o.logs(name, wayToUpgrade)
+		}
+	})
+}
+
+// The controller is upgraded under running processes, which then also start again.
+func TestOlderReleaseIsRefusedByANewController(t *testing.T) {
+	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
+		installed := install(t, released)
+		o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Binary: installed.path, Properties: forEveryRelease(map[string]string{})})
+		o.Stop("controller-1")
+		installed.replace(testkit.Binary(t))
+		o.Restart("controller-1")
+		installed.replace(released)
+		o.logs("controller-1", "fencing a storage node of an older release")
+		o.logs("controller-1", wayToUpgrade)
+		o.logs("coordinator-1", wayToUpgrade)
+
+		o.Kill("gateway-1")
+		o.Start("gateway-1")
+		o.says("gateway-1", wayToUpgrade)
+	})
+}
