@@ -138,9 +138,5 @@ linters:
       - path: services/kafka/errcode/errcode\.go
         linters: [revive]
         text: var-naming
-      # A config that is not in the table, or of another type, is a mistake of the calling code that its first test shows.
-      - path: services/kafka/configdef/(node|resolve|topic_value)\.go
-        linters: [forbidigo]
-        text: panic
       - path: services/cluster/metadata/image\.go
         linters: [interfacebloat]

@@ -229,7 +229,9 @@ long: s3-server ## the client and fault tests with more records and rounds, at f
 platforms: ## code and tests must have no type error for macOS on arm64
 	$(STATIC) go run ./services/testkit/typecheck darwin/arm64
 
-docs: build ## regenerate the tables of metrics and config keys, the alerts and the dashboard
+docs: ## regenerate the typed config keys, the tables of metrics and config keys, the alerts and the dashboard
+	$(STATIC) CHANCERY_UPDATE=1 go test -count=1 -run '^TestGeneratedKeys$$' ./services/kafka/configdef
+	$(MAKE) build
 	$(STATIC) go run ./deploy/monitoring
 	$(STATIC) $(CLUSTER_TEST) ./docs -run '^TestGenerated' -update
 

@@ -82,7 +82,7 @@ func DefaultConfig() Config {
 
 // Validate checks the configuration.
 func (c *Config) Validate() error {
-	switch replicas := int16(configdef.NewNode(c.Properties).Int("default.replication.factor")); {
+	switch replicas := int16(configdef.DefaultReplicationFactor.Of(configdef.NewNode(c.Properties))); {
 	case c.NodeID < 0:
 		return fmt.Errorf("node.id is %d, expected 0 or more", c.NodeID)
 	case c.Address == "":

@@ -141,11 +141,11 @@ func New(c Config, d Deps) (*Server, error) {
 			}
 			return err == nil
 		},
-		TokenSweepInterval: node.Duration("delegation.token.expiry.check.interval.ms"),
-		SnapshotBytes:      node.Long("metadata.log.max.record.bytes.between.snapshots"),
-		SnapshotInterval:   node.Duration("metadata.log.max.snapshot.interval.ms"),
-		BalanceInterval:    saturate.Duration(node.Long("leader.imbalance.check.interval.seconds"), time.Second),
-		UncleanInterval:    node.Duration("unclean.leader.election.interval.ms"),
+		TokenSweepInterval: configdef.DelegationTokenExpiryCheckIntervalMs.Duration(node),
+		SnapshotBytes:      configdef.MetadataLogMaxRecordBytesBetweenSnapshots.Of(node),
+		SnapshotInterval:   configdef.MetadataLogMaxSnapshotIntervalMs.Duration(node),
+		BalanceInterval:    saturate.Duration(configdef.LeaderImbalanceCheckIntervalSeconds.Of(node), time.Second),
+		UncleanInterval:    configdef.UncleanLeaderElectionIntervalMs.Duration(node),
 		Logger:             d.Logger,
 	})
 	// This controller redirects the client to the active one.
@@ -337,9 +337,9 @@ func (s *Server) kafkaLog() *kraftlog.Copy {
 	node := c.Control.Node
 	return kraftlog.New(kraftlog.Config{
 		Dir:          filepath.Join(s.config.Dir, kraftlog.DirName),
-		SegmentBytes: node.Long("metadata.log.segment.bytes"), SegmentAge: node.Duration("metadata.log.segment.ms"),
+		SegmentBytes: int64(configdef.MetadataLogSegmentBytes.Of(node)), SegmentAge: configdef.MetadataLogSegmentMs.Duration(node),
 		SnapshotBytes: c.SnapshotBytes, SnapshotInterval: c.SnapshotInterval,
-		RetentionBytes: node.Long("metadata.max.retention.bytes"), Retention: node.Duration("metadata.max.retention.ms"),
+		RetentionBytes: configdef.MetadataMaxRetentionBytes.Of(node), Retention: configdef.MetadataMaxRetentionMs.Duration(node),
 		UnsafeNoFsync: s.config.UnsafeNoFsync, Logger: s.deps.Logger,
 	}, s.feed)
 }

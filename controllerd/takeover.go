@@ -13,7 +13,7 @@ import (
 // listed by hand, which win.
 func takeoverTopics(node *configdef.Node, ownDir string) (map[string]configdef.TakeoverTopic, error) {
 	const key = "takeover.metadata.log.dir"
-	dir := node.String(key)
+	dir := configdef.TakeoverMetadataLogDir.Of(node)
 	if dir == "" {
 		return node.TakeoverTopics(), nil
 	}

@@ -18,7 +18,7 @@ var errNoUsers = errors.New("nobody could log in to a cluster created without us
 // bootstrapUsers reads the SCRAM users that a new cluster starts with.
 func bootstrapUsers(node *configdef.Node, more string) ([]*scram.Credential, error) {
 	const key = "scram.bootstrap.users.file"
-	path := node.String(key)
+	path := configdef.ScramBootstrapUsersFile.Of(node)
 	if path == "" {
 		return scram.ParseUsers(more, rand.Text)
 	}

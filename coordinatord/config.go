@@ -77,25 +77,25 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 	node := configdef.NewNodeOf(configdef.Coordinatord, c.Properties)
 	s := settings{
 		groups: group.Config{
-			ShareOperationTimeout:         node.Duration("group.share.initialize.retry.interval.ms"),
-			OffsetsRetentionCheckInterval: node.Duration("offsets.retention.check.interval.ms"),
+			ShareOperationTimeout:         configdef.GroupShareInitializeRetryIntervalMs.Duration(node),
+			OffsetsRetentionCheckInterval: configdef.OffsetsRetentionCheckIntervalMs.Duration(node),
 			NewUUID:                       newUUID,
 			NewID:                         func() string { return uuid.Random().String() },
 			Logger:                        logger,
 		},
 		node:          node,
-		answerTimeout: node.Duration("offsets.commit.timeout.ms"),
-		compression:   recordbatch.Compression(node.Int("offsets.topic.compression.codec")),
+		answerTimeout: configdef.OffsetsCommitTimeoutMs.Duration(node),
+		compression:   recordbatch.Compression(configdef.OffsetsTopicCompressionCodec.Of(node)),
 	}
-	for _, name := range node.List("group.consumer.assignors") {
+	for _, name := range configdef.GroupConsumerAssignors.Of(node) {
 		if assignor.ByName(name) == nil {
 			return s, fmt.Errorf("group.consumer.assignors: there is no assignor %q, only %s and %s", name, assignor.Uniform, assignor.Range)
 		}
 	}
 	s.groups.Update = func(c *group.Config, image metadata.Reader) { updateGroupConfig(c, metadata.Configs(image, node)) }
 	s.transactions = txn.Config{
-		AbortInterval:  node.Duration("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-		ExpireInterval: node.Duration("transaction.remove.expired.transaction.cleanup.interval.ms"),
+		AbortInterval:  configdef.TransactionAbortTimedOutTransactionCleanupIntervalMs.Duration(node),
+		ExpireInterval: configdef.TransactionRemoveExpiredTransactionCleanupIntervalMs.Duration(node),
 	}
 	if !s.compression.Known() {
 		return s, fmt.Errorf("offsets.topic.compression.codec: there is no codec %d", s.compression)
@@ -108,36 +108,36 @@ func (s *Server) configs() *configdef.Node { return metadata.Configs(s.image.Loa
 
 // updateGroupConfig reads the cluster-wide settings of groups.
 func updateGroupConfig(c *group.Config, node *configdef.Node) {
-	c.InitialRebalanceDelay = node.Duration("group.initial.rebalance.delay.ms")
-	c.MaxSize = node.Int("group.max.size")
-	c.ShareMaxSize = node.Int("group.share.max.size")
-	c.StreamsMaxSize = node.Int("group.streams.max.size")
-	c.OffsetMetadataMaxBytes = node.Int("offset.metadata.max.bytes")
-	c.OffsetsRetention = saturate.Duration(node.Long("offsets.retention.minutes"), time.Minute)
-	c.ProducerIDExpiration = node.Duration("producer.id.expiration.ms")
+	c.InitialRebalanceDelay = configdef.GroupInitialRebalanceDelayMs.Duration(node)
+	c.MaxSize = configdef.GroupMaxSize.Of(node)
+	c.ShareMaxSize = configdef.GroupShareMaxSize.Of(node)
+	c.StreamsMaxSize = configdef.GroupStreamsMaxSize.Of(node)
+	c.OffsetMetadataMaxBytes = configdef.OffsetMetadataMaxBytes.Of(node)
+	c.OffsetsRetention = saturate.Duration(int64(configdef.OffsetsRetentionMinutes.Of(node)), time.Minute)
+	c.ProducerIDExpiration = configdef.ProducerIDExpirationMs.Duration(node)
 	c.Consumer = consumerConfig(node)
 }
 
 func boundsOf(node *configdef.Node) *handler.Bounds {
-	protocols := node.List("group.coordinator.rebalance.protocols")
+	protocols := configdef.GroupCoordinatorRebalanceProtocols.Of(node)
 	return &handler.Bounds{
-		MinSessionTimeout: node.Duration("group.min.session.timeout.ms"),
-		MaxSessionTimeout: node.Duration("group.max.session.timeout.ms"),
+		MinSessionTimeout: configdef.GroupMinSessionTimeoutMs.Duration(node),
+		MaxSessionTimeout: configdef.GroupMaxSessionTimeoutMs.Duration(node),
 		ConsumerProtocol:  slices.Contains(protocols, "consumer"),
 		StreamsProtocol:   slices.Contains(protocols, "streams"),
-		Assignors:         node.List("group.consumer.assignors"),
+		Assignors:         configdef.GroupConsumerAssignors.Of(node),
 	}
 }
 
 // consumerConfig reads the settings of consumer groups.
 func consumerConfig(node *configdef.Node) group.ConsumerConfig {
-	policy := strings.ToLower(node.String("group.consumer.migration.policy"))
+	policy := strings.ToLower(configdef.GroupConsumerMigrationPolicy.Of(node))
 	return group.ConsumerConfig{
-		MaxSize:              node.Int("group.consumer.max.size"),
-		Assignors:            node.List("group.consumer.assignors"),
+		MaxSize:              configdef.GroupConsumerMaxSize.Of(node),
+		Assignors:            configdef.GroupConsumerAssignors.Of(node),
 		Upgrade:              policy == "upgrade" || policy == "bidirectional",
 		Downgrade:            policy == "downgrade" || policy == "bidirectional",
-		RegexRefreshInterval: node.Duration("group.consumer.regex.refresh.interval.ms"),
+		RegexRefreshInterval: configdef.GroupConsumerRegexRefreshIntervalMs.Duration(node),
 	}
 }
 
@@ -167,16 +167,29 @@ func settingsOfGroups(node *configdef.Node) func(image metadata.Reader, groupTyp
 }
 
 func groupSettings(node *configdef.Node, groupType string, configs map[string]string) group.Settings {
-	ms := func(name string) time.Duration { return saturate.Millis(node.GroupValue(name, configs).Int) }
+	ms := func(key configdef.GroupKey[int64]) time.Duration { return saturate.Millis(key.Of(node, configs)) }
+	session := configdef.ConsumerSessionTimeoutMs
+	heartbeat := configdef.ConsumerHeartbeatIntervalMs
+	assignment := configdef.ConsumerAssignmentIntervalMs
+	switch groupType {
+	case "share":
+		session = configdef.ShareSessionTimeoutMs
+		heartbeat = configdef.ShareHeartbeatIntervalMs
+		assignment = configdef.ShareAssignmentIntervalMs
+	case "streams":
+		session = configdef.StreamsSessionTimeoutMs
+		heartbeat = configdef.StreamsHeartbeatIntervalMs
+		assignment = configdef.StreamsAssignmentIntervalMs
+	}
 	return group.Settings{
-		SessionTimeout:        ms(groupType + ".session.timeout.ms"),
-		HeartbeatInterval:     ms(groupType + ".heartbeat.interval.ms"),
-		AssignmentInterval:    ms(groupType + ".assignment.interval.ms"),
-		InitialRebalanceDelay: ms("streams.initial.rebalance.delay.ms"),
-		TaskOffsetInterval:    ms("streams.task.offset.interval.ms"),
-		AcceptableRecoveryLag: node.GroupValue("streams.acceptable.recovery.lag", configs).Int,
-		StandbyReplicas:       int(node.GroupValue("streams.num.standby.replicas", configs).Int),
-		RackAwareTags:         node.GroupValue("streams.rack.aware.assignment.tags", configs).List,
+		SessionTimeout:        ms(session),
+		HeartbeatInterval:     ms(heartbeat),
+		AssignmentInterval:    ms(assignment),
+		InitialRebalanceDelay: ms(configdef.StreamsInitialRebalanceDelayMs),
+		TaskOffsetInterval:    ms(configdef.StreamsTaskOffsetIntervalMs),
+		AcceptableRecoveryLag: configdef.StreamsAcceptableRecoveryLag.Of(node, configs),
+		StandbyReplicas:       configdef.StreamsNumStandbyReplicas.Of(node, configs),
+		RackAwareTags:         configdef.StreamsRackAwareAssignmentTags.Of(node, configs),
 	}
 }
 

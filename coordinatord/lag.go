@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/sharestate"
@@ -136,7 +137,7 @@ type lagSeries struct {
 }
 
 func (s *Server) collectLag(to *telemetry.Scrape) {
-	limit := s.settings.node.Int("group.lag.metrics.max.series")
+	limit := configdef.GroupLagMetricsMaxSeries.Of(s.settings.node)
 	if limit == 0 || s.deps.Leaders == nil {
 		return
 	}

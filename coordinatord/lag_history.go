@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/laghistory"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // lagHistory is in a coordinator's memory because gateways keep no state, and a coordinator has its groups' offsets at hand.
@@ -18,8 +19,8 @@ type lagHistory struct {
 
 // recordLag measures all groups once in each interval, until the server stops.
 func (s *Server) recordLag() {
-	interval := s.settings.node.Duration("group.lag.history.interval.ms")
-	limit := s.settings.node.Int("group.lag.history.max.series")
+	interval := configdef.GroupLagHistoryIntervalMs.Duration(s.settings.node)
+	limit := configdef.GroupLagHistoryMaxSeries.Of(s.settings.node)
 	if limit == 0 || s.deps.Leaders == nil {
 		return
 	}

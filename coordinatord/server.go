@@ -32,6 +32,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/cluster/stopwatch"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -107,7 +108,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		deps:     deps,
 		codecs:   recordbatch.NewCodecs(),
 		matching: ratelimit.NewSlots(maxMatches, 1),
-		slots:    make(chan struct{}, max(1, set.node.Int("group.coordinator.threads"))),
+		slots:    make(chan struct{}, max(1, configdef.GroupCoordinatorThreads.Of(set.node))),
 	}
 	s.tenantGroups = tenantGroups{meter: deps.Usage, references: map[string]int{}, admitting: map[string]chan struct{}{}}
 	s.image.Store(deps.Metadata.Image())
@@ -118,9 +119,9 @@ func New(config Config, deps Deps) (*Server, error) {
 	s.questions = transactionclient.New(transactionclient.Config{
 		Image:           images{deps.Metadata}.Image,
 		Coordinators:    deps.Coordinators,
-		Timeout:         set.node.Duration("request.timeout.ms"),
-		RetryBackoff:    set.node.Duration("add.partitions.to.txn.retry.backoff.ms"),
-		RetryBackoffMax: set.node.Duration("add.partitions.to.txn.retry.backoff.max.ms"),
+		Timeout:         configdef.RequestTimeoutMs.Duration(set.node),
+		RetryBackoff:    configdef.AddPartitionsToTxnRetryBackoffMs.Duration(set.node),
+		RetryBackoffMax: configdef.AddPartitionsToTxnRetryBackoffMaxMs.Duration(set.node),
 		Logger:          logger,
 	})
 	s.bounds.Store(boundsOf(s.configs()))
@@ -128,17 +129,17 @@ func New(config Config, deps Deps) (*Server, error) {
 	requests.ShareState = sharestateclient.Client{Image: images{deps.Metadata}.Image, Coordinators: deps.Coordinators}.Do
 	requests.VerifyTransactions = func(image metadata.Reader) bool {
 		current := metadata.Configs(image, set.node)
-		return current.Bool("transaction.partition.verification.enable")
+		return configdef.TransactionPartitionVerificationEnable.Of(current)
 	}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.shareStates = s.newShareStateShards()
 	s.markers = s.newMarkerSender()
-	s.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, set.node.Duration("request.timeout.ms"))
+	s.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, configdef.RequestTimeoutMs.Duration(set.node))
 	s.transactions = shards.New(shards.Config[txn.Command, *txn.Record, txn.Reply]{
 		NodeID: config.NodeID, Kind: metadata.TransactionShard, Image: s.image.Load, Build: s.newTransactionShard,
 	})
 	s.transactionHandler = handler.NewTransactions(handler.TransactionConfig{
-		MaxTimeout: func() time.Duration { return s.configs().Duration("transaction.max.timeout.ms") },
+		MaxTimeout: func() time.Duration { return configdef.TransactionMaxTimeoutMs.Duration(s.configs()) },
 		ProducerID: s.producerIDs.Next,
 	}, s, images{deps.Metadata})
 	s.handler = handler.New(requests, s, images{deps.Metadata})
@@ -355,7 +356,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 			return group.New(c)
 		},
 		Codec:          group.Codec{},
-		Log:            s.logOf(internaltopic.ConsumerOffsets, spec, "offsets.load.buffer.size"),
+		Log:            s.logOf(internaltopic.ConsumerOffsets, spec, configdef.OffsetsLoadBufferSize),
 		Compression:    s.settings.compression,
 		Codecs:         s.codecs,
 		MaxBatchBytes:  config.MaxBatchBytes,
@@ -371,7 +372,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 }
 
 // logOf is the log of a shard. bufferKey is the setting for the size of its reads.
-func (s *Server) logOf(topic string, spec shards.Spec, bufferKey string) *statemachine.Partition {
+func (s *Server) logOf(topic string, spec shards.Spec, bufferKey configdef.BrokerKey[int]) *statemachine.Partition {
 	return statemachine.NewPartition(statemachine.PartitionConfig{
 		Topic:       topic,
 		TopicID:     spec.TopicID,
@@ -382,7 +383,7 @@ func (s *Server) logOf(topic string, spec shards.Spec, bufferKey string) *statem
 		Nodes:       s.deps.Nodes,
 		Codecs:      s.codecs,
 		LoadSlots:   s.slots,
-		FetchBytes:  int32(s.settings.node.Int(bufferKey)),
+		FetchBytes:  int32(bufferKey.Of(s.settings.node)),
 		Logger:      s.deps.Logger,
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/handler"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
@@ -25,7 +26,7 @@ func (s *Server) maxBatchBytes(topic string) func() int {
 	return func() int {
 		if image := s.image.Load(); limit == 0 || image.Offset() != asOf {
 			layers := metadata.Configs(image, s.settings.node).Layers(image.Config(metadata.ResourceTopic, topic))
-			limit = max(int(layers.TopicValue("max.message.bytes").Int), internaltopic.MinMessageBytes)
+			limit = max(configdef.MaxMessageBytes.Of(layers), internaltopic.MinMessageBytes)
 			asOf = image.Offset()
 		}
 		return limit

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/cluster/statemachine/shards"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -32,11 +33,11 @@ func (s *Server) newShareStateShards() *shareStateShards {
 
 func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[sharestore.Command, *sharestore.Record, sharestore.Reply] {
 	node := s.settings.node
-	log := s.logOf(internaltopic.ShareGroupState, spec, "share.coordinator.load.buffer.size")
+	log := s.logOf(internaltopic.ShareGroupState, spec, configdef.ShareCoordinatorLoadBufferSize)
 	config := sharestore.Config{
-		UpdatesPerSnapshot:   node.Int("share.coordinator.snapshot.update.records.per.snapshot"),
-		ColdSnapshotInterval: node.Duration("share.coordinator.cold.partition.snapshot.interval.ms"),
-		PruneInterval:        node.Duration("share.coordinator.state.topic.prune.interval.ms"),
+		UpdatesPerSnapshot:   configdef.ShareCoordinatorSnapshotUpdateRecordsPerSnapshot.Of(node),
+		ColdSnapshotInterval: configdef.ShareCoordinatorColdPartitionSnapshotIntervalMs.Duration(node),
+		PruneInterval:        configdef.ShareCoordinatorStateTopicPruneIntervalMs.Duration(node),
 		Image:                func() metadata.Reader { return s.image.Load() },
 		Dropped: func(partitions int) {
 			s.deps.Logger.Info("deleting the share state of topics that no longer exist", "shard", log.String(), "partitions", partitions)
@@ -57,11 +58,11 @@ func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[shares
 		},
 		Codec:          sharestore.Codec{},
 		Log:            log,
-		Compression:    recordbatch.Compression(node.Int("share.coordinator.state.topic.compression.codec")),
+		Compression:    recordbatch.Compression(configdef.ShareCoordinatorStateTopicCompressionCodec.Of(node)),
 		Codecs:         s.codecs,
 		MaxBatchBytes:  s.maxBatchBytes(internaltopic.ShareGroupState),
 		MaxQueuedBytes: maxQueuedBytes,
-		AnswerTimeout:  node.Duration("share.coordinator.write.timeout.ms"),
+		AnswerTimeout:  configdef.ShareCoordinatorWriteTimeoutMs.Duration(node),
 		Logger:         s.deps.Logger,
 	})
 }

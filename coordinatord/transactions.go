@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/cluster/statemachine/shards"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
@@ -39,7 +40,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	config.Logger = logger
 	config.Budget = budget.Book{Accounts: accounts}
 	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
-	config.Expiration = func() time.Duration { return s.configs().Duration("transactional.id.expiration.ms") }
+	config.Expiration = func() time.Duration { return configdef.TransactionalIDExpirationMs.Duration(s.configs()) }
 	config.TimeInDoubt = s.deps.Clock.InDoubt
 	config.StandsStill = s.standsStill
 	config.WasSuspended = func(id string, now time.Time, period time.Duration) bool {
@@ -59,7 +60,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 		Codec: txn.Codec{Skipped: func(reason string) {
 			logger.Warn("skipping an unknown record, possibly written by a newer version", slog.String("reason", reason))
 		}},
-		Log:            s.logOf(internaltopic.TransactionState, spec, "transaction.state.log.load.buffer.size"),
+		Log:            s.logOf(internaltopic.TransactionState, spec, configdef.TransactionStateLogLoadBufferSize),
 		Codecs:         s.codecs,
 		MaxBatchBytes:  config.MaxBatchBytes,
 		MaxQueuedBytes: maxQueuedBytes,
@@ -183,7 +184,7 @@ func (s *Server) newMarkerSender() *marker.Sender {
 		Group: func(ctx context.Context, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 			return s.deps.Coordinators.Handle(ctx, metadata.GroupShard, shard, e)
 		},
-		Timeout: s.settings.node.Duration("request.timeout.ms"),
+		Timeout: configdef.RequestTimeoutMs.Duration(s.settings.node),
 		Logger:  s.deps.Logger,
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // maxBrokerPorts bounds a range, each of whose ports is a socket.
@@ -48,7 +49,7 @@ func (s *settings) addPort(of listener.Endpoint, bind, advertised int32, port se
 }
 
 func (s *settings) readNodePorts() error {
-	for _, text := range s.node.List("node.ports") {
+	for _, text := range configdef.NodePorts.Of(s.node) {
 		id, port, ok := strings.Cut(text, ":")
 		n, err1 := strconv.ParseInt(id, 10, 32)
 		p, err2 := strconv.ParseUint(port, 10, 16)
@@ -61,7 +62,8 @@ func (s *settings) readNodePorts() error {
 }
 
 func (s *settings) readBrokerPorts() error {
-	const key, advertisedKey = "broker.ports", "advertised.broker.ports"
+	const key = configdef.BrokerPorts
+	const advertisedKey = configdef.AdvertisedBrokerPorts
 	bound, err := perListener(s, key, "9200-9249", parsePortRange)
 	if err != nil {
 		return err
@@ -112,7 +114,7 @@ func parsePortRange(text string) (metadata.PortRange, error) {
 }
 
 func (s *settings) readHostPrefixes() (err error) {
-	const key = "broker.host.prefixes"
+	const key = configdef.BrokerHostPrefixes
 	s.hostPrefixes, err = perListener(s, key, "b{id}-", metadata.ParseHostPrefix)
 	if err != nil {
 		return err
@@ -136,9 +138,9 @@ func (s *settings) readHostPrefixes() (err error) {
 }
 
 // perListener reads a list of LISTENER:value, and returns the values by the listeners' names.
-func perListener[T any](s *settings, key, example string, parse func(string) (T, error)) (map[string]T, error) {
+func perListener[T any](s *settings, key configdef.BrokerKey[[]string], example string, parse func(string) (T, error)) (map[string]T, error) {
 	values := map[string]T{}
-	for _, text := range s.node.List(key) {
+	for _, text := range key.Of(s.node) {
 		name, rest, ok := strings.Cut(text, ":")
 		name = strings.ToUpper(strings.TrimSpace(name))
 		value, err := parse(strings.TrimSpace(rest))

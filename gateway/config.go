@@ -47,24 +47,24 @@ type settings struct {
 func newSettings(c Config) (*settings, error) {
 	node := configdef.NewNodeOf(configdef.Gateway, c.Properties)
 	s := &settings{node: node, handler: handler.NewConfig(node)}
-	s.sessions = node.Int("max.incremental.fetch.session.cache.slots")
-	s.sessionEviction = node.Duration("min.incremental.fetch.session.eviction.ms")
-	queued := node.Long("queued.max.request.bytes")
+	s.sessions = configdef.MaxIncrementalFetchSessionCacheSlots.Of(node)
+	s.sessionEviction = configdef.MinIncrementalFetchSessionEvictionMs.Duration(node)
+	queued := configdef.QueuedMaxRequestBytes.Of(node)
 	if queued <= 0 {
-		queued = max(defaultQueuedBytes, node.Long("socket.request.max.bytes"))
+		queued = max(defaultQueuedBytes, int64(configdef.SocketRequestMaxBytes.Of(node)))
 	}
-	if !node.IsSet("max.incremental.fetch.session.cache.slots") {
+	if !configdef.MaxIncrementalFetchSessionCacheSlots.IsSet(node) {
 		// Kafka's default is for one broker, but a gateway has a consumer's sessions with all nodes.
 		s.sessions = max(s.sessions, int(queued/queuedBytesPerSession))
 	}
 	s.server = server.Config{
 		GatewayID:       c.NodeID,
-		MaxRequestBytes: int32(node.Int("socket.request.max.bytes")),
+		MaxRequestBytes: int32(configdef.SocketRequestMaxBytes.Of(node)),
 		MaxQueuedBytes:  queued,
 		MaxInFlight:     maxInFlight,
-		IdleTimeout:     node.Duration("connections.max.idle.ms"),
-		ShutdownDelay:   node.Duration("shutdown.delay.ms"),
-		MaxAge:          node.Duration("connection.max.age.ms"),
+		IdleTimeout:     configdef.ConnectionsMaxIdleMs.Duration(node),
+		ShutdownDelay:   configdef.ShutdownDelayMs.Duration(node),
+		MaxAge:          configdef.ConnectionMaxAgeMs.Duration(node),
 	}
 	return s, s.readEndpoints()
 }

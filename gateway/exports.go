@@ -35,7 +35,7 @@ func newExports(id int32, node *configdef.Node, deps Deps) (e exports, _ error) 
 	}
 	if metrics != nil || traces == nil && hasCustomReporter(node) {
 		e.clientMetrics = clientmetrics.New(clientmetrics.Config{
-			GatewayID: id, MaxBytes: int32(node.Int("telemetry.max.bytes")), Export: export, Logger: deps.Logger,
+			GatewayID: id, MaxBytes: int32(configdef.TelemetryMaxBytes.Of(node)), Export: export, Logger: deps.Logger,
 		})
 	}
 	return e, err
@@ -43,7 +43,7 @@ func newExports(id int32, node *configdef.Node, deps Deps) (e exports, _ error) 
 
 // hasCustomReporter reports whether the settings name a plug-in, which is how Kafka turns client metrics on.
 func hasCustomReporter(node *configdef.Node) bool {
-	return slices.ContainsFunc(node.List("metric.reporters"), func(class string) bool { return class != "org.apache.kafka.common.metrics.JmxReporter" })
+	return slices.ContainsFunc(configdef.MetricReporters.Of(node), func(class string) bool { return class != "org.apache.kafka.common.metrics.JmxReporter" })
 }
 
 func (e exports) start() {

@@ -49,6 +49,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/processload"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/quota/fairqueue"
 	"chancery.example/chancery.git/services/quota/pacer"
@@ -173,7 +174,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	g.listeners, err = listener.New(
-		listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints, TenantListeners: s.node.List("tenant.listener.names"), HostPrefixes: s.hostPrefixes},
+		listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints, TenantListeners: configdef.TenantListenerNames.Of(s.node), HostPrefixes: s.hostPrefixes},
 		listener.Deps{Image: deps.Image, Logger: deps.Logger, Now: deps.Now, Listen: deps.Listen, LoginCPU: g.turns.CPU.Logins})
 	if err != nil {
 		return nil, err
@@ -235,7 +236,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 
 // maxConnections is the gateway's max.connections, or less if it has not so many file descriptors.
 func (g *Gateway) maxConnections() int {
-	n := metadata.Configs(g.deps.Image(), g.settings.node).Int("max.connections")
+	n := configdef.MaxConnections.Of(metadata.Configs(g.deps.Image(), g.settings.node))
 	return min(cmp.Or(n, math.MaxInt32), cmp.Or(g.deps.MaxSockets, math.MaxInt32))
 }
 
@@ -282,8 +283,8 @@ func (g *Gateway) Start(ctx context.Context) error {
 	host, _ := os.Hostname() // Without one, people see the gateway's id.
 	g.member = g.deps.NewMember(controllerclient.MemberConfig{
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, ID: g.config.NodeID, ClusterID: g.deps.Image().ClusterID(),
-		Rack: g.settings.node.String("broker.rack"), Endpoints: endpoints, Version: g.config.Version, Host: host,
-		HeartbeatInterval: g.settings.node.Duration("broker.heartbeat.interval.ms"),
+		Rack: configdef.BrokerRack.Of(g.settings.node), Endpoints: endpoints, Version: g.config.Version, Host: host,
+		HeartbeatInterval: configdef.BrokerHeartbeatIntervalMs.Duration(g.settings.node),
 		AppliedOffset:     func() int64 { return g.deps.Image().Offset() }, Logger: g.deps.Logger,
 	})
 	if err := g.member.Start(ctx); err != nil {
@@ -309,7 +310,7 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	defer g.stopReports()
 	g.stopWatching()
 	g.member.AnnounceStop()
-	if !g.settings.node.IsSet("shutdown.delay.ms") && g.awaitStopping(ctx) {
+	if !configdef.ShutdownDelayMs.IsSet(g.settings.node) && g.awaitStopping(ctx) {
 		g.server.HandOver(ctx)
 	}
 	err := g.server.Stop(ctx)

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cluster/topictraffic"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // maxLogSeries is how many replicas have series of their own, unless metrics.per.replica.enable is set.
@@ -20,7 +21,7 @@ type logFigures struct {
 }
 
 func (s *Server) collectLogs(to *telemetry.Scrape) {
-	if !s.static.Bool("metrics.per.replica.enable") {
+	if !configdef.MetricsPerReplicaEnable.Of(s.static) {
 		return
 	}
 	var logs []logFigures
@@ -31,7 +32,7 @@ func (s *Server) collectLogs(to *telemetry.Scrape) {
 		}
 	}
 	limit := maxLogSeries
-	if s.static.IsSet("metrics.per.replica.enable") {
+	if configdef.MetricsPerReplicaEnable.IsSet(s.static) {
 		limit = len(logs)
 	}
 	collectLargestLogs(to, logs, limit)

@@ -79,7 +79,7 @@ func New(c Config, d Deps) (*Server, error) {
 	if d.Relay != nil {
 		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.Relays)
 		s.resolver = &resolver.Resolver{
-			Relay: d.Relay, Zone: c.Rack, Timeout: static.Duration("relay.timeout.ms"),
+			Relay: d.Relay, Zone: c.Rack, Timeout: configdef.RelayTimeoutMs.Duration(static),
 			Image: func() metadata.Reader { return d.Metadata.Image() }, Logger: d.Logger,
 		}
 	}
@@ -130,7 +130,7 @@ func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
 // Start opens the log directories and starts registering and following the metadata. Replicas open once the metadata lists
 // them; Ready reports when the node serves.
 func (s *Server) Start(ctx context.Context) error {
-	hung := logdir.FindHung(s.deps.Disk, s.config.LogDirs, s.static.Duration("log.dir.io.timeout.ms"))
+	hung := logdir.FindHung(s.deps.Disk, s.config.LogDirs, configdef.LogDirIOTimeoutMs.Duration(s.static))
 	dirs, err := logdir.Open(s.config.LogDirs, s.config.NodeID, s.config.ClusterID, s.deps.Logger, hung...)
 	if err != nil {
 		return fmt.Errorf("storage node %d: %w", s.config.NodeID, err)
@@ -181,9 +181,9 @@ func (s *Server) membership() registration.Config {
 			}
 			return nil
 		},
-		TurnTimeout: s.static.Duration("shutdown.timeout.ms") / 2,
+		TurnTimeout: configdef.ShutdownTimeoutMs.Duration(s.static) / 2,
 		Fatal:       s.fail,
-		Interval:    s.static.Duration("broker.heartbeat.interval.ms"),
+		Interval:    configdef.BrokerHeartbeatIntervalMs.Duration(s.static),
 		Logger:      s.deps.Logger,
 	}
 }
@@ -206,7 +206,7 @@ func (s *Server) fail(err error) {
 
 // Stop performs a controlled shutdown, closes the logs and writes the clean shutdown marker.
 func (s *Server) Stop(ctx context.Context) error {
-	if s.static.Bool("controlled.shutdown.enable") {
+	if configdef.ControlledShutdownEnable.Of(s.static) {
 		s.handOver(ctx)
 	}
 	s.member.Stop()

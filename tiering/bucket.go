@@ -33,16 +33,16 @@ type Bucket struct {
 
 func (b Bucket) open(ctx context.Context, clusterID string, moves func() recovery.Moves) (points.Bucket, objectstore.Manager, error) {
 	node := configdef.NewNode(b.Properties)
-	if !node.Bool("remote.log.storage.system.enable") {
+	if !configdef.RemoteLogStorageSystemEnable.Of(node) {
 		return points.Bucket{}, nil, errors.New("a restore needs the settings of the object store, and remote.log.storage.system.enable=true")
 	}
-	config, err := stores.Parse(b.Properties, node.String("remote.log.storage.manager.impl.prefix"), clusterID)
+	config, err := stores.Parse(b.Properties, configdef.RemoteLogStorageManagerImplPrefix.Of(node), clusterID)
 	if err != nil {
 		return points.Bucket{}, nil, err
 	}
 	// The manager needs an id only for the keys of segments, which nobody asks for while the cluster is being looked for.
 	config.Store.ClusterID = cmp.Or(clusterID, "unknown")
-	store, err := stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger, Moves: moves})
+	store, err := stores.Open(ctx, configdef.RemoteLogStorageManagerClassName.Of(node), config, segmentstore.Deps{Logger: b.Logger, Moves: moves})
 	if err != nil {
 		return points.Bucket{}, nil, err
 	}
@@ -51,7 +51,7 @@ func (b Bucket) open(ctx context.Context, clusterID string, moves func() recover
 
 // ClusterID returns the id of the lost cluster. If the store has several, cluster.id names it.
 func (b Bucket) ClusterID(ctx context.Context) (string, error) {
-	bucket, store, err := b.open(ctx, configdef.NewNode(b.Properties).String("cluster.id"), nil)
+	bucket, store, err := b.open(ctx, configdef.ClusterID.Of(configdef.NewNode(b.Properties)), nil)
 	if err != nil {
 		return "", err
 	}
@@ -95,12 +95,12 @@ func (b Bucket) Preview(ctx context.Context) (*Preview, error) {
 
 func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*Preview, error) {
 	node := configdef.NewNode(b.Properties)
-	keys, err := backup.ReadKeys(node.String("recovery.points.key.file"))
+	keys, err := backup.ReadKeys(configdef.RecoveryPointsKeyFile.Of(node))
 	if err != nil {
 		return nil, err
 	}
 	var at time.Time
-	if text := node.String("recovery.restore.at"); text != "" {
+	if text := configdef.RecoveryRestoreAt.Of(node); text != "" {
 		at, err = time.Parse(time.RFC3339, text)
 		if err != nil {
 			return nil, fmt.Errorf("recovery.restore.at is %q: expected a time with its zone, such as 2026-03-01T12:00:00Z", text)
@@ -122,7 +122,7 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 		return nil, err
 	}
 	out := &Preview{ClusterID: clusterID, Time: p.Time, Topics: map[string][]report.OffsetRange{}}
-	out.point.Restore = recovery.Cluster{Point: int64(p.ID), Nodes: node.Int("recovery.restore.nodes"), Partial: node.Bool("recovery.restore.partial")}
+	out.point.Restore = recovery.Cluster{Point: int64(p.ID), Nodes: configdef.RecoveryRestoreNodes.Of(node), Partial: configdef.RecoveryRestorePartial.Of(node)}
 	beforePurges := slices.Clone(p.Topics)
 	out.point.Purged, err = bucket.Obey(ctx, p)
 	if err != nil {

@@ -57,11 +57,11 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 		return nil, nil, errors.New("the backup is of a cluster without tiered storage")
 	}
 	node := configdef.NewNode(properties)
-	config, err := stores.Parse(properties, node.String("remote.log.storage.manager.impl.prefix"), image.ClusterID())
+	config, err := stores.Parse(properties, configdef.RemoteLogStorageManagerImplPrefix.Of(node), image.ClusterID())
 	if err != nil {
 		return nil, nil, err
 	}
-	store, err := stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: logger})
+	store, err := stores.Open(ctx, configdef.RemoteLogStorageManagerClassName.Of(node), config, segmentstore.Deps{Logger: logger})
 	if err != nil {
 		return nil, nil, err
 	}

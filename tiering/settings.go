@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/base/spelling"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/settings"
 )
@@ -15,12 +16,12 @@ import (
 // CheckSettings reports invalid object store settings with their locations.
 func CheckSettings(s *config.Settings) error {
 	node := s.Node()
-	if !node.Bool("remote.log.storage.system.enable") {
+	if !configdef.RemoteLogStorageSystemEnable.Of(node) {
 		return nil
 	}
-	prefix := node.String("remote.log.storage.manager.impl.prefix")
+	prefix := configdef.RemoteLogStorageManagerImplPrefix.Of(node)
 	var errs []error
-	for _, p := range stores.Problems(s.Map(), node.String(stores.ClassNameConfig), prefix) {
+	for _, p := range stores.Problems(s.Map(), configdef.RemoteLogStorageManagerClassName.Of(node), prefix) {
 		err := explain(p, prefix)
 		if where := s.Where(p.Key); where != "" {
 			err = fmt.Errorf("%s: %w", where, err)
@@ -48,9 +49,9 @@ func explain(p stores.Problem, prefix string) error {
 // JudgeSetting returns what becomes of one of the object store's settings, and why. Any other key counts as applied.
 func JudgeSetting(s *config.Settings, key string, runsTiering bool) (configcheck.Outcome, string) {
 	node := s.Node()
-	prefix := node.String("remote.log.storage.manager.impl.prefix")
-	enabled := node.Bool("remote.log.storage.system.enable")
-	for _, p := range stores.Problems(s.Map(), node.String(stores.ClassNameConfig), prefix) {
+	prefix := configdef.RemoteLogStorageManagerImplPrefix.Of(node)
+	enabled := configdef.RemoteLogStorageSystemEnable.Of(node)
+	for _, p := range stores.Problems(s.Map(), configdef.RemoteLogStorageManagerClassName.Of(node), prefix) {
 		switch {
 		case p.Key != key:
 		case runsTiering && enabled:

@@ -18,17 +18,17 @@ type StoreReport struct {
 // CheckStore tries the object store of a service's settings. It needs no cluster.
 func CheckStore(ctx context.Context, properties map[string]string) (*StoreReport, error) {
 	node := configdef.NewNode(properties)
-	config, err := stores.Parse(properties, node.String("remote.log.storage.manager.impl.prefix"), node.String("cluster.id"))
+	config, err := stores.Parse(properties, configdef.RemoteLogStorageManagerImplPrefix.Of(node), configdef.ClusterID.Of(node))
 	if err != nil {
 		return nil, err
 	}
 	findings, err := storecheck.Run(ctx, storecheck.Options{
-		Name: node.String(stores.ClassNameConfig), Config: *config, Points: node.Bool("recovery.points.enable"),
+		Name: configdef.RemoteLogStorageManagerClassName.Of(node), Config: *config, Points: configdef.RecoveryPointsEnable.Of(node),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if !node.Bool("remote.log.storage.system.enable") {
+	if !configdef.RemoteLogStorageSystemEnable.Of(node) {
 		findings = append(findings, storecheck.Finding{
 			Check: "settings", Result: storecheck.Warning, Detail: "a tiering instance uses the store only with remote.log.storage.system.enable=true",
 		})

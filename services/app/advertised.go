@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 const (
@@ -21,11 +22,11 @@ const (
 // checkAdvertised connects to each advertised address, the brokers' too, until that has worked once. A failure is only a warning:
 // a load balancer forwards nothing before the gateway is ready, and clients may have routes that the gateway lacks.
 func (p *parts) checkAdvertised(ctx context.Context) {
-	if p.gateway == nil || !p.node.IsSet("advertised.listeners") || !p.node.Bool("advertised.listeners.check.enable") {
+	if p.gateway == nil || !configdef.AdvertisedListeners.IsSet(p.node) || !configdef.AdvertisedListenersCheckEnable.Of(p.node) {
 		return
 	}
 	addresses := p.gateway.Addresses()
-	for _, l := range p.node.List("listeners") {
+	for _, l := range configdef.Listeners.Of(p.node) {
 		name, bound, _ := strings.Cut(l, "://")
 		if isLoopback(addresses[name]) && !isLoopback(bound) {
 			p.logger.Warn("advertised.listeners has a loopback address, which clients on other hosts cannot reach", "listener", l, "advertised", addresses[name])

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // Options say what a process is to be.
@@ -57,7 +58,7 @@ func assemble(o Options) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.Settings.Node().IsNull("node.id") {
+	if configdef.NodeID.IsNull(o.Settings.Node()) {
 		return nil, errors.New("node.id is not set; only Run gets one from the controller")
 	}
 	group := lifecycle.NewGroup(o.Logger)
@@ -184,9 +185,9 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 	if failure != nil {
 		o.Logger.Error("stopping after a failure", "error", failure)
 	}
-	timeout := p.parts.node.Duration("shutdown.timeout.ms")
+	timeout := configdef.ShutdownTimeoutMs.Duration(p.parts.node)
 	if p.parts.gateway != nil {
-		timeout += p.parts.node.Duration("shutdown.delay.ms")
+		timeout += configdef.ShutdownDelayMs.Duration(p.parts.node)
 	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()

@@ -61,7 +61,7 @@ func splitBitnamiList(text string) []string {
 // translateBitnami follows that image's defaults, except for its well-known passwords.
 func (v *variables) translateBitnami() error {
 	// Its older versions assume this name. Clients would otherwise be served on the controller's port, which is rarely secured.
-	if slices.ContainsFunc(v.Node().List("listeners"), func(l string) bool { return listenerName(l) == "CONTROLLER" }) {
+	if slices.ContainsFunc(configdef.Listeners.Of(v.Node()), func(l string) bool { return listenerName(l) == "CONTROLLER" }) {
 		v.SetDefault("controller.listener.names", "CONTROLLER", bitnamiDefault)
 	}
 	if !isSecured(v.Node()) {
@@ -80,7 +80,7 @@ func (v *variables) translateBitnami() error {
 	v.rename("certificate.password", "ssl.keystore.password", "ssl.key.password", "ssl.truststore.password")
 	v.SetDefault("ssl.client.auth", "required", bitnamiDefault)
 	v.SetDefault("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", bitnamiDefault)
-	for _, l := range v.Node().List("listeners") {
+	for _, l := range configdef.Listeners.Of(v.Node()) {
 		name := strings.ToLower(listenerName(l))
 		v.rename("tls."+separators.Replace(name)+".client.auth", "listener.name."+name+".ssl.client.auth")
 	}
@@ -95,10 +95,10 @@ func (v *variables) addBitnamiUsers() error {
 	if len(passwords) != len(users) {
 		passwords = splitBitnamiList(v.Map()["client.passwords"])
 	}
-	if len(users) == 0 || n.IsSet(jaasKey) {
+	if len(users) == 0 || configdef.JavaSecurityAuthLoginConfig.IsSet(n) {
 		return nil
 	}
-	if len(users) != len(passwords) || !n.IsSet("listeners") {
+	if len(users) != len(passwords) || !configdef.Listeners.IsSet(n) {
 		return errors.New("KAFKA_CLIENT_USERS needs as many KAFKA_CLIENT_PASSWORDS, and KAFKA_CFG_LISTENERS such as SASL_PLAINTEXT://:9092")
 	}
 	plain := "org.apache.kafka.common.security.plain.PlainLoginModule required"
@@ -106,7 +106,7 @@ func (v *variables) addBitnamiUsers() error {
 		plain += fmt.Sprintf(" user_%s=%q", user, passwords[i])
 		v.users += fmt.Sprintf("SCRAM-SHA-256=[name=%s,password=%s]\nSCRAM-SHA-512=[name=%[1]s,password=%[2]s]\n", user, passwords[i])
 	}
-	for _, l := range n.List("listeners") {
+	for _, l := range configdef.Listeners.Of(n) {
 		v.SetDefault(configdef.ListenerKey(listenerName(l), "plain", "sasl.jaas.config"), plain+";", "KAFKA_CLIENT_USERS")
 	}
 	v.Rename("client.users")

@@ -12,51 +12,60 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-// onlyMentions are the files that name configs in order to define, check, translate, copy or show them, or as a client's properties.
-var onlyMentions = regexp.MustCompile(`configdef/(broker_\w+|\w+_table|check|describe|node)\.go|app/(environment|images)\w*\.go|` +
-	`/(configcheck|clientconfig|topicpolicy|mirroring/internal/plan)/`)
+// onlyMentions are the files that name configs in order to define, check, translate, copy or show them.
+var onlyMentions = regexp.MustCompile(`configdef/(check|describe|node|keys_generated)\.go|app/(environment|images)\w*\.go|` +
+	`/(configcheck|topicpolicy|mirroring/internal/plan)/`)
 
-// composedNames match the names that their readers put together from these two parts.
-var composedNames = []*regexp.Regexp{
-	regexp.MustCompile(`^(.+\.(?:topic|log)\.)(num\.partitions|replication\.factor|segment\.bytes|min\.isr)$`),
-	regexp.MustCompile(`^(consumer|share|streams)(\.\w+\.\w+\.ms)$`),
-	regexp.MustCompile(`^(remote\.log\.manager\.)(?:copy|fetch)(\.quota\..+)$`),
+// keyNames returns the name of the config behind each key.
+func keyNames(all []source) map[string]string {
+	names := map[string]string{}
+	generated := all[slices.IndexFunc(all, func(s source) bool { return strings.HasSuffix(s.file, "configdef/keys_generated.go") })]
+	for node := range ast.Preorder(generated.ast) {
+		if key, ok := node.(*ast.ValueSpec); ok {
+			names[key.Names[0].Name], _ = strconv.Unquote(types.ExprString(key.Values[0]))
+		}
+	}
+	return names
 }
 
-// serverStrings returns the string literals of the code that servers run.
-func serverStrings(t *testing.T) map[string]bool {
+// keyIn returns the identifier with which a node of a file may name a key.
+func keyIn(s source, node ast.Node) string {
+	if name, ok := node.(*ast.Ident); ok && s.ast.Name.Name == "configdef" {
+		return name.Name
+	}
+	if key, ok := strings.CutPrefix(selector(node), "configdef."); ok {
+		return key
+	}
+	return ""
+}
+
+// keysOfServers returns the configs whose keys are in the code that servers run.
+func keysOfServers(t *testing.T) map[string]bool {
 	t.Helper()
+	all := sources(t)
+	names := keyNames(all)
 	found := map[string]bool{}
 	folders := slices.Concat(services, shared, []string{"services/app", "services/console", "services/cli/servers"})
-	for _, s := range sources(t) {
+	for _, s := range all {
 		if s.test || !within(s.dir, folders) || onlyMentions.MatchString(s.file) {
 			continue
 		}
 		for node := range ast.Preorder(s.ast) {
-			if l, ok := node.(*ast.BasicLit); ok {
-				text, _ := strconv.Unquote(l.Value)
-				found[text] = true
-			}
+			found[names[keyIn(s, node)]] = true
 		}
 	}
 	return found
 }
 
 func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
-	named := serverStrings(t)
-	isRead := func(name string) bool {
-		return named[name] || slices.ContainsFunc(composedNames, func(re *regexp.Regexp) bool {
-			parts := re.FindStringSubmatch(name)
-			return parts != nil && named[parts[1]] && named[parts[2]]
-		})
-	}
+	named := keysOfServers(t)
 	// Brokers come last, because many of their configs are read as the default or the bound of another.
 	for _, r := range []configdef.Resource{configdef.TopicResource, configdef.GroupResource, configdef.ClientMetricsResource, configdef.BrokerResource} {
 		for _, d := range configdef.All(r) {
 			if d.Effect() == configdef.Never {
 				continue
 			}
-			if !isRead(d.Name) {
+			if !named[d.Name] {
 				t.Errorf("%s claims to take effect %s, but no server reads it: read it, or say in Unused what to use instead", d.Name, d.Effect())
 			}
 			named[d.LowerBound] = true
@@ -69,7 +78,9 @@ func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
 }
 
 func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
-	for _, s := range sources(t) {
+	all := sources(t)
+	names := keyNames(all)
+	for _, s := range all {
 		if s.test || !within(s.dir, append([]string{"services/console"}, services...)) || within(s.dir, simulations) {
 			continue
 		}
@@ -82,14 +93,18 @@ func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
 			if !ok || len(call.Args) != 1 {
 				continue
 			}
-			key, _ := strconv.Unquote(types.ExprString(call.Args[0]))
+			method, ok := call.Fun.(*ast.SelectorExpr)
+			if !ok {
+				continue
+			}
+			key := names[keyIn(s, method.X)]
 			scope := configdef.ScopeOf(key)
-			reader := types.ExprString(call.Fun)
+			reader := types.ExprString(call.Args[0])
 			switch {
 			case scope.Kind == "", s.file == "tiering/bucket.go": // A controller runs that for a restore.
 			case scope.Kind == configdef.ClusterScope:
 				if ownFile.MatchString(reader) && key != "min.insync.replicas" { // A new cluster stores that one from the file.
-					t.Errorf("%s reads the cluster-wide %s with %s, want metadata.Configs", s.file, key, reader)
+					t.Errorf("%s reads the cluster-wide %s from %s, want metadata.Configs", s.file, key, reader)
 				}
 			case !scope.ReadBy.Has(configdef.ServicesOf(service)):
 				t.Errorf("%s reads %s, but its scope has only %s", s.file, key, scope.ReadBy)
@@ -99,4 +114,4 @@ func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
 }
 
 // ownFile matches a read from one of the fields in which the services keep their process's own settings.
-var ownFile = regexp.MustCompile(`\.([Nn]ode|[Ss]tatic)\.\w+$`)
+var ownFile = regexp.MustCompile(`\.([Nn]ode|[Ss]tatic)$`)

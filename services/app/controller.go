@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/services/access/tlsconfig"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
@@ -16,31 +17,31 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	n := p.node
 	c := controllerd.DefaultConfig()
 	c.NodeID = p.id
-	c.ClusterID = n.String("cluster.id")
-	c.Dir = n.String("metadata.log.dir")
+	c.ClusterID = configdef.ClusterID.Of(n)
+	c.Dir = configdef.MetadataLogDir.Of(n)
 	c.Address = p.address(localController)
-	c.EtcdEndpoints = n.List("controller.etcd.endpoints")
-	c.EtcdPrefix = n.String("controller.etcd.prefix")
-	c.EtcdCompactionInterval = n.Duration("controller.etcd.compaction.interval.ms")
-	c.EtcdUsername = n.String("controller.etcd.username")
-	c.EtcdPassword = n.String("controller.etcd.password")
+	c.EtcdEndpoints = configdef.ControllerEtcdEndpoints.Of(n)
+	c.EtcdPrefix = configdef.ControllerEtcdPrefix.Of(n)
+	c.EtcdCompactionInterval = configdef.ControllerEtcdCompactionIntervalMs.Duration(n)
+	c.EtcdUsername = configdef.ControllerEtcdUsername.Of(n)
+	c.EtcdPassword = configdef.ControllerEtcdPassword.Of(n)
 	c.EtcdTLS = tlsconfig.Settings{
-		KeystoreLocation: n.String("controller.etcd.ssl.keystore.location"), TruststoreLocation: n.String("controller.etcd.ssl.truststore.location"),
+		KeystoreLocation: configdef.ControllerEtcdSSLKeystoreLocation.Of(n), TruststoreLocation: configdef.ControllerEtcdSSLTruststoreLocation.Of(n),
 	}
 	c.SingleProcess = p.inOneProcess()
 	c.DefaultListener = p.hasDefaultListener()
-	c.SessionTimeout = n.Duration("broker.session.timeout.ms")
+	c.SessionTimeout = configdef.BrokerSessionTimeoutMs.Duration(n)
 	c.Properties = p.settings.Map()
 	c.Users = p.users
-	if n.IsSet("controller.quorum.election.timeout.ms") {
+	if configdef.ControllerQuorumElectionTimeoutMs.IsSet(n) {
 		// Kafka's default is tuned for KRaft, so only an explicit value applies.
-		c.ElectionTimeout = n.Duration("controller.quorum.election.timeout.ms")
+		c.ElectionTimeout = configdef.ControllerQuorumElectionTimeoutMs.Duration(n)
 	}
 	// A process that runs everything is a quorum of one, which needs no port, even if a shared file lists other voters.
 	if p.inOneProcess() {
 		return c, nil
 	}
-	for _, text := range n.List("controller.quorum.voters") {
+	for _, text := range configdef.ControllerQuorumVoters.Of(n) {
 		v, err := parseVoter(text)
 		if err != nil {
 			return c, fmt.Errorf("controller.quorum.voters: %w", err)
@@ -54,7 +55,7 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 		}
 		c.JoinTargets = slices.DeleteFunc(targets, func(a string) bool { return a == c.Address })
 	}
-	c.QuorumAddress = n.String("controller.quorum.listener")
+	c.QuorumAddress = configdef.ControllerQuorumListener.Of(n)
 	return c, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
 )
 
@@ -22,12 +23,12 @@ const (
 // does. A cluster that was created in the default of --data, below the working directory, stays there.
 func dataDir(s *config.Settings, f AllFlags) (string, error) {
 	_, plural := s.Get("log.dirs")
-	if dir, singular := s.Get("log.dir"); singular && !plural && !f.DirGiven &&
+	if dir, singular := s.Get(string(configdef.LogDir)); singular && !plural && !f.DirGiven &&
 		(exists(dir, metadataFolder) || !exists(f.Dir, logsFolder)) {
-		s.Set("log.dirs", dir, s.Where("log.dir"))
+		s.Set("log.dirs", dir, s.Where(string(configdef.LogDir)))
 		plural = true
 	}
-	logDirs := s.Node().List("log.dirs")
+	logDirs := configdef.LogDirs.Of(s.Node())
 	if f.DirGiven || !plural || len(logDirs) == 0 {
 		return f.Dir, nil
 	}

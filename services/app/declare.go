@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
@@ -116,7 +117,7 @@ func (d *declarer) place() string {
 	host, _ := os.Hostname() // Without one, the address must do.
 	address := d.p.grpcAddress
 	if d.p.gateway != nil {
-		_, address, _ = strings.Cut(d.p.node.List("listeners")[0], "://")
+		_, address, _ = strings.Cut(configdef.Listeners.Of(d.p.node)[0], "://")
 	}
 	return address + " on " + host
 }
@@ -179,7 +180,7 @@ func (d *declarer) readPointKey() {
 	if d.p.target != Controllerd {
 		return
 	}
-	keys, _ := backup.ReadKeys(d.p.node.String(clustersettings.PointKeyFile)) // The next recovery point says what is wrong with the file.
+	keys, _ := backup.ReadKeys(configdef.RecoveryPointsKeyFile.Of(d.p.node)) // The next recovery point says what is wrong with the file.
 	d.file.PointKeys = keys.IDs()
 	d.file.Compared[clustersettings.PointKeyFile] = cmp.Or(d.file.PointKeys...)
 }

@@ -91,8 +91,8 @@ func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string
 		return err
 	}
 	before := configdef.NewNode(s.Map())
-	secures := isSecured(v.Node()) && !anySecured(before, before.List("listeners"))
-	if advertised, ok := v.Get("advertised.listeners"); ok && (secures || !before.IsSet("listeners")) {
+	secures := isSecured(v.Node()) && !anySecured(before, configdef.Listeners.Of(before))
+	if advertised, ok := v.Get("advertised.listeners"); ok && (secures || !configdef.Listeners.IsSet(before)) {
 		v.SetDefault("listeners", listenerHost.ReplaceAllString(advertised, "://:"), v.Where("advertised.listeners"))
 	}
 	if err := v.translate(); err != nil {
@@ -108,25 +108,25 @@ func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string
 func (v *variables) checkOneBroker() error {
 	n := v.Node()
 	var remove []string
-	for _, key := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
-		if len(n.List(key)) > 1 {
-			remove = append(remove, v.Where(key))
+	for _, key := range []configdef.BrokerKey[[]string]{configdef.ControllerQuorumVoters, configdef.ControllerQuorumBootstrapServers} {
+		if len(key.Of(n)) > 1 {
+			remove = append(remove, v.Where(string(key)))
 		}
 	}
-	if slices.Equal(n.List("process.roles"), []string{"controller"}) {
+	if slices.Equal(configdef.ProcessRoles.Of(n), []string{"controller"}) {
 		return fmt.Errorf("%s asks for a controller alone, so remove this service: %s", v.Where("process.roles"), oneBrokerHint)
 	}
-	several := func(key string) bool { return n.IsSet(key) && n.Int(key) > 1 }
-	if len(remove) == 0 && !several("offsets.topic.replication.factor") {
+	several := func(key configdef.BrokerKey[int]) bool { return key.IsSet(n) && key.Of(n) > 1 }
+	if len(remove) == 0 && !several(configdef.OffsetsTopicReplicationFactor) {
 		return nil
 	}
-	for _, key := range []string{
-		"offsets.topic.replication.factor", "default.replication.factor", "min.insync.replicas",
-		"transaction.state.log.replication.factor", "transaction.state.log.min.isr",
-		"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
+	for _, key := range []configdef.BrokerKey[int]{
+		configdef.OffsetsTopicReplicationFactor, configdef.DefaultReplicationFactor, configdef.MinInsyncReplicas,
+		configdef.TransactionStateLogReplicationFactor, configdef.TransactionStateLogMinISR,
+		configdef.ShareCoordinatorStateTopicReplicationFactor, configdef.ShareCoordinatorStateTopicMinISR,
 	} {
 		if several(key) {
-			remove = append(remove, v.Where(key))
+			remove = append(remove, v.Where(string(key)))
 		}
 	}
 	return fmt.Errorf("the KAFKA_ variables name several voters or replicas, but %s. In the service that you keep, remove %s",
@@ -135,14 +135,14 @@ func (v *variables) checkOneBroker() error {
 
 // checkStillSecured keeps variables, which may be left over in a shell, from opening what the file or the command line secures.
 func checkStillSecured(before, after *configdef.Node) error {
-	if !anySecured(before, before.List("listeners")) {
+	if !anySecured(before, configdef.Listeners.Of(before)) {
 		return nil
 	}
-	for _, l := range after.List("listeners") {
+	for _, l := range configdef.Listeners.Of(after) {
 		wasOpen := func(old string) bool {
 			return listenerName(old) == listenerName(l) && !anySecured(before, []string{old})
 		}
-		if !anySecured(after, []string{l}) && !slices.ContainsFunc(before.List("listeners"), wasOpen) {
+		if !anySecured(after, []string{l}) && !slices.ContainsFunc(configdef.Listeners.Of(before), wasOpen) {
 			return fmt.Errorf("the KAFKA_ variables would open the listener %s of a cluster that its other settings secure; "+
 				"unset them, or set CHANCERY_KAFKA_ENV=ignore", l)
 		}
@@ -187,12 +187,12 @@ func applyVariables(s *config.Settings, f AllFlags, v *variables, existing bool,
 
 // isSecured reports whether settings ask for TLS, logins or ACLs. Bitnami's users do so unless listeners say otherwise.
 func isSecured(n *configdef.Node) bool {
-	return anySecured(n, n.List("listeners")) || anySecured(n, n.List("advertised.listeners")) ||
-		n.IsSet("authorizer.class.name") || (n.IsSet("client.users") || n.IsSet("client.users.file")) && !n.IsSet("listeners")
+	return anySecured(n, configdef.Listeners.Of(n)) || anySecured(n, configdef.AdvertisedListeners.Of(n)) ||
+		configdef.AuthorizerClassName.IsSet(n) || (n.Sets("client.users") || n.Sets("client.users.file")) && !configdef.Listeners.IsSet(n)
 }
 
 func anySecured(n *configdef.Node, listeners []string) bool {
-	protocols := configdef.SplitList(strings.ToUpper(n.String("listener.security.protocol.map")))
+	protocols := configdef.SplitList(strings.ToUpper(configdef.ListenerSecurityProtocolMap.Of(n)))
 	return slices.ContainsFunc(listeners, func(l string) bool {
 		protocol := listenerName(l)
 		for _, pair := range protocols {

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
@@ -16,10 +17,10 @@ import (
 func loadIdentity(o Options) (*mtls.Identity, error) {
 	n := o.Settings.Node()
 	c := mtls.Config{
-		Keystore: n.String("cluster.ssl.keystore.location"), Truststore: n.String("cluster.ssl.truststore.location"),
-		Mode: mtls.Mode(n.String("cluster.ssl.mode")), Logger: o.Logger,
+		Keystore: configdef.ClusterSSLKeystoreLocation.Of(n), Truststore: configdef.ClusterSSLTruststoreLocation.Of(n),
+		Mode: mtls.Mode(configdef.ClusterSSLMode.Of(n)), Logger: o.Logger,
 	}
-	if !hasCertificates(n) && (c.Mode == plaintextMode || !n.IsSet("cluster.ssl.mode")) {
+	if !hasCertificates(n) && (c.Mode == plaintextMode || !configdef.ClusterSSLMode.IsSet(n)) {
 		return nil, nil
 	}
 	if c.Keystore == "" || c.Truststore == "" {

@@ -17,12 +17,12 @@ const logDirsMark = "written-log-dirs"
 
 // portableLogDirs names the directories in the data directory relative to it, so that it can be moved as a whole.
 func portableLogDirs(node *configdef.Node) (string, error) {
-	metadata, err := filepath.Abs(node.String("metadata.log.dir"))
+	metadata, err := filepath.Abs(configdef.MetadataLogDir.Of(node))
 	if err != nil {
 		return "", err
 	}
 	var dirs []string
-	for _, dir := range node.List("log.dirs") {
+	for _, dir := range configdef.LogDirs.Of(node) {
 		dir, err = filepath.Abs(dir)
 		if err != nil {
 			return "", err
@@ -37,7 +37,7 @@ func portableLogDirs(node *configdef.Node) (string, error) {
 
 // markLogDirs brings the mark up to date.
 func markLogDirs(s *config.Settings) error {
-	mark := filepath.Join(s.Node().String("metadata.log.dir"), logDirsMark)
+	mark := filepath.Join(configdef.MetadataLogDir.Of(s.Node()), logDirsMark)
 	if s.Where("log.dirs") == dataFlag {
 		return os.RemoveAll(mark)
 	}
@@ -50,7 +50,7 @@ func markLogDirs(s *config.Settings) error {
 
 // checkDefaultLogDir refuses a start that would leave the marked directories for the default one.
 func checkDefaultLogDir(node *configdef.Node) error {
-	metadata := node.String("metadata.log.dir")
+	metadata := configdef.MetadataLogDir.Of(node)
 	if clusterOf(metadata) == "" || !exists(metadata, logDirsMark) {
 		return nil
 	}

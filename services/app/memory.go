@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // FitMemory lowers the defaults of the large buffers where they would not fit into a memory limit, and raises those of the data path
@@ -28,17 +29,17 @@ func FitMemory(t Target, s *config.Settings, limitBytes uint64) {
 		fit("grpc.window.bytes", 64, mib, 16*mib)
 	}
 	if t == Gateway {
-		grow("queued.max.request.bytes", 8, max(512*mib, node.Long("socket.request.max.bytes")))
+		grow("queued.max.request.bytes", 8, max(512*mib, int64(configdef.SocketRequestMaxBytes.Of(node))))
 	}
 	if t == Gateway || t == All {
 		// Unsent responses may take as much again.
-		fit("queued.max.request.bytes", 4, node.Long("socket.request.max.bytes"), 512*mib)
+		fit("queued.max.request.bytes", 4, int64(configdef.SocketRequestMaxBytes.Of(node)), 512*mib)
 	}
 	if t == Mirroring || t == All {
 		fit("mirroring.memory.bytes", 4, 16*mib, 256*mib)
 	}
-	if (t == Tiering || t == All) && node.Bool("remote.log.storage.system.enable") {
-		prefix := node.String("remote.log.storage.manager.impl.prefix")
+	if (t == Tiering || t == All) && configdef.RemoteLogStorageSystemEnable.Of(node) {
+		prefix := configdef.RemoteLogStorageManagerImplPrefix.Of(node)
 		fit(prefix+"cache.memory.bytes", 4, 8*mib, 256*mib)
 		fit(prefix+"cache.index.bytes", 16, mib, 64*mib)
 		fit("remote.log.metadata.index.cache.bytes", 8, mib, 128*mib)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 const (
@@ -23,7 +24,7 @@ func (t Target) stateless() bool {
 // assignNodeID sets a missing node.id to one from the controller, for which it waits until ctx is done. No service can be built
 // without the id, so only the admin port runs meanwhile, to answer probes.
 func assignNodeID(ctx context.Context, o Options) (err error) {
-	if !o.Target.stateless() || !o.Settings.Node().IsNull("node.id") {
+	if !o.Target.stateless() || !configdef.NodeID.IsNull(o.Settings.Node()) {
 		return nil
 	}
 	if err := checkSettings(o.Target, o.Settings); err != nil {

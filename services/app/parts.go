@@ -114,7 +114,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		container: o.Container,
 		settings:  o.Settings,
 		node:      node,
-		id:        int32(node.Int("node.id")),
+		id:        int32(configdef.NodeID.Of(node)),
 		logger:    o.Logger,
 		logLevel:  o.LogLevel,
 		disk:      o.Disk,
@@ -124,11 +124,11 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		clock:     clustertime.NewClock(),
 		buffers:   buffers,
 		local:     transport.NewLocal(buffers),
-		options:   transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: node.Int("socket.request.max.bytes")},
+		options:   transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: configdef.SocketRequestMaxBytes.Of(node)},
 	}
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds
-	p.options.WindowBytes = int32(node.Int("grpc.window.bytes"))
+	p.options.WindowBytes = int32(configdef.GRPCWindowBytes.Of(node))
 	p.options.Self = &transport.Self{Role: mtls.Role(o.Target), ID: p.id, Cluster: p.clusterID, IsSibling: p.isOtherController}
 	metrics.Register(p.fds.Collect)
 	metrics.Register(func(to *telemetry.Scrape) {

@@ -11,16 +11,16 @@ import (
 // plaintextMode is the value of cluster.ssl.mode by which an operator asks for no TLS between services.
 const plaintextMode = "plaintext"
 
-func hasAuthorizer(n *configdef.Node) bool { return n.String("authorizer.class.name") != "" }
+func hasAuthorizer(n *configdef.Node) bool { return configdef.AuthorizerClassName.Of(n) != "" }
 
 func hasCertificates(n *configdef.Node) bool {
-	return n.String("cluster.ssl.keystore.location") != "" || n.String("cluster.ssl.truststore.location") != ""
+	return configdef.ClusterSSLKeystoreLocation.Of(n) != "" || configdef.ClusterSSLTruststoreLocation.Of(n) != ""
 }
 
 // checkPlaintext refuses a file with the authorizer whose process would serve or call other services in plaintext beyond loopback,
 // unless it asks for that. Only the file counts, so that a check of the file gives the same answer as a start.
 func checkPlaintext(t Target, n *configdef.Node) error {
-	isAsked := n.String("cluster.ssl.mode") == plaintextMode
+	isAsked := configdef.ClusterSSLMode.Of(n) == plaintextMode
 	if isAsked && hasCertificates(n) {
 		return errors.New("cluster.ssl.mode=plaintext would leave the certificates unused; " +
 			"remove cluster.ssl.keystore.location and cluster.ssl.truststore.location, or set the mode to allow, prefer or require")

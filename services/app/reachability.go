@@ -1,13 +1,15 @@
 package app
 
 import (
+	"slices"
+
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/services/rpc/peerwatch"
 	"chancery.example/chancery.git/services/rpc/transport"
-	"slices"
 )
 
 var calleeRoles = map[metadata.ServiceKind]mtls.Role{
@@ -27,7 +29,7 @@ func buildPeerWatch(p *parts) (lifecycle.Service, error) {
 		},
 		Report:            p.controllers.ReportLinks,
 		LostController:    p.lostController,
-		HeartbeatInterval: p.node.Duration("broker.heartbeat.interval.ms"),
+		HeartbeatInterval: configdef.BrokerHeartbeatIntervalMs.Duration(p.node),
 	}
 	if p.target == Tiering {
 		c.StoreUnavailable = func() error { return p.tiering.StoreUnavailable() }

@@ -16,7 +16,7 @@ import (
 
 // restoreSource returns the bucket from which a new controller is to restore the cluster, or nil.
 func restoreSource(p *parts) controllerd.Bucket {
-	if p.node.Int("recovery.restore.nodes") == 0 {
+	if configdef.RecoveryRestoreNodes.Of(p.node) == 0 {
 		return nil
 	}
 	return tiering.Bucket{Properties: p.settings.Map(), Logger: p.logger}
@@ -24,15 +24,15 @@ func restoreSource(p *parts) controllerd.Bucket {
 
 // checkRecovery refuses settings with which an operator would wrongly count on recovery points.
 func checkRecovery(t Target, node *configdef.Node) error {
-	points := node.Bool("recovery.points.enable")
-	restore := node.Int("recovery.restore.nodes")
+	points := configdef.RecoveryPointsEnable.Of(node)
+	restore := configdef.RecoveryRestoreNodes.Of(node)
 	switch {
-	case points && (t == All || t == Tiering) && !node.Bool("remote.log.storage.system.enable"):
+	case points && (t == All || t == Tiering) && !configdef.RemoteLogStorageSystemEnable.Of(node):
 		return errors.New("recovery.points.enable needs an object store: set remote.log.storage.system.enable=true")
 	case t == All && restore > 1:
 		return fmt.Errorf("recovery.restore.nodes is %d, but chancery all is one storage node: expected 1", restore)
 	case (points || restore > 0) && (t == All || t == Controllerd):
-		_, err := backup.ReadKeys(node.String("recovery.points.key.file"))
+		_, err := backup.ReadKeys(configdef.RecoveryPointsKeyFile.Of(node))
 		return err
 	}
 	return nil

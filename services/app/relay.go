@@ -2,11 +2,12 @@ package app
 
 import (
 	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged"
 )
 
 // hasZone reports whether records of this process can cross zones.
-func (p *parts) hasZone() bool { return !p.inOneProcess() && p.node.String("broker.rack") != "" }
+func (p *parts) hasZone() bool { return !p.inOneProcess() && configdef.BrokerRack.Of(p.node) != "" }
 
 func (p *parts) gatewayRelay() gateway.Relay {
 	if !p.hasZone() {

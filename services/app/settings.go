@@ -76,10 +76,10 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	if err := completeListeners(s, f); err != nil {
 		return err
 	}
-	if len(s.Node().List("controller.quorum.voters")) > 1 {
+	if len(configdef.ControllerQuorumVoters.Of(s.Node())) > 1 {
 		s.Ignored[s.Where("controller.quorum.voters")] = "controller.quorum.voters names several voters, but " + oneBrokerHint
 	}
-	s.SetDefault("node.id", cmp.Or(s.Map()["broker.id"], "1"), allDefault)
+	s.SetDefault("node.id", cmp.Or(s.Map()[string(configdef.BrokerID)], "1"), allDefault)
 	s.SetDefault("console.listeners", "auto", allDefault)
 	s.SetDefault("log.level", "warn", allDefault)
 	for _, key := range []string{
@@ -115,7 +115,7 @@ func completeListeners(s *config.Settings, f AllFlags) error {
 		return nil
 	}
 	ofControllers := configdef.SplitList(strings.ToUpper(s.Map()["controller.listener.names"]))
-	ofClients := slices.DeleteFunc(n.List("listeners"), func(l string) bool { return slices.Contains(ofControllers, listenerName(l)) })
+	ofClients := slices.DeleteFunc(configdef.Listeners.Of(n), func(l string) bool { return slices.Contains(ofControllers, listenerName(l)) })
 	name := "PLAINTEXT"
 	if secured := anySecured(n, ofClients); secured && len(ofClients) > 1 {
 		return fmt.Errorf("%s cannot replace several listeners (%s) of which one is secured; leave the flag out", listenFlag, where)
@@ -132,17 +132,17 @@ func completeListeners(s *config.Settings, f AllFlags) error {
 func completeStore(s *config.Settings, dir string) error {
 	const class = "remote.log.storage.manager.class.name"
 	node := s.Node()
-	if !node.Bool("remote.log.storage.system.enable") {
+	if !configdef.RemoteLogStorageSystemEnable.Of(node) {
 		return nil
 	}
-	pathKey := node.String("remote.log.storage.manager.impl.prefix") + "dir.path"
-	hasDirectory := node.IsSet(pathKey) || exists(dir, remoteFolder)
-	if !node.IsSet(class) && tiering.NamesBucket(s.Map()) && !hasDirectory {
+	pathKey := configdef.RemoteLogStorageManagerImplPrefix.Of(node) + "dir.path"
+	hasDirectory := node.Sets(pathKey) || exists(dir, remoteFolder)
+	if !configdef.RemoteLogStorageManagerClassName.IsSet(node) && tiering.NamesBucket(s.Map()) && !hasDirectory {
 		return fmt.Errorf("the settings name a bucket, but %s is not set: set it to s3 or minio to use the bucket, "+
 			"or to dir to keep remote segments and recovery points in %s", class, filepath.Join(dir, remoteFolder))
 	}
 	s.SetDefault(class, "dir", allDefault)
-	if s.Node().String(class) == "dir" {
+	if configdef.RemoteLogStorageManagerClassName.Of(s.Node()) == "dir" {
 		s.SetDefault(pathKey, filepath.Join(dir, remoteFolder), allDefault)
 	}
 	return nil
@@ -165,7 +165,7 @@ func freeAdminAddress() string {
 func checkSettings(t Target, s *config.Settings) error {
 	node := s.Node()
 	var errs []error
-	if node.IsNull("node.id") && !t.stateless() {
+	if configdef.NodeID.IsNull(node) && !t.stateless() {
 		errs = append(errs, errors.New("node.id is not set: expected the number of this process among those of its service, such as 1"))
 	}
 	for key, hint := range needed[t] {
@@ -197,12 +197,12 @@ func checkDirs(t Target, s *config.Settings) error {
 		}
 	}
 	if t == All || t == Storaged {
-		if err := checkLogDirs(node.List("log.dirs"), s.Where("log.dirs")); err != nil {
+		if err := checkLogDirs(configdef.LogDirs.Of(node), s.Where("log.dirs")); err != nil {
 			return err
 		}
 	}
 	if t == All || t == Controllerd {
-		if err := checkDir(node.String("metadata.log.dir")); err != nil {
+		if err := checkDir(configdef.MetadataLogDir.Of(node)); err != nil {
 			return unusableDir("metadata.log.dir", s.Where("metadata.log.dir"), err)
 		}
 	}
@@ -248,7 +248,7 @@ func checkDir(dir string) error {
 
 // bootstrapControllers are the addresses of controllers that are known from the start.
 func bootstrapControllers(node *configdef.Node) ([]string, error) {
-	addresses := node.List("controller.quorum.bootstrap.servers")
+	addresses := configdef.ControllerQuorumBootstrapServers.Of(node)
 	for _, a := range addresses {
 		if _, _, err := transport.SplitAddress(a); err != nil {
 			return nil, fmt.Errorf("controller.quorum.bootstrap.servers: %w", err)
@@ -259,13 +259,13 @@ func bootstrapControllers(node *configdef.Node) ([]string, error) {
 
 // dialable is the address at which other services reach this process.
 func dialable(node *configdef.Node) (string, error) {
-	if advertised := node.List("advertised.grpc.listeners"); len(advertised) > 0 {
+	if advertised := configdef.AdvertisedGRPCListeners.Of(node); len(advertised) > 0 {
 		if err := checkDialable("advertised.grpc.listeners", advertised[0]); err != nil {
 			return "", err
 		}
 		return advertised[0], nil
 	}
-	address := node.List("grpc.listeners")[0]
+	address := configdef.GRPCListeners.Of(node)[0]
 	if err := checkDialable("grpc.listeners", address); err != nil {
 		return "", fmt.Errorf("%w, or set advertised.grpc.listeners", err)
 	}

@@ -82,7 +82,7 @@ func rehearseStart(t Target, s *config.Settings, container bool) error {
 			return err
 		}
 	}
-	if t.stateless() && s.Node().IsNull("node.id") {
+	if t.stateless() && configdef.NodeID.IsNull(s.Node()) {
 		s.Set("node.id", "0", "the controller")
 	}
 	if err := s.Check(); err != nil {

@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/processload"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/services/rpc/coordinatorclient"
@@ -37,7 +38,7 @@ import (
 
 // buildAdmin creates the HTTP port for operators, where one is wanted.
 func buildAdmin(p *parts) (lifecycle.Service, error) {
-	addresses := p.node.List("admin.listeners")
+	addresses := configdef.AdminListeners.Of(p.node)
 	if len(addresses) == 0 {
 		return nil, nil
 	}
@@ -83,7 +84,7 @@ func buildServers(p *parts) (lifecycle.Service, error) {
 		options.WindowBytes = 0 // Only a storage node bounds the sum of what its callers send.
 	}
 	servers := lifecycle.NewGroup(p.logger)
-	for _, address := range p.node.List("grpc.listeners") {
+	for _, address := range configdef.GRPCListeners.Of(p.node) {
 		s, err := transport.NewServer(address, options, p.logger)
 		if err != nil {
 			return nil, err
@@ -118,7 +119,7 @@ func buildMetadata(p *parts) (lifecycle.Service, error) {
 	p.follower = metadata.NewFollower(metadata.Config{
 		Kind:        p.memberKind(),
 		ID:          p.id,
-		ClusterID:   p.node.String("cluster.id"),
+		ClusterID:   configdef.ClusterID.Of(p.node),
 		Source:      p.controllers,
 		Logger:      p.logger,
 		MemberEpoch: p.memberEpoch,
@@ -155,7 +156,7 @@ func (p *parts) memberEpoch() int64 {
 // buildClients creates the ways to storage nodes, coordinators and tiering instances.
 func buildClients(p *parts) (lifecycle.Service, error) {
 	self := metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}
-	zone := p.node.String("broker.rack")
+	zone := configdef.BrokerRack.Of(p.node)
 	p.crossZone = crosszone.New(crosszone.Config{Self: self, Zone: zone, Image: p.image, Usage: p.usage})
 	p.metrics.Register(p.crossZone.Collect)
 	p.nodes = storageclient.New(storageclient.Config{
@@ -165,7 +166,7 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 		Connect: func(id int32, address string) (storageclient.RemoteNode, error) {
 			return storagerpc.NewClient(address, storagerpc.ClientConfig{
 				Dialer: p.dialer.To(mtls.Storage).Instance(id), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
-				BulkConnections: p.node.Int("grpc.bulk.connections"),
+				BulkConnections: configdef.GRPCBulkConnections.Of(p.node),
 			})
 		},
 	})
@@ -245,9 +246,9 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	var err error
 	p.storage, err = storaged.New(storaged.Config{
 		NodeID:     p.id,
-		ClusterID:  p.node.String("cluster.id"),
-		LogDirs:    p.node.List("log.dirs"),
-		Rack:       p.node.String("broker.rack"),
+		ClusterID:  configdef.ClusterID.Of(p.node),
+		LogDirs:    configdef.LogDirs.Of(p.node),
+		Rack:       configdef.BrokerRack.Of(p.node),
 		Endpoints:  []metadata.Endpoint{endpoint},
 		Properties: storageSettings(p),
 	}, storaged.Deps{
@@ -280,9 +281,9 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	}
 	served := servedStorage{Server: p.storage, identity: p.identity}
 	served.streams = storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{
-		Pool: p.buffers, AppendBytes: p.node.Long("grpc.append.memory.bytes"), Logger: p.logger,
+		Pool: p.buffers, AppendBytes: configdef.GRPCAppendMemoryBytes.Of(p.node), Logger: p.logger,
 	})
-	if p.node.Bool("fetch.file.passing.enable") {
+	if configdef.FetchFilePassingEnable.Of(p.node) {
 		served.filesAddress = transport.JoinAddress(endpoint.Host, endpoint.Port)
 	}
 	return served, nil
@@ -314,7 +315,7 @@ func (s servedStorage) Stop(ctx context.Context) error {
 
 func (p *parts) instance(local string) controllerclient.Instance {
 	return controllerclient.Instance{
-		NodeID: p.id, ClusterID: p.node.String("cluster.id"), Rack: p.node.String("broker.rack"), Version: p.version,
+		NodeID: p.id, ClusterID: configdef.ClusterID.Of(p.node), Rack: configdef.BrokerRack.Of(p.node), Version: p.version,
 		Endpoints: []metadata.Endpoint{p.endpoint(local)}, Properties: p.settings.Map(),
 	}
 }
@@ -355,7 +356,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	p.tiering = t
 	p.usage.Measure(tenant.RemoteBytes, t.RemoteSizes)
 	t.Register(p.registrar(localTiering))
-	if p.admin != nil && p.node.Bool("remote.log.storage.system.enable") {
+	if p.admin != nil && configdef.RemoteLogStorageSystemEnable.Of(p.node) {
 		t.Offer(p.admin)
 	}
 	if p.inOneProcess() {

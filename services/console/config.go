@@ -55,24 +55,24 @@ func (s *site) takesTokens() bool { return slices.Contains(s.kafka.Mechanisms(),
 
 func readSettings(node *configdef.Node, deps Deps) (*settings, error) {
 	s := &settings{
-		readOnly: node.Bool("console.read.only"), records: node.String("console.records"),
-		secret: node.String("console.session.secret"), sessionTimeout: node.Duration("console.session.timeout.ms"),
-		publicURL: strings.TrimSuffix(node.String("console.url"), "/"), container: deps.Container,
+		readOnly: configdef.ConsoleReadOnly.Of(node), records: configdef.ConsoleRecords.Of(node),
+		secret: configdef.ConsoleSessionSecret.Of(node), sessionTimeout: configdef.ConsoleSessionTimeoutMs.Duration(node),
+		publicURL: strings.TrimSuffix(configdef.ConsoleURL.Of(node), "/"), container: deps.Container,
 	}
 	var err error
 	s.base, err = parseBase(s.publicURL)
 	if err != nil {
 		return nil, err
 	}
-	for _, text := range node.List("console.trusted.proxies") {
+	for _, text := range configdef.ConsoleTrustedProxies.Of(node) {
 		network, err := netip.ParsePrefix(text)
 		if err != nil {
 			return nil, fmt.Errorf("console.trusted.proxies: %q is not a network such as 10.0.0.0/24", text)
 		}
 		s.proxies = append(s.proxies, network)
 	}
-	urls := node.List("console.listeners")
-	names := node.List("console.listener.names")
+	urls := configdef.ConsoleListeners.Of(node)
+	names := configdef.ConsoleListenerNames.Of(node)
 	s.auto = slices.Equal(urls, []string{auto})
 	if s.auto {
 		urls = []string{"http://" + autoAddress}

@@ -87,7 +87,7 @@ func New(node *configdef.Node, deps Deps) (c *Console, err error) {
 	if err != nil || len(c.sites) == 0 {
 		return c, err
 	}
-	trust, err := tlsconfig.Open(tlsconfig.Settings{TruststoreLocation: node.String("console.ssl.truststore.location")})
+	trust, err := tlsconfig.Open(tlsconfig.Settings{TruststoreLocation: configdef.ConsoleSSLTruststoreLocation.Of(node)})
 	if err != nil {
 		return nil, fmt.Errorf("console.ssl.truststore.location: %w", err)
 	}

@@ -49,9 +49,9 @@ type flow struct{ State, Verifier, Next string }
 
 func newOIDCClient(node *configdef.Node, sites []*site, client *http.Client) (*oidcClient, error) {
 	o := &oidcClient{
-		issuer: strings.TrimSuffix(node.String("console.oidc.issuer.url"), "/"),
-		id:     node.String("console.oidc.client.id"), secret: node.String("console.oidc.client.secret"),
-		scopes: node.List("console.oidc.scopes"), tokenField: node.String("console.oidc.token"),
+		issuer: strings.TrimSuffix(configdef.ConsoleOIDCIssuerURL.Of(node), "/"),
+		id:     configdef.ConsoleOIDCClientID.Of(node), secret: configdef.ConsoleOIDCClientSecret.Of(node),
+		scopes: configdef.ConsoleOIDCScopes.Of(node), tokenField: configdef.ConsoleOIDCToken.Of(node),
 		http: &http.Client{Timeout: client.Timeout, Transport: jsonOnly{client.Transport}, CheckRedirect: client.CheckRedirect},
 	}
 	switch {

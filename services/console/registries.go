@@ -36,7 +36,7 @@ type registries struct {
 }
 
 func newRegistries(node *configdef.Node, roots *x509.CertPool, logger *slog.Logger) (r *registries, err error) {
-	r = &registries{address: node.String("console.schema.registry.url"), file: node.String("console.schema.registries.file"), roots: roots, logger: logger}
+	r = &registries{address: configdef.ConsoleSchemaRegistryURL.Of(node), file: configdef.ConsoleSchemaRegistriesFile.Of(node), roots: roots, logger: logger}
 	r.byTenant, err = r.read()
 	return r, err
 }

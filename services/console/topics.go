@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 func topics(r *request) (*page, error) {
@@ -148,7 +149,7 @@ func retention(configs []kafkaadmin.Config) []string {
 	if strings.Contains(values["cleanup.policy"], "compact") {
 		words = append(words, "compacted")
 	}
-	if values["remote.storage.enable"] == "true" {
+	if configdef.RemoteStorageEnable.In(values) {
 		words = append(words, "tiered")
 	}
 	return words

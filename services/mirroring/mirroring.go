@@ -91,7 +91,7 @@ func New(config Config, deps Deps) (*Server, error) {
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	sources := new(reportrpc.Sources)
 	s.deps.CrossZone.Provide(sources)
-	schemas.Provide(sources, s.node.String("mirroring.credentials.dir"))
+	schemas.Provide(sources, configdef.MirroringCredentialsDir.Of(s.node))
 	for _, p := range s.parts {
 		p.Provide(sources)
 	}

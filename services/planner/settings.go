@@ -25,23 +25,23 @@ type Settings struct {
 
 // SettingsOf reads the configs. initial is the mode while balancer.mode is not set; empty means Advise.
 func SettingsOf(n *configdef.Node, initial balance.Mode) Settings {
-	high := n.Int("balancer.disk.high.percent")
+	high := configdef.BalancerDiskHighPercent.Of(n)
 	return Settings{
-		Mode:                    cmp.Or(balance.Mode(n.String("balancer.mode")), initial, balance.Advise),
-		Interval:                n.Duration("balancer.interval.ms"),
-		RebuildDelay:            n.Duration("balancer.rebuild.delay.ms"),
-		LostDirDelay:            n.Duration("balancer.lost.directory.delay.ms"),
-		JoinDelay:               n.Duration("balancer.join.delay.ms"),
-		ImbalanceDelay:          n.Duration("balancer.imbalance.delay.ms"),
-		Cooldown:                n.Duration("balancer.cooldown.ms"),
-		StallTimeout:            n.Duration("balancer.stall.timeout.ms"),
-		DiskForecast:            n.Duration("balancer.disk.forecast.ms"),
-		FileDeleteDelay:         n.Duration("log.segment.delete.delay.ms"),
-		MaxMovesPerNode:         n.Int("balancer.max.moves.per.node"),
-		DailyBytesPerNode:       n.Long("balancer.daily.bytes.per.node"),
+		Mode:                    cmp.Or(balance.Mode(configdef.BalancerMode.Of(n)), initial, balance.Advise),
+		Interval:                configdef.BalancerIntervalMs.Duration(n),
+		RebuildDelay:            configdef.BalancerRebuildDelayMs.Duration(n),
+		LostDirDelay:            configdef.BalancerLostDirectoryDelayMs.Duration(n),
+		JoinDelay:               configdef.BalancerJoinDelayMs.Duration(n),
+		ImbalanceDelay:          configdef.BalancerImbalanceDelayMs.Duration(n),
+		Cooldown:                configdef.BalancerCooldownMs.Duration(n),
+		StallTimeout:            configdef.BalancerStallTimeoutMs.Duration(n),
+		DiskForecast:            configdef.BalancerDiskForecastMs.Duration(n),
+		FileDeleteDelay:         configdef.LogSegmentDeleteDelayMs.Duration(n),
+		MaxMovesPerNode:         configdef.BalancerMaxMovesPerNode.Of(n),
+		DailyBytesPerNode:       configdef.BalancerDailyBytesPerNode.Of(n),
 		DiskHigh:                float64(high) / 100,
-		DiskLow:                 float64(min(n.Int("balancer.disk.low.percent"), high)) / 100,
-		MinImbalanceBytes:       float64(n.Long("balancer.min.imbalance.bytes")),
-		MinImbalanceBytesPerSec: float64(n.Long("balancer.min.imbalance.bytes.per.second")),
+		DiskLow:                 float64(min(configdef.BalancerDiskLowPercent.Of(n), high)) / 100,
+		MinImbalanceBytes:       float64(configdef.BalancerMinImbalanceBytes.Of(n)),
+		MinImbalanceBytesPerSec: float64(configdef.BalancerMinImbalanceBytesPerSecond.Of(n)),
 	}
 }

@@ -117,7 +117,7 @@ func New(o Options) *Node {
 	n.env = &replica.Env{
 		Host: (*host)(n),
 		Machine: partition.Config{
-			Self: o.ID, ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),
+			Self: o.ID, ReplicaLagTimeMax: configdef.ReplicaLagTimeMaxMs.Duration(o.Static),
 			Broker:    func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(n.newest, o.ID, id) },
 			SelfEpoch: func() int64 { return n.epoch },
 		},

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
@@ -60,9 +61,8 @@ func (r *round) lookAtTopics() {
 	for _, t := range slices.SortedFunc(r.image.Topics(), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) }) {
 		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())
 		target, _ := strconv.Atoi(state[balance.ReplicasKey])
-		minISR := configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)).TopicValue("min.insync.replicas").Int
 		out := rules.PlannerTopic(t.Name)
-		out.MinISR = int(minISR)
+		out.MinISR = configdef.TopicMinInsyncReplicas.Of(configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)))
 		out.TargetReplicas = target
 		out.Excluded = scope != "" && !included[t.Name]
 		out.Partitions = make([]planner.Partition, len(t.Partitions))

@@ -88,7 +88,7 @@ func New(c Config) (*Listener, error) {
 	l := &Listener{
 		Config: c, apis: map[int16]*route{}, server: server, audit: audit.New(node, c.Logger), cancel: func() {},
 		frames: ratelimit.NewBudget(budgetBytes), work: ratelimit.NewBudget(budgetBytes),
-		maxRequestBytes: node.Int("socket.request.max.bytes"), idleTimeout: node.Duration("connections.max.idle.ms"),
+		maxRequestBytes: configdef.SocketRequestMaxBytes.Of(node), idleTimeout: configdef.ConnectionsMaxIdleMs.Duration(node),
 	}
 	for _, r := range table() {
 		l.apis[r.Key] = &r

@@ -149,7 +149,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.minISRChanged = image.Offset()
 	m.notices = resumeNotices(image, now)
 	m.removals = nil
-	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, m.settings.Node.Duration("broker.heartbeat.interval.ms"))
+	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, configdef.BrokerHeartbeatIntervalMs.Duration(m.settings.Node))
 	m.resetPaths()
 	m.presence = presence{heard: map[int32]time.Time{}}
 	m.noteMembersChanged()

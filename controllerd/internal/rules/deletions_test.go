@@ -39,7 +39,7 @@ func TestWhatKeepsATopic(t *testing.T) {
 		w := newWorld(t, map[string]string{"delete.topic.enable": strconv.FormatBool(!c.disabled)})
 		w.up(1)
 		stored := w.limitedTenant(map[string]string{}).Add(c.topic)
-		w.mustCreate(newTopic(stored, 1, 1, configdef.DeletionProtection, c.protection))
+		w.mustCreate(newTopic(stored, 1, 1, string(configdef.DeletionProtectionEnable), c.protection))
 		var req kmsg.Request = &kmsg.DeleteTopicsRequest{TopicNames: []string{stored}}
 		if c.action != "" {
 			req, _ = tenant.Request("acme", c.action, nil)
@@ -105,11 +105,11 @@ func TestADeletedTenantTakesAllItsOwnAndNothingElse(t *testing.T) {
 func TestAProtectedMirrorIsNotCopiedAgain(t *testing.T) {
 	w := linked(t, nil)
 	w.mustMirror(following("t", 1), stopped(mirror.Diverged))
-	w.setTopicConfig("t", configdef.DeletionProtection, new("true"))
+	w.setTopicConfig("t", string(configdef.DeletionProtectionEnable), new("true"))
 	before := w.m.Image().Offset()
 	again := onTopic(mirror.Resync)
 	again.Recreate = true
-	w.wantRefusal(again, errcode.PolicyViolation, configdef.DeletionProtection)
+	w.wantRefusal(again, errcode.PolicyViolation, string(configdef.DeletionProtectionEnable))
 	if got := w.m.Image().Offset() - before; got != 0 {
 		t.Errorf("got %d records, want none", got)
 	}

@@ -183,7 +183,7 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 
 // BalanceLeaders moves leaders back to the preferred replicas; more reports whether there are more to move.
 func (m *Manager) BalanceLeaders() (d Decision, more bool) {
-	if !m.node().Bool("auto.leader.rebalance.enable") {
+	if !configdef.AutoLeaderRebalanceEnable.Of(m.node()) {
 		return Decision{}, false
 	}
 	c := m.newChanges(removal{metadata.NoLeader, metadata.NoLeader, metadata.NoLeader})

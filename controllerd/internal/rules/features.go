@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -37,7 +38,7 @@ func (m *Manager) Bootstrap() Decision {
 		records = append(records, stateRecord(balance.ClusterResource, balance.InitialModeKey, new(string(balance.Full))))
 	}
 	records = append(records, clustersettings.Founded(), clustersettings.Converted())
-	minISR := strconv.Itoa(m.settings.Node.Int(minInsyncReplicas))
+	minISR := strconv.Itoa(configdef.MinInsyncReplicas.Of(m.settings.Node))
 	records = append(records,
 		&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: minInsyncReplicas, Value: &minISR},
 		&metarecord.EndTransactionRecord{})
@@ -181,7 +182,7 @@ func (m *Manager) updateMetadataVersion(now, level int16, kind int8) ([]metareco
 func (m *Manager) elrSafety() []metarecord.Record {
 	var records []metarecord.Record
 	if _, ok := m.image.Config(metadata.ResourceBroker, "")[minInsyncReplicas]; !ok {
-		value := strconv.Itoa(m.node().Int(minInsyncReplicas))
+		value := strconv.Itoa(configdef.MinInsyncReplicas.Of(m.node()))
 		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: minInsyncReplicas, Value: &value})
 	}
 	for _, name := range m.image.ConfigResources(metadata.ResourceBroker) {

@@ -15,7 +15,7 @@ import (
 
 // This file keeps requests from destroying the state in internal topics.
 
-const remoteStorageEnable = "remote.storage.enable"
+const remoteStorageEnable = string(configdef.RemoteStorageEnable)
 
 func sameValue(a, b string) bool { return strings.EqualFold(strings.TrimSpace(a), b) }
 
@@ -25,7 +25,7 @@ func checkInternalDeletion(topic string, configs map[string]string) error {
 		return nil
 	}
 	return errcode.PolicyViolation.Errorf("Topic '%s' is internal, and deleting it would destroy the state that the cluster keeps there. "+
-		"If that is meant, first set %s=false on it.", topic, configdef.DeletionProtection)
+		"If that is meant, first set %s=false on it.", topic, configdef.DeletionProtectionEnable)
 }
 
 // checkInternalGrowth refuses further partitions of an internal topic.
@@ -40,7 +40,7 @@ func checkInternalGrowth(topic string) error {
 // newInternalConfigs returns the configs that a topic is created with, whoever creates it.
 func newInternalConfigs(topic string, asked map[string]string) map[string]string {
 	configs := internaltopic.WithRequired(topic, asked)
-	if internaltopic.Is(topic) && sameValue(configs[remoteStorageEnable], "true") {
+	if internaltopic.Is(topic) && configdef.RemoteStorageEnable.In(configs) {
 		configs[remoteStorageEnable] = "false"
 	}
 	return configs
@@ -54,8 +54,8 @@ func guardInternalConfig(r resourceName, current map[string]string, c configdef.
 	}
 	if c.Name == remoteStorageEnable {
 		// Where an older release has allowed tiering, turning it off would drop the remote records.
-		tiered := c.Value != nil && sameValue(*c.Value, "true")
-		if tiered != sameValue(current[c.Name], "true") {
+		tiered := c.Value != nil && configdef.RemoteStorageEnable.In(map[string]string{c.Name: *c.Value})
+		if tiered != configdef.RemoteStorageEnable.In(current) {
 			return c, errcode.PolicyViolation.Errorf("Topic '%s' is internal, and its %s cannot be changed: its state is read only "+
 				"from the storage nodes.", r.name, c.Name)
 		}

@@ -74,7 +74,7 @@ func TestRequestsCannotBreakInternalTopics(t *testing.T) {
 				t.Errorf("got the stored configs %v, want the required ones among them", got)
 			}
 
-			w.setTopicConfig(name, configdef.DeletionProtection, new("false"))
+			w.setTopicConfig(name, string(configdef.DeletionProtectionEnable), new("false"))
 			if got := w.deleteTopic(name); got != errcode.None {
 				t.Errorf("got %s for a deletion without the protection, want no error", got.Name())
 			}

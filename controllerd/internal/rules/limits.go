@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
@@ -29,7 +30,7 @@ func (m *Manager) limitWrites(req kmsg.Request, d Decision) Decision {
 func (m *Manager) Metered(req kmsg.Request, principal, clientID string, decide func(*Manager) (Decision, error)) (Decision, int64, error) {
 	quota, limited := clientquota.Resolve(m.image.ClientQuota, clientquota.ControllerMutationRate, clientquota.User(principal), clientID)
 	if limited {
-		seconds := m.node().Long("controller.quota.window.num") * m.node().Long("controller.quota.window.size.seconds")
+		seconds := int64(configdef.ControllerQuotaWindowNum.Of(m.node())) * int64(configdef.ControllerQuotaWindowSizeSeconds.Of(m.node()))
 		m.meter = m.mutations.Meter(req, quota, saturate.Duration(seconds, time.Second), m.now)
 		defer func() { m.meter = nil }()
 	}

@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -156,7 +157,7 @@ func (m *mirrorRules) mirrorReplicas(c *mirror.Change, configs map[string]string
 // withMinISR adds the source's min.insync.replicas, unless the link sets one, the default is as high, or a policy is against it.
 func (m *mirrorRules) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
 	minISR := mirror.MinISR(c.SourceMinISR, c.SourceReplicas, replicas)
-	if _, set := configs[mirror.MinISRConfig]; set || minISR <= m.node().Int(mirror.MinISRConfig) {
+	if _, set := configs[mirror.MinISRConfig]; set || minISR <= configdef.MinInsyncReplicas.Of(m.node()) {
 		return configs
 	}
 	safer := map[string]string{mirror.MinISRConfig: strconv.Itoa(minISR)}

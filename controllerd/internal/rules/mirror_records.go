@@ -37,7 +37,7 @@ func (e *mirrorEdit) keepLimits(withPolicy bool) {
 	keep(mirror.RetentionBytes, strconv.FormatInt(config.RetentionBytes, 10))
 	keep(mirror.RetentionMs, strconv.FormatInt(config.RetentionMs, 10))
 	if withPolicy {
-		keep(mirror.CleanupPolicy, strings.Join(e.m.node().Layers(e.configs()).TopicValue(mirror.CleanupPolicy).List, ","))
+		keep(mirror.CleanupPolicy, strings.Join(configdef.CleanupPolicy.Of(e.m.node().Layers(e.configs())), ","))
 	}
 }
 
@@ -49,7 +49,7 @@ func (e *mirrorEdit) review(c *mirror.Change) error {
 			continue // The finding is about the log as it was before.
 		}
 		if p.CutOffset != nil {
-			if configdef.IsProtected(e.configs()) {
+			if configdef.DeletionProtectionEnable.In(e.configs()) {
 				return protected(e.topic.Name, "no record was dropped")
 			}
 			if at := e.topic.Partitions[p.Number]; len(at.ISR) < len(at.Replicas) {

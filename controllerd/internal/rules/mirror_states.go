@@ -219,7 +219,7 @@ func (e *mirrorEdit) stop(c *mirror.Change) error {
 
 func (e *mirrorEdit) resync(c *mirror.Change) error {
 	configs := e.m.image.Config(metadata.ResourceTopic, e.topic.Name)
-	if configdef.IsProtected(configs) && c.DropsRecords(e.state.FollowsStart(configs)) {
+	if configdef.DeletionProtectionEnable.In(configs) && c.DropsRecords(e.state.FollowsStart(configs)) {
 		return protected(e.topic.Name, "no record was dropped")
 	}
 	for _, p := range c.Partitions {
@@ -275,7 +275,7 @@ func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
 			e.state.Link, e.topic.Name)
 	}
-	if !e.m.node().Bool("delete.topic.enable") {
+	if !configdef.DeleteTopicEnable.Of(e.m.node()) {
 		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
 	}
 	if err := e.m.checkDeletable(e.topic); err != nil {

@@ -118,7 +118,7 @@ func (m *Manager) checkNewDefaults(before, after *configdef.Node) error {
 	is := after.Layers(nil)
 	var moved []string
 	for _, d := range configdef.All(configdef.TopicResource) {
-		if old, next := d.Format(was.TopicValue(d.Name)), d.Format(is.TopicValue(d.Name)); old != nil && next != nil && *old != *next {
+		if old, next := d.Format(was.TopicValue(&d)), d.Format(is.TopicValue(&d)); old != nil && next != nil && *old != *next {
 			moved = append(moved, d.Name)
 		}
 	}

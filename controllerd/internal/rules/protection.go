@@ -18,13 +18,13 @@ import (
 
 func protected(topic, consequence string) error {
 	return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and %s. Set its %s to false first.",
-		topic, consequence, configdef.DeletionProtection)
+		topic, consequence, configdef.DeletionProtectionEnable)
 }
 
 // staysProtected reports whether a topic's protection applies to a change. Only the value false lifts it within the same change: a tool
 // that removes every config which its file omits has not asked for the loss that follows.
 func staysProtected(before, after map[string]string) bool {
-	return configdef.IsProtected(before) && !configdef.IsUnprotected(after)
+	return configdef.DeletionProtectionEnable.In(before) && !configdef.IsUnprotected(after)
 }
 
 // checkProtection refuses those changes of a protected topic's configs that not even its link may make.
@@ -56,9 +56,9 @@ func (m *Manager) checkRequestKeepsRecords(topic string, before, after map[strin
 	if !staysProtected(before, after) {
 		return nil
 	}
-	if replace && !configdef.IsProtected(after) {
+	if replace && !configdef.DeletionProtectionEnable.In(after) {
 		return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and this request replaces all its configs without %s. "+
-			"Include it as true to keep the protection, or as false to lift it.", topic, configdef.DeletionProtection)
+			"Include it as true to keep the protection, or as false to lift it.", topic, configdef.DeletionProtectionEnable)
 	}
 	for _, node := range m.distinctNodes() {
 		change := configChange{node, node, before, after}
@@ -110,7 +110,7 @@ func (m *Manager) checkDefaultsKeepRecords(was, is *configdef.Node, altered map[
 		return nil
 	}
 	return errcode.PolicyViolation.Errorf("%s through this default. Give each protected topic that inherits it a value of its own first, "+
-		"or set its %s to false. There are %d of them.", first, configdef.DeletionProtection, losing)
+		"or set its %s to false. There are %d of them.", first, configdef.DeletionProtectionEnable, losing)
 }
 
 // mayKeepLess reports whether new defaults could take records from any topic. Most cannot, which spares a look at each protected one.
@@ -124,7 +124,7 @@ func mayKeepLess(before, after *configdef.Node) bool {
 // keepingProtected returns a topic's own configs under new defaults. Nobody can refuse an edited file, so a protected topic that would
 // lose records takes the values that it had as its own.
 func (m *Manager) keepingProtected(topic string, before markedConfigs, is *configdef.Node) map[string]string {
-	if !configdef.IsProtected(before.Resource) {
+	if !configdef.DeletionProtectionEnable.In(before.Resource) {
 		return before.Resource
 	}
 	own := maps.Clone(before.Resource)
@@ -184,5 +184,6 @@ func (c configChange) describe(key string) string {
 
 // valueText returns the value in force of a topic config that cannot be null.
 func valueText(l configdef.Layers, key string) string {
-	return *configdef.Lookup(configdef.TopicResource, key).Format(l.TopicValue(key))
+	d := configdef.Lookup(configdef.TopicResource, key)
+	return *d.Format(l.TopicValue(d))
 }

@@ -14,7 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-const protection = configdef.DeletionProtection
+const protection = string(configdef.DeletionProtectionEnable)
 
 // changing returns a request from words such as key=value, key+=entry, and -key for a removal.
 func changing(kind kmsg.ConfigResourceType, name, words string) *kmsg.IncrementalAlterConfigsRequest {

@@ -16,7 +16,7 @@ func setting(topic, key, value string) kmsg.Request {
 func TestAProtectedRegistryDoesNotExpire(t *testing.T) {
 	w := newWorld(t, map[string]string{"remote.log.storage.system.enable": "true"})
 	w.up(1)
-	w.mustCreate(newTopic(configdef.SchemaTopic, 1, 1, "cleanup.policy", "compact", configdef.DeletionProtection, "true"))
+	w.mustCreate(newTopic(configdef.SchemaTopic, 1, 1, "cleanup.policy", "compact", string(configdef.DeletionProtectionEnable), "true"))
 	expire := setting(configdef.SchemaTopic, "cleanup.policy", "compact,delete")
 	if got := w.outcomeFor("User:a", expire); got != errcode.PolicyViolation {
 		t.Errorf("got %s with the protection, want POLICY_VIOLATION", got.Name())
@@ -26,7 +26,7 @@ func TestAProtectedRegistryDoesNotExpire(t *testing.T) {
 	if got := w.outcomeFor("User:a", tier); got != errcode.PolicyViolation {
 		t.Errorf("got %s for tiering, want POLICY_VIOLATION", got.Name())
 	}
-	w.setTopicConfig(configdef.SchemaTopic, configdef.DeletionProtection, new("false"))
+	w.setTopicConfig(configdef.SchemaTopic, string(configdef.DeletionProtectionEnable), new("false"))
 	if got := w.outcomeFor("User:a", expire); got != errcode.None {
 		t.Errorf("got %s without it, want no error", got.Name())
 	}

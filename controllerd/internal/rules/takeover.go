@@ -61,7 +61,7 @@ func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.
 // again, and with it leftovers of its data.
 func (m *Manager) checkDeletable(t *metadata.Topic) error {
 	configs := m.image.Config(metadata.ResourceTopic, t.Name)
-	if configdef.IsProtected(configs) {
+	if configdef.DeletionProtectionEnable.In(configs) {
 		return protected(t.Name, "was not deleted")
 	}
 	if m.settings.Takeover[t.Name].ID == t.ID {

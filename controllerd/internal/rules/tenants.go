@@ -138,7 +138,7 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 	switch topics := m.image.TenantUsage(t.Prefix)[tenant.Topics]; {
 	case topics > 0 && !withTopics:
 		return nil, errcode.PolicyViolation.Errorf("tenant %s has %d topic(s); delete them first, or use --delete-topics", t.Name, topics)
-	case topics > 0 && !m.node().Bool("delete.topic.enable"):
+	case topics > 0 && !configdef.DeleteTopicEnable.Of(m.node()):
 		return nil, errcode.TopicDeletionDisabled.Errorf("tenant %s has %d topic(s), and delete.topic.enable is false", t.Name, topics)
 	}
 	for _, link := range m.image.Mirrors().Links() {

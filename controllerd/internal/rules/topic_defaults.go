@@ -26,7 +26,7 @@ type markedConfigs struct {
 	marks configdef.DefaultMarks
 }
 
-func (c markedConfigs) tiered() bool { return c.TopicValue(remoteStorageEnable).Bool }
+func (c markedConfigs) tiered() bool { return configdef.RemoteStorageEnable.Of(c.Layers) }
 
 // asked returns a copy of the marks that still apply.
 func (c markedConfigs) asked() configdef.DefaultMarks { return c.marks.Asked(c.Layers) }
@@ -42,7 +42,7 @@ func (m *Manager) configsOf(r metadata.ConfigResource) markedConfigs {
 
 // tieringDefaults returns whether a new topic of a name is tiered, and its tenant's local retention. The cluster's is inherited.
 func (m *Manager) tieringDefaults(topic string) (enable bool, localRetention map[string]string) {
-	enable = m.node().Bool("log.remote.storage.enable")
+	enable = configdef.LogRemoteStorageEnable.Of(m.node())
 	if t := m.image.Tenants().Get(tenant.PrefixOf(topic)); t != nil {
 		return *cmp.Or(t.Tiering.Enable, &enable), t.Tiering.LocalRetention
 	}
@@ -52,7 +52,7 @@ func (m *Manager) tieringDefaults(topic string) (enable bool, localRetention map
 // checkTieringDefault refuses to turn a default on that could have no effect.
 func (m *Manager) checkTieringDefault(before, after map[string]string) error {
 	turnedOn := sameValue(after[tenant.TieredKey], "true") && !sameValue(before[tenant.TieredKey], "true")
-	if turnedOn && !m.node().Bool("remote.log.storage.system.enable") {
+	if turnedOn && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
 		return errcode.InvalidConfig.Errorf("%s=true needs remote.log.storage.system.enable=true on the controllers.", tenant.TieredKey)
 	}
 	return nil

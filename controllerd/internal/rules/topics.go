@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -36,7 +37,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, t)
 	}
-	if !m.node().Bool("delete.topic.enable") {
+	if !configdef.DeleteTopicEnable.Of(m.node()) {
 		err := errcode.TopicDeletionDisabled.Err()
 		if req.Version < 3 {
 			err = errcode.InvalidRequest.Errorf("This version does not support topic deletion.")

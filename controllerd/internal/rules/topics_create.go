@@ -118,10 +118,10 @@ func (m *Manager) checkPartitionCount(req *kmsg.CreateTopicsRequest) error {
 	return nil
 }
 
-func (m *Manager) defaultPartitions() int32 { return int32(m.node().Int("num.partitions")) }
+func (m *Manager) defaultPartitions() int32 { return int32(configdef.NumPartitions.Of(m.node())) }
 
 func (m *Manager) defaultReplicationFactor() int16 {
-	return int16(m.node().Int("default.replication.factor"))
+	return int16(configdef.DefaultReplicationFactor.Of(m.node()))
 }
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by

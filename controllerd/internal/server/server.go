@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/stopwatch"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
@@ -239,7 +240,7 @@ func (s *Server) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*
 	}
 	resp := &controllerv1.BackupResponse{Offset: image.Offset()}
 	if image.Offset() > req.GetKnownOffset() {
-		keys, err := backup.ReadKeys(s.Controller.Control.Node.String("recovery.points.key.file"))
+		keys, err := backup.ReadKeys(configdef.RecoveryPointsKeyFile.Of(s.Controller.Control.Node))
 		if err == nil {
 			keys, err = keys.SealingWith(clustersettings.PointKey(image))
 		}

@@ -71,8 +71,8 @@ func (all *Table) find(hmac []byte) (*delegation.Token, errcode.Code) {
 }
 
 // deadline returns the time after a requested period, which a config caps and defaults.
-func (all *Table) deadline(now time.Time, requestedMs int64, config string) int64 {
-	periodMs := all.node.Long(config)
+func (all *Table) deadline(now time.Time, requestedMs int64, config configdef.MillisKey) int64 {
+	periodMs := config.Of(all.node)
 	if requestedMs > 0 {
 		periodMs = min(periodMs, requestedMs)
 	}
@@ -102,8 +102,8 @@ func (all *Table) Create(req *kmsg.CreateDelegationTokenRequest, requester strin
 	}
 	t := withExpiry(delegation.Token{
 		TokenID: id.String(), Owner: delegation.Owner(req, requester), Requester: requester, IssueTimestamp: now.UnixMilli(),
-		MaxTimestamp: all.deadline(now, req.MaxLifetimeMillis, "delegation.token.max.lifetime.ms"),
-	}, all.deadline(now, 0, "delegation.token.expiry.time.ms"))
+		MaxTimestamp: all.deadline(now, req.MaxLifetimeMillis, configdef.DelegationTokenMaxLifetimeMs),
+	}, all.deadline(now, 0, configdef.DelegationTokenExpiryTimeMs))
 	size := len(t.Owner)
 	for _, r := range req.Renewers {
 		if r.PrincipalType != "User" {
@@ -141,7 +141,7 @@ func (all *Table) Renew(req *kmsg.RenewDelegationTokenRequest, requester string,
 	case !mayRenew(t, requester):
 		code = errcode.DelegationTokenOwnerMismatch
 	default:
-		t = withExpiry(*t, all.deadline(now, req.RenewTimeMillis, "delegation.token.expiry.time.ms"))
+		t = withExpiry(*t, all.deadline(now, req.RenewTimeMillis, configdef.DelegationTokenExpiryTimeMs))
 		records = []metarecord.Record{t}
 		resp.ExpiryTimestamp = t.ExpirationTimestamp
 	}

@@ -7,8 +7,6 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -52,7 +50,7 @@ type subscription struct {
 
 func parseSubscription(configs map[string]string) *subscription {
 	s := &subscription{configs: configs, intervalMs: longestIntervalMs, match: map[string]*pattern.Pattern{}}
-	expressions, err := configdef.MatchPatterns(configdef.SplitList(configs["match"]))
+	expressions, err := configdef.MatchPatterns(configdef.ClientMetricsMatch.In(configs))
 	for parameter, expression := range expressions {
 		if err == nil {
 			s.match[parameter], err = pattern.Whole(expression)
@@ -62,10 +60,8 @@ func parseSubscription(configs map[string]string) *subscription {
 		s.match = nil
 		return s // Metadata taken over from Kafka may have a pattern that only Java accepts. It then asks for nothing.
 	}
-	s.metrics = configdef.SplitList(configs["metrics"])
-	if ms, err := strconv.ParseInt(strings.TrimSpace(configs["interval.ms"]), 10, 32); err == nil {
-		s.intervalMs = int32(ms)
-	}
+	s.metrics = configdef.ClientMetricsMetrics.In(configs)
+	s.intervalMs = int32(configdef.ClientMetricsIntervalMs.In(configs))
 	return s
 }
 

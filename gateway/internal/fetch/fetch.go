@@ -25,6 +25,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/rpc/crosszone"
@@ -52,7 +53,7 @@ type Handler struct {
 func New(g inbound.Gateway, gatewayID int32, sessions *fetchsession.Cache, tiering tieringclient.Reader, meter *crosszone.Meter) *Handler {
 	return &Handler{
 		Gateway: g, gatewayID: gatewayID, sessions: sessions, tails: &tail.Set{Storage: g.Storage}, tiering: tiering, crossZone: meter,
-		maxBytes: int32(g.Node.Int("fetch.max.bytes")), zone: g.Node.String("broker.rack"), inZone: g.Node.Bool("fetch.in.zone.enable"),
+		maxBytes: int32(configdef.FetchMaxBytes.Of(g.Node)), zone: configdef.BrokerRack.Of(g.Node), inZone: configdef.FetchInZoneEnable.Of(g.Node),
 	}
 }
 

@@ -153,11 +153,11 @@ func (h *Handlers) autoTopic(name string) kmsg.CreateTopicsRequestTopic {
 		return t
 	}
 	for _, defaults := range []*configdef.Node{h.Node, node} {
-		if defaults.IsSet("num.partitions") {
-			t.NumPartitions = int32(defaults.Int("num.partitions"))
+		if configdef.NumPartitions.IsSet(defaults) {
+			t.NumPartitions = int32(configdef.NumPartitions.Of(defaults))
 		}
-		if defaults.IsSet("default.replication.factor") {
-			t.ReplicationFactor = int16(defaults.Int("default.replication.factor"))
+		if configdef.DefaultReplicationFactor.IsSet(defaults) {
+			t.ReplicationFactor = int16(configdef.DefaultReplicationFactor.Of(defaults))
 		}
 	}
 	return t

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -75,7 +76,7 @@ func (h *Handlers) checkLockout(caller *inbound.Conn, change kmsg.IncrementalAlt
 func (h *Handlers) checkSharedListeners(changed *tenant.Tenant) error {
 	image := h.Image()
 	taken := ""
-	for _, name := range h.Node.List("tenant.listener.names") {
+	for _, name := range configdef.TenantListenerNames.Of(h.Node) {
 		if image.Tenants().Addressed(name, "") != nil {
 			continue
 		}
@@ -150,7 +151,7 @@ func (h *Handlers) checkWithoutACLs(r *Request) error {
 	const refusal = "The cluster has no authorizer, so changing a tenant or a policy needs %s."
 	switch node := h.Node; {
 	case h.authorizer() != nil:
-	case node.String("cluster.ssl.keystore.location") != "" && mtls.Mode(node.String("cluster.ssl.mode")) == mtls.Require:
+	case configdef.ClusterSSLKeystoreLocation.Of(node) != "" && mtls.Mode(configdef.ClusterSSLMode.Of(node)) == mtls.Require:
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "the admin port and an admin certificate")
 	case !isLoopback(r) && !isOpenConsole(r):
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "a loopback connection: run the command on a gateway's host, with --admin")

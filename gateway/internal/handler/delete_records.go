@@ -43,7 +43,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 			call := deletion{topic: t.Topic, partition: p.Partition, pending: true, asked: p.Offset}
 			if _, known := inbound.PartitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
 				call.answer(errcode.InvalidTopicException)
-			} else if known != nil && configdef.IsProtected(img.Config(metadata.ResourceTopic, t.Topic)) {
+			} else if known != nil && configdef.DeletionProtectionEnable.In(img.Config(metadata.ResourceTopic, t.Topic)) {
 				call.answer(errcode.PolicyViolation)
 			}
 			calls = append(calls, call)

@@ -18,7 +18,7 @@ import (
 type protecting struct{ metadata.Reader }
 
 func (protecting) Config(_ metadata.ResourceType, name string) map[string]string {
-	return map[string]string{configdef.DeletionProtection: strconv.FormatBool(name == "protected")}
+	return map[string]string{string(configdef.DeletionProtectionEnable): strconv.FormatBool(name == "protected")}
 }
 
 func TestARefusedDeleteRecordsReachesNoLeader(t *testing.T) {

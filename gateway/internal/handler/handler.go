@@ -127,10 +127,10 @@ type Config struct {
 // NewConfig takes the settings out of a configuration.
 func NewConfig(node *configdef.Node) Config {
 	return Config{
-		FetchMaxBytes:                int32(node.Int("fetch.max.bytes")),
-		MaxRequestPartitionSizeLimit: int32(node.Int("max.request.partition.size.limit")),
-		RequestTimeout:               node.Duration("request.timeout.ms"),
-		MaxShareSessionsPerNode:      node.Int("group.share.max.share.sessions"),
+		FetchMaxBytes:                int32(configdef.FetchMaxBytes.Of(node)),
+		MaxRequestPartitionSizeLimit: int32(configdef.MaxRequestPartitionSizeLimit.Of(node)),
+		RequestTimeout:               configdef.RequestTimeoutMs.Duration(node),
+		MaxShareSessionsPerNode:      configdef.GroupShareMaxShareSessions.Of(node),
 	}
 }
 

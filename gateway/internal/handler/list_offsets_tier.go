@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/trace"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -32,7 +33,7 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 	if len(cold) == 0 {
 		return
 	}
-	timeout := h.NodeConfig(h.Image(), r).Duration("remote.list.offsets.request.timeout.ms")
+	timeout := configdef.RemoteListOffsetsRequestTimeoutMs.Duration(h.NodeConfig(h.Image(), r))
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
 	}

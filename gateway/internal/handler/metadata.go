@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -52,7 +53,7 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 	if !addTopics(topics, r, resp, wanted, operations) {
 		return nil, nil
 	}
-	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.Configs().Bool("auto.create.topics.enable") {
+	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && configdef.AutoCreateTopicsEnable.Of(h.Configs()) {
 		r.Access.DenyAutoCreation(resp)
 		h.createUnknown(ctx, r, resp)
 	}

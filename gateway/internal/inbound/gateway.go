@@ -90,7 +90,7 @@ func (g *Gateway) Configs() *configdef.Node { return metadata.Configs(g.Image(),
 
 // RemoteFetchMaxWait bounds how long a fetch waits for the remote tier; it may be altered while the gateway runs.
 func (g *Gateway) RemoteFetchMaxWait(r *Request) time.Duration {
-	return g.NodeConfig(g.Image(), r).Duration("remote.fetch.max.wait.ms")
+	return configdef.RemoteFetchMaxWaitMs.Duration(g.NodeConfig(g.Image(), r))
 }
 
 // Client identifies the sender of a request for routing.

@@ -34,12 +34,12 @@ const defaultTimeout = 10 * time.Second
 // OpenTelemetry's environment variables. A bad setting is an error, but a bad variable only a warning: the specification asks for
 // that, and platforms set these variables for every process.
 func New(node *configdef.Node, signal Signal, logger *slog.Logger) (*Exporter, error) {
-	if !slices.Contains(node.List("otlp.signals"), string(signal)) {
+	if !slices.Contains(configdef.OTLPSignals.Of(node), string(signal)) {
 		return nil, nil
 	}
 	env := environment{signal, logger}
 	var target string
-	if endpoint := node.String("otlp.endpoint"); endpoint != "" {
+	if endpoint := configdef.OTLPEndpoint.Of(node); endpoint != "" {
 		base, err := parseEndpoint(endpoint)
 		if err != nil {
 			return nil, fmt.Errorf("otlp.endpoint: %w; credentials go into otlp.headers", err)
@@ -51,7 +51,7 @@ func New(node *configdef.Node, signal Signal, logger *slog.Logger) (*Exporter, e
 			return nil, nil
 		}
 	}
-	headers, err := parseHeaders(node.String("otlp.headers"))
+	headers, err := parseHeaders(configdef.OTLPHeaders.Of(node))
 	if err != nil {
 		return nil, fmt.Errorf("otlp.headers: %w", err)
 	}

@@ -28,7 +28,7 @@ type transport struct {
 }
 
 func newTransport(node *configdef.Node, env environment) (*transport, error) {
-	settings := tlsconfig.Settings{KeystoreLocation: node.String("otlp.ssl.keystore.location"), TruststoreLocation: node.String("otlp.ssl.truststore.location")}
+	settings := tlsconfig.Settings{KeystoreLocation: configdef.OTLPSSLKeystoreLocation.Of(node), TruststoreLocation: configdef.OTLPSSLTruststoreLocation.Of(node)}
 	store, err := tlsconfig.Open(settings)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/topicusage"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
@@ -92,11 +93,11 @@ func (p *produce) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
 	if p.r.Conn.Tally == nil {
 		return nil
 	}
-	return p.r.Conn.Tally.CheckRoom(p.h.enabled(img, topic, "remote.storage.enable"))
+	return p.r.Conn.Tally.CheckRoom(p.h.enabled(img, topic, configdef.RemoteStorageEnable))
 }
 
 // enabled returns the value of a boolean topic config.
-func (h *Handler) enabled(img metadata.Reader, topic *metadata.Topic, config string) bool {
+func (h *Handler) enabled(img metadata.Reader, topic *metadata.Topic, key configdef.TopicKey[bool]) bool {
 	node := metadata.Configs(img, h.Node)
-	return node.Layers(img.Config(metadata.ResourceTopic, topic.Name)).TopicValue(config).Bool
+	return key.Of(node.Layers(img.Config(metadata.ResourceTopic, topic.Name)))
 }

@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -47,7 +48,7 @@ type Handler struct {
 
 // New creates a handler. The relay is nil if the gateway has no zone.
 func New(g inbound.Gateway, relay Relay) *Handler {
-	return &Handler{Gateway: g, relay: relay, zone: g.Node.String("broker.rack"), relayTimeout: g.Node.Duration("relay.timeout.ms")}
+	return &Handler{Gateway: g, relay: relay, zone: configdef.BrokerRack.Of(g.Node), relayTimeout: configdef.RelayTimeoutMs.Duration(g.Node)}
 }
 
 // Conn is the state of one connection. The zero value is ready to use.

@@ -79,7 +79,7 @@ func TestTopicConfigsCostNoAllocation(t *testing.T) {
 	h := New(inbound.Gateway{Node: configdef.NewNode(nil)}, nil)
 	img := metadata.Empty("c")
 	topic := &metadata.Topic{Name: "a"}
-	if n := testing.AllocsPerRun(100, func() { h.enabled(img, topic, "remote.storage.enable") }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { h.enabled(img, topic, configdef.RemoteStorageEnable) }); n > 0 {
 		t.Errorf("%v allocations, want none", n)
 	}
 }

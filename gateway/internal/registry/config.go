@@ -24,9 +24,9 @@ type site struct {
 }
 
 func readSites(node *configdef.Node, listeners []*listener.Local, container bool) (sites []*site, _ error) {
-	addresses := node.List("schema.registry.listeners")
-	advertised := node.List("schema.registry.advertised.listeners")
-	chosen, err := listener.Choose(listeners, node.List("schema.registry.listener.names"), len(addresses))
+	addresses := configdef.SchemaRegistryListeners.Of(node)
+	advertised := configdef.SchemaRegistryAdvertisedListeners.Of(node)
+	chosen, err := listener.Choose(listeners, configdef.SchemaRegistryListenerNames.Of(node), len(addresses))
 	if err != nil {
 		return nil, fmt.Errorf("schema.registry.listener.names: %w", err)
 	}

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/quota/clientquota"
@@ -202,7 +203,7 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		return nil, rules.Forbidden.Errorf("Listener %s does not admit this user.", u.kafka.Name())
 	}
 	x := &exchange{user: u, tenant: name, line: requestLine(req), Request: rules.Request{
-		Method: methodOf(req), Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.deps.Configs().Bool(tenant.ProducersRegisterKey),
+		Method: methodOf(req), Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: configdef.SchemaRegistryProducersRegister.Of(r.deps.Configs()),
 		ClusterID: image.ClusterID(), Release: r.deps.Version, Brief: isOlderJavaClient(req),
 	}}
 	if t != nil {

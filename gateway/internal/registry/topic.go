@@ -140,7 +140,7 @@ func (l *log) append(ctx context.Context, at position, records []rules.Record) (
 		return false, errMoved
 	}
 	layers := metadata.Configs(image, l.deps.Node).Layers(image.Config(metadata.ResourceTopic, l.topic))
-	if slices.Contains(layers.TopicValue("cleanup.policy").List, "delete") {
+	if slices.Contains(configdef.CleanupPolicy.Of(layers), "delete") {
 		return false, rules.NotPermitted.Errorf("Retention would delete schemas from the topic _schemas. Set its cleanup.policy to compact.")
 	}
 	builder := recordbatch.NewBuilder(l.codecs, recordbatch.NewOptions())
@@ -170,12 +170,12 @@ func (l *log) append(ctx context.Context, at position, records []rules.Record) (
 
 // create has the controller create the topic, or only say whether it exists, and waits until the image has it too.
 func (l *log) create(ctx context.Context, onlyAsk bool) (exists bool, _ error) {
-	replicas := l.deps.Configs().Int("offsets.topic.replication.factor")
+	replicas := configdef.OffsetsTopicReplicationFactor.Of(l.deps.Configs())
 	t := kmsg.CreateTopicsRequestTopic{Topic: l.topic, NumPartitions: 1, ReplicationFactor: int16(replicas)}
 	for _, c := range [][2]string{
-		{"cleanup.policy", "compact"}, {configdef.DeletionProtection, "true"}, {"unclean.leader.election.enable", "false"},
+		{"cleanup.policy", "compact"}, {string(configdef.DeletionProtectionEnable), "true"}, {"unclean.leader.election.enable", "false"},
 		{"min.insync.replicas", strconv.Itoa((replicas + 1) / 2)}, {"max.message.bytes", strconv.Itoa(maxBatchBytes)},
-		{"compression.type", "producer"}, {configdef.RelayEnable, "false"},
+		{"compression.type", "producer"}, {string(configdef.RelayEnable), "false"},
 	} {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c[0], Value: &c[1]})
 	}

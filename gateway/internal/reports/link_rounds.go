@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
@@ -60,7 +61,7 @@ func linkCheck(ctx context.Context, r request) (report.Result[report.Round], err
 		row := &out.Rows[i]
 		link := r.query.ProposedLink
 		row.UsersWithoutLogin = withoutLogin(r.from.Image(), link, row.UsersWithoutLogin)
-		if len(link.ACLs.Include) > 0 && metadata.Configs(r.from.Image(), r.from.Node).String("authorizer.class.name") == "" {
+		if len(link.ACLs.Include) > 0 && configdef.AuthorizerClassName.Of(metadata.Configs(r.from.Image(), r.from.Node)) == "" {
 			const why = "this cluster has no authorizer.class.name, so it would not enforce them"
 			row.Skipped = append(row.Skipped, report.Skipped{Kind: report.SkippedFeature, Name: "ACLs", Reason: why})
 		}

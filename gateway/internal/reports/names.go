@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -15,7 +16,7 @@ func tenantDirectory(_ context.Context, r request) (out report.Result[report.Dir
 	image := r.from.Image()
 	name := r.query.TenantName
 	mayList := r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
-	hasListeners := len(r.from.Node.List("tenant.listener.names")) > 0
+	hasListeners := len(configdef.TenantListenerNames.Of(r.from.Node)) > 0
 	d := report.Directory{Prefixes: map[string]tenant.Prefix{}, ForTenants: hasListeners || len(image.Tenants().All()) > 0}
 	for _, t := range image.Tenants().All() {
 		switch {

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/quota/clientquota"
 	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
@@ -46,7 +47,7 @@ func quotaScope(_ context.Context, r request) (out report.Result[report.Scope], 
 	if err := r.needCluster(acl.DescribeConfigs); err != nil {
 		return out, err
 	}
-	out.Rows = []report.Scope{{Cluster: metadata.Configs(r.from.Image(), r.from.Node).String("quota.scope") == "cluster", Gateways: throttle.LiveGateways(r.from.Image())}}
+	out.Rows = []report.Scope{{Cluster: configdef.QuotaScope.Of(metadata.Configs(r.from.Image(), r.from.Node)) == "cluster", Gateways: throttle.LiveGateways(r.from.Image())}}
 	return out, nil
 }
 

@@ -141,10 +141,10 @@ type Manager struct {
 
 // New creates a Manager.
 func New(gatewayID int32, node *configdef.Node, deps Deps) *Manager {
-	seconds := node.Long("quota.window.size.seconds")
+	seconds := int64(configdef.QuotaWindowSizeSeconds.Of(node))
 	m := &Manager{
 		deps: deps, gatewayID: gatewayID, node: node,
-		window: saturate.Duration(seconds, time.Second), span: saturate.Duration(seconds*max(1, node.Long("quota.window.num")-1), time.Second),
+		window: saturate.Duration(seconds, time.Second), span: saturate.Duration(seconds*max(1, int64(configdef.QuotaWindowNum.Of(node))-1), time.Second),
 		history:  history{clients: map[Identity]*usage{}, began: deps.Now(), sampledAt: deps.Now()},
 		limiters: map[Key]*limiter{}, paced: map[*limiter]struct{}{}, logs: ratelimit.Bucket{Burst: time.Second},
 		pacedAdded: make(chan struct{}, 1),
@@ -186,7 +186,7 @@ func (m *Manager) awaitReports(ctx context.Context) bool {
 }
 
 func (m *Manager) clusterScope(image metadata.Reader) bool {
-	return metadata.Configs(image, m.node).String("quota.scope") == "cluster"
+	return configdef.QuotaScope.Of(metadata.Configs(image, m.node)) == "cluster"
 }
 
 // limitsOf returns all limits that apply to a client.

@@ -39,7 +39,7 @@ type Tracer struct {
 func New(node *configdef.Node, gatewayID int32, now func() time.Time, export func([]byte)) *Tracer {
 	return &Tracer{
 		gatewayID: gatewayID, now: now, export: export, kept: map[Reason]int{},
-		threshold: node.Duration("trace.slow.request.ms"), ratio: node.Double("trace.sample.ratio"), perSecond: node.Int("trace.max.per.second"),
+		threshold: configdef.TraceSlowRequestMs.Duration(node), ratio: configdef.TraceSampleRatio.Of(node), perSecond: configdef.TraceMaxPerSecond.Of(node),
 	}
 }
 

@@ -43,7 +43,7 @@ type Log struct{ handler slog.Handler }
 
 // New returns nil if authorizer.audit is none.
 func New(node *configdef.Node, logger *slog.Logger) *Log {
-	if node.String("authorizer.audit") == "none" {
+	if configdef.AuthorizerAudit.Of(node) == "none" {
 		return nil
 	}
 	return &Log{logger.With("logger", "audit").Handler()}

@@ -37,7 +37,7 @@ type Authorizer struct {
 // parse reads the settings from static properties, also those of a file without an authorizer, which may get the cluster's. Such a file is never refused.
 func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, isOn bool, _ error) {
 	node := configdef.NewNode(properties)
-	class := node.String("authorizer.class.name")
+	class := configdef.AuthorizerClassName.Of(node)
 	isOn = class == StandardAuthorizer
 	if !isOn && class != "" {
 		return nil, false, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; expected %s, or no value", class, StandardAuthorizer)
@@ -48,7 +48,7 @@ func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, is
 	}
 	z = &Authorizer{
 		superUsers: map[string]bool{}, allowIfNoACL: allow == "true",
-		audit: audit.New(node, logger), auditGrants: node.String("authorizer.audit") == "all", denials: new(atomic.Int64),
+		audit: audit.New(node, logger), auditGrants: configdef.AuthorizerAudit.Of(node) == "all", denials: new(atomic.Int64),
 	}
 	for user := range strings.SplitSeq(properties["super.users"], ";") {
 		user = strings.TrimSpace(user)

@@ -62,7 +62,7 @@ func (c *OfCluster) In(image metadata.Reader) *Authorizer {
 
 func (c *OfCluster) choose(image metadata.Reader) *Authorizer {
 	cluster := metadata.Configs(image, c.node)
-	switch hasAuthorizer := cluster.String("authorizer.class.name") != ""; {
+	switch hasAuthorizer := configdef.AuthorizerClassName.Of(cluster) != ""; {
 	case c.isOn && (c.prefersFile || !hasAuthorizer):
 		return c.file
 	case !hasAuthorizer:
@@ -70,7 +70,7 @@ func (c *OfCluster) choose(image metadata.Reader) *Authorizer {
 	}
 	z := *c.file
 	z.allowIfNoACL = strings.EqualFold(strings.TrimSpace(cluster.Static("allow.everyone.if.no.acl.found")), "true")
-	if !c.isOn && !c.node.IsSet("super.users") {
+	if !c.isOn && !c.node.Sets("super.users") {
 		z.superUsers = inheritedSuperUsers(image)
 	}
 	if !c.isOn && !c.file.superUsers[principal.Anonymous] {

@@ -34,9 +34,9 @@ type rateKey struct {
 }
 
 func newConnections(node *configdef.Node) *connections {
-	seconds := node.Long("quota.window.size.seconds")
+	seconds := int64(configdef.QuotaWindowSizeSeconds.Of(node))
 	return &connections{
-		window: saturate.Duration(seconds, time.Second), burst: saturate.Duration(seconds*max(1, node.Long("quota.window.num")-1), time.Second),
+		window: saturate.Duration(seconds, time.Second), burst: saturate.Duration(seconds*max(1, int64(configdef.QuotaWindowNum.Of(node))-1), time.Second),
 		open: map[*Conn]*netip.Addr{}, perIP: map[netip.Addr]int{},
 	}
 }

@@ -49,7 +49,7 @@ type Endpoint struct {
 // Endpoints reads the controller listeners, which are those in controller.listener.names, or the broker listeners, which are
 // the rest.
 func Endpoints(node *configdef.Node, kind api.Listeners) ([]Endpoint, error) {
-	endpoints, err := parseEndpoints(node, "listeners", kind)
+	endpoints, err := parseEndpoints(node, configdef.Listeners, kind)
 	if err != nil || len(endpoints) == 0 {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func Endpoints(node *configdef.Node, kind api.Listeners) ([]Endpoint, error) {
 			return nil, err
 		}
 	}
-	advertised, err := parseEndpoints(node, "advertised.listeners", kind)
+	advertised, err := parseEndpoints(node, configdef.AdvertisedListeners, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -77,12 +77,12 @@ func Endpoints(node *configdef.Node, kind api.Listeners) ([]Endpoint, error) {
 	return endpoints, nil
 }
 
-func parseEndpoints(node *configdef.Node, key string, kind api.Listeners) ([]Endpoint, error) {
+func parseEndpoints(node *configdef.Node, key configdef.BrokerKey[[]string], kind api.Listeners) ([]Endpoint, error) {
 	var out []Endpoint
-	for _, text := range node.List(key) {
+	for _, text := range key.Of(node) {
 		name, address, _ := strings.Cut(text, "://")
 		name = strings.ToUpper(name)
-		ofController := slices.ContainsFunc(node.List("controller.listener.names"), func(n string) bool { return strings.EqualFold(n, name) })
+		ofController := slices.ContainsFunc(configdef.ControllerListenerNames.Of(node), func(n string) bool { return strings.EqualFold(n, name) })
 		if ofController != (kind == api.Controller) {
 			continue
 		}
@@ -106,15 +106,15 @@ func parseEndpoints(node *configdef.Node, key string, kind api.Listeners) ([]End
 func protocolOf(node *configdef.Node, listener string, kind api.Listeners) (Protocol, error) {
 	const key = "listener.security.protocol.map"
 	protocols := map[string]Protocol{}
-	secured := slices.ContainsFunc(node.List("listeners"), func(text string) bool {
+	secured := slices.ContainsFunc(configdef.Listeners.Of(node), func(text string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(text), "://")
 		return slices.Contains(protocolNames[SSL:], name)
 	})
 	// As in Kafka, a controller listener is open by default only if no other listener is secured.
-	if kind == api.Controller && !node.IsSet(key) && !secured {
+	if kind == api.Controller && !configdef.ListenerSecurityProtocolMap.IsSet(node) && !secured {
 		protocols[listener] = Plaintext
 	}
-	for _, pair := range commaSeparated(node.String(key)) {
+	for _, pair := range commaSeparated(configdef.ListenerSecurityProtocolMap.Of(node)) {
 		name, protocol, _ := strings.Cut(strings.ToUpper(pair), ":")
 		i := slices.Index(protocolNames, strings.TrimSpace(protocol))
 		if i < 0 {

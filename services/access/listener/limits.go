@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
@@ -71,13 +72,13 @@ func hasLimits(configs map[string]string) bool {
 func (s *Server) readLimits(l *limits) error {
 	const overrides = "max.connections.per.ip.overrides"
 	node := s.config.Node.WithDynamic(l.cluster, l.broker)
-	read := func(get func(string) int) limit {
-		return limit{count: get("max.connections"), perSecond: max(1, get("max.connection.creation.rate"))}
+	read := func(n *configdef.Node) limit {
+		return limit{count: configdef.MaxConnections.Of(n), perSecond: max(1, configdef.MaxConnectionCreationRate.Of(n))}
 	}
-	l.process = read(node.Int)
+	l.process = read(node)
 	l.listeners = map[string]limit{}
 	for name := range s.listeners {
-		l.listeners[name] = read(node.ForListener(name, "").Int)
+		l.listeners[name] = read(node.ForListener(name, ""))
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), clientquota.LookupTimeout)
@@ -85,7 +86,7 @@ func (s *Server) readLimits(l *limits) error {
 	var errs []error
 	cached := l.hosts
 	l.hosts = map[string][]netip.Addr{}
-	l.countPerIP = map[netip.Addr]int{{}: node.Int("max.connections.per.ip")}
+	l.countPerIP = map[netip.Addr]int{{}: configdef.MaxConnectionsPerIP.Of(node)}
 	l.ratePerIP = map[netip.Addr]int{}
 	set := func(values map[netip.Addr]int, key, host string, value int) {
 		addresses, ok := cached[host]
@@ -101,7 +102,7 @@ func (s *Server) readLimits(l *limits) error {
 			values[a] = value
 		}
 	}
-	for _, pair := range commaSeparated(node.String(overrides)) {
+	for _, pair := range commaSeparated(configdef.MaxConnectionsPerIPOverrides.Of(node)) {
 		at := strings.LastIndexByte(pair, ':')
 		if n, err := strconv.Atoi(strings.TrimSpace(pair[at+1:])); at < 0 || err != nil || n < 0 {
 			errs = append(errs, fmt.Errorf("%s: %q is not host:count", overrides, pair))

@@ -49,20 +49,20 @@ func newListener(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix, a
 	l = &listener{
 		name:               e.Name,
 		scramAccounts:      map[string]sasl.Accounts{},
-		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
-		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),
-		loginTimeout:       own.Duration("connection.authentication.timeout.ms"),
-		failureDelay:       own.Duration("connection.failed.authentication.delay.ms"),
-		maxLoginFrameBytes: own.Int("sasl.server.max.receive.size"),
+		sendBufferBytes:    socketBufferBytes(own, configdef.SocketSendBufferBytes),
+		receiveBufferBytes: socketBufferBytes(own, configdef.SocketReceiveBufferBytes),
+		loginTimeout:       configdef.ConnectionAuthenticationTimeoutMs.Duration(own),
+		failureDelay:       configdef.ConnectionFailedAuthenticationDelayMs.Duration(own),
+		maxLoginFrameBytes: configdef.SASLServerMaxReceiveSize.Of(own),
 	}
-	l.proxies, err = parseNetworks(own.List(proxySourcesKey))
+	l.proxies, err = parseNetworks(configdef.ProxyProtocolSources.Of(own))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", proxySourcesKey, err)
 	}
 	if e.Protocol == Plaintext {
 		return l, nil
 	}
-	if err := refusePlugins(own, "principal.builder.class", "ssl.engine.factory.class"); err != nil {
+	if err := refusePlugins(own, configdef.PrincipalBuilderClass, configdef.SSLEngineFactoryClass); err != nil {
 		return nil, err
 	}
 	if e.Protocol != SASLPlaintext {
@@ -78,17 +78,17 @@ func newListener(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix, a
 }
 
 // socketBufferBytes ignores Kafka's default of 100 KiB: setting any size turns off the kernel's automatic tuning.
-func socketBufferBytes(node *configdef.Node, key string) int {
-	if !node.IsSet(key) {
+func socketBufferBytes(node *configdef.Node, key configdef.BrokerKey[int]) int {
+	if !key.IsSet(node) {
 		return -1
 	}
-	return node.Int(key)
+	return key.Of(node)
 }
 
 // refusePlugins fails for Java classes other than Kafka's own. Ignoring one would silently change who can log in, or as whom.
-func refusePlugins(node *configdef.Node, keys ...string) error {
+func refusePlugins(node *configdef.Node, keys ...configdef.BrokerKey[string]) error {
 	for _, key := range keys {
-		if class := node.String(key); class != "" && !strings.HasPrefix(class, "org.apache.kafka.common.security.") {
+		if class := key.Of(node); class != "" && !strings.HasPrefix(class, "org.apache.kafka.common.security.") {
 			return fmt.Errorf("%s: cannot load the Java class %s; remove the setting to use the built-in behavior", key, class)
 		}
 	}

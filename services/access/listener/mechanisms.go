@@ -20,7 +20,7 @@ import (
 var supportedMechanisms = []string{"PLAIN", "SCRAM-SHA-512", "SCRAM-SHA-256", "OAUTHBEARER"}
 
 func (l *listener) enableMechanisms(node *configdef.Node, accounts *accounts) error {
-	enabled := node.ForListener(l.name, "").List("sasl.enabled.mechanisms")
+	enabled := configdef.SASLEnabledMechanisms.Of(node.ForListener(l.name, ""))
 	if len(enabled) == 0 || slices.ContainsFunc(enabled, func(name string) bool { return !slices.Contains(supportedMechanisms, name) }) {
 		return fmt.Errorf("sasl.enabled.mechanisms is %v; expected one or more of %v", enabled, supportedMechanisms)
 	}
@@ -33,18 +33,18 @@ func (l *listener) enableMechanisms(node *configdef.Node, accounts *accounts) er
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		l.mechanisms = append(l.mechanisms, sasl.Mechanism{Name: name, MaxSession: own.Duration("connections.max.reauth.ms"), Begin: begin})
+		l.mechanisms = append(l.mechanisms, sasl.Mechanism{Name: name, MaxSession: configdef.ConnectionsMaxReauthMs.Duration(own), Begin: begin})
 	}
 	return nil
 }
 
 func (l *listener) newMechanism(node *configdef.Node, name string, accounts *accounts) (func() sasl.Exchange, error) {
-	handler := configdef.ListenerKey(l.name, name, "sasl.server.callback.handler.class")
-	if err := refusePlugins(node, handler, "sasl.oauthbearer.jwt.validator.class"); err != nil {
+	handler := configdef.ListenerKey(l.name, name, configdef.SASLServerCallbackHandlerClass)
+	if err := refusePlugins(node, handler, configdef.SASLOAuthBearerJWTValidatorClass); err != nil {
 		return nil, err
 	}
 	if m, ok := scram.Named(name); ok {
-		l.scramAccounts[name] = accounts.finder(m, node.String("sasl.scram.decoy.secret"))
+		l.scramAccounts[name] = accounts.finder(m, configdef.SASLScramDecoySecret.Of(node))
 		return beginScram(l.scramAccounts[name]), nil
 	}
 	options, err := l.jaasOptions(node, name)
@@ -52,7 +52,7 @@ func (l *listener) newMechanism(node *configdef.Node, name string, accounts *acc
 		return nil, err
 	}
 	if name == "OAUTHBEARER" {
-		l.groupsClaim = node.String("sasl.oauthbearer.groups.claim.name")
+		l.groupsClaim = configdef.SASLOAuthBearerGroupsClaimName.Of(node)
 		l.oauth, err = oauth.New(node, tlsconfig.SettingsOf(func(key string) string { return options[key] }))
 		return func() sasl.Exchange { return sasl.OAuthBearer(l.oauth.Validate) }, err
 	}
@@ -78,14 +78,14 @@ func beginScram(find sasl.Accounts) func() sasl.Exchange {
 // listener and mechanism; without it, the JAAS file's section for the listener applies, or else KafkaServer.
 func (l *listener) jaasOptions(node *configdef.Node, mechanism string) (map[string]string, error) {
 	const fileKey = "java.security.auth.login.config"
-	if key := configdef.ListenerKey(l.name, mechanism, "sasl.jaas.config"); node.String(key) != "" {
-		entry, err := jaas.Parse(node.String(key))
+	if key := configdef.ListenerKey(l.name, mechanism, configdef.SASLJAASConfig); key.Of(node) != "" {
+		entry, err := jaas.Parse(key.Of(node))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		return entry.Options, nil
 	}
-	path := node.String(fileKey)
+	path := configdef.JavaSecurityAuthLoginConfig.Of(node)
 	if path == "" {
 		return nil, nil
 	}
@@ -112,7 +112,7 @@ func (l *listener) jaasOptions(node *configdef.Node, mechanism string) (map[stri
 		if (strings.HasPrefix(key, "user_") || strings.HasPrefix(key, "ssl.")) && jaas.HasProperty(options[key]) {
 			return nil, fmt.Errorf("%s %s: the option %s has a ${...}, but there are no Java system properties here; write the value itself, "+
 				"or move the login module to %s, where config providers such as ${env:NAME} work",
-				fileKey, path, key, configdef.ListenerKey(l.name, mechanism, "sasl.jaas.config"))
+				fileKey, path, key, configdef.ListenerKey(l.name, mechanism, configdef.SASLJAASConfig))
 		}
 	}
 	return options, nil

@@ -24,7 +24,7 @@ func (s *Server) Reload() {
 		}
 		logger := s.deps.Logger.With("listener", l.name)
 		own := s.config.Node.WithDynamic(nil, s.dynamicConfigs(l.hasTLSConfigs)).ForListener(l.name, "")
-		if wanted := tlsconfig.SettingsOf(own.String); wanted == l.tls.store.Load().Settings() {
+		if wanted := tlsconfig.SettingsOf(own.Text); wanted == l.tls.store.Load().Settings() {
 			l.tls.rejected.Store(nil)
 		} else if store, err := l.tls.open(wanted); err == nil {
 			l.tls.store.Store(store)
@@ -79,7 +79,7 @@ func (s *Server) CheckConfigs(kept, set map[string]string) error {
 		if l.tls == nil || !l.hasTLSConfigs(set) {
 			continue
 		}
-		store, err := l.tls.open(tlsconfig.SettingsOf(s.config.Node.WithDynamic(kept, set).ForListener(l.name, "").String))
+		store, err := l.tls.open(tlsconfig.SettingsOf(s.config.Node.WithDynamic(kept, set).ForListener(l.name, "").Text))
 		if err == nil {
 			err = checkSuccessor(s.config.Node.ForListener(l.name, ""), l.tls.store.Load().Certificate().Leaf, store.Certificate().Leaf)
 		}
@@ -91,12 +91,12 @@ func (s *Server) CheckConfigs(kept, set map[string]string) error {
 }
 
 func checkSuccessor(node *configdef.Node, old, next *x509.Certificate) error {
-	if !strings.EqualFold(old.Subject.String(), next.Subject.String()) && !node.Bool("ssl.allow.dn.changes") {
+	if !strings.EqualFold(old.Subject.String(), next.Subject.String()) && !configdef.SSLAllowDnChanges.Of(node) {
 		return fmt.Errorf("the new certificate is for %q, expected %q or ssl.allow.dn.changes=true", next.Subject, old.Subject)
 	}
 	lostName := slices.ContainsFunc(old.DNSNames, func(name string) bool { return !slices.Contains(next.DNSNames, name) })
 	lostIP := slices.ContainsFunc(old.IPAddresses, func(ip net.IP) bool { return !slices.ContainsFunc(next.IPAddresses, ip.Equal) })
-	if (lostName || lostIP) && !node.Bool("ssl.allow.san.changes") {
+	if (lostName || lostIP) && !configdef.SSLAllowSanChanges.Of(node) {
 		return errors.New("the new certificate lacks alternative names of the one in use; expected all of them, or ssl.allow.san.changes=true")
 	}
 	return nil

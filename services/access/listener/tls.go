@@ -29,33 +29,33 @@ type tlsServer struct {
 func newTLSServer(node *configdef.Node, e Endpoint, prefix metadata.HostPrefix) (t *tlsServer, err error) {
 	// Without resumption every connection is checked against the current trust store. Small first records only help browsers.
 	t = &tlsServer{base: &tls.Config{SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true}}
-	clientAuth := "ssl.client.auth"
+	clientAuth := configdef.SSLClientAuth
 	if e.Protocol == SASLSSL {
 		clientAuth = configdef.ListenerKey(e.Name, "", clientAuth) // KIP-684
 	}
-	switch node.String(clientAuth) {
+	switch clientAuth.Of(node) {
 	case "required":
 		t.base.ClientAuth = tls.RequireAndVerifyClientCert
 	case "requested":
 		t.base.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	if err := setVersions(t.base, node.List("ssl.enabled.protocols")); err != nil {
+	if err := setVersions(t.base, configdef.SSLEnabledProtocols.Of(node)); err != nil {
 		return nil, fmt.Errorf("ssl.enabled.protocols: %w", err)
 	}
-	if err := setCipherSuites(t.base, node.List("ssl.cipher.suites")); err != nil {
+	if err := setCipherSuites(t.base, configdef.SSLCipherSuites.Of(node)); err != nil {
 		return nil, fmt.Errorf("ssl.cipher.suites: %w", err)
 	}
-	t.rules, err = principal.ParseRules(node.String("ssl.principal.mapping.rules"))
+	t.rules, err = principal.ParseRules(configdef.SSLPrincipalMappingRules.Of(node))
 	if err != nil {
 		return nil, fmt.Errorf("ssl.principal.mapping.rules: %w", err)
 	}
-	if !node.Bool("ssl.allow.san.changes") {
+	if !configdef.SSLAllowSanChanges.Of(node) {
 		t.hosts = []string{e.Advertised.Host}
 		if prefix != "" {
 			t.hosts = append(t.hosts, prefix.Add(1, e.Advertised.Host)) // A wildcard has all brokers, or none.
 		}
 	}
-	store, err := t.open(tlsconfig.SettingsOf(node.String))
+	store, err := t.open(tlsconfig.SettingsOf(node.Text))
 	t.store.Store(store)
 	return t, err
 }

@@ -28,7 +28,7 @@ type groupsClaim struct {
 
 func newGroupsClaim(node *configdef.Node) (groupsClaim, error) {
 	const key = "sasl.oauthbearer.groups.claim.name"
-	c := groupsClaim{name: node.String(key), delimiter: node.String("sasl.oauthbearer.groups.claim.delimiter")}
+	c := groupsClaim{name: configdef.SASLOAuthBearerGroupsClaimName.Of(node), delimiter: configdef.SASLOAuthBearerGroupsClaimDelimiter.Of(node)}
 	switch {
 	case wholePath.MatchString(c.name):
 		for _, step := range pathStep.FindAllStringSubmatch(c.name, -1) {

@@ -51,16 +51,16 @@ type keySet struct {
 }
 
 func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, error) {
-	u, err := url.Parse(node.String("sasl.oauthbearer.jwks.endpoint.url"))
+	u, err := url.Parse(configdef.SASLOAuthBearerJWKSEndpointURL.Of(node))
 	if err != nil {
 		return nil, err
 	}
 	s := &keySet{
 		url: u, tls: providerTLS, requested: make(chan struct{}, 1), attempted: make(chan struct{}),
-		interval: max(node.Duration("sasl.oauthbearer.jwks.endpoint.refresh.ms"), minInterval),
+		interval: max(configdef.SASLOAuthBearerJWKSEndpointRefreshMs.Duration(node), minInterval),
 		retry: backoff.Policy{
-			Base: max(node.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), minInterval),
-			Max:  max(node.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"), minInterval),
+			Base: max(configdef.SASLOAuthBearerJWKSEndpointRetryBackoffMs.Duration(node), minInterval),
+			Max:  max(configdef.SASLOAuthBearerJWKSEndpointRetryBackoffMaxMs.Duration(node), minInterval),
 		},
 	}
 	// Mistakes in local files stop the start. A provider that is down does not: other mechanisms still work.

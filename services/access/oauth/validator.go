@@ -45,20 +45,20 @@ func New(node *configdef.Node, providerTLS tlsconfig.Settings) (*Validator, erro
 	}
 	v := &Validator{
 		keys:         keys,
-		audiences:    node.List("sasl.oauthbearer.expected.audience"),
-		issuer:       node.String("sasl.oauthbearer.expected.issuer"),
-		subjectClaim: node.String("sasl.oauthbearer.sub.claim.name"),
-		scopeClaim:   node.String("sasl.oauthbearer.scope.claim.name"),
-		skew:         time.Duration(node.Int("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
+		audiences:    configdef.SASLOAuthBearerExpectedAudience.Of(node),
+		issuer:       configdef.SASLOAuthBearerExpectedIssuer.Of(node),
+		subjectClaim: configdef.SASLOAuthBearerSubClaimName.Of(node),
+		scopeClaim:   configdef.SASLOAuthBearerScopeClaimName.Of(node),
+		skew:         time.Duration(configdef.SASLOAuthBearerClockSkewSeconds.Of(node)) * time.Second,
 	}
 	v.groups, err = newGroupsClaim(node)
 	if err != nil {
 		return nil, err
 	}
-	if len(v.audiences) == 0 && !node.Bool("sasl.oauthbearer.allow.unverified.audience") {
+	if len(v.audiences) == 0 && !configdef.SASLOAuthBearerAllowUnverifiedAudience.Of(node) {
 		return nil, errors.New("set sasl.oauthbearer.expected.audience, or sasl.oauthbearer.allow.unverified.audience=true")
 	}
-	if v.issuer == "" && !node.Bool("sasl.oauthbearer.allow.unverified.issuer") {
+	if v.issuer == "" && !configdef.SASLOAuthBearerAllowUnverifiedIssuer.Of(node) {
 		return nil, errors.New("set sasl.oauthbearer.expected.issuer, or sasl.oauthbearer.allow.unverified.issuer=true")
 	}
 	return v, nil

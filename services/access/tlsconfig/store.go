@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 const (
@@ -44,14 +45,14 @@ type Settings struct {
 // SettingsOf reads the settings by Kafka's names. The store types are not needed: a file's first bytes identify its format.
 func SettingsOf(get func(key string) string) Settings {
 	return Settings{
-		KeystoreLocation:    get("ssl.keystore.location"),
-		KeystorePassword:    get("ssl.keystore.password"),
-		KeyPassword:         get("ssl.key.password"),
-		Key:                 get("ssl.keystore.key"),
-		CertificateChain:    get("ssl.keystore.certificate.chain"),
-		TruststoreLocation:  get("ssl.truststore.location"),
-		TruststorePassword:  get("ssl.truststore.password"),
-		TrustedCertificates: get("ssl.truststore.certificates"),
+		KeystoreLocation:    get(string(configdef.SSLKeystoreLocation)),
+		KeystorePassword:    get(string(configdef.SSLKeystorePassword)),
+		KeyPassword:         get(string(configdef.SSLKeyPassword)),
+		Key:                 get(string(configdef.SSLKeystoreKey)),
+		CertificateChain:    get(string(configdef.SSLKeystoreCertificateChain)),
+		TruststoreLocation:  get(string(configdef.SSLTruststoreLocation)),
+		TruststorePassword:  get(string(configdef.SSLTruststorePassword)),
+		TrustedCertificates: get(string(configdef.SSLTruststoreCertificates)),
 	}
 }
 
@@ -239,11 +240,11 @@ func (s *Store) loadTrust() error {
 type source struct{ pathKey, path, textKey, text string }
 
 func (s Settings) keystore() source {
-	return source{"ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key", s.Key + s.CertificateChain}
+	return source{string(configdef.SSLKeystoreLocation), s.KeystoreLocation, string(configdef.SSLKeystoreKey), s.Key + s.CertificateChain}
 }
 
 func (s Settings) truststore() source {
-	return source{"ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.TrustedCertificates}
+	return source{string(configdef.SSLTruststoreLocation), s.TruststoreLocation, string(configdef.SSLTruststoreCertificates), s.TrustedCertificates}
 }
 
 func (s source) wrap(err error) error {

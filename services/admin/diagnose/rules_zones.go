@@ -20,7 +20,7 @@ const (
 	// requests to the store cost about as much as they save.
 	relayZoneRate = 8 << 20
 
-	relayKey    = configdef.RelayEnable
+	relayKey    = string(configdef.RelayEnable)
 	gatewayKind = "gateway"
 	tieringKind = "tiering instance"
 )

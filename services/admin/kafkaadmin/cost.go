@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -147,7 +148,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 		}
 		if len(selected) > 0 && err == nil {
 			t := weigh(l, selected, found, positions[l.Topic])
-			t.tiered = Values(configs[l.Topic])[tieringKey] == "true"
+			t.tiered = configdef.RemoteStorageEnable.In(Values(configs[l.Topic]))
 			t.compacted = isCompacted(l.Topic)
 			t.sharedWith = sharedWith[l.Topic]
 			c.topics = append(c.topics, t)

@@ -149,7 +149,7 @@ type obstacles struct {
 func (a *Admin) findObstacles(ctx context.Context, change TopicChange, topics []string) (o obstacles) {
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
-	o.configs, _ = a.ConfigsOf(ctx, TopicResource, topics, configdef.DeletionProtection, mirror.CleanupPolicy)
+	o.configs, _ = a.ConfigsOf(ctx, TopicResource, topics, string(configdef.DeletionProtectionEnable), mirror.CleanupPolicy)
 	o.shared, _ = a.SharedTopics(ctx)
 	o.readOnly = a.isReadOnly(ctx)
 	if change == Deleting {
@@ -205,8 +205,8 @@ func (o obstacles) against(change TopicChange, topic string, operations int32) e
 		return &Error{kerr.TopicAuthorizationFailed, "this user lacks Delete on it"}
 	case o.readOnly:
 		return &Error{kerr.PolicyViolation, fmt.Sprintf("its tenant is %v, and can only consume and commit", tenant.ErrSuspended)}
-	case change != Writing && configdef.IsProtected(configs):
-		return &Error{kerr.PolicyViolation, "it is protected by " + configdef.DeletionProtection}
+	case change != Writing && configdef.DeletionProtectionEnable.In(configs):
+		return &Error{kerr.PolicyViolation, "it is protected by " + string(configdef.DeletionProtectionEnable)}
 	case change == Deleting && o.links[topic] != "":
 		return &Error{kerr.PolicyViolation, fmt.Sprintf("link %s would mirror it again, so exclude it from the link first", o.links[topic])}
 	case o.links[topic] != "":

@@ -290,7 +290,7 @@ func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 const UncleanCause = "a replica that is out of sync may become the leader"
 
 func hasPolicy(configs map[string]string, policy string) bool {
-	if policy == "compact" && strings.EqualFold(configs[tieringKey], "true") {
+	if policy == "compact" && configdef.RemoteStorageEnable.In(configs) {
 		return false // A tiered topic may inherit it, to no effect.
 	}
 	return slices.Contains(configdef.SplitList(configs[policyKey]), policy)

@@ -51,10 +51,12 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 		}
 	}
 	for _, c := range changes {
-		lifts := func(s Setting) bool { return s.Key == configdef.DeletionProtection && s.To == nil && *s.From == "true" }
+		lifts := func(s Setting) bool {
+			return s.Key == string(configdef.DeletionProtectionEnable) && s.To == nil && *s.From == "true"
+		}
 		if c.Status == Planned && c.Action == Unset && slices.ContainsFunc(c.Settings, lifts) {
 			const text = "%s has %s=true, which its file leaves out: write it there, as true to keep the protection or as false to lift it"
-			refusals = append(refusals, c.resource.at.errorf(text, c.resource, configdef.DeletionProtection))
+			refusals = append(refusals, c.resource.at.errorf(text, c.resource, configdef.DeletionProtectionEnable))
 		}
 		if c.Kind == ACL && c.Action == Create && m.leavesToOthers(c.resource) {
 			const text = "%s is outside what these files manage, so files that manage its principal may prune it"

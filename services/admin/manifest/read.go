@@ -200,8 +200,8 @@ func (t Target) readConfigs(ctx context.Context, live resources, kind Kind, name
 				r.settings[c.Name] = value{text: text}
 			}
 		}
-		if r.settings[configdef.DeletionProtection].text == "true" {
-			r.undeletable = "it has " + configdef.DeletionProtection + "=true"
+		if r.settings[string(configdef.DeletionProtectionEnable)].text == "true" {
+			r.undeletable = "it has " + string(configdef.DeletionProtectionEnable) + "=true"
 		}
 	}
 	return err

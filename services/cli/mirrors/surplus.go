@@ -54,10 +54,10 @@ func (r *repairing) checkSaving(ctx context.Context, s *session.Session, plans [
 }
 
 func checkUnprotected(ctx context.Context, s *session.Session, topics []string) error {
-	configs, err := s.Admin.ConfigsOf(ctx, kafkaadmin.TopicResource, topics, configdef.DeletionProtection)
+	configs, err := s.Admin.ConfigsOf(ctx, kafkaadmin.TopicResource, topics, string(configdef.DeletionProtectionEnable))
 	for _, topic := range topics {
-		if kafkaadmin.Values(configs[topic])[configdef.DeletionProtection] == "true" {
-			return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtection)
+		if configdef.DeletionProtectionEnable.In(kafkaadmin.Values(configs[topic])) {
+			return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtectionEnable)
 		}
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {

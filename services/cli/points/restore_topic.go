@@ -146,8 +146,8 @@ func beginRestore(
 	}
 	out.Configs = maps.Collect(maps.All(out.Configs)) // It may be nil.
 	// The point's own value counts, as it was written.
-	if strings.EqualFold(strings.TrimSpace(out.Configs[configdef.RecoveryExclude]), "true") {
-		s.Say("warning: the topic had %s=true, so only the records in remote segments come back", configdef.RecoveryExclude)
+	if configdef.RecoveryPointsExclude.In(out.Configs) {
+		s.Say("warning: the topic had %s=true, so only the records in remote segments come back", configdef.RecoveryPointsExclude)
 	}
 	maps.Copy(out.Configs, plain)
 	if out.Doubt != "" {

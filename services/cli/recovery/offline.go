@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
 )
@@ -32,7 +33,7 @@ func (s Stopped) nodeID(dirKey string) (int32, error) {
 			return 0, fmt.Errorf("%s is not set: pass the service's own settings with --config or --set", key)
 		}
 	}
-	return int32(s.Settings.Node().Int("node.id")), nil
+	return int32(configdef.NodeID.Of(s.Settings.Node())), nil
 }
 
 // previewUnless says what a dry run would do, unless its check has failed.
@@ -49,7 +50,7 @@ func (s Stopped) ForceNewQuorum(ctx context.Context, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	dir := s.Settings.Node().String("metadata.log.dir")
+	dir := configdef.MetadataLogDir.Of(s.Settings.Node())
 	if dryRun {
 		return s.previewUnless(controllerd.CheckNewQuorum(dir, id), "Controller %d would be the only voter.\n", id)
 	}
@@ -74,7 +75,7 @@ func (s Stopped) RestoreController(path string, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	dir := s.Settings.Node().String("metadata.log.dir")
+	dir := configdef.MetadataLogDir.Of(s.Settings.Node())
 	if dryRun {
 		return s.previewUnless(controllerd.CheckRestore(dir), "Controller %d would start with %s.\n", id, summary)
 	}
@@ -161,7 +162,7 @@ func (s Stopped) RestoreStorage(path string, dryRun bool) error {
 	if err := backup.Read(path, &inventory); err != nil {
 		return err
 	}
-	dirs := s.Settings.Node().List("log.dirs")
+	dirs := configdef.LogDirs.Of(s.Settings.Node())
 	if dryRun {
 		return s.previewUnless(storaged.CheckRestore(dirs, id, &inventory), "Storage node %d of cluster %s would be restored.\n", id, inventory.ClusterID)
 	}

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // service is a subcommand that runs one service.
@@ -140,7 +141,7 @@ func run(c *cobra.Command, options app.Options, dir string) error {
 	target := options.Target
 	settings := options.Settings
 	node := settings.Node()
-	logger, level, err := telemetry.NewLogger(c.ErrOrStderr(), node.String("log.level"), node.String("log.format"))
+	logger, level, err := telemetry.NewLogger(c.ErrOrStderr(), configdef.LogLevel.Of(node), configdef.LogFormat.Of(node))
 	if err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func run(c *cobra.Command, options app.Options, dir string) error {
 		// Scripts rely on standard output being that one line.
 		announce := func(what string, urls []string) {
 			for _, url := range urls {
-				if node.String("log.format") == "json" {
+				if configdef.LogFormat.Of(node) == "json" {
 					logger.Info("the "+what+" is ready", "url", url)
 				} else {
 					_, _ = fmt.Fprintln(c.ErrOrStderr(), "The", what, "is at", url)

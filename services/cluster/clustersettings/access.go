@@ -27,7 +27,7 @@ func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ';' })
 }
 
-func (c *Cluster) hasAuthorizer() bool { return c.configs().String(authorizerClass) != "" }
+func (c *Cluster) hasAuthorizer() bool { return configdef.AuthorizerClassName.Of(c.configs()) != "" }
 
 func (p process) hasAuthorizer() bool {
 	_, class := p.Lines[authorizerClass].Split()

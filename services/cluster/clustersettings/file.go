@@ -56,7 +56,7 @@ func linesOf(node *configdef.Node) File {
 // FileOf returns what a process declares. Secrets become digests, which depend on the cluster's id.
 func FileOf(p configcheck.Process, clusterID string) File {
 	f := linesOf(p.Node)
-	if p.Service == "controllerd" && p.Node.IsSet("controller.listener.names") { // These are for its own listener.
+	if p.Service == "controllerd" && configdef.ControllerListenerNames.IsSet(p.Node) { // These are for its own listener.
 		delete(f.Lines, authorizerClass)
 		delete(f.Lines, allowEveryone)
 	}
@@ -110,11 +110,11 @@ func comparedValue(node *configdef.Node, key, clusterID string) string {
 		return sortedList(strings.Split(node.Static(key), ";"), ";")
 	}
 	if name, ok := strings.CutPrefix(key, "rsm.config."); ok {
-		return strings.Trim(node.Static(node.String("remote.log.storage.manager.impl.prefix")+name), "/ ")
+		return strings.Trim(node.Static(configdef.RemoteLogStorageManagerImplPrefix.Of(node)+name), "/ ")
 	}
 	d := configdef.Lookup(configdef.BrokerResource, key)
 	v, err := d.Parse(node.Static(key))
-	if err != nil || !node.IsSet(key) {
+	if err != nil || !node.Sets(key) {
 		v = d.DefaultValue()
 	}
 	switch {

@@ -22,7 +22,7 @@ const openListenersKey = "open.listeners"
 func openListeners(node *configdef.Node) []string {
 	addresses := []string{}
 	ofTenants := configdef.SplitList(strings.ToUpper(node.Static("tenant.listener.names")))
-	for _, entry := range node.List("listeners") {
+	for _, entry := range configdef.Listeners.Of(node) {
 		name, address := splitListener(entry)
 		if !slices.Contains(ofTenants, name) && !needsLogin(node, name) {
 			addresses = append(addresses, address)
@@ -44,13 +44,13 @@ func splitListener(entry string) (name, address string) {
 
 func needsLogin(node *configdef.Node, listener string) bool {
 	protocol := listener
-	for _, pair := range configdef.SplitList(strings.ToUpper(node.String("listener.security.protocol.map"))) {
+	for _, pair := range configdef.SplitList(strings.ToUpper(configdef.ListenerSecurityProtocolMap.Of(node))) {
 		if name, mapped, _ := strings.Cut(pair, ":"); strings.TrimSpace(name) == listener {
 			protocol = strings.TrimSpace(mapped)
 		}
 	}
 	if protocol == "SSL" {
-		return strings.EqualFold(node.ForListener(listener, "").String("ssl.client.auth"), "required")
+		return strings.EqualFold(configdef.SSLClientAuth.Of(node.ForListener(listener, "")), "required")
 	}
 	return strings.HasPrefix(protocol, "SASL_")
 }
@@ -64,7 +64,7 @@ func isClosed(image metadata.Reader, address string) bool {
 
 // ClosedListeners returns the names of the listeners on which a file that lacks the cluster's authorizer denies User:ANONYMOUS everything.
 func ClosedListeners(image metadata.Reader, own *configdef.Node) (names []string) {
-	for _, entry := range own.List("listeners") {
+	for _, entry := range configdef.Listeners.Of(own) {
 		if name, address := splitListener(entry); isClosed(image, address) {
 			names = append(names, name)
 		}
@@ -86,7 +86,7 @@ func (c *Cluster) EndsLogins(own *configdef.Node) bool {
 		return len(gateways[0].OpenListeners) == 0
 	}
 	mayBeOpen := func(p process) bool { return p.File == nil || p.OpenListeners == nil || len(p.OpenListeners) > 0 }
-	return own.String(authorizerClass) == "" && !slices.ContainsFunc(gateways, mayBeOpen)
+	return configdef.AuthorizerClassName.Of(own) == "" && !slices.ContainsFunc(gateways, mayBeOpen)
 }
 
 func (c *Cluster) decideOpenListeners(steady bool) []metarecord.Record {

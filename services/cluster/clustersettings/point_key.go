@@ -50,7 +50,7 @@ func (c *Cluster) MissingKeys(now time.Time) (all []report.Disagreement) {
 	for _, id := range slices.Sorted(maps.Keys(former)) {
 		ms, _ := strconv.ParseInt(former[id], 10, 64) // The controller has written it.
 		replaced := time.UnixMilli(ms).UTC()
-		if now.Sub(replaced) > c.configs().Duration("recovery.points.retention.ms") {
+		if now.Sub(replaced) > configdef.RecoveryPointsRetentionMs.Duration(c.configs()) {
 			continue
 		}
 		for _, p := range c.processes.of(configdef.Controllerd).declared() {

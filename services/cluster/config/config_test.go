@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 func TestParseProperties(t *testing.T) {
@@ -89,7 +91,7 @@ func TestLoad(t *testing.T) {
 	if !maps.Equal(s.Map(), want) {
 		t.Errorf("got %v, want %v", s.Map(), want)
 	}
-	if s.Where("node.id") != "--set" || s.Where("log.dirs") != path+":2" || s.Node().Int("node.id") != 2 {
+	if s.Where("node.id") != "--set" || s.Where("log.dirs") != path+":2" || configdef.NodeID.Of(s.Node()) != 2 {
 		t.Errorf("got node.id from %s and log.dirs from %s, want --set and line 2", s.Where("node.id"), s.Where("log.dirs"))
 	}
 	for _, c := range s.Changed() {

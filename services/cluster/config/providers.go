@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	providersKey    = "config.providers"
+	providersKey    = string(configdef.ConfigProviders)
 	providerPackage = "org.apache.kafka.common.config.provider."
 	fileProvider    = providerPackage + "FileConfigProvider"
 	dirProvider     = providerPackage + "DirectoryConfigProvider"

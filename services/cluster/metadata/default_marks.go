@@ -49,7 +49,7 @@ func tenantsFallbacks(image Reader, owner *tenant.Tenant, topic string, l config
 		}
 	}
 	for key, value := range owner.Tiering.LocalRetention {
-		if isUnknown(key) && l.TopicValue("remote.storage.enable").Bool {
+		if isUnknown(key) && configdef.RemoteStorageEnable.Of(l) {
 			fallbacks[key] = value
 		}
 	}
@@ -66,7 +66,8 @@ func prefersTenants(image Reader, topic string, l configdef.Layers, key, value s
 	if allowsTenants := isAllowed(image, topic, withTenants, key); allowsTenants != isAllowed(image, topic, withClusters, key) {
 		return allowsTenants
 	}
-	return !configdef.KeepsLess(withTenants.TopicValue(key).Int, withClusters.TopicValue(key).Int)
+	limit := configdef.Lookup(configdef.TopicResource, key)
+	return !configdef.KeepsLess(withTenants.TopicValue(limit).Int, withClusters.TopicValue(limit).Int)
 }
 
 // isAllowed reports whether a topic's policies allow its value of a config.

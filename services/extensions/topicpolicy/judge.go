@@ -49,7 +49,7 @@ func (c *Compiled) valueOf(t Topic) value {
 	case Replicas:
 		return numeric(number{long: int64(t.Replicas)})
 	}
-	v := t.Configs.TopicValue(c.Subject)
+	v := t.Configs.TopicValue(c.config)
 	switch {
 	case !c.isNumeric():
 		return value{entries: entries(c.config, v)}

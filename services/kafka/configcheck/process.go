@@ -62,7 +62,7 @@ func (p Process) WhyElsewhere(key string) string {
 
 // Condition says what a key's effect depends on that the file cannot show; empty if there is nothing.
 func (p Process) Condition(key string) string {
-	if p.Service == "all" && p.Node.String("authorizer.class.name") == "" && configdef.Matches("super.users allow.everyone.if.no.acl.found", key) {
+	if p.Service == "all" && configdef.AuthorizerClassName.Of(p.Node) == "" && configdef.Matches("super.users allow.everyone.if.no.acl.found", key) {
 		return "It needs authorizer.class.name, unless the cluster has kept one."
 	}
 	if p.isDefaultOfAutoCreation(key) {
@@ -81,16 +81,16 @@ func (p Process) runs(service string) bool { return p.Service == service || p.Se
 func (p Process) overrides() []rule {
 	n := p.Node
 	by := func(winner, keys string) rule {
-		return rule{keys, n.IsSet(winner), winner + " overrides it. Remove one of them."}
+		return rule{keys, n.Sets(winner), winner + " overrides it. Remove one of them."}
 	}
 	return []rule{
 		by("log.retention.ms", "log.retention.minutes log.retention.hours"),
 		by("log.retention.minutes", "log.retention.hours"),
 		by("log.roll.ms", "log.roll.hours"),
 		by("log.roll.jitter.ms", "log.roll.jitter.hours"),
-		{"log.dir", !slices.Equal(n.List("log.dir"), n.List("log.dirs")), "The data is where log.dirs or --data says. Use one of those."},
-		{"admin.listeners", len(n.List("admin.listeners")) > 1, "Only its first address is used. Remove the others."},
-		{"replica.selector.class", n.String("replica.selector.class") != configdef.RackAwareSelector,
+		{"log.dir", !slices.Equal(configdef.LogDir.Of(n), configdef.LogDirs.Of(n)), "The data is where log.dirs or --data says. Use one of those."},
+		{"admin.listeners", len(configdef.AdminListeners.Of(n)) > 1, "Only its first address is used. Remove the others."},
+		{"replica.selector.class", configdef.ReplicaSelectorClass.Of(n) != configdef.RackAwareSelector,
 			"Java plug-ins cannot be loaded. Only " + configdef.RackAwareSelector + " is built in."},
 		{"grpc.* advertised.grpc.listeners fetch.file.passing.enable controller.quorum.bootstrap.servers controller.quorum.listener",
 			p.Service == "all", "The services of 'chancery all' call each other within the process."},
@@ -104,28 +104,34 @@ func (p Process) switches() []rule {
 	needs := func(service, what string, isOn bool, keys string) rule {
 		return rule{keys, p.runs(service) && !isOn, "It needs " + what + "."}
 	}
-	flag := func(service, key, keys string) rule { return needs(service, key+"=true", n.Bool(key), keys) }
-	text := func(service, key, keys string) rule { return needs(service, key, n.String(key) != "", keys) }
-	list := func(service, key, keys string) rule { return needs(service, key, len(n.List(key)) > 0, keys) }
+	flag := func(service string, key configdef.BrokerKey[bool], keys string) rule {
+		return needs(service, string(key)+"=true", key.Of(n), keys)
+	}
+	text := func(service string, key configdef.BrokerKey[string], keys string) rule {
+		return needs(service, string(key), key.Of(n) != "", keys)
+	}
+	list := func(service string, key configdef.BrokerKey[[]string], keys string) rule {
+		return needs(service, string(key), len(key.Of(n)) > 0, keys)
+	}
 	return []rule{
-		flag("tiering", "remote.log.storage.system.enable", "remote.log.storage.manager.* remote.log.manager.* remote.log.reader.* "+
+		flag("tiering", configdef.RemoteLogStorageSystemEnable, "remote.log.storage.manager.* remote.log.manager.* remote.log.reader.* "+
 			"remote.log.index.* log.local.retention.* log.remote.copy.* log.relay.enable relay.*"),
-		flag("controllerd", "remote.log.storage.system.enable", "log.remote.storage.enable"),
-		flag("tiering", "recovery.points.enable", "recovery.points.*.ms"),
-		needs("controllerd", "recovery.points.enable=true", n.Bool("recovery.points.enable") || n.Int("recovery.restore.nodes") > 0,
+		flag("controllerd", configdef.RemoteLogStorageSystemEnable, "log.remote.storage.enable"),
+		flag("tiering", configdef.RecoveryPointsEnable, "recovery.points.*.ms"),
+		needs("controllerd", "recovery.points.enable=true", configdef.RecoveryPointsEnable.Of(n) || configdef.RecoveryRestoreNodes.Of(n) > 0,
 			"recovery.points.key.file"),
-		needs("controllerd", "recovery.restore.nodes", n.Int("recovery.restore.nodes") > 0, "recovery.restore.at recovery.restore.partial"),
-		list("controllerd", "controller.etcd.endpoints", "controller.etcd.ssl.* controller.etcd.username controller.etcd.password"),
-		flag("controllerd", "auto.leader.rebalance.enable", "leader.imbalance.check.interval.seconds"),
-		text("controllerd", "delegation.token.secret.key", "delegation.token.*.ms"),
-		flag("storaged", "log.cleaner.enable", "log.cleaner.threads log.cleaner.*.*"),
-		list("gateway", "console.listeners", "console.*"),
-		text("gateway", "console.oidc.issuer.url", "console.oidc.*"),
-		list("gateway", "schema.registry.listeners", "schema.registry.listener.names schema.registry.advertised.listeners"),
-		flag("gateway", "remote.fetch.pacing.enable", "remote.fetch.pacing.*.*"),
-		needs(p.Service, "cluster.ssl.keystore.location", n.String("cluster.ssl.keystore.location") != "" || n.String("cluster.ssl.mode") == "plaintext",
+		needs("controllerd", "recovery.restore.nodes", configdef.RecoveryRestoreNodes.Of(n) > 0, "recovery.restore.at recovery.restore.partial"),
+		list("controllerd", configdef.ControllerEtcdEndpoints, "controller.etcd.ssl.* controller.etcd.username controller.etcd.password"),
+		flag("controllerd", configdef.AutoLeaderRebalanceEnable, "leader.imbalance.check.interval.seconds"),
+		text("controllerd", configdef.DelegationTokenSecretKey, "delegation.token.*.ms"),
+		flag("storaged", configdef.LogCleanerEnable, "log.cleaner.threads log.cleaner.*.*"),
+		list("gateway", configdef.ConsoleListeners, "console.*"),
+		text("gateway", configdef.ConsoleOIDCIssuerURL, "console.oidc.*"),
+		list("gateway", configdef.SchemaRegistryListeners, "schema.registry.listener.names schema.registry.advertised.listeners"),
+		flag("gateway", configdef.RemoteFetchPacingEnable, "remote.fetch.pacing.*.*"),
+		needs(p.Service, "cluster.ssl.keystore.location", configdef.ClusterSSLKeystoreLocation.Of(n) != "" || configdef.ClusterSSLMode.Of(n) == "plaintext",
 			"cluster.ssl.*"),
-		list(p.Service, "config.providers", "config.providers.*"),
+		list(p.Service, configdef.ConfigProviders, "config.providers.*"),
 	}
 }
 
@@ -147,7 +153,7 @@ func (p Process) listenerRules(key string) []rule {
 			continue
 		}
 		sasl = true
-		for _, mechanism := range p.Node.ForListener(name, "").List("sasl.enabled.mechanisms") {
+		for _, mechanism := range configdef.SASLEnabledMechanisms.Of(p.Node.ForListener(name, "")) {
 			oauth = oauth || mechanism == "OAUTHBEARER"
 			namesMechanism = namesMechanism || strings.HasPrefix(key, configdef.ListenerKey(name, mechanism, ""))
 		}

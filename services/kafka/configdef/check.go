@@ -25,14 +25,14 @@ func (n *Node) CheckTopic(configs, existing map[string]string) error {
 			t.MinCompactionLagMs, t.MaxCompactionLagMs)
 	}
 	if !t.RemoteStorageEnable {
-		if strings.EqualFold(trim(existing["remote.storage.enable"]), "true") && !t.RemoteLogDeleteOnDisable {
+		if RemoteStorageEnable.In(existing) && !t.RemoteLogDeleteOnDisable {
 			return errcode.InvalidConfig.Errorf("It is invalid to disable remote storage without deleting remote data. " +
 				"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +
 				"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
 		}
 		return nil
 	}
-	if !n.Bool("remote.log.storage.system.enable") {
+	if !RemoteLogStorageSystemEnable.Of(n) {
 		return errcode.InvalidConfig.Errorf("Tiered Storage functionality is disabled in the broker. " +
 			"Topic cannot be configured with remote log storage.")
 	}
@@ -173,21 +173,21 @@ func (n *Node) CheckGroup(configs map[string]string) error {
 func (n *Node) checkGroupConfig(d *Def, v Value) error {
 	switch {
 	case d.LowerBound != "" && d.UpperBound != "":
-		if low, high := n.Long(d.LowerBound), n.Long(d.UpperBound); v.Int < low || v.Int > high {
+		if low, high := n.value(d.LowerBound).Int, n.value(d.UpperBound).Int; v.Int < low || v.Int > high {
 			return errcode.InvalidConfig.Errorf("%s must be in the range %d to %d inclusive.", d.Name, low, high)
 		}
 	case d.UpperBound != "":
-		if high := n.Long(d.UpperBound); v.Int > high {
+		if high := n.value(d.UpperBound).Int; v.Int > high {
 			return errcode.InvalidConfig.Errorf("%s must be less than or equal to %d", d.Name, high)
 		}
 	case d.LowerBound != "":
-		if low := n.Long(d.LowerBound); v.Int < low {
+		if low := n.value(d.LowerBound).Int; v.Int < low {
 			return errcode.InvalidConfig.Errorf("%s must be greater than or equal to %d", d.Name, low)
 		}
 	}
 	switch d.Name {
 	case "streams.assignor.name":
-		if names := n.List("group.streams.assignors"); !slices.Contains(names, v.Text) {
+		if names := GroupStreamsAssignors.Of(n); !slices.Contains(names, v.Text) {
 			return errcode.InvalidConfig.Errorf("%s '%s' is not a registered task assignor. Registered assignors are: %s.",
 				d.Name, v.Text, bracketed(names))
 		}
@@ -224,13 +224,10 @@ func CheckClientMetrics(subscription string, configs map[string]string) error {
 	if err := firstBad(ClientMetricsResource, configs); err != nil {
 		return err
 	}
-	if text, ok := configs["interval.ms"]; ok {
-		v, _ := clientMetricsTable.get("interval.ms").Parse(text)
-		if v.Int < minMetricsIntervalMs || v.Int > maxMetricsIntervalMs {
-			return errcode.InvalidRequest.Errorf("Invalid value %d for interval.ms, interval must be between 100 and 3600000 (1 hour)", v.Int)
-		}
+	if ms := ClientMetricsIntervalMs.In(configs); ms < minMetricsIntervalMs || ms > maxMetricsIntervalMs {
+		return errcode.InvalidRequest.Errorf("Invalid value %d for interval.ms, interval must be between 100 and 3600000 (1 hour)", ms)
 	}
-	_, err := MatchPatterns(SplitList(configs["match"]))
+	_, err := MatchPatterns(ClientMetricsMatch.In(configs))
 	return err
 }
 
@@ -334,8 +331,8 @@ func (n *Node) checkBrokerStep(configs map[string]string, perBroker bool) error 
 		return errcode.InvalidRequest.Errorf("%s", errcode.Text(err))
 	}
 	for _, name := range threadPools {
-		was := n.Int(name)
-		is := after.Int(name)
+		was := n.value(name).Int
+		is := after.value(name).Int
 		if is < was/2 {
 			return errcode.InvalidRequest.Errorf("Invalid dynamic configuration: %s=%d, value should be at least half the current value %d",
 				name, is, was)
@@ -348,16 +345,16 @@ func (n *Node) checkBrokerStep(configs map[string]string, perBroker bool) error 
 	if err := after.checkRemoteDefaults(n); err != nil {
 		return err
 	}
-	return checkCleanerStep(n.Int("log.cleaner.threads"), after.Int("log.cleaner.threads"))
+	return checkCleanerStep(LogCleanerThreads.Of(n), LogCleanerThreads.Of(after))
 }
 
 // remoteDefaults are the limits that tiered topics have by default, under their broker configs' names.
 func (n *Node) remoteDefaults() []remoteLimits {
 	return []remoteLimits{
 		{"log.retention.ms", "log.local.retention.ms", "log.remote.copy.lag.ms",
-			n.LogRetentionMs(), n.Long("log.local.retention.ms"), n.Long("log.remote.copy.lag.ms")},
+			RetentionMs.Of(n.layers), LogLocalRetentionMs.Of(n), LogRemoteCopyLagMs.Of(n)},
 		{"log.retention.bytes", "log.local.retention.bytes", "log.remote.copy.lag.bytes",
-			n.Long("log.retention.bytes"), n.Long("log.local.retention.bytes"), n.Long("log.remote.copy.lag.bytes")},
+			LogRetentionBytes.Of(n), LogLocalRetentionBytes.Of(n), LogRemoteCopyLagBytes.Of(n)},
 	}
 }
 
@@ -367,7 +364,7 @@ func (n *Node) checkRemoteDefaults(before *Node) error {
 	if slices.Equal(limits, before.remoteDefaults()) {
 		return nil
 	}
-	if n.Bool("log.remote.storage.enable") { // The defaults are then fitted to each topic, and the shorter retention applies.
+	if LogRemoteStorageEnable.Of(n) { // The defaults are then fitted to each topic, and the shorter retention applies.
 		for i := range limits {
 			limits[i].whole = -1
 		}

@@ -291,16 +291,16 @@ func TestNode(t *testing.T) {
 		"node.id": "3", "log.retention.minutes": "2", "log.retention.hours": "1", "log.dirs": "/a, /b", "broker.rack": "r",
 		"connections.max.idle.ms": "9223372036854775807",
 	})
-	if n.Int("broker.id") != 3 || n.LogRetentionMs() != 120000 || n.String("broker.rack") != "r" || !n.Bool("auto.create.topics.enable") {
+	if BrokerID.Of(n) != 3 || RetentionMs.Of(n.Layers(nil)) != 120000 || BrokerRack.Of(n) != "r" || !AutoCreateTopicsEnable.Of(n) {
 		t.Error("wrong values")
 	}
-	if got := n.List("log.dirs"); !slices.Equal(got, []string{"/a", "/b"}) {
+	if got := LogDirs.Of(n); !slices.Equal(got, []string{"/a", "/b"}) {
 		t.Errorf("log.dirs: got %q, want /a and /b", got)
 	}
-	if n.Duration("connections.max.idle.ms") != saturate.Forever || n.Duration("broker.session.timeout.ms") != 9*time.Second {
+	if ConnectionsMaxIdleMs.Duration(n) != saturate.Forever || BrokerSessionTimeoutMs.Duration(n) != 9*time.Second {
 		t.Error("wrong durations")
 	}
-	if !n.IsNull("log.retention.ms") || n.IsSet("log.roll.ms") || !n.IsSet("log.dirs") || n.Double("log.cleaner.io.buffer.load.factor") != 0.9 {
+	if !n.value("log.retention.ms").Null || LogRollMs.IsSet(n) || !LogDirs.IsSet(n) || LogCleanerIOBufferLoadFactor.Of(n) != 0.9 {
 		t.Error("wrong about what is set")
 	}
 	dynamic := n.WithDynamic(map[string]string{"log.retention.ms": "7", "min.insync.replicas": "2"}, map[string]string{"log.retention.ms": "8"})
@@ -316,10 +316,10 @@ func TestNode(t *testing.T) {
 		t.Errorf("retention of -1 hours: got %d ms, want -1", topic.RetentionMs)
 	}
 	g := NewNode(map[string]string{"group.consumer.max.session.timeout.ms": "50000"})
-	if got := g.GroupValue("consumer.session.timeout.ms", map[string]string{"consumer.session.timeout.ms": "60000"}).Int; got != 50000 {
+	if got := ConsumerSessionTimeoutMs.Of(g, map[string]string{"consumer.session.timeout.ms": "60000"}); got != 50000 {
 		t.Errorf("timeout beyond the bound: got %d, want 50000", got)
 	}
-	if got := g.GroupValue("streams.assignor.name", nil).Text; got != "sticky" {
+	if got := StreamsAssignorName.Of(g, nil); got != "sticky" {
 		t.Errorf("got assignor %q, want sticky", got)
 	}
 	for static, want := range map[string]string{

@@ -8,11 +8,11 @@ import (
 const listenerPrefix = "listener.name."
 
 // ListenerKey returns the name of a config for one listener, or with a mechanism for one SASL mechanism of it.
-func ListenerKey(listener, mechanism, name string) string {
+func ListenerKey[Key ~string](listener, mechanism string, key Key) Key {
 	if mechanism != "" {
 		listener += "." + mechanism
 	}
-	return listenerPrefix + strings.ToLower(listener) + "." + name
+	return Key(listenerPrefix+strings.ToLower(listener)+".") + key
 }
 
 // ForListener returns the configuration as a listener sees it: a config with the prefix of the listener and the mechanism

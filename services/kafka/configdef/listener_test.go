@@ -6,7 +6,7 @@ func TestListenerPrecedence(t *testing.T) {
 	const key = "sasl.oauthbearer.expected.issuer"
 	node := NewNode(map[string]string{key: "all", "listener.name.a." + key: "listener", "listener.name.a.oauthbearer." + key: "mechanism"})
 	for _, c := range [][3]string{{"A", "OAUTHBEARER", "mechanism"}, {"A", "PLAIN", "listener"}, {"A", "", "listener"}, {"AB", "OAUTHBEARER", "all"}} {
-		if got := node.ForListener(c[0], c[1]).String(key); got != c[2] {
+		if got := SASLOAuthBearerExpectedIssuer.Of(node.ForListener(c[0], c[1])); got != c[2] {
 			t.Errorf("listener %s, mechanism %q: got %q, want %q", c[0], c[1], got, c[2])
 		}
 	}

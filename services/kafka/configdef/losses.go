@@ -52,7 +52,7 @@ func parseLoss(entry string) (Loss, bool) {
 
 // AcceptedLosses returns log.accepted.losses.
 func (n *Node) AcceptedLosses() (losses []Loss) {
-	for _, entry := range n.List("log.accepted.losses") {
+	for _, entry := range LogAcceptedLosses.Of(n) {
 		if l, ok := parseLoss(entry); ok {
 			losses = append(losses, l)
 		}

@@ -2,12 +2,8 @@ package configdef
 
 import (
 	"errors"
-	"fmt"
 	"maps"
-	"slices"
-	"time"
 
-	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -72,59 +68,30 @@ func (n *Node) Layers(resource map[string]string) Layers {
 	return l
 }
 
-// IsSet reports whether a config has a value other than its default.
-func (n *Node) IsSet(name string) bool {
+// Sets reports whether a config has a value other than its default. It is for names that are known only at run time.
+func (n *Node) Sets(name string) bool {
 	_, ok := n.layers.find(name)
 	return ok
 }
 
-// value returns a config's value. A value that cannot be parsed counts as not set: it was refused when it was given.
-// A name that is not in the table, or another type, is a mistake in the calling code.
-func (n *Node) value(name string, types ...Type) Value {
-	d := Lookup(BrokerResource, name)
-	if d == nil || !slices.Contains(types, d.Type) {
-		panic(fmt.Sprintf("configdef: there is no broker config %q of type %v", name, types))
+// Text returns the value of a string or password config, for a reader that shares its keys with clients' properties. It is empty
+// for any other name.
+func (n *Node) Text(name string) string {
+	if Lookup(BrokerResource, name) == nil {
+		return ""
 	}
+	return n.value(name).Text
+}
+
+// value returns a config's value. A value that cannot be parsed counts as not set: it was refused when it was given.
+func (n *Node) value(name string) Value {
+	d := Lookup(BrokerResource, name)
 	if text, ok := n.layers.find(name); ok {
 		if v, err := d.Parse(text); err == nil {
 			return v
 		}
 	}
 	return d.DefaultValue()
-}
-
-// IsNull reports whether a config has neither a value nor a default.
-func (n *Node) IsNull(name string) bool {
-	return n.value(name, Boolean, String, Int, Short, Long, Double, List, Class, Password).Null
-}
-
-// Int returns an int or short config, 0 for null.
-func (n *Node) Int(name string) int { return int(n.value(name, Int, Short).Int) }
-
-// Long returns a config of any whole number type, 0 for null.
-func (n *Node) Long(name string) int64 { return n.value(name, Int, Short, Long).Int }
-
-// Bool returns a boolean config.
-func (n *Node) Bool(name string) bool { return n.value(name, Boolean).Bool }
-
-// Double returns a double config.
-func (n *Node) Double(name string) float64 { return n.value(name, Double).Double }
-
-// String returns a string, class or password config, empty for null.
-func (n *Node) String(name string) string { return n.value(name, String, Class, Password).Text }
-
-// List returns a list config, nil for null.
-func (n *Node) List(name string) []string { return n.value(name, List).List }
-
-// Duration returns a config in milliseconds as a duration of at most saturate.Forever.
-func (n *Node) Duration(name string) time.Duration { return saturate.Millis(n.Long(name)) }
-
-// LogRetentionMs is how long records are kept by default; -1 forever.
-func (n *Node) LogRetentionMs() int64 { return n.fromSynonyms("retention.ms") }
-
-// fromSynonyms returns a default that has several names for several units, the finest of which wins.
-func (n *Node) fromSynonyms(topicConfig string) int64 {
-	return n.layers.effective(topicTable.get(topicConfig)).Int
 }
 
 // Check validates the static properties: values that cannot be parsed or are out of bounds, and values that
@@ -136,7 +103,7 @@ func (n *Node) Check() error {
 	if err := n.CheckTogether(); err != nil {
 		return err
 	}
-	if !n.Bool("remote.log.storage.system.enable") {
+	if !RemoteLogStorageSystemEnable.Of(n) {
 		return nil
 	}
 	for _, l := range n.remoteDefaults() {
@@ -149,30 +116,30 @@ func (n *Node) Check() error {
 
 // CheckTogether checks that the values are consistent with each other.
 func (n *Node) CheckTogether() error {
-	retention := n.LogRetentionMs()
-	maxIdle := n.Long("connections.max.idle.ms")
-	queued := n.Long("queued.max.request.bytes")
+	retention := RetentionMs.Of(n.layers)
+	maxIdle := ConnectionsMaxIdleMs.Of(n)
+	queued := QueuedMaxRequestBytes.Of(n)
 	rules := []struct {
 		holds bool
 		text  string
 	}{
-		{n.Long("node.id") == n.Long("broker.id") || n.IsNull("node.id"), "`node.id` and `broker.id` must be set to the same value"},
-		{n.fromSynonyms("segment.ms") >= 1, "log.roll.ms must be greater than or equal to 1"},
-		{n.fromSynonyms("segment.jitter.ms") >= 0, "log.roll.jitter.ms must be greater than or equal to 0"},
+		{int64(NodeID.Of(n)) == int64(BrokerID.Of(n)) || NodeID.IsNull(n), "`node.id` and `broker.id` must be set to the same value"},
+		{SegmentMs.Of(n.layers) >= 1, "log.roll.ms must be greater than or equal to 1"},
+		{SegmentJitterMs.Of(n.layers) >= 0, "log.roll.jitter.ms must be greater than or equal to 0"},
 		{retention >= 1 || retention == -1, "log.retention.ms must be unlimited (-1) or, greater than or equal to 1"},
-		{n.Long("log.cleaner.dedupe.buffer.size")/max(1, n.Long("log.cleaner.threads")) > 1<<20,
+		{LogCleanerDedupeBufferSize.Of(n)/max(1, int64(LogCleanerThreads.Of(n))) > 1<<20,
 			"log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread."},
-		{n.Long("replica.fetch.wait.max.ms") <= n.Long("replica.socket.timeout.ms"),
+		{ReplicaFetchWaitMaxMs.Of(n) <= ReplicaSocketTimeoutMs.Of(n),
 			"replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms to prevent unnecessary socket timeouts"},
-		{n.Long("replica.fetch.wait.max.ms") <= n.Long("replica.lag.time.max.ms"),
+		{ReplicaFetchWaitMaxMs.Of(n) <= ReplicaLagTimeMaxMs.Of(n),
 			"replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms to prevent frequent changes in ISR"},
-		{queued <= 0 || queued >= n.Long("socket.request.max.bytes"),
+		{queued <= 0 || queued >= int64(SocketRequestMaxBytes.Of(n)),
 			"queued.max.request.bytes must be larger or equal to socket.request.max.bytes"},
-		{n.Long("max.connections.per.ip") > 0 || n.String("max.connections.per.ip.overrides") != "",
+		{int64(MaxConnectionsPerIP.Of(n)) > 0 || MaxConnectionsPerIPOverrides.Of(n) != "",
 			"max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set."},
-		{maxIdle < 0 || n.Long("connection.failed.authentication.delay.ms") < maxIdle,
+		{maxIdle < 0 || ConnectionFailedAuthenticationDelayMs.Of(n) < maxIdle,
 			"connection.failed.authentication.delay.ms must be less than connections.max.idle.ms"},
-		{n.Long("log.cleaner.min.compaction.lag.ms") <= n.Long("log.cleaner.max.compaction.lag.ms"),
+		{LogCleanerMinCompactionLagMs.Of(n) <= LogCleanerMaxCompactionLagMs.Of(n),
 			"log.cleaner.min.compaction.lag.ms must not be greater than log.cleaner.max.compaction.lag.ms"},
 	}
 	for _, r := range rules {
@@ -190,11 +157,11 @@ func (n *Node) checkGroupBounds() error {
 		if len(d.Synonyms) == 0 || d.LowerBound == "" && d.UpperBound == "" {
 			continue
 		}
-		own := n.Long(d.Synonyms[0].Name)
-		if d.LowerBound != "" && own < n.Long(d.LowerBound) {
+		own := n.value(d.Synonyms[0].Name).Int
+		if d.LowerBound != "" && own < n.value(d.LowerBound).Int {
 			return errcode.InvalidConfig.Errorf("%s must be greater than or equal to %s", d.Synonyms[0].Name, d.LowerBound)
 		}
-		if d.UpperBound != "" && own > n.Long(d.UpperBound) {
+		if d.UpperBound != "" && own > n.value(d.UpperBound).Int {
 			return errcode.InvalidConfig.Errorf("%s must be less than or equal to %s", d.Synonyms[0].Name, d.UpperBound)
 		}
 	}

@@ -83,7 +83,7 @@ func (l Layers) effective(d *Def) Value {
 	return d.DefaultValue()
 }
 
-// Topic are all configs of a topic, resolved.
+// Topic has the values of the TopicKeys that a log needs for each batch, so that they are parsed once.
 type Topic struct {
 	// CleanupCompact and CleanupDelete are the entries of cleanup.policy; without either, everything is kept. A tiered topic
 	// is not compacted, even if it inherits that policy: its objects would keep what compaction removes.
@@ -141,98 +141,67 @@ type Topic struct {
 	DeadLetterQueueEnable bool
 }
 
-// LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit. A change of the
-// cluster's defaults can make it exceed the whole log's retention, which then applies.
+// LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit.
 func (t *Topic) LocalRetention() (ms, bytes int64) {
-	ms = t.LocalRetentionMs
-	bytes = t.LocalRetentionBytes
-	if ms == -2 || t.RetentionMs >= 0 && ms > t.RetentionMs {
-		ms = t.RetentionMs
-	}
-	if bytes == -2 || t.RetentionBytes >= 0 && bytes > t.RetentionBytes {
-		bytes = t.RetentionBytes
-	}
-	return ms, bytes
+	return localRetention(t.LocalRetentionMs, t.RetentionMs), localRetention(t.LocalRetentionBytes, t.RetentionBytes)
 }
 
 // CopyLag is how old a closed segment is, and how much has been written behind it, before it is copied to the remote tier:
 // either is enough, 0 for either means at once, and -1 that it never makes a segment due.
 func (t *Topic) CopyLag() (ms, bytes int64) {
 	localMs, localBytes := t.LocalRetention()
-	ms = t.RemoteCopyLagMs
-	bytes = t.RemoteCopyLagBytes
-	if ms == -1 {
-		ms = localMs
-	}
-	if bytes == -1 {
-		bytes = localBytes
-	}
-	return ms, bytes
+	return copyLag(t.RemoteCopyLagMs, localMs), copyLag(t.RemoteCopyLagBytes, localBytes)
 }
 
 // Topic resolves the configs of a topic: those set on it, over those of this node. A value that cannot be parsed counts as
 // not set; the error then says so, and the result is good all the same.
 func (n *Node) Topic(configs map[string]string) (Topic, error) {
 	l := n.Layers(configs)
-	get := func(name string) Value { return l.effective(topicTable.get(name)) }
-	number := func(name string) int { return int(get(name).Int) }
-	long := func(name string) int64 { return get(name).Int }
-	flag := func(name string) bool { return get(name).Bool }
+	// The checks need these as they are set, with -1 and -2.
+	unresolved := func(key TopicKey[int64]) int64 { return l.effective(topicTable.get(string(key))).Int }
 	t := Topic{
-		CompressionType:             get("compression.type").Text,
-		CompressionGzipLevel:        number("compression.gzip.level"),
-		CompressionLz4Level:         number("compression.lz4.level"),
-		CompressionZstdLevel:        number("compression.zstd.level"),
-		MaxMessageBytes:             number("max.message.bytes"),
-		MaxDecompressedMessageBytes: number("max.decompressed.message.bytes"),
-		MessageTimestampType:        get("message.timestamp.type").Text,
-		MessageTimestampBeforeMaxMs: long("message.timestamp.before.max.ms"),
-		MessageTimestampAfterMaxMs:  long("message.timestamp.after.max.ms"),
-		MinInsyncReplicas:           number("min.insync.replicas"),
-		UncleanLeaderElectionEnable: flag("unclean.leader.election.enable"),
-		SegmentBytes:                number("segment.bytes"),
-		SegmentMs:                   long("segment.ms"),
-		SegmentJitterMs:             long("segment.jitter.ms"),
-		SegmentIndexBytes:           number("segment.index.bytes"),
-		IndexIntervalBytes:          number("index.interval.bytes"),
-		Preallocate:                 flag("preallocate"),
-		FlushMessages:               long("flush.messages"),
-		FlushMs:                     long("flush.ms"),
-		FileDeleteDelayMs:           long("file.delete.delay.ms"),
-		RetentionMs:                 long("retention.ms"),
-		RetentionBytes:              long("retention.bytes"),
-		DeleteRetentionMs:           long("delete.retention.ms"),
-		MinCompactionLagMs:          long("min.compaction.lag.ms"),
-		MaxCompactionLagMs:          long("max.compaction.lag.ms"),
-		MinCleanableDirtyRatio:      get("min.cleanable.dirty.ratio").Double,
-		LeaderThrottledReplicas:     get("leader.replication.throttled.replicas").List,
-		FollowerThrottledReplicas:   get("follower.replication.throttled.replicas").List,
-		LocalRetentionMs:            long("local.retention.ms"),
-		LocalRetentionBytes:         long("local.retention.bytes"),
-		RemoteStorageEnable:         flag("remote.storage.enable"),
-		RemoteLogCopyDisable:        flag("remote.log.copy.disable"),
-		RemoteLogDeleteOnDisable:    flag("remote.log.delete.on.disable"),
-		RemoteCopyLagMs:             long("remote.copy.lag.ms"),
-		RemoteCopyLagBytes:          long("remote.copy.lag.bytes"),
-		DeadLetterQueueEnable:       flag("errors.deadletterqueue.group.enable"),
+		CompressionType:             TopicCompressionType.Of(l),
+		CompressionGzipLevel:        TopicCompressionGzipLevel.Of(l),
+		CompressionLz4Level:         TopicCompressionLz4Level.Of(l),
+		CompressionZstdLevel:        TopicCompressionZstdLevel.Of(l),
+		MaxMessageBytes:             MaxMessageBytes.Of(l),
+		MaxDecompressedMessageBytes: TopicMaxDecompressedMessageBytes.Of(l),
+		MessageTimestampType:        MessageTimestampType.Of(l),
+		MessageTimestampBeforeMaxMs: MessageTimestampBeforeMaxMs.Of(l),
+		MessageTimestampAfterMaxMs:  MessageTimestampAfterMaxMs.Of(l),
+		MinInsyncReplicas:           TopicMinInsyncReplicas.Of(l),
+		UncleanLeaderElectionEnable: TopicUncleanLeaderElectionEnable.Of(l),
+		SegmentBytes:                SegmentBytes.Of(l),
+		SegmentMs:                   SegmentMs.Of(l),
+		SegmentJitterMs:             SegmentJitterMs.Of(l),
+		SegmentIndexBytes:           SegmentIndexBytes.Of(l),
+		IndexIntervalBytes:          IndexIntervalBytes.Of(l),
+		Preallocate:                 Preallocate.Of(l),
+		FlushMessages:               FlushMessages.Of(l),
+		FlushMs:                     FlushMs.Of(l),
+		FileDeleteDelayMs:           FileDeleteDelayMs.Of(l),
+		RetentionMs:                 RetentionMs.Of(l),
+		RetentionBytes:              RetentionBytes.Of(l),
+		DeleteRetentionMs:           DeleteRetentionMs.Of(l),
+		MinCompactionLagMs:          MinCompactionLagMs.Of(l),
+		MaxCompactionLagMs:          MaxCompactionLagMs.Of(l),
+		MinCleanableDirtyRatio:      MinCleanableDirtyRatio.Of(l),
+		LeaderThrottledReplicas:     LeaderReplicationThrottledReplicas.Of(l),
+		FollowerThrottledReplicas:   FollowerReplicationThrottledReplicas.Of(l),
+		LocalRetentionMs:            unresolved(LocalRetentionMs),
+		LocalRetentionBytes:         unresolved(LocalRetentionBytes),
+		RemoteStorageEnable:         RemoteStorageEnable.Of(l),
+		RemoteLogCopyDisable:        RemoteLogCopyDisable.Of(l),
+		RemoteLogDeleteOnDisable:    RemoteLogDeleteOnDisable.Of(l),
+		RemoteCopyLagMs:             unresolved(RemoteCopyLagMs),
+		RemoteCopyLagBytes:          unresolved(RemoteCopyLagBytes),
+		DeadLetterQueueEnable:       ErrorsDeadLetterQueueGroupEnable.Of(l),
 	}
-	for _, policy := range get("cleanup.policy").List {
+	for _, policy := range CleanupPolicy.Of(l) {
 		t.CleanupCompact = t.CleanupCompact || policy == "compact" && !t.RemoteStorageEnable
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
 	}
-	if v := get("internal.segment.bytes"); !v.Null {
-		t.SegmentBytes = int(v.Int)
-	}
 	return t, errors.Join(badValues(TopicResource, configs)...)
-}
-
-// GroupValue returns the effective value of a group's config.
-func (n *Node) GroupValue(name string, configs map[string]string) Value {
-	d := groupTable.get(name)
-	if d == nil {
-		panic("configdef: there is no group config " + name)
-	}
-	return n.withinBounds(d, n.Layers(configs).effective(d))
 }
 
 // withinBounds clamps a group's value to the node's bounds, which may have changed since it was set.
@@ -241,10 +210,10 @@ func (n *Node) withinBounds(d *Def, v Value) Value {
 		return v
 	}
 	if d.LowerBound != "" {
-		v.Int = max(v.Int, n.Long(d.LowerBound))
+		v.Int = max(v.Int, n.value(d.LowerBound).Int)
 	}
 	if d.UpperBound != "" {
-		v.Int = min(v.Int, n.Long(d.UpperBound))
+		v.Int = min(v.Int, n.value(d.UpperBound).Int)
 	}
 	return v
 }

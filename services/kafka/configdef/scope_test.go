@@ -53,7 +53,7 @@ func TestTheClustersLineReplacesEveryUnit(t *testing.T) {
 	if got, _ := n.Topic(nil); got.RetentionMs != 7_200_000 || got.SegmentMs != 604_800_000 {
 		t.Errorf("got retention.ms=%d and segment.ms=%d, want the cluster's two hours and the default", got.RetentionMs, got.SegmentMs)
 	}
-	if got := n.WithDynamic(map[string]string{"log.retention.ms": "9"}, nil).LogRetentionMs(); got != 9 {
+	if got := RetentionMs.Of(n.WithDynamic(map[string]string{"log.retention.ms": "9"}, nil).Layers(nil)); got != 9 {
 		t.Errorf("got %d, want the dynamic config's 9", got)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // DeadLetterTopicConfig is the group config that names a share group's dead-letter topic.
-const DeadLetterTopicConfig = "errors.deadletterqueue.topic.name"
+const DeadLetterTopicConfig = string(ErrorsDeadLetterQueueTopicName)
 
 // ShareGroup holds the effective configs that govern the delivery of a share group's records.
 type ShareGroup struct {
@@ -33,21 +33,21 @@ type ShareGroup struct {
 func (n *Node) ShareGroup(configs map[string]string) ShareGroup {
 	return ShareGroup{
 		LockDuration:       n.ShareLockDuration(configs),
-		DeliveryCountLimit: int16(n.GroupValue("share.delivery.count.limit", configs).Int),
-		MaxRecordLocks:     n.GroupValue("share.partition.max.record.locks", configs).Int,
-		Renewable:          n.GroupValue("share.renew.acknowledge.enable", configs).Bool,
-		ReadCommitted:      n.GroupValue("share.isolation.level", configs).Text == "read_committed",
-		RetryBackoff:       saturate.Millis(n.GroupValue("share.retry.backoff.ms", configs).Int),
-		MaxRetryBackoff:    saturate.Millis(n.GroupValue("share.retry.backoff.max.ms", configs).Int),
-		DeadLetterTopic:    n.GroupValue(DeadLetterTopicConfig, configs).Text,
-		CopyDeadLetters:    n.GroupValue("errors.deadletterqueue.copy.record.enable", configs).Bool,
-		offsetReset:        n.GroupValue("share.auto.offset.reset", configs).Text,
+		DeliveryCountLimit: int16(ShareDeliveryCountLimit.Of(n, configs)),
+		MaxRecordLocks:     int64(SharePartitionMaxRecordLocks.Of(n, configs)),
+		Renewable:          ShareRenewAcknowledgeEnable.Of(n, configs),
+		ReadCommitted:      ShareIsolationLevel.Of(n, configs) == "read_committed",
+		RetryBackoff:       saturate.Millis(ShareRetryBackoffMs.Of(n, configs)),
+		MaxRetryBackoff:    saturate.Millis(ShareRetryBackoffMaxMs.Of(n, configs)),
+		DeadLetterTopic:    ErrorsDeadLetterQueueTopicName.Of(n, configs),
+		CopyDeadLetters:    ErrorsDeadLetterQueueCopyRecordEnable.Of(n, configs),
+		offsetReset:        ShareAutoOffsetReset.Of(n, configs),
 	}
 }
 
 // ShareLockDuration resolves ShareGroup.LockDuration alone.
 func (n *Node) ShareLockDuration(configs map[string]string) time.Duration {
-	return saturate.Millis(n.GroupValue("share.record.lock.duration.ms", configs).Int)
+	return saturate.Millis(ShareRecordLockDurationMs.Of(n, configs))
 }
 
 // StartTimestamp returns share.auto.offset.reset as a ListOffsets timestamp: -2 for earliest, -1 for latest, or Unix milliseconds.
@@ -70,7 +70,7 @@ func (g *ShareGroup) StartTimestamp(now time.Time) int64 {
 // CheckDeadLetterTopic reports why a group's dead letters could not be written to its dead-letter topic. The topic's configs are
 // checked only if it exists.
 func (n *Node) CheckDeadLetterTopic(name string, exists bool, topicConfigs map[string]string) error {
-	if prefix := n.String("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(tenant.PrefixOf(name).Cut(name), prefix) {
+	if prefix := ErrorsDeadLetterQueueTopicNamePrefix.Of(n); !strings.HasPrefix(tenant.PrefixOf(name).Cut(name), prefix) {
 		return errcode.InvalidConfig.Errorf("%s: %q must start with %q (errors.deadletterqueue.topic.name.prefix).", DeadLetterTopicConfig, name, prefix)
 	}
 	if !exists {

@@ -17,7 +17,7 @@ type TakeoverTopic struct {
 
 // TakeoverTopics returns the setting takeover.topics by topic name.
 func (n *Node) TakeoverTopics() map[string]TakeoverTopic {
-	topics, _ := parseTakeoverTopics(n.List("takeover.topics")) // checked when the configuration was read
+	topics, _ := parseTakeoverTopics(TakeoverTopics.Of(n)) // checked when the configuration was read
 	return topics
 }
 

@@ -1,49 +1,50 @@
 package configdef
 
-import (
-	"math"
-	"strings"
-)
-
-// DeletionProtection is the topic config that refuses the deletion of a topic and its records.
-const DeletionProtection = "deletion.protection.enable"
-
-// RelayEnable is the topic config that sends a topic's records between zones through the object store.
-const RelayEnable = "relay.enable"
-
-// RecoveryExclude is the topic config that keeps a topic's records out of recovery points.
-const RecoveryExclude = "recovery.points.exclude"
-
-// IsProtected reports whether a topic's own configs protect it from deletion.
-func IsProtected(configs map[string]string) bool {
-	return strings.EqualFold(trim(configs[DeletionProtection]), "true")
-}
+import "math"
 
 // IsUnprotected reports whether a topic's own configs turn the protection off by name.
 func IsUnprotected(configs map[string]string) bool {
-	return strings.EqualFold(trim(configs[DeletionProtection]), "false")
+	name := string(DeletionProtectionEnable)
+	v, err := topicTable.get(name).Parse(configs[name])
+	return err == nil && !v.Bool
 }
 
-// TopicValue returns the value of a topic config that takes effect. Where a value stands for another config's, such as -2 in
-// local.retention.ms, it returns that one.
-func (l Layers) TopicValue(name string) Value {
-	d := topicTable.get(name)
-	if d == nil {
-		panic("configdef: there is no topic config " + name)
-	}
+// TopicValue returns the value of a topic config that takes effect, for code that goes through the table. Other code uses a TopicKey.
+// Where a value stands for another config's, such as -2 in local.retention.ms, it returns that one.
+func (l Layers) TopicValue(d *Def) Value {
 	v := l.effective(d)
-	if whole, ok := strings.CutPrefix(name, "local."); ok && v.Int == -2 {
-		return l.TopicValue(whole)
-	}
-	if unit, ok := strings.CutPrefix(name, "remote.copy.lag."); ok && v.Int == -1 {
-		return l.TopicValue("local.retention." + unit)
-	}
-	if name == "segment.bytes" {
-		if override := l.TopicValue("internal.segment.bytes"); !override.Null {
+	switch d.Name {
+	case string(LocalRetentionMs):
+		v.Int = localRetention(v.Int, RetentionMs.Of(l))
+	case string(LocalRetentionBytes):
+		v.Int = localRetention(v.Int, RetentionBytes.Of(l))
+	case string(RemoteCopyLagMs):
+		v.Int = copyLag(v.Int, LocalRetentionMs.Of(l))
+	case string(RemoteCopyLagBytes):
+		v.Int = copyLag(v.Int, LocalRetentionBytes.Of(l))
+	case string(SegmentBytes):
+		if override := l.effective(topicTable.get(string(InternalSegmentBytes))); !override.Null {
 			return override
 		}
 	}
 	return v
+}
+
+// localRetention resolves -2, which stands for the whole log's retention. A change of the cluster's defaults can make the
+// local retention exceed that one, which then applies too.
+func localRetention(local, whole int64) int64 {
+	if local == -2 || whole >= 0 && local > whole {
+		return whole
+	}
+	return local
+}
+
+// copyLag resolves -1, which stands for the local retention.
+func copyLag(lag, local int64) int64 {
+	if lag == -1 {
+		return local
+	}
+	return lag
 }
 
 // KeepsLess compares two limits of retention, of which a negative one is none.

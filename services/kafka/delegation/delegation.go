@@ -25,7 +25,9 @@ type Token = metarecord.DelegationTokenRecord
 type Secret string
 
 // SecretOf returns a node's secret.
-func SecretOf(node *configdef.Node) Secret { return Secret(node.String("delegation.token.secret.key")) }
+func SecretOf(node *configdef.Node) Secret {
+	return Secret(configdef.DelegationTokenSecretKey.Of(node))
+}
 
 // HMAC returns a token's HMAC. Its base64 form is the token's SCRAM password.
 func (s Secret) HMAC(tokenID string) []byte {

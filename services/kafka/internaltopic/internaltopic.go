@@ -36,12 +36,14 @@ const (
 	RemoteLogShard   ShardKind = 4
 )
 
+type derived map[configdef.TopicKey[int]]configdef.BrokerKey[int]
+
 type row struct {
-	name string
-	// prefix starts the node settings that size the topic: num.partitions, replication.factor and those in derived.
-	prefix string
+	name                 string
+	partitions, replicas configdef.BrokerKey[int]
 	// fixed maps topic configs to values, derived maps them to the node settings that hold their values.
-	fixed, derived map[string]string
+	fixed   map[string]string
+	derived derived
 	// required are the configs without which the log would lose state that is still in use.
 	required map[string]string
 }
@@ -54,24 +56,46 @@ var (
 
 var table = [...]row{
 	GroupShard: {
-		name: ConsumerOffsets, prefix: "offsets.topic.", required: compacted,
-		fixed:   map[string]string{"compression.type": "producer"},
-		derived: map[string]string{"segment.bytes": "segment.bytes"},
+		name:       ConsumerOffsets,
+		required:   compacted,
+		partitions: configdef.OffsetsTopicNumPartitions,
+		replicas:   configdef.OffsetsTopicReplicationFactor,
+		fixed:      map[string]string{"compression.type": "producer"},
+		derived: derived{
+			configdef.SegmentBytes: configdef.OffsetsTopicSegmentBytes,
+		},
 	},
 	TransactionShard: {
-		name: TransactionState, prefix: "transaction.state.log.", required: compacted,
-		fixed:   map[string]string{"compression.type": "uncompressed", "unclean.leader.election.enable": "false"},
-		derived: map[string]string{"segment.bytes": "segment.bytes", "min.insync.replicas": "min.isr"},
+		name:       TransactionState,
+		required:   compacted,
+		partitions: configdef.TransactionStateLogNumPartitions,
+		replicas:   configdef.TransactionStateLogReplicationFactor,
+		fixed:      map[string]string{"compression.type": "uncompressed", "unclean.leader.election.enable": "false"},
+		derived: derived{
+			configdef.SegmentBytes:           configdef.TransactionStateLogSegmentBytes,
+			configdef.TopicMinInsyncReplicas: configdef.TransactionStateLogMinISR,
+		},
 	},
 	ShareShard: {
-		name: ShareGroupState, prefix: "share.coordinator.state.topic.", required: keptWhole,
-		fixed:   map[string]string{"compression.type": "producer"},
-		derived: map[string]string{"segment.bytes": "segment.bytes", "min.insync.replicas": "min.isr"},
+		name:       ShareGroupState,
+		required:   keptWhole,
+		partitions: configdef.ShareCoordinatorStateTopicNumPartitions,
+		replicas:   configdef.ShareCoordinatorStateTopicReplicationFactor,
+		fixed:      map[string]string{"compression.type": "producer"},
+		derived: derived{
+			configdef.SegmentBytes:           configdef.ShareCoordinatorStateTopicSegmentBytes,
+			configdef.TopicMinInsyncReplicas: configdef.ShareCoordinatorStateTopicMinISR,
+		},
 	},
 	RemoteLogShard: {
-		name: RemoteLogMetadata, prefix: "rlmm.config.remote.log.metadata.topic.", required: keptWhole,
-		fixed:   map[string]string{"remote.storage.enable": "false"},
-		derived: map[string]string{"min.insync.replicas": "min.isr"},
+		name:       RemoteLogMetadata,
+		required:   keptWhole,
+		partitions: configdef.RLMMConfigRemoteLogMetadataTopicNumPartitions,
+		replicas:   configdef.RLMMConfigRemoteLogMetadataTopicReplicationFactor,
+		fixed:      map[string]string{"remote.storage.enable": "false"},
+		derived: derived{
+			configdef.TopicMinInsyncReplicas: configdef.RLMMConfigRemoteLogMetadataTopicMinISR,
+		},
 	},
 }
 
@@ -139,12 +163,12 @@ func For(name string, n *configdef.Node) (Spec, bool) {
 	r := &table[kind]
 	s := Spec{
 		Name:              name,
-		Partitions:        int32(n.Int(r.prefix + "num.partitions")),
-		ReplicationFactor: int16(n.Int(r.prefix + "replication.factor")),
+		Partitions:        int32(r.partitions.Of(n)),
+		ReplicationFactor: int16(r.replicas.Of(n)),
 		Configs:           WithRequired(name, r.fixed),
 	}
 	for config, setting := range r.derived {
-		s.Configs[config] = strconv.FormatInt(n.Long(r.prefix+setting), 10)
+		s.Configs[string(config)] = strconv.Itoa(setting.Of(n))
 	}
 	return s, true
 }

@@ -31,9 +31,9 @@ type Stats struct {
 // New creates a pacer with the settings remote.fetch.pacing.*.
 func New(node *configdef.Node, now func() time.Time) *Pacer {
 	p := &Pacer{now: now}
-	if node.Bool("remote.fetch.pacing.enable") {
-		p.governor.floor = float64(node.Long("remote.fetch.pacing.min.bytes.per.second"))
-		p.governor.allowance = allowance{added: node.Duration("remote.fetch.pacing.latency.added.ms"), ratio: node.Double("remote.fetch.pacing.latency.ratio")}
+	if configdef.RemoteFetchPacingEnable.Of(node) {
+		p.governor.floor = float64(configdef.RemoteFetchPacingMinBytesPerSecond.Of(node))
+		p.governor.allowance = allowance{added: configdef.RemoteFetchPacingLatencyAddedMs.Duration(node), ratio: configdef.RemoteFetchPacingLatencyRatio.Of(node)}
 	}
 	return p
 }

@@ -63,7 +63,7 @@ type Instance struct {
 func (i Instance) Member(c *Client, kind controllerv1.ServiceKind, image func() *metadata.Image, logger *slog.Logger) *Member {
 	config := MemberConfig{
 		Kind: kind, ID: i.NodeID, ClusterID: i.ClusterID, Rack: i.Rack, Version: i.Version, AppliedOffset: func() int64 { return image().Offset() },
-		HeartbeatInterval: configdef.NewNode(i.Properties).Duration("broker.heartbeat.interval.ms"), Logger: logger,
+		HeartbeatInterval: configdef.BrokerHeartbeatIntervalMs.Duration(configdef.NewNode(i.Properties)), Logger: logger,
 	}
 	for _, e := range i.Endpoints {
 		config.Endpoints = append(config.Endpoints, &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port)})

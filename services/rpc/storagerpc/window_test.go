@@ -52,7 +52,7 @@ func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
 	t.Helper()
 	f := &fixture{clientPool: transport.NewPool()}
 	link := &farLink{over: make(chan struct{})}
-	options := transport.Options{Pool: f.clientPool, WindowBytes: int32(configdef.NewNode(nil).Int("grpc.window.bytes"))}
+	options := transport.Options{Pool: f.clientPool, WindowBytes: int32(configdef.GRPCWindowBytes.Of(configdef.NewNode(nil)))}
 	var err error
 	f.grpcServer, err = transport.NewServer("127.0.0.1:0", options, discard())
 	if err != nil {
@@ -139,7 +139,7 @@ func TestOneRoundTripCarriesAFetch(t *testing.T) {
 	defaults := configdef.NewNode(nil)
 	for name, req := range map[string]*storage.FetchRequest{
 		"a consumer": fullFetch(12, 12*mib, mib),
-		"a follower": fullFetch(16, defaults.Int("replica.fetch.response.max.bytes"), defaults.Int("replica.fetch.max.bytes")),
+		"a follower": fullFetch(16, configdef.ReplicaFetchResponseMaxBytes.Of(defaults), configdef.ReplicaFetchMaxBytes.Of(defaults)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, link := serveFar(t, fullNode())

@@ -17,17 +17,22 @@ type Rule struct {
 	decodes     bool
 }
 
-var validationConfigs = []struct{ side, id, payload, strategy string }{
-	{"key", "confluent.key.schema.validation", "key.payload.validation", "confluent.key.subject.name.strategy"},
-	{"value", "confluent.value.schema.validation", "value.payload.validation", "confluent.value.subject.name.strategy"},
+var validationConfigs = []struct {
+	side        string
+	id, payload configdef.TopicKey[bool]
+	strategy    configdef.TopicKey[string]
+}{
+	{"key", configdef.ConfluentKeySchemaValidation, configdef.KeyPayloadValidation, configdef.ConfluentKeySubjectNameStrategy},
+	{"value", configdef.ConfluentValueSchemaValidation, configdef.ValuePayloadValidation, configdef.ConfluentValueSubjectNameStrategy},
 }
 
 // RulesOf reads a topic's own configs. It allocates nothing for a topic without validation.
 func RulesOf(topic string, configs map[string]string) (rules []Rule) {
-	on := func(name string) bool { return strings.EqualFold(strings.TrimSpace(configs[name]), "true") }
+	// Each produce request asks, so a topic without these configs is spared the table.
+	on := func(key configdef.TopicKey[bool]) bool { return configs[string(key)] != "" && key.In(configs) }
 	for _, c := range validationConfigs {
 		if decodes := on(c.payload); decodes || on(c.id) {
-			rules = append(rules, Rule{topic, c.side, strings.TrimSpace(configs[c.strategy]), decodes})
+			rules = append(rules, Rule{topic, c.side, c.strategy.In(configs), decodes})
 		}
 	}
 	return rules

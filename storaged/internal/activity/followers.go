@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -84,7 +85,7 @@ func (m *Monitor) laggingReplicas(_ context.Context, q report.Query) report.Resu
 // ownLag describes this node's followers that fail or are outside the ISR, for the gateway to join with their leaders' rows.
 func (m *Monitor) ownLag(of []*replica.Replica, now time.Time) (rows []report.ReplicaLag) {
 	image := m.replicas.Applied()
-	limited := m.replicas.Config().Long("follower.replication.throttled.rate") < math.MaxInt64
+	limited := configdef.FollowerReplicationThrottledRate.Of(m.replicas.Config()) < math.MaxInt64
 	for _, r := range of {
 		p := image.Partition(r.Key().TopicID, r.Key().Partition)
 		if p == nil || p.Leader == m.id {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -44,7 +45,7 @@ func (m *Monitor) transactions(q report.Query, onlyLate bool) (rows []report.Ope
 	m.mu.Unlock()
 	config := m.replicas.Config()
 	selects := q.Selects(q.Topics)
-	limit := config.Duration("transaction.max.timeout.ms") + lateAfterChecks*config.Duration("transaction.abort.timed.out.transaction.cleanup.interval.ms")
+	limit := configdef.TransactionMaxTimeoutMs.Duration(config) + lateAfterChecks*configdef.TransactionAbortTimedOutTransactionCleanupIntervalMs.Duration(config)
 	for r, b := range blocked {
 		v := r.View()
 		late := time.Since(b.since) > limit

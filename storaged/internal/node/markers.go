@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -106,7 +107,7 @@ func (n *Node) appendMarkers(ctx context.Context, m *kmsg.WriteTxnMarkersRequest
 		batch := recordbatch.MarkerBatch(m.ProducerID, m.ProducerEpoch, marker.EndTxnMarker, now.UnixMilli())
 		parts[i].Records = storage.Buffers{mem.SliceBuffer(batch)}
 	}
-	timeout := n.o.Static.Duration("request.timeout.ms")
+	timeout := configdef.RequestTimeoutMs.Duration(n.o.Static)
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, deadline.Sub(now))
 	}

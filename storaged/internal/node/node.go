@@ -63,7 +63,7 @@ func New(replicas *replicaset.Set, o Options) *Node {
 		o: o, replicas: replicas, metrics: replicas.Env().Metrics,
 		followerFetchTimes: telemetry.NewHistogram(),
 		describing:         make(chan struct{}, maxDescribing),
-		rackAware:          o.Static.String("replica.selector.class") == configdef.RackAwareSelector,
+		rackAware:          configdef.ReplicaSelectorClass.Of(o.Static) == configdef.RackAwareSelector,
 	}
 	n.imageApplied.Store(new(make(chan struct{})))
 	n.serveShares()

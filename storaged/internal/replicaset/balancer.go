@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/catchup"
 	"chancery.example/chancery.git/storaged/internal/logdir"
@@ -40,8 +41,8 @@ func (s *Set) trackAdditions() {
 		}
 	}
 	changed := s.copies.Update(time.Now(), additions, catchup.Limits{
-		Floor:       config.Long("balancer.move.min.bytes.per.second"),
-		SendCeiling: config.Long("leader.replication.throttled.rate"), ReceiveCeiling: config.Long("follower.replication.throttled.rate"),
+		Floor:       configdef.BalancerMoveMinBytesPerSecond.Of(config),
+		SendCeiling: configdef.LeaderReplicationThrottledRate.Of(config), ReceiveCeiling: configdef.FollowerReplicationThrottledRate.Of(config),
 	})
 	for _, k := range changed {
 		s.fetchers.Regroup(k)

@@ -1,10 +1,11 @@
 package replicaset
 
 import (
+	"slices"
+
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/cleaner"
 	"chancery.example/chancery.git/storaged/internal/replica"
-	"slices"
 )
 
 // newCleaner creates the cleaner of the node's logs. It is started with the other tasks.
@@ -32,18 +33,18 @@ func newCleaner(s *Set) *cleaner.Cleaner {
 // cleanerConfig is the cleaner's settings as they are now.
 func cleanerConfig(c *configdef.Node) cleaner.Config {
 	return cleaner.Config{
-		Threads:           c.Int("log.cleaner.threads"),
-		DedupeBufferBytes: c.Long("log.cleaner.dedupe.buffer.size"),
-		LoadFactor:        c.Double("log.cleaner.io.buffer.load.factor"),
-		IOBufferBytes:     c.Int("log.cleaner.io.buffer.size"),
-		MaxBytesPerSecond: c.Double("log.cleaner.io.max.bytes.per.second"),
-		Backoff:           c.Duration("log.cleaner.backoff.ms"),
+		Threads:           configdef.LogCleanerThreads.Of(c),
+		DedupeBufferBytes: configdef.LogCleanerDedupeBufferSize.Of(c),
+		LoadFactor:        configdef.LogCleanerIOBufferLoadFactor.Of(c),
+		IOBufferBytes:     configdef.LogCleanerIOBufferSize.Of(c),
+		MaxBytesPerSecond: configdef.LogCleanerIOMaxBytesPerSecond.Of(c),
+		Backoff:           configdef.LogCleanerBackoffMs.Duration(c),
 	}
 }
 
 // reconfigureCleaner lets the cleaner continue with new settings, if they are different.
 func (s *Set) reconfigureCleaner(before, now *configdef.Node) {
-	if next := cleanerConfig(now); s.o.Static.Bool("log.cleaner.enable") && next != cleanerConfig(before) {
+	if next := cleanerConfig(now); configdef.LogCleanerEnable.Of(s.o.Static) && next != cleanerConfig(before) {
 		s.cleaner.Start(next)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -22,7 +23,7 @@ func (s *Set) Moves() *mover.Set { return s.moves }
 
 // Cordoned returns the log directories that take no new replicas (cordoned.log.dirs).
 func (s *Set) Cordoned() []uuid.UUID {
-	paths := s.config.Load().List("cordoned.log.dirs")
+	paths := configdef.CordonedLogDirs.Of(s.config.Load())
 	var out []uuid.UUID
 	for _, d := range s.dirs.All() {
 		if slices.Contains(paths, "*") || slices.ContainsFunc(paths, func(p string) bool { return sameDir(p, d.Path()) }) {
@@ -37,8 +38,8 @@ func sameDir(configured, path string) bool {
 }
 
 func newMoves(s *Set) *mover.Set {
-	threads := s.o.Static.Int("num.replica.alter.log.dirs.threads")
-	if s.o.Static.IsNull("num.replica.alter.log.dirs.threads") {
+	threads := configdef.NumReplicaAlterLogDirsThreads.Of(s.o.Static)
+	if configdef.NumReplicaAlterLogDirsThreads.IsNull(s.o.Static) {
 		threads = len(s.dirs.All())
 	}
 	return mover.New(mover.Config{

@@ -65,14 +65,14 @@ func (s *Set) reconfigure(config *configdef.Node) {
 	before := s.config.Load()
 	s.config.Store(config)
 	s.quotas.configure(config)
-	s.fetchers.Reconfigure(config.Int("num.replica.fetchers"))
+	s.fetchers.Reconfigure(configdef.NumReplicaFetchers.Of(config))
 	s.reconfigureCleaner(before, config)
 	accepted := config.AcceptedLosses()
 	for _, r := range s.All() {
 		r.AcceptLosses(accepted)
 	}
-	cordoned := config.List("cordoned.log.dirs")
-	if !slices.Equal(cordoned, before.List("cordoned.log.dirs")) {
+	cordoned := configdef.CordonedLogDirs.Of(config)
+	if !slices.Equal(cordoned, configdef.CordonedLogDirs.Of(before)) {
 		s.o.Heartbeat() // The controller places replicas by the cordons of the last one.
 	}
 	for _, path := range cordoned {
@@ -258,12 +258,12 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 	disk := s.logDiskOf(k, dir)
 	return log.Options{
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
-		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
+		ProducerIDExpiration: configdef.ProducerIDExpirationMs.Duration(s.config.Load()),
 		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Now: s.o.Clock.Now, Clock: s.o.Clock, Logger: s.o.Logger,
 		After:              func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
 		MaxSegmentBytes:    s.segmentLimitOf(topic),
 		MinSegmentAge:      minSegmentAgeOf(topic),
-		CheckReads:         s.o.Static.Bool("log.read.check.enable"),
+		CheckReads:         configdef.LogReadCheckEnable.Of(s.o.Static),
 		Suspected:          func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
 		Unconfirmed:        s.unconfirmedOf(k),
 		ShortOfSpace:       func() bool { return dir.Volume().Level() > space.Normal },

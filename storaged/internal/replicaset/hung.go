@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -42,7 +43,7 @@ func hangs(d *logdir.Dir) bool { return d != nil && d.Watch().State().Hung }
 
 func (s *Set) anyHangs() bool { return slices.ContainsFunc(s.dirs.All(), hangs) }
 
-func (s *Set) ioTimeout() time.Duration { return s.Config().Duration("log.dir.io.timeout.ms") }
+func (s *Set) ioTimeout() time.Duration { return configdef.LogDirIOTimeoutMs.Duration(s.Config()) }
 
 func (s *Set) startWatchdog() {
 	w := &s.watchdog

@@ -5,12 +5,13 @@ import (
 	"sync"
 
 	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 
 // perDir processes one list per log directory, each with num.recovery.threads.per.data.dir goroutines.
 func perDir[T any](s *Set, lists map[*logdir.Dir][]T, do func(T)) {
-	threads := s.config.Load().Int("num.recovery.threads.per.data.dir")
+	threads := configdef.NumRecoveryThreadsPerDataDir.Of(s.config.Load())
 	var done sync.WaitGroup
 	for _, list := range lists {
 		done.Go(func() { inParallel(threads, list, do) })

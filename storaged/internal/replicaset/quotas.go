@@ -16,19 +16,19 @@ type quotas struct {
 
 func newQuotas(c *configdef.Node) quotas {
 	replication := func() *ratelimit.Quota {
-		return ratelimit.NewQuota(c.Int("replication.quota.window.num"), time.Duration(c.Int("replication.quota.window.size.seconds"))*time.Second)
+		return ratelimit.NewQuota(configdef.ReplicationQuotaWindowNum.Of(c), time.Duration(configdef.ReplicationQuotaWindowSizeSeconds.Of(c))*time.Second)
 	}
 	q := quotas{leader: replication(), follower: replication(), moves: ratelimit.NewQuota(
-		c.Int("alter.log.dirs.replication.quota.window.num"), time.Duration(c.Int("alter.log.dirs.replication.quota.window.size.seconds"))*time.Second)}
+		configdef.AlterLogDirsReplicationQuotaWindowNum.Of(c), time.Duration(configdef.AlterLogDirsReplicationQuotaWindowSizeSeconds.Of(c))*time.Second)}
 	q.configure(c)
 	return q
 }
 
 // configure takes new bounds.
 func (q *quotas) configure(c *configdef.Node) {
-	q.leader.SetBound(c.Long("leader.replication.throttled.rate"))
-	q.follower.SetBound(c.Long("follower.replication.throttled.rate"))
-	q.moves.SetBound(c.Long("replica.alter.log.dirs.io.max.bytes.per.second"))
+	q.leader.SetBound(configdef.LeaderReplicationThrottledRate.Of(c))
+	q.follower.SetBound(configdef.FollowerReplicationThrottledRate.Of(c))
+	q.moves.SetBound(configdef.ReplicaAlterLogDirsIOMaxBytesPerSecond.Of(c))
 }
 
 // Throttle describes a replication quota.

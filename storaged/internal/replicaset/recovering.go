@@ -216,7 +216,7 @@ func (s *Set) recoveryTimeout(r *replica.Replica, recovery *replica.Recovery) ti
 	if onlyCrashed && r.View().LogEnd > 0 {
 		return 0
 	}
-	return s.Config().Duration("log.recovery.tiering.timeout.ms")
+	return configdef.LogRecoveryTieringTimeoutMs.Duration(s.Config())
 }
 
 // RecoveringLeaders describes the replicas that wait to lead, except for those that have only just asked.

@@ -161,32 +161,32 @@ func New(o Options) *Set {
 	s.contacts.at = map[int32]time.Time{}
 	s.config.Store(o.Static)
 	s.quotas = newQuotas(o.Static)
-	s.copies = catchup.New(o.ID, o.Static.Long("balancer.move.min.bytes.per.second"))
+	s.copies = catchup.New(o.ID, configdef.BalancerMoveMinBytesPerSecond.Of(o.Static))
 	s.verifier = transactionclient.New(transactionclient.Config{
 		Image:           func() metadata.Reader { return s.Newest() },
 		Coordinators:    o.Coordinators,
-		Timeout:         o.Static.Duration("request.timeout.ms"),
-		RetryBackoff:    o.Static.Duration("add.partitions.to.txn.retry.backoff.ms"),
-		RetryBackoffMax: o.Static.Duration("add.partitions.to.txn.retry.backoff.max.ms"),
+		Timeout:         configdef.RequestTimeoutMs.Duration(o.Static),
+		RetryBackoff:    configdef.AddPartitionsToTxnRetryBackoffMs.Duration(o.Static),
+		RetryBackoffMax: configdef.AddPartitionsToTxnRetryBackoffMaxMs.Duration(o.Static),
 		Logger:          o.Logger,
 	})
 	s.env = &replica.Env{
 		Transactions: replica.Transactions{
 			Ask:    s.verifier.Ask,
-			Verify: func() bool { return s.config.Load().Bool("transaction.partition.verification.enable") },
+			Verify: func() bool { return configdef.TransactionPartitionVerificationEnable.Of(s.config.Load()) },
 		},
 		Host: s, Usage: o.Usage, Now: o.Clock.Now, Clock: o.Clock,
 		Damaged: func(r *replica.Replica) bool { return slices.Contains(s.damagedReplicas(), r) },
 		Machine: partition.Config{
 			Self:              o.ID,
-			ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),
+			ReplicaLagTimeMax: configdef.ReplicaLagTimeMaxMs.Duration(o.Static),
 			Broker:            func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(s.Newest(), o.ID, id) },
 			LastContact:       s.contacts.last,
 			SelfEpoch:         o.Epoch,
 		},
 		Codecs:      recordbatch.NewCodecs(),
 		LeaderQuota: s.quotas.leader,
-		HeaderOnly:  o.Static.String("record.validation") == "header",
+		HeaderOnly:  configdef.RecordValidation.Of(o.Static) == "header",
 		Image:       func() metadata.Reader { return s.Newest() },
 		Metrics:     &replica.Metrics{},
 		Logger:      o.Logger,
@@ -202,13 +202,13 @@ func New(o Options) *Set {
 		InSync: s.inSync,
 		// A follower's role comes out of the newest image, so that is what its leader has to know.
 		MetadataOffset:    func() int64 { return s.Newest().Offset() },
-		Fetchers:          o.Static.Int("num.replica.fetchers"),
-		MaxWait:           o.Static.Duration("replica.fetch.wait.max.ms"),
-		MinBytes:          o.Static.Int("replica.fetch.min.bytes"),
-		ResponseMaxBytes:  o.Static.Int("replica.fetch.response.max.bytes"),
-		PartitionMaxBytes: o.Static.Int("replica.fetch.max.bytes"),
-		Backoff:           o.Static.Duration("replica.fetch.backoff.ms"),
-		Timeout:           o.Static.Duration("replica.socket.timeout.ms"),
+		Fetchers:          configdef.NumReplicaFetchers.Of(o.Static),
+		MaxWait:           configdef.ReplicaFetchWaitMaxMs.Duration(o.Static),
+		MinBytes:          configdef.ReplicaFetchMinBytes.Of(o.Static),
+		ResponseMaxBytes:  configdef.ReplicaFetchResponseMaxBytes.Of(o.Static),
+		PartitionMaxBytes: configdef.ReplicaFetchMaxBytes.Of(o.Static),
+		Backoff:           configdef.ReplicaFetchBackoffMs.Duration(o.Static),
+		Timeout:           configdef.ReplicaSocketTimeoutMs.Duration(o.Static),
 		Quota:             s.quotas.follower,
 		Resolver:          o.Resolver,
 		Copies:            s.copies,
@@ -237,7 +237,7 @@ func (s *Set) Start(dirs *logdir.Set) {
 	for _, t := range s.tasks {
 		s.running.Go(func() { t.repeat(s.ctx) })
 	}
-	if s.o.Static.Bool("log.cleaner.enable") {
+	if configdef.LogCleanerEnable.Of(s.o.Static) {
 		s.cleaner.Start(cleanerConfig(s.Config()))
 	}
 	s.started.Store(true)
@@ -277,7 +277,7 @@ func (s *Set) Stop() {
 
 // closeLogs closes the logs of all directories at the same time.
 func (s *Set) closeLogs() {
-	threads := s.Config().Int("num.recovery.threads.per.data.dir")
+	threads := configdef.NumRecoveryThreadsPerDataDir.Of(s.Config())
 	var closing sync.WaitGroup
 	for d, replicas := range byDir(s.All()) {
 		closeAll := func() {

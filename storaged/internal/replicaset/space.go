@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
@@ -36,7 +37,7 @@ func (s *Set) diskOf(d *logdir.Dir, mayWait func() bool) *space.FS {
 func (s *Set) newWriteBacks() map[*logdir.Dir]*writeback.Queue {
 	queues := map[*logdir.Dir]*writeback.Queue{}
 	for _, d := range s.dirs.All() {
-		queues[d] = writeback.New(s.ctx, s.o.FS, func() bool { return s.Config().Bool("log.dir.writeback.enable") })
+		queues[d] = writeback.New(s.ctx, s.o.FS, func() bool { return configdef.LogDirWritebackEnable.Of(s.Config()) })
 	}
 	return queues
 }
@@ -71,7 +72,7 @@ func (s *Set) IsFull(d *logdir.Dir) bool {
 func (s *Set) checkSpace() {
 	for _, d := range s.dirs.Online() {
 		onDisk(d, func() {
-			d.Volume().Refresh(s.Config().Long("log.dir.min.free.bytes"))
+			d.Volume().Refresh(configdef.LogDirMinFreeBytes.Of(s.Config()))
 			if s.waitingIn(d) > 0 {
 				d.Volume().RemoveNow()
 			}

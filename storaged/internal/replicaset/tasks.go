@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -44,9 +45,9 @@ func (t task) repeat(ctx context.Context) {
 }
 
 func (s *Set) scheduleMaintenance() {
-	every := func(setting string, run func()) { s.Schedule(s.o.Static.Duration(setting), run) }
+	every := func(setting configdef.MillisKey, run func()) { s.Schedule(setting.Duration(s.o.Static), run) }
 	// As in Kafka, a lagging follower leaves the ISR after at most 1.5 times the lag limit.
-	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
+	s.Schedule(max(time.Millisecond, configdef.ReplicaLagTimeMaxMs.Duration(s.o.Static)/2), s.checkISR)
 	s.Schedule(spaceInterval, s.checkSpace)
 	s.Schedule(spaceInterval, s.limitHolds)
 	s.Schedule(spaceInterval, s.freeUnconfirmed)
@@ -61,15 +62,15 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(time.Second, (&refills{set: s}).run)
 	s.Schedule(time.Second, s.deleteStrays)
 	s.Schedule(dirMoveInterval, (&dirMoves{set: s}).follow)
-	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })
-	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })
-	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.cleanerOffsets) })
-	every("log.flush.start.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.logStarts) })
-	every("log.retention.check.interval.ms", func() { s.retain((*replica.Replica).ApplyRetention, func(*replica.Replica) bool { return true }) })
-	every("producer.id.expiration.check.interval.ms", s.expireProducers)
+	every(configdef.ReplicaHighWatermarkCheckpointIntervalMs, func() { s.write(&s.checkpoints.highWatermarks) })
+	every(configdef.LogFlushOffsetCheckpointIntervalMs, func() { s.write(&s.checkpoints.recoveryPoints) })
+	every(configdef.LogFlushOffsetCheckpointIntervalMs, func() { s.write(&s.checkpoints.cleanerOffsets) })
+	every(configdef.LogFlushStartOffsetCheckpointIntervalMs, func() { s.write(&s.checkpoints.logStarts) })
+	every(configdef.LogRetentionCheckIntervalMs, func() { s.retain((*replica.Replica).ApplyRetention, func(*replica.Replica) bool { return true }) })
+	every(configdef.ProducerIDExpirationCheckIntervalMs, s.expireProducers)
 	// The local part of a tiered log may be meant to be short.
-	every("remote.log.manager.task.interval.ms", func() { s.retain((*replica.Replica).ReapplyRetention, (*replica.Replica).Tiered) })
-	every("log.flush.scheduler.interval.ms", s.flushDue)
+	every(configdef.RemoteLogManagerTaskIntervalMs, func() { s.retain((*replica.Replica).ReapplyRetention, (*replica.Replica).Tiered) })
+	every(configdef.LogFlushSchedulerIntervalMs, s.flushDue)
 }
 
 // flushRolled syncs logs that have rolled a segment, while appends continue in the next one.
@@ -146,7 +147,7 @@ func (s *Set) expireProducers() {
 		return
 	}
 	now := s.o.Clock.Now()
-	after := s.config.Load().Duration("producer.id.expiration.ms")
+	after := configdef.ProducerIDExpirationMs.Duration(s.config.Load())
 	onDisks(s.All(), func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			l.Producers().Expire(now, after)

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -169,7 +170,7 @@ func nextSegment(l *log.Log, offset, end int64) int64 {
 
 // pay waits for as long as the unpaid bytes take at log.scrub.bytes.per.second.
 func (p *pass) pay(ctx context.Context) error {
-	rate := p.o.Config().Long("log.scrub.bytes.per.second")
+	rate := configdef.LogScrubBytesPerSecond.Of(p.o.Config())
 	if rate == 0 {
 		return errTurnedOff
 	}

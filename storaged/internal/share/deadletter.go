@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
@@ -173,7 +174,7 @@ func isAboutTheBatch(err error) bool {
 
 // missingTopic has the topic created if that is enabled. It returns an error either way: the image does not have the topic yet.
 func (m *Manager) missingTopic(ctx context.Context, name string) error {
-	if !m.config.Node().Bool("errors.deadletterqueue.auto.create.topics.enable") {
+	if !configdef.ErrorsDeadLetterQueueAutoCreateTopicsEnable.Of(m.config.Node()) {
 		return fmt.Errorf("topic %q does not exist; create it with errors.deadletterqueue.group.enable=true", name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/tiering/internal/clusterview"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
@@ -63,7 +64,7 @@ func (s *Holder) Open(ctx context.Context, hasSegments func(context.Context) (bo
 	if to := metadata.ClusterRestore(s.deps.View.Applied()).Moves.Resolve(config.Store.Prefix); to != config.Store.Prefix {
 		return nil, fmt.Errorf("rsm.config.prefix is the original's, %q, but this cluster was restored from the copy under %q", config.Store.Prefix, to)
 	}
-	store, err := stores.Open(ctx, s.deps.Settings.Node.String(stores.ClassNameConfig), config, segmentstore.Deps{
+	store, err := stores.Open(ctx, configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node), config, segmentstore.Deps{
 		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: hasSegments, Moves: s.deps.View.Moves,
 	})
 	if err != nil {
@@ -84,10 +85,10 @@ func (s *Holder) Wrap(store objectstore.Manager, config *stores.Config) (*Store,
 	return &Store{
 		Manager:   store,
 		Reader:    reader,
-		Indexes:   remoteindex.NewCache(store, s.deps.Settings.Node.Long("remote.log.metadata.index.cache.bytes")),
+		Indexes:   remoteindex.NewCache(store, configdef.RemoteLogMetadataIndexCacheBytes.Of(s.deps.Settings.Node)),
 		Prefix:    config.Store.Prefix,
 		ClusterID: config.Store.ClusterID,
-		Location:  config.Location(s.deps.Settings.Node.String(stores.ClassNameConfig)),
+		Location:  config.Location(configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node)),
 	}, nil
 }
 

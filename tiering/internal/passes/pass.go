@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -97,7 +98,7 @@ func (s *Scheduler) indexSegments(image *metadata.Image) int {
 	if !clustersettings.IsConverted(image) || metadata.RestoreStage(image).IsPending() {
 		return 0
 	}
-	return s.deps.Settings.Node.Int("remote.log.metadata.index.segments")
+	return configdef.RemoteLogMetadataIndexSegments.Of(s.deps.Settings.Node)
 }
 
 // removeUntiered deletes the remote part of a partition that is no longer tiered, once no replica needs it. One that was moved has

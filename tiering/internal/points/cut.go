@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
@@ -35,7 +34,7 @@ func stageOf(image *metadata.Image, topic string) stage {
 		return segmentsStage
 	case internaltopic.Is(topic):
 		return positionsStage
-	case isSet(image, topic, configdef.RecoveryExclude), isRefilled(image, topic):
+	case isExcluded(image, topic), isRefilled(image, topic):
 		return excludedStage
 	case tenant.PrefixOf(topic).Cut(topic) == configdef.SchemaTopic:
 		return schemasStage
@@ -43,14 +42,14 @@ func stageOf(image *metadata.Image, topic string) stage {
 	return recordsStage
 }
 
-func isSet(image *metadata.Image, topic, key string) bool {
-	return strings.EqualFold(strings.TrimSpace(image.Config(metadata.ResourceTopic, topic)[key]), "true")
+func isExcluded(image *metadata.Image, topic string) bool {
+	return configdef.RecoveryPointsExclude.In(image.Config(metadata.ResourceTopic, topic))
 }
 
 // isRefilled reports whether a tiered topic is being filled from a point. Its records are on their way from the store to the store.
 func isRefilled(image *metadata.Image, topic string) bool {
 	t := image.TopicByName(topic)
-	return t != nil && image.Mirrors().Topic(t.ID).RestoresTopic() && isSet(image, topic, "remote.storage.enable")
+	return t != nil && image.Mirrors().Topic(t.ID).RestoresTopic() && configdef.RemoteStorageEnable.In(image.Config(metadata.ResourceTopic, topic))
 }
 
 // partitionsOf returns the partitions of some stages.
@@ -226,7 +225,7 @@ func (c *cutter) result(sealed *metadata.Image) *cut {
 		if topic.rules.refilled && sealed.Topic(t.ID) != nil && !isRefilled(sealed, t.Name) {
 			// A cluster that is restored from this point may not go on filling it.
 			topic.rules.refilled = false
-			topic.rules.excluded = isSet(c.image, t.Name, configdef.RecoveryExclude)
+			topic.rules.excluded = isExcluded(c.image, t.Name)
 			out.doubts = append(out.doubts, doubt{t.Name, fmt.Sprintf("the restore of topic %s has ended during the cut", t.Name)})
 		}
 		switch {

@@ -78,7 +78,7 @@ func TestACutDoubtsALeaderThatMayNotKnowAllThatIsCommitted(t *testing.T) {
 func TestACutCopiesATopicUnlessItIsExcluded(t *testing.T) {
 	id := uuid.Random()
 	excluding := func(excluded bool) *Env {
-		config := configRecord(metadata.ResourceTopic, "orders", configdef.RecoveryExclude, fmt.Sprint(excluded))
+		config := configRecord(metadata.ResourceTopic, "orders", string(configdef.RecoveryPointsExclude), fmt.Sprint(excluded))
 		e, _ := envOf(t, append(topicRecords("orders", id), config)...)
 		return e
 	}

@@ -61,8 +61,12 @@ var (
 const callTimeout = 10 * time.Second
 
 func (e *Env) configs() *configdef.Node { return metadata.Configs(e.Metadata.Image(), e.Node) }
-func (e *Env) interval() time.Duration  { return e.configs().Duration("recovery.points.interval.ms") }
-func (e *Env) retention() time.Duration { return e.configs().Duration("recovery.points.retention.ms") }
+func (e *Env) interval() time.Duration {
+	return configdef.RecoveryPointsIntervalMs.Duration(e.configs())
+}
+func (e *Env) retention() time.Duration {
+	return configdef.RecoveryPointsRetentionMs.Duration(e.configs())
+}
 
 // sweepInterval is how often expired points are deleted.
 func (e *Env) sweepInterval() time.Duration {
@@ -96,7 +100,7 @@ func (e *Env) defaults(image *metadata.Image) map[string]string {
 	c := e.config(image, nil)
 	return map[string]string{
 		mirror.RetentionMs: strconv.FormatInt(c.RetentionMs, 10), mirror.RetentionBytes: strconv.FormatInt(c.RetentionBytes, 10),
-		mirror.CleanupPolicy: strings.Join(e.layers(image, nil).TopicValue(mirror.CleanupPolicy).List, ","),
+		mirror.CleanupPolicy: strings.Join(configdef.CleanupPolicy.Of(e.layers(image, nil)), ","),
 	}
 }
 

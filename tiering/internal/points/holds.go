@@ -12,6 +12,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/rpc/coordinatorclient"
 )
@@ -107,7 +108,7 @@ type markerHold struct {
 
 // holdMarkers returns when the commits that had begun have their markers, or it is known which topics lack some.
 func (e *Env) holdMarkers(ctx context.Context, image *metadata.Image, id ID) *markerHold {
-	h := &markerHold{Env: e, id: id, image: image, timeout: e.configs().Duration("recovery.points.hold.max.ms")}
+	h := &markerHold{Env: e, id: id, image: image, timeout: configdef.RecoveryPointsHoldMaxMs.Duration(e.configs())}
 	shards := image.TopicByName(internaltopic.TransactionState)
 	if shards == nil {
 		return h

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/recovery"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
@@ -98,7 +99,7 @@ func (s *Service) Start(ctx context.Context, loops *sync.WaitGroup) {
 
 // writePoints runs a writer whenever this instance has the first shard.
 func (s *Service) writePoints(ctx context.Context, p *recoveryPoints, loops *sync.WaitGroup) {
-	for lifecycle.Sleep(ctx, min(s.deps.View.Configs().Duration("recovery.points.interval.ms")/10, time.Second)) == nil {
+	for lifecycle.Sleep(ctx, min(configdef.RecoveryPointsIntervalMs.Duration(s.deps.View.Configs())/10, time.Second)) == nil {
 		if o := s.deps.Shards.Find(0); o != nil && o.Shard.Serving() {
 			guard := s.deps.Ownership.GuardOf(metashards.Shard{Owned: o})
 			w := NewWriter(p.env, guard, guard)

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/clusterview"
@@ -58,9 +59,9 @@ func (s *Service) Open() {
 	node := s.deps.Settings.Node
 	r := New(Config{
 		ID: s.deps.Settings.NodeID, Zone: s.deps.Settings.Rack, Prefix: Prefix(store.Prefix, store.ClusterID),
-		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
-		MemoryBytes: node.Long("relay.memory.bytes"),
-		Retention:   func() time.Duration { return s.deps.View.Configs().Duration("relay.retention.ms") },
+		Linger: configdef.RelayLingerMs.Duration(node), Timeout: configdef.RelayTimeoutMs.Duration(node), MinObjectBytes: configdef.RelayMinObjectBytes.Of(node),
+		MemoryBytes: configdef.RelayMemoryBytes.Of(node),
+		Retention:   func() time.Duration { return configdef.RelayRetentionMs.Duration(s.deps.View.Configs()) },
 	}, Deps{
 		Store: store.Manager.Objects(objectstore.ForRelay), Sweeps: store.Manager.Objects(objectstore.ForRelaySweep),
 		MayDelete: s.MayDelete, LoadIn: s.deps.LoadIn, Clock: s.deps.Clock, Logger: s.deps.Logger,

@@ -28,8 +28,9 @@ type Limits struct {
 func NewLimits(s *Settings) *Limits {
 	node := s.Node
 	l := &Limits{
-		Copying: newLimiter(node, "copy"), Fetching: newLimiter(node, "fetch"),
-		Readers: ratelimit.NewSemaphore(0), Uploads: ratelimit.NewSemaphore(0),
+		Copying:  newLimiter(configdef.RemoteLogManagerCopyQuotaWindowNum.Of(node), configdef.RemoteLogManagerCopyQuotaWindowSizeSeconds.Of(node)),
+		Fetching: newLimiter(configdef.RemoteLogManagerFetchQuotaWindowNum.Of(node), configdef.RemoteLogManagerFetchQuotaWindowSizeSeconds.Of(node)),
+		Readers:  ratelimit.NewSemaphore(0), Uploads: ratelimit.NewSemaphore(0),
 		startup: s,
 	}
 	l.set(node)
@@ -37,20 +38,18 @@ func NewLimits(s *Settings) *Limits {
 }
 
 // newLimiter creates the limiter of one of Kafka's two quotas of the remote tier.
-func newLimiter(node *configdef.Node, of string) *ratelimit.Limiter {
-	prefix := "remote.log.manager." + of
-	return ratelimit.NewLimiter(ratelimit.Unlimited, ratelimit.BurstOf(node.Int(prefix+".quota.window.num"),
-		time.Duration(node.Int(prefix+".quota.window.size.seconds"))*time.Second))
+func newLimiter(windows, windowSeconds int) *ratelimit.Limiter {
+	return ratelimit.NewLimiter(ratelimit.Unlimited, ratelimit.BurstOf(windows, time.Duration(windowSeconds)*time.Second))
 }
 
 // set applies new limits, including to copies and reads that are already waiting.
 func (l *Limits) set(node *configdef.Node) {
-	l.Copying.SetRate(float64(node.Long("remote.log.manager.copy.max.bytes.per.second")))
-	l.Fetching.SetRate(float64(node.Long("remote.log.manager.fetch.max.bytes.per.second")))
-	l.Passes.Store(node.Long("remote.log.manager.copier.thread.pool.size"))
-	l.Uploads.Resize(node.Int("remote.log.manager.copier.thread.pool.size"))
-	l.Readers.Resize(node.Int("remote.log.reader.threads"))
-	l.IndexBytes.Store(node.Long("remote.log.index.file.cache.total.size.bytes"))
+	l.Copying.SetRate(float64(configdef.RemoteLogManagerCopyMaxBytesPerSecond.Of(node)))
+	l.Fetching.SetRate(float64(configdef.RemoteLogManagerFetchMaxBytesPerSecond.Of(node)))
+	l.Passes.Store(int64(configdef.RemoteLogManagerCopierThreadPoolSize.Of(node)))
+	l.Uploads.Resize(configdef.RemoteLogManagerCopierThreadPoolSize.Of(node))
+	l.Readers.Resize(configdef.RemoteLogReaderThreads.Of(node))
+	l.IndexBytes.Store(configdef.RemoteLogIndexFileCacheTotalSizeBytes.Of(node))
 }
 
 // Follow applies the current dynamic limits: the cluster-wide ones and those of the node with this instance's id.

@@ -38,32 +38,32 @@ func New(c controllerclient.Instance) *Settings {
 		NodeID: c.NodeID, Rack: c.Rack, Properties: c.Properties,
 
 		Node:     node,
-		Enabled:  node.Bool("remote.log.storage.system.enable"),
-		Interval: node.Duration("remote.log.manager.task.interval.ms"),
+		Enabled:  configdef.RemoteLogStorageSystemEnable.Of(node),
+		Interval: configdef.RemoteLogManagerTaskIntervalMs.Duration(node),
 		Retry: backoff.Policy{
-			Base: node.Duration("remote.log.manager.task.retry.backoff.ms"), Max: node.Duration("remote.log.manager.task.retry.backoff.max.ms"),
+			Base: configdef.RemoteLogManagerTaskRetryBackoffMs.Duration(node), Max: configdef.RemoteLogManagerTaskRetryBackoffMaxMs.Duration(node),
 		},
-		Jitter:    node.Double("remote.log.manager.task.retry.jitter"),
-		Pending:   node.Int("remote.log.reader.max.pending.tasks"),
-		MaxCustom: node.Int("remote.log.metadata.custom.metadata.max.bytes"),
+		Jitter:    configdef.RemoteLogManagerTaskRetryJitter.Of(node),
+		Pending:   configdef.RemoteLogReaderMaxPendingTasks.Of(node),
+		MaxCustom: configdef.RemoteLogMetadataCustomMetadataMaxBytes.Of(node),
 
-		CheckInterval: node.Duration("remote.log.check.interval.ms"),
-		SampleRate:    node.Long("remote.log.check.sample.bytes.per.second"),
+		CheckInterval: configdef.RemoteLogCheckIntervalMs.Duration(node),
+		SampleRate:    configdef.RemoteLogCheckSampleBytesPerSecond.Of(node),
 	}
 }
 
 // Store returns the settings of the store and of its reader.
 func (s *Settings) Store(clusterID string) (*stores.Config, error) {
-	return stores.Parse(s.Properties, s.Node.String("remote.log.storage.manager.impl.prefix"), clusterID)
+	return stores.Parse(s.Properties, configdef.RemoteLogStorageManagerImplPrefix.Of(s.Node), clusterID)
 }
 
 // KeepsPoints reports whether recovery points are on.
 func (s *Settings) KeepsPoints() bool {
-	return s.Enabled && s.Node.Bool("recovery.points.enable")
+	return s.Enabled && configdef.RecoveryPointsEnable.Of(s.Node)
 }
 
 // NamesBucket reports whether the settings point to a bucket, whichever store they select.
 func NamesBucket(properties map[string]string) bool {
-	prefix := configdef.NewNode(properties).String("remote.log.storage.manager.impl.prefix")
+	prefix := configdef.RemoteLogStorageManagerImplPrefix.Of(configdef.NewNode(properties))
 	return strings.TrimSpace(properties[prefix+"bucket"]+properties[prefix+"endpoint"]) != ""
 }

@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -64,7 +65,7 @@ func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[r
 	if !s.deps.Settings.Enabled {
 		return report.Result[report.Store]{}
 	}
-	isDir := s.deps.Settings.Node.String(stores.ClassNameConfig) == stores.Dir
+	isDir := configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node) == stores.Dir
 	row := report.Store{Instance: s.deps.Settings.NodeID, IgnoresBucket: isDir && settings.NamesBucket(s.deps.Settings.Properties)}
 	row.Unconverted = !clustersettings.IsConverted(s.deps.View.Newest())
 	row.BlockedShards = s.deps.Ownership.BlockedShards()

@@ -51,7 +51,7 @@ func Provide(sources *reportrpc.Sources, cluster *local.Cluster, codecs *recordb
 // NewPair returns the pair for a partition of a local topic.
 func NewPair(cluster *local.Cluster, codecs *recordbatch.Codecs, image metadata.Reader, t *metadata.Topic, at *source.Partition) *Pair {
 	p := &Pair{Local: local.Partition{Cluster: cluster, TopicID: t.ID, Number: at.Number}, Source: at, Codecs: codecs}
-	p.LocalCompacts = slices.Contains(cluster.TopicConfigs(image, t.Name).TopicValue("cleanup.policy").List, "compact")
+	p.LocalCompacts = slices.Contains(configdef.CleanupPolicy.Of(cluster.TopicConfigs(image, t.Name)), "compact")
 	p.SourceCompacts = p.LocalCompacts
 	if state := image.Mirrors().Topic(t.ID); state != nil {
 		p.SkippedBelow = state.Partitions[at.Number].StartOffset
@@ -130,7 +130,7 @@ func (t *topic) connect(ctx context.Context) error {
 	if !t.link.Prefix.Owns(t.here.Name) {
 		return fmt.Errorf("the link %s leads into another tenant", name)
 	}
-	dir := t.cluster.Node.String("mirroring.credentials.dir")
+	dir := configdef.MirroringCredentialsDir.Of(t.cluster.Node)
 	client, err := source.Open(dir, t.link)
 	if err != nil {
 		return err
@@ -297,7 +297,8 @@ func (t *topic) differing(ctx context.Context, keys []string) []string {
 	}
 	here := t.cluster.TopicConfigs(t.image, t.here.Name)
 	return slices.DeleteFunc(keys, func(key string) bool {
-		own := configdef.Lookup(configdef.TopicResource, key).Format(here.TopicValue(key))
+		d := configdef.Lookup(configdef.TopicResource, key)
+		own := d.Format(here.TopicValue(d))
 		return slices.ContainsFunc(resp.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 			return c.Name == key && c.Value != nil && own != nil && *c.Value == *own
 		})
@@ -363,7 +364,7 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	row.CommonOffset = f.Common
 	row.Unrelated = f.Mismatch
 	configs := t.cluster.TopicConfigs(t.image, t.here.Name)
-	tiered := configs.TopicValue("remote.storage.enable").Bool && row.Unrelated == ""
+	tiered := configdef.RemoteStorageEnable.Of(configs) && row.Unrelated == ""
 	if t.state.IsMirror() {
 		row.KeepsOlder = !t.state.FollowsStart(configs.Resource)
 		if tiered && row.CommonOffset < row.EndOffset {
@@ -375,6 +376,6 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	if t.state.Link == t.link.Name {
 		row.SkippedBelow = pair.SkippedBelow
 	}
-	r := reversal{past: &past.Topic, protected: configdef.IsProtected(configs.Resource), tiered: tiered}
+	r := reversal{past: &past.Topic, protected: configdef.DeletionProtectionEnable.In(configs.Resource), tiered: tiered}
 	return r.review(ctx, pair.Source, row)
 }

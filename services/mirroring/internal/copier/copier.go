@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
@@ -59,12 +60,12 @@ func New(cluster *local.Cluster) *Copier {
 }
 
 func (c *Copier) dial(link *mirror.Link, address string) (connection, error) {
-	dir := c.cluster.Node.String("mirroring.credentials.dir")
+	dir := configdef.MirroringCredentialsDir.Of(c.cluster.Node)
 	if address != "" {
 		return source.OpenBroker(dir, link, address)
 	}
 	id := link.ClientID()
-	if zone := c.cluster.Node.String("broker.rack"); zone != "" {
+	if zone := configdef.BrokerRack.Of(c.cluster.Node); zone != "" {
 		id += ",zone=" + zone // Chancery then names the gateways of that zone, which read from its replicas.
 	}
 	return source.Open(dir, link, kgo.ClientID(id))

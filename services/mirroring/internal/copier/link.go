@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -193,7 +194,7 @@ func (l *link) follow(image *metadata.Image) {
 			l.followPartition(t, number, mine)
 		}
 	}
-	l.memoryBytes = l.cluster.Node.Long("mirroring.memory.bytes") / int64(len(image.Mirrors().Links()))
+	l.memoryBytes = configdef.MirroringMemoryBytes.Of(l.cluster.Node) / int64(len(image.Mirrors().Links()))
 	l.bytesPerSec = 0
 	if settings.BytesPerSec > 0 && owned > 0 {
 		l.bytesPerSec = max(1, int64(float64(settings.BytesPerSec)*float64(owned)/float64(copied)))

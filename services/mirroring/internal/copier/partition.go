@@ -122,15 +122,15 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
 	t.followsStart = state.FollowsStart(configs.Resource)
-	t.cutsUnasked = configs.TopicValue("unclean.leader.election.enable").Bool
-	t.tiered = configs.TopicValue("remote.storage.enable").Bool
-	t.compacts = slices.Contains(configs.TopicValue("cleanup.policy").List, "compact")
-	t.protected = configdef.IsProtected(configs.Resource)
+	t.cutsUnasked = configdef.TopicUncleanLeaderElectionEnable.Of(configs)
+	t.tiered = configdef.RemoteStorageEnable.Of(configs)
+	t.compacts = slices.Contains(configdef.CleanupPolicy.Of(configs), "compact")
+	t.protected = configdef.DeletionProtectionEnable.In(configs.Resource)
 	t.tombstoneLife = forever
 	if compare.SourceCompacts(state) {
 		ms, err := strconv.ParseInt(state.Followed["delete.retention.ms"], 10, 64)
 		if err != nil {
-			ms = configs.TopicValue("delete.retention.ms").Int
+			ms = configdef.DeleteRetentionMs.Of(configs)
 		}
 		t.tombstoneLife = time.Duration(min(ms, forever.Milliseconds())) * time.Millisecond
 	}

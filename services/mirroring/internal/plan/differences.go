@@ -18,7 +18,7 @@ type Described struct {
 
 // chosenConfigs follow only where somebody has set them, so that this cluster's defaults and policies apply to the other topics.
 var chosenConfigs = []string{
-	"compression.gzip.level", "compression.lz4.level", "compression.zstd.level", configdef.DeletionProtection,
+	"compression.gzip.level", "compression.lz4.level", "compression.zstd.level", string(configdef.DeletionProtectionEnable),
 	"errors.deadletterqueue.group.enable", "max.decompressed.message.bytes",
 	"confluent.key.schema.validation", "confluent.key.subject.name.strategy", "key.payload.validation",
 	"confluent.value.schema.validation", "confluent.value.subject.name.strategy", "value.payload.validation",

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/mirroring/internal/jobs"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
@@ -50,16 +51,16 @@ type Syncer struct {
 func New(cluster *local.Cluster) *Syncer {
 	node := cluster.Node
 	open := func(link *mirror.Link) (connection, error) {
-		return openClient(node.String("mirroring.credentials.dir"), link)
+		return openClient(configdef.MirroringCredentialsDir.Of(node), link)
 	}
 	checks := jobs.New[string, report.Round](abandonTime, maxChecks)
 	return &Syncer{cluster: cluster, open: open, workers: map[string]*worker{}, checks: checks, settings: settings{
-		interval:        node.Duration("mirroring.sync.interval.ms"),
-		configsInterval: node.Duration("mirroring.configs.interval.ms"),
-		offsetsMaxWait:  node.Duration("mirroring.offsets.max.wait.ms"),
-		quiet:           node.Duration("mirroring.promotion.quiet.ms"),
-		abortAfter:      node.Duration("mirroring.promotion.abort.ms"),
-		watch:           node.Duration("mirroring.promotion.watch.ms"),
+		interval:        configdef.MirroringSyncIntervalMs.Duration(node),
+		configsInterval: configdef.MirroringConfigsIntervalMs.Duration(node),
+		offsetsMaxWait:  configdef.MirroringOffsetsMaxWaitMs.Duration(node),
+		quiet:           configdef.MirroringPromotionQuietMs.Duration(node),
+		abortAfter:      configdef.MirroringPromotionAbortMs.Duration(node),
+		watch:           configdef.MirroringPromotionWatchMs.Duration(node),
 	}}
 }
 
@@ -141,7 +142,7 @@ func pollAfter(since time.Time, limit time.Duration) time.Duration {
 }
 
 func (s *Syncer) warnOfUnusedCredentials(link *mirror.Link) {
-	unused := source.UnusedCredentials(s.cluster.Node.String("mirroring.credentials.dir"), link)
+	unused := source.UnusedCredentials(configdef.MirroringCredentialsDir.Of(s.cluster.Node), link)
 	if len(unused) > 0 {
 		s.cluster.Logger.Warn("ignoring properties in a link's credentials", "link", link.Name, "properties", unused)
 	}

@@ -166,19 +166,19 @@ func TestALinkBringsNothingBack(t *testing.T) {
 func TestEveryConfigOfATopicFollowsOrIsNamed(t *testing.T) {
 	const deadLetters = "errors.deadletterqueue.group.enable"
 	inWorld(t, func(w *world) {
-		w.source.create("orders", configdef.DeletionProtection, "true", deadLetters, "true", "max.message.bytes", "5000", "flush.messages", "1",
+		w.source.create("orders", string(configdef.DeletionProtectionEnable), "true", deadLetters, "true", "max.message.bytes", "5000", "flush.messages", "1",
 			"preallocate", "false", "vendor.setting", "x", "leader.replication.throttled.replicas", "*")
 		w.source.create("plain")
 		w.refused["max.message.bytes"] = true
 	}, func(w *world) {
 		w.after(aConfigRound, nothing)
 		configs := func(topic string) any { return w.Image().Config(metadata.ResourceTopic, topic) }
-		w.want("the configs", configs("orders"), map[string]string{configdef.DeletionProtection: "true", deadLetters: "true", "segment.ms": "1000"})
+		w.want("the configs", configs("orders"), map[string]string{string(configdef.DeletionProtectionEnable): "true", deadLetters: "true", "segment.ms": "1000"})
 		w.want("the configs of a topic without any", configs("plain"), map[string]string{"segment.ms": "1000"})
 		w.wantSkipped(w.report().Skipped, "config orders max.message.bytes", "do not allow 5000",
 			"config orders flush.messages", "the source has 1 and the mirror 9", "config orders vendor.setting", "the source has x")
 		w.after(aConfigRound, func() { clear(w.source.topics["orders"].configs) })
-		w.want("the configs that are left", configs("orders"), map[string]string{configdef.DeletionProtection: "true", deadLetters: "false", "segment.ms": "1000"})
+		w.want("the configs that are left", configs("orders"), map[string]string{string(configdef.DeletionProtectionEnable): "true", deadLetters: "false", "segment.ms": "1000"})
 		w.wantSkipped(w.report().Skipped)
 	})
 }

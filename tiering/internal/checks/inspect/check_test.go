@@ -92,7 +92,7 @@ func newBucket(t *testing.T) *bucket {
 		Replicas: func(context.Context) keeper.Logs { return nil },
 		Needed:   func(markedMs int64) bool { return markedMs > 0 },
 	}
-	interval := configdef.NewNode(nil).Duration("remote.log.check.interval.ms")
+	interval := configdef.RemoteLogCheckIntervalMs.Duration(configdef.NewNode(nil))
 	b.state = NewState(Schedule{Interval: interval, Retry: backoff.Policy{Base: 30 * time.Second, Max: time.Hour}}, b.now, 0)
 	return b
 }

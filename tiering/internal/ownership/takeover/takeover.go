@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/recovery"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
@@ -138,7 +139,7 @@ func (s *Service) warnOfPoints(ctx context.Context, first metashards.Shard) stri
 	if !s.deps.Settings.KeepsPoints() {
 		return found + "; this cluster has recovery.points.enable=false, and deletes remote segments even if those points need them"
 	}
-	retention := s.deps.View.Configs().Duration("recovery.points.retention.ms")
+	retention := configdef.RecoveryPointsRetentionMs.Duration(s.deps.View.Configs())
 	expired, _ := slices.BinarySearchFunc(cuts, s.deps.Clock.Now().Add(-retention), time.Time.Compare)
 	return fmt.Sprintf("%s; after a take-over they expire by this cluster's recovery.points.retention.ms, %d of them at once", found, expired)
 }
