@@ -1,11 +1,16 @@
 package e2e_test
 
 import (
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/google/renameio/v2"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -19,31 +24,43 @@ type installation struct {
 	path string
 }
 
-func install(t *testing.T, binary string) installation {
-	i := installation{t, filepath.Join(t.TempDir(), "chancery")}
-	testkit.Must(t, os.Symlink(binary, i.path))
-	return i
+// laterKeys are those that a playground sets by itself, and that the first releases refuse.
+var laterKeys = []string{"console.listeners", "schema.registry.listeners", "broker.ports"}
+
+// startScript takes a binary, and a pattern of the keys that it must not see.
+const startScript = `#!/bin/sh
+program=%q
+[ "$2" = --config ] || exec "$program" "$@"
+grep -Ev '^(%s)=' "$3" > "$3.known"
+exec "$program" "$1" --config "$3.known"
+`
+
+// startInstalled starts a cluster of a release, whose processes take their program from the installation at each start.
+func startInstalled(t *testing.T, released string, options testkit.PlaygroundOptions) (*operator, installation) {
+	installed := installation{t, filepath.Join(t.TempDir(), "chancery")}
+	installed.replace(released)
+	properties := map[string]string{}
+	for _, key := range laterKeys {
+		properties[key] = ""
+	}
+	maps.Copy(properties, options.Properties)
+	options.Properties = properties
+	options.Binary = installed.path
+	return startOperator(t, options), installed
 }
 
 func (i installation) replace(binary string) {
-	testkit.Must(i.t, os.Remove(i.path))
-	testkit.Must(i.t, os.Symlink(binary, i.path))
-}
-
-// forEveryRelease leaves out the keys that a playground sets by itself, and that the first releases do not know.
-func forEveryRelease(properties map[string]string) map[string]string {
-	for _, key := range []string{"console.listeners", "schema.registry.listeners", "broker.ports"} {
-		properties[key] = ""
-	}
-	return properties
+	// A child that another test forks during the write would keep the script open for writing, and it could then not run.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	testkit.Must(i.t, renameio.WriteFile(i.path, fmt.Appendf(nil, startScript, binary, strings.Join(laterKeys, "|")), 0o700))
 }
 
 // The load runs on while the cluster is stopped, so its clients' sequence numbers and group must survive too.
 func TestOlderReleaseUpgradesWhileStopped(t *testing.T) {
 	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
 		store := filepath.Join(t.TempDir(), "store")
-		installed := install(t, released)
-		o := startOperator(t, testkit.PlaygroundOptions{Tiering: 1, Binary: installed.path, Properties: forEveryRelease(withOneShard(store))})
+		o, installed := startInstalled(t, released, testkit.PlaygroundOptions{Tiering: 1, Properties: withOneShard(store)})
 		fillHistory(t, o.Bootstrap, "archive")
 		l := startLoad(t, o.Playground, "loaded")
 		createTopics(t.Context(), t, l.adm, 1, 3, nil, "ledger")
@@ -116,8 +133,7 @@ const wayToUpgrade = "upgrade all processes to 1.0 first, or stop the whole clus
 
 func TestOlderReleaseIsLeftByNewProcesses(t *testing.T) {
 	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
-		installed := install(t, released)
-		o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Binary: installed.path, Properties: forEveryRelease(map[string]string{})})
+		o, installed := startInstalled(t, released, testkit.PlaygroundOptions{Storage: 1})
 		installed.replace(testkit.Binary(t))
 		for _, name := range []string{"controller-3", "gateway-1", "coordinator-1", "storage-1"} {
 			o.Stop(name)
@@ -131,8 +147,7 @@ func TestOlderReleaseIsLeftByNewProcesses(t *testing.T) {
 // The controller is upgraded under running processes, which then also start again.
 func TestOlderReleaseIsRefusedByANewController(t *testing.T) {
 	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
-		installed := install(t, released)
-		o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Binary: installed.path, Properties: forEveryRelease(map[string]string{})})
+		o, installed := startInstalled(t, released, testkit.PlaygroundOptions{Storage: 1, Controllers: 1})
 		o.Stop("controller-1")
 		installed.replace(testkit.Binary(t))
 		o.Restart("controller-1")
@@ -142,7 +157,8 @@ func TestOlderReleaseIsRefusedByANewController(t *testing.T) {
 		o.logs("coordinator-1", wayToUpgrade)
 
 		o.Kill("gateway-1")
+		testkit.Must(t, os.Remove(filepath.Join(o.Dir(), "gateway-1", "gateway.log")))
 		o.Start("gateway-1")
-		o.says("gateway-1", wayToUpgrade)
+		o.logs("gateway-1", wayToUpgrade)
 	})
 }
