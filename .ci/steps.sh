@@ -97,11 +97,13 @@ await_background() {
 
 # report STEP... prints the table of these steps, and fails unless all chosen ones have passed.
 report() {
-	local name result seconds cpu failed=()
+	local name result seconds cpu total=0 failed=()
 	for name in $chosen; do has_passed "$name" || failed+=("$name"); done
 	if compgen -G "$TEST_EVENTS/*.json" >/dev/null; then
 		echo "== the slowest tests"
 		jq --null-input --raw-output --from-file .ci/slowest.jq "$TEST_EVENTS"/*.json || true
+		echo "== the tests whose clusters used the most CPU"
+		jq --null-input --raw-output --from-file .ci/dearest.jq "$TEST_EVENTS"/*.json || true
 		if [ ${#failed[@]} -gt 0 ]; then
 			echo "== the failed tests"
 			jq --null-input --raw-output --from-file .ci/failures.jq "$TEST_EVENTS"/*.json || true
@@ -112,10 +114,12 @@ report() {
 		if [ -e "$(result_of "$name")" ]; then
 			read -r result seconds cpu <"$(result_of "$name")"
 			printf '%-20s %-7s %5d s %5d s of CPU\n' "$name" "$result" "$seconds" "$cpu"
+			total=$((total + cpu))
 		else
 			printf '%-20s not run\n' "$name"
 		fi
 	done
+	printf '%-36s %5d s of CPU\n' "in all" "$total"
 	if [ ${#failed[@]} -gt 0 ]; then
 		echo "failed after $SECONDS s: ${failed[*]}"
 		return 1

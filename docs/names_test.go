@@ -116,6 +116,9 @@ func TestConfigKeysExist(t *testing.T) {
 
 func TestMakeTargetsExist(t *testing.T) {
 	makefile := read(t, "Makefile")
+	for _, included := range regexp.MustCompile(`\.ci/\w+\.mk`).FindAllString(makefile, -1) {
+		makefile += read(t, included)
+	}
 	eachMention(t, "(?m)(?:`|^ {4,})make ([a-z0-9-]+)", func(page, target string) {
 		if !strings.Contains(makefile, "\n"+target+":") {
 			t.Errorf("%s names make %s, which does not exist", page, target)

@@ -97,7 +97,7 @@ func TestAClientThatDoesNotReadGetsNoMoreWorkDone(t *testing.T) {
 	}
 }
 
-func TestMetadataFor100000PartitionsFitsASmallBudget(t *testing.T) {
+func TestMetadataFor100000PartitionsFitsASmallBudgetNoRace(t *testing.T) {
 	t.Parallel()
 	c := fake.NewCluster(1)
 	for i := range 10 {

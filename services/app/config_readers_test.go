@@ -57,7 +57,7 @@ func keysOfServers(t *testing.T) map[string]bool {
 	return found
 }
 
-func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
+func TestConfigsThatClaimAnEffectAreReadNoRace(t *testing.T) {
 	named := keysOfServers(t)
 	// Brokers come last, because many of their configs are read as the default or the bound of another.
 	for _, r := range []configdef.Resource{configdef.TopicResource, configdef.GroupResource, configdef.ClientMetricsResource, configdef.BrokerResource} {
@@ -77,7 +77,7 @@ func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
 	}
 }
 
-func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
+func TestScopesNameTheServicesThatReadAKeyNoRace(t *testing.T) {
 	all := sources(t)
 	names := keyNames(all)
 	for _, s := range all {

@@ -16,7 +16,7 @@ func selector(n ast.Node) string {
 }
 
 // The end-to-end tests are left out: their clients' libraries keep goroutines, and the rehearsal watches the processes.
-func TestPackagesWithGoroutinesCheckForLeaks(t *testing.T) {
+func TestPackagesWithGoroutinesCheckForLeaksNoRace(t *testing.T) {
 	starts := map[string]bool{}
 	tested := map[string]bool{}
 	checks := map[string]bool{}
@@ -38,7 +38,7 @@ func TestPackagesWithGoroutinesCheckForLeaks(t *testing.T) {
 }
 
 // End-to-end tests may let real time pass, to pace a load or to let a token expire.
-func TestSleepsAreInFakeTime(t *testing.T) {
+func TestSleepsAreInFakeTimeNoRace(t *testing.T) {
 	fakeTime := map[string]bool{}
 	var sleeps []func()
 	for _, s := range sources(t) {
@@ -60,7 +60,7 @@ func TestSleepsAreInFakeTime(t *testing.T) {
 }
 
 // In CI's queue, a test that only calls t.Parallel would start at once, beside all others.
-func TestEndToEndTestsWaitForSlots(t *testing.T) {
+func TestEndToEndTestsWaitForSlotsNoRace(t *testing.T) {
 	for _, s := range sources(t) {
 		if !within(s.dir, []string{"services/e2e"}) {
 			continue

@@ -74,7 +74,7 @@ func isPureCall(call *ast.CallExpr) bool {
 }
 
 // cmp.Or(guard(), step()) reads as if a failed guard stopped the step, but Go evaluates all arguments.
-func TestNoEffectsInCmpOr(t *testing.T) {
+func TestNoEffectsInCmpOrNoRace(t *testing.T) {
 	for _, s := range sources(t) {
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			for _, effect := range effectsInOr(n) {

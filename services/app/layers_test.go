@@ -172,7 +172,7 @@ func within(dir string, folders []string) bool {
 	return slices.ContainsFunc(folders, func(f string) bool { return dir == f || strings.HasPrefix(dir, f+"/") })
 }
 
-func TestLayers(t *testing.T) {
+func TestLayersNoRace(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, spec := range s.ast.Imports {
 			imported, err := strconv.Unquote(spec.Path.Value)
@@ -194,7 +194,7 @@ func TestLayers(t *testing.T) {
 	}
 }
 
-func TestLayersKnowEveryFolder(t *testing.T) {
+func TestLayersKnowEveryFolderNoRace(t *testing.T) {
 	for _, s := range sources(t) {
 		if rank(s.dir) < 0 {
 			t.Errorf("%s is in no layer", s.file)
@@ -239,7 +239,7 @@ func checkExternal(t *testing.T, s source, spec *ast.ImportSpec, imported string
 	}
 }
 
-func TestLayersPureCode(t *testing.T) {
+func TestLayersPureCodeNoRace(t *testing.T) {
 	seen := map[string]bool{}
 	for _, s := range sources(t) {
 		if s.test || !within(s.dir, pure) {
@@ -272,7 +272,7 @@ func TestLayersPureCode(t *testing.T) {
 	}
 }
 
-func TestLayersForbid(t *testing.T) {
+func TestLayersForbidNoRace(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		ok       bool

@@ -103,7 +103,7 @@ func namesIn(e ast.Expr) (names []string) {
 	return names
 }
 
-func TestALineDoesOneThing(t *testing.T) {
+func TestALineDoesOneThingNoRace(t *testing.T) {
 	for _, s := range sources(t) {
 		if ast.IsGenerated(s.ast) {
 			continue

@@ -79,7 +79,7 @@ func TestIdsStayText(t *testing.T) {
 	}
 }
 
-func TestPackedProtosLoseOnlyComments(t *testing.T) {
+func TestPackedProtosLoseOnlyCommentsNoRace(t *testing.T) {
 	files, err := unpackProtos(packProtos(map[string]string{"a.proto": "// it's\nimport \"a//b  c\"; /* \" */\n\tmessage/**/A {}"}))
 	if want := ` import "a//b  c" ; message A {}`; err != nil || files["a.proto"] != want {
 		t.Errorf("got %q, %v; want %q", files, err, want)

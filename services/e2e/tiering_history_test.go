@@ -56,7 +56,7 @@ func awaitTrim(t *testing.T, bootstrap []string) {
 	awaitOffset(t, bootstrap, "__remote_log_metadata", 0, earliest, hoursOfHistory)
 }
 
-func TestOldHistoryIsIndexedReadAndExpired(t *testing.T) {
+func TestOldHistoryIsIndexedReadAndExpiredOnAnyStore(t *testing.T) {
 	slots.Parallel(t)
 	store := filepath.Join(t.TempDir(), "store")
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: withOneShard(store)})

@@ -131,6 +131,9 @@ func (p *Playground) end() {
 	if err := p.cmd.Wait(); err != nil {
 		p.t.Errorf("the playground ended with %v", err)
 	}
+	// The playground has waited for its processes, so their time is in its own. .ci/dearest.jq reads this line.
+	ended := p.cmd.ProcessState
+	p.t.Logf("the cluster used %.1f s of CPU", (ended.UserTime() + ended.SystemTime()).Seconds())
 }
 
 // Dir returns the playground's directory.

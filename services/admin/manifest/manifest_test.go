@@ -23,7 +23,7 @@ func parse(texts ...string) (*Manifest, error) {
 	return Parse(files)
 }
 
-func TestMistakesNameTheirLine(t *testing.T) {
+func TestMistakesNameTheirLineNoRace(t *testing.T) {
 	bomb := "x-0: &a0 [" + strings.Repeat("x,", 200) + "]\nacls:\n- {principal: *a0, topic: *a0, host: *a0, operations: read}"
 	for text, want := range map[string]string{ //nolint:gosec // The passwords are made up.
 		"topic:\n  a:":          `a.yaml:1: the file: unknown key "topic", did you mean topics?`,

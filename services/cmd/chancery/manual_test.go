@@ -10,7 +10,7 @@ import (
 )
 
 // With --help a command resolves its subcommand and parses its flags, and runs nothing.
-func TestCommandsOfTheManualParse(t *testing.T) {
+func TestCommandsOfTheManualParseNoRace(t *testing.T) {
 	mention := regexp.MustCompile("(?m)(?:`|^ {4,})(?:bin/)?chancery ([a-z][^`#|>&\n]*)")
 	parentUsage := regexp.MustCompile(`\n  chancery (.*)\[command\]`)
 	var pages []string

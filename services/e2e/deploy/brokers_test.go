@@ -12,7 +12,7 @@ const (
 	withBrokerHosts = "--set=gateway.external.brokerHosts=true"
 )
 
-func TestChartGivesBrokersAddresses(t *testing.T) {
+func TestChartGivesBrokersAddressesInCI(t *testing.T) {
 	render := func(flags ...string) string {
 		return template(t, chart, append([]string{values("locked-down"), withExternal, withTenants}, flags...)...)
 	}

@@ -14,7 +14,7 @@ const (
 	withExternal = "--set=gateway.external.enabled=true,gateway.external.host=kafka.example"
 )
 
-func TestChartRefusesMistakes(t *testing.T) {
+func TestChartRefusesMistakesInCI(t *testing.T) {
 	locked := values("locked-down") + " "
 	ports := withBrokerPorts + ",gateway.brokerPorts."
 	eks := strings.Join(inCloud("eks", withTenants, withBrokerPorts), " ")
@@ -67,7 +67,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 	}
 }
 
-func TestChartSettings(t *testing.T) {
+func TestChartSettingsInCI(t *testing.T) {
 	t.Run("cluster-wide keys", testClusterWideKeys)
 	t.Run("production", testProductionValues)
 	for flag, want := range map[string]string{
@@ -89,7 +89,7 @@ func TestChartSettings(t *testing.T) {
 	}
 }
 
-func TestChartSchemaRegistry(t *testing.T) {
+func TestChartSchemaRegistryInCI(t *testing.T) {
 	render := func(flags ...string) string {
 		return run(t, "helm", append([]string{"template", "chancery", chart, "--namespace=shop"}, flags...)...)
 	}
@@ -109,7 +109,7 @@ func TestChartSchemaRegistry(t *testing.T) {
 		"- ports: [{port: 9681}]\n      from:", "- ports: [{port: 9682}]\n      from:", "{port: 9094}, {port: 9681}]\n      to:")
 }
 
-func TestChartRestoresFromTheBucket(t *testing.T) {
+func TestChartRestoresFromTheBucketInCI(t *testing.T) {
 	workloads := func(flags ...string) (controller, others string) {
 		out := run(t, "helm", append([]string{
 			"template", "chancery", chart, "--show-only=templates/workloads.yaml", "--set=recovery.enabled=true,recovery.existingSecret=sealing",
@@ -136,7 +136,7 @@ func TestChartRestoresFromTheBucket(t *testing.T) {
 		"rsm.config.bucket=history\n", "remote.log.storage.manager.class.name=s3\n", "store-login")
 }
 
-func TestChartHookRunsWhereServicesDo(t *testing.T) {
+func TestChartHookRunsWhereServicesDoInCI(t *testing.T) {
 	render := func(flags ...string) string {
 		return run(t, "helm", append([]string{"template", "chancery", chart, "--show-only=templates/resize.yaml"}, flags...)...)
 	}
@@ -153,7 +153,7 @@ func defaultImage(t *testing.T) string {
 	return "localhost/chancery:" + strings.TrimSpace(run(t, "cat", repository+"/services/cmd/chancery/VERSION"))
 }
 
-func TestChartAdaptsToVersions(t *testing.T) {
+func TestChartAdaptsToVersionsInCI(t *testing.T) {
 	const zones = "--set=zones.enabled=true "
 	for _, c := range []struct {
 		flags, text string

@@ -37,7 +37,7 @@ func lacks(t *testing.T, what, got string, texts ...string) {
 	}
 }
 
-func TestChartFitsClouds(t *testing.T) {
+func TestChartFitsCloudsInCI(t *testing.T) {
 	eks := template(t, chart, inCloud("eks", "--set=tls.externalIssuerRef.name=public")...)
 	contains(t, "EKS", eks, `dnsNames: ["kafka.example"]`, `issuerRef: {"name":"public"}`, "path: external.pem",
 		"listener.name.external.ssl.keystore.location=/etc/chancery/secrets/external.pem\n", "minReadySeconds: 300",
@@ -65,7 +65,7 @@ func TestChartFitsClouds(t *testing.T) {
 	lacks(t, "Azure", azure, "PrometheusRule", `"ephemeral-storage":"50Gi"`)
 }
 
-func TestChartTenants(t *testing.T) {
+func TestChartTenantsInCI(t *testing.T) {
 	got := template(t, chart, values("locked-down"), withExternal, withRegistry, withTenants, "--set=networkPolicy.tenants[0].ipBlock.cidr=192.0.2.0/24")
 	contains(t, "a release with tenants", got, "tenant.listener.names=TENANTS,EXTERNAL_TENANTS\n",
 		",TENANTS://:9095,EXTERNAL_TENANTS://:9096\n", ",EXTERNAL_TENANTS://kafka.example:9095\n", ",TENANTS:SASL_SSL,EXTERNAL_TENANTS:SASL_SSL\n",
@@ -80,7 +80,7 @@ func TestChartTenants(t *testing.T) {
 	}
 }
 
-func TestChartPreviewsARestore(t *testing.T) {
+func TestChartPreviewsARestoreInCI(t *testing.T) {
 	flags := inCloud("gke", withPreview, withTenants)
 	lacks(t, "a preview", template(t, chart, flags...), "\nkind: StatefulSet", "\nkind: Deployment", "chancery-tenant-0")
 	job := template(t, chart, append(flags, "--show-only=templates/preview.yaml")...)
@@ -89,7 +89,7 @@ func TestChartPreviewsARestore(t *testing.T) {
 	lacks(t, "its Job", job, "name: disk0", "Probe", "component: controller")
 }
 
-func TestChartWarns(t *testing.T) {
+func TestChartWarnsInCI(t *testing.T) {
 	t.Run("load balancers", testLoadBalancerWarnings)
 	warnings := []string{"quota.scope", "no monitors", "zones.count"}
 	contains(t, "the notes", notesOf(t, "--set=gateway.autoscaling.enabled=true,zones.enabled=true"), warnings...)

@@ -68,7 +68,7 @@ func withReleasedDefaults(t *testing.T, revision string) string {
 	return dir
 }
 
-func TestChartKeepsImmutableFields(t *testing.T) {
+func TestChartKeepsImmutableFieldsInCI(t *testing.T) {
 	for _, revision := range []string{lastRelease(t), oldestChart} {
 		t.Run(revision, func(t *testing.T) { checkImmutableFields(t, revision) })
 	}

@@ -31,11 +31,9 @@ const (
 
 // TestStreamsWordCount counts words with Kafka Streams, exactly once, while instances of the application and processes of the
 // cluster are killed. Each word's counts must come out one by one, without a gap or a repetition, up to the right one.
-func TestStreamsWordCount(t *testing.T) {
-	for _, protocol := range []string{"classic", "streams"} {
-		t.Run(protocol, func(t *testing.T) { testWordCount(t, protocol) })
-	}
-}
+func TestStreamsWordCountInCI(t *testing.T) { testWordCount(t, "streams") }
+
+func TestStreamsWordCountWithTheClassicProtocol(t *testing.T) { testWordCount(t, "classic") }
 
 func testWordCount(t *testing.T, protocol string) {
 	k := installTools(t)

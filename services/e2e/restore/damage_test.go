@@ -19,7 +19,7 @@ func wholePoint(refusal string) string {
 	return regexp.MustCompile(`whole point is that of (\S+Z)`).FindStringSubmatch(refusal)[1]
 }
 
-func TestDamageIsNamed(t *testing.T) {
+func TestDamageIsNamedOnAnyStore(t *testing.T) {
 	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()

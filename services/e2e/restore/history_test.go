@@ -29,7 +29,7 @@ func (s *site) hasHours(topic string, first, end int) {
 	}
 }
 
-func TestOldHistoryIsReadExpiredAndRestored(t *testing.T) {
+func TestOldHistoryIsReadExpiredAndRestoredOnAnyStore(t *testing.T) {
 	slots.Parallel(t)
 	const (
 		hours   = 30

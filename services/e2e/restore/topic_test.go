@@ -80,7 +80,7 @@ func TestTopicComesBack(t *testing.T) {
 	}
 }
 
-func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
+func TestTenantsRestoreAndPurgeOnlyTheirOwnOnAnyStore(t *testing.T) {
 	slots.Parallel(t)
 	b := newBucket(t)
 	operator, _, p := b.replicated(testkit.PlaygroundOptions{Zones: 3, Coordinators: 1, Tiering: 2})

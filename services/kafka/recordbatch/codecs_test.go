@@ -102,7 +102,7 @@ func TestDecompressClient(t *testing.T) {
 	}
 }
 
-func TestDecompressOthers(t *testing.T) {
+func TestDecompressOthersNoRace(t *testing.T) {
 	c := NewCodecs()
 	rapid.Check(t, func(t *rapid.T) {
 		in := []byte(strings.Repeat(rapid.String().Draw(t, "text"), rapid.IntRange(0, 3000).Draw(t, "times")))
@@ -208,7 +208,7 @@ func TestXXH32(t *testing.T) {
 	}
 }
 
-func TestBombsAllocateLittle(t *testing.T) {
+func TestBombsAllocateLittleNoRace(t *testing.T) {
 	c := NewCodecs()
 	zeros := make([]byte, 64<<20)
 	for _, codec := range []Compression{Gzip, LZ4, Zstd, Snappy} {

@@ -46,7 +46,7 @@ func saturates(capacity float64) func(*rand.Rand, float64) time.Duration {
 }
 
 // The reader gets what the allowance leaves room for, from the start of the backfill, and the producer's p99 stays within it.
-func TestAllowance(t *testing.T) {
+func TestAllowanceNoRace(t *testing.T) {
 	const added, ratio = "remote.fetch.pacing.latency.added.ms", "remote.fetch.pacing.latency.ratio"
 	const us, ms = time.Microsecond, time.Millisecond
 	byDefault := allowance{added: 2 * ms, ratio: 2}

@@ -140,7 +140,7 @@ func newSimulated() *simulated {
 }
 
 // If cold reads do no harm, the rate grows until it limits nothing.
-func TestRoomForBoth(t *testing.T) {
+func TestRoomForBothNoRace(t *testing.T) {
 	for _, perSecond := range []int{20, 1000, 5000} {
 		s := newSimulated()
 		s.perSecond = perSecond

@@ -13,7 +13,7 @@ const recordedSeeds = 20
 
 var seeds = flag.Int("seeds", recordedSeeds, "how many histories to generate in each format; more than the default need CONFLUENT_CLASSPATH")
 
-func TestOwnSchemas(t *testing.T) {
+func TestOwnSchemasNoRace(t *testing.T) {
 	histories := append(corners(), generated(*seeds)...)
 	tally := compareAll(t, histories, answersTo(t, histories, "testdata/answers.jsonl"))
 	for reason, want := range ownDifferences {

@@ -214,8 +214,8 @@ func TestASecondRestoreSkipsWhatAPipelineRegisteredAfterTheFirst(t *testing.T) {
 	}
 }
 
-// TestNoIDNamesTwoSchemas plays random changes, with compaction, and with failovers that lose the end of the topic.
-func TestNoIDNamesTwoSchemas(t *testing.T) {
+// TestNoIDNamesTwoSchemasNoRace plays random changes, with compaction, and with failovers that lose the end of the topic.
+func TestNoIDNamesTwoSchemasNoRace(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		r := newRig(t)

@@ -148,7 +148,7 @@ func (r *rotting) wantFound(when string) *Verdict {
 	return verdict
 }
 
-func TestEveryFlippedBitInASegmentIsFound(t *testing.T) {
+func TestEveryFlippedBitInASegmentIsFoundNoRace(t *testing.T) {
 	r := newRotting(t)
 	for at := range int(r.Segments()[1].SizeBytes) {
 		for _, bit := range []int{0, 1 + at%7} {

@@ -89,7 +89,7 @@ func (r *rotting) story() string {
 		r.Purges().Last().Below >= 12, len(r.all(r.LocalLogStartOffset())))
 }
 
-func TestALogOpensOnAnyDamagedFile(t *testing.T) {
+func TestALogOpensOnAnyDamagedFileNoRace(t *testing.T) {
 	whole := newRottingTiered(t)
 	want := whole.story()
 	entries, err := whole.disk.ReadDir(whole.Dir())

@@ -1,0 +1,41 @@
+# The packages, the chart and the alerts, and their tests.
+
+ARCHS ?= amd64 arm64
+dist: ## packages, images, SBOMs and checksums for Linux, in dist/
+	rm -rf dist
+	$(STATIC) go -C deploy/dist run . -archs "$(ARCHS)" -epoch $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || echo 1)}
+
+# The chart's custom resources are validated against the definitions in these modules.
+CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheus-operator/prometheus-operator@v0.85.0
+test-deploy: ARCHS = $(shell go env GOARCH)
+test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the chart; needs Linux, root, micromamba, dpkg, rpm and systemd's tools
+	$(STATIC) go -C deploy/dist test ./...
+	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout 40m -v $(if $(call also_runs,test-chart),-skip 'InCI$$') ./services/e2e/deploy
+
+test-chart: $(TOOLS)/helm ## CI's part of test-deploy: what the chart renders and what it refuses; needs Linux, root and micromamba
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -run 'InCI$$' ./services/e2e/deploy
+
+test-kubelet: ARCHS = amd64
+test-kubelet: $(TOOLS)/guest/root.ext4 $(TOOLS)/coredns dist ## the chart and the image under a real kubelet, in qemu; needs Debian 12 on amd64, root and micromamba
+	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags $(PURE_GO),deploy -timeout 60m -v -run '^TestRealKubelet$$' \
+		./services/e2e/deploy -args -guest $(<D)
+
+guest-packages:
+	@.ci/install qemu-system-x86_64:qemu-system-x86 mke2fs:e2fsprogs ip:iproute2 openssl:openssl
+
+GUEST := services/e2e/deploy/testdata/guest
+$(TOOLS)/guest/root.ext4: $(shell find $(GUEST) -type f) $(TOOLS)/deploy/crds | guest-packages
+	$(GUEST)/build $(TOOLS)/deploy/bin $(@D)
+
+DEPLOY_PACKAGES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=$(HELM_VERSION) etcd=3.4 crane=0.21 syft=1.44 docker-compose=5.5
+$(TOOLS)/deploy/crds: $(call version,deploy,$(DEPLOY_PACKAGES) $(CRD_MODULES))
+	$(UNINSTALL) $(@D) && micromamba create -y -p $(@D) -c conda-forge $(DEPLOY_PACKAGES)
+	cd / && go mod download $(CRD_MODULES)
+	cd "$$(go env GOMODCACHE)" && install -D -m 644 -t $@ $$(find $(CRD_MODULES) -type f | \
+		grep -E '(deploy/crds|example/prometheus-operator-crd)/.*_(certificates|issuers|servicemonitors|prometheusrules)\.yaml$$')
+	$(INSTALLED)
+
+test-alerts: ## every alert rule, a rolling restart, and the recording rules; needs Prometheus and its promtool
+	$(STATIC) $(GO_TEST) -count=1 -tags $(PURE_GO),promtool ./deploy/monitoring
+
+.PHONY: dist test-deploy test-chart test-kubelet guest-packages test-alerts
