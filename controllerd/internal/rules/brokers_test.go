@@ -327,7 +327,7 @@ func TestControlledShutdown(t *testing.T) {
 }
 
 // TestSilenceDuringShutdown: a node that was about to stop and is fenced on the way may not lead again before it has
-// registered again, since no record takes back that it was leaving.
+// registered again, since no record takes back that it was shutting down.
 func TestSilenceDuringShutdown(t *testing.T) {
 	w := newWorld(t, nil)
 	w.up(1, 2)

@@ -8,26 +8,39 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// Every change of a partition's leader, ISR or replicas is made here, so this file keeps the invariants:
+//
+//  1. Each member of the ISR has every committed record. Only the leader adds members, once they have caught up. The controller
+//     removes them, or makes a new leader the only one.
+//  2. So has each eligible leader replica (the ELR of KIP-966). A replica becomes one only by leaving an ISR that is then below
+//     min.insync.replicas, and such an ISR commits nothing. The ELR is therefore emptied when the ISR reaches the minimum again,
+//     and a replica that may have lost records is never in it.
+//  3. The leader is in service and in the ISR. It is taken from the ISR, or from the ELR if the ISR is empty. By 1 and 2, such an
+//     election loses no committed record.
+//  4. Any other election is unclean (unclean.go). The leader is then the only replica in sync, and is marked as recovering.
+//  5. A leader that is fit is replaced only after a notice (notices.go), which saves what it has acknowledged with acks=1.
+
 // election selects which replicas an election may choose.
 type election int
 
 const (
-	// The zero value keeps the leader while it can lead, else takes the first replica that can.
-	_ election = iota
+	// electIfNeeded keeps the leader while it can lead, else takes the first replica that can.
+	electIfNeeded election = iota
 	// electPreferred takes the first replica if it can lead and is fit to.
 	electPreferred
-	// electUnclean does the same as the zero value, but falls back to a replica outside the ISR; records may be lost.
+	// electUnclean does the same as electIfNeeded, but falls back to a replica outside the ISR; records may be lost.
 	electUnclean
 	// electForced is an unclean election that an operator asks for. It does not wait for replicas that are down.
 	electForced
 )
 
-// change turns the target state set on it into a consistent partition change record, electing a leader as needed.
+// change is the next state of a partition. A caller sets what it wants, and record makes that consistent, electing a leader as needed.
 type change struct {
 	m         *Manager
 	topicID   uuid.UUID
 	partition int32
-	was       *metadata.Partition
+	// was is the partition before the change.
+	was *metadata.Partition
 	// canLead reports whether a node is up and has the replica's directory.
 	canLead    func(node int32) bool
 	minISR     int
@@ -36,8 +49,10 @@ type change struct {
 	election election
 	// successor is elected if it is a valid leader; NoLeader for none.
 	successor int32
-	// unclean is a node that may have lost acknowledged records, or NoLeader.
-	unclean     int32
+	// mayLackRecords is a node that has crashed or lost its log, or NoLeader.
+	mayLackRecords int32
+
+	// These begin as the partition's own, whose lists they share. So they are replaced, and never changed in place.
 	isr         []int32
 	replicas    []int32
 	removing    []int32
@@ -46,6 +61,7 @@ type change struct {
 	lastKnown   []int32
 	recovering  bool
 	directories map[int32]uuid.UUID
+
 	// mayEmptyISR allows an empty ISR even without the ELR feature, where the last member otherwise stays in it.
 	mayEmptyISR bool
 	// noticeServed allows a fit leader to be replaced. Otherwise it stays for now, and awaitsNotice is set.
@@ -55,25 +71,26 @@ type change struct {
 }
 
 // newChange starts an empty change for a partition.
-func (m *Manager) newChange(t *metadata.Topic, partition int32, canLead func(int32) bool, minISR int) *change {
+func (m *Manager) newChange(t *metadata.Topic, partition int32, isInService func(int32) bool, minISR int) *change {
 	p := t.Partitions[partition]
 	return &change{
-		m:          m,
-		topicID:    t.ID,
-		partition:  partition,
-		was:        p,
-		canLead:    func(node int32) bool { return canLead(node) && m.hasOnlineDirectory(node, directoryOf(p, node)) },
-		minISR:     minISR,
-		elrEnabled: m.elrEnabled(),
-		successor:  metadata.NoLeader,
-		unclean:    metadata.NoLeader,
-		isr:        p.ISR,
-		replicas:   p.Replicas,
-		removing:   p.RemovingReplicas,
-		adding:     p.AddingReplicas,
-		elr:        p.ELR,
-		lastKnown:  p.LastKnownELR,
-		recovering: p.RecoveringUnclean,
+		m:              m,
+		topicID:        t.ID,
+		partition:      partition,
+		was:            p,
+		canLead:        func(node int32) bool { return isInService(node) && m.hasOnlineDirectory(node, directoryOf(p, node)) },
+		minISR:         minISR,
+		elrEnabled:     m.elrEnabled(),
+		election:       electIfNeeded,
+		successor:      metadata.NoLeader,
+		mayLackRecords: metadata.NoLeader,
+		isr:            p.ISR,
+		replicas:       p.Replicas,
+		removing:       p.RemovingReplicas,
+		adding:         p.AddingReplicas,
+		elr:            p.ELR,
+		lastKnown:      p.LastKnownELR,
+		recovering:     p.RecoveringUnclean,
 	}
 }
 
@@ -85,20 +102,19 @@ func (c *change) setDirectory(node int32, dir uuid.UUID) {
 	c.directories[node] = dir
 }
 
-// record returns the record of the change, nil when nothing changes.
+// record returns the record of the change, nil when nothing changes. The order matters: a reassignment that ends shrinks the ISR,
+// the ISR decides on the ELR, and both decide who may lead.
 func (c *change) record() *metarecord.PartitionChangeRecord {
 	r := metarecord.NewPartitionChange(c.topicID, c.partition)
 	c.completeReassignment()
 	c.fillELR()
 	c.elect(r)
-	if r.Leader == metarecord.NoLeaderChange && !containsAll(c.replicas, c.was.Replicas) {
-		// A replica that is taken away must not continue as a follower of this epoch.
+	losesReplica := !containsAll(c.replicas, c.was.Replicas)
+	if losesReplica && r.Leader == metarecord.NoLeaderChange {
+		// Naming the leader again begins a new leader epoch, in which the removed replica cannot go on fetching.
 		r.Leader = c.was.Leader
 	}
-	c.setELR(r)
-	if r.ISR == nil && (len(c.isr) > 0 || c.elrEnabled || c.mayEmptyISR) && !slices.Equal(c.isr, c.was.ISR) {
-		r.ISR = listed(c.isr)
-	}
+	c.setISRAndELR(r)
 	c.setLastKnownELR(r)
 	c.setAssignment(r)
 	if c.recovering != c.was.RecoveringUnclean {
@@ -134,11 +150,16 @@ func (c *change) completeReassignment() {
 	}
 	isr := without(c.isr, c.removing)
 	replicas := without(c.replicas, c.removing)
-	if len(c.removing) > 0 && (len(isr) == 0 || len(replicas) == 0) || !containsAll(isr, c.adding) {
+	if !containsAll(isr, c.adding) {
+		return
+	}
+	removesLastInSync := len(c.removing) > 0 && (len(isr) == 0 || len(replicas) == 0)
+	if removesLastInSync {
 		return
 	}
 	// When there will be fewer replicas than before, all of them must be in sync.
-	if len(c.adding) < len(c.removing) && !containsAll(isr, replicas) {
+	lowersFactor := len(c.adding) < len(c.removing)
+	if lowersFactor && !containsAll(isr, replicas) {
 		return
 	}
 	if slices.Contains(c.removing, c.was.Leader) && c.needsNotice() {
@@ -155,7 +176,7 @@ func (c *change) completeReassignment() {
 	c.adding = nil
 }
 
-// fillELR keeps the replicas that leave a small ISR as eligible leaders: they have every acknowledged record.
+// fillELR keeps the replicas that leave a small ISR as eligible leaders; see invariant 2.
 func (c *change) fillELR() {
 	if !c.elrEnabled {
 		return
@@ -169,16 +190,17 @@ func (c *change) fillELR() {
 	candidates = slices.Compact(candidates)
 	c.elr = slices.DeleteFunc(candidates, func(n int32) bool {
 		// A node removed by a reassignment is no longer a replica, whatever data it still holds.
-		return n == c.unclean || slices.Contains(c.isr, n) || !slices.Contains(c.replicas, n)
+		return n == c.mayLackRecords || slices.Contains(c.isr, n) || !slices.Contains(c.replicas, n)
 	})
 }
 
+// elect chooses the leader, and puts it into the record unless the old one stays.
 func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 	leader := c.electInSync()
-	unclean := false
+	isUnclean := false
 	if leader == metadata.NoLeader {
 		leader = c.electOutOfSync()
-		unclean = leader != metadata.NoLeader
+		isUnclean = leader != metadata.NoLeader
 	}
 	if leader == c.was.Leader {
 		return
@@ -187,25 +209,27 @@ func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 		c.giveNotice(leader)
 		return
 	}
-	if unclean && len(c.replicas) > 1 { // With one replica there was no choice, and every crash would log every partition.
-		c.m.logger.Warn("electing a leader that is not known to be in sync; records may be lost",
-			"topic", c.m.image.Topic(c.topicID).Name, "partition", c.partition, "leader", leader)
-	}
-	if slices.Contains(c.elr, leader) {
+	r.Leader = leader
+	if slices.Contains(c.elr, leader) { // A leader is in the ISR, and no replica is in both lists.
 		c.isr = []int32{leader}
 		c.elr = without(c.elr, c.isr)
 	}
-	r.Leader = leader
-	if unclean {
-		r.ISR = []int32{leader}
-		c.vouched = c.vouchesForLeader()
-		if !c.was.RecoveringUnclean {
-			r.LeaderRecoveryState = metarecord.Recovering
-		}
+	if !isUnclean {
+		return
+	}
+	if len(c.replicas) > 1 { // With one replica there was no choice, and every crash would log every partition.
+		c.m.logger.Warn("electing a leader that is not known to be in sync; records may be lost",
+			"topic", c.m.image.Topic(c.topicID).Name, "partition", c.partition, "leader", leader)
+	}
+	r.ISR = []int32{leader}
+	c.vouched = c.vouchesForLeader()
+	if !c.was.RecoveringUnclean {
+		r.LeaderRecoveryState = metarecord.Recovering
 	}
 }
 
-// electInSync returns a replica that has every acknowledged record and can lead, or NoLeader.
+// electInSync returns a valid leader, or NoLeader. It prefers the one that was asked for, then the current one, because a change
+// interrupts clients, then one that is fit, and then any. Among equals, the order of the replicas decides.
 func (c *change) electInSync() int32 {
 	if c.isValidLeader(c.successor) {
 		return c.successor
@@ -225,33 +249,50 @@ func (c *change) electInSync() int32 {
 	return metadata.NoLeader
 }
 
-// isValidLeader reports whether a node can lead without losing acknowledged records.
+// isValidLeader reports whether a node can lead without losing committed records; see invariant 3.
 func (c *change) isValidLeader(node int32) bool {
-	return (slices.Contains(c.isr, node) || len(c.isr) == 0 && slices.Contains(c.elr, node)) && c.canLead(node)
+	complete := c.isr
+	if len(c.isr) == 0 {
+		complete = c.elr
+	}
+	return slices.Contains(complete, node) && c.canLead(node)
 }
 
-func (c *change) setELR(r *metarecord.PartitionChangeRecord) {
-	if r.ISR != nil || !c.elrEnabled {
-		// After an unclean election nobody else is known to have every record.
+func (c *change) setISRAndELR(r *metarecord.PartitionChangeRecord) {
+	electedUncleanly := r.ISR != nil // Only that has set the ISR so far.
+	if electedUncleanly || !c.elrEnabled {
+		// After an unclean election the leader's log is the truth, and nobody else is known to have it.
 		c.elr = nil
 	}
 	if !slices.Equal(c.elr, c.was.ELR) {
 		r.EligibleLeaderReplicas = listed(c.elr)
+	}
+	// Without an ELR, only the ISR can say who has every record. So its last member stays in it, although it is down.
+	keepsLastMember := len(c.isr) == 0 && !c.elrEnabled && !c.mayEmptyISR
+	if !electedUncleanly && !keepsLastMember && !slices.Equal(c.isr, c.was.ISR) {
+		r.ISR = listed(c.isr)
 	}
 }
 
 // setLastKnownELR records the last leader when the partition becomes leaderless, and clears it once there is a leader. A
 // leader for which the election vouches is listed until it has recovered.
 func (c *change) setLastKnownELR(r *metarecord.PartitionChangeRecord) {
+	if !c.elrEnabled {
+		return
+	}
+	hasLastKnown := len(c.was.LastKnownELR) > 0
+	losesLeader := r.Leader == metarecord.NoLeader
+	getsLeader := r.Leader >= 0
+	endsRecovery := c.was.RecoveringUnclean && !c.recovering
+	lastKnownLostItsLog := len(c.lastKnown) < len(c.was.LastKnownELR)
 	switch {
-	case !c.elrEnabled:
-	case r.Leader == metarecord.NoLeader && len(c.was.LastKnownELR) == 0:
+	case losesLeader && !hasLastKnown:
 		r.LastKnownELR = []int32{c.was.Leader}
 	case c.vouched:
 		r.LastKnownELR = []int32{r.Leader}
-	case len(c.was.LastKnownELR) > 0 && (r.Leader >= 0 || c.was.RecoveringUnclean && !c.recovering):
+	case hasLastKnown && (getsLeader || endsRecovery):
 		r.LastKnownELR = []int32{}
-	case len(c.lastKnown) < len(c.was.LastKnownELR):
+	case lastKnownLostItsLog:
 		r.LastKnownELR = listed(c.lastKnown)
 	}
 }

@@ -24,7 +24,8 @@ type notice struct {
 	// successor is NoLeader if the leader is just to lose its replica.
 	successor int32
 	deadline  time.Time
-	heeded    bool
+	// confirmed means that the in-sync replicas have all that the leader has acknowledged.
+	confirmed bool
 }
 
 // resumeNotices continues the handovers of an earlier controller. It may have ended before it stored a reassignment's notice.
@@ -54,28 +55,31 @@ func (n notices) give(k kafka.TopicIDPartition, p *metadata.Partition, successor
 	n[k].successor = successor
 }
 
-// heed takes the offsets of the notices that a heartbeat reports.
-func (n notices) heed(offsets []int64) {
+// confirm takes the offsets of the notices that a heartbeat reports.
+func (n notices) confirm(offsets []int64) {
 	if len(offsets) == 0 {
 		return
 	}
 	slices.Sort(offsets)
 	for _, given := range n {
 		_, reported := slices.BinarySearch(offsets, given.Offset)
-		given.heeded = given.heeded || reported
+		given.confirmed = given.confirmed || reported
 	}
 }
 
 // due returns the partitions whose notices are to be stored, or have run their course.
 func (n notices) due(image *metadata.Image, now time.Time) (keys []kafka.TopicIDPartition) {
 	for k, given := range n {
-		if given.Offset == 0 || given.heeded || !given.holds(image.Partition(k.TopicID, k.Partition)) || !now.Before(given.deadline) {
+		isNew := given.Offset == 0
+		hasEnded := given.confirmed || !given.holds(image.Partition(k.TopicID, k.Partition)) || !now.Before(given.deadline)
+		if isNew || hasEnded {
 			keys = append(keys, k)
 		}
 	}
 	return keys
 }
 
+// holds reports whether the leader that got the notice still leads.
 func (n *notice) holds(p *metadata.Partition) bool { return p != nil && p.LeaderEpoch == n.LeaderEpoch }
 
 // needsNotice reports whether the leader may be replaced only after a notice. One that is in trouble is replaced at once.
@@ -112,13 +116,13 @@ func (m *Manager) advanceNotices() (records []metarecord.Record) {
 	return records
 }
 
-// replaceLeader returns the change that has waited for a notice, as far as it is still possible. If the leader has not heeded the
+// replaceLeader returns the change that has waited for a notice, as far as it is still possible. If the leader has not confirmed the
 // notice in time, or another leader epoch has begun, only a reassignment goes on, with a new notice.
 func (m *Manager) replaceLeader(k kafka.TopicIDPartition, given *notice) metarecord.Record {
 	t := m.image.Topic(k.TopicID)
 	c := m.activeChange(t, k.Partition)
-	c.noticeServed = given.holds(c.was) && given.heeded
-	if given.holds(c.was) && !given.heeded {
+	c.noticeServed = given.holds(c.was) && given.confirmed
+	if given.holds(c.was) && !given.confirmed {
 		m.logger.Warn("a leader stays for now, because its followers lack records that it has acknowledged",
 			"topic", t.Name, "partition", k.Partition, "leader", c.was.Leader, "waited", metadata.HandoverTimeout)
 	}

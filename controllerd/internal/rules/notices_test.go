@@ -23,7 +23,7 @@ func (w *world) finishHandovers() {
 	w.t.Helper()
 	w.followUp()
 	for _, stamp := range metadata.Notices(w.m.Image()) {
-		w.m.notices.heed([]int64{stamp.Offset})
+		w.m.notices.confirm([]int64{stamp.Offset})
 	}
 	w.followUp()
 }
@@ -93,13 +93,13 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 		},
 	}
 	ends := map[string]func(w *world){
-		"it is heeded": func(w *world) { w.reportNotices(1) },
-		"it is heeded late": func(w *world) {
+		"it is confirmed": func(w *world) { w.reportNotices(1) },
+		"it is confirmed late": func(w *world) {
 			w.advance(metadata.HandoverTimeout)
 			w.followUp()
 			p := w.partition("t", 0)
 			if p.Leader != 1 {
-				w.t.Fatalf("got the leader %d after a notice that was not heeded, want node 1 to stay", p.Leader)
+				w.t.Fatalf("got the leader %d after a notice that was not confirmed, want node 1 to stay", p.Leader)
 			}
 			if !p.IsReassigning() {
 				w.electPreferred()

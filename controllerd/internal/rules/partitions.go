@@ -154,7 +154,7 @@ func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) De
 	}
 	d := Decision{Reply: resp}
 	// Replicas in a directory that is no longer online cannot stay in sync.
-	offline := m.newChanges(leaving(b.ID))
+	offline := m.newChanges(outOfService(b.ID))
 	for i := range req.Directories {
 		dir := &req.Directories[i]
 		out := kmsg.AssignReplicasToDirsResponseDirectory{ID: dir.ID}

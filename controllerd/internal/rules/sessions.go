@@ -19,10 +19,13 @@ func (m *Manager) holdsID(key metadata.Member, epoch int64) bool {
 	return !m.settings.SingleProcess && s != nil && s.Epoch == epoch && m.sessions.IsAlive(s, m.now)
 }
 
-// isShuttingDown reports whether a storage node gives its leaderships away.
+// isShuttingDown reports whether a storage node gives its leaderships away in order to stop. That is not a drain, which moves its replicas.
 func (m *Manager) isShuttingDown(b *metadata.Broker) bool {
+	if b.InControlledShutdown && !b.Fenced {
+		return true
+	}
 	s := m.sessions.Node(b.ID)
-	return b.InControlledShutdown && !b.Fenced || s != nil && s.Epoch == b.Epoch && s.Shutdown >= 0
+	return s != nil && s.Epoch == b.Epoch && s.Shutdown >= 0
 }
 
 // lowestActiveOffset returns the lowest offset that the storage nodes in service have applied.

@@ -11,7 +11,7 @@ import (
 )
 
 // This file chooses a leader when no replica is known to have every acknowledged record (KIP-966's unclean recovery). Nodes report
-// the logs of partitions without a leader in their heartbeats, and the most complete log wins. A node of release 0.2 reports none.
+// the logs of partitions without a leader in their heartbeats, and the most complete log wins.
 
 // outage is what this controller has seen of a partition's replicas since it lost its leader. After a failover it is empty, which
 // only makes the election wait for more replicas.
@@ -36,6 +36,7 @@ func (c *change) key() kafka.TopicIDPartition {
 
 // noteCrash records that a member of the ISR or ELR has returned from an unclean shutdown.
 func (c *change) noteCrash(node int32) {
+	c.mayLackRecords = node
 	o := c.m.outages[c.key()]
 	o.crashed = append(without(o.crashed, []int32{node}), node)
 	c.m.outages[c.key()] = o
@@ -44,7 +45,7 @@ func (c *change) noteCrash(node int32) {
 // noteLoss takes away every claim to leadership from a replica whose records are gone. If the partition has a leader and the
 // replica is in its ISR, it has copied them again.
 func (c *change) noteLoss(node int32) {
-	c.unclean = node
+	c.mayLackRecords = node
 	if !leaderless(c.was) {
 		return
 	}
@@ -52,7 +53,9 @@ func (c *change) noteLoss(node int32) {
 	c.isr = without(c.isr, []int32{node})
 	c.mayEmptyISR = true
 	o := c.m.outages[c.key()]
-	c.m.outages[c.key()] = outage{without(o.crashed, []int32{node}), append(without(o.lost, []int32{node}), node)}
+	o.crashed = without(o.crashed, []int32{node})
+	o.lost = append(without(o.lost, []int32{node}), node)
+	c.m.outages[c.key()] = o
 }
 
 // dropLostReplicas returns the records for the replicas that a starting node reports as lost, and that could still be elected.
@@ -78,10 +81,10 @@ func (m *Manager) resumeElections() []metarecord.Record {
 		return nil
 	}
 	m.electionsWait = false
-	return m.changesWhere(leaving(metadata.NoLeader), leaderless)
+	return m.changesWhere(noEvent(), leaderless)
 }
 
-// contents ranks what a replica is known to hold.
+// contents ranks what a replica is known to hold, the worst first.
 type contents int
 
 const (
@@ -103,26 +106,32 @@ type candidate struct {
 
 // beats reports whether a has the more complete log: the later leader epoch, and then the later end.
 func (a candidate) beats(b candidate) bool {
+	epochsAreKnown := a.log.LastEpoch >= 0 && b.log.LastEpoch >= 0
 	switch {
 	case a.contents != b.contents:
 		return a.contents > b.contents
-	case a.log.LastEpoch != b.log.LastEpoch && min(a.log.LastEpoch, b.log.LastEpoch) >= 0:
+	case epochsAreKnown && a.log.LastEpoch != b.log.LastEpoch:
 		return a.log.LastEpoch > b.log.LastEpoch
 	}
 	return a.log.EndOffset > b.log.EndOffset
 }
 
-// survey is the state of all replicas of a partition.
+// survey is the state of all replicas of a partition. Each flag is set if it holds for some replica. A replica is trusted if it was
+// the last leader, or had every committed record until it crashed. It can then lack only what it had not flushed.
 type survey struct {
 	// best has the node NoLeader if no replica can lead.
 	best candidate
-	// trusted is set if a replica can lead that had every record before a crash.
-	trusted bool
-	// intact is set if such a replica still has records, and lost if any replica has lost its log.
-	intact, lost bool
-	// The others are set if some replica is in service but has not reported its log, is on a node that is starting, is both
-	// starting and trusted, or cannot lead for any reason.
-	unreported, starting, startingTrusted, absent bool
+
+	// These are about the replicas that can lead.
+	trusted            bool
+	trustedWithRecords bool
+	lostItsLog         bool
+	awaitsReport       bool
+
+	// These are about the others.
+	cannotLead      bool
+	starting        bool
+	startingTrusted bool
 }
 
 func (c *change) survey() survey {
@@ -133,8 +142,8 @@ func (c *change) survey() survey {
 		trusted := lastLeader || slices.Contains(o.crashed, node)
 		log, reported, expected := c.m.logOf(node, c.key(), c.was)
 		if !c.canLead(node) || log.Offline {
-			starting := node == c.unclean || c.m.isStarting(node)
-			s.absent = true
+			starting := node == c.mayLackRecords || c.m.isStarting(node)
+			s.cannotLead = true
 			s.starting = s.starting || starting
 			s.startingTrusted = s.startingTrusted || starting && trusted
 			continue
@@ -151,11 +160,12 @@ func (c *change) survey() survey {
 		case trusted:
 			next.contents = unknownTrustedLog
 		}
-		s.intact = s.intact || trusted && next.contents >= someRecords
-		s.lost = s.lost || next.contents == lostLog
+		s.trustedWithRecords = s.trustedWithRecords || trusted && next.contents >= someRecords
+		s.lostItsLog = s.lostItsLog || next.contents == lostLog
 		s.trusted = s.trusted || trusted
-		s.unreported = s.unreported || expected && !reported
-		if s.best.node == metadata.NoLeader || next.beats(s.best) || lastLeader && !s.best.beats(next) {
+		s.awaitsReport = s.awaitsReport || expected && !reported
+		winsTie := lastLeader && !s.best.beats(next)
+		if s.best.node == metadata.NoLeader || next.beats(s.best) || winsTie {
 			s.best = next
 		}
 	}
@@ -164,28 +174,41 @@ func (c *change) survey() survey {
 
 // electOutOfSync returns the replica with the most complete log, or NoLeader if it is better to wait for other replicas.
 func (c *change) electOutOfSync() int32 {
-	nobodyEligible := len(c.isr) == 0 && len(c.elr) == 0 && (c.elrEnabled || c.mayEmptyISR || len(c.was.ISR) == 0)
-	unclean := c.election == electUnclean || c.election == electForced
-	if !nobodyEligible && !unclean {
+	// The last member of an ISR that stays on record has every committed record, like an eligible leader replica.
+	keepsLastMember := !c.elrEnabled && !c.mayEmptyISR && len(c.was.ISR) > 0
+	completeReplicaMayReturn := len(c.isr) > 0 || len(c.elr) > 0 || keepsLastMember
+	if completeReplicaMayReturn && !c.election.acceptsLoss() {
 		return metadata.NoLeader
 	}
 	s := c.survey()
-	var decided bool
-	switch {
-	case s.best.node == metadata.NoLeader:
-	case s.best.contents <= emptyLog && (s.starting || s.unreported):
-		// Anything that is about to arrive is at least as good.
-	case c.election == electForced:
-		decided = true
-	case s.unreported || s.startingTrusted:
-	default:
-		decided = !s.absent || s.trusted || unclean && s.best.contents != lostLog
-	}
-	if !decided {
+	if !s.isConclusive(c.election) {
 		c.m.electionsWait = true
 		return metadata.NoLeader
 	}
 	return s.best.node
+}
+
+// acceptsLoss reports whether the topic or an operator prefers losing records to having no leader.
+func (e election) acceptsLoss() bool { return e == electUnclean || e == electForced }
+
+// isConclusive reports whether the best replica should be elected now. The followers will cut their logs back to its log, so this
+// cannot be undone.
+func (s *survey) isConclusive(kind election) bool {
+	switch {
+	case s.best.node == metadata.NoLeader:
+		return false
+	case s.best.contents <= emptyLog && (s.starting || s.awaitsReport):
+		return false // Anything that is about to arrive is at least as good.
+	case kind == electForced:
+		return true
+	case s.awaitsReport || s.startingTrusted:
+		return false // A better log may be one heartbeat away.
+	case !s.cannotLead:
+		return true // All logs have been compared.
+	case s.trusted:
+		return true // The best log is at least as complete as one that had every record.
+	}
+	return kind.acceptsLoss() && s.best.contents != lostLog
 }
 
 // vouchesForLeader reports whether a tiered partition's election out of sync can expect no more complete log than the one that it
@@ -202,7 +225,9 @@ func (c *change) vouchesForLeader() bool {
 		return false // Its node needs no word.
 	}
 	s := c.survey()
-	return s.intact && !c.was.RecoveringUnclean || !s.absent && !s.unreported && !s.lost
+	comparedWithTrusted := s.trustedWithRecords && !c.was.RecoveringUnclean
+	comparedWithAll := !s.cannotLead && !s.awaitsReport && !s.lostItsLog
+	return comparedWithTrusted || comparedWithAll
 }
 
 // logOf returns a node's report on a partition, if it was made while the partition had no leader. expected means that the node
@@ -212,7 +237,9 @@ func (m *Manager) logOf(node int32, k kafka.TopicIDPartition, p *metadata.Partit
 	if s == nil {
 		return log, false, false
 	}
-	if l, ok := s.Logs[k]; ok && (l.Offline || leaderless(p) && l.LeaderEpoch == p.LeaderEpoch) {
+	l, ok := s.Logs[k]
+	isCurrent := leaderless(p) && l.LeaderEpoch == p.LeaderEpoch // Under a leader, the log may have changed since.
+	if ok && (l.Offline || isCurrent) {
 		return l, true, true
 	}
 	return log, false, !s.OmitsLogs

@@ -15,7 +15,7 @@ type Session struct {
 	Epoch, Registered int64
 	// Applied is the offset up to which it has applied the log, -1 while unknown.
 	Applied int64
-	// Shutdown is the offset of the records that moved its leaderships away, -1 while it is not leaving.
+	// Shutdown is the offset of the records that moved its leaderships away, -1 while it is not shutting down.
 	Shutdown int64
 	// WantsShutdown is set from a storage node's first request to shut down, even while it waits for its turn.
 	WantsShutdown bool

@@ -178,8 +178,8 @@ func mutants() []mutant {
 		{
 			name:  "unclean-election-unasked",
 			file:  rules + "/unclean.go",
-			old:   "unclean := c.election == electUnclean || c.election == electForced",
-			new:   "unclean := true",
+			old:   "return e == electUnclean || e == electForced",
+			new:   "return true",
 			tests: []selection{{rules, ""}},
 		},
 		{
