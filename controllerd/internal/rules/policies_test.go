@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -129,5 +130,23 @@ func TestPoliciesCoverEveryWay(t *testing.T) {
 	}
 	if got := w.m.Image().ConfigResources(metadata.ResourcePolicy); len(got) != 1 {
 		t.Errorf("got the policies %q, want only the cluster's", got)
+	}
+}
+
+func TestAChangeOfTheBalancerIsJudgedAlikeAfterEveryCaller(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1, 2, 3)
+	acme := w.limitedTenant(map[string]string{})
+	topic := acme.Add("a")
+	w.mustCreate(newTopic(topic, 1, 3, "leader.replication.throttled.replicas", "0:1, 0:2")) // Only the operator may set that.
+	rule := topicpolicy.Rule{Subject: "replicas", Min: "2"}
+	w.outcomeFor("", topicpolicy.Request("acme", rule.Subject, rule.Encode()))
+	for _, previous := range []string{"", "User:root", acme.AddToPrincipal("User:alice")} {
+		for replicas, want := range map[int]errcode.Code{1: errcode.PolicyViolation, 2: errcode.None} {
+			w.outcomeFor(previous, &kmsg.ListPartitionReassignmentsRequest{})
+			if _, err := w.m.ChangeBalancer(&balance.Change{Replicas: map[string]int{topic: replicas}}); errcode.Of(err) != want {
+				t.Errorf("%d replicas after a request of %q: got %v, want %s", replicas, previous, err, want.Name())
+			}
+		}
 	}
 }
