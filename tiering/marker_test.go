@@ -222,19 +222,6 @@ func TestOfTwoFirstMarkersOneCounts(t *testing.T) {
 	})
 }
 
-func TestCopiesGoOnUnderAControllerThatRecordsNoMarker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		defer w.stop()
-		w.record = func(context.Context, clustersettings.StoreMarker) error { return nil }
-		w.node.end = 35
-		w.round()
-		if w.objects() != 9 {
-			t.Errorf("got %d objects, want 9", w.objects())
-		}
-	})
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -501,8 +501,6 @@ func (x *UploadResponse) GetCustomMetadata() []byte {
 
 type PackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Release 0.7 sends only this: its job as JSON in gzip. Later releases refuse that, and the sender then copies by itself.
-	Job []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// The id of the recovery point, which is also that of its hold on the logs.
 	Point          int64 `protobuf:"varint,2,opt,name=point,proto3" json:"point,omitempty"`
 	MetadataOffset int64 `protobuf:"varint,3,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
@@ -543,13 +541,6 @@ func (x *PackRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
 func (*PackRequest) Descriptor() ([]byte, []int) {
 	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *PackRequest) GetJob() []byte {
-	if x != nil {
-		return x.Job
-	}
-	return nil
 }
 
 func (x *PackRequest) GetPoint() int64 {
@@ -692,8 +683,6 @@ func (x *PackRange) GetCompacted() bool {
 
 type PackResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Release 0.7's answer to a job.
-	Job []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// One for each range of the request.
 	Ranges []*PackedRange `protobuf:"bytes,2,rep,name=ranges,proto3" json:"ranges,omitempty"`
 	// Why the object store has not taken everything. The ranges have what it has taken.
@@ -730,13 +719,6 @@ func (x *PackResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PackResponse.ProtoReflect.Descriptor instead.
 func (*PackResponse) Descriptor() ([]byte, []int) {
 	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *PackResponse) GetJob() []byte {
-	if x != nil {
-		return x.Job
-	}
-	return nil
 }
 
 func (x *PackResponse) GetRanges() []*PackedRange {
@@ -952,14 +934,13 @@ const file_tiering_v1_peers_proto_rawDesc = "" +
 	"\vdescription\x18\a \x01(\v2,.chancery.storage.v1.DescribeSegmentResponseR\vdescription\x127\n" +
 	"\x06epochs\x18\b \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"9\n" +
 	"\x0eUploadResponse\x12'\n" +
-	"\x0fcustom_metadata\x18\x01 \x01(\fR\x0ecustomMetadata\"\xc7\x01\n" +
-	"\vPackRequest\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\fR\x03job\x12\x14\n" +
+	"\x0fcustom_metadata\x18\x01 \x01(\fR\x0ecustomMetadata\"\xc0\x01\n" +
+	"\vPackRequest\x12\x14\n" +
 	"\x05point\x18\x02 \x01(\x03R\x05point\x12'\n" +
 	"\x0fmetadata_offset\x18\x03 \x01(\x03R\x0emetadataOffset\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x126\n" +
 	"\x06ranges\x18\x05 \x03(\v2\x1e.chancery.tiering.v1.PackRangeR\x06ranges\x12\x1b\n" +
-	"\tmax_bytes\x18\x06 \x01(\x03R\bmaxBytes\"\xef\x01\n" +
+	"\tmax_bytes\x18\x06 \x01(\x03R\bmaxBytesJ\x04\b\x01\x10\x02R\x03job\"\xef\x01\n" +
 	"\tPackRange\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\fR\atopicId\x12\x1c\n" +
@@ -970,11 +951,10 @@ const file_tiering_v1_peers_proto_rawDesc = "" +
 	"\n" +
 	"end_offset\x18\x06 \x01(\x03R\tendOffset\x12\x12\n" +
 	"\x04held\x18\a \x01(\bR\x04held\x12\x1c\n" +
-	"\tcompacted\x18\b \x01(\bR\tcompacted\"\x7f\n" +
-	"\fPackResponse\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\fR\x03job\x128\n" +
+	"\tcompacted\x18\b \x01(\bR\tcompacted\"x\n" +
+	"\fPackResponse\x128\n" +
 	"\x06ranges\x18\x02 \x03(\v2 .chancery.tiering.v1.PackedRangeR\x06ranges\x12#\n" +
-	"\rstore_failure\x18\x03 \x01(\tR\fstoreFailure\"\xed\x01\n" +
+	"\rstore_failure\x18\x03 \x01(\tR\fstoreFailureJ\x04\b\x01\x10\x02R\x03job\"\xed\x01\n" +
 	"\vPackedRange\x128\n" +
 	"\x06pieces\x18\x01 \x03(\v2 .chancery.tiering.v1.PackedPieceR\x06pieces\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x03R\n" +

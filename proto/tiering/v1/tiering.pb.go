@@ -103,9 +103,9 @@ type ReadRequest struct {
 	Timed bool `protobuf:"varint,13,opt,name=timed,proto3" json:"timed,omitempty"`
 	// Asks an instance that does not own the shard to read all the same, with the owner's metadata. Releases before 0.5 refuse.
 	AnyInstance bool `protobuf:"varint,14,opt,name=any_instance,json=anyInstance,proto3" json:"any_instance,omitempty"`
-	// Bounds the batch that min_one lets exceed max_bytes; 0 for no bound. Releases before 0.7 ignore it.
+	// Bounds the batch that min_one lets exceed max_bytes; 0 for no bound.
 	MaxFirstBatchBytes int32 `protobuf:"varint,15,opt,name=max_first_batch_bytes,json=maxFirstBatchBytes,proto3" json:"max_first_batch_bytes,omitempty"`
-	// Set while the tenant waits for its turns at the store, which reading ahead would get around. Releases before 0.8 ignore it.
+	// Set while the tenant waits for its turns at the store, which reading ahead would get around.
 	NoReadAhead   bool `protobuf:"varint,16,opt,name=no_read_ahead,json=noReadAhead,proto3" json:"no_read_ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

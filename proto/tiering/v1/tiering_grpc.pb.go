@@ -38,7 +38,7 @@ type TieringClient interface {
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
 	// FindOffset finds the first remote record at or after a timestamp.
 	FindOffset(ctx context.Context, in *FindOffsetRequest, opts ...grpc.CallOption) (*FindOffsetResponse, error)
-	// Confirm asks the store whether it has the objects of some offsets. Releases before 0.9 do not serve it.
+	// Confirm asks the store whether it has the objects of some offsets.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
 	// FindEnd tells a leader that was elected out of sync where the remote segments that continue its log end. Releases before 1.0 do
 	// not serve it.
@@ -104,7 +104,7 @@ type TieringServer interface {
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
 	// FindOffset finds the first remote record at or after a timestamp.
 	FindOffset(context.Context, *FindOffsetRequest) (*FindOffsetResponse, error)
-	// Confirm asks the store whether it has the objects of some offsets. Releases before 0.9 do not serve it.
+	// Confirm asks the store whether it has the objects of some offsets.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
 	// FindEnd tells a leader that was elected out of sync where the remote segments that continue its log end. Releases before 1.0 do
 	// not serve it.

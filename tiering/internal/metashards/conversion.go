@@ -2,7 +2,6 @@ package metashards
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"time"
 
@@ -22,15 +21,11 @@ const settleIntervals = 2
 
 // Convert lets the cluster keep the metadata of old segments in index objects, from now on and for good.
 func (s *Set) Convert(ctx context.Context) (*tieringclient.ConvertReport, error) {
-	isConverted := func() bool { return clustersettings.IsConverted(s.deps.View.Applied()) }
-	if isConverted() {
+	if clustersettings.IsConverted(s.deps.View.Applied()) {
 		return &tieringclient.ConvertReport{Already: true}, nil
 	}
 	if err := s.deps.View.AskController(ctx, clustersettings.ConvertRequest()); err != nil {
 		return nil, err
-	}
-	if !isConverted() {
-		return nil, errors.New("the active controller is older than 0.9; upgrade all controllers, and try again")
 	}
 	s.deps.Logger.Warn("converted the cluster on request; releases before 0.9 can no longer run its tiering")
 	return &tieringclient.ConvertReport{}, nil

@@ -78,7 +78,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// Release 0.7 has written this, and reads it from a writer that runs beside it.
+// Release 0.7 has written this format, which has no index.
 func TestManifestFormat(t *testing.T) {
 	const text = `{"id":2,"parent":1,"time":"2026-03-01T12:00:00Z","interval_ms":60000,"doubt":"d","atomic":1,` +
 		`"metadata":{"key":"m","bytes":3,"crc32c":4},"defaults":{"retention.ms":"5"},"topics":[{"name":"t",` +

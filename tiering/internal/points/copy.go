@@ -106,7 +106,7 @@ func (w *Writer) instanceFor(image *metadata.Image, node int32) int32 {
 		zone = b.Zone()
 	}
 	instance := w.pick(image, zone, uint64(uint32(node)))
-	if s := image.Service(metadata.Tiering, instance); s == nil || !s.Supports(metadata.IndexesPoints) {
+	if s := image.Service(metadata.Tiering, instance); s == nil || !s.Supports(metadata.KeepsPoints) {
 		return w.ID
 	}
 	return instance

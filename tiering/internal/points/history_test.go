@@ -266,7 +266,7 @@ func (h *history) attempt() {
 	p := h.finish(d)
 	var err error
 	if h.oneIn(15) {
-		err = h.chain.commit(h.t.Context(), p) // An instance of 0.7 is running.
+		err = h.chain.commit(h.t.Context(), p) // The bucket may have manifests of format 0.
 	} else {
 		err = h.commit(p)
 	}

@@ -71,11 +71,11 @@ func TestIndexFormat(t *testing.T) {
 	}
 }
 
-// Release 0.7 reads what is before "format". The comment on manifest says why that must stay as it is.
 func TestIndexedManifestFormat(t *testing.T) {
-	const want = `{"id":0,"time":"1970-01-01T00:00:00.003Z","interval_ms":60000,` +
-		`"metadata":{"key":"packs/metadata/this-point-needs-release-0.8-or-later","bytes":1,"crc32c":0},"defaults":null,"topics":null,` +
-		`"format":2,"indexed":{"id":2,"parent":1,"time":"1970-01-01T00:00:00.003Z","interval_ms":60000,"restore_epoch":5,` +
+	// Releases up to 1.0 have begun each manifest with this.
+	const placeholder = `"id":0,"time":"1970-01-01T00:00:00.003Z","interval_ms":60000,` +
+		`"metadata":{"key":"packs/metadata/this-point-needs-release-0.8-or-later","bytes":1,"crc32c":0},"defaults":null,"topics":null,`
+	const want = `{"format":2,"indexed":{"id":2,"parent":1,"time":"1970-01-01T00:00:00.003Z","interval_ms":60000,"restore_epoch":5,` +
 		`"doubt":"d","atomic":1,"tenants":{"by_prefix":{"_t4k3x9q-":{"doubt":"d","atomic":1}},"others":{"atomic":2}},` +
 		`"metadata":{"key":"m","bytes":3,"crc32c":0},"defaults":null,"topics":null},` +
 		`"index":{"snapshot":[{"key":"s","bytes":4,"crc32c":5}],"changes":[{"key":"c","bytes":6,"crc32c":7}]}}`
@@ -84,6 +84,17 @@ func TestIndexedManifestFormat(t *testing.T) {
 	p.index = index{Snapshot: []Piece{{Key: "s", Bytes: 4, CRC32C: 5}}, Changes: []Piece{{Key: "c", Bytes: 6, CRC32C: 7}}}
 	if got := jsonOf(manifestOf(p)); got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	b, _ := newStrictBucket(t)
+	for _, text := range []string{want, "{" + placeholder + want[1:]} {
+		succeed(t, b.put(t.Context(), pointsFolder+"2.1", backup.Compress(json.RawMessage(text))))
+		listed, err := b.listPoints(t.Context(), pointsFolder)
+		succeed(t, err)
+		got, err := b.loadManifest(t.Context(), listed[0])
+		succeed(t, err)
+		if again := jsonOf(manifestOf(got)); again != want {
+			t.Errorf("read %s as %s, want %s", text, again, want)
+		}
 	}
 }
 

@@ -30,32 +30,24 @@ const (
 	partsAtOnce = 8
 )
 
-// manifest is the stored form of a point, as JSON in gzip. Release 0.7 knows only the embedded Point, with all topics in it.
-//
-// In indexedFormat the point is in Indexed, and the embedded one is there for a process of 0.7, which cannot be told that a format is
-// newer. If it could not read the manifest, it would take it for damage and delete its packs. Instead it reads a point with the id 0,
-// before which no pack is old enough to go. That point has no topics and its metadata does not exist, so nothing is restored from it,
-// and a writer that goes on from it copies everything again.
+// manifest is the stored form of a point, as JSON in gzip.
 type manifest struct {
-	Point
+	// Point is the whole point in format 0, which has no index. In indexedFormat, releases up to 1.0 have stored a placeholder here.
+	*Point
 	Format  int    `json:"format,omitempty"`
 	Indexed *Point `json:"indexed,omitempty"`
 	Index   index  `json:"index,omitzero"`
 }
 
-// manifestOf returns a point's manifest, which is in 0.7's format if the point has no index.
+// manifestOf returns a point's manifest, which is in format 0 if the point has no index.
 func manifestOf(p *Point) manifest {
 	if len(p.index.Snapshot) == 0 {
-		return manifest{Point: *p}
+		return manifest{Point: p}
 	}
 	indexed := *p
 	indexed.Topics = nil
 	indexed.Deleted = nil
-	absent := Piece{Key: metadataFolder + "this-point-needs-release-0.8-or-later", Bytes: 1}
-	return manifest{
-		Point:  Point{Time: p.Time, IntervalMs: p.IntervalMs, Metadata: absent},
-		Format: indexedFormat, Indexed: &indexed, Index: p.index,
-	}
+	return manifest{Format: indexedFormat, Indexed: &indexed, Index: p.index}
 }
 
 // listedPoint is a manifest, with what its name says.
@@ -156,12 +148,12 @@ func (b Bucket) putCheckpoint(ctx context.Context, p *Point) error {
 
 // loadManifest reads a point without the topics that are in its index.
 func (b Bucket) loadManifest(ctx context.Context, o listedPoint) (*Point, error) {
-	var m manifest
+	m := manifest{Point: new(Point)}
 	if err := b.decode(ctx, o.Info, &m); err != nil {
 		return nil, fmt.Errorf("read a recovery point: %w", err)
 	}
 	if m.Format == 0 {
-		return o.redate(&m.Point), nil
+		return o.redate(m.Point), nil
 	}
 	if m.Format != indexedFormat || m.Indexed == nil {
 		return nil, fmt.Errorf("the recovery point %s has format %d; use the release that has written it", b.root()+o.Key, m.Format)

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
@@ -28,9 +27,6 @@ const (
 // Pack does a step of a point: it copies ranges of logs into the store. The response names all that the store has taken, also if a
 // leader or the store has failed.
 func (e *Env) Pack(ctx context.Context, req *tieringv1.PackRequest) (*tieringv1.PackResponse, error) {
-	if len(req.GetJob()) > 0 {
-		return nil, errcode.UnsupportedVersion.Errorf("this instance copies only for a writer of release 0.8 or later")
-	}
 	if err := e.Metadata.Await(ctx, req.GetMetadataOffset()); err != nil {
 		return nil, err
 	}

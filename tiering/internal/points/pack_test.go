@@ -3,13 +3,10 @@ package points
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"testing"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -129,15 +126,5 @@ func TestACopyThatADeletionOvertakesIsNotAtomic(t *testing.T) {
 	succeed(t, err)
 	if point := p.finish(d); point.Doubt == "" || point.Topics[0].Logs[0].Start != 3 {
 		t.Errorf("got %+v, want a doubt and a log that starts at 3", point)
-	}
-}
-
-// A writer of 0.7 copies by itself after an error. An answer without results would fail its point.
-func TestAJobOfRelease07IsRefused(t *testing.T) {
-	const job = `{"Point":2,"MetadataOffset":7,"Tasks":[{"Partition":{"Topic":"t","ID":[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Number":0},` +
-		`"Log":{"end":3},"From":0,"Compaction":null,"Failure":"","Doubt":""}]}`
-	_, err := new(Env).Pack(t.Context(), &tieringv1.PackRequest{Job: backup.Compress(json.RawMessage(job))})
-	if errcode.Of(err) != errcode.UnsupportedVersion {
-		t.Errorf("got %v, want UNSUPPORTED_VERSION", err)
 	}
 }

@@ -127,8 +127,6 @@ func (s *logSource) compaction(ctx context.Context) (*storagev1.Compaction, erro
 	switch {
 	case now.err != nil:
 		return nil, now.err
-	case now.GetCompaction() == nil:
-		return nil, errors.New("it is compacted, and its leader runs a release without recovery points")
 	case now.GetLeaderEpoch() != s.leaderEpoch:
 		return nil, errNewLeader
 	}

@@ -257,20 +257,12 @@ func (w *Writer) mayWrite(ctx context.Context, image *metadata.Image) error {
 	if metadata.RestoreStage(image).IsPending() {
 		return errUnconfirmed
 	}
-	if s := instanceWithout(image, metadata.KeepsPoints); s != nil {
-		return fmt.Errorf("tiering instance %d would delete what points need; upgrade it, and set recovery.points.enable=true", s.ID)
-	}
-	return w.checkClaim(ctx)
-}
-
-// instanceWithout returns a running tiering instance that lacks a capability, or nil.
-func instanceWithout(image *metadata.Image, c metadata.Capability) *metadata.Service {
 	for _, s := range image.Services(metadata.Tiering) {
-		if !s.Fenced && !s.Supports(c) {
-			return s
+		if !s.Fenced && !s.Supports(metadata.KeepsPoints) {
+			return fmt.Errorf("tiering instance %d would delete what points need; set recovery.points.enable=true there", s.ID)
 		}
 	}
-	return nil
+	return w.checkClaim(ctx)
 }
 
 // register lets a new cluster find this one's id.
@@ -325,9 +317,6 @@ func (w *Writer) upkeep(c *cutter) upkeep {
 		pointsKept: max(1, int64(w.retention()/w.interval())),
 		maxPieces:  maxSharedPieces,
 	}
-	if instanceWithout(c.image, metadata.IndexesPoints) != nil {
-		u.maxPieces = min(u.maxPieces, fewPieces*len(c.logs)) // Each manifest lists them all.
-	}
 	w.update(func() { u.inspection = w.inspection })
 	return u
 }
@@ -373,11 +362,8 @@ func (w *Writer) complete(ctx context.Context, atCut *metadata.Image, d *draft, 
 	p.Metadata = w.sealed
 	p.Defaults = w.defaults(atCut)
 
-	// Any instance may have to restore a topic from this point, or to go on from it.
-	if instanceWithout(now, metadata.IndexesPoints) == nil {
-		if err := w.chain.putIndex(ctx, p, u); err != nil {
-			return nil, err
-		}
+	if err := w.chain.putIndex(ctx, p, u); err != nil {
+		return nil, err
 	}
 	// Another cluster may have taken the store over during a long copy, or another instance the shard.
 	if err := w.checkClaim(ctx); err != nil {
