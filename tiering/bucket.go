@@ -140,9 +140,10 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	if err != nil {
 		search, cancel := context.WithTimeout(ctx, searchTimeout)
 		defer cancel()
-		damage := bucket.Check(search, nil, p)
-		return nil, fmt.Errorf("%w\nevery restore needs the metadata; correct recovery.points.key.file, or set recovery.restore.at",
-			cmp.Or(damage, err))
+		if damage := bucket.Check(search, nil, p); damage != nil {
+			err = damage
+		}
+		return nil, fmt.Errorf("%w\nevery restore needs the metadata; correct recovery.points.key.file, or set recovery.restore.at", err)
 	}
 	moves, warning, err := bucket.FindMoves(ctx, p, metadata.ClusterRestore(out.point.Image).Moves)
 	if err != nil {

@@ -82,8 +82,10 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 			}
 			return ctx.Err()
 		})
-		readErr := readers.Wait()
-		if err := cmp.Or(readErr, err); err != nil {
+		if readErr := readers.Wait(); readErr != nil {
+			return nil, nil, readErr
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -148,10 +148,10 @@ func (w *world) cutPoint() *points.Point {
 	return &points.Point{Metadata: pack([]byte("metadata"), 0), Topics: []points.Topic{shards, {Name: "tiered", ID: tieredID, Logs: []points.Log{remote}}}}
 }
 
-// The verdicts beside the kinds of faults.
+// The answers beside the kinds of faults.
 const isIntact, isUnknown = "intact", "unknown"
 
-func (w *world) verdictOfCheck() string {
+func (w *world) answerOfCheck() string {
 	w.watchRounds(6)
 	switch got := w.checked(); {
 	case len(got.Faults) > 0:
@@ -162,7 +162,7 @@ func (w *world) verdictOfCheck() string {
 	return isIntact
 }
 
-func (w *world) verdictOfFsck() string {
+func (w *world) answerOfFsck() string {
 	switch got, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{OlderThan: 24 * time.Hour}); {
 	case err != nil, len(got.Errors) > 0:
 		return isUnknown
@@ -174,7 +174,7 @@ func (w *world) verdictOfFsck() string {
 	return isIntact
 }
 
-func (w *world) verdictOfRestore(p *points.Point) string {
+func (w *world) answerOfRestore(p *points.Point) string {
 	err := w.s.points.Bucket().Check(w.t.Context(), w.s.store.Manager(), p)
 	if err == nil {
 		return isIntact
@@ -187,7 +187,7 @@ func (w *world) verdictOfRestore(p *points.Point) string {
 	return isUnknown
 }
 
-func (w *world) expectVerdict(judge, got, want string) {
+func (w *world) expectAnswer(judge, got, want string) {
 	w.t.Helper()
 	if got != want {
 		w.t.Errorf("%s: got %s, want %s", judge, got, want)
@@ -223,11 +223,11 @@ func TestTheCheckFsckAndARestoreAgree(t *testing.T) {
 				b.key = w.keyOf(tt.segment)
 				b.objectState = tt.state
 				if tt.needsSample {
-					w.verdictOfCheck()
+					w.answerOfCheck()
 				}
-				w.expectVerdict("restore", w.verdictOfRestore(w.cutPoint()), tt.want)
-				w.expectVerdict("fsck", w.verdictOfFsck(), tt.want)
-				w.expectVerdict("check", w.verdictOfCheck(), tt.want)
+				w.expectAnswer("restore", w.answerOfRestore(w.cutPoint()), tt.want)
+				w.expectAnswer("fsck", w.answerOfFsck(), tt.want)
+				w.expectAnswer("check", w.answerOfCheck(), tt.want)
 
 				w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true, ForgetDamaged: true})
 				if lost := strings.Contains(w.remote(tiered), "DELETE"); lost != report.FaultKind(tt.want).IsLoss() {
@@ -245,18 +245,18 @@ func TestAllAgreeOnASegmentThatOnlyPointsNeed(t *testing.T) {
 		w.node.start = 30
 		w.round()
 		time.Sleep(2 * 24 * time.Hour)
-		w.expectVerdict("fsck while it is kept", w.verdictOfFsck(), isIntact)
+		w.expectAnswer("fsck while it is kept", w.answerOfFsck(), isIntact)
 
 		b.objectState = objectState{unlisted: true, failure: objectstore.ErrNotFound}
-		w.expectVerdict("restore", w.verdictOfRestore(point), "missing")
-		w.expectVerdict("fsck", w.verdictOfFsck(), "missing for points")
-		w.expectVerdict("check", w.verdictOfCheck(), "missing")
+		w.expectAnswer("restore", w.answerOfRestore(point), "missing")
+		w.expectAnswer("fsck", w.answerOfFsck(), "missing for points")
+		w.expectAnswer("check", w.answerOfCheck(), "missing")
 
 		time.Sleep(5 * 24 * time.Hour)
-		w.expectVerdict("fsck when its deletion is due", w.verdictOfFsck(), isIntact)
-		w.expectVerdict("check when its deletion is due", w.verdictOfCheck(), isIntact)
+		w.expectAnswer("fsck when its deletion is due", w.answerOfFsck(), isIntact)
+		w.expectAnswer("check when its deletion is due", w.answerOfCheck(), isIntact)
 		time.Sleep(24 * time.Hour)
-		w.expectVerdict("fsck a day later", w.verdictOfFsck(), "undeleted")
+		w.expectAnswer("fsck a day later", w.answerOfFsck(), "undeleted")
 	})
 }
 
@@ -273,7 +273,7 @@ func TestARefusedIndexObjectIsRebuiltOnlyIfAWholeListingLacksIt(t *testing.T) {
 			b.key = w.s.store.Manager().IndexKey(&w.view(tiered).Segments.Indexes()[0].Object)
 			b.objectState = state
 			w.emptyIndexCache()
-			w.expectVerdict(fmt.Sprintf("%+v", state), w.verdictOfCheck(), want)
+			w.expectAnswer(fmt.Sprintf("%+v", state), w.answerOfCheck(), want)
 		})
 	}
 }

@@ -34,7 +34,9 @@ func (p *Pass) adoptLost(ctx context.Context, lag *Lag) error {
 	for _, o := range objects {
 		if o.Segment.BaseOffset < lacking.below {
 			err := p.adoptIfLacking(ctx, o)
-			failure = cmp.Or(failure, err)
+			if failure == nil {
+				failure = err
+			}
 		}
 	}
 	if failure == nil {
@@ -79,8 +81,8 @@ func (p *Pass) listUnrecorded(ctx context.Context, formerPrefixes ...string) ([]
 }
 
 func (p *Pass) adoptIfLacking(ctx context.Context, o objectstore.Object) error {
-	verdict, segment, err := p.judge(ctx, o)
-	if err != nil || verdict.Fate != remotestate.Adopt {
+	decision, segment, err := p.judge(ctx, o)
+	if err != nil || decision.Fate != remotestate.Adopt {
 		return err
 	}
 	if err := p.Adopt(ctx, segment); err != nil {
@@ -90,20 +92,20 @@ func (p *Pass) adoptIfLacking(ctx context.Context, o objectstore.Object) error {
 }
 
 // JudgeOrphan compares an object that the metadata does not know with the leader's log. It changes nothing.
-func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
+func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
 	if err := p.load(ctx); err != nil {
-		return remotestate.Verdict{}, nil, err
+		return remotestate.OrphanDecision{}, nil, err
 	}
 	return p.judge(ctx, o)
 }
 
-func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
+func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
 	m, _, err := p.Env.Store.Describe(ctx, o)
 	if errors.Is(err, objectstore.ErrCorrupt) {
 		return p.line.JudgeDamagedOrphan(o.Segment.BaseOffset, &p.leader.log), nil, nil
 	}
 	if err != nil {
-		return remotestate.Verdict{}, nil, fmt.Errorf("read %s: %w", o.Key, err)
+		return remotestate.OrphanDecision{}, nil, fmt.Errorf("read %s: %w", o.Key, err)
 	}
 	segment := RecordOf(p.Topic, m, o.LastModified.UnixMilli())
 	return p.line.JudgeOrphan(segment, &p.leader.log), segment, nil

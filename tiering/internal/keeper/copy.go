@@ -55,10 +55,10 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		return nil
 	}
 	due := Candidates(p.leader.segments, p.line.End, p.leader.lastStable, p.Config, p.Env.Now().UnixMilli())
-	switch standing, err := p.Owner.Standing(ctx); {
+	switch claimState, err := p.Owner.ClaimState(ctx); {
 	case err != nil:
 		return err
-	case !standing.MayCopy():
+	case !claimState.MayCopy():
 		p.note(lag, "this cluster does not own the store")
 		return nil
 	}

@@ -167,8 +167,8 @@ func (p *Pass) Remove(ctx context.Context, lag *Lag, reason string) error {
 
 func (p *Pass) remove(ctx context.Context, reason string) error {
 	// A cluster that is not the owner marks nothing either: its metadata may be older than the topic.
-	standing, err := p.Owner.Standing(ctx)
-	if err != nil || !standing.Owns() {
+	claimState, err := p.Owner.ClaimState(ctx)
+	if err != nil || !claimState.Owns() {
 		return err
 	}
 	p.view, err = p.Metadata.View(ctx, p.Partition)

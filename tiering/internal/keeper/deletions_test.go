@@ -17,7 +17,7 @@ import (
 // superseded is the Owner of a store that another cluster has claimed.
 type superseded struct{}
 
-func (superseded) Standing(context.Context) (remotestate.Standing, error) {
+func (superseded) ClaimState(context.Context) (remotestate.ClaimState, error) {
 	return remotestate.Superseded, nil
 }
 

@@ -40,8 +40,8 @@ func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Li
 // expire advances the log start offset and starts deleting expired segments. Those that its turn leaves are below that offset.
 func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	gone, limits, loadErr := p.expired(ctx)
-	standing, err := p.Owner.Standing(ctx)
-	owns := err == nil && standing.Owns()
+	claimState, err := p.Owner.ClaimState(ctx)
+	owns := err == nil && claimState.Owns()
 	lag.CountRemote(p.view)
 	lag.noteExpired(gone.Total(), owns)
 	// The retention of a cluster that is not the owner may be that of an old backup.

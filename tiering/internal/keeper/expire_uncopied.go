@@ -17,8 +17,8 @@ func (p *Pass) expireUncopied(ctx context.Context) error {
 	if start < max(p.line.End, p.leader.log.LocalStart) {
 		return nil
 	}
-	standing, err := p.Owner.Standing(ctx)
-	if err != nil || !standing.Owns() {
+	claimState, err := p.Owner.ClaimState(ctx)
+	if err != nil || !claimState.Owns() {
 		return err
 	}
 	limits := p.limits()

@@ -11,7 +11,7 @@ import (
 // copyingGuest may copy to a store that it does not own.
 type copyingGuest struct{ soleOwner }
 
-func (copyingGuest) Standing(context.Context) (remotestate.Standing, error) {
+func (copyingGuest) ClaimState(context.Context) (remotestate.ClaimState, error) {
 	return remotestate.RestoredUnclaimed, nil
 }
 

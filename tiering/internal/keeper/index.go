@@ -65,7 +65,7 @@ func (p *Pass) index(ctx context.Context) error {
 		if len(batch.Segments) == 0 {
 			return nil
 		}
-		if standing, err := p.Owner.Standing(ctx); err != nil || !standing.Owns() {
+		if claimState, err := p.Owner.ClaimState(ctx); err != nil || !claimState.Owns() {
 			return err
 		}
 		if done > 0 && turnIsOver() {

@@ -177,18 +177,18 @@ func TestOnlyAConvertedOwnerIndexes(t *testing.T) {
 	w.leader.grow(105)
 	w.mustRun()
 	p := w.pass()
-	p.Owner = standingOwner{remotestate.RestoredUnclaimed}
+	p.Owner = fixedOwner{remotestate.RestoredUnclaimed}
 	if err := p.Run(t.Context(), &w.lag); err != nil || len(w.checkBucket()) != 10 || w.counted.puts > 0 {
 		t.Errorf("got %v and %d index objects, want neither", err, w.counted.puts)
 	}
 }
 
-type standingOwner struct{ standing remotestate.Standing }
+type fixedOwner struct{ claimState remotestate.ClaimState }
 
-func (o standingOwner) Standing(context.Context) (remotestate.Standing, error) {
-	return o.standing, nil
+func (o fixedOwner) ClaimState(context.Context) (remotestate.ClaimState, error) {
+	return o.claimState, nil
 }
-func (standingOwner) MayDelete(context.Context, ...string) error { return nil }
+func (fixedOwner) MayDelete(context.Context, ...string) error { return nil }
 
 // TestIndexingSurvivesACrashAtEachStep converts, replaces an object, expires whole and in part, and deletes.
 func TestIndexingSurvivesACrashAtEachStep(t *testing.T) {

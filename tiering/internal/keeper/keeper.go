@@ -36,7 +36,7 @@ type Metadata interface {
 
 // Owner knows whether the shard's objects are this cluster's; *ownership.Guard implements it.
 type Owner interface {
-	Standing(ctx context.Context) (remotestate.Standing, error)
+	ClaimState(ctx context.Context) (remotestate.ClaimState, error)
 	// MayDelete asks the store each time. It refuses with ownership.ErrRefused.
 	MayDelete(ctx context.Context, morePrefixes ...string) error
 }

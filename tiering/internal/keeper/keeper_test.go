@@ -86,7 +86,7 @@ func newWorld(t *testing.T) *world {
 // soleOwner is the Owner of a store that no other cluster uses.
 type soleOwner struct{}
 
-func (soleOwner) Standing(context.Context) (remotestate.Standing, error) {
+func (soleOwner) ClaimState(context.Context) (remotestate.ClaimState, error) {
 	return remotestate.Claimed, nil
 }
 func (soleOwner) MayDelete(context.Context, ...string) error { return nil }

@@ -103,7 +103,7 @@ func (p *Pass) Measure(ctx context.Context, lag *Lag) error {
 	if err := p.load(ctx); err != nil {
 		return err
 	}
-	standing, err := p.Owner.Standing(ctx)
+	claimState, err := p.Owner.ClaimState(ctx)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (p *Pass) Measure(ctx context.Context, lag *Lag) error {
 	lag.Failure = failure
 	lag.CountRemote(p.view)
 	gone, _, _ := p.expired(ctx) // The pass reports an index that cannot be read.
-	lag.noteExpired(gone.Total(), standing.Owns())
+	lag.noteExpired(gone.Total(), claimState.Owns())
 	return nil
 }
 

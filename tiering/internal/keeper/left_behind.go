@@ -12,7 +12,7 @@ import (
 func (p *Pass) recordLeftBehind(ctx context.Context, lag *Lag) error {
 	found, changed := p.line.FindLeftBehind(p.view.Segments, &p.leader.log, p.firstUncutEpoch())
 	if changed && !p.view.Deleting {
-		if standing, err := p.Owner.Standing(ctx); err != nil || !standing.MayCopy() {
+		if claimState, err := p.Owner.ClaimState(ctx); err != nil || !claimState.MayCopy() {
 			return err
 		}
 		if err := p.Metadata.Write(ctx, &remotelog.LeftBehind{Topic: p.Topic, Partition: p.Partition, Epochs: found}); err != nil {

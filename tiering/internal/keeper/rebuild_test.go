@@ -131,7 +131,7 @@ func TestACopyOfOlderDisksRebuildsWithoutWriting(t *testing.T) {
 	w.loseIndex(0)
 	before := w.counted.puts
 	p := w.pass()
-	p.Owner = standingOwner{remotestate.Superseded}
+	p.Owner = fixedOwner{remotestate.Superseded}
 	w.must(p.Run(t.Context(), &w.lag))
 	if got := w.entries(); len(got) != 19 || offsetsOf(got[0].Segment) != "0-19" || w.counted.puts != before {
 		t.Errorf("got %d segments and %d uploads, want a placeholder, 18 segments and no upload", len(got), w.counted.puts-before)

@@ -8,7 +8,7 @@ import (
 
 // Segments that the cluster's metadata cannot account for become orphans. Those are kept, fsck reports them, and a log that lacks
 // their offsets adopts them again. The shard, a partition of __remote_log_metadata, is the record of which segments exist. Its
-// standing says whether the objects are this cluster's, which is in doubt after a restore or another cluster's claim.
+// claimState says whether the objects are this cluster's, which is in doubt after a restore or another cluster's claim.
 
 // Release drops a partition's segments from the shard, and leaves their objects in the store.
 func (p *Pass) Release(ctx context.Context, reason string) error {
@@ -20,7 +20,7 @@ func (p *Pass) Release(ctx context.Context, reason string) error {
 // Disown is the pass over a partition that the metadata lacks without a record of its deletion.
 func (p *Pass) Disown(ctx context.Context, lag *Lag) error {
 	*lag = Lag{}
-	if standing, err := p.Owner.Standing(ctx); err != nil || !standing.Owns() {
+	if claimState, err := p.Owner.ClaimState(ctx); err != nil || !claimState.Owns() {
 		return err
 	}
 	return p.Release(ctx, "the metadata has neither the partition nor a record of its deletion")
@@ -32,7 +32,7 @@ func (p *Pass) releaseShadowed(ctx context.Context) error {
 	if !p.line.Shadowed(&p.leader.log) {
 		return nil
 	}
-	if standing, err := p.Owner.Standing(ctx); err != nil || !standing.MayCopy() {
+	if claimState, err := p.Owner.ClaimState(ctx); err != nil || !claimState.MayCopy() {
 		return err
 	}
 	if err := p.Release(ctx, "its log has begun anew after a restore of the metadata"); err != nil {

@@ -1,7 +1,6 @@
 package keeper
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,9 +69,9 @@ func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) (
 
 // RequireOwnStore returns an error unless the cluster may repair segments.
 func (p *Pass) RequireOwnStore(ctx context.Context) error {
-	standing, err := p.Owner.Standing(ctx)
-	if err == nil && !standing.MayCopy() {
-		return fmt.Errorf("this cluster does not own the store: %s", standing.Problem())
+	claimState, err := p.Owner.ClaimState(ctx)
+	if err == nil && !claimState.MayCopy() {
+		return fmt.Errorf("this cluster does not own the store: %s", claimState.Problem())
 	}
 	return err
 }
@@ -210,7 +209,9 @@ func (p *Pass) giveUp(ctx context.Context, lost []remotestate.Entry, reason stri
 			return err
 		}
 		err = p.deleteOrPostpone(ctx, marked, nil)
-		deleteErr = cmp.Or(deleteErr, err)
+		if deleteErr == nil {
+			deleteErr = err
+		}
 		lost = without(elsewhere, lost[:1]) // If the first is not in the log now, it has expired.
 		if len(lost) > 0 {
 			p.indexAgain(ctx)

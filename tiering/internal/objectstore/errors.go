@@ -1,7 +1,6 @@
 package objectstore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -108,9 +107,19 @@ func IsRefusal(err error) bool {
 	return errors.Is(err, ErrCredentials) || errors.Is(err, ErrRejected)
 }
 
+// FirstFailure returns the first error that is not nil, as among those of a request for several objects.
+func FirstFailure(errs []error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // AnyFailed returns the errors of a request for several objects, or nil if there is none among them.
 func AnyFailed(errs []error) []error {
-	if cmp.Or(errs...) == nil {
+	if FirstFailure(errs) == nil {
 		return nil
 	}
 	return errs

@@ -152,5 +152,5 @@ func (c Claims) prune(ctx context.Context, prefix string, shard int32, below int
 	}
 	slices.Reverse(keys)
 	errs := c.Store.Delete(ctx, keys)
-	return cmp.Or(errs...)
+	return objectstore.FirstFailure(errs)
 }

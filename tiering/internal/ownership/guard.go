@@ -76,8 +76,8 @@ type GuardConfig struct {
 type Guard struct {
 	config GuardConfig
 	token  uuid.UUID
-	// standing is nil before the first look.
-	standing atomic.Pointer[remotestate.Standing]
+	// claimState is nil before the first look.
+	claimState atomic.Pointer[remotestate.ClaimState]
 	// blocked is set while the guard may not delete, and the store refuses the claim that would allow it.
 	blocked atomic.Bool
 
@@ -108,7 +108,7 @@ func (g *Guard) postpone(intervals int64) {
 
 // Problem says why the store is not this cluster's, as far as is known; it is empty otherwise.
 func (g *Guard) Problem() string {
-	if s := g.standing.Load(); s != nil {
+	if s := g.claimState.Load(); s != nil {
 		return s.Problem()
 	}
 	return ""
@@ -123,18 +123,18 @@ func (g *Guard) inTurn(ctx context.Context, step func() error) error {
 	return step()
 }
 
-// Standing returns what the last look found. If the store has never answered, it goes by the shard's log alone.
-func (g *Guard) Standing(ctx context.Context) (remotestate.Standing, error) {
-	if s := g.standing.Load(); s != nil {
+// ClaimState returns what the last look found. If the store has never answered, it goes by the shard's log alone.
+func (g *Guard) ClaimState(ctx context.Context) (remotestate.ClaimState, error) {
+	if s := g.claimState.Load(); s != nil {
 		return *s, nil
 	}
 	err := g.inTurn(ctx, func() error {
-		if g.standing.Load() != nil {
+		if g.claimState.Load() != nil {
 			return nil
 		}
 		return g.tend(ctx)
 	})
-	if s := g.standing.Load(); s != nil {
+	if s := g.claimState.Load(); s != nil {
 		return *s, nil
 	}
 	return remotestate.Superseded, err
@@ -282,10 +282,10 @@ func (g *Guard) tend(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	switch standing := *g.standing.Load(); {
-	case !standing.Owns():
+	switch claimState := *g.claimState.Load(); {
+	case !claimState.Owns():
 		g.postpone(waitIntervals)
-	case standing == remotestate.Unclaimed:
+	case claimState == remotestate.Unclaimed:
 		return g.claimNow(ctx, remotestate.FirmAfter(0, 1))
 	case g.unstored != nil:
 		return g.store(ctx)
@@ -300,7 +300,7 @@ func (g *Guard) tend(ctx context.Context) error {
 	return nil
 }
 
-// look updates the standing, and returns the last recorded claim.
+// look updates claimState, and returns the last recorded claim.
 func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, error) {
 	recorded, err := g.config.Shard.Claim(ctx)
 	if err != nil {
@@ -310,24 +310,24 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 	for _, prefix := range prefixes {
 		claims, err := g.config.Claims.read(ctx, prefix, g.config.Number, g.numbered[prefix])
 		if err != nil {
-			g.standing.CompareAndSwap(nil, new(remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)))
+			g.claimState.CompareAndSwap(nil, new(remotestate.ClaimStateOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)))
 			return recorded, fmt.Errorf("read the claim %s: %w", g.config.Claims.key(prefix, g.config.Number), err)
 		}
 		stored = append(stored, claims...)
 	}
-	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)
-	if !standing.Owns() && standing.Problem() != g.Problem() && (g.config.Unconfirmed == nil || !g.config.Unconfirmed()) {
+	claimState := remotestate.ClaimStateOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)
+	if !claimState.Owns() && claimState.Problem() != g.Problem() && (g.config.Unconfirmed == nil || !g.config.Unconfirmed()) {
 		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over'",
-			"shard", g.config.Number, "reason", standing.Problem())
+			"shard", g.config.Number, "reason", claimState.Problem())
 	}
-	if !standing.Owns() {
+	if !claimState.Owns() {
 		g.incumbent = false
 		g.held = false
 		g.unstored = nil
 		g.unblocked = false
 		g.blocked.Store(false)
 	}
-	g.standing.Store(&standing)
+	g.claimState.Store(&claimState)
 	return recorded, nil
 }
 
@@ -375,7 +375,7 @@ func (g *Guard) store(ctx context.Context) error {
 	g.incumbent = true
 	g.held = remotestate.IsFirm(*g.unstored)
 	g.unstored = nil
-	g.standing.Store(new(remotestate.Claimed))
+	g.claimState.Store(new(remotestate.Claimed))
 	if g.held {
 		g.postpone(renewIntervals - settleIntervals)
 	} else {

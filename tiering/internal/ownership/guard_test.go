@@ -239,8 +239,8 @@ func TestARestoredClusterMakesNoFirstClaim(t *testing.T) {
 		c.epoch = 1 << 20
 		runFor(long, c.restart())
 		c.expect("a drill with an old backup", false)
-		if got, _ := c.guard.Standing(c.t.Context()); got != remotestate.RestoredUnclaimed || !got.MayCopy() {
-			t.Errorf("got standing %d, want one that copies", got)
+		if got, _ := c.guard.ClaimState(c.t.Context()); got != remotestate.RestoredUnclaimed || !got.MayCopy() {
+			t.Errorf("got the state %d, want one that copies", got)
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package ownership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,8 +48,8 @@ func (g *Guard) Vouches(ctx context.Context) (bool, error) {
 	if err := errors.Join(claimErr, historyErr); err != nil {
 		return false, err
 	}
-	if standing := remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, false, stored); !standing.Owns() {
-		return false, fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, standing.Problem())
+	if claimState := remotestate.ClaimStateOf(recorded, g.config.Epoch, g.config.RestoreEpoch, false, stored); !claimState.Owns() {
+		return false, fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, claimState.Problem())
 	}
 	// A take-over leaps by takeOverSteps, so none lies between two claims that are closer. Renewals take days to go that far.
 	isCurrent := func(c remotelog.Claim) bool {
@@ -71,7 +70,7 @@ func (c Claims) DeleteMarker(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	errs := c.Store.Delete(ctx, []string{c.MarkerKey(c.Prefix, id)})
-	return cmp.Or(errs...)
+	return objectstore.FirstFailure(errs)
 }
 
 // HasObjects reports whether the store has a claim, a segment or a recovery point of the cluster under one of the prefixes.

@@ -290,7 +290,7 @@ func (s *Tracker) tendMarker(ctx context.Context, usesStore func() bool) error {
 		return nil
 	}
 	return s.EachGuard(ctx, func(g *Guard, ctx context.Context) error {
-		_, err := g.Standing(ctx) // The first claim marks the store. A copy of a cluster makes none.
+		_, err := g.ClaimState(ctx) // The first claim marks the store. A copy of a cluster makes none.
 		return err
 	})
 }

@@ -1,7 +1,6 @@
 package passes
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,8 +45,11 @@ func (s *Scheduler) Repair(ctx context.Context, shard metashards.Shard, lost []r
 			return err
 		}
 		left, err = p.AdoptSubstitutes(ctx, left)
-		if err != nil || refusal != nil || len(left) == 0 {
-			return cmp.Or(err, refusal)
+		if err != nil {
+			return err
+		}
+		if refusal != nil || len(left) == 0 {
+			return refusal
 		}
 		return p.Forget(ctx, left, lag)
 	})

@@ -62,7 +62,7 @@ type doubt struct {
 
 // judge sets the point's atomicity. Whom a doubt concerns keeps the atomic point that it had in the parent.
 func (p *Point) judge(parent *Point, doubts []doubt) {
-	verdict := func(reasons []string, before Atomicity) Atomicity {
+	atomicityOf := func(reasons []string, before Atomicity) Atomicity {
 		switch len(reasons) {
 		case 0:
 			return Atomicity{Atomic: p.ID}
@@ -83,7 +83,7 @@ func (p *Point) judge(parent *Point, doubts []doubt) {
 		prefix := tenant.PrefixOf(d.topic)
 		own[prefix] = append(own[prefix], d.reason)
 	}
-	cluster := verdict(all, parent.atomicity())
+	cluster := atomicityOf(all, parent.atomicity())
 	p.Doubt = cluster.Doubt
 	p.Atomic = cluster.Atomic
 	if len(all) == 0 {
@@ -91,14 +91,14 @@ func (p *Point) judge(parent *Point, doubts []doubt) {
 	}
 
 	before := parent.tenantAtomicity()
-	p.Tenants = &TenantAtomicity{ByPrefix: map[tenant.Prefix]Atomicity{}, Others: verdict(common, before.Others)}
+	p.Tenants = &TenantAtomicity{ByPrefix: map[tenant.Prefix]Atomicity{}, Others: atomicityOf(common, before.Others)}
 	if len(common) > 0 {
 		// A tenant that was behind the others stays behind them, even if its own trouble is over.
 		for prefix, earlier := range before.ByPrefix {
-			p.Tenants.ByPrefix[prefix] = verdict(common, earlier)
+			p.Tenants.ByPrefix[prefix] = atomicityOf(common, earlier)
 		}
 	}
 	for prefix, reasons := range own {
-		p.Tenants.ByPrefix[prefix] = verdict(slices.Concat(reasons, common), before.of(prefix))
+		p.Tenants.ByPrefix[prefix] = atomicityOf(slices.Concat(reasons, common), before.of(prefix))
 	}
 }

@@ -73,7 +73,7 @@ func (b Bucket) delete(ctx context.Context, keys []string) error {
 		full[i] = b.root() + key
 	}
 	errs := b.Store.Delete(ctx, full)
-	return cmp.Or(errs...)
+	return objectstore.FirstFailure(errs)
 }
 
 func (b Bucket) corrupt(key string, cause error) error {

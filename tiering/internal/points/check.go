@@ -232,8 +232,11 @@ func (c *checker) newJudge(ctx context.Context, r *reader, of partition) (*inspe
 
 // segment asks the judge about a remote segment. It also reads the last one's indexes, as a cluster's restore will.
 func (c *checker) segment(ctx context.Context, judge *inspect.Judge, s remotestate.Span, isLast bool) error {
-	verdict := judge.Segment(ctx, &s.Entry)
-	err := cmp.Or(c.bad[verdict.At.Key], verdict.Err)
+	seen := judge.Segment(ctx, &s.Entry)
+	err := c.bad[seen.At.Key]
+	if err == nil {
+		err = seen.Err
+	}
 	if err == nil && isLast {
 		_, err = c.segments.FetchIndexes(ctx, keeper.SegmentMetadata(&s.Entry))
 	}

@@ -267,7 +267,10 @@ func (f *filler) withLeader(ctx context.Context, of partition, call func(context
 		return err
 	}
 	code, err := call(ctx, node, image.Offset())
-	return cmp.Or(err, refusal(code))
+	if err != nil {
+		return err
+	}
+	return refusal(code)
 }
 
 func (f *filler) append(ctx context.Context, to partition, part storage.PartitionAppend) error {

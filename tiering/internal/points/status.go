@@ -52,7 +52,7 @@ func (w *Writer) State() report.RecoveryState {
 	s.AgeSeconds = secondsSince(s.Newest)
 	s.AtomicAgeSeconds = secondsSince(s.NewestAtomic)
 	s.SilenceSeconds = min(s.AgeSeconds, secondsSince(w.blindAt))
-	if err := cmp.Or(w.failure, w.purgeFailure, w.sweepFailure); err != nil {
+	if err := objectstore.FirstFailure([]error{w.failure, w.purgeFailure, w.sweepFailure}); err != nil {
 		s.Failure = err.Error()
 	}
 	return s

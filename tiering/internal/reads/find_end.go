@@ -1,7 +1,6 @@
 package reads
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +81,9 @@ func (s *Service) findEnd(ctx context.Context, view *remotestate.View, req *tier
 		}
 		x, err := s.stateBehind(ctx, e)
 		if inspect.KindOf(err).IsLoss() {
-			lost = cmp.Or(lost, err)
+			if lost == nil {
+				lost = err
+			}
 			continue
 		}
 		if err != nil {
@@ -137,7 +138,10 @@ func (s *Service) confirmLocal(ctx context.Context, view *remotestate.View, log,
 	for c.next < log.End {
 		spans, err := c.nextSpans(ctx, &line, log.End)
 		if len(spans) == 0 {
-			return cmp.Or(err, fmt.Errorf("no remote segment has offset %d", c.next))
+			if err != nil {
+				return err
+			}
+			return fmt.Errorf("no remote segment has offset %d", c.next)
 		}
 		for i, err := range c.ask(ctx, spans) {
 			if err != nil {

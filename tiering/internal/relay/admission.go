@@ -17,11 +17,11 @@ const (
 	suspendedFor = time.Minute
 )
 
-// verdict says whether bytes begin an object.
-type verdict int8
+// decision says whether bytes begin an object.
+type decision int8
 
 const (
-	accepted verdict = iota
+	accepted decision = iota
 	// trial begins an object that nobody waits for.
 	trial
 	tooLittle
@@ -54,7 +54,7 @@ func (a *admission) suspended(now time.Time) bool {
 }
 
 // offer judges bytes that arrive while no object is being collected.
-func (a *admission) offer(now time.Time, bytes int) verdict {
+func (a *admission) offer(now time.Time, bytes int) decision {
 	if a.quiet {
 		if now.After(a.windowEnd) {
 			a.windowEnd = now.Add(a.linger)

@@ -148,16 +148,16 @@ func (r *Relay) collect(req *storagerpc.RelayBytes) (c *collection, position int
 		return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_STORE_FAILED
 	}
 	if r.open == nil {
-		verdict := r.admission.offer(now, n)
+		decision := r.admission.offer(now, n)
 		switch {
-		case verdict == tooLittle:
+		case decision == tooLittle:
 			return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_LOW_TRAFFIC
-		case verdict == broken:
+		case decision == broken:
 			return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_STORE_FAILED
 		case !r.cache.reserve(now, n):
 			return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_NO_MEMORY
 		}
-		r.begin(now, verdict == trial)
+		r.begin(now, decision == trial)
 	} else if !r.cache.reserve(now, n) {
 		return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_NO_MEMORY
 	}

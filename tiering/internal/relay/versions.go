@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -22,7 +21,7 @@ func (r *Relay) delete(ctx context.Context, keys []string) error {
 	}
 	errs := r.deps.Sweeps.Delete(ctx, refused)
 	if errs != nil { // The refusal was not about versions.
-		return cmp.Or(errs...)
+		return objectstore.FirstFailure(errs)
 	}
 	r.noteVersions(refusal)
 	return failure

@@ -1,7 +1,6 @@
 package remotestate
 
 import (
-	"cmp"
 	"math"
 	"slices"
 
@@ -47,8 +46,10 @@ func Expire(lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64, 
 	if x.excess < 0 { // Once the log fills the size limit by itself, what it has left behind is beyond that too.
 		x.kept = lineage.leftBehind
 	}
-	walkErr := x.walk(lineage)
-	failure := cmp.Or(sizeErr, walkErr)
+	failure := x.walk(lineage)
+	if sizeErr != nil {
+		failure = sizeErr
+	}
 	for _, e := range lineage.strays {
 		if x.strayGoes(e.Segment) {
 			x.Segments = append(x.Segments, e)
@@ -58,7 +59,9 @@ func Expire(lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64, 
 	for _, r := range slices.Concat(lineage.runs, lineage.strayIndexes) {
 		if r.index != nil {
 			err := x.split(r)
-			failure = cmp.Or(failure, err)
+			if failure == nil {
+				failure = err
+			}
 		}
 	}
 	return x.Expired, failure

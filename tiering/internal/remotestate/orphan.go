@@ -16,44 +16,44 @@ const (
 	Delete
 )
 
-// Verdict is an orphan's fate, with the reason for people.
-type Verdict struct {
+// OrphanDecision is an orphan's fate, with the reason for people.
+type OrphanDecision struct {
 	Fate   Fate
 	Reason string
 }
 
 // JudgeOrphan decides about an intact orphan of the log's partition.
-func (l *Lineage) JudgeOrphan(s *remotelog.Segment, log *Log) Verdict {
+func (l *Lineage) JudgeOrphan(s *remotelog.Segment, log *Log) OrphanDecision {
 	shared := log.sharesUntil(s, AncestryOf(log.Epochs))
 	switch {
 	case log.restoredAfter(s):
-		return Verdict{Keep, "it is from before a restore of the metadata, and the partition's log begins after that"}
+		return OrphanDecision{Keep, "it is from before a restore of the metadata, and the partition's log begins after that"}
 	case s.EndOffset < log.Start:
-		return Verdict{Delete, "its offsets are below the log start offset"}
+		return OrphanDecision{Delete, "its offsets are below the log start offset"}
 	case overlaps(l.Lacks(log), s.StartOffset, shared):
-		return Verdict{Adopt, "it holds offsets that the partition lacks"}
+		return OrphanDecision{Adopt, "it holds offsets that the partition lacks"}
 	case !log.Holds(s):
-		return Verdict{Keep, "it holds records that are not in the partition's history"}
+		return OrphanDecision{Keep, "it holds records that are not in the partition's history"}
 	case s.EndOffset >= l.End:
-		return Verdict{Keep, "no other remote segment holds all its records yet"}
+		return OrphanDecision{Keep, "no other remote segment holds all its records yet"}
 	}
-	return Verdict{Delete, "other remote segments hold its records"}
+	return OrphanDecision{Delete, "other remote segments hold its records"}
 }
 
 // JudgeDamagedOrphan decides about an orphan of which only the first offset is known.
-func (l *Lineage) JudgeDamagedOrphan(startOffset int64, log *Log) Verdict {
+func (l *Lineage) JudgeDamagedOrphan(startOffset int64, log *Log) OrphanDecision {
 	if startOffset >= l.End || slices.ContainsFunc(l.Lacks(log), func(g Gap) bool { return g.End > startOffset }) {
-		return Verdict{Keep, "it is damaged, and may hold offsets that no remote segment has"}
+		return OrphanDecision{Keep, "it is damaged, and may hold offsets that no remote segment has"}
 	}
-	return Verdict{Delete, "it is damaged, and the partition lacks nothing from its first offset on"}
+	return OrphanDecision{Delete, "it is damaged, and the partition lacks nothing from its first offset on"}
 }
 
 // JudgeUntieredOrphan decides about an orphan whose partition is unknown or not tiered, by the answer to Removed.
-func JudgeUntieredOrphan(removed bool) Verdict {
+func JudgeUntieredOrphan(removed bool) OrphanDecision {
 	if removed {
-		return Verdict{Delete, "this cluster has deleted the partition's remote segments"}
+		return OrphanDecision{Delete, "this cluster has deleted the partition's remote segments"}
 	}
-	return Verdict{Keep, "this cluster has no such tiered partition, and no record of deleting it"}
+	return OrphanDecision{Keep, "this cluster has no such tiered partition, and no record of deleting it"}
 }
 
 // restoredAfter reports whether the metadata was restored between a segment and all that the log has.

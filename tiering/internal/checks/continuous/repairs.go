@@ -1,7 +1,6 @@
 package continuous
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -30,7 +29,9 @@ func (s *Checker) repairFindings(ctx context.Context, j check, found []inspect.F
 		}
 		// The next check follows at once, and finds the ranges that are missing.
 		if _, err := s.deps.Passes.RebuildIndex(ctx, j.Shard, f.OfIndex); err != nil {
-			failure = cmp.Or(failure, err)
+			if failure == nil {
+				failure = err
+			}
 			continue
 		}
 		done = append(done, f)
@@ -40,7 +41,9 @@ func (s *Checker) repairFindings(ctx context.Context, j check, found []inspect.F
 		case outcome.Err == nil, outcome.Partly:
 			done = append(done, f)
 		case f.Local || !errors.Is(outcome.Err, keeper.ErrNoReplica):
-			failure = cmp.Or(failure, outcome.Err)
+			if failure == nil {
+				failure = outcome.Err
+			}
 		}
 	}
 	return done, failure
@@ -48,10 +51,10 @@ func (s *Checker) repairFindings(ctx context.Context, j check, found []inspect.F
 
 // mayRepair returns why a partition's faults are only reported, or nil.
 func (s *Checker) mayRepair(ctx context.Context, j check) error {
-	switch standing, err := s.deps.Ownership.GuardOf(j.Shard).Standing(ctx); {
+	switch claimState, err := s.deps.Ownership.GuardOf(j.Shard).ClaimState(ctx); {
 	case err != nil:
 		return err
-	case !standing.MayCopy() || s.deps.View.Unconfirmed():
+	case !claimState.MayCopy() || s.deps.View.Unconfirmed():
 		return errors.New("this cluster does not own the store, and repairs nothing")
 	case !s.deps.View.TopicConfig(s.deps.View.Newest(), j.Topic).RemoteStorageEnable:
 		return errors.New("the topic is not tiered, so nothing is uploaded")

@@ -67,24 +67,24 @@ func (c *check) isListed(ctx context.Context, o objectstore.Object, p kafka.Topi
 
 // settle adopts or deletes an orphan, as far as the evidence and the options allow.
 func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, d *tieringclient.Difference) error {
-	verdict, segment, err := c.judge(ctx, j, o)
+	decision, segment, err := c.judge(ctx, j, o)
 	if err != nil {
 		return err
 	}
-	d.Detail = verdict.Reason
+	d.Detail = decision.Reason
 	switch {
-	case verdict.Fate == remotestate.Adopt && c.options.Repair:
+	case decision.Fate == remotestate.Adopt && c.options.Repair:
 		if err := c.server.deps.Passes.NewPass(j, c.server.deps.View.Newest()).Adopt(ctx, segment); err != nil {
 			return err
 		}
 		d.Repaired = true
 		d.Detail = d.Detail + "; adopted"
-	case verdict.Fate == remotestate.Keep && c.options.ForgetOrphans:
+	case decision.Fate == remotestate.Keep && c.options.ForgetOrphans:
 		d.Detail += "; --forget-orphans discards it"
 		return c.deleteOrphan(ctx, j.Shard, o, d)
-	case verdict.Fate == remotestate.Keep:
+	case decision.Fate == remotestate.Keep:
 		d.Detail += "; it is kept"
-	case verdict.Fate == remotestate.Delete && c.options.Repair:
+	case decision.Fate == remotestate.Delete && c.options.Repair:
 		return c.deleteOrphan(ctx, j.Shard, o, d)
 	}
 	return nil
@@ -116,7 +116,7 @@ func (c *check) adoptReturned(ctx context.Context, p kafka.TopicIDPartition) err
 }
 
 // judge finds the evidence about an orphan. The segment is set if it is to be adopted.
-func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
+func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
 	image := c.server.deps.View.Newest()
 	pass := c.server.deps.Passes.NewPass(j, image)
 	if image.Partition(j.Partition.TopicID, j.Partition.Partition) == nil || !pass.Config.RemoteStorageEnable {
@@ -124,18 +124,18 @@ func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (
 		return remotestate.JudgeUntieredOrphan(removed), nil, err
 	}
 	if o.Index != nil {
-		return remotestate.Verdict{Fate: remotestate.Delete, Reason: "it is an index object that nothing refers to, and holds no records"}, nil, nil
+		return remotestate.OrphanDecision{Fate: remotestate.Delete, Reason: "it is an index object that nothing refers to, and holds no records"}, nil, nil
 	}
 	var err error
 	pass.Node, err = c.server.deps.Replicas.LeaderOf(image, j.Partition)
 	if err != nil {
-		return remotestate.Verdict{}, nil, err
+		return remotestate.OrphanDecision{}, nil, err
 	}
-	verdict, segment, err := pass.JudgeOrphan(ctx, o)
-	if verdict.Fate == remotestate.Delete && c.unsound[j.Partition] {
-		verdict = remotestate.Verdict{Reason: "it may hold the records of a segment that is missing or damaged"}
+	decision, segment, err := pass.JudgeOrphan(ctx, o)
+	if decision.Fate == remotestate.Delete && c.unsound[j.Partition] {
+		decision = remotestate.OrphanDecision{Reason: "it may hold the records of a segment that is missing or damaged"}
 	}
-	return verdict, segment, err
+	return decision, segment, err
 }
 
 func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o objectstore.Object, d *tieringclient.Difference) error {

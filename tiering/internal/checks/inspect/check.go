@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -41,7 +41,7 @@ type Finding struct {
 	// Either Entry or OfIndex is set.
 	Entry   remotestate.Entry
 	OfIndex *remotelog.Index
-	Verdict
+	Observation
 }
 
 // Result is the outcome of a Check.
@@ -87,7 +87,7 @@ func (c *Check) Compare(ctx context.Context, segments remotestate.Segments) Resu
 	if err := c.keepCurrent(ctx); err != nil {
 		return Failed(err)
 	}
-	return Result{Findings: c.found, Unchecked: cmp.Or(c.unanswered...), Reasons: c.unanswered}
+	return Result{Findings: c.found, Unchecked: objectstore.FirstFailure(c.unanswered), Reasons: c.unanswered}
 }
 
 func (c *Check) isWanted(state remotelog.SegmentState, sinceMs int64) bool {
@@ -143,13 +143,13 @@ func (c *Check) index(ctx context.Context, all remotestate.Segments, failed *rem
 			err = searchErr
 		}
 	}
-	c.note(Finding{OfIndex: x, Verdict: Verdict{Err: err}, RemoteFault: report.RemoteFault{
+	c.note(Finding{OfIndex: x, Observation: Observation{Err: err}, RemoteFault: report.RemoteFault{
 		Index: true, Segments: x.Len(), FirstOffset: x.StartOffset, LastOffset: x.EndOffset, UntilMs: max(0, x.MaxTimestampMs), PointsOnly: marked,
 	}})
 }
 
 func (c *Check) segment(ctx context.Context, e *remotestate.Entry) {
-	c.note(Finding{Entry: *e, Verdict: c.Segment(ctx, e), RemoteFault: report.RemoteFault{
+	c.note(Finding{Entry: *e, Observation: c.Segment(ctx, e), RemoteFault: report.RemoteFault{
 		Segments: 1, FirstOffset: e.StartOffset, LastOffset: e.EndOffset, UntilMs: max(0, e.MaxTimestampMs),
 		PointsOnly: e.State == remotelog.DeleteStarted,
 	}})

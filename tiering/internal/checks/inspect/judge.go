@@ -54,8 +54,8 @@ type listed struct {
 	class     string
 }
 
-// Verdict is what a Judge says of an object.
-type Verdict struct {
+// Observation is what a Judge has seen of an object.
+type Observation struct {
 	// Err is nil if nothing speaks against the object. KindOf tells a fault from the lack of an answer.
 	Err error
 	// At is zero if the metadata does not say where the object is.
@@ -130,16 +130,16 @@ func (j *Judge) prepare() {
 }
 
 // Segment compares a finished copy with the listing, and reads it if there is a reason to.
-func (j *Judge) Segment(ctx context.Context, e *remotestate.Entry) Verdict {
+func (j *Judge) Segment(ctx context.Context, e *remotestate.Entry) Observation {
 	j.prepare()
-	var v Verdict
+	var v Observation
 	v.Err = j.look(ctx, e, &v)
 	j.follows = v.Hidden
 	j.seenLiving = j.seenLiving || e.State == remotelog.CopyFinished
 	return v
 }
 
-func (j *Judge) look(ctx context.Context, e *remotestate.Entry, v *Verdict) error {
+func (j *Judge) look(ctx context.Context, e *remotestate.Entry, v *Observation) error {
 	at, err := j.Locate(e)
 	if err != nil {
 		return err

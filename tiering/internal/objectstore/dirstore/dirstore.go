@@ -403,7 +403,10 @@ func (s *Store) walk(ctx context.Context, begin string, visit func(name, key str
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // Deleted concurrently.
 		}
-		if err := cmp.Or(err, ctx.Err()); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		relative, err := filepath.Rel(s.root, name)
@@ -454,8 +457,11 @@ func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
 // abortIndexes removes indexes that have no log.
 func (s *Store) abortIndexes(key string) error {
 	name, err := s.file(key)
-	if err != nil || !strings.HasSuffix(name, logSuffix) {
-		return cmp.Or(err, error(syscall.EINVAL))
+	if err != nil {
+		return err
+	}
+	if !strings.HasSuffix(name, logSuffix) {
+		return syscall.EINVAL
 	}
 	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
 		return err // the object has since been written

@@ -255,7 +255,9 @@ func (s *Store) DeleteVersions(ctx context.Context, versions []blob.Version) []e
 		err := s.failed("delete", result.ObjectName, result.Err)
 		switch {
 		case result.ObjectName == "": // The whole request failed. Further errors only follow from the first.
-			failure = cmp.Or(failure, err)
+			if failure == nil {
+				failure = err
+			}
 		case errors.Is(err, objectstore.ErrNotFound): // That is no answer: the client also reports a 404 for the whole request under each key.
 		default:
 			answers.Note(result.ObjectName, result.ObjectVersionID, err)

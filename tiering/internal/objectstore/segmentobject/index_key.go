@@ -1,7 +1,7 @@
 package segmentobject
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -33,7 +33,7 @@ func ParseIndexKey(prefix, clusterID, key string) (*remotelog.IndexObject, bool)
 	topic, err1 := uuid.Parse(m[2])
 	partition, err2 := strconv.ParseInt(m[3], 10, 32)
 	id, err3 := uuid.Parse(m[4])
-	if cmp.Or(err1, err2, err3) != nil {
+	if errors.Join(err1, err2, err3) != nil {
 		return nil, false
 	}
 	o := &remotelog.IndexObject{Partition: kafka.TopicIDPartition{TopicID: topic, Partition: int32(partition)}, ID: id, Prefix: prefix}

@@ -1,8 +1,8 @@
 package segmentobject
 
 import (
-	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -105,7 +105,7 @@ func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool
 	base, err3 := strconv.ParseInt(m[4], 10, 64)
 	epoch, err4 := strconv.ParseInt(m[5], 10, 32)
 	id, err5 := uuid.Parse(m[6])
-	if cmp.Or(err1, err2, err3, err4, err5) != nil {
+	if errors.Join(err1, err2, err3, err4, err5) != nil {
 		return nil, false
 	}
 	s := &objectstore.SegmentMetadata{TopicID: topic, Partition: int32(partition), BaseOffset: base, ID: id}

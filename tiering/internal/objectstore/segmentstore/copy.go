@@ -2,7 +2,6 @@ package segmentstore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -218,7 +217,9 @@ func (m *Manager) uploadParts(ctx context.Context, store blob.Multipart, uploadI
 	for i := range parts {
 		uploads.Go(func() error {
 			part, err := m.part(o, blocks, int64(i)*size, size)
-			err = cmp.Or(context.Cause(ctx), err)
+			if cause := context.Cause(ctx); cause != nil {
+				err = cause
+			}
 			if err == nil {
 				parts[i], err = m.uploadPart(ctx, store, uploadID, int32(i+1), part)
 			}
@@ -291,7 +292,10 @@ func (j *joined) ReadAt(p []byte, at int64) (n int, err error) {
 	if inFirst := min(int64(len(p)), j.firstBytes-at); inFirst > 0 {
 		n, err = j.first.ReadAt(p[:inFirst], at)
 		if int64(n) < inFirst {
-			return n, cmp.Or(err, io.ErrNoProgress)
+			if err == nil {
+				err = io.ErrNoProgress
+			}
+			return n, err
 		}
 	}
 	if n == len(p) {

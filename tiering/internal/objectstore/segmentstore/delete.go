@@ -1,7 +1,6 @@
 package segmentstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -160,5 +159,5 @@ func allOf(each []error) error {
 	if slices.Contains(each, nil) {
 		return nil
 	}
-	return cmp.Or(each...)
+	return objectstore.FirstFailure(each)
 }

@@ -100,7 +100,7 @@ type shared struct {
 	deps    Deps
 	metrics *metrics
 
-	// requestFailed wakes Watch; unavailable is its verdict.
+	// requestFailed wakes Watch; unavailable is what that has found.
 	requestFailed chan struct{}
 	unavailable   atomic.Pointer[error]
 	// noBatchDelete is set once the store is known to lack that request.

@@ -2,7 +2,6 @@ package storecheck
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -51,7 +50,7 @@ func (c *checker) tryFolder(ctx context.Context, f folder) {
 	}
 
 	errs := c.objects.DeleteVersions(ctx, []blob.Version{{Key: key}})
-	err = cmp.Or(errs...)
+	err = objectstore.FirstFailure(errs)
 	if c.locked && errors.Is(err, objectstore.ErrRejected) {
 		c.add("delete"+where, Warning, "objects stay until their lock ends: "+err.Error())
 		return
@@ -176,5 +175,5 @@ func (c *checker) tryVersions(ctx context.Context) {
 		ifFailed = Failed
 	}
 	errs := c.objects.Erase(ctx, []string{key})
-	c.note("delete a version", "s3:DeleteObjectVersion", ifFailed, cmp.Or(errs...))
+	c.note("delete a version", "s3:DeleteObjectVersion", ifFailed, objectstore.FirstFailure(errs))
 }

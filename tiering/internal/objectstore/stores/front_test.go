@@ -18,8 +18,8 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
-// expectNoVerdict fails unless every operation on an intact segment reports an outage.
-func expectNoVerdict(t *testing.T, m objectstore.Manager, s *objectstore.SegmentMetadata) {
+// expectOutage fails unless every operation on an intact segment reports an outage.
+func expectOutage(t *testing.T, m objectstore.Manager, s *objectstore.SegmentMetadata) {
 	t.Helper()
 	_, read := m.FetchLogSegment(t.Context(), s, 0, 1)
 	_, indexes := m.FetchIndexes(t.Context(), s)
@@ -35,7 +35,7 @@ func expectNoVerdict(t *testing.T, m objectstore.Manager, s *objectstore.Segment
 	}
 }
 
-func TestAnswersOfAProxyAreNoVerdict(t *testing.T) {
+func TestAnswersOfAProxyCountAsAnOutage(t *testing.T) {
 	t.Parallel()
 	store := s3.NewSimulated(t, s3.Latency{})
 	for name, fault := range map[string]s3.Fault{
@@ -57,14 +57,14 @@ func TestAnswersOfAProxyAreNoVerdict(t *testing.T) {
 					s, d, _ := storetest.Segment(uuid.Random(), 0, 100)
 					storetest.Copy(t, m, s, d)
 					proxy.Script(func(string, *http.Request) s3.Fault { return fault })
-					expectNoVerdict(t, m, s)
+					expectOutage(t, m, s)
 				})
 			}
 		}
 	}
 }
 
-func TestAnswersOfACredentialProviderAreNoVerdict(t *testing.T) {
+func TestAnswersOfACredentialProviderCountAsAnOutage(t *testing.T) {
 	store := s3.NewSimulated(t, s3.Latency{})
 	s, d, _ := storetest.Segment(uuid.Random(), 0, 100)
 	storetest.Copy(t, open(t, "s3", bucketAt(store.Endpoint)), s, d)
@@ -86,7 +86,7 @@ func TestAnswersOfACredentialProviderAreNoVerdict(t *testing.T) {
 			t.Setenv(name, value)
 		}
 		settings := map[string]string{"bucket": "segments", "endpoint": store.Endpoint, "region": s3.Region, "request.attempts": "1"}
-		expectNoVerdict(t, open(t, "s3", settings), s)
+		expectOutage(t, open(t, "s3", settings), s)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestPassingRefusalKeepsBatchDeletion(t *testing.T) {
 	}
 }
 
-func TestUnmountedDirectoryIsNoVerdict(t *testing.T) {
+func TestUnmountedDirectoryCountsAsAnOutage(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "store")
 	m := open(t, "dir", map[string]string{"dir.path": root, "request.attempts": "1"})
 	s, d, _ := storetest.Segment(uuid.Random(), 0, 100)
@@ -149,5 +149,5 @@ func TestUnmountedDirectoryIsNoVerdict(t *testing.T) {
 	if err := errors.Join(os.Rename(root, root+".away"), os.Mkdir(root, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	expectNoVerdict(t, m, s)
+	expectOutage(t, m, s)
 }

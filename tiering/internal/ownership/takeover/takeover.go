@@ -124,7 +124,7 @@ func (s *Service) PreviewTakeOver(ctx context.Context) (*tieringclient.TakeOverR
 
 // warnOfPoints says what a take-over of the first shard does to the owner's recovery points; it is empty if there are none.
 func (s *Service) warnOfPoints(ctx context.Context, first metashards.Shard) string {
-	if standing, err := s.deps.Ownership.GuardOf(first).Standing(ctx); err == nil && standing.Owns() {
+	if claimState, err := s.deps.Ownership.GuardOf(first).ClaimState(ctx); err == nil && claimState.Owns() {
 		return ""
 	}
 	cuts, err := s.deps.Points.Bucket().Cuts(ctx)
@@ -166,8 +166,8 @@ func (s *Service) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, 
 
 func (s *Service) takeOverShard(ctx context.Context, o metashards.Shard) error {
 	guard := s.deps.Ownership.GuardOf(o)
-	standing, err := guard.Standing(ctx)
-	if err == nil && !standing.Owns() {
+	claimState, err := guard.ClaimState(ctx)
+	if err == nil && !claimState.Owns() {
 		err = s.releaseUnwanted(ctx, o)
 	}
 	if err != nil {

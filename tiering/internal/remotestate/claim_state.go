@@ -2,12 +2,12 @@ package remotestate
 
 import "chancery.example/chancery.git/services/kafka/remotelog"
 
-// Standing is a shard's right to the objects in the store.
-type Standing int
+// ClaimState says whose the shard's objects in the store are, by their claims.
+type ClaimState int
 
 const (
 	// Unclaimed means that nobody has claimed the shard's objects yet.
-	Unclaimed Standing = iota
+	Unclaimed ClaimState = iota
 	// Claimed means that the store has no claim that the shard's log cannot account for.
 	Claimed
 	// Superseded means that the store has a claim of another cluster, or one that the shard's log has lost.
@@ -36,11 +36,11 @@ func IsRenewed(c remotelog.Claim) bool { return c.Number >= 2*firmStep }
 // FirmAfter returns the number of the firm claim that is some steps after a number.
 func FirmAfter(number, steps int64) int64 { return (number/firmStep + steps) * firmStep }
 
-// StandingOf compares the last claim in a shard's log with those in the store.
+// ClaimStateOf compares the last claim in a shard's log with those in the store.
 //
 // A claim is written to the log first, so the store may be behind the log. It is ahead only if somebody else has written. An
 // incumbent is a holder that has stored a claim itself. A tentative claim on top of that is from a copy that has started later.
-func StandingOf(recorded remotelog.Claim, shardEpoch, restoreEpoch int32, incumbent bool, stored []remotelog.Claim) Standing {
+func ClaimStateOf(recorded remotelog.Claim, shardEpoch, restoreEpoch int32, incumbent bool, stored []remotelog.Claim) ClaimState {
 	for _, c := range stored {
 		if incumbent && !IsFirm(c) && FirmAfter(c.Number, 0) <= recorded.Number {
 			continue
@@ -63,13 +63,13 @@ func StandingOf(recorded remotelog.Claim, shardEpoch, restoreEpoch int32, incumb
 }
 
 // Owns reports whether the objects are this cluster's.
-func (s Standing) Owns() bool { return s == Unclaimed || s == Claimed }
+func (s ClaimState) Owns() bool { return s == Unclaimed || s == Claimed }
 
 // MayCopy reports whether the shard may add objects. That destroys nothing, so only another's claim or a new restore forbids it.
-func (s Standing) MayCopy() bool { return s.Owns() || s == RestoredUnclaimed }
+func (s ClaimState) MayCopy() bool { return s.Owns() || s == RestoredUnclaimed }
 
 // Problem says why the objects are not this cluster's, and what follows; it is empty if they are.
-func (s Standing) Problem() string {
+func (s ClaimState) Problem() string {
 	switch s {
 	case Superseded:
 		return "the store has a claim that this cluster has no record of, so it neither copies nor deletes"
