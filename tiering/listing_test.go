@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -135,7 +136,7 @@ func TestAnObjectThatReturnsAfterARebuildIsUsed(t *testing.T) {
 	} {
 		upgradedWithHistory(t, func(w *world) {
 			var path string
-			aside := filepath.Join(t.TempDir(), "object")
+			aside := filepath.Join(storetest.Dir(t), "object")
 			w.spoil(func(file string) error {
 				path = file
 				return os.Rename(file, aside)

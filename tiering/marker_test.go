@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 	"chancery.example/chancery.git/tiering/internal/ownership"
 	"chancery.example/chancery.git/tiering/internal/relay"
 )
@@ -48,7 +49,7 @@ func (w *world) restartWith(key, value string) {
 
 // otherStore returns a directory that does not look like a missing mount.
 func otherStore(t *testing.T) string {
-	dir := t.TempDir()
+	dir := storetest.Dir(t)
 	must(t, os.Mkdir(filepath.Join(dir, ".unfinished"), 0o755))
 	return dir
 }

@@ -3,7 +3,9 @@ package tiering
 import (
 	"fmt"
 	"log/slog"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -54,6 +56,28 @@ func (w *world) rounds() {
 // loseMetadata makes the first partition's shard forget its segments.
 func (w *world) loseMetadata() {
 	w.write(&remotelog.PartitionDelete{Topic: "tiered", Partition: tiered, State: remotelog.PartitionFinished})
+}
+
+func TestARepairSparesAFormerPrefixThatAnotherClusterClaims(t *testing.T) {
+	for isClaimed, want := range map[bool]int{false: 0, true: 9} {
+		threeRemote(t, func(w *world) {
+			former := filepath.Join(w.storeDir(), "former")
+			must(w.t, os.CopyFS(filepath.Join(former, "v1"), os.DirFS(filepath.Join(w.storeDir(), "v1"))))
+			w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
+			w.rounds()
+			if isClaimed {
+				theirs := fmt.Appendf(nil, "%020d %s\n", 1<<40, uuid.UUID{1})
+				for _, key := range []string{"former/owner/c/0", "former/owner/c/1"} {
+					must(w.t, w.s.ownership.Claims().Store.Put(w.t.Context(), key, theirs))
+				}
+			}
+			report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, OlderThan: ever, FormerPrefixes: []string{"former"}})
+			must(w.t, err)
+			if left, _ := filepath.Glob(filepath.Join(former, "v1/c/tiered/*/*/*.log")); len(report.Differences) != 9 || len(left) != want {
+				w.t.Errorf("claimed %t: got %d objects left and %+v, want %d of 9 orphans", isClaimed, len(left), report, want)
+			}
+		})
+	}
 }
 
 func TestACloneChangesNoObject(t *testing.T) {

@@ -31,6 +31,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -229,7 +230,7 @@ func newWorld(t *testing.T, properties ...string) *world {
 	w := &world{t: t, image: metadata.Empty("c"), node: &fakeNode{epochs: []*storagev1.EpochStart{{}}}}
 	config := Config{NodeID: 1, ClusterID: "c", Properties: map[string]string{
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "log.segment.delete.delay.ms": "0", "log.retention.ms": "-1",
-		"rsm.config.dir.path": filepath.Join(t.TempDir(), "store"),
+		"rsm.config.dir.path": filepath.Join(storetest.Dir(t), "store"),
 	}}
 	for i := 0; i < len(properties); i += 2 {
 		config.Properties[properties[i]] = properties[i+1]

@@ -12,6 +12,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
 // uploadTwoEpochs makes the offsets 0 to 49 remote. Epoch 2 begins at 25.
@@ -108,7 +109,7 @@ func TestAWaitingLeaderNeedsNoIndexObject(t *testing.T) {
 		}
 		w.emptyIndexCache()
 		var last string
-		backup := filepath.Join(w.t.TempDir(), "segment")
+		backup := filepath.Join(storetest.Dir(w.t), "segment")
 		w.spoil(func(file string) error {
 			last = file
 			return os.Rename(file, backup)

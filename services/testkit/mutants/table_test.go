@@ -113,6 +113,20 @@ func mutants() []mutant {
 			tests: []selection{{points, "WhatKeepsAPoint"}},
 		},
 		{
+			name:  "deletion-ignores-further-prefixes",
+			file:  "tiering/internal/ownership/guard.go",
+			old:   "union(g.prefixes, morePrefixes...)",
+			new:   "g.prefixes",
+			tests: []selection{{"tiering/internal/ownership", "FurtherPrefix"}, {"tiering", "SparesAFormerPrefix"}},
+		},
+		{
+			name:  "finding-goes-with-first-offset",
+			file:  "tiering/internal/checks/inspect/check.go",
+			old:   "f.LastOffset < logs.Start()",
+			new:   "f.FirstOffset < logs.Start()",
+			tests: []selection{{"tiering/internal/checks/inspect", "WhatADayOfChecksFinds"}},
+		},
+		{
 			name:  "orphan-with-last-record-goes",
 			file:  "tiering/internal/remotestate/orphan.go",
 			old:   "s.EndOffset < log.Start",

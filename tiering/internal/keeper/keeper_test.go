@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -61,7 +62,7 @@ var partition = kafka.TopicIDPartition{TopicID: uuid.UUID{7}, Partition: 3}
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, machine: remotestate.New(), now: time.UnixMilli(1_000_000)}
 	w.fuse.left.Store(1 << 40)
-	config, err := stores.Parse(map[string]string{"dir.path": filepath.Join(t.TempDir(), "store")}, "", "cluster")
+	config, err := stores.Parse(map[string]string{"dir.path": filepath.Join(storetest.Dir(t), "store")}, "", "cluster")
 	if err != nil {
 		t.Fatal(err)
 	}

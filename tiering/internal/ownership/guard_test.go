@@ -330,6 +330,22 @@ func TestAFormerPrefixIsOwnedUntilAnotherClusterGoesOnThere(t *testing.T) {
 	})
 }
 
+// A repair may find an orphan under a prefix that the shard has never used.
+func TestNothingIsDeletedUnderAFurtherPrefixThatAnotherClusterClaims(t *testing.T) {
+	for _, prefixes := range [][]string{{"taken"}, {"free", "taken"}, {"taken", "prod"}} {
+		withOwner(t, func(c *cluster) {
+			theirs := remotelog.Claim{Number: remotestate.FirmAfter(c.recorded.Number, 1), Token: uuid.UUID{1}}
+			c.Set("taken/owner/c/0", string(encode(theirs)))
+			if err := c.guard.MayDelete(c.t.Context(), "free"); err != nil {
+				c.t.Errorf("under a prefix without a claim: got %v, want permission", err)
+			}
+			if err := c.guard.MayDelete(c.t.Context(), prefixes...); !errors.Is(err, ErrRefused) {
+				c.t.Errorf("under %q: got %v, want a refusal", prefixes, err)
+			}
+		})
+	}
+}
+
 func TestAHolderDeletesWhileTheStoreTakesNoUploads(t *testing.T) {
 	atEveryPhase(t, func(original *cluster) {
 		original.readOnly = true

@@ -13,7 +13,7 @@ import (
 )
 
 func newTestBucket(t *testing.T) Bucket {
-	store, err := dirstore.Open(dirstore.Config{Root: t.TempDir()})
+	store, err := dirstore.Open(dirstore.Config{Root: storetest.Dir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,8 +85,8 @@ func TestIndexedManifestFormat(t *testing.T) {
 	if got := jsonOf(manifestOf(p)); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	b, _ := newStrictBucket(t)
 	for _, text := range []string{want, "{" + placeholder + want[1:]} {
+		b, _ := newStrictBucket(t)
 		succeed(t, b.put(t.Context(), pointsFolder+"2.1", backup.Compress(json.RawMessage(text))))
 		listed, err := b.listPoints(t.Context(), pointsFolder)
 		succeed(t, err)

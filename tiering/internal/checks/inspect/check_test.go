@@ -238,6 +238,24 @@ func TestWhatADayOfChecksFinds(t *testing.T) {
 		b.entries[i].EventTimestampMs = markedMs
 		delete(b.objects, b.keys[i])
 	}
+	// loseTwo loses the offsets 0 to 19, of a log that starts at some offset and is on a replica's disk from another.
+	loseTwo := func(start, localStart int64) func(*bucket) {
+		return func(b *bucket) {
+			delete(b.objects, b.keys[0])
+			delete(b.objects, b.keys[1])
+			b.check.Replicas = func(context.Context) keeper.Logs {
+				return keeper.Logs{{}, {Start: start, LocalStart: localStart, End: 10 * segmentCount}}
+			}
+		}
+	}
+	// replace loses a segment that points need, and adds a living one with some of its offsets.
+	replace := func(first, last int64) func(*bucket) {
+		return func(b *bucket) {
+			markAndLose(b, 0, 1)
+			segment := &remotelog.Segment{ID: uuid.UUID{2}, StartOffset: first, EndOffset: last, LeaderEpochs: []kafka.EpochStart{{}}}
+			b.entries = append(b.entries, remotestate.Entry{Segment: segment, State: remotelog.CopyFinished})
+		}
+	}
 	for name, tt := range map[string]struct {
 		change func(*bucket)
 		want   string
@@ -260,13 +278,22 @@ func TestWhatADayOfChecksFinds(t *testing.T) {
 		}, "[missing 770-779]"},
 		"being deleted":    {func(b *bucket) { markAndLose(b, 0, 0) }, "[]"},
 		"needed by points": {func(b *bucket) { markAndLose(b, 0, 1) }, "[missing 0-9 of points]"},
+
+		"a log that starts within it":  {loseTwo(15, 50), "[missing 10-19]"},
+		"a log that starts at its end": {loseTwo(19, 50), "[missing 10-19]"},
+		"a log that starts behind it":  {loseTwo(20, 50), "[]"},
+		"a replica with what is left":  {loseTwo(15, 15), "[missing 10-19 local]"},
+		"a replica with less":          {loseTwo(15, 16), "[missing 10-19]"},
+		"a repair of its beginning":    {replace(0, 8), "[missing 0-9 of points]"},
+		"a repair of its end":          {replace(9, 9), "[]"},
 	} {
 		b := newBucket(t)
 		tt.change(b)
 		b.runFor(t, day, 0)
 		var got []string
 		for _, f := range b.state.Report(b.now).Faults {
-			got = append(got, fmt.Sprintf("%s %d-%d%s", f.Kind, f.FirstOffset, f.LastOffset, map[bool]string{true: " of points"}[f.PointsOnly]))
+			remarks := map[bool]string{true: " of points"}[f.PointsOnly] + map[bool]string{true: " local"}[f.Local]
+			got = append(got, fmt.Sprintf("%s %d-%d%s", f.Kind, f.FirstOffset, f.LastOffset, remarks))
 		}
 		if fmt.Sprint(got) != tt.want {
 			t.Errorf("%s: got %v, want %s", name, got, tt.want)

@@ -31,22 +31,17 @@ func FuzzStoreAnswers(f *testing.F) {
 			f.Add(status, []byte(body))
 		}
 	}
-	var answer struct {
-		status int
-		body   []byte
-	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		io.Copy(io.Discard, r.Body)
-		w.WriteHeader(answer.status)
-		w.Write(answer.body)
-	}))
-	f.Cleanup(server.Close)
 	f.Fuzz(func(t *testing.T, status int, body []byte) {
 		if status < 200 || status > 599 || status == 204 || status == 304 {
 			return // net/http writes no body with these
 		}
-		answer.status = status
-		answer.body = body
+		t.Parallel() // Most of the time goes to the pauses between attempts.
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			w.WriteHeader(status)
+			w.Write(body)
+		}))
+		defer server.Close()
 		for _, name := range []string{"s3", "minio"} {
 			answered(t, name, server.URL, body)
 		}
