@@ -66,7 +66,7 @@ func checkDamages(f *facts, c *findings) {
 			finding.Next = "Bring back any replica that is down. Otherwise tell the owners of the topic, and give the offsets up."
 			if d.Failure != "" {
 				finding.Cause = "A segment is damaged on disk, and the copies that may still have its records have not answered."
-				finding.Next = "Bring those copies back, or finish the upgrade if they run release 0.3. Give the offsets up only if they are gone for good."
+				finding.Next = "Bring those copies back. Give the offsets up only if they are gone for good."
 			}
 			finding.Commands = []string{fmt.Sprintf("chancery configs set cluster log.accepted.losses+=%s", loss)}
 		}

@@ -151,7 +151,6 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 	}
 	switch {
 	case len(f.Groups) == 0:
-	// The lag is also unknown while a leader runs release 0.1.
 	case s.Unknown > 0 && slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool { return t.Offline > 0 }):
 		out.Cause = "Partitions that the group reads are unavailable."
 		out.Next = "Restore their leaders."

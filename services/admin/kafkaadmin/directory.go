@@ -10,19 +10,14 @@ import (
 
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
-
-// ErrNoDirectory means that a cluster before release 0.9 does not tell this user which tenants it has.
-var ErrNoDirectory = errors.New("this cluster tells its tenants only to a user with DescribeConfigs on the cluster")
 
 // Directory is what a cluster says about the names of its tenants. That of Apache Kafka is empty.
 type Directory struct {
 	report.Directory
-	// Resolves is false before release 0.9, where a cluster takes each name as it is written.
+	// Resolves is false for Apache Kafka, which takes each name as it is written.
 	Resolves bool
-	denied   bool
 }
 
 // directories keeps the answers, by the tenant that was asked for.
@@ -41,7 +36,7 @@ func (a *Admin) ForgetTenants() {
 // Directory returns all tenants that the user may list, or else what the cluster says about one of them.
 func (a *Admin) Directory(ctx context.Context, tenantName string) (Directory, error) {
 	all, err := a.cachedDirectory(ctx, "")
-	if err != nil || !all.Resolves || !all.ForTenants || all.Prefixes[tenantName] != "" {
+	if err != nil || !all.ForTenants || all.Prefixes[tenantName] != "" {
 		return all, err
 	}
 	return a.cachedDirectory(ctx, tenantName)
@@ -74,42 +69,28 @@ func (a *Admin) cachedDirectory(ctx context.Context, tenantName string) (Directo
 
 func lacksReport(err error) bool { return errors.Is(err, report.ErrUnsupported) || Unsupported(err) }
 
-func (a *Admin) askForDirectory(ctx context.Context, tenantName string) (d Directory, _ error) {
+func (a *Admin) askForDirectory(ctx context.Context, tenantName string) (Directory, error) {
 	result, err := report.TenantDirectory.Get(ctx, a.client, report.Query{TenantName: tenantName})
 	if len(result.Rows) > 0 {
 		return Directory{Directory: result.Rows[0], Resolves: true}, nil
 	}
-	if !lacksReport(err) {
-		return d, err
+	if lacksReport(err) {
+		return Directory{}, nil
 	}
-	tenants, err := report.Tenants.Get(ctx, a.client, report.Query{})
-	d.denied = errcode.Of(err) == errcode.ClusterAuthorizationFailed
-	if d.denied || lacksReport(err) {
-		return d, nil
-	}
-	d.Prefixes = map[string]tenant.Prefix{}
-	d.ForTenants = len(tenants.Rows) > 0
-	for _, t := range tenants.Rows {
-		if prefix := t.Configs[tenant.PrefixKey]; prefix != "" {
-			d.Prefixes[t.Name] = tenant.Prefix(prefix)
-		} else { // A tenant's user is told only of its own tenant, and not of the prefix.
-			d.Inside = t.Name
-		}
-	}
-	return d, err
+	return Directory{}, err
 }
 
 // Resolver decides as the cluster does, with one difference: to the operator, @acme/alice is always the user of an existing tenant
-// acme, and a namesake is @@acme/alice. An older cluster does not say which users really have such names, so nothing is refused there.
+// acme, and a namesake is @@acme/alice.
 func (d Directory) Resolver() tenantname.Resolver {
 	r := tenantname.Resolver{
-		Strict:   d.Resolves && d.ForTenants,
+		Strict:   d.ForTenants,
 		PrefixOf: func(name string) tenant.Prefix { return d.Prefixes[name] },
 		IsLiteral: func(written string) bool {
 			return d.Prefixes[tenantname.TenantIn(written)] == "" && slices.Contains(d.Users, written)
 		},
 	}
-	if d.Resolves && d.Inside != "" {
+	if d.Inside != "" {
 		r.Inside = &tenant.Tenant{Name: d.Inside}
 	}
 	return r
@@ -122,9 +103,6 @@ func (a *Admin) DirectoryFor(ctx context.Context, written string) (Directory, er
 		return Directory{}, nil
 	}
 	d, err := a.Directory(ctx, owner)
-	if d.denied {
-		err = ErrNoDirectory
-	}
 	if err != nil {
 		return d, fmt.Errorf("cannot resolve %.200q: %w", written, err)
 	}
@@ -146,10 +124,7 @@ func (a *Admin) ResolveName(ctx context.Context) tenantname.Func {
 func (a *Admin) escape(ctx context.Context) tenantname.Func {
 	return func(kind tenantname.Kind, name string) (string, error) {
 		d, err := a.DirectoryFor(ctx, name)
-		switch {
-		case d.denied:
-			return name, nil
-		case !d.Resolves:
+		if !d.Resolves {
 			return name, err
 		}
 		return d.Resolver().Escape(kind, name), nil

@@ -43,10 +43,7 @@ func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.R
 			return round, fmt.Errorf("the source is slow or silent, and its check needs a longer --timeout: %w", ctx.Err())
 		}
 	}
-	if errors.Is(err, report.ErrUnsupported) {
-		round.Skipped = []report.Skipped{{Kind: report.SkippedFeature, Name: "the full check", Reason: "it needs release 0.7"}}
-		round.Topics, err = whole(report.LinkPreview.Get(ctx, gateway, q))
-	} else if len(rounds) > 0 {
+	if len(rounds) > 0 {
 		round = rounds[0]
 	}
 	return round, err

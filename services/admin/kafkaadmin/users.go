@@ -99,24 +99,15 @@ func (c Credential) salted(password string) (none kadm.UpsertSCRAM, _ error) {
 // RevokePassword replaces a user's password for both mechanisms, closes the user's connections and ends its tokens.
 func (a *Admin) RevokePassword(ctx context.Context, user, password string, iterations int32) error {
 	err := a.setPassword(ctx, user, password, iterations, scram.Revoke)
-	if errors.Is(err, kerr.DuplicateResource) {
+	if errors.Is(err, kerr.DuplicateResource) { // Apache Kafka takes one mechanism of a user at a time.
 		return errors.New("nothing was changed: closing a user's connections needs Chancery 0.9 or later")
 	}
 	return err
 }
 
-// HandOverPassword sets a password that its holder knows for one mechanism only; see scram.HandOver. A cluster before 0.9 gets two
-// credentials that are independent.
+// HandOverPassword sets a password that its holder knows for one mechanism only; see scram.HandOver.
 func (a *Admin) HandOverPassword(ctx context.Context, user, password string) error {
-	if err := a.setPassword(ctx, user, password, DefaultIterations, scram.HandOver); !errors.Is(err, kerr.DuplicateResource) {
-		return err
-	}
-	for _, mechanism := range ScramMechanisms() {
-		if err := a.SetCredential(ctx, Credential{user, mechanism, DefaultIterations}, password); err != nil {
-			return err
-		}
-	}
-	return nil
+	return a.setPassword(ctx, user, password, DefaultIterations, scram.HandOver)
 }
 
 func (a *Admin) setPassword(ctx context.Context, user, password string, iterations int32, purpose scram.Purpose) error {

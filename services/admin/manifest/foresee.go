@@ -62,9 +62,7 @@ func (t Target) foreseeTenants(ctx context.Context, planned []Change) (f kafkaad
 		if c.Kind != Tenant {
 			continue
 		}
-		d, _ := t.Admin.Directory(ctx, "")
-		hasDryRuns := d.Resolves // Both came with release 0.9.
-		if !hasDryRuns || mayHaveFreed || c.Action.Removes() {
+		if mayHaveFreed || c.Action.Removes() {
 			f.Add(kafkaadmin.Unchecked("the change of " + c.resource.String()))
 			continue
 		}

@@ -136,10 +136,6 @@ func (x *resolution) resource(ctx context.Context, written *resource) (*resource
 func (x *resolution) name(ctx context.Context, at Place, kind tenantname.Kind, written string) (string, error) {
 	owner := tenantname.TenantIn(written)
 	d, err := x.Admin.DirectoryFor(ctx, written)
-	if errors.Is(err, kafkaadmin.ErrNoDirectory) && kind == tenantname.Other {
-		x.warnings = append(x.warnings, at.errorf("%w, so the name is taken as it is written", err))
-		return written, nil
-	}
 	if err != nil || owner == "" {
 		return written, err
 	}

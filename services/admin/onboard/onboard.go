@@ -48,8 +48,6 @@ type Plan struct {
 
 	request Request
 	action  tenant.Action
-	// storedLogin is set if some gateway may not know names such as @acme/alice.
-	storedLogin bool
 }
 
 // cluster is what a plan depends on.
@@ -136,15 +134,10 @@ func (c cluster) plan(r Request) (*Plan, error) {
 		return nil, err
 	}
 	p.Client, p.Warnings = newClient(listeners, r)
-	// On the tenant's own listener, gateways of every release add the prefix themselves.
+	// On the tenant's own listener, gateways add the prefix themselves.
 	isOwn := slices.Contains(wanted.Listeners, listeners[0].Name)
-	switch {
-	case isOwn && !slices.Contains(wanted.Principals, principal.User(r.User)):
+	if isOwn && !slices.Contains(wanted.Principals, principal.User(r.User)) {
 		p.Client.Username = r.User
-	case !isOwn && len(c.listeners.Missing) > 0:
-		p.storedLogin = true
-		p.Warnings = append(p.Warnings, fmt.Sprintf("the settings have the user's stored name, because gateways before 0.8 do not know %s, and %s",
-			login, strings.Join(c.listeners.Missing, "; ")))
 	}
 	return p, nil
 }
@@ -188,9 +181,6 @@ func (p *Plan) Execute(ctx context.Context, admin *kafkaadmin.Admin) error {
 	stored := tenant.Prefix(tenants[i].Configs[tenant.PrefixKey]).Add(r.User)
 	if err := admin.HandOverPassword(ctx, stored, r.Password); err != nil {
 		return fmt.Errorf("tenant %s exists, but its user's password is not set; try again to complete it: %w", r.Tenant, err)
-	}
-	if p.storedLogin {
-		p.Client.Username = stored
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func TestPlan(t *testing.T) {
 		"another's":          {request: Request{Listener: "globex"}, want: "leads to tenant globex"},
 		"without SCRAM":      {request: Request{Listener: "oauth"}, want: "has no SCRAM"},
 		"unknown listener":   {request: Request{Listener: "x"}, want: `"x" is not among them`},
-		"an older gateway":   {missing: []string{"gateway 3 is older"}, want: "stored name"},
+		"a silent gateway":   {missing: []string{"gateway 3 does not answer"}, want: shared},
 		"the name is taken":  {users: []string{"@acme/admin"}, want: "choose another name"},
 		"no password yet":    {exists: true, want: "alter [Group:ops;User:admin] " + shared},
 		"one password":       {exists: true, users: []string{admin}, want: "cannot be shown again"},

@@ -48,12 +48,6 @@ func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafk
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
 	rounds, err := s.Admin.LinkRounds(ctx, c.scope.link)
-	if errors.Is(err, report.ErrUnsupported) { // An older release tells only of its last round.
-		if sentence := c.scope.leftOut(ctx, s, mirrors); sentence != "" {
-			c.gap = errors.New(sentence)
-		}
-		return ""
-	}
 	if err != nil && waited < s.Timeout {
 		return err.Error()
 	}

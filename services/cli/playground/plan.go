@@ -12,6 +12,13 @@ import (
 	"strings"
 )
 
+// The playground sets these keys by itself.
+const (
+	consoleKey     = "console.listeners"
+	registryKey    = "schema.registry.listeners"
+	brokerPortsKey = "broker.ports"
+)
+
 // Config is the shape of a cluster.
 type Config struct {
 	// The number of processes of each service.

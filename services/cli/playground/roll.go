@@ -9,11 +9,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -27,7 +25,7 @@ type RollOptions struct {
 	// Timeout bounds the restart of each process.
 	Timeout time.Duration
 	// GatewayPause precedes the restart of each gateway. A client that has just refreshed its metadata will not do so again for some
-	// time, 5 s in franz-go, and stalls if a gateway of release 0.1 leaves meanwhile.
+	// time, 5 s in franz-go, so the pause lets it learn of the gateway that has just come back.
 	GatewayPause time.Duration
 }
 
@@ -94,64 +92,13 @@ func (s *supervisor) restart(ctx context.Context, query url.Values) error {
 		}
 	}
 	c.mu.Lock()
-	binary := cmp.Or(query.Get("binary"), c.binary)
-	c.binary = binary
+	c.binary = cmp.Or(query.Get("binary"), c.binary)
 	c.mu.Unlock()
-	if err := c.dropUnknownKeys(ctx, binary); err != nil {
-		return err
-	}
 	if err := c.start(); err != nil {
 		return err
 	}
-	return c.await(ctx, func(ctx context.Context) error { return s.inSync(ctx, c) })
-}
-
-// inSync probes /readyz/replicas. For a release without that route it asks all leaders for under-replicated partitions.
-func (s *supervisor) inSync(ctx context.Context, c *child) error {
-	if got, err := c.get(ctx, "/readyz/replicas"); got.status != http.StatusNotFound {
+	return c.await(ctx, func(ctx context.Context) error {
+		_, err := c.get(ctx, "/readyz/replicas")
 		return err
-	}
-	if err := c.ready(ctx); err != nil || c.plan.service != serviceStorage {
-		return err
-	}
-	for _, node := range s.all() {
-		if node.plan.service != serviceStorage || node.info().State != Running {
-			continue
-		}
-		metrics, err := node.get(ctx, "/metrics")
-		if !strings.Contains(string(metrics.body), "\nchancery_storage_under_replicated_partitions 0\n") {
-			return cmp.Or(err, fmt.Errorf("%s leads under-replicated partitions", node.plan.name))
-		}
-	}
-	return nil
-}
-
-const (
-	consoleKey     = "console.listeners"
-	registryKey    = "schema.registry.listeners"
-	brokerPortsKey = "broker.ports"
-)
-
-// dropUnknownKeys takes the console, the schema registry and the brokers' ports, which the playground turns on by itself, out of the
-// settings of a release that lacks them and would refuse to start.
-func (c *child) dropUnknownKeys(ctx context.Context, binary string) error {
-	for _, key := range []string{consoleKey, registryKey, brokerPortsKey} {
-		value := c.plan.properties[key]
-		if value == "" || value != "auto" && key != brokerPortsKey {
-			continue
-		}
-		// Without the other settings, every release exits with an error.
-		out, _ := exec.CommandContext(ctx, binary, c.plan.service, "--set", key+"=auto").CombinedOutput()
-		if !bytes.Contains(out, []byte("unknown key")) {
-			continue
-		}
-		text, err := os.ReadFile(c.configPath)
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(c.configPath, bytes.Replace(text, []byte(key+"="+value+"\n"), nil, 1), 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
+	})
 }

@@ -166,13 +166,7 @@ func (s *supervisor) listen() (*http.Server, error) {
 // run starts the processes and waits for a request to stop.
 func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	begin := time.Now()
-	own, _ := os.Executable()
 	for _, c := range s.all() {
-		if s.config.Binary != own {
-			if err := c.dropUnknownKeys(ctx, s.config.Binary); err != nil {
-				return err
-			}
-		}
 		if err := c.start(); err != nil {
 			return err
 		}

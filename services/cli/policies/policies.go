@@ -3,7 +3,6 @@ package policies
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -99,9 +98,6 @@ func policiesSet(f *pflag.FlagSet) session.Command {
 			rules, err := changeRule(ctx, s, *tenant, rule.Subject, rule.Encode())
 			other := func(r report.TopicRule) bool { return r.Subject != rule.Subject || r.Tenant != *tenant }
 			rules = slices.DeleteFunc(rules, other)
-			if err == nil && len(rules) == 1 && rules[0].Except != rule.Except {
-				err = errors.New("the policy may apply to all topics, because release 0.7 ignores --except: set it again after the upgrade")
-			}
 			return printRules(s, rules, err)
 		},
 	}

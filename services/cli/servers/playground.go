@@ -34,9 +34,6 @@ func playgroundCommand() *cobra.Command {
 					*n = max(*n, shape.Zones)
 				}
 			}
-			if shape.Binary != "" && !c.Flags().Changed("mirroring") {
-				shape.Mirroring = 0 // Releases before 0.6 do not have the service.
-			}
 			if err := shape.Validate(); err != nil {
 				return err
 			}
@@ -53,7 +50,7 @@ func playgroundCommand() *cobra.Command {
 	f.IntVar(&shape.Controllers, "controllers", 3, "number of controllers; must be odd")
 	f.IntVar(&shape.Coordinators, "coordinators", 2, "number of coordinators")
 	f.IntVar(&shape.Tiering, "tiering", 1, "number of tiering instances")
-	f.IntVar(&shape.Mirroring, "mirroring", 1, "number of mirroring instances; with --binary there are none by default")
+	f.IntVar(&shape.Mirroring, "mirroring", 1, "number of mirroring instances")
 	f.IntVar(&shape.LogDirs, "log-dirs", 1, "number of log directories of each storage node")
 	f.IntVar(&shape.Zones, "zones", 0, "spread the processes over this many zones, called a, b, c; by default each gets a gateway and a tiering instance")
 	f.StringVar(&shape.Dir, "data", "playground", "`DIR` for everything that the processes write")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -72,10 +71,6 @@ func (s *Session) refusesUnknownTenants() bool {
 // storedName resolves one name, and warns of one that only looks like a tenant's.
 func (s *Session) storedName(ctx context.Context, kind tenantname.Kind, written string) (string, error) {
 	d, err := s.Admin.DirectoryFor(ctx, written)
-	if errors.Is(err, kafkaadmin.ErrNoDirectory) && kind == tenantname.Other { // An application's group may be called @scope/app.
-		s.Say("warning: %v, so the name is taken as it is written", err)
-		return written, nil
-	}
 	if err != nil {
 		return written, err
 	}

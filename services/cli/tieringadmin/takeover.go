@@ -41,7 +41,7 @@ func printPreviews(out *bufio.Writer, reports []tieringclient.TakeOverReport) {
 // TakeOver makes the instances' cluster the owner of its objects in the store. It fails unless that covers all shards.
 // If the former owner has recovery points, it first calls warn, whose error stops it.
 func TakeOver(ctx context.Context, out io.Writer, of Instances, warn func(text string) error) error {
-	previews, _ := previewTakeOver(ctx, of) // Instances before 0.8 have no preview, and the take-over meets any other failure again.
+	previews, _ := previewTakeOver(ctx, of) // The take-over meets any failure again.
 	for _, r := range previews {
 		if r.Points == "" {
 			continue
