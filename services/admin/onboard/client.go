@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf16"
 
 	"chancery.example/chancery.git/services/base/certchain"
+	"chancery.example/chancery.git/services/base/properties"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -80,29 +79,12 @@ func (c Client) commonProperties() string {
 func (c Client) Java() string {
 	const module = `org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`
 	password := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(c.Password)
-	text := c.commonProperties() + "sasl.jaas.config=" + escapeProperty(fmt.Sprintf(module, c.Username, password)) + "\n"
+	text := c.commonProperties() + properties.Line("sasl.jaas.config", fmt.Sprintf(module, c.Username, password))
 	if c.CA != "" {
-		text += "ssl.truststore.type=PEM\nssl.truststore.certificates=" + escapeProperty(strings.TrimSpace(c.CA)) + "\n"
+		text += properties.Line("ssl.truststore.type", "PEM")
+		text += properties.Line("ssl.truststore.certificates", strings.TrimSpace(c.CA))
 	}
 	return text
-}
-
-// escapeProperty leaves only printable ASCII, because Java reads these files as Latin-1.
-func escapeProperty(value string) string {
-	var out strings.Builder
-	for _, unit := range utf16.Encode([]rune(value)) {
-		switch {
-		case unit == '\\':
-			out.WriteString(`\\`)
-		case unit == '\n':
-			out.WriteString(`\n`)
-		case unit < ' ' || unit >= unicode.MaxASCII:
-			fmt.Fprintf(&out, `\u%04x`, unit)
-		default:
-			out.WriteByte(byte(unit))
-		}
-	}
-	return out.String()
 }
 
 // CAFile is the usual name of the file for Librdkafka.

@@ -18,7 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/cli/secretfile"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -159,30 +161,17 @@ func remove(root, name string) error {
 	return err
 }
 
-// replace is atomic and durable. The temporary name is fixed, so the next run takes over what an interrupted one has left.
+// replace is atomic and durable.
 func replace(name string, data []byte) error {
 	dir := filepath.Dir(name)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	// This name is fixed, so the next run removes the secrets that an interrupted one has left.
+	scratch := filepath.Join(dir, ".chancery-init")
+	if err := os.RemoveAll(scratch); err != nil {
 		return err
 	}
-	temporary := filepath.Join(dir, ".chancery-init")
-	if err := os.WriteFile(temporary, data, 0o600); err != nil {
+	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return err
 	}
-	if err := flush(temporary); err != nil {
-		return err
-	}
-	if err := os.Rename(temporary, name); err != nil {
-		return err
-	}
-	return flush(dir)
-}
-
-func flush(name string) error {
-	f, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Sync()
+	err := secretfile.WriteVia(scratch, name, data)
+	return errors.Join(err, os.Remove(scratch), vfs.OS{}.SyncDir(dir))
 }

@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chancery.example/chancery.git/services/cli/secretfile"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -87,16 +88,7 @@ func (c *Contexts) Save() error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".config-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return secretfile.Write(path, data)
 }
 
 // Load returns the context's properties.

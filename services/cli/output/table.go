@@ -10,10 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/dustin/go-humanize"
-	"golang.org/x/text/width"
+	"github.com/rivo/uniseg"
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -81,7 +80,7 @@ func writeAligned(w io.Writer, lines [][]string, widest int) error {
 	widths := make([]int, len(lines[0])-1)
 	for _, line := range lines {
 		for i := range widths {
-			if n := DisplayWidth(line[i]); n <= widest {
+			if n := uniseg.StringWidth(line[i]); n <= widest {
 				widths[i] = max(widths[i], n)
 			}
 		}
@@ -98,20 +97,8 @@ func writeAligned(w io.Writer, lines [][]string, widest int) error {
 }
 
 // Pad fills a text with spaces to n columns.
-func Pad(text string, n int) string { return text + strings.Repeat(" ", max(0, n-DisplayWidth(text))) }
-
-// DisplayWidth returns the columns that a text takes in a terminal.
-func DisplayWidth(text string) (n int) {
-	for _, r := range text {
-		if r <= unicode.MaxASCII {
-			n++
-		} else if kind := width.LookupRune(r).Kind(); kind == width.EastAsianWide || kind == width.EastAsianFullwidth {
-			n += 2
-		} else if !unicode.In(r, unicode.Mn, unicode.Cf) {
-			n++
-		}
-	}
-	return n
+func Pad(text string, n int) string {
+	return text + strings.Repeat(" ", max(0, n-uniseg.StringWidth(text)))
 }
 
 // Cell formats a value safely. What is empty or unknown is "-", so that awk finds its columns.

@@ -1,15 +1,14 @@
 package playground
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
+
+	"chancery.example/chancery.git/services/base/properties"
 )
 
 // lockDir creates the directory and keeps other playgrounds out of it for as long as this process lives.
@@ -46,18 +45,9 @@ func checkQuorumStays(controller processPlan) error {
 		filepath.Dir(controller.dir), voters)
 }
 
-// encodeProperties writes a properties file, sorted by key.
-func encodeProperties(properties map[string]string) []byte {
-	key := strings.NewReplacer(`\`, `\\`, " ", `\ `, ":", `\:`, "=", `\=`, "#", `\#`, "!", `\!`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
-	value := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
-	var b bytes.Buffer
-	b.WriteString("# Written by the playground at each start; what is changed here is lost.\n")
-	for _, k := range slices.Sorted(maps.Keys(properties)) {
-		v := value.Replace(properties[k])
-		if strings.HasPrefix(v, " ") {
-			v = `\` + v // Leading blanks would be skipped.
-		}
-		b.WriteString(key.Replace(k) + "=" + v + "\n")
-	}
-	return b.Bytes()
+const generatedHeader = "# Written by the playground at each start; what is changed here is lost.\n"
+
+// encodeProperties returns a properties file.
+func encodeProperties(values map[string]string) []byte {
+	return []byte(generatedHeader + properties.Encode(values))
 }

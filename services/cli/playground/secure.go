@@ -103,10 +103,9 @@ func (s Secrets) clientFiles(pki certs.Dir) map[string][]byte {
 			"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": pki.CA(),
 			"ssl.keystore.type": "PEM", "ssl.keystore.location": pki.Client(user),
 		})
-		files[base+"-librdkafka.conf"] = encodeProperties(map[string]string{
-			"security.protocol": "SASL_SSL", "ssl.ca.location": pki.CA(),
-			"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": user, "sasl.password": password,
-		})
+		// These files have no escapes.
+		const librdkafka = "sasl.mechanism=SCRAM-SHA-512\nsasl.password=%s\nsasl.username=%s\nsecurity.protocol=SASL_SSL\nssl.ca.location=%s\n"
+		files[base+"-librdkafka.conf"] = fmt.Appendf(nil, generatedHeader+librdkafka, password, user, pki.CA())
 	}
 	return files
 }

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"chancery.example/chancery.git/services/cli/secretfile"
 )
 
 // stateFile is where commands find the supervisor of a directory.
@@ -28,10 +30,7 @@ func writeJSON(path string, value any) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", append(data, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return secretfile.Write(path, append(data, '\n'))
 }
 
 func readJSON[T any](path string) (value T, _ error) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/rivo/uniseg"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
@@ -150,7 +151,7 @@ func (w *Writer) appendRow(ctx context.Context, line []byte, r *browse.Record) [
 		w.widths = output.Map(rows[0], func(title string) int { return max(len(title), 8) })
 	}
 	for i, c := range cells {
-		if n := output.DisplayWidth(c); n <= output.MaxColumnWidth {
+		if n := uniseg.StringWidth(c); n <= output.MaxColumnWidth {
 			w.widths[i] = max(w.widths[i], n)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/properties"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -227,11 +228,4 @@ func hostPort(host string, port int) string { return fmt.Sprintf("%s:%d", bracke
 
 const generatedHeader = "# Written by chancery init. To change it, edit " + ClusterFile + " and run that again.\n"
 
-func (s Settings) encode() []byte {
-	escape := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
-	text := []byte(generatedHeader)
-	for _, key := range sortedKeys(s) {
-		text = fmt.Appendf(text, "%s=%s\n", key, escape.Replace(s[key]))
-	}
-	return text
-}
+func (s Settings) encode() []byte { return []byte(generatedHeader + properties.Encode(s)) }
