@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 )
 
@@ -61,12 +62,7 @@ func formatCount(v any) string {
 	return humanize.Commaf(math.RoundToEven(number(v)))
 }
 
-func plural(v any, noun string) string {
-	if number(v) != 1 {
-		noun += "s"
-	}
-	return formatCount(v) + " " + noun
-}
+func plural(v any, noun string) string { return formatCount(v) + " " + phrase.Noun(number(v), noun) }
 
 // formatRate shows a decimal only where it matters.
 func formatRate(v any) string {
@@ -78,14 +74,10 @@ func formatRate(v any) string {
 
 func formatBytes(v any) string {
 	n := math.Round(number(v))
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
 	if n < 0 {
 		return unknown
 	}
-	for ; n >= 1024 && len(units) > 1; n /= 1024 {
-		units = units[1:]
-	}
-	return formatRate(n) + " " + units[0]
+	return phrase.Size(n)
 }
 
 func formatSeconds(v any) string {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 )
 
@@ -230,7 +231,7 @@ func (s *scan) round(ctx context.Context) error {
 		s.refreshed = time.Time{}
 	}
 	if !s.busy && (failed || !s.Follow) {
-		_ = kafkaadmin.Pause(ctx, retryPause) // the next round notices a cancellation
+		_ = lifecycle.Sleep(ctx, retryPause) // the next round notices a cancellation
 	}
 	return nil
 }

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 )
 
 // A table is whole or is not shown, because a part would pass old values off as the latest.
@@ -73,7 +73,7 @@ func (t *keyTable) supersede(r *kgo.Record) bool {
 func (t *keyTable) add(r *Record) error {
 	t.bytes += rowBytes(r.Record)
 	if t.bytes > t.maxBytes {
-		return fmt.Errorf("%w of %s", ErrTableTooLarge, humanize.IBytes(uint64(t.maxBytes)))
+		return fmt.Errorf("%w of %s", ErrTableTooLarge, phrase.Size(t.maxBytes))
 	}
 	row := *r.Record
 	row.Key = bytes.Clone(r.Key)

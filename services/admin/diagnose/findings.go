@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
@@ -42,7 +43,7 @@ func judge(f *facts) []Finding {
 	out := make([]Finding, len(c.all))
 	for i, d := range c.all {
 		if d.noun != "" {
-			d.Summary = counted(int64(d.count), d.noun) + " " + d.Summary
+			d.Summary = phrase.Count(d.count, d.noun) + " " + d.Summary
 		}
 		if d.count > maxListed {
 			d.Proof = append(d.Proof, fmt.Sprintf("and %d more", d.count-maxListed))

@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/balance"
 )
 
@@ -69,7 +70,7 @@ func (f *facts) examplesText(o balance.Obstacle) string {
 	if len(o.Examples) == 0 {
 		return ""
 	}
-	return counted(int64(o.Partitions), "partition") + ", such as " + plain(strings.Join(lists.Map(o.Examples, f.shown), ", "))
+	return phrase.Count(o.Partitions, "partition") + ", such as " + plain(strings.Join(lists.Map(o.Examples, f.shown), ", "))
 }
 
 // checkAdvice reports the moves that only an operator can set going.
@@ -96,7 +97,7 @@ func checkAdvice(f *facts, c *findings) {
 			finding.Check = "uneven"
 			finding.Summary = "The nodes are unevenly loaded"
 		}
-		c.add(finding, "", "%s of %s would %s", counted(int64(t.Waiting), "move"), bytesText(t.Bytes), goalText(t.Goal))
+		c.add(finding, "", "%s of %s would %s", phrase.Count(t.Waiting, "move"), phrase.Size(t.Bytes), goalText(t.Goal))
 	}
 }
 

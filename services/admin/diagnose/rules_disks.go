@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
@@ -91,6 +92,6 @@ func checkStrays(f *facts, c *findings) {
 			Cause: "A node has replicas that the metadata does not assign to it. It keeps them, because they may be the last copy of records.",
 			Next: "If its partition lacks records, as it may after a restore of the metadata, put the directory back before clients write. " +
 				"If the topic was deleted, or its partition has all its records, delete the directory. The node can keep running.",
-		}, "replica", "node %d, %s: %s; %s", s.Node, plain(s.Path), bytesText(s.Bytes), plain(s.Reason))
+		}, "replica", "node %d, %s: %s; %s", s.Node, plain(s.Path), phrase.Size(s.Bytes), plain(s.Reason))
 	}
 }

@@ -1,6 +1,10 @@
 package diagnose
 
-import "time"
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/base/phrase"
+)
 
 // checkFullStore finds a store without room, and what keeps the cluster from freeing some.
 func checkFullStore(f *facts, c *findings) {
@@ -18,7 +22,7 @@ func checkFullStore(f *facts, c *findings) {
 				Cause:    "A tiering instance proves with an upload that its cluster is not a copy, and the store refuses that upload.",
 				Next:     "Let the store take uploads under owner/, or confirm that this cluster is not a copy.",
 				Commands: []string{"chancery tiering unblock"},
-			}, "", "tiering instance %d: %s", s.Instance, counted(int64(s.BlockedShards), "shard"))
+			}, "", "tiering instance %d: %s", s.Instance, phrase.Count(s.BlockedShards, "shard"))
 		}
 	}
 	for _, s := range f.recovery {

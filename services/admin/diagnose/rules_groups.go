@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -30,7 +31,7 @@ func checkGroups(f *facts, c *findings) {
 				Severity: f.ifAsked(), Check: "offsets-expired", Summary: "behind the start of the log", Runbook: "stuck-group",
 				Cause: "Records were deleted before the group read them. With auto.offset.reset=none its consumers fail.",
 				Next:  "Reset the group's offsets, and make retention longer than its outages.", Commands: command("groups describe", g.Group),
-			}, g.Group, "%s deleted unread", counted(s.Expired, "offset"))
+			}, g.Group, "%s deleted unread", phrase.Count(s.Expired, "offset"))
 		}
 		if finding, proof := whyStuck(f, s, blocking); finding.Cause != "" {
 			finding.Commands = command("groups describe", g.Group)
@@ -71,7 +72,7 @@ func (s *groupSummary) findWorst(measure func(report.PartitionLag) float64) {
 }
 
 func (s *groupSummary) String() string {
-	text := fmt.Sprintf("%s and %s behind", counted(s.Records, "record"), durationText(s.Seconds))
+	text := fmt.Sprintf("%s and %s behind", phrase.Count(s.Records, "record"), durationText(s.Seconds))
 	if s.worstTopic != "" {
 		text += fmt.Sprintf("; %s:%d is at offset %d of %d", s.worstTopic, s.worst.Partition, s.worst.Committed, s.worst.End)
 	}
@@ -154,14 +155,14 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 	case s.Unknown > 0 && slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool { return t.Offline > 0 }):
 		out.Cause = "Partitions that the group reads are unavailable."
 		out.Next = "Restore their leaders."
-		return out, "no leader answered for " + counted(int64(s.Unknown), "partition")
+		return out, "no leader answered for " + phrase.Count(s.Unknown, "partition")
 	case len(s.Topics) == 0:
 		out.Severity = Info
 		out.Check = "no-offsets"
 		out.Summary = "with an unknown lag"
 		out.Cause = "The group has not committed an offset for its topics."
 		out.Next = "Check that its consumers receive records and commit."
-		return out, counted(int64(s.Members), "member") + ", state " + plain(s.State)
+		return out, phrase.Count(s.Members, "member") + ", state " + plain(s.State)
 	case s.Members == 0 && s.Records > 0:
 		return behindWithoutMembers(out, Info), s.String()
 	}

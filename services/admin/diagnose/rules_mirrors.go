@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
@@ -114,7 +115,7 @@ func checkMirrors(f *facts, c *findings) {
 				Severity: Critical, Check: "source-grew", Summary: "still written at the old cluster",
 				Cause: "A producer has not moved, and what it has written since the promotion is not here.",
 				Next:  "Move or stop it, and then copy its records with 'chancery topics copy'.",
-			}, "%s since the promotion", counted(m.SourceGrewBy, "offset"))
+			}, "%s since the promotion", phrase.Count(m.SourceGrewBy, "offset"))
 		case m.State == mirror.Fenced:
 			topic(Finding{
 				Severity: f.ifAsked(), Check: "topic-fenced", Summary: "fenced", Cause: "Another cluster has taken over, so producers wait here.",
@@ -157,13 +158,13 @@ func checkGaps(f *facts, m *kafkaadmin.Mirror, c *findings) {
 				Severity: Warning, Check: "mirror-incomplete", Summary: "without the source's oldest records", Runbook: mirrorRunbook,
 				Cause: "They were deleted here while the source kept them.", Commands: command("mirrors resync --recreate", m.Name),
 				Next: "Copy the topic again, or wait until they expire at the source.",
-			}, at, "%s", counted(p.Missing, "offset"))
+			}, at, "%s", phrase.Count(p.Missing, "offset"))
 		case p.Skipped > 0 && f.secondsSince(p.SkippedMs) < recentGapSeconds:
 			c.partition(Finding{
 				Severity: Info, Check: "mirror-gap", Summary: "overtaken by the source", Runbook: mirrorRunbook,
 				Cause: "The source has deleted records before they were copied, and the mirror has gone on after them.",
 				Next:  "Nothing, unless consumers here needed them.",
-			}, at, "%s, the last %s ago", counted(p.Skipped, "offset"), durationText(f.secondsSince(p.SkippedMs)))
+			}, at, "%s, the last %s ago", phrase.Count(p.Skipped, "offset"), durationText(f.secondsSince(p.SkippedMs)))
 		}
 	}
 }
@@ -193,7 +194,7 @@ func mirrorBehind(m *kafkaadmin.Mirror) (finding Finding, proof string) {
 	}
 	proof = durationText(*m.LagSeconds) + " behind"
 	if m.LagRecords != nil {
-		proof = counted(*m.LagRecords, "record") + " and " + proof
+		proof = phrase.Count(*m.LagRecords, "record") + " and " + proof
 	}
 	if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Error != "" }); i >= 0 {
 		finding.Cause = "Copying fails, and is retried."

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -66,7 +67,7 @@ func checkDisks(f *facts, c *findings) {
 			continue
 		}
 		finding.Cause = "Free space is below log.dir.min.free.bytes, so produce is refused. It resumes when space is freed."
-		c.add(finding, "disk", "node %d, %s: %s free, minimum %s", d.Node, plain(d.Path), bytesText(d.FreeBytes), bytesText(d.MinFreeBytes))
+		c.add(finding, "disk", "node %d, %s: %s free, minimum %s", d.Node, plain(d.Path), phrase.Size(d.FreeBytes), phrase.Size(d.MinFreeBytes))
 	}
 	for _, d := range f.dirs {
 		switch {
@@ -83,7 +84,7 @@ func checkDisks(f *facts, c *findings) {
 			finding.Summary = "nearly full"
 			finding.Cause = fmt.Sprintf("Less than %.0f%% of the volume is free.", 100*kafkaadmin.LowDiskShare)
 			c.add(finding, "disk", "node %d, %s: %s of %s free; replicas take %s",
-				d.Node, plain(d.Path), bytesText(*d.FreeBytes), bytesText(*d.TotalBytes), bytesText(d.SizeBytes))
+				d.Node, plain(d.Path), phrase.Size(*d.FreeBytes), phrase.Size(*d.TotalBytes), phrase.Size(d.SizeBytes))
 		}
 	}
 }

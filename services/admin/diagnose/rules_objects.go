@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -21,14 +22,14 @@ func checkObjects(f *facts, c *findings) {
 				Severity: Warning, Check: "remote-gap", Summary: "with offsets that consumers skip", Runbook: "remote-lost",
 				Cause: "No remote segment has these offsets. Their segments were discarded with fsck, or lost together with their metadata.",
 				Next:  "If you have the objects, put them back and run `chancery tiering fsck --repair`. Otherwise the gap stays until retention passes it.",
-			}, t.TopicPartition, "%s", counted(t.LostOffsets, "offset"))
+			}, t.TopicPartition, "%s", phrase.Count(t.LostOffsets, "offset"))
 		}
 		if t.Check.Repaired > 0 {
 			c.partition(Finding{
 				Severity: Info, Check: "remote-repaired", Summary: "whose objects were replaced", Runbook: "remote-lost",
 				Cause: "The store has lost or damaged objects that the cluster could write again. The restore of a whole cluster needs a recovery point from after that.",
 				Next:  "Find the lifecycle rule or the program that did it, before it reaches records that have left the disks.",
-			}, t.TopicPartition, "%s", counted(int64(t.Check.Repaired), "object"))
+			}, t.TopicPartition, "%s", phrase.Count(t.Check.Repaired, "object"))
 		}
 		if t.Check.Overdue {
 			c.partition(Finding{
@@ -56,7 +57,7 @@ func addFaults(c *findings, t report.TierState, explain func(report.RemoteFault)
 			}
 		}
 		if more := len(proof) - maxListed; more > 0 {
-			proof = append(proof[:maxListed], counted(int64(more), "more range"))
+			proof = append(proof[:maxListed], phrase.Count(more, "more range"))
 		}
 		proof = append(proof, plain(fault.Failure))
 		if t.Check.RepairFailure != "" && (fault.Local || fault.Index) {
@@ -158,7 +159,7 @@ func blockedRestore(f *facts, fault report.RemoteFault) Finding {
 func uncheckedObjects(f *facts) (texts []string) {
 	failed := slices.DeleteFunc(slices.Clone(f.tiers), func(t report.TierState) bool { return t.Check.Unchecked == "" })
 	if len(failed) > 0 {
-		texts = append(texts, fmt.Sprintf("remote segments of %s: %s", counted(int64(len(failed)), "partition"), plain(failed[0].Check.Unchecked)))
+		texts = append(texts, fmt.Sprintf("remote segments of %s: %s", phrase.Count(len(failed), "partition"), plain(failed[0].Check.Unchecked)))
 	}
 	for _, s := range f.recovery {
 		if s.Unchecked != "" {

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -68,7 +69,7 @@ func checkRefusals(f *facts, c *findings) {
 			finding.Next = "Correct the producer. The usual mistake is a record without a key in a compacted topic."
 		}
 		if finding.Severity == Critical || r.Count >= persistentRefusals || f.narrowed() {
-			c.partition(finding, r.TopicPartition, "%s, the last %s ago: %s", counted(r.Count, "refusal"), durationText(r.AgeSeconds), plain(cmp.Or(r.Message, r.Error)))
+			c.partition(finding, r.TopicPartition, "%s, the last %s ago: %s", phrase.Count(r.Count, "refusal"), durationText(r.AgeSeconds), plain(cmp.Or(r.Message, r.Error)))
 		}
 	}
 }
@@ -85,7 +86,7 @@ func checkHotPartitions(f *facts, c *findings) {
 				Severity: Info, Check: "hot-partition", Summary: "with most of a topic's traffic", Runbook: "hot-partition",
 				Cause: "A frequent key, or the partitioner, sends most records to one partition.",
 				Next:  "Find the producer and look at its keys.", Commands: []string{"chancery clients list --by bytes"},
-			}, l.TopicPartition, "%s/s on node %d, %.0f%% of a topic with %d partitions", bytesText(l.BytesInPerSecond), l.Leader, 100*l.TopicShare, sizes[l.Topic])
+			}, l.TopicPartition, "%s/s on node %d, %.0f%% of a topic with %d partitions", phrase.Size(l.BytesInPerSecond), l.Leader, 100*l.TopicShare, sizes[l.Topic])
 		}
 	}
 }
@@ -134,7 +135,7 @@ func checkThrottles(f *facts, c *findings) {
 func quotaRateText(quota string, rate float64) string {
 	switch {
 	case units.Of(quota) == units.BytesPerSecond:
-		return bytesText(rate) + "/s"
+		return phrase.Size(rate) + "/s"
 	case quota == "request_percentage":
 		return fmt.Sprintf("%.0f%% of a thread's time", rate)
 	case quota == "controller_mutation_rate":

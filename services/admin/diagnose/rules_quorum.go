@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // voterRecheck is how long a new leader gets to hear from the voters for the first time.
@@ -23,7 +24,7 @@ func (g *gatherer) settledQuorum(ctx context.Context) ([]kafkaadmin.QuorumMember
 	if err != nil || len(silentVoters(quorum)) == 0 {
 		return quorum, err
 	}
-	if kafkaadmin.Pause(ctx, voterRecheck) == nil {
+	if lifecycle.Sleep(ctx, voterRecheck) == nil {
 		if again, err := g.askQuorum(ctx); err == nil {
 			return again, nil
 		}

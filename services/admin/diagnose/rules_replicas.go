@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka"
@@ -95,7 +96,7 @@ func checkReplicas(f *facts, c *findings) {
 	})
 	reasons := map[topicPartition]string{}
 	for _, r := range f.balancer.Running {
-		reasons[topicPartition{Topic: r.Topic, Partition: r.Partition}] = fmt.Sprintf("; %s left; %s", bytesText(r.BytesLeft), plain(r.Reason))
+		reasons[topicPartition{Topic: r.Topic, Partition: r.Partition}] = fmt.Sprintf("; %s left; %s", phrase.Size(r.BytesLeft), plain(r.Reason))
 	}
 	for name, p := range f.partitions {
 		if p.Leader < 0 {
@@ -193,7 +194,7 @@ func progressText(l *report.ReplicaLag) string {
 	if l.Records < 0 {
 		return ""
 	}
-	text := "; " + counted(l.Records, "record") + " behind"
+	text := "; " + phrase.Count(l.Records, "record") + " behind"
 	switch gain := l.CopiedPerSecond - l.ProducedPerSecond; {
 	case l.LastFetchSeconds > silentSeconds:
 		text += ", last fetch " + durationText(l.LastFetchSeconds) + " ago"

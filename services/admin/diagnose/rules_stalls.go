@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -36,7 +37,7 @@ func checkStalls(f *facts, c *findings) (stalled map[replicaOn]bool) {
 		finding.Cause = fmt.Sprintf("Node %d copies nothing for the balancer's moves.", target)
 		finding.Next = next + " The balancer will try another node."
 		finding.Commands = []string{"chancery balancer status"}
-		c.partition(finding, name, "no progress for %s, %s left; %s", durationText(r.StalledSeconds), bytesText(r.BytesLeft), plain(r.Reason))
+		c.partition(finding, name, "no progress for %s, %s left; %s", durationText(r.StalledSeconds), phrase.Size(r.BytesLeft), plain(r.Reason))
 	}
 	finding.Commands = []string{"chancery nodes slow-replicas -o wide"}
 	for _, lag := range f.replicas {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -64,7 +65,7 @@ func checkTenantLimits(f *facts, c *findings) {
 		}
 		amount := func(n int64) string {
 			if u.Unit.IsSize() {
-				return bytesText(n)
+				return phrase.Size(n)
 			}
 			return strconv.FormatInt(n, 10)
 		}

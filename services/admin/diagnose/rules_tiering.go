@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
@@ -99,7 +100,7 @@ func checkRecovery(f *facts, c *findings) {
 
 func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook string) (out Finding, proof string) {
 	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered", Runbook: "store-away"}
-	proof = fmt.Sprintf("%s (%s) waiting", counted(t.CopyLagSegments, "segment"), bytesText(t.CopyLagBytes))
+	proof = fmt.Sprintf("%s (%s) waiting", phrase.Count(t.CopyLagSegments, "segment"), phrase.Size(t.CopyLagBytes))
 	switch {
 	case t.NotOwner != "":
 		out.Check = "store-not-owned"
@@ -114,7 +115,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		out.Runbook = "metadata-backup"
 		out.Cause = "Nobody has asked to delete them. The metadata may have been restored from before the topic became tiered."
 		out.Next = "Set the topic's retention and remote.storage.enable=true again, or remote.log.delete.on.disable=true to delete them."
-		proof = counted(t.RemoteSegments, "segment")
+		proof = phrase.Count(t.RemoteSegments, "segment")
 	case !t.StoreUnavailable && t.CopyLagSegments > 0 && f.damaged(t.TopicPartition):
 		out.Cause = "A damaged segment is not copied."
 		out.Next = "See the finding about the damage; copying then resumes."
@@ -130,7 +131,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		out.Summary = "with unreadable remote segments"
 		out.Cause = "Reads from the object store fail."
 		out.Next = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones."
-		proof = counted(int64(t.UnreadableSegments), "segment")
+		proof = phrase.Count(t.UnreadableSegments, "segment")
 		if len(t.Check.Faults) > 0 {
 			out.Runbook = "remote-lost"
 		}
@@ -140,7 +141,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 			Cause: "Deletions or the cluster's claim fail in the object store, which therefore keeps expired records.",
 			Next:  "Remove the failure that the proof names; `chancery tiering check` finds missing permissions.",
 		}
-		proof = counted(t.DeleteLagSegments, "segment")
+		proof = phrase.Count(t.DeleteLagSegments, "segment")
 	case t.CopyLagSegments > 0 && held != nil:
 		out.Severity = f.ifAsked()
 		out.Cause = "Only segments below the last stable offset are copied, and a transaction holds it back."
@@ -177,7 +178,7 @@ func diskOutlook(f *facts) (text string) {
 		rate := lists.Sum(d.Replicas, func(r kafkaadmin.Replica) float64 { return growth[topicPartition(r.TopicPartition)] })
 		if rate > 0 && d.FreeBytes != nil && float64(*d.FreeBytes)/rate < soonest {
 			soonest = float64(*d.FreeBytes) / rate
-			text = fmt.Sprintf(" At %s/s a disk of node %d is full in about %s.", bytesText(rate), d.Node, durationText(soonest))
+			text = fmt.Sprintf(" At %s/s a disk of node %d is full in about %s.", phrase.Size(rate), d.Node, durationText(soonest))
 		}
 	}
 	return text

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -40,7 +41,7 @@ func checkZones(f *facts, c *findings) {
 			finding.Severity = Info
 			finding.Check = "cross-zone"
 			c.add(finding, "", "%s: %s/s between %q and %q",
-				tenantname.Name(flow.Topic), bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
+				tenantname.Name(flow.Topic), phrase.Size(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
 		}
 	}
 	checkRelay(f, c)
@@ -148,7 +149,7 @@ func checkRelay(f *facts, c *findings) {
 			finding.Cause = "The relay is on, but records are sent as bytes."
 			finding.Next = "Check the object store, that each zone has a tiering instance, and the size of the batches; see docs/production/relay.md."
 		}
-		c.add(finding, "topic", "%s: %s/s between zones", tenantname.Name(busy.Topic), bytesText(busy.BytesPerSecond)).about(busy.Topic)
+		c.add(finding, "topic", "%s: %s/s between zones", tenantname.Name(busy.Topic), phrase.Size(busy.BytesPerSecond)).about(busy.Topic)
 	}
 }
 

@@ -12,13 +12,6 @@ import (
 	"chancery.example/chancery.git/services/base/shell"
 )
 
-func counted(n int64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
-}
-
 // nodesText returns "node 1" or "nodes 1, 2".
 func nodesText(ids []int32) string {
 	if len(ids) == 1 {
@@ -41,15 +34,6 @@ func durationText(seconds float64) string {
 	default:
 		return d.Round(time.Millisecond).String()
 	}
-}
-
-func bytesText[N int64 | float64](n N) string {
-	size := float64(n)
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	for ; size >= 1024 && len(units) > 1; units = units[1:] {
-		size /= 1024
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
 }
 
 func unprintable(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }

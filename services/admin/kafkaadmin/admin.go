@@ -99,16 +99,6 @@ func sharded[R kmsg.Response](ctx context.Context, a *Admin, req kmsg.Request, e
 // detailTimeout bounds the requests for optional details, so that a dead node does not hold up a listing.
 const detailTimeout = 5 * time.Second
 
-// Pause waits for d, or returns the context's error.
-func Pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
-
 func deref[T any](p *T) (value T) {
 	if p != nil {
 		value = *p

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -90,7 +91,7 @@ func (a *Admin) CheckReplicas(ctx context.Context, change balance.Change) error 
 				}
 			}
 		}
-		if err == nil || time.Since(began) > detailTimeout || Pause(ctx, 100*time.Millisecond) != nil {
+		if err == nil || time.Since(began) > detailTimeout || lifecycle.Sleep(ctx, 100*time.Millisecond) != nil {
 			return err
 		}
 	}

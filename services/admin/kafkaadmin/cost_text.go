@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dustin/go-humanize"
-
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
@@ -24,7 +23,7 @@ func (c Cost) Lines(tenants *tenantname.Tenants) (lines []string) {
 	for _, t := range c.topics {
 		readers := t.readersText(tenants, c.allGroups && t.sharedWith == 0)
 		if t.sharedWith > 0 {
-			readers = "it is shared with " + counted(&t.sharedWith, "tenant") + "; " + readers
+			readers = "it is shared with " + countIfKnown(&t.sharedWith, "tenant") + "; " + readers
 		}
 		name := tenantname.Name(t.Topic).Show(tenants)
 		isDeleted := t.all && t.Cause == ""
@@ -45,7 +44,7 @@ func (c Cost) Lines(tenants *tenantname.Tenants) (lines []string) {
 }
 
 func (t topicCost) amount() string {
-	text := counted(t.records, "record")
+	text := countIfKnown(t.records, "record")
 	if deref(t.records) > 0 {
 		text += " (" + t.bytes() + ")"
 		if t.Cause != "" || t.compacted { // Retention and compaction work on whole segments, and in their own time.
@@ -64,9 +63,9 @@ func (t topicCost) bytes() string {
 		case n == nil:
 			return "an unknown size"
 		case t.partly:
-			return "about " + humanize.IBytes(uint64(*n))
+			return "about " + phrase.Size(*n)
 		}
-		return humanize.IBytes(uint64(*n))
+		return phrase.Size(*n)
 	}
 	if t.tiered || t.remoteBytes != nil {
 		return size(t.localBytes) + " on disk, " + size(t.remoteBytes) + " in the remote tier"
@@ -99,19 +98,16 @@ func (g groupCost) amount(tenants *tenantname.Tenants) string {
 	case len(g.Offsets) == 0:
 		return "no offsets in the topics that you may see"
 	}
-	offsets := counted(new(int64(len(g.Offsets))), "offset")
+	offsets := phrase.Count(len(g.Offsets), "offset")
 	topics := lists.Map(g.Topics, func(topic string) string { return tenantname.Name(topic).Show(tenants) })
-	return fmt.Sprintf("%s in %s, with %s unread", offsets, abridged(topics), counted(g.Lag, "record"))
+	return fmt.Sprintf("%s in %s, with %s unread", offsets, abridged(topics), countIfKnown(g.Lag, "record"))
 }
 
-func counted(n *int64, what string) string {
-	switch {
-	case n == nil:
-		return "an unknown number of " + what + "s"
-	case *n == 1:
-		return "1 " + what
+func countIfKnown(n *int64, noun string) string {
+	if n == nil {
+		return "an unknown number of " + noun + "s"
 	}
-	return fmt.Sprintf("%d %ss", *n, what)
+	return phrase.Count(*n, noun)
 }
 
 func abridged(items []string) string {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -243,7 +244,7 @@ func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
 		if len(open) == 0 {
 			return nil
 		}
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Second || Pause(ctx, 200*time.Millisecond) != nil {
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Second || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			return fmt.Errorf("partition %q still has an open transaction from offset %d, which 'chancery runbook hanging-transaction' helps to end",
 				open[0].Name(), stable[open[0].key()])
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -98,7 +99,7 @@ func (a *Admin) awaitDrop(ctx context.Context, away Move) error {
 		if err == nil && !has && len(result.Missing) == 0 {
 			return nil
 		}
-		if err := Pause(ctx, settlePause); err != nil {
+		if err := lifecycle.Sleep(ctx, settlePause); err != nil {
 			return away.wrap(fmt.Errorf("node %d has not confirmed that it has dropped its replica: %w", node, err))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/recovery"
@@ -19,7 +20,7 @@ func (a *Admin) Restorable(ctx context.Context, names ...string) ([]report.Resto
 		result, err := report.Restorable.Get(ctx, a.client, report.Query{Topics: names})
 		if err != nil || len(result.Missing) == 0 {
 			return result.Rows, err
-		} else if Pause(ctx, 200*time.Millisecond) != nil {
+		} else if lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			return nil, errors.New(strings.Join(result.Missing, "; "))
 		}
 	}
@@ -39,7 +40,7 @@ func (a *Admin) PreviewRestore(ctx context.Context, topic string, at time.Time, 
 		case len(result.Missing) > 0:
 			return report.TopicPreview{}, errors.New(strings.Join(result.Missing, "; "))
 		}
-		if err := Pause(ctx, 100*time.Millisecond); err != nil {
+		if err := lifecycle.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return report.TopicPreview{}, err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -291,7 +292,7 @@ func (a *Admin) awaitTopic(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
 	for {
-		if _, err := a.Topics(ctx, name); !errors.Is(err, kerr.UnknownTopicOrPartition) || Pause(ctx, 20*time.Millisecond) != nil {
+		if _, err := a.Topics(ctx, name); !errors.Is(err, kerr.UnknownTopicOrPartition) || lifecycle.Sleep(ctx, 20*time.Millisecond) != nil {
 			return
 		}
 	}

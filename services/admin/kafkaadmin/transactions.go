@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
@@ -48,7 +49,7 @@ func (a *Admin) AwaitMarkers(ctx context.Context, id string) {
 	defer cancel()
 	for {
 		found, err := a.Transactions(ctx, id)
-		if err != nil || !slices.ContainsFunc(found, Transaction.Open) || Pause(ctx, 20*time.Millisecond) != nil {
+		if err != nil || !slices.ContainsFunc(found, Transaction.Open) || lifecycle.Sleep(ctx, 20*time.Millisecond) != nil {
 			return
 		}
 	}
@@ -252,7 +253,7 @@ func (a *Admin) Terminate(ctx context.Context, id string) error {
 			req.TransactionTimeoutMillis /= 2 // transaction.max.timeout.ms has been lowered since the producer started.
 			continue
 		}
-		if resp.ErrorCode != kerr.ConcurrentTransactions.Code || Pause(ctx, 20*time.Millisecond) != nil {
+		if resp.ErrorCode != kerr.ConcurrentTransactions.Code || lifecycle.Sleep(ctx, 20*time.Millisecond) != nil {
 			return about("transactional id", id, codeError(resp.ErrorCode, nil))
 		}
 	}

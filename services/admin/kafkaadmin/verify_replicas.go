@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -64,7 +65,7 @@ func verifyReplicas(ctx context.Context, p Partition, read readReplicas, progres
 		if c.begin(rows, try == 0) {
 			break
 		}
-		if err := Pause(ctx, settlePause); err != nil {
+		if err := lifecycle.Sleep(ctx, settlePause); err != nil {
 			return nil, err
 		}
 	}

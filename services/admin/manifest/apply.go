@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -102,7 +103,7 @@ func (t Target) Await(ctx context.Context, m *Manifest, prune bool) error {
 			}
 			err = changes[i].resource.at.errorf(text, changes[i].resource)
 		}
-		if err == nil || time.Since(began) > t.Timeout || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
+		if err == nil || time.Since(began) > t.Timeout || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -255,7 +255,7 @@ func (t Target) awaitTenant(ctx context.Context, name string) error {
 			return err
 		}
 		t.Admin.ForgetTenants()
-		if err := kafkaadmin.Pause(ctx, 50*time.Millisecond); err != nil {
+		if err := lifecycle.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}

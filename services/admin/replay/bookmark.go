@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // bookmark is how far a copy has come. It is committed in the transactions that write the records, as the metadata of a group's
@@ -59,7 +59,7 @@ func (s shelf) group(index int) string {
 func (s shelf) load(ctx context.Context, stable bool) (all bookmark, err error) {
 	for i, more := 0, true; more; i++ {
 		text, err := s.fetch(ctx, s.group(i), stable)
-		for errors.Is(err, kerr.UnstableOffsetCommit) && kafkaadmin.Pause(ctx, 50*time.Millisecond) == nil {
+		for errors.Is(err, kerr.UnstableOffsetCommit) && lifecycle.Sleep(ctx, 50*time.Millisecond) == nil {
 			text, err = s.fetch(ctx, s.group(i), stable)
 		}
 		if i == 0 && text == "" && err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -260,7 +261,7 @@ func aclsDelete(f *pflag.FlagSet) session.Command {
 			defer flags.noteTenantACLs(ctx, s)
 			err = s.Print(output.Changes[kafkaadmin.ACL]{s.Execute, acls}, output.TableOf(acls, aclHeader, aclRow))
 			if s.Execute || len(acls) == 0 {
-				s.Note("Deleted %s.", output.Count(len(acls), "ACL"))
+				s.Note("Deleted %s.", phrase.Count(len(acls), "ACL"))
 			} else {
 				s.PreviewNote(false)
 			}

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/nodes"
 	"chancery.example/chancery.git/services/cli/output"
@@ -123,7 +124,7 @@ func (a *applyFlags) run(ctx context.Context, s *session.Session, _ []string) er
 	if s.Execute && planned > 0 {
 		bar := s.Progress()
 		err = target.Apply(ctx, changes, readSecret, func(done int) {
-			bar.Update(time.Now(), int64(planned-done), fmt.Sprintf("%d of %s made", done, output.Count(planned, "change")))
+			bar.Update(time.Now(), int64(planned-done), fmt.Sprintf("%d of %s made", done, phrase.Count(planned, "change")))
 		})
 		bar.Clear()
 		if err == nil {
@@ -189,21 +190,21 @@ func (a *applyFlags) report(s *session.Session, changes []manifest.Change, plann
 		return err
 	}
 	if kept := withStatus(changes, manifest.Kept); kept > 0 {
-		s.Say("Without --prune, the plan leaves out %s.", output.Count(kept, "removal"))
+		s.Say("Without --prune, the plan leaves out %s.", phrase.Count(kept, "removal"))
 	}
 	var except string
 	if len(leftOut) > 0 {
-		except = ", leaving out " + output.Count(len(leftOut), "part") + " that the warnings name"
+		except = ", leaving out " + phrase.Count(len(leftOut), "part") + " that the warnings name"
 	}
 	switch done := withStatus(changes, manifest.Done); {
 	case len(changes) == 0:
 		s.Note("The cluster matches the files%s.", except)
 	case a.check:
-		return fmt.Errorf("%w %s between the files and the cluster", session.ErrFound, output.Count(len(changes), "difference"))
+		return fmt.Errorf("%w %s between the files and the cluster", session.ErrFound, phrase.Count(len(changes), "difference"))
 	case s.Execute && done < planned:
-		s.Say("Made %d of %s. Running the command again goes on from there.", done, output.Count(planned, "change"))
+		s.Say("Made %d of %s. Running the command again goes on from there.", done, phrase.Count(planned, "change"))
 	case s.Execute:
-		s.Note("Made %s%s.", output.Count(done, "change"), except)
+		s.Note("Made %s%s.", phrase.Count(done, "change"), except)
 	case planned > 0:
 		s.PreviewNote(false)
 	}
@@ -234,7 +235,7 @@ func readManifests(ctx context.Context, s *session.Session, paths []string) (fil
 		if err != nil {
 			return err
 		} else if left < 0 {
-			return fmt.Errorf("with %s, the files are larger than %s; split them, and apply each part by itself", path, output.Size(int64(manifest.MaxBytes)))
+			return fmt.Errorf("with %s, the files are larger than %s; split them, and apply each part by itself", path, phrase.SizeCell(int64(manifest.MaxBytes)))
 		}
 		for i, line := range bytes.SplitAfter(data, []byte("\n")) {
 			if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -136,7 +137,7 @@ func (c *collector) process(ctx context.Context, address string) {
 	}
 	_ = get("heap.pprof", "/debug/pprof/heap", nil)
 	_ = get("ready.txt", "/readyz", nil)
-	if get("metrics-1.txt", "/metrics", nil) == nil && kafkaadmin.Pause(ctx, c.ScrapeInterval) == nil {
+	if get("metrics-1.txt", "/metrics", nil) == nil && lifecycle.Sleep(ctx, c.ScrapeInterval) == nil {
 		_ = get("metrics-2.txt", "/metrics", nil)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -17,7 +18,7 @@ const trafficHeader = " IN/S OUT/S REQUESTS/S MEAN-MS MAX-MS | SOFTWARE"
 
 func trafficRow(id report.Identity, t report.Traffic, where, which any) output.Row {
 	return output.Row{
-		id.ClientID, tenantname.Principal(id.Principal), where, which, output.Size(t.BytesInPerSecond), output.Size(t.BytesOutPerSecond), t.RequestsPerSecond,
+		id.ClientID, tenantname.Principal(id.Principal), where, which, phrase.SizeCell(t.BytesInPerSecond), phrase.SizeCell(t.BytesOutPerSecond), t.RequestsPerSecond,
 		t.MeanLatencyMs, t.MaxLatencyMs, strings.Trim(id.SoftwareName+"/"+id.SoftwareVersion, "/"),
 	}
 }

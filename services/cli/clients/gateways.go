@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -32,11 +33,11 @@ func gatewayCells(g report.Gateway) output.Row {
 	if g.GatewayLoad != nil {
 		memoryLimit := ""
 		if g.MemoryLimitBytes > 0 {
-			memoryLimit = output.Size(g.MemoryLimitBytes)
+			memoryLimit = phrase.SizeCell(g.MemoryLimitBytes)
 		}
 		figures = output.Row{
-			g.Connections, output.Size(g.BytesInPerSecond), output.Size(g.BytesOutPerSecond), math.Round(g.RequestsPerSecond), output.Percent(g.BusyRatio),
-			output.Size(g.MemoryBytes), g.UsedCores, g.LimitCores, memoryLimit,
+			g.Connections, phrase.SizeCell(g.BytesInPerSecond), phrase.SizeCell(g.BytesOutPerSecond), math.Round(g.RequestsPerSecond), output.Percent(g.BusyRatio),
+			phrase.SizeCell(g.MemoryBytes), g.UsedCores, g.LimitCores, memoryLimit,
 		}
 	}
 	return slices.Concat(output.Row{g.Name, g.Zone, g.Version, g.State}, figures, output.Row{g.ID, g.Address})

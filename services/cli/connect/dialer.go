@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/access/clientconfig"
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
 // DialTimeout bounds a connection's setup.
@@ -74,7 +74,7 @@ func (d *dialer) watch(c *watchedConn, address string) {
 	d.mu.Lock()
 	patience := firstPatience << min(d.givenUp[address], 10)
 	d.mu.Unlock()
-	for kafkaadmin.Pause(c.silence, patience) == nil {
+	for lifecycle.Sleep(c.silence, patience) == nil {
 		if verdict := d.askAround(c.silence, address); verdict != nil {
 			d.mu.Lock()
 			d.givenUp[address]++

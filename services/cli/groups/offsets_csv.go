@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka"
@@ -199,7 +200,7 @@ func (c offsetColumns) read(line csvLine) (offsetRow, error) {
 	cells := line.cells
 	r := offsetRow{line: line.number}
 	if len(cells) > c.width || len(cells) <= max(c.group, c.topic, c.partition, c.offset) {
-		return r, fmt.Errorf("found %s instead of %d", output.Count(len(cells), "cell"), c.width)
+		return r, fmt.Errorf("found %s instead of %d", phrase.Count(len(cells), "cell"), c.width)
 	}
 	partition, partitionErr := strconv.ParseUint(zeroFraction.ReplaceAllString(cells[c.partition], ""), 10, 31)
 	offset, offsetErr := strconv.ParseUint(zeroFraction.ReplaceAllString(cells[c.offset], ""), 10, 63)

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/shell"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -97,7 +98,7 @@ func groupsCopy(f *pflag.FlagSet) session.Command {
 				return err
 			}
 			if len(from.Members) > 0 {
-				s.Say("warning: group %q has %s, so its offsets move on", tenantname.Name(from.Name), output.Count(len(from.Members), "member"))
+				s.Say("warning: group %q has %s, so its offsets move on", tenantname.Name(from.Name), phrase.Count(len(from.Members), "member"))
 			}
 			plan, err := s.Admin.PlanRestore(ctx, saved)
 			if err != nil {
@@ -269,7 +270,7 @@ func applyResets(ctx context.Context, s *session.Session, file string, f session
 		failure = err
 		if err != nil {
 			if left := len(plans) - i - 1; left > 0 {
-				failure = fmt.Errorf("%w\n%s after it stayed unchanged", err, output.Count(left, "group"))
+				failure = fmt.Errorf("%w\n%s after it stayed unchanged", err, phrase.Count(left, "group"))
 			}
 			break
 		}
@@ -308,6 +309,6 @@ func printResets(s *session.Session, f session.Found, outcomes []resetOutcome) e
 			changes.Rows = append(changes.Rows, r)
 		}
 	}
-	defer s.Note("In all, %s to read again and %d to skip.", output.Count(replayed, "offset"), skipped)
+	defer s.Note("In all, %s to read again and %d to skip.", phrase.Count(replayed, "offset"), skipped)
 	return s.Print(data, changes)
 }

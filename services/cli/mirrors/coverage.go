@@ -10,7 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -32,7 +32,7 @@ func leftOutOf(topics []report.SourceTopic) []report.SourceTopic {
 
 func leftOutSentence(link string, topics []report.SourceTopic) string {
 	const text = "link %q selects %s that it does not mirror, such as %q: %s"
-	return fmt.Sprintf(text, link, output.Count(len(topics), "topic"), topics[0].Topic, topics[0].Skipped)
+	return fmt.Sprintf(text, link, phrase.Count(len(topics), "topic"), topics[0].Topic, topics[0].Skipped)
 }
 
 // await returns the mirrors once nothing more is to come.

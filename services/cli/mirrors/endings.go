@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -261,7 +262,7 @@ func warnOfExpired(ctx context.Context, s *session.Session, mirrors []kafkaadmin
 	}
 	for _, m := range mirrors {
 		if n := expired[m.Name]; n > 0 {
-			s.Say("warning: topic %q lacks %s that its source has, because of its own retention", tenantname.Name(m.Name), output.Count(n, "older offset"))
+			s.Say("warning: topic %q lacks %s that its source has, because of its own retention", tenantname.Name(m.Name), phrase.Count(n, "older offset"))
 		}
 	}
 }
@@ -289,7 +290,7 @@ func warnOfStaleCopies(ctx context.Context, s *session.Session, mirrors []kafkaa
 		case !running[l.Name] || len(l.Groups.Include) == 0:
 		case len(l.StaleGroups) > 0:
 			names := output.Map(l.StaleGroups, func(g report.StaleGroup) string { return fmt.Sprintf("%q (%s)", g.Group, staleness(g)) })
-			s.Say("warning: the offsets of %s are older than the source's: %s", output.Count(len(names), "group"), tenantname.Join[tenantname.Name](names, ", "))
+			s.Say("warning: the offsets of %s are older than the source's: %s", phrase.Count(len(names), "group"), tenantname.Join[tenantname.Name](names, ", "))
 		case l.OffsetsMs == 0:
 			s.Say("warning: link %q does not know how old the group offsets here are", l.Name)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/shell"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/flags"
@@ -193,7 +194,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror
 	var found error
 	if n := len(leftOutOf(out.Topics)); s.DryRun && n > 0 {
 		out.Status = "incomplete"
-		found = fmt.Errorf("%w %s that the link would leave out", session.ErrFound, output.Count(n, "topic"))
+		found = fmt.Errorf("%w %s that the link would leave out", session.ErrFound, phrase.Count(n, "topic"))
 	}
 	if !s.DryRun {
 		if err := s.Admin.ChangeLink(ctx, action, link, false); err != nil {

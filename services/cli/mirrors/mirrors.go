@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -134,7 +136,7 @@ func (m *mirrorScope) await(ctx context.Context, s *session.Session, pending fun
 			return nil, err
 		}
 		// The report of a large link takes long, and must not keep the cluster busy.
-		if err := kafkaadmin.Pause(ctx, max(mirrorPoll, 2*time.Since(began))); err != nil {
+		if err := lifecycle.Sleep(ctx, max(mirrorPoll, 2*time.Since(began))); err != nil {
 			return nil, errors.Join(err, errors.New(cmp.Or(last, "there was no answer")))
 		}
 	}
@@ -154,9 +156,9 @@ func untilCaughtUp(mirrors []kafkaadmin.Mirror) (string, error) {
 		case m.LagRecords == nil:
 			return fmt.Sprintf("the lag of topic %q is not known", m.Name), nil
 		case m.CatchUpSeconds != nil && *m.CatchUpSeconds > 0:
-			return fmt.Sprintf("topic %q is %s behind, about %s to go", m.Name, output.Count(*m.LagRecords, "record"), output.Estimate(*m.CatchUpSeconds)), nil
+			return fmt.Sprintf("topic %q is %s behind, about %s to go", m.Name, phrase.Count(*m.LagRecords, "record"), output.Estimate(*m.CatchUpSeconds)), nil
 		default:
-			return fmt.Sprintf("topic %q is %s and %s behind", m.Name, output.Count(*m.LagRecords, "record"), cmp.Or(secondsText(m.LagSeconds), "an unknown time")), nil
+			return fmt.Sprintf("topic %q is %s and %s behind", m.Name, phrase.Count(*m.LagRecords, "record"), cmp.Or(secondsText(m.LagSeconds), "an unknown time")), nil
 		}
 	}
 	return "", nil
@@ -208,7 +210,7 @@ func noteTrouble(s *session.Session, mirrors []kafkaadmin.Mirror) {
 		} else if m.WaitsFor != "" {
 			s.Note("%s waits for %s.", tenantname.Name(m.Name), tenantname.Message(m.WaitsFor))
 		} else if m.SourceGrewBy > 0 {
-			s.Note("%s: the source has taken %s since the promotion, which are not here.", tenantname.Name(m.Name), output.Count(m.SourceGrewBy, "offset"))
+			s.Note("%s: the source has taken %s since the promotion, which are not here.", tenantname.Name(m.Name), phrase.Count(m.SourceGrewBy, "offset"))
 		}
 	}
 }
@@ -323,7 +325,7 @@ func mirrorsVerify(f *pflag.FlagSet) session.Command {
 			bar := s.Progress()
 			for _, m := range mirrors {
 				checks, err := s.Admin.VerifyMirror(ctx, &m, func(left int64) {
-					bar.Update(time.Now(), left, fmt.Sprintf("%s: %s left", m.Name, output.Count(left, "offset")))
+					bar.Update(time.Now(), left, fmt.Sprintf("%s: %s left", m.Name, phrase.Count(left, "offset")))
 				})
 				errs = append(errs, err)
 				for _, c := range checks {
@@ -337,10 +339,10 @@ func mirrorsVerify(f *pflag.FlagSet) session.Command {
 			}
 			bar.Clear()
 			if differences > 0 {
-				errs = append(errs, fmt.Errorf("%w differences in %s", session.ErrFound, output.Count(differences, "partition")))
+				errs = append(errs, fmt.Errorf("%w differences in %s", session.ErrFound, phrase.Count(differences, "partition")))
 			}
 			return session.List(s, "partitions", results, errors.Join(errs...), "PARTITION BATCHES SIZE NOT-COMPARED RESULT", func(v verified) output.Row {
-				return output.Row{kafkaadmin.TopicPartition{Topic: v.Topic, Partition: v.Partition}.Shown(), v.Batches, output.Size(v.Bytes), v.Uncompared, v.result()}
+				return output.Row{kafkaadmin.TopicPartition{Topic: v.Topic, Partition: v.Partition}.Shown(), v.Batches, phrase.SizeCell(v.Bytes), v.Uncompared, v.result()}
 			})
 		},
 	})

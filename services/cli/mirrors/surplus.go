@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/records"
 	"chancery.example/chancery.git/services/cli/session"
@@ -99,7 +100,7 @@ func (r *repairing) saveDropped(ctx context.Context, s *session.Session, plans [
 	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
-	s.Say("Saved %s to %s.", output.Count(out.Written(), "record"), path)
+	s.Say("Saved %s to %s.", phrase.Count(out.Written(), "record"), path)
 	return nil
 }
 

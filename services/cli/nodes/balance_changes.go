@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/balance"
@@ -167,8 +168,8 @@ func awaitPlan(ctx context.Context, s *session.Session, plan *movePlan, clearThr
 			}
 		}
 		planned := plannedTotal(&status)
-		left := output.Count(len(status.Running)+planned.Moves-planned.Waiting, "move")
-		bar.Update(time.Now(), status.BytesLeft, fmt.Sprintf("%s left, %s to copy", left, output.Size(status.BytesLeft)))
+		left := phrase.Count(len(status.Running)+planned.Moves-planned.Waiting, "move")
+		bar.Update(time.Now(), status.BytesLeft, fmt.Sprintf("%s left, %s to copy", left, phrase.SizeCell(status.BytesLeft)))
 		return false, nil
 	})
 	if reached && clearThrottle {
@@ -187,7 +188,7 @@ func SetReplicas(ctx context.Context, s *session.Session, wanted map[string]int,
 	}
 	if checkOnly {
 		s.Warn(errors.Join(output.Map(plan.obstacles, func(o balance.Obstacle) error { return errors.New(obstacleText(o).Show(nil)) })...))
-		s.Note("For the replicas of %s: %s.", output.Count(len(wanted), "topic"), summarize(plan.moves))
+		s.Note("For the replicas of %s: %s.", phrase.Count(len(wanted), "topic"), summarize(plan.moves))
 		return nil
 	}
 	if err := new(moveFlags).start(ctx, s, &plan); err != nil {

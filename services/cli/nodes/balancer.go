@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -83,7 +84,7 @@ func obstacleText(o balance.Obstacle) tenantname.Shower {
 		return tenantname.Message(o.Text)
 	}
 	return tenantname.Textf("%s (%s, such as %s)",
-		tenantname.Message(strings.TrimSuffix(o.Text, ".")), output.Count(o.Partitions, "partition"), tenantname.Name(o.Examples[0]))
+		tenantname.Message(strings.TrimSuffix(o.Text, ".")), phrase.Count(o.Partitions, "partition"), tenantname.Name(o.Examples[0]))
 }
 
 func obstacleTable(obstacles []balance.Obstacle) output.Table {
@@ -106,21 +107,23 @@ func balancerStatus(*pflag.FlagSet) session.Command {
 				mode += ", paused"
 			}
 			summary := output.Fields("MODE RUNNING PLANNED TO-COPY RATE TIME-LEFT",
-				output.Row{mode, len(v.Running), plannedTotal(&v.Status).Moves, output.Size(v.BytesLeft), output.PerSecond(v.BytesPerSec), output.Estimate(v.SecondsLeft)})
+				output.Row{mode, len(v.Running), plannedTotal(&v.Status).Moves, phrase.SizeCell(v.BytesLeft), output.PerSecond(v.BytesPerSec), output.Estimate(v.SecondsLeft)})
 			nodes := output.TableOf(v.Nodes, "NODE STATE ZONE REPLICAS SHARE LEADERS SIZE TRAFFIC DISK-USED | LEAVING-BY", func(n balance.NodeBalance) output.Row {
 				used := ""
 				if n.TotalBytes > 0 {
 					used = output.Percent(1 - float64(n.FreeBytes)/float64(n.TotalBytes))
 				}
-				return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.Share.Replicas, n.Now.Leaders, output.Size(n.Now.Bytes), output.PerSecond(n.Now.LeaderBytesPerSec), used, n.LeavingBy}
+				return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.Share.Replicas, n.Now.Leaders, phrase.SizeCell(n.Now.Bytes), output.PerSecond(n.Now.LeaderBytesPerSec), used, n.LeavingBy}
 			})
 			running := output.TableOf(v.Running, "PARTITION FROM TO TO-COPY RATE TIME-LEFT REASON", func(r balance.Running) output.Row {
-				return output.Row{moveName(&r.Move), r.From, moveTarget(&r.Move), output.Size(r.BytesLeft), output.PerSecond(r.BytesPerSec), output.Estimate(r.SecondsLeft), r.Reason}
+				return output.Row{moveName(&r.Move), r.From, moveTarget(&r.Move), phrase.SizeCell(r.BytesLeft), output.PerSecond(r.BytesPerSec), output.Estimate(r.SecondsLeft), r.Reason}
 			})
 			if s.Format == output.FormatName {
 				return s.Print(v, running)
 			}
-			planned := output.TableOf(v.Planned, "GOAL PLANNED TO-COPY WAITING", func(t balance.Total) output.Row { return output.Row{t.Goal, t.Moves, output.Size(t.Bytes), t.Waiting} })
+			planned := output.TableOf(v.Planned, "GOAL PLANNED TO-COPY WAITING", func(t balance.Total) output.Row {
+				return output.Row{t.Goal, t.Moves, phrase.SizeCell(t.Bytes), t.Waiting}
+			})
 			return s.Print(v, summary, nodes, running, planned, topicWishes(&v.Status), obstacleTable(v.Obstacles))
 		},
 	}
@@ -190,13 +193,13 @@ func balancerPlan(f *pflag.FlagSet) session.Command {
 
 func printPlan(s *session.Session, v *balanceView, imagined bool) error {
 	moves := output.TableOf(v.Moves, "PARTITION FROM TO TO-COPY REASON | GOAL URGENCY WAITS", func(m balance.Move) output.Row {
-		return output.Row{moveName(&m), m.From, moveTarget(&m), output.Size(m.Bytes), m.Reason, m.Goal, m.Urgency, m.Waits}
+		return output.Row{moveName(&m), m.From, moveTarget(&m), phrase.SizeCell(m.Bytes), m.Reason, m.Goal, m.Urgency, m.Waits}
 	})
 	nodes := output.TableOf(v.Nodes, "NODE STATE ZONE REPLICAS AFTER LEADERS AFTER SIZE AFTER", func(n balance.NodeBalance) output.Row {
 		if n.Imagined {
 			n.State = "imagined"
 		}
-		return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.After.Replicas, n.Now.Leaders, n.After.Leaders, output.Size(n.Now.Bytes), output.Size(n.After.Bytes)}
+		return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.After.Replicas, n.Now.Leaders, n.After.Leaders, phrase.SizeCell(n.Now.Bytes), phrase.SizeCell(n.After.Bytes)}
 	})
 	if err := s.Print(*v, moves, nodes, obstacleTable(v.Obstacles)); err != nil {
 		return err
@@ -213,7 +216,7 @@ func printPlan(s *session.Session, v *balanceView, imagined bool) error {
 	case len(v.Moves) < total.Moves:
 		s.Say("The first %d of %d moves; --limit 0 shows all.", len(v.Moves), total.Moves)
 	}
-	s.Note("%s, %s to copy.", output.Count(total.Moves, "move"), output.Size(total.Bytes))
+	s.Note("%s, %s to copy.", phrase.Count(total.Moves, "move"), phrase.SizeCell(total.Bytes))
 	if !imagined {
 		noteWaiting(s, v)
 	}
@@ -239,7 +242,7 @@ func setPaused(pause bool, outcome string) session.Runner {
 	return func(ctx context.Context, s *session.Session, _ []string) error {
 		status, err := changeBalancer(ctx, s, balance.Change{Pause: &pause})
 		if pause && len(status.Running) > 0 {
-			defer s.Note("%s still running.", output.Count(len(status.Running), "move"))
+			defer s.Note("%s still running.", phrase.Count(len(status.Running), "move"))
 		}
 		return s.DoneUnless(err, "NAME", outcome, "balancer")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -140,7 +141,7 @@ func nodesLogDirs(f *pflag.FlagSet) session.Command {
 			all := session.Matching(s.ShownTenants, kafkaadmin.ReplicasOf(dirs), *topics, func(r kafkaadmin.Replica) string { return r.Topic })
 			output.LargestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
 			return session.List(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) output.Row {
-				return output.Row{r.Shown(), r.Node, output.Size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
+				return output.Row{r.Shown(), r.Node, phrase.SizeCell(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
 			})
 		},
 	}
@@ -162,7 +163,7 @@ func logDirRow(d kafkaadmin.LogDir) output.Row {
 	if share := d.UsedShare(); share >= 0 {
 		used = output.Percent(share)
 	}
-	return output.Row{d.Node, state, d.ReplicaCount, output.Size(d.SizeBytes), output.Size(free), output.Size(total), used, d.Path, d.Error}
+	return output.Row{d.Node, state, d.ReplicaCount, phrase.SizeCell(d.SizeBytes), phrase.SizeCell(free), phrase.SizeCell(total), used, d.Path, d.Error}
 }
 
 func nodesElectLeaders(f *pflag.FlagSet) session.Command {
@@ -225,7 +226,7 @@ func nodesUnregister(f *pflag.FlagSet) session.Command {
 				return fmt.Errorf("there is no node %d: see 'chancery nodes list'", ids[0])
 			case i < 0 || *force:
 			case nodes[i].Replicas > 0:
-				return fmt.Errorf("node %d has %s: first run 'chancery nodes drain %[1]d', or add --force", ids[0], output.Count(nodes[i].Replicas, "replica"))
+				return fmt.Errorf("node %d has %s: first run 'chancery nodes drain %[1]d', or add --force", ids[0], phrase.Count(nodes[i].Replicas, "replica"))
 			case !nodes[i].Fenced:
 				return fmt.Errorf("node %d is live: first stop it, or add --force", ids[0])
 			}

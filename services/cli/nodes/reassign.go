@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -20,7 +21,7 @@ import (
 const moveHeader = "PARTITION FROM TO TO-COPY"
 
 func moveRow(m kafkaadmin.Move) output.Row {
-	return output.Row{m.Shown(), m.From, m.To, output.Size(output.OrUnknown(m.BytesLeft))}
+	return output.Row{m.Shown(), m.From, m.To, phrase.SizeCell(output.OrUnknown(m.BytesLeft))}
 }
 
 func reasonedMoveRow(m kafkaadmin.Move) output.Row { return append(moveRow(m), m.Reason) }
@@ -221,11 +222,11 @@ func bytesLeft(moves []kafkaadmin.Move) int64 {
 }
 
 func summarize(moves []kafkaadmin.Move) string {
-	amount := output.Size(bytesLeft(moves))
+	amount := phrase.SizeCell(bytesLeft(moves))
 	if slices.ContainsFunc(moves, func(m kafkaadmin.Move) bool { return m.BytesLeft == nil }) {
 		amount = "at least " + amount
 	}
-	return fmt.Sprintf("%s to move, %s to copy", output.Count(len(moves), "partition"), amount)
+	return fmt.Sprintf("%s to move, %s to copy", phrase.Count(len(moves), "partition"), amount)
 }
 
 // follow polls until moves are over, and reports them if that comes with no error.
@@ -233,7 +234,7 @@ func follow(ctx context.Context, s *session.Session, moves int, advice string, p
 	began := time.Now()
 	err := s.Poll(ctx, "Other moves go on. "+advice, "the moves go on. "+advice, poll)
 	if err == nil && moves > 0 {
-		s.Note("Moved %s in %s.", output.Count(moves, "partition"), output.Age(time.Since(began).Seconds()))
+		s.Note("Moved %s in %s.", phrase.Count(moves, "partition"), output.Age(time.Since(began).Seconds()))
 	}
 	return err
 }
@@ -289,7 +290,7 @@ func nodesReassignments(f *pflag.FlagSet) session.Command {
 			case *revert:
 				err = s.Admin.Reassign(step, output.Map(moves, func(m kafkaadmin.Move) kafkaadmin.Move { m.To = nil; return m }))
 				if err == nil {
-					s.Note("Canceled %s.", output.Count(len(moves), "move"))
+					s.Note("Canceled %s.", phrase.Count(len(moves), "move"))
 				}
 			case throttle > 0:
 				err = s.Admin.Throttle(step, nil, throttle)

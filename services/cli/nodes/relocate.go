@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -55,7 +56,7 @@ func nodesRelocate(f *pflag.FlagSet) session.Command {
 				}
 			}
 			shown := output.TableOf(moves, moveHeader, func(m kafkaadmin.Relocation) output.Row {
-				return output.Row{m.Shown(), m.From, m.To, output.Size(m.BytesLeft)}
+				return output.Row{m.Shown(), m.From, m.To, phrase.SizeCell(m.BytesLeft)}
 			})
 			err = s.Print(output.Changes[kafkaadmin.Relocation]{s.Execute, moves}, shown)
 			switch {
@@ -81,7 +82,7 @@ func nodesRelocate(f *pflag.FlagSet) session.Command {
 // showRelocations fails if the node works on none of the moves that are left.
 func showRelocations(bar *output.Progress, left []kafkaadmin.Relocation) error {
 	bytes := lists.Sum(left, func(m kafkaadmin.Relocation) int64 { return m.BytesLeft })
-	bar.Update(time.Now(), bytes, fmt.Sprintf("%s to move, %s to copy", output.Count(len(left), "partition"), output.Size(bytes)))
+	bar.Update(time.Now(), bytes, fmt.Sprintf("%s to move, %s to copy", phrase.Count(len(left), "partition"), phrase.SizeCell(bytes)))
 	if len(left) > 0 && !slices.ContainsFunc(left, func(m kafkaadmin.Relocation) bool { return m.Running }) {
 		return fmt.Errorf("%s is still in %s: its move has failed or was canceled; the node's log says which", left[0].Name(), left[0].From)
 	}

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/rivo/uniseg"
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
@@ -129,18 +129,10 @@ func Cell(value any) string {
 	return cmp.Or(browse.Escape(text), "-")
 }
 
-// Size formats bytes; a negative number is unknown.
-func Size[T int64 | float64](bytes T) string {
-	if bytes < 0 {
-		return ""
-	}
-	return strings.ReplaceAll(humanize.IBytes(uint64(bytes)), " ", "")
-}
-
 // ByteCount is a cell that a table shows with a unit.
 type ByteCount int64
 
-func (n ByteCount) String() string { return Size(int64(n)) }
+func (n ByteCount) String() string { return phrase.SizeCell(int64(n)) }
 
 // Age formats seconds in their two largest units; a negative number is unknown.
 func Age[T int64 | float64](seconds T) string {
@@ -170,14 +162,6 @@ func Since(t *time.Time) string {
 // OrUnknown returns -1 for nil.
 func OrUnknown(n *int64) int64 { return *cmp.Or(n, new(int64(-1))) }
 
-// Count returns "1 topic" or "2 topics".
-func Count[T int | int64](n T, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprint(n, " ", what)
-}
-
 // Estimate is empty for the 0 that means unknown.
 func Estimate(seconds float64) string {
 	if seconds <= 0 {
@@ -187,7 +171,7 @@ func Estimate(seconds float64) string {
 }
 
 // PerSecond formats a rate of bytes.
-func PerSecond(bytes float64) string { return Size(bytes) + "/s" }
+func PerSecond(bytes float64) string { return phrase.SizeCell(bytes) + "/s" }
 
 // Map is lists.Map, but never returns nil, which JSON would show as null.
 func Map[T, U any](items []T, f func(T) U) []U {

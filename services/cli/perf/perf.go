@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/load"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -68,7 +69,7 @@ func perfLatency(f *pflag.FlagSet) session.Command {
 
 func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
 	if *value > 0 {
-		usage += " (default " + strings.ReplaceAll(output.Size(*value), " ", "") + ")"
+		usage += " (default " + strings.ReplaceAll(phrase.SizeCell(*value), " ", "") + ")"
 	}
 	f.Func(name, usage, func(text string) (err error) {
 		*value, err = kafkaadmin.ParseRate(text)
@@ -108,7 +109,7 @@ func perfCommand(f *pflag.FlagSet, spec session.Command, r *perfRun) session.Com
 		case r.duration <= 0 || r.warmUp < 0:
 			return session.Usagef("expected a --duration above 0, and a --warm-up of 0 or more")
 		case recordBytes < load.MinRecordBytes || recordBytes > perfMaxRecordBytes:
-			return session.Usagef("--record-size %d: expected %d bytes to %s", recordBytes, load.MinRecordBytes, output.Size[int64](perfMaxRecordBytes))
+			return session.Usagef("--record-size %d: expected %d bytes to %s", recordBytes, load.MinRecordBytes, phrase.SizeCell[int64](perfMaxRecordBytes))
 		case s.Cmd.Flags().Changed("topic") && r.Topic == "":
 			return session.Usagef("--topic is empty")
 		}
@@ -176,7 +177,7 @@ func (r *perfRun) prepare(ctx context.Context, s *session.Session, own bool) (fu
 		}
 	}
 	if own && reads {
-		s.Note("Writing %s to read.", output.Size(r.MaxBytes))
+		s.Note("Writing %s to read.", phrase.SizeCell(r.MaxBytes))
 		produceErr := r.Produce(ctx, func(int, time.Duration) {})
 		if err := cmp.Or(produceErr, ctx.Err()); err != nil {
 			return nil, err
@@ -263,12 +264,12 @@ func (r *perfRun) measure(ctx context.Context, s *session.Session, work func(con
 	switch {
 	case total.Records > 0:
 		if over && err == nil {
-			s.Say("warning: it stopped early, at the --limit of %s", output.Size(r.MaxBytes))
+			s.Say("warning: it stopped early, at the --limit of %s", phrase.SizeCell(r.MaxBytes))
 		}
 		result := newPerfResult(&total, measured, timed)
 		return errors.Join(err, s.Print(result, result.table()))
 	case err == nil && over:
-		return fmt.Errorf("the --limit of %s was reached during the warm-up", output.Size(r.MaxBytes))
+		return fmt.Errorf("the --limit of %s was reached during the warm-up", phrase.SizeCell(r.MaxBytes))
 	}
 	return cmp.Or(err, fmt.Errorf("no record arrived in %v: see 'chancery diagnose', or raise --duration", r.duration))
 }
@@ -301,7 +302,7 @@ func newPerfResult(f *load.Figures, d time.Duration, timed bool) perfResult {
 }
 
 func (r perfResult) String() string {
-	line := fmt.Sprintf("%10s/s  %8d records/s", output.Size(r.BytesPerSecond), r.RecordsPerSecond)
+	line := fmt.Sprintf("%10s/s  %8d records/s", phrase.SizeCell(r.BytesPerSecond), r.RecordsPerSecond)
 	if l := r.LatencyMs; l != nil {
 		line += fmt.Sprintf("  p50 %.2f ms  p99 %.2f ms  max %.2f ms", l.P50, l.P99, l.Max)
 	}
@@ -310,7 +311,7 @@ func (r perfResult) String() string {
 
 func (r perfResult) table() output.Table {
 	header := "RECORDS SIZE RECORDS/S BYTES/S"
-	cells := output.Row{r.Records, output.Size(r.Bytes), r.RecordsPerSecond, output.Size(r.BytesPerSecond)}
+	cells := output.Row{r.Records, phrase.SizeCell(r.Bytes), r.RecordsPerSecond, phrase.SizeCell(r.BytesPerSecond)}
 	if l := r.LatencyMs; l != nil {
 		header += " P50-MS P95-MS P99-MS P99.9-MS MAX-MS"
 		cells = slices.Concat(cells, output.Map([]float64{l.P50, l.P95, l.P99, l.P999, l.Max}, func(ms float64) any { return fmt.Sprintf("%.2f", ms) }))

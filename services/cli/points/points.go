@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/output"
@@ -41,7 +42,7 @@ func recoveryState(ctx context.Context, s *session.Session) (report.RecoveryStat
 		}
 		// That report says so if recovery points are off.
 		_, err = s.Admin.Restorable(ctx)
-		if errcode.Of(err) == errcode.PolicyViolation || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
+		if errcode.Of(err) == errcode.PolicyViolation || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			return report.RecoveryState{}, cmp.Or(err, ctx.Err())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -87,7 +88,7 @@ func RestoreTopic(f *pflag.FlagSet) session.Command {
 			summary := output.Fields("TOPIC FROM POINT", output.Row{tenantname.Name(out.Topic), tenantname.Name(args[0]), pointTime(out.Time)})
 			if out.Space != nil {
 				summary = output.Fields("TOPIC FROM POINT LOCAL REMOTE",
-					output.Row{tenantname.Name(out.Topic), tenantname.Name(args[0]), pointTime(out.Time), output.Size(out.localBytes()), output.Size(out.Space.RemoteBytes)})
+					output.Row{tenantname.Name(out.Topic), tenantname.Name(args[0]), pointTime(out.Time), phrase.SizeCell(out.localBytes()), phrase.SizeCell(out.Space.RemoteBytes)})
 			}
 			return s.Print(out, summary, configs, offsets)
 		},
@@ -187,7 +188,7 @@ func lackOfRoom(ctx context.Context, s *session.Session, t *restoredTopic) strin
 	}
 	free, known := s.Admin.FreeBytes(ctx)
 	if known && t.localBytes() > free {
-		return fmt.Sprintf("the replicas of the topic need about %s, and the storage nodes have %s free", output.Size(t.localBytes()), output.Size(free))
+		return fmt.Sprintf("the replicas of the topic need about %s, and the storage nodes have %s free", phrase.SizeCell(t.localBytes()), phrase.SizeCell(free))
 	}
 	return ""
 }

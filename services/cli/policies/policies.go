@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -126,7 +127,7 @@ func policiesCheck(f *pflag.FlagSet) session.Command {
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			n, err := printViolations(ctx, s, *tenant, nil)
 			if err == nil && n > 0 {
-				return fmt.Errorf("%w %s of topic policies", session.ErrFound, output.Count(n, "violation"))
+				return fmt.Errorf("%w %s of topic policies", session.ErrFound, phrase.Count(n, "violation"))
 			}
 			return err
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -77,7 +78,7 @@ func quotasList(f *pflag.FlagSet) session.Command {
 			return session.List(s, "quotas", quotas, err, "ENTITY QUOTA VALUE | EXACT", func(q kafkaadmin.Quota) output.Row {
 				exact := strconv.FormatFloat(q.Value, 'f', -1, 64)
 				if isByteRate(q.Key) {
-					return output.Row{q.Entity, q.Key, output.Size(q.Value) + "/s", exact}
+					return output.Row{q.Entity, q.Key, phrase.SizeCell(q.Value) + "/s", exact}
 				}
 				return output.Row{q.Entity, q.Key, exact, exact}
 			})
@@ -154,7 +155,7 @@ func quotaTotals(scope report.Scope, values map[string]*float64) (lines []string
 
 func quotaValue(key string, value float64) string {
 	if isByteRate(key) {
-		return output.Size(value) + "/s"
+		return phrase.SizeCell(value) + "/s"
 	}
 	return quotaRate(value)
 }

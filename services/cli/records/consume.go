@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -204,11 +205,11 @@ func scanAll(ctx context.Context, s *session.Session, selections []kafkaadmin.Se
 		all.offsets = all.offsets + r.offsets
 	}
 	if all.Scanned == 0 && all.offsets > all.Deleted {
-		s.Note("No records in %s, only transaction markers and aborted or compacted records; start earlier with --from.", output.Count(all.offsets, "offset"))
+		s.Note("No records in %s, only transaction markers and aborted or compacted records; start earlier with --from.", phrase.Count(all.offsets, "offset"))
 	} else if all.Scanned == 0 {
 		s.Note("No records in this range; --follow waits for new ones.")
 	} else {
-		s.Note("No match among %s.", output.Count(all.Scanned, "record"))
+		s.Note("No match among %s.", phrase.Count(all.Scanned, "record"))
 	}
 	return nil
 }
@@ -218,7 +219,7 @@ func scan(ctx context.Context, s *session.Session, q browse.Query, out *Writer) 
 	var deleted, offsets int64
 	warnDeleted := func(p browse.Progress) {
 		if p.Deleted > deleted && q.Follow {
-			s.Say("warning: %s had been deleted before they could be read", output.Count(p.Deleted-deleted, "offset"))
+			s.Say("warning: %s had been deleted before they could be read", phrase.Count(p.Deleted-deleted, "offset"))
 			deleted = p.Deleted
 		}
 	}
@@ -227,7 +228,7 @@ func scan(ctx context.Context, s *session.Session, q browse.Query, out *Writer) 
 		err := out.Flush()
 		warnDeleted(p)
 		if !q.Follow {
-			bar.Update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("%s read, %d matched, %s left", output.Size(p.Bytes), p.Matched, output.Count(p.Rest.Offsets(), "offset")))
+			bar.Update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("%s read, %d matched, %s left", phrase.SizeCell(p.Bytes), p.Matched, phrase.Count(p.Rest.Offsets(), "offset")))
 		}
 		return err
 	}
@@ -253,16 +254,16 @@ func scan(ctx context.Context, s *session.Session, q browse.Query, out *Writer) 
 		return scanned{p, offsets}, err
 	}
 	if p.Keyless > 0 {
-		s.Say("warning: the table leaves out %s without a key", output.Count(p.Keyless, "record"))
+		s.Say("warning: the table leaves out %s without a key", phrase.Count(p.Keyless, "record"))
 	}
 	if p.FilterFailures > 0 {
-		s.Say("warning: the filter could not be applied to %d of %s: %v", p.FilterFailures, output.Count(p.Scanned, "record"), p.FilterError)
+		s.Say("warning: the filter could not be applied to %d of %s: %v", p.FilterFailures, phrase.Count(p.Scanned, "record"), p.FilterError)
 	}
 	if p.Deleted > 0 && !q.Follow {
-		return scanned{p, offsets}, fmt.Errorf("only a part of the range was read: %s had been deleted", output.Count(p.Deleted, "offset"))
+		return scanned{p, offsets}, fmt.Errorf("only a part of the range was read: %s had been deleted", phrase.Count(p.Deleted, "offset"))
 	}
 	if p.Unstable > 0 && len(p.Rest) == 0 {
-		s.Say("warning: an open transaction holds back %s; --uncommitted shows them", output.Count(p.Unstable, "offset"))
+		s.Say("warning: an open transaction holds back %s; --uncommitted shows them", phrase.Count(p.Unstable, "offset"))
 	}
 	return scanned{p, offsets}, nil
 }

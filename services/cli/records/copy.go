@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/replay"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -212,7 +213,7 @@ func (c *copyFlags) run(ctx context.Context, s *session.Session, args []string) 
 func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session.Session) (_ *replay.Plan, copied int64, err error) {
 	bar := s.Progress()
 	plan, err := replay.NewPlan(ctx, c.request, func(p browse.Progress) {
-		bar.Update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("checking: %s read, %d matched", output.Size(p.Bytes), p.Matched))
+		bar.Update(time.Now(), p.Rest.Offsets(), fmt.Sprintf("checking: %s read, %d matched", phrase.SizeCell(p.Bytes), p.Matched))
 	})
 	bar.Clear()
 	if err != nil {
@@ -228,7 +229,7 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session.Session)
 	total := plannedRecords(plan)
 	defer bar.Clear()
 	copied, err = plan.Run(ctx, func(copied int64) {
-		bar.Update(time.Now(), total-copied, fmt.Sprintf("%d of %s copied", copied, output.Count(total, "record")))
+		bar.Update(time.Now(), total-copied, fmt.Sprintf("%d of %s copied", copied, phrase.Count(total, "record")))
 	})
 	return plan, copied, err
 }
@@ -265,7 +266,7 @@ func (c *copyFlags) report(s *session.Session, plan *replay.Plan, copied int64, 
 	}{s.Execute && len(plan.Problems) == 0, copied, plan}
 	placement := map[bool]string{true: "as they are", false: "by key, like " + string(plan.Placement)}[plan.Placement == replay.Keep]
 	if err := s.Print(result, output.TableOf(plan.Targets, "TARGET PARTITIONS RECORDS SIZE PLACED", func(t *replay.Target) output.Row {
-		return output.Row{tenantname.Name(t.Topic), t.Partitions, t.Records, output.Size(t.Bytes), placement}
+		return output.Row{tenantname.Name(t.Topic), t.Partitions, t.Records, phrase.SizeCell(t.Bytes), placement}
 	})); err != nil {
 		return err
 	}
@@ -274,17 +275,17 @@ func (c *copyFlags) report(s *session.Session, plan *replay.Plan, copied int64, 
 	switch {
 	case len(plan.Problems) > 0:
 		return errors.Join(append(output.Map(plan.Problems, func(p *replay.Problem) error {
-			return fmt.Errorf("%s, first %s, %s. %s", output.Count(p.Records, "record"), p.First, p.Text, remedy(p.Trouble))
+			return fmt.Errorf("%s, first %s, %s. %s", phrase.Count(p.Records, "record"), p.First, p.Text, remedy(p.Trouble))
 		}), errors.New("nothing was copied"))...)
 	case failure != nil:
-		s.Say("Stopped with %d of %s copied. Running the command again goes on from there.", copied, output.Count(total, "record"))
+		s.Say("Stopped with %d of %s copied. Running the command again goes on from there.", copied, phrase.Count(total, "record"))
 		return failure
 	case total == 0 && (plan.Resumed || plan.CopiedBefore > 0):
 		s.Note("Nothing is new since the last run; --again copies from the beginning.")
 	case total == 0:
-		s.Note("Nothing to copy among %s.", output.Count(plan.Scanned, "record"))
+		s.Note("Nothing to copy among %s.", phrase.Count(plan.Scanned, "record"))
 	case s.Execute:
-		s.Note("Copied %s.", output.Count(copied, "record"))
+		s.Note("Copied %s.", phrase.Count(copied, "record"))
 	default:
 		s.PreviewNote(false)
 	}
@@ -296,7 +297,7 @@ func warnAboutCopy(s *session.Session, plan *replay.Plan) {
 		s.Note("This continues an earlier run, whose progress is in the group %s.", plan.ID)
 	}
 	if plan.CopiedBefore > 0 {
-		s.Note("This leaves out %s that an earlier copy with other options has sent.", output.Count(plan.CopiedBefore, "record"))
+		s.Note("This leaves out %s that an earlier copy with other options has sent.", phrase.Count(plan.CopiedBefore, "record"))
 	}
 	if plan.Creates {
 		warnAboutReplicas(s, *plan.SourceReplication, *plan.TargetReplication)
@@ -305,13 +306,13 @@ func warnAboutCopy(s *session.Session, plan *replay.Plan) {
 		s.Say("warning: the source's keys were placed by an unknown rule, so its producers may put them elsewhere in the target")
 	}
 	if plan.Deleted > 0 {
-		s.Say("warning: since the last run, retention has deleted %s that it had not copied", output.Count(plan.Deleted, "offset"))
+		s.Say("warning: since the last run, retention has deleted %s that it had not copied", phrase.Count(plan.Deleted, "offset"))
 	}
 	if plan.Unstable > 0 {
-		s.Say("warning: an open transaction holds back %s; run the command again when it has ended", output.Count(plan.Unstable, "offset"))
+		s.Say("warning: an open transaction holds back %s; run the command again when it has ended", phrase.Count(plan.Unstable, "offset"))
 	}
 	if plan.Unfiltered > 0 {
-		s.Say("warning: the filter could not be applied to %d of %s: %v", plan.Unfiltered, output.Count(plan.Scanned, "record"), plan.FilterError)
+		s.Say("warning: the filter could not be applied to %d of %s: %v", plan.Unfiltered, phrase.Count(plan.Scanned, "record"), plan.FilterError)
 	}
 	for _, t := range plan.Targets {
 		if t.Unchecked {
@@ -323,10 +324,10 @@ func warnAboutCopy(s *session.Session, plan *replay.Plan) {
 func warnAboutReplicas(s *session.Session, source, target replay.Replication) {
 	switch {
 	case target.Replicas == 0:
-		s.Say("warning: the source has %s, and how many the new topic gets is unknown", output.Count(source.Replicas, "replica"))
+		s.Say("warning: the source has %s, and how many the new topic gets is unknown", phrase.Count(source.Replicas, "replica"))
 	case target.Replicas < source.Replicas:
 		const text = "warning: the new topic gets %s instead of the source's %d, because its cluster allows no more"
-		s.Say(text, output.Count(target.Replicas, "replica"), source.Replicas)
+		s.Say(text, phrase.Count(target.Replicas, "replica"), source.Replicas)
 	}
 	if source.MinISR > max(1, target.MinISR) {
 		s.Say("warning: the new topic does not get the source's min.insync.replicas=%d", source.MinISR)

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/replay"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 )
 
@@ -146,11 +147,11 @@ func (l *lookahead) checkHeld() error {
 		}
 	}
 	errs := output.Map(troubles, func(t replay.Trouble) error {
-		return fmt.Errorf("%s, first in line %d, %s. %s", output.Count(records[t], "record"), firstLine[t], l.destination.Explain(t), produceRemedy(t))
+		return fmt.Errorf("%s, first in line %d, %s. %s", phrase.Count(records[t], "record"), firstLine[t], l.destination.Explain(t), produceRemedy(t))
 	})
 	if _, fits := census.Placement(); !fits && width < l.destination.Partitions && !l.keepPartitions {
 		errs = append(errs, fmt.Errorf("the input has %s and topic %q has %d, so its producers would put the same keys elsewhere; "+
-			"add --repartition to place the records by their keys, or --keep-partitions", output.Count(width, "partition"), l.destination.Topic, l.destination.Partitions))
+			"add --repartition to place the records by their keys, or --keep-partitions", phrase.Count(width, "partition"), l.destination.Topic, l.destination.Partitions))
 	}
 	if len(errs) > 0 {
 		errs = append(errs, errors.New("nothing was sent"))

@@ -23,6 +23,8 @@ import (
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/replay"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -180,7 +182,7 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 	abandon(nil)
 	watcher.Wait()
 	if s.DryRun {
-		s.Note("Checked %s.", output.Count(sent, "record"))
+		s.Note("Checked %s.", phrase.Count(sent, "record"))
 		return s.DoneUnless(err, "TOPIC", session.StatusValid, target.Topic)
 	}
 	return d.report(s, sent, err)
@@ -342,7 +344,7 @@ func (d *delivery) watch(ctx context.Context, s *session.Session, out *producer)
 	lastChange := time.Now()
 	last := int64(0)
 	defer bar.Clear()
-	for kafkaadmin.Pause(ctx, output.ProgressInterval) == nil {
+	for lifecycle.Sleep(ctx, output.ProgressInterval) == nil {
 		d.mu.Lock()
 		n := d.acknowledged
 		d.mu.Unlock()
@@ -353,7 +355,7 @@ func (d *delivery) watch(ctx context.Context, s *session.Session, out *producer)
 			return d.failed(fmt.Errorf("waiting for acknowledgments: %w", context.DeadlineExceeded))
 		}
 		if !output.IsTerminal(s.Cmd.InOrStdin()) {
-			bar.Update(time.Now(), inputLeft(s), output.Count(n, "record")+" sent")
+			bar.Update(time.Now(), inputLeft(s), phrase.Count(n, "record")+" sent")
 		}
 	}
 	return nil
@@ -364,7 +366,7 @@ func (d *delivery) report(s *session.Session, sent int64, inputErr error) error 
 	defer d.mu.Unlock()
 	err := cmp.Or(d.err, inputErr)
 	if err != nil && sent > 0 {
-		defer s.Say("Stopped with %s sent and %d acknowledged.", output.Count(sent, "record"), d.acknowledged)
+		defer s.Say("Stopped with %s sent and %d acknowledged.", phrase.Count(sent, "record"), d.acknowledged)
 	}
 	rows := slices.SortedFunc(maps.Values(d.partitions), func(a, b *delivered) int { return cmp.Compare(a.Partition, b.Partition) })
 	return session.List(s, "records in the input", rows, err, "PARTITION RECORDS FIRST-OFFSET LAST-OFFSET", func(p *delivered) output.Row {

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cluster/config"
 )
@@ -55,7 +56,7 @@ func (p *recordReader) pieces(in io.Reader, each func([]byte) error) (err error)
 		end := errors.Is(err, io.EOF)
 		switch {
 		case len(piece) > maxInputBytes:
-			return fmt.Errorf("a record's input is longer than %s", output.Size(int64(maxInputBytes)))
+			return fmt.Errorf("a record's input is longer than %s", phrase.SizeCell(int64(maxInputBytes)))
 		case errors.Is(err, bufio.ErrBufferFull), err == nil && !lines:
 			continue
 		case err != nil && !end:

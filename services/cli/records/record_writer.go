@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 )
@@ -135,7 +136,7 @@ func (w *Writer) appendRow(ctx context.Context, line []byte, r *browse.Record) [
 	if w.format == output.FormatWide {
 		header = "PARTITION OFFSET TIME KEY SIZE FORMAT HEADERS VALUE"
 		headers := output.Map(r.Headers, func(h kgo.RecordHeader) string { return h.Key + "=" + oneLine(browse.Decode(h.Value)) })
-		cells = append(cells, output.Size(int64(r.Size())), string(r.DecodedValue(ctx).Format), output.Cell(headers))
+		cells = append(cells, phrase.SizeCell(int64(r.Size())), string(r.DecodedValue(ctx).Format), output.Cell(headers))
 	}
 	if w.withOutcome {
 		header = strings.Replace(header, "VALUE", "TRANSACTION VALUE", 1)

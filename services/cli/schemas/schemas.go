@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -175,7 +176,7 @@ func (d *draftFlags) check(ctx context.Context, s *session.Session, r *browse.Re
 	}
 	reasons, err := r.Check(ctx, draft)
 	if len(reasons) > 0 {
-		err = fmt.Errorf("%w %s of %s with %s:\n  %s", session.ErrFound, output.Count(len(reasons), "conflict"), args[1], draft.Subject, strings.Join(reasons, "\n  "))
+		err = fmt.Errorf("%w %s of %s with %s:\n  %s", session.ErrFound, phrase.Count(len(reasons), "conflict"), args[1], draft.Subject, strings.Join(reasons, "\n  "))
 	}
 	return draft, found, err
 }
@@ -347,7 +348,7 @@ func schemasImport(f *pflag.FlagSet) session.Command {
 		if s.Execute {
 			bar := s.Progress()
 			err = browse.Import(ctx, steps, func(done int) {
-				bar.Update(time.Now(), int64(len(steps)-done), fmt.Sprintf("%d of %s made", done, output.Count(len(steps), "change")))
+				bar.Update(time.Now(), int64(len(steps)-done), fmt.Sprintf("%d of %s made", done, phrase.Count(len(steps), "change")))
 			})
 			bar.Clear()
 			if err != nil {

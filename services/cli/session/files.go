@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cluster/config"
 )
@@ -62,7 +63,7 @@ const MaxFileBytes = 256 << 20
 func (s *Session) ReadFile(ctx context.Context, path string, limit int64) ([]byte, error) {
 	data, err := s.ReadUpTo(ctx, path, limit+1)
 	if err == nil && (len(data) == 0 || int64(len(data)) > limit) {
-		err = fmt.Errorf("%s is empty, or larger than %s", path, output.Size(limit))
+		err = fmt.Errorf("%s is empty, or larger than %s", path, phrase.SizeCell(limit))
 	}
 	return data, err
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cli/output"
 )
 
@@ -31,7 +31,7 @@ func (s *Session) Poll(ctx context.Context, advice, goesOn string, poll func(con
 		case time.Since(lastGood) > s.Timeout:
 			return explained{err, advice}
 		}
-		if kafkaadmin.Pause(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
+		if lifecycle.Sleep(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
 			return errors.New("interrupted, but " + goesOn)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -37,7 +37,7 @@ func holdings(usage []report.Usage) string {
 	var held []string
 	for _, u := range usage {
 		if l, known := tenant.LimitOf(u.Key); known && nouns[l] != "" && u.Used > 0 {
-			held = append(held, output.Count(u.Used, nouns[l]))
+			held = append(held, phrase.Count(u.Used, nouns[l]))
 		}
 	}
 	return strings.Join(held, ", ")

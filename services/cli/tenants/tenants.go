@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -183,7 +184,7 @@ func tenantConfigs(s *session.Session, args []string) (url.Values, error) {
 
 func showTenantCost(ctx context.Context, s *session.Session, t report.Tenant) {
 	if s.Port.Used() { // The session's Kafka client may lead to another cluster.
-		s.Say("Data loss at %s: %s, with records and groups that are unknown to the admin port.", s.Port.Addresses[0], output.Count(t.Topics, "topic"))
+		s.Say("Data loss at %s: %s, with records and groups that are unknown to the admin port.", s.Port.Addresses[0], phrase.Count(t.Topics, "topic"))
 		return
 	}
 	// Only this list is translated. Once the tenant is gone, messages must name its prefix.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -77,7 +78,7 @@ func percentOfLimit(u report.Usage) float64 {
 func amount(key string, n int64) string {
 	switch units.Of(key) {
 	case units.Bytes:
-		return output.Size(n)
+		return phrase.SizeCell(n)
 	case units.BytesPerSecond:
 		return output.PerSecond(float64(n))
 	default:

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/nodes"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -58,7 +59,7 @@ func verifyReplicas(ctx context.Context, s *session.Session, partitions []kafkaa
 	for _, p := range partitions {
 		var checks []kafkaadmin.ReplicaCheck
 		checks, err = s.Admin.VerifyReplicas(ctx, p, func(left int64) {
-			bar.Update(time.Now(), left, fmt.Sprintf("%s: %s left", p.Name(), output.Count(left, "offset")))
+			bar.Update(time.Now(), left, fmt.Sprintf("%s: %s left", p.Name(), phrase.Count(left, "offset")))
 		})
 		all = append(all, checks...)
 		if err != nil {
@@ -68,11 +69,11 @@ func verifyReplicas(ctx context.Context, s *session.Session, partitions []kafkaa
 	different := len(lists.Filter(all, func(c kafkaadmin.ReplicaCheck) bool { return c.Difference != "" }))
 	unread := len(lists.Filter(all, func(c kafkaadmin.ReplicaCheck) bool { return c.Difference == "" && c.Error != "" }))
 	if unread > 0 {
-		err = errors.Join(err, fmt.Errorf("%s could not be compared", output.Count(unread, "replica")))
+		err = errors.Join(err, fmt.Errorf("%s could not be compared", phrase.Count(unread, "replica")))
 	}
 	if different > 0 {
 		err = errors.Join(err, fmt.Errorf("%w differences in %s; the leader may be the wrong one: see docs/runbooks/damaged-records.md",
-			session.ErrFound, output.Count(different, "replica")))
+			session.ErrFound, phrase.Count(different, "replica")))
 	}
 	return all, err
 }
@@ -94,7 +95,7 @@ func topicsRecopy(f *pflag.FlagSet) session.Command {
 			if s.Execute {
 				for i, m := range plan {
 					if err := recopy(ctx, s, *node, m.Name()); err != nil {
-						return fmt.Errorf("%d of %s were copied again: %w", i, output.Count(len(plan), "partition"), err)
+						return fmt.Errorf("%d of %s were copied again: %w", i, phrase.Count(len(plan), "partition"), err)
 					}
 				}
 			}

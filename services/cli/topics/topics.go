@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/configs"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -31,9 +32,9 @@ func topicRow(t kafkaadmin.Topic) output.Row {
 // tieredSize has no spaces, so that the columns can still be split at them.
 func tieredSize(local, remote *int64) string {
 	if output.OrUnknown(remote) <= 0 {
-		return output.Size(output.OrUnknown(local))
+		return phrase.SizeCell(output.OrUnknown(local))
 	}
-	return cmp.Or(output.Size(output.OrUnknown(local)), "?") + "+" + output.Size(*remote) + "(remote)"
+	return cmp.Or(phrase.SizeCell(output.OrUnknown(local)), "?") + "+" + phrase.SizeCell(*remote) + "(remote)"
 }
 
 func health(offline, underReplicated bool) string {
@@ -52,7 +53,7 @@ func measure(ctx context.Context, s *session.Session, topics []kafkaadmin.Topic)
 	partitions := lists.Flat(topics, func(t kafkaadmin.Topic) []kafkaadmin.Partition { return t.Partitions })
 	silent := len(lists.Filter(partitions, func(p kafkaadmin.Partition) bool { return p.Leader >= 0 && p.EndOffset == nil }))
 	if silent > 0 {
-		s.Say("warning: the offsets of %s did not arrive in time; see 'chancery diagnose'", output.Count(silent, "partition"))
+		s.Say("warning: the offsets of %s did not arrive in time; see 'chancery diagnose'", phrase.Count(silent, "partition"))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -33,7 +34,7 @@ func topicsHot(f *pflag.FlagSet) session.Command {
 		Long: "SHARE is the partition's part of what is produced to its topic.",
 	}, report.HotPartitions, "traffic", "PARTITION LEADER IN/S RECORDS/S OUT/S SHARE", func(p report.PartitionLoad) output.Row {
 		name := kafkaadmin.TopicPartition(p.TopicPartition).Shown()
-		return output.Row{name, p.Leader, output.Size(p.BytesInPerSecond), p.RecordsInPerSecond, output.Size(p.BytesOutPerSecond), output.Percent(p.TopicShare)}
+		return output.Row{name, p.Leader, phrase.SizeCell(p.BytesInPerSecond), p.RecordsInPerSecond, phrase.SizeCell(p.BytesOutPerSecond), output.Percent(p.TopicShare)}
 	})
 }
 
@@ -43,6 +44,6 @@ func topicsCrossZone(f *pflag.FlagSet) session.Command {
 		Long:     "ZONE is that of the process that asks, and PEER-ZONE that of the one that answers. 'chancery diagnose' says what would lower the rates.",
 		Examples: []string{"topics cross-zone", "topics cross-zone orders"},
 	}, report.CrossZone, "records between zones", "TOPIC PURPOSE ZONE PEER-ZONE BYTES/S", func(f report.ZoneFlow) output.Row {
-		return output.Row{tenantname.Name(f.Topic), string(f.Purpose), f.Zone, f.PeerZone, output.Size(f.BytesPerSecond)}
+		return output.Row{tenantname.Name(f.Topic), string(f.Purpose), f.Zone, f.PeerZone, phrase.SizeCell(f.BytesPerSecond)}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/shell"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -98,7 +99,7 @@ func transactionsFindHanging(f *pflag.FlagSet) session.Command {
 				s.Note("To abort: %s", s.Suggest(fmt.Sprintf("chancery transactions abort --topic %s --partition %d --start-offset %d",
 					shell.Word(p.Topic), p.Partition, *p.TransactionStartOffset)))
 			}
-			return fmt.Errorf("%w %s", session.ErrFound, output.Count(len(hanging), "hanging transaction"))
+			return fmt.Errorf("%w %s", session.ErrFound, phrase.Count(len(hanging), "hanging transaction"))
 		},
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/docs"
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -50,7 +51,7 @@ func Diagnose(f *pflag.FlagSet) session.Command {
 			problems := slices.DeleteFunc(d.Findings, func(f diagnose.Finding) bool { return f.Severity == diagnose.Info })
 			switch {
 			case len(problems) > 0:
-				return fmt.Errorf("%w %s", session.ErrFound, output.Count(len(problems), "problem"))
+				return fmt.Errorf("%w %s", session.ErrFound, phrase.Count(len(problems), "problem"))
 			case o.Production && len(d.Unchecked) > 0:
 				return errors.New("the checklist is not complete: see what is unchecked, and run this as a super user")
 			}
@@ -95,6 +96,6 @@ func printDiagnosis(s *session.Session, d *diagnose.Diagnosis) error {
 	case d.Healthy():
 		verdict = "No problems found in"
 	}
-	fmt.Fprintf(w, "%s %s, %s, %s and %s.\n", verdict, output.Count(d.Nodes, "node"), output.Count(d.Topics, "topic"), output.Count(d.Partitions, "partition"), output.Count(d.Groups, "group"))
+	fmt.Fprintf(w, "%s %s, %s, %s and %s.\n", verdict, phrase.Count(d.Nodes, "node"), phrase.Count(d.Topics, "topic"), phrase.Count(d.Partitions, "partition"), phrase.Count(d.Groups, "group"))
 	return w.Flush()
 }
