@@ -64,7 +64,7 @@ func TestAChangeOfATenantCountsNoError(t *testing.T) {
 	}
 }
 
-func TestDryRunsForeseeRefusals(t *testing.T) {
+func TestDryRunsFindRefusals(t *testing.T) {
 	t.Parallel()
 	_, shell := startWithTenant(t, nil)
 	shell.MustRun("chancery topics create orders && chancery produce orders a")

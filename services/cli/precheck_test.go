@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
-// foresightSetup has a user who may only look, the tenant acme with little room, and the read-only tenant frozen.
-const foresightSetup = `set -e
+// precheckSetup has a user who may only look, the tenant acme with little room, and the read-only tenant frozen.
+const precheckSetup = `set -e
 for user in viewer other; do echo secret | chancery users set $user; done
 chancery acls add --principal viewer --cluster --topic '*' --group '*' --operation describe,describe-configs
 chancery topics create t; chancery produce t a b; chancery groups reset g --topic t --to 1 --execute
@@ -40,7 +40,7 @@ func TestADryRunPredictsTheResult(t *testing.T) {
 	shell.Env = append(shell.Env, "ACME="+acme, "FROZEN="+frozen, "SASL="+sasl, "VIEWER=--command-config viewer.env")
 	shell.MustRun(`printf '%s\n' "export KAFKA_BROKERS='$SASL'" 'KAFKA_SECURITY_PROTOCOL="SASL_PLAINTEXT"' KAFKA_SASL_MECHANISM=SCRAM-SHA-512 \
 KAFKA_USERNAME=viewer KAFKA_PASSWORD=secret > viewer.env`)
-	shell.MustRun(foresightSetup)
+	shell.MustRun(precheckSetup)
 	apply := func(file string) string { return "echo '" + file + "' | chancery apply -f - --prune --execute" }
 
 	// Each of these fails. Its dry run fails with the text, or else says that it has not checked the reason.

@@ -332,7 +332,7 @@ func (s *scan) offer(ctx context.Context, raw *kgo.Record, judge *outcomes) erro
 	if match {
 		r.Transaction = judge.of(ctx, raw)
 	}
-	if ctx.Err() != nil { // the verdict may be that of an interrupted filter
+	if ctx.Err() != nil { // the result may be that of an interrupted filter
 		return context.Cause(ctx)
 	}
 	if errors.Is(failure, ErrRegistry) {

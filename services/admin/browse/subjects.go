@@ -172,15 +172,15 @@ func (r *Registry) Register(ctx context.Context, draft Version) error {
 
 // Check returns the registry's reasons against a draft, under its subject's level.
 func (r *Registry) Check(ctx context.Context, draft Version) ([]string, error) {
-	var verdict sr.CheckCompatibilityResult
-	err := r.call(ctx, http.MethodPost, below("/compatibility/subjects", draft.Subject)+"/versions", on("verbose"), draft.body(), &verdict)
+	var result sr.CheckCompatibilityResult
+	err := r.call(ctx, http.MethodPost, below("/compatibility/subjects", draft.Subject)+"/versions", on("verbose"), draft.body(), &result)
 	switch {
-	case isMissing(err), err == nil && verdict.Is:
+	case isMissing(err), err == nil && result.Is:
 		return nil, nil
-	case err == nil && len(verdict.Messages) == 0:
+	case err == nil && len(result.Messages) == 0:
 		return []string{"the registry gives no reason"}, nil
 	}
-	return verdict.Messages, err
+	return result.Messages, err
 }
 
 // Delete deletes a subject softly: its ids still resolve.

@@ -49,9 +49,9 @@ func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.R
 	return round, err
 }
 
-// ForeseePromotion refuses mirrors that their links are known to be unable to fence at the source. Nothing is known if a source
+// PrecheckPromotion refuses mirrors that their links are known to be unable to fence at the source. Nothing is known if a source
 // does not answer, or to a user who may not check links.
-func (a *Admin) ForeseePromotion(ctx context.Context, mirrors []Mirror) error {
+func (a *Admin) PrecheckPromotion(ctx context.Context, mirrors []Mirror) error {
 	open := lists.Filter(mirrors, func(m Mirror) bool { return m.RefusesClients() || m.State == mirror.Promoting })
 	byLink := lists.Group(open, func(m Mirror) string { return m.Link })
 	links, _, _ := a.Links(ctx)

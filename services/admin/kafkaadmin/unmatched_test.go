@@ -10,7 +10,7 @@ import (
 
 func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
 	names := NameCheck{lists.Group([]string{"billing-app", "odd*"}, skeleton)}
-	verdict := func(o Objection) string {
+	outcome := func(o Objection) string {
 		switch {
 		case o.Refusal != nil:
 			return "refused"
@@ -20,7 +20,7 @@ func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
 		return "accepted"
 	}
 	rule := func(principal string, permission kmsg.ACLPermissionType) string {
-		return verdict(names.ACL(ACL{Principal: principal, Permission: permission, ResourceName: "t"}))
+		return outcome(names.ACL(ACL{Principal: principal, Permission: permission, ResourceName: "t"}))
 	}
 	for user, want := range map[string]struct{ quota, denial, grant string }{
 		"shop":                 {"accepted", "accepted", "accepted"},
@@ -40,7 +40,7 @@ func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
 		"shop ":                {"refused", "refused", "warned"},
 	} {
 		got := want
-		got.quota = verdict(names.Quota(QuotaEntity{"user": &user}))
+		got.quota = outcome(names.Quota(QuotaEntity{"user": &user}))
 		got.denial = rule(userType+user, kmsg.ACLPermissionTypeDeny)
 		got.grant = rule(userType+user, kmsg.ACLPermissionTypeAllow)
 		if got != want {
@@ -48,12 +48,12 @@ func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
 		}
 	}
 	for id, want := range map[string]string{"app": "accepted", "@acme/*": "accepted", "*": "refused", "app-*": "refused"} {
-		if got := verdict(names.Quota(QuotaEntity{"client-id": &id})); got != want {
+		if got := outcome(names.Quota(QuotaEntity{"client-id": &id})); got != want {
 			t.Errorf("client id %q: got %s, want %s", id, got, want)
 		}
 	}
 	for host, want := range map[string]string{"::1": "accepted", "10.0.0.0/8": "accepted", "10.0.0.0/33": "refused", "10.0.0.0/255.0.0.0": "refused"} {
-		if got := verdict(names.ACL(ACL{Principal: "User:a", Host: host})); got != want {
+		if got := outcome(names.ACL(ACL{Principal: "User:a", Host: host})); got != want {
 			t.Errorf("host %q: got %s, want %s", host, got, want)
 		}
 	}

@@ -25,8 +25,8 @@ type doubt struct {
 	about id
 }
 
-// Verdict is what stands against a plan.
-type Verdict struct {
+// Objections are what stands against a plan.
+type Objections struct {
 	// Refusal lists why the plan must not be carried out.
 	Refusal  error
 	Warnings []error
@@ -35,7 +35,7 @@ type Verdict struct {
 }
 
 // Guard keeps what the files do not say from destroying records, or from lifting a protection.
-func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Verdict) {
+func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Objections) {
 	var refusals []error
 	removes := slices.ContainsFunc(changes, func(c Change) bool { return c.Status == Planned && c.Action.Removes() })
 	for _, d := range m.doubts {

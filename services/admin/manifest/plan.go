@@ -141,7 +141,7 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		return nil, nil, fmt.Errorf("read the cluster's mirrors: %w", err)
 	}
 	spared = append(spared, m.leaveOthersACLs(live)...)
-	t.foreseeReplicas(ctx, m.declared, live)
+	t.precheckReplicas(ctx, m.declared, live)
 	refused := t.matchSchemas(ctx, m.declared, live)
 	changes, err = diff(m.declared, live, o)
 	loses := func(c Change) bool {
@@ -151,9 +151,9 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 	return orderDefaults(changes, loses), spared, errors.Join(err, refused)
 }
 
-// foreseeReplicas gives a topic that seems to match its file the replicas that the balancer has been asked for, as by a run that was
+// precheckReplicas gives a topic that seems to match its file the replicas that the balancer has been asked for, as by a run that was
 // interrupted. Only an operator is told, and a plan must not wait long for controllers that are away.
-func (t Target) foreseeReplicas(ctx context.Context, declared, live resources) {
+func (t Target) precheckReplicas(ctx context.Context, declared, live resources) {
 	ctx, cancel := context.WithTimeout(ctx, min(t.Timeout, 5*time.Second))
 	defer cancel()
 	if _, may := t.Admin.MayDescribeCluster(ctx); !may { // Each plan would put a denial into the audit log.

@@ -173,6 +173,7 @@ func aclsAdd(f *pflag.FlagSet) session.Command {
 			"acls add --principal alice --consumer --topic orders --group billing",
 			"acls add --principal shop --producer --topic shop. --pattern prefixed", "acls add --principal ops --cluster --operation describe,alter",
 		},
+		RequiredRole: kafkaadmin.AccessAdmin,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			given, err := flags.rules()
 			err = cmp.Or(err, s.Require("principal"), s.Exclusive("operation", "producer", "consumer"))
@@ -228,7 +229,7 @@ func precheckACLs(ctx context.Context, s *session.Session, rules []kafkaadmin.AC
 			growth.Add(s.Admin.TenantOf(ctx, tenant.PrefixOfPrincipal(r.Principal)), tenant.ACLs, 1)
 		}
 	}
-	return s.HandlePrecheck(s.Admin.ForeseeGrowth(ctx, growth, nil))
+	return s.HandlePrecheck(s.Admin.PrecheckGrowth(ctx, growth, nil))
 }
 
 func aclsDelete(f *pflag.FlagSet) session.Command {
@@ -237,8 +238,9 @@ func aclsDelete(f *pflag.FlagSet) session.Command {
 	force := f.Bool("force", false, "even if allow.everyone.if.no.acl.found then opens a resource to everybody")
 	return session.Command{
 		Use: "delete", Short: "Delete the ACLs that match, after a preview", Long: aclFilterHelp, Destructive: true,
-		Examples: []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
-		Previews: true,
+		Examples:     []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
+		Previews:     true,
+		RequiredRole: kafkaadmin.AccessAdmin,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			filters, err := flags.filters()
 			if err != nil {

@@ -37,8 +37,9 @@ func tokensCreate(f *pflag.FlagSet) session.Command {
 	flags.Period(f, &lifetime, "lifetime", "the `TIME` until it ends for good (default and most: delegation.token.max.lifetime.ms)")
 	return session.Command{
 		Use: "create", Short: "Create a token, and show its password", Risky: true,
-		Long:     `A client logs in with SCRAM, the token as its user name, the password, and the JAAS option tokenauth="true".`,
-		Examples: []string{"tokens create", "tokens create --owner batch --renewer scheduler --lifetime 2d -o json"},
+		Long:         `A client logs in with SCRAM, the token as its user name, the password, and the JAAS option tokenauth="true".`,
+		Examples:     []string{"tokens create", "tokens create --owner batch --renewer scheduler --lifetime 2d -o json"},
+		RequiredRole: kafkaadmin.Writer, Unchecked: "CreateTokens on another owner, and a tenant's max.tokens",
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			if s.DryRun {
 				_, err := s.Admin.Tokens(ctx) // It fails if tokens are off, or if this login cannot have any.
@@ -53,12 +54,15 @@ func tokensCreate(f *pflag.FlagSet) session.Command {
 	}
 }
 
+const uncheckedInExpiry = "that you are the token's owner or one of its renewers, which even a super user must be"
+
 func tokensRenew(f *pflag.FlagSet) session.Command {
 	var period time.Duration
 	flags.Period(f, &period, "for", "the `TIME` from now (default and most: delegation.token.expiry.time.ms)")
 	return session.Command{
 		Use: "renew TOKEN...", Short: "Set when tokens expire, within their lifetime", Risky: true,
-		Examples: []string{"tokens renew 4nTz8pX0Q7aVb1cKdE2fGw --for 12h"},
+		Examples:  []string{"tokens renew 4nTz8pX0Q7aVb1cKdE2fGw --for 12h"},
+		Unchecked: uncheckedInExpiry,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			renewed, err := session.ForEach(ctx, session.Found{Names: args}, func(id string) (kafkaadmin.Token, error) {
 				return setTokenExpiry(ctx, s, id, period)
@@ -71,6 +75,7 @@ func tokensRenew(f *pflag.FlagSet) session.Command {
 func tokensExpire(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "expire TOKEN...", Short: "End tokens now", Destructive: true, Examples: []string{"tokens expire 4nTz8pX0Q7aVb1cKdE2fGw"},
+		Unchecked: uncheckedInExpiry,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			expired, err := session.ForEach(ctx, session.Found{Names: args}, func(id string) (string, error) {
 				_, err := setTokenExpiry(ctx, s, id, -time.Millisecond)

@@ -45,6 +45,7 @@ func usersSet(f *pflag.FlagSet) session.Command {
 		Use: "set USER", Short: "Create a user, or change a password", Risky: true, Exclusive: []string{"close-connections", "mechanism"},
 		Long:     "It asks for the password, or reads it from standard input, and sets it for both SCRAM mechanisms.",
 		Examples: []string{"users set alice", "users set alice --mechanism SCRAM-SHA-512 < password.txt"}, Unbounded: true, Complete: session.UserNames,
+		RequiredRole: kafkaadmin.AccessAdmin,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if *iterations < 4096 || *iterations > 16384 {
 				return session.Usagef("--iterations %d: expected 4096 to 16384", *iterations)
@@ -109,7 +110,7 @@ func precheckUser(ctx context.Context, s *session.Session, user string) error {
 	}
 	growth := kafkaadmin.Growth{}
 	growth.Add(s.Admin.TenantOf(ctx, tenant.PrefixOf(user)), tenant.Users, 1)
-	return s.HandlePrecheck(s.Admin.ForeseeGrowth(ctx, growth, nil))
+	return s.HandlePrecheck(s.Admin.PrecheckGrowth(ctx, growth, nil))
 }
 
 // warnOfNamesakes finds those who are really called @acme/alice. A command means the tenant's user by that name, but a login means them.
@@ -160,6 +161,7 @@ func usersDelete(f *pflag.FlagSet) session.Command {
 		Use: "delete USER...", Short: "Delete the passwords of users",
 		Long:     "With its last password, a user loses its connections and delegation tokens. Its ACLs and quotas stay.",
 		Examples: []string{"users delete alice"}, Destructive: true, Complete: session.UserNames,
+		RequiredRole: kafkaadmin.AccessAdmin,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			warnOfNamesakes(ctx, s, args)
 			deleted, err := session.ForEach(ctx, session.Found{Names: lists.Distinct(args)}, func(written string) (string, error) {

@@ -94,13 +94,13 @@ func (a *applyFlags) run(ctx context.Context, s *session.Session, _ []string) er
 	}
 	changes, spared, err := target.Plan(ctx, m, a.Options)
 	if err == nil {
-		err = a.heed(s, target.Guard(ctx, m, changes), spared)
+		err = a.handleObjections(s, target.Guard(ctx, m, changes), spared)
 	}
 	if err == nil {
 		err = target.Check(ctx, changes, readSecret, s.Warn)
 	}
 	if err == nil && !a.check {
-		err = s.HandlePrecheck(target.Foresee(ctx, changes))
+		err = s.HandlePrecheck(target.Precheck(ctx, changes))
 		if !s.Execute { // Someone who may only read can still see the plan.
 			err = s.FailDryRunOrWarn(err)
 		}
@@ -145,8 +145,8 @@ func manifestTarget(ctx context.Context, s *session.Session) (manifest.Target, e
 	return manifest.Target{Admin: s.Admin, Registry: registry, ReadFile: secretReader(s), SetReplicas: setReplicas, Timeout: s.Timeout}, err
 }
 
-// heed shows what stands against a plan. With --check nothing is changed, and the exit code says only whether something differs.
-func (a *applyFlags) heed(s *session.Session, v manifest.Verdict, spared []string) error {
+// handleObjections shows what stands against a plan. With --check nothing is changed, and the exit code says only whether something differs.
+func (a *applyFlags) handleObjections(s *session.Session, v manifest.Objections, spared []string) error {
 	s.NoteReadings(v.Readings...)
 	for _, warning := range v.Warnings {
 		s.Warn(warning)

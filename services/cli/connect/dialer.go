@@ -60,12 +60,12 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	c.Conn, err = new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		c.end(nil)
-		return nil, cmp.Or(c.verdict(), err)
+		return nil, cmp.Or(c.givenUp(), err)
 	}
 	c.whenGivenUp(func() { c.Conn.Close() })
 	conn, err := clientconfig.Secure(ctx, c, address, d.tls)
 	if err != nil {
-		return nil, cmp.Or(c.verdict(), err)
+		return nil, cmp.Or(c.givenUp(), err)
 	}
 	return conn, nil
 }
@@ -75,11 +75,11 @@ func (d *dialer) watch(c *watchedConn, address string) {
 	patience := firstPatience << min(d.givenUp[address], 10)
 	d.mu.Unlock()
 	for lifecycle.Sleep(c.silence, patience) == nil {
-		if verdict := d.askAround(c.silence, address); verdict != nil {
+		if failure := d.askAround(c.silence, address); failure != nil {
 			d.mu.Lock()
 			d.givenUp[address]++
 			d.mu.Unlock()
-			c.end(verdict)
+			c.end(failure)
 		}
 	}
 }
@@ -90,22 +90,22 @@ func (d *dialer) askAround(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, firstPatience)
 	defer cancel()
 	others := slices.Compact(slices.Sorted(slices.Values(append([]string{address}, d.seeds...))))
-	verdicts := make(chan error, len(others))
+	failures := make(chan error, len(others))
 	for _, other := range others {
 		go func() {
 			switch start, err := d.greet(ctx, other); {
 			case err == nil && start != "HTTP":
-				verdicts <- ErrSilent
+				failures <- ErrSilent
 			case err == nil && other == address:
-				verdicts <- ErrHTTP
+				failures <- ErrHTTP
 			default:
-				verdicts <- nil
+				failures <- nil
 			}
 		}()
 	}
 	for range others {
-		if verdict := <-verdicts; verdict != nil {
-			return verdict
+		if failure := <-failures; failure != nil {
+			return failure
 		}
 	}
 	return nil
@@ -159,14 +159,14 @@ func (d *dialer) greet(ctx context.Context, address string) (string, error) {
 	return string(start[:]), err
 }
 
-// watchedConn is a connection whose silence ends with the server's first bytes, or with a verdict.
+// watchedConn is a connection whose silence ends with the server's first bytes, or when the dialer gives it up.
 type watchedConn struct {
 	net.Conn
 	silence context.Context
 	end     context.CancelCauseFunc
 }
 
-func (c *watchedConn) verdict() error {
+func (c *watchedConn) givenUp() error {
 	if cause := context.Cause(c.silence); !errors.Is(cause, context.Canceled) {
 		return cause
 	}
@@ -175,7 +175,7 @@ func (c *watchedConn) verdict() error {
 
 func (c *watchedConn) whenGivenUp(f func()) (stop func() bool) {
 	return context.AfterFunc(c.silence, func() {
-		if c.verdict() != nil {
+		if c.givenUp() != nil {
 			f()
 		}
 	})
@@ -185,7 +185,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.end(nil)
 	if err != nil {
-		err = cmp.Or(c.verdict(), err)
+		err = cmp.Or(c.givenUp(), err)
 	}
 	return n, err
 }

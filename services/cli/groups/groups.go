@@ -105,10 +105,13 @@ func groupTables(g kafkaadmin.Group) []output.Table {
 	return []output.Table{output.Fields(groupHeader, groupRow(g.GroupSummary)), offsets, members}
 }
 
+const uncheckedInDeletions = "permissions other than Delete on a classic group"
+
 func groupsDelete(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "delete GROUP...", Short: "Delete groups that have no members, with their offsets", Destructive: true, Patterns: true, Complete: session.GroupNames,
-		Examples: []string{"groups delete billing", "groups delete 'test-*' --execute"},
+		Examples:     []string{"groups delete billing", "groups delete 'test-*' --execute"},
+		RequiredRole: kafkaadmin.Writer, Unchecked: uncheckedInDeletions,
 		Cost: func(ctx context.Context, s *session.Session, args []string) (kafkaadmin.Cost, error) {
 			f, err := s.FindGroups(ctx, args...)
 			if err != nil {
@@ -134,6 +137,7 @@ func groupsDeleteOffsets(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "delete-offsets GROUP TOPIC[:PARTITIONS]...", Short: "Delete a group's offsets in topics that it no longer reads",
 		Examples: []string{"groups delete-offsets billing old-orders"}, Destructive: true, Patterns: true, Complete: session.FirstThen(session.GroupNames, session.TopicNames),
+		RequiredRole: kafkaadmin.Writer, Unchecked: uncheckedInDeletions,
 		Cost: func(ctx context.Context, s *session.Session, args []string) (kafkaadmin.Cost, error) {
 			selections, err := committedIn(ctx, s, args[0], args[1:])
 			if err != nil {
@@ -183,6 +187,7 @@ func groupsRemoveMembers(f *pflag.FlagSet) session.Command {
 		Long:        "A MEMBER is a member id or a group.instance.id, in a classic or consumer group. One that is still running joins again.",
 		Examples:    []string{"groups remove-members billing billing-2", "groups remove-members billing --all"},
 		Destructive: true, Complete: session.FirstThen(session.GroupNames, members),
+		Unchecked: "Read on the group",
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if *all == (len(args) > 1) {
 				return session.Usagef("expected either members or --all")

@@ -247,9 +247,9 @@ func applyResets(ctx context.Context, s *session.Session, file string, f session
 		return blocked
 	}
 	if s.DryRun {
-		var forecast kafkaadmin.Forecast
+		var forecast kafkaadmin.Precheck
 		for _, plan := range plans {
-			forecast.Add(s.Admin.ForeseeReset(ctx, plan))
+			forecast.Add(s.Admin.PrecheckReset(ctx, plan))
 		}
 		blocked = errors.Join(blocked, s.HandlePrecheck(forecast))
 	}

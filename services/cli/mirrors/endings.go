@@ -99,7 +99,8 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
 			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
 			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + session.PatternHelp,
-		Examples: []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
+		Examples:  []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
+		Unchecked: "whether the source lets the link fence its topics, which a read-only tenant does not",
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			scope := n.mirrorScope
 			mirrors, gap, err := n.findAll(ctx, s)
@@ -180,7 +181,7 @@ func (n *ending) precheck(ctx context.Context, s *session.Session, mirrors []kaf
 	}
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
-	return s.Admin.ForeseePromotion(ctx, mirrors)
+	return s.Admin.PrecheckPromotion(ctx, mirrors)
 }
 
 // checkLag keeps the writers from waiting for as long as a mirror needs to catch up.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
@@ -29,6 +30,7 @@ func nodesDrain(f *pflag.FlagSet) session.Command {
 		Long: "The nodes may be dead. They are marked as leaving, so they get no new replicas, and are unregistered once they are empty and stopped.\n" +
 			"Without a balancer there is no such mark: drain a live node again just before you stop it.",
 		Examples: []string{"nodes drain 4", "nodes drain 4 --throttle 50MiB --execute"}, Complete: session.NodeIDs,
+		RequiredRole: kafkaadmin.Operator, Unchecked: manifest.UncheckedInMoves,
 	}, func(ctx context.Context, s *session.Session, args []string) (_ movePlan, err error) {
 		change.Drain, err = parseNodes(args)
 		if err != nil {
@@ -44,6 +46,7 @@ func nodesUndrain(f *pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "undrain NODE...", Short: "Let leaving nodes stay, and get their share again",
 		Examples: []string{"nodes undrain 4"}, Risky: true, Complete: session.NodeIDs,
+		RequiredRole: kafkaadmin.Operator,
 		Run: func(ctx context.Context, s *session.Session, args []string) (err error) {
 			change.Undrain, err = parseNodes(args)
 			if err != nil {
@@ -73,6 +76,7 @@ func nodesBalance(f *pflag.FlagSet) session.Command {
 			"for the topics that you name, and stay otherwise.\n" +
 			"Without a balancer it changes only the preferred leaders; 'chancery nodes elect-leaders' then moves the leaders.",
 		Examples: []string{"nodes balance", "nodes balance orders --save before.json --execute"}, Complete: session.TopicNames,
+		RequiredRole: kafkaadmin.Operator, Unchecked: manifest.UncheckedInMoves,
 	}, func(ctx context.Context, s *session.Session, args []string) (movePlan, error) {
 		selections, err := s.Selections(ctx, args...)
 		if err != nil {
@@ -89,6 +93,7 @@ func SetReplicasOfTopics(f *pflag.FlagSet) session.Command {
 		Use: "set-replicas TOPIC... N", Short: "Change the replication factor of topics, after a preview",
 		Long:     "Each partition stays on as many racks as it can.",
 		Examples: []string{"topics set-replicas orders 3", "topics set-replicas orders 3 --execute"}, Complete: session.TopicNames,
+		RequiredRole: kafkaadmin.Operator, Unchecked: manifest.UncheckedInMoves,
 	}, func(ctx context.Context, s *session.Session, args []string) (movePlan, error) {
 		last := len(args) - 1
 		n, err := strconv.Atoi(args[last])

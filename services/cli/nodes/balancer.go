@@ -228,6 +228,7 @@ func balancerPause(*pflag.FlagSet) session.Command {
 		Use: "pause", Short: "Keep the balancer from starting any move",
 		Long:     "Running moves go on to their end. Repairs and drains wait too.",
 		Examples: []string{"balancer pause"}, Risky: true, Run: setPaused(true, "paused"),
+		RequiredRole: kafkaadmin.Operator,
 	}
 }
 
@@ -235,6 +236,7 @@ func balancerResume(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "resume", Short: "Let the balancer start moves again",
 		Examples: []string{"balancer resume"}, Risky: true, Run: setPaused(false, "resumed"),
+		RequiredRole: kafkaadmin.Operator,
 	}
 }
 
@@ -258,6 +260,7 @@ func balancerMode(*pflag.FlagSet) session.Command {
 		Long: "off plans nothing. advise plans, but moves only what you ask for. repair also rebuilds replicas, repairs racks, relieves disks\n" +
 			"and fills new nodes. full also rebalances partitions by load. It sets the cluster-wide config balancer.mode.",
 		Examples: []string{"balancer mode full"}, Destructive: true, Complete: balancerModes,
+		Unchecked: kafkaadmin.UncheckedOnCluster,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if modes := balancerModes(ctx, s, nil); !slices.Contains(modes, args[0]) {
 				return session.Usagef("%q is not a mode: expected %s", args[0], flags.OneOf(modes))
@@ -277,6 +280,7 @@ func balancerRelease(f *pflag.FlagSet) session.Command {
 		Use: "release [TOPIC...]", Short: "Let the balancer move partitions that were placed by hand",
 		Long:     "A partition that you or another tool has reassigned stays there, unless a node dies or leaves, or a disk fills.",
 		Examples: []string{"balancer release orders", "balancer release --all"}, Destructive: true, Complete: session.TopicNames,
+		RequiredRole: kafkaadmin.Operator,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if *all == (len(args) > 0) {
 				return session.Usagef("expected either topics or --all")
@@ -300,6 +304,7 @@ func balancerCancel(*pflag.FlagSet) session.Command {
 		Use: "cancel [TOPIC...]", Short: "Withdraw 'nodes balance', or 'topics set-replicas' for topics",
 		Long:     "Running moves go on to their end, and nothing moves back. 'chancery nodes undrain' withdraws a drain.",
 		Examples: []string{"balancer cancel", "balancer cancel orders"}, Risky: true, Complete: session.TopicNames,
+		RequiredRole: kafkaadmin.Operator,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			f, err := s.FindTopics(ctx, args...)
 			if err != nil {

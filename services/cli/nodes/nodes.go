@@ -90,8 +90,9 @@ func nodesRemoveController(*pflag.FlagSet) session.Command {
 		Use: "remove-controller NODE", Short: "Take a controller out of the quorum, after a preview", Destructive: true,
 		Long: "The controller then exits. With an external etcd, stop it first. This sets kraft.version=1, which cannot be undone; its\n" +
 			"only effect is that the voters can change.",
-		Examples: []string{"nodes remove-controller 4 --execute"},
-		Previews: true,
+		Examples:     []string{"nodes remove-controller 4 --execute"},
+		Previews:     true,
+		RequiredRole: kafkaadmin.Operator,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			ids, err := parseNodes(args)
 			if err != nil || len(ids) != 1 {
@@ -172,6 +173,7 @@ func nodesElectLeaders(f *pflag.FlagSet) session.Command {
 		Use: "elect-leaders [TOPIC[:PARTITIONS]...]", Short: "Move leadership back to the preferred replicas",
 		Long:     "In a protected context it asks only with --unclean.",
 		Examples: []string{"nodes elect-leaders", "nodes elect-leaders --unclean orders:3"}, Destructive: true, Complete: session.TopicNames,
+		RequiredRole: kafkaadmin.Operator,
 		Cost: func(ctx context.Context, s *session.Session, args []string) (kafkaadmin.Cost, error) {
 			if !*unclean {
 				return kafkaadmin.Cost{}, nil
@@ -200,6 +202,7 @@ func nodesUnregister(f *pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "unregister NODE", Short: "Remove a node that is drained and stopped",
 		Examples: []string{"nodes unregister 4"}, Destructive: true, Complete: session.NodeIDs,
+		RequiredRole: kafkaadmin.Operator,
 		Cost: func(ctx context.Context, s *session.Session, args []string) (kafkaadmin.Cost, error) {
 			ids, err := parseNodes(args)
 			if err != nil || !*force {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
@@ -44,8 +45,9 @@ func nodesReassign(f *pflag.FlagSet) session.Command {
 		Use: "reassign [TOPIC[:PARTITIONS]=NODES...]", Short: "Put partitions on the given nodes, after a preview",
 		Long: "The first node is the preferred leader. A longer or shorter list changes the replication factor.\n" +
 			"The balancer leaves the partitions there until 'chancery balancer release', unless a node dies or leaves, or a disk fills.",
-		Examples: []string{"nodes reassign orders:0=1,2,3 orders:1=2,3,4", "nodes reassign --file plan.json --throttle 50MiB --execute"},
-		Complete: session.TopicNames,
+		Examples:     []string{"nodes reassign orders:0=1,2,3 orders:1=2,3,4", "nodes reassign --file plan.json --throttle 50MiB --execute"},
+		Complete:     session.TopicNames,
+		RequiredRole: kafkaadmin.Operator, Unchecked: manifest.UncheckedInMoves,
 	}, func(ctx context.Context, s *session.Session, args []string) (movePlan, error) {
 		if (*file == "") == (len(args) == 0) {
 			return movePlan{}, session.Usagef("expected either assignments, such as orders:0=1,2,3, or --file")
@@ -276,6 +278,7 @@ func nodesReassignments(f *pflag.FlagSet) session.Command {
 		Use: "reassignments [PATTERN...]", Short: "Show, follow, throttle or cancel the running moves", Long: "Patterns select topics; * and ? are wildcards. The balancer plans a cancelled move of its own again, unless it is paused.",
 		Examples:  []string{"nodes reassignments --wait --clear-throttle", "nodes reassignments --throttle 200MiB", "nodes reassignments orders --cancel"},
 		Unbounded: true, Risky: true, Complete: session.TopicNames, Exclusive: []string{"cancel", "wait", "throttle"},
+		Unchecked: kafkaadmin.UncheckedOnCluster,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			step, cancel := s.Step(ctx)
 			defer cancel()

@@ -29,6 +29,7 @@ func nodesRelocate(f *pflag.FlagSet) session.Command {
 			"The node's config replica.alter.log.dirs.io.max.bytes.per.second limits the copying.",
 		Examples: []string{"nodes relocate orders:0,1 --node 2 --to /disk2", "nodes relocate --node 2 --from /disk1 --to /disk2 --execute"},
 		Required: []string{"node", "to"}, Unbounded: true, Destructive: true, Complete: session.TopicNames, Previews: true,
+		RequiredRole: kafkaadmin.Operator,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if len(args) == 0 && *from == "" {
 				return session.Usagef("expected topics, or --from DIR for all the replicas in a directory")

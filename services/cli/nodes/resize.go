@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/balance"
@@ -26,7 +27,8 @@ func nodesResize(f *pflag.FlagSet) session.Command {
 		Use: "resize COUNT", Short: "Drain the nodes whose ids are COUNT or higher, after a preview",
 		Long: "This is for nodes that are numbered from 0, as in the Helm chart, whose Job runs it. Nodes below COUNT that an earlier\n" +
 			"resize has marked as leaving stay.",
-		Examples: []string{"nodes resize 3 --execute"},
+		Examples:     []string{"nodes resize 3 --execute"},
+		RequiredRole: kafkaadmin.Operator, Unchecked: manifest.UncheckedInMoves,
 	}, func(ctx context.Context, s *session.Session, args []string) (movePlan, error) {
 		n, err := strconv.ParseInt(args[0], 10, 32)
 		if err != nil || n < 1 {

@@ -46,24 +46,27 @@ type perfRun struct {
 func perfProduce(f *pflag.FlagSet) session.Command {
 	return perfCommand(f, session.Command{
 		Use: "produce", Short: "Measure how fast records are acknowledged",
-		Long:     "Without --rate the latency includes the wait in a full buffer of 32 MiB.",
-		Examples: []string{"perf produce", "perf produce --record-size 100 --rate 5MiB -p 12 --duration 1m"},
+		Long:      "Without --rate the latency includes the wait in a full buffer of 32 MiB.",
+		Examples:  []string{"perf produce", "perf produce --record-size 100 --rate 5MiB -p 12 --duration 1m"},
+		Unchecked: kafkaadmin.UncheckedInWrites,
 	}, &perfRun{Load: load.Load{MaxBytes: perfMaxBytes}})
 }
 
 func perfConsume(f *pflag.FlagSet) session.Command {
 	return perfCommand(f, session.Command{
 		Use: "consume", Short: "Measure how fast records are read",
-		Long:     "It fills its topic, and then reads it again and again, mostly from the cluster's memory. With --topic it only reads.",
-		Examples: []string{"perf consume", "perf consume --topic orders"},
+		Long:      "It fills its topic, and then reads it again and again, mostly from the cluster's memory. With --topic it only reads.",
+		Examples:  []string{"perf consume", "perf consume --topic orders"},
+		Unchecked: kafkaadmin.UncheckedInWrites,
 	}, &perfRun{Load: load.Load{MaxBytes: perfFillBytes}})
 }
 
 func perfLatency(f *pflag.FlagSet) session.Command {
 	return perfCommand(f, session.Command{
 		Use: "latency", Short: "Measure the time from a producer to a consumer",
-		Long:     "A record's latency counts from when it was due, so a stall counts for all the records that it holds back.",
-		Examples: []string{"perf latency", "perf latency --rate 10MiB -c min.insync.replicas=2"},
+		Long:      "A record's latency counts from when it was due, so a stall counts for all the records that it holds back.",
+		Examples:  []string{"perf latency", "perf latency --rate 10MiB -c min.insync.replicas=2"},
+		Unchecked: kafkaadmin.UncheckedInWrites,
 	}, &perfRun{Load: load.Load{MaxBytes: perfMaxBytes, BytesPerSecond: 1 << 20}})
 }
 

@@ -129,6 +129,7 @@ func recoveryPurge(*pflag.FlagSet) session.Command {
 		Use: "purge NAME", Short: "Remove a deleted topic or tenant from all recovery points, after a preview",
 		Long:     "NAME is a topic's, or the prefix with which 'chancery recovery list' shows the topics of a deleted tenant. This cannot be undone.",
 		Examples: []string{"recovery purge orders --execute"}, Destructive: true, Previews: true, Unbounded: true,
+		Unchecked: kafkaadmin.UncheckedOnCluster,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			step, cancel := s.Step(ctx)
 			defer cancel()
@@ -195,6 +196,7 @@ func recoveryConfirm(f *pflag.FlagSet) session.Command {
 		Use: "confirm", Short: "Let a restored cluster replace the lost one, after a preview",
 		Long:     "The cluster takes the bucket over and writes recovery points. Retention applies again, and links run. Never confirm a drill.",
 		Examples: []string{"recovery confirm --execute"}, Destructive: true, Previews: true, Unbounded: true,
+		Unchecked: kafkaadmin.UncheckedOnCluster,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			step, cancel := s.Step(ctx)
 			defer cancel()

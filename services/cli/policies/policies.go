@@ -85,7 +85,8 @@ func policiesSet(f *pflag.FlagSet) session.Command {
 			"policies set replicas --min 3", "policies set retention.ms --max 30d --dry-run",
 			"policies set name --pattern '[a-z0-9.-]+' --tenant acme --message 'Use lower case.'",
 		},
-		AdminPort: true,
+		AdminPort:    true,
+		RequiredRole: kafkaadmin.TenantAdmin,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			rule.Subject = args[0]
 			rule, err := kafkaadmin.PlainRule(rule)
@@ -109,6 +110,7 @@ func policiesRemove(f *pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "remove SUBJECT", Short: "Remove the policy for a subject", Risky: true,
 		Examples: []string{"policies remove flush.messages --tenant acme"}, AdminPort: true,
+		RequiredRole: kafkaadmin.TenantAdmin,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if s.DryRun {
 				return s.DoneUnless(checkRuleExists(ctx, s, *tenant, args[0]), "SUBJECT", session.StatusValid, args[0])

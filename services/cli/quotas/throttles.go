@@ -98,7 +98,7 @@ func throttleCells(t report.Throttle, names report.Names) output.Row {
 	}
 }
 
-// histories fails unless every gateway answers: a verdict without some would look harmless.
+// histories fails unless every gateway answers: a result without some would look harmless.
 func histories(ctx context.Context, s *session.Session, proposal *report.Proposal) ([]report.History, error) {
 	stored, err := clientquota.Propose(proposal, "")
 	if err != nil {
@@ -149,7 +149,7 @@ func quotasDryRun(f *pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
-			return printVerdict(s, q.Quota, clientquota.Judge(histories, q.Value), s.GatewayNames(ctx))
+			return printTrial(s, q.Quota, clientquota.Judge(histories, q.Value), s.GatewayNames(ctx))
 		},
 		Adjust: func(c *cobra.Command) {
 			c.MarkFlagsMutuallyExclusive("user", "default-user")
@@ -159,7 +159,7 @@ func quotasDryRun(f *pflag.FlagSet) session.Command {
 	}
 }
 
-func printVerdict(s *session.Session, quota string, v clientquota.Verdict, names report.Names) error {
+func printTrial(s *session.Session, quota string, v clientquota.Verdict, names report.Names) error {
 	if s.Port.JSON {
 		type untagged struct {
 			Clients, Gateway                  string

@@ -80,6 +80,7 @@ func Consume(f *pflag.FlagSet) session.Command {
 		},
 		Formats:   []string{output.FormatTable, output.FormatWide, output.FormatJSON, output.FormatYAML, output.FormatName, formatValue, formatRaw},
 		Unbounded: true, AsksItself: true, Complete: session.TopicNames, Exclusive: []string{"from-beginning", "from", "queue"},
+		Unchecked: "Read on the group",
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			selections, err := session.ParseSelections(args)
 			err = cmp.Or(err, s.Exclusive("follow", "to"), s.Exclusive("group", "from", "to", "filter", "grep"),

@@ -98,7 +98,8 @@ func Copy(f *pflag.FlagSet) session.Command {
 			"topics copy dlq.jobs --dead-letters --execute",
 		},
 		Unbounded: true, AsksItself: true, Complete: session.TopicNames, Previews: true,
-		Run: c.run,
+		Unchecked: "the permissions on the copy's group and transactional id, schema validation, a promotion's fence, and a tenant's limits on storage",
+		Run:       c.run,
 	}
 }
 

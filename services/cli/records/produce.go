@@ -80,7 +80,8 @@ func Produce(f *pflag.FlagSet) session.Command {
 			"produce orders --repartition < saved.jsonl", `produce orders --value-schema orders-value '{"amount": 120}'`,
 		},
 		Unbounded: true, Risky: true, Complete: session.FirstThen(session.TopicNames, nil),
-		Run: p.run,
+		Unchecked: kafkaadmin.UncheckedInWrites,
+		Run:       p.run,
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/flags"
@@ -186,7 +187,8 @@ func schemasRegister(f *pflag.FlagSet) session.Command {
 	d.add(f)
 	return schemasCommand(f, session.Command{
 		Use: "register SUBJECT FILE", Short: "Add a schema to a subject, unless it is there or is not compatible", Risky: true,
-		Examples: []string{"schemas register orders-value order.avsc", "schemas register orders-value order.proto --reference money.proto=money"},
+		Examples:  []string{"schemas register orders-value order.avsc", "schemas register orders-value order.proto --reference money.proto=money"},
+		Unchecked: manifest.UncheckedInRegistry,
 	}, func(ctx context.Context, s *session.Session, r *browse.Registry, args []string) error {
 		draft, found, err := d.check(ctx, s, r, args)
 		switch {
@@ -254,14 +256,14 @@ func schemasCompare(f *pflag.FlagSet) session.Command {
 		if !s.ForPeople() {
 			return s.Print(c)
 		}
-		verdict := func(reader, writer browse.Version, found []schema.Difference) []string {
+		canRead := func(reader, writer browse.Version, found []schema.Difference) []string {
 			if len(found) == 0 {
 				return []string{fmt.Sprintf("%s can read %s.", reader, writer)}
 			}
 			reasons := output.Map(found, func(d schema.Difference) string { return "  " + d.String() })
 			return append([]string{fmt.Sprintf("%s cannot read %s:", reader, writer)}, reasons...)
 		}
-		return printLines(s, slices.Concat(c.Lines, []string{""}, verdict(v[1], v[0], c.Backward), verdict(v[0], v[1], c.Forward)))
+		return printLines(s, slices.Concat(c.Lines, []string{""}, canRead(v[1], v[0], c.Backward), canRead(v[0], v[1], c.Forward)))
 	})
 }
 
@@ -269,6 +271,7 @@ func schemasSetLevel(f *pflag.FlagSet) session.Command {
 	return schemasCommand(f, session.Command{
 		Use: "set-level SUBJECT LEVEL", Short: "Set how compatible a subject's new versions must be", Risky: true,
 		Long: "LEVEL is " + flags.OneOf(browse.Levels()) + ".", Examples: []string{"schemas set-level orders-value FULL"},
+		Unchecked: manifest.UncheckedInRegistry,
 	}, func(ctx context.Context, s *session.Session, r *browse.Registry, args []string) error {
 		level := strings.ToUpper(args[1])
 		if !slices.Contains(browse.Levels(), level) {
@@ -294,6 +297,7 @@ func schemasDelete(f *pflag.FlagSet) session.Command {
 		Use: "delete SUBJECT", Short: "Delete all versions of a subject, or SUBJECT@VERSION, after a preview", Risky: true, Previews: true,
 		Long:     "Without --permanent the deletion is soft: consumers still find a schema by its id. The subject's level and mode stay.",
 		Examples: []string{"schemas delete orders-value@1", "schemas delete orders-value --permanent --execute"}, Unbounded: true,
+		Unchecked: manifest.UncheckedInRegistry,
 	}, func(ctx context.Context, s *session.Session, r *browse.Registry, args []string) error {
 		subject, number := browse.SplitVersion(args[0])
 		if subject == args[0] {
@@ -331,7 +335,8 @@ func schemasImport(f *pflag.FlagSet) session.Command {
 		Use: "import URL", Short: "Copy another registry's schemas with their ids, versions and configs, after a preview",
 		Long:     "Nobody else can register meanwhile, and after a failure until it is run again. It copies only what is missing.",
 		Examples: []string{"schemas import https://registry.example.com --from-config old.properties --execute"}, Unbounded: true, Risky: true,
-		Previews: true,
+		Previews:  true,
+		Unchecked: manifest.UncheckedInRegistry,
 	}, func(ctx context.Context, s *session.Session, r *browse.Registry, args []string) error {
 		properties, err := from.Load()
 		if err != nil {

@@ -48,6 +48,10 @@ type Command struct {
 	Cost func(ctx context.Context, s *Session, args []string) (kafkaadmin.Cost, error)
 	// Previews commands change nothing without --execute. Patterns commands need it only for what a pattern matches.
 	Previews, Patterns bool
+	// RequiredRole is what a dry run demands of the user. A command needs none if its dry run has the cluster validate the request.
+	RequiredRole kafkaadmin.RequiredRole
+	// Unchecked is what else may refuse the change, and nobody can tell beforehand. A dry run ends by saying so.
+	Unchecked string
 	// AdminPort commands can also use the gateways' admin ports.
 	AdminPort bool
 	// Local commands have no connection flags and no client.
@@ -95,7 +99,7 @@ func (e Env) Build(define definition) *cobra.Command {
 	}
 	if spec.changesCluster() {
 		DryRunFlag(f, &s.DryRun)
-		spec.Run = notingDryRun(spec.Run)
+		spec.Run = notingDryRun(spec)
 	}
 	if spec.Destructive || spec.Risky || spec.AsksItself {
 		f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")

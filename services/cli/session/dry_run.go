@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/extensions/tenantname"
@@ -24,71 +22,34 @@ func DryRunFlag(f *pflag.FlagSet, dryRun *bool) {
 	f.BoolVar(dryRun, "dry-run", false, "only check and show what would happen, and change nothing")
 }
 
-// demandsOf returns what a command's own dry run does not find out: the standing that the user needs, and what nobody can tell
-// beforehand. The commands that it does not list have the cluster validate their request.
-func demandsOf(command string) (needed kafkaadmin.Standing, unchecked string) {
-	switch command {
-	case "users set", "users delete", "acls add", "acls delete":
-		return kafkaadmin.AccessAdmin, ""
-	case "policies set", "policies remove":
-		return kafkaadmin.TenantAdmin, ""
-	case "nodes elect-leaders", "nodes unregister", "nodes remove-controller", "nodes relocate", "nodes undrain", "topics recopy",
-		"balancer pause", "balancer resume", "balancer release", "balancer cancel":
-		return kafkaadmin.Operator, ""
-	case "nodes reassign", "nodes drain", "nodes resize", "nodes balance", "topics set-replicas":
-		return kafkaadmin.Operator, manifest.UncheckedInMoves
-	case "nodes reassignments", "balancer mode", "transactions abort", "recovery purge", "recovery confirm":
-		return kafkaadmin.Anybody, "this user's permissions on the cluster"
-	case "groups delete", "groups delete-offsets":
-		return kafkaadmin.Writer, "permissions other than Delete on a classic group"
-	case "groups remove-members", "consume":
-		return kafkaadmin.Anybody, "Read on the group"
-	case "mirrors promote":
-		return kafkaadmin.Anybody, "whether the source lets the link fence its topics, which a read-only tenant does not"
-	case "transactions terminate":
-		return kafkaadmin.Anybody, "Write on the transactional id"
-	case "tokens create":
-		return kafkaadmin.Writer, "CreateTokens on another owner, and a tenant's max.tokens"
-	case "tokens renew", "tokens expire":
-		return kafkaadmin.Anybody, "that you are the token's owner or one of its renewers, which even a super user must be"
-	case "schemas register", "schemas set-level", "schemas delete", "schemas import":
-		return kafkaadmin.Anybody, manifest.UncheckedInRegistry
-	case "produce", "perf produce", "perf consume", "perf latency":
-		return kafkaadmin.Anybody, "schema validation, the number of replicas in sync, a promotion's fence, and a tenant's limits on storage"
-	case "topics copy":
-		return kafkaadmin.Anybody, "the permissions on the copy's group and transactional id, schema validation, a promotion's fence, and a tenant's limits on storage"
-	}
-	return kafkaadmin.Anybody, ""
-}
-
-func notingDryRun(run Runner) Runner {
+// notingDryRun wraps a command's Run. In a dry run it checks the user's role before, and says what is left unchecked after.
+func notingDryRun(spec Command) Runner {
 	return func(ctx context.Context, s *Session, args []string) error {
 		if !s.DryRun {
-			return run(ctx, s, args)
+			return spec.Run(ctx, s, args)
 		}
-		needed, unchecked := demandsOf(strings.TrimPrefix(s.Cmd.CommandPath(), s.Cmd.Root().Name()+" "))
-		var forecast kafkaadmin.Forecast
+		var precheck kafkaadmin.Precheck
 		if !s.Port.Used() { // An admin port has its own access rules.
 			step, cancel := s.Step(ctx)
 			defer cancel()
-			forecast = s.Admin.ForeseeStanding(step, needed)
+			precheck = s.Admin.PrecheckRole(step, spec.RequiredRole)
 		}
-		if err := s.HandlePrecheck(forecast); err != nil {
+		if err := s.HandlePrecheck(precheck); err != nil {
 			return err
 		}
-		if err := run(ctx, s, args); err != nil {
+		if err := spec.Run(ctx, s, args); err != nil {
 			return err
 		}
-		if unchecked != "" {
-			s.sayUnchecked(unchecked)
+		if spec.Unchecked != "" {
+			s.sayUnchecked(spec.Unchecked)
 		}
 		s.Note(DryRunNote)
 		return nil
 	}
 }
 
-// HandlePrecheck returns a forecast's refusal. Without one, a dry run says what it has not checked.
-func (s *Session) HandlePrecheck(f kafkaadmin.Forecast) error {
+// HandlePrecheck returns a precheck's refusal. Without one, a dry run says what it has not checked.
+func (s *Session) HandlePrecheck(f kafkaadmin.Precheck) error {
 	if f.Refusal == nil && s.DryRun {
 		for _, what := range f.Unchecked {
 			s.sayUnchecked(what)

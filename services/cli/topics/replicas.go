@@ -87,6 +87,7 @@ func topicsRecopy(f *pflag.FlagSet) session.Command {
 			"The balancer leaves them where they are until 'chancery balancer release'.",
 		Examples: []string{"topics recopy prices:0 --node 3", "topics recopy prices:0,4 --node 3 --execute"},
 		Required: []string{"node"}, Complete: session.TopicNames, Unbounded: true, Destructive: true, Previews: true,
+		RequiredRole: kafkaadmin.Operator,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			plan, err := planRecopy(ctx, s, *node, args...)
 			if err != nil {

@@ -244,8 +244,8 @@ func topicsDelete(f *pflag.FlagSet) session.Command {
 // deleteTopics returns the topics that it has deleted, or in a dry run or a preview those that it would.
 func deleteTopics(ctx context.Context, s *session.Session, f session.Found, ifExists bool) (deleted []string, err error) {
 	if s.DryRun || s.OnlyPreview(f) {
-		var forecast kafkaadmin.Forecast
-		deleted, forecast = s.Admin.ForeseeDeletion(ctx, f.Names...)
+		var forecast kafkaadmin.Precheck
+		deleted, forecast = s.Admin.PrecheckDeletion(ctx, f.Names...)
 		err = s.HandlePrecheck(forecast)
 	} else {
 		deleted, err = s.Admin.DeleteTopics(ctx, f.Names...)
@@ -275,7 +275,7 @@ func topicsAddPartitions(f *pflag.FlagSet) session.Command {
 				return topic, s.Admin.GrowTopic(ctx, topic, *total, s.DryRun || s.OnlyPreview(f))
 			})
 			if err == nil && s.DryRun && len(f.Names) > 1 {
-				if err := s.HandlePrecheck(s.Admin.ForeseePartitions(ctx, f.Names, int(*total))); err != nil {
+				if err := s.HandlePrecheck(s.Admin.PrecheckPartitions(ctx, f.Names, int(*total))); err != nil {
 					return err
 				}
 			}

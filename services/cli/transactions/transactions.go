@@ -112,9 +112,10 @@ func transactionsAbort(f *pflag.FlagSet) session.Command {
 	force := f.Bool("force", false, "abort even if the transaction may still commit in other partitions")
 	return session.Command{
 		Use: "abort --topic TOPIC --partition N --start-offset OFFSET", Short: "Abort a hanging transaction in one partition", Destructive: true,
-		Long:     "It refuses a transaction that a coordinator still tracks; 'chancery transactions terminate' ends those.",
-		Required: []string{"topic", "partition", "start-offset"},
-		Examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
+		Long:      "It refuses a transaction that a coordinator still tracks; 'chancery transactions terminate' ends those.",
+		Required:  []string{"topic", "partition", "start-offset"},
+		Examples:  []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
+		Unchecked: kafkaadmin.UncheckedOnCluster,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			var err error
 			if s.DryRun {
@@ -134,6 +135,7 @@ func transactionsTerminate(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "terminate ID", Short: "Fence the producer of a transactional id, and abort its open transaction",
 		Examples: []string{"transactions terminate billing-1"}, Destructive: true, Complete: session.TransactionIDs,
+		Unchecked: "Write on the transactional id",
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if s.DryRun {
 				_, err := s.Admin.Transactions(ctx, args[0])

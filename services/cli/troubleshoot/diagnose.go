@@ -89,13 +89,13 @@ func printDiagnosis(s *session.Session, d *diagnose.Diagnosis) error {
 	if summary := d.RemoteCheck.String(); summary != "" {
 		fmt.Fprintf(w, "Remote segments: %s.\n", summary)
 	}
-	verdict := "Checked"
+	opening := "Checked"
 	switch {
 	case len(d.Unchecked) > 0:
-		verdict = "Checked only in part:"
+		opening = "Checked only in part:"
 	case d.Healthy():
-		verdict = "No problems found in"
+		opening = "No problems found in"
 	}
-	fmt.Fprintf(w, "%s %s, %s, %s and %s.\n", verdict, phrase.Count(d.Nodes, "node"), phrase.Count(d.Topics, "topic"), phrase.Count(d.Partitions, "partition"), phrase.Count(d.Groups, "group"))
+	fmt.Fprintf(w, "%s %s, %s, %s and %s.\n", opening, phrase.Count(d.Nodes, "node"), phrase.Count(d.Topics, "topic"), phrase.Count(d.Partitions, "partition"), phrase.Count(d.Groups, "group"))
 	return w.Flush()
 }

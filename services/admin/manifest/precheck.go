@@ -17,19 +17,19 @@ const UncheckedInRegistry = "the permission to change subjects, the registry's m
 // UncheckedInMoves is what a cluster tells only when it is asked to move replicas.
 const UncheckedInMoves = "topic policies, and the permission to set a throttle"
 
-// Foresee finds the refusals that Check cannot: the cluster validates only some kinds of changes, and each as if it were the only one.
-func (t Target) Foresee(ctx context.Context, changes []Change) kafkaadmin.Forecast {
+// Precheck finds the refusals that Check cannot: the cluster validates only some kinds of changes, and each as if it were the only one.
+func (t Target) Precheck(ctx context.Context, changes []Change) kafkaadmin.Precheck {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	planned := lists.Filter(changes, func(c Change) bool { return c.Status == Planned })
-	f := t.Admin.ForeseeStanding(ctx, standingFor(planned))
+	f := t.Admin.PrecheckRole(ctx, roleFor(planned))
 	if f.Refusal != nil {
 		return f
 	}
-	f.Add(t.foreseeTenants(ctx, planned))
-	f.Add(t.foreseeGrowth(ctx, planned))
-	f.Add(t.foreseeDeletions(ctx, planned))
-	f.Add(kafkaadmin.Forecast{Unchecked: uncheckable(planned)})
+	f.Add(t.precheckTenants(ctx, planned))
+	f.Add(t.precheckGrowth(ctx, planned))
+	f.Add(t.precheckDeletions(ctx, planned))
+	f.Add(kafkaadmin.Precheck{Unchecked: uncheckable(planned)})
 	return f
 }
 
@@ -37,7 +37,7 @@ func (c Change) movesReplicas() bool {
 	return c.Kind == Topic && c.Action == Update && slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == replicasKey })
 }
 
-func standingFor(planned []Change) (needed kafkaadmin.Standing) {
+func roleFor(planned []Change) (needed kafkaadmin.RequiredRole) {
 	newACLs := false
 	for _, c := range planned {
 		switch {
@@ -54,9 +54,9 @@ func standingFor(planned []Change) (needed kafkaadmin.Standing) {
 	return needed
 }
 
-// foreseeTenants has the cluster validate the settings of tenants, up to a change that may free something for the later ones,
+// precheckTenants has the cluster validate the settings of tenants, up to a change that may free something for the later ones,
 // such as a listener.
-func (t Target) foreseeTenants(ctx context.Context, planned []Change) (f kafkaadmin.Forecast) {
+func (t Target) precheckTenants(ctx context.Context, planned []Change) (f kafkaadmin.Precheck) {
 	mayHaveFreed := false
 	for _, c := range planned {
 		if c.Kind != Tenant {
@@ -67,7 +67,7 @@ func (t Target) foreseeTenants(ctx context.Context, planned []Change) (f kafkaad
 			continue
 		}
 		if err := t.changeTenant(ctx, &c, true); err != nil {
-			f.Add(kafkaadmin.Forecast{Refusal: c.resource.at.errorf("%s: %w", c.resource, err)})
+			f.Add(kafkaadmin.Precheck{Refusal: c.resource.at.errorf("%s: %w", c.resource, err)})
 		}
 		mayHaveFreed = slices.ContainsFunc(c.Settings, func(s Setting) bool {
 			_, isLimit := tenant.LimitOf(s.Key)
@@ -77,8 +77,8 @@ func (t Target) foreseeTenants(ctx context.Context, planned []Change) (f kafkaad
 	return f
 }
 
-// foreseeGrowth subtracts nothing, because a plan makes all its additions before its removals.
-func (t Target) foreseeGrowth(ctx context.Context, planned []Change) kafkaadmin.Forecast {
+// precheckGrowth subtracts nothing, because a plan makes all its additions before its removals.
+func (t Target) precheckGrowth(ctx context.Context, planned []Change) kafkaadmin.Precheck {
 	growth := kafkaadmin.Growth{}
 	tenants := map[string]kafkaadmin.PlannedTenant{}
 	counted := map[Kind]tenant.Limit{
@@ -107,7 +107,7 @@ func (t Target) foreseeGrowth(ctx context.Context, planned []Change) kafkaadmin.
 			growth.Add(owner, tenant.Partitions, n)
 		}
 	}
-	return t.Admin.ForeseeGrowth(ctx, growth, tenants)
+	return t.Admin.PrecheckGrowth(ctx, growth, tenants)
 }
 
 // tenantPrefix is that of the tenant whose limits count the resource.
@@ -130,12 +130,12 @@ func (c Change) addedPartitions() int {
 	return 0
 }
 
-func (t Target) foreseeDeletions(ctx context.Context, planned []Change) kafkaadmin.Forecast {
+func (t Target) precheckDeletions(ctx context.Context, planned []Change) kafkaadmin.Precheck {
 	topics := lists.Pick(planned, func(c Change) (string, bool) { return c.Name, c.Kind == Topic && c.Action == Delete })
 	if len(topics) > 0 && slices.ContainsFunc(planned, func(c Change) bool { return c.Kind == ACL || c.Kind == Link }) {
 		return kafkaadmin.Unchecked("whether the topics can be deleted once the ACLs and links have changed")
 	}
-	_, f := t.Admin.ForeseeDeletion(ctx, topics...)
+	_, f := t.Admin.PrecheckDeletion(ctx, topics...)
 	return f
 }
 

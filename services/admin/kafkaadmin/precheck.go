@@ -87,8 +87,8 @@ func (a *Admin) TopicsWithout(ctx context.Context, op kmsg.ACLOperation, topics 
 	})
 }
 
-// ForeseeDeletion is Admitted with what it leaves open.
-func (a *Admin) ForeseeDeletion(ctx context.Context, topics ...string) (admitted []string, f Forecast) {
+// PrecheckDeletion is Admitted with what it leaves open.
+func (a *Admin) PrecheckDeletion(ctx context.Context, topics ...string) (admitted []string, f Precheck) {
 	admitted, f.Refusal = a.Admitted(ctx, Deleting, topics...)
 	if lacking := a.TopicsWithout(ctx, kmsg.ACLOperationDelete, admitted...); len(lacking) > 0 {
 		f.Unchecked = []string{"Delete on the cluster, which this user needs because it lacks Delete on " + abridged(lacking)}
@@ -114,8 +114,8 @@ func (a *Admin) checkMayDelete(ctx context.Context, group string) error {
 	return nil
 }
 
-// ForeseeReset checks the rights to commit a plan's offsets. Planning needs only Describe.
-func (a *Admin) ForeseeReset(ctx context.Context, plan ResetPlan) (f Forecast) {
+// PrecheckReset checks the rights to commit a plan's offsets. Planning needs only Describe.
+func (a *Admin) PrecheckReset(ctx context.Context, plan ResetPlan) (f Precheck) {
 	const lacks = "this user lacks Read on it"
 	switch operations := a.groupOperations(ctx, plan.Group); {
 	case operations == 0:
@@ -125,7 +125,7 @@ func (a *Admin) ForeseeReset(ctx context.Context, plan ResetPlan) (f Forecast) {
 	}
 	topics := lists.Map(plan.Changes, func(c OffsetChange) string { return c.Topic })
 	for _, topic := range a.TopicsWithout(ctx, kmsg.ACLOperationRead, topics...) {
-		f.Add(Forecast{Refusal: about("topic", topic, &Error{kerr.TopicAuthorizationFailed, lacks})})
+		f.Add(Precheck{Refusal: about("topic", topic, &Error{kerr.TopicAuthorizationFailed, lacks})})
 	}
 	if a.TenantOf(ctx, tenant.PrefixOf(plan.Group)) != "" {
 		f.Add(Unchecked("the tenant's limits on groups and offsets"))

@@ -14,29 +14,35 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Forecast is what is known about a change that the cluster cannot try without making it.
-type Forecast struct {
+// Precheck is what is known about a change that the cluster cannot try without making it.
+type Precheck struct {
 	// Refusal is what the change is known to meet.
 	Refusal error
 	// Unchecked lists what else may refuse it.
 	Unchecked []string
 }
 
-// Add joins another forecast to this one.
-func (f *Forecast) Add(other Forecast) {
+// Add joins another precheck to this one.
+func (f *Precheck) Add(other Precheck) {
 	f.Refusal = errors.Join(f.Refusal, other.Refusal)
 	f.Unchecked = lists.Distinct(append(f.Unchecked, other.Unchecked...))
 }
 
-// Unchecked is a forecast that only names what it does not know.
-func Unchecked(what string) Forecast { return Forecast{Unchecked: []string{what}} }
+// Unchecked is a precheck that only names what it does not know.
+func Unchecked(what string) Precheck { return Precheck{Unchecked: []string{what}} }
 
-// Standing is what a change demands of a user in the cluster as a whole. Each includes those before it.
-type Standing int8
-
-// The standings.
+// What several kinds of changes cannot know beforehand.
 const (
-	Anybody Standing = iota
+	UncheckedOnCluster = "this user's permissions on the cluster"
+	UncheckedInWrites  = "schema validation, the number of replicas in sync, a promotion's fence, and a tenant's limits on storage"
+)
+
+// RequiredRole is what a change demands of a user in the cluster as a whole. Each includes those before it.
+type RequiredRole int8
+
+// The roles.
+const (
+	Anybody RequiredRole = iota
 	// Writer does not belong to a read-only tenant.
 	Writer
 	// AccessAdmin has Alter on the cluster, and changes users and ACLs.
@@ -47,19 +53,19 @@ const (
 	TenantAdmin
 )
 
-// ForeseeStanding compares the client's user with what a change demands.
-func (a *Admin) ForeseeStanding(ctx context.Context, needed Standing) Forecast {
+// PrecheckRole compares the client's user with what a change demands.
+func (a *Admin) PrecheckRole(ctx context.Context, needed RequiredRole) Precheck {
 	if needed == Anybody {
-		return Forecast{}
+		return Precheck{}
 	}
-	refuse := func(reason string) Forecast {
-		return Forecast{Refusal: &Error{kerr.ClusterAuthorizationFailed, reason}}
+	refuse := func(reason string) Precheck {
+		return Precheck{Refusal: &Error{kerr.ClusterAuthorizationFailed, reason}}
 	}
 	_, operations := a.clusterOperations(ctx)
 	inTenant := a.TenantOf(ctx, "") != ""
 	switch {
 	case operations < 0:
-		return Unchecked("this user's permissions on the cluster")
+		return Unchecked(UncheckedOnCluster)
 	case needed >= Operator && inTenant:
 		return refuse(onlyForOperator)
 	case needed >= AccessAdmin && !grants(operations, kmsg.ACLOperationAlter):
@@ -69,9 +75,9 @@ func (a *Admin) ForeseeStanding(ctx context.Context, needed Standing) Forecast {
 	case inTenant && !grants(operations, kmsg.ACLOperationDescribeConfigs):
 		return Unchecked("whether the tenant is read-only")
 	case a.isReadOnly(ctx):
-		return Forecast{Refusal: &Error{kerr.PolicyViolation, fmt.Sprintf("this user's tenant is %v, and can only consume and commit", tenant.ErrSuspended)}}
+		return Precheck{Refusal: &Error{kerr.PolicyViolation, fmt.Sprintf("this user's tenant is %v, and can only consume and commit", tenant.ErrSuspended)}}
 	}
-	return Forecast{}
+	return Precheck{}
 }
 
 // clusterOperations asks for the client's rights, which leaves no denial in the audit log. They are negative if unknown.
@@ -130,8 +136,8 @@ type PlannedTenant struct {
 	Configs map[string]string
 }
 
-// ForeseeGrowth compares the sum of many changes with the tenants' limits. The cluster validates each request as if it were the only one.
-func (a *Admin) ForeseeGrowth(ctx context.Context, growth Growth, planned map[string]PlannedTenant) (f Forecast) {
+// PrecheckGrowth compares the sum of many changes with the tenants' limits. The cluster validates each request as if it were the only one.
+func (a *Admin) PrecheckGrowth(ctx context.Context, growth Growth, planned map[string]PlannedTenant) (f Precheck) {
 	for _, name := range sortedKeys(growth) {
 		var usage []report.Usage
 		if !planned[name].IsNew {
@@ -152,7 +158,7 @@ func (a *Admin) ForeseeGrowth(ctx context.Context, growth Growth, planned map[st
 			}
 			if u.Limit > 0 && u.Used+n > u.Limit {
 				reason := fmt.Sprintf("tenant %s would need a %s of %d, and it is %d", name, l.Key(), u.Used+n, u.Limit)
-				f.Add(Forecast{Refusal: &Error{kerr.PolicyViolation, reason}})
+				f.Add(Precheck{Refusal: &Error{kerr.PolicyViolation, reason}})
 			}
 		}
 	}
@@ -168,15 +174,15 @@ func (a *Admin) visibleUsage(ctx context.Context, tenantName string) []report.Us
 	return usage.Rows
 }
 
-// ForeseePartitions is ForeseeGrowth for topics that each grow to a number of partitions.
-func (a *Admin) ForeseePartitions(ctx context.Context, names []string, total int) Forecast {
+// PrecheckPartitions is PrecheckGrowth for topics that each grow to a number of partitions.
+func (a *Admin) PrecheckPartitions(ctx context.Context, names []string, total int) Precheck {
 	topics, err := a.Topics(ctx, names...)
 	if err != nil {
-		return Forecast{Refusal: err}
+		return Precheck{Refusal: err}
 	}
 	growth := Growth{}
 	for _, t := range topics {
 		growth.Add(a.TenantOf(ctx, tenant.PrefixOf(t.Name)), tenant.Partitions, total-t.PartitionCount)
 	}
-	return a.ForeseeGrowth(ctx, growth, nil)
+	return a.PrecheckGrowth(ctx, growth, nil)
 }
