@@ -20,7 +20,6 @@ import (
 	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
-	"chancery.example/chancery.git/services/cli/secretfile"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -164,7 +163,7 @@ func remove(root, name string) error {
 // replace is atomic and durable.
 func replace(name string, data []byte) error {
 	dir := filepath.Dir(name)
-	// This name is fixed, so the next run removes the secrets that an interrupted one has left.
+	// The scratch folder has a fixed name, so the next run removes the secrets that an interrupted one has left.
 	scratch := filepath.Join(dir, ".chancery-init")
 	if err := os.RemoveAll(scratch); err != nil {
 		return err
@@ -172,6 +171,13 @@ func replace(name string, data []byte) error {
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return err
 	}
-	err := secretfile.WriteVia(scratch, name, data)
-	return errors.Join(err, os.Remove(scratch), vfs.OS{}.SyncDir(dir))
+	defer os.RemoveAll(scratch)
+	written := filepath.Join(scratch, filepath.Base(name))
+	if err := vfs.WriteSecret(written, data); err != nil {
+		return err
+	}
+	if err := os.Rename(written, name); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncDir(dir)
 }

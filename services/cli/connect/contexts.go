@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"chancery.example/chancery.git/services/cli/secretfile"
+	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
@@ -88,7 +88,7 @@ func (c *Contexts) Save() error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return secretfile.Write(path, data)
+	return vfs.WriteSecret(path, data)
 }
 
 // Load returns the context's properties.

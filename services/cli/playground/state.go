@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"chancery.example/chancery.git/services/cli/secretfile"
+	"chancery.example/chancery.git/services/base/vfs"
 )
 
 // stateFile is where commands find the supervisor of a directory.
@@ -30,7 +30,7 @@ func writeJSON(path string, value any) error {
 	if err != nil {
 		return err
 	}
-	return secretfile.Write(path, append(data, '\n'))
+	return vfs.WriteSecret(path, append(data, '\n'))
 }
 
 func readJSON[T any](path string) (value T, _ error) {
