@@ -61,7 +61,7 @@ var simulations = []string{"storaged/simulation", "controllerd/simulation"}
 
 // leaves are the parts of testkit that know nothing of a cluster.
 var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki", "services/testkit/wait", "services/testkit/need",
-	"services/testkit/fakeregistry", "services/testkit/golden", "services/testkit/fetchmodel"}
+	"services/testkit/fakeregistry", "services/testkit/golden", "services/testkit/fetchmodel", "services/testkit/proxy"}
 
 // testedWithClusters are the folders before testkit whose own tests start whole clusters.
 var testedWithClusters = []string{"docs", "services/app", "services/cli"}

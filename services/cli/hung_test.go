@@ -1,43 +1,31 @@
 package cli_test
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"net"
-	"sync/atomic"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 // hangingFront passes connections on to a server, like a load balancer, but leaves the first ones unanswered, like a hung gateway.
 func hangingFront(t *testing.T, server string, unanswered int64) string {
 	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	check(t, err)
-	t.Cleanup(func() { listener.Close() })
-	var accepted atomic.Int64
-	serve := func(client net.Conn) {
-		defer client.Close()
-		backend := io.Discard
-		if accepted.Add(1) > unanswered {
-			conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", server)
-			if err != nil {
-				return
-			}
-			defer conn.Close()
-			backend = conn
-			go func() { _, _ = io.Copy(client, conn) }()
-		}
-		_, _ = io.Copy(backend, client)
+	hang := func(ctx context.Context) bool {
+		<-ctx.Done()
+		return false
 	}
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go serve(client)
+	var accepted int64
+	return proxy.Start(t, "127.0.0.1:0", func(net.Conn) proxy.Route {
+		accepted++
+		if accepted <= unanswered {
+			return proxy.Route{Admit: hang}
 		}
-	}()
-	return listener.Addr().String()
+		return proxy.Route{Address: server}
+	}).Address
 }
 
 // With this timeout a command that waited for the hung gateway would outlast the shell.

@@ -2,12 +2,15 @@ package testkit
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 // Bandwidth lets bytes pass at a limited rate, in their order of arrival. The zero value has no limit.
@@ -52,6 +55,7 @@ type Link struct {
 	In, Out Bandwidth
 
 	oneWayNanos atomic.Int64
+	closed      chan struct{}
 }
 
 // SetRoundTrip delays each direction by half of a round trip, also on open connections.
@@ -60,38 +64,30 @@ func (l *Link) SetRoundTrip(d time.Duration) { l.oneWayNanos.Store(int64(d / 2))
 // StartLink forwards connections to a target until the test ends.
 func StartLink(t testing.TB, target string) *Link {
 	t.Helper()
-	l := &Link{Address: FreeAddress(t)}
-	listener, err := net.Listen("tcp", l.Address)
-	Must(t, err)
-	t.Cleanup(func() { listener.Close() })
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go l.carry(client, target)
-		}
-	}()
+	l := &Link{closed: make(chan struct{})}
+	route := proxy.Route{Address: target, Requests: l.direction(&l.In), Responses: l.direction(&l.Out)}
+	l.Address = proxy.Start(t, FreeAddress(t), func(net.Conn) proxy.Route { return route }).Address
+	t.Cleanup(func() { close(l.closed) })
 	return l
 }
 
-// carry closes both ends once either direction has ended, for whatever reason.
-func (l *Link) carry(client net.Conn, target string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", target)
-	if err != nil {
+// await lets a delay pass, unless the test has ended.
+func (l *Link) await(delay time.Duration) {
+	if delay <= 0 {
 		return
 	}
-	go func() {
-		defer server.Close()
-		l.forward(server, client, &l.In)
-	}()
-	l.forward(client, server, &l.Out)
+	select {
+	case <-time.After(delay):
+	case <-l.closed:
+	}
+}
+
+func (l *Link) direction(bandwidth *Bandwidth) proxy.Filter {
+	return func(to io.Writer, from io.Reader) (int64, error) { return l.forward(to, from, bandwidth) }
 }
 
 // forward copies one direction. Delayed pieces travel at the same time, so that distance does not limit the rate.
-func (l *Link) forward(to io.WriteCloser, from io.Reader, bandwidth *Bandwidth) {
+func (l *Link) forward(to io.Writer, from io.Reader, bandwidth *Bandwidth) (read int64, _ error) {
 	const pieceBytes, maxPieces = 32 << 10, 1024
 	type piece struct {
 		data []byte
@@ -101,14 +97,11 @@ func (l *Link) forward(to io.WriteCloser, from io.Reader, bandwidth *Bandwidth) 
 	defer close(pieces)
 	var travelling sync.WaitGroup
 	defer travelling.Wait()
-	write := func(data []byte) {
-		if _, err := to.Write(data); err != nil {
-			to.Close() // That ends the other direction, which closes from.
-		}
-	}
+	// If a write fails, the opposite direction fails to read from that end, and the proxy closes both.
+	write := func(data []byte) { _, _ = to.Write(data) }
 	go func() {
 		for p := range pieces {
-			<-time.After(time.Until(p.due))
+			l.await(time.Until(p.due))
 			write(p.data)
 			travelling.Done()
 		}
@@ -116,10 +109,14 @@ func (l *Link) forward(to io.WriteCloser, from io.Reader, bandwidth *Bandwidth) 
 	buffer := make([]byte, pieceBytes)
 	for {
 		n, err := from.Read(buffer)
-		if err != nil {
-			return
+		if errors.Is(err, io.EOF) {
+			return read, nil
 		}
-		bandwidth.Pass(n)
+		if err != nil {
+			return read, err
+		}
+		read += int64(n)
+		l.await(bandwidth.reserve(n))
 		if delay := time.Duration(l.oneWayNanos.Load()); delay > 0 {
 			travelling.Add(1)
 			pieces <- piece{bytes.Clone(buffer[:n]), time.Now().Add(delay)}

@@ -1,16 +1,19 @@
 package testkit
 
 import (
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 const balancerProbeInterval = 300 * time.Millisecond
 
 // LoadBalancer is a round-robin TCP load balancer that learns of its gateways' state only by polling /readyz.
 type LoadBalancer struct {
-	*Proxy
+	*proxy.Proxy
 
 	gateways []Process
 	ready    atomic.Pointer[[]string]
@@ -21,7 +24,7 @@ type LoadBalancer struct {
 func StartLoadBalancer(t testing.TB, gateways []Process) *LoadBalancer {
 	b := &LoadBalancer{gateways: gateways}
 	b.Probe()
-	b.Proxy = StartProxy(t, "127.0.0.1:0", b.route)
+	b.Proxy = proxy.Start(t, "127.0.0.1:0", b.route)
 	go func() {
 		due := time.Tick(balancerProbeInterval)
 		for {
@@ -49,8 +52,8 @@ func (b *LoadBalancer) Probe() {
 	}
 }
 
-func (b *LoadBalancer) route() Route {
+func (b *LoadBalancer) route(net.Conn) proxy.Route {
 	ready := *b.ready.Load()
 	b.turn++
-	return Route{Address: ready[b.turn%len(ready)]}
+	return proxy.Route{Address: ready[b.turn%len(ready)]}
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 // Network proxies all connections to a playground's storage nodes and controllers, and can isolate individual processes.
@@ -25,8 +26,7 @@ type Network struct {
 	mu      sync.Mutex
 	changed *sync.Cond
 	cut     map[string]bool
-	// life ends when the network is closed.
-	life context.Context
+	closed  bool
 }
 
 // Intercept puts a network between the processes of a playground. It restarts the controllers and storage nodes, which are
@@ -36,7 +36,7 @@ func Intercept(t testing.TB, p *Playground) *Network {
 	if runtime.GOOS != "linux" {
 		t.Skip("who has made a connection is known on Linux only")
 	}
-	n := newNetwork(t, p.owner)
+	n := newNetwork(p.owner)
 	var controllers []string
 	for _, service := range []string{"controllerd", "storaged"} {
 		for _, process := range slices.DeleteFunc(p.Processes(), func(other Process) bool { return other.Service != service }) {
@@ -54,17 +54,18 @@ func Intercept(t testing.TB, p *Playground) *Network {
 	return n
 }
 
-func newNetwork(t testing.TB, source func(net.Conn) string) *Network {
-	life, end := context.WithCancel(context.Background())
-	n := &Network{source: source, cut: map[string]bool{}, life: life}
+func newNetwork(source func(net.Conn) string) *Network {
+	n := &Network{source: source, cut: map[string]bool{}}
 	n.changed = sync.NewCond(&n.mu)
-	t.Cleanup(func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		end()
-		n.changed.Broadcast()
-	})
 	return n
+}
+
+// close lets go of the connections that wait for a cut to be mended.
+func (n *Network) close() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.closed = true
+	n.changed.Broadcast()
 }
 
 // SetProperty changes a setting of one process, effective at its next start.
@@ -114,42 +115,19 @@ func (n *Network) set(name string, cut bool) {
 // listen accepts connections for a process.
 func (n *Network) listen(t testing.TB, name, target string) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
-	t.Cleanup(func() { _ = l.Close() }) // A close error does not matter here.
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go n.serve(c, name, target)
-		}
-	}()
-	return l.Addr().String()
+	p := proxy.Start(t, "127.0.0.1:0", func(client net.Conn) proxy.Route { return n.route(client, name, target) })
+	t.Cleanup(n.close) // The proxy waits for the connections that a cut holds.
+	return p.Address
 }
 
-// serve proxies one connection.
-func (n *Network) serve(from net.Conn, name, target string) {
-	defer from.Close()
+func (n *Network) route(client net.Conn, name, target string) proxy.Route {
 	// On a busy machine, finding the source can outlast a caller's patience, and each new attempt makes that worse. So traffic waits
 	// for it only while a process is cut off.
-	source := sync.OnceValue(func() string { return n.source(from) })
+	source := sync.OnceValue(func() string { return n.source(client) })
 	go source()
-	if !n.pass(source, name) {
-		return
-	}
-	to, err := net.Dial("tcp", target)
-	if err != nil {
-		return
-	}
-	defer to.Close()
-	// The end of either direction, or of the network, closes both ends.
-	ctx, hangUp := context.WithCancel(n.life)
-	defer hangUp()
-	for _, way := range [][2]net.Conn{{from, to}, {to, from}} {
-		go func() {
-			_, _ = io.Copy(gate{way[1], func() bool { return n.pass(source, name) }}, way[0])
-			hangUp()
-		}()
-	}
-	<-ctx.Done()
+	pass := func() bool { return n.pass(source, name) }
+	gated := func(to io.Writer, from io.Reader) (int64, error) { return io.Copy(gate{to, pass}, from) }
+	return proxy.Route{Address: target, Admit: func(context.Context) bool { return pass() }, Requests: gated, Responses: gated}
 }
 
 // gate holds each write back until pass returns.
@@ -165,18 +143,18 @@ func (g gate) Write(p []byte) (int, error) {
 	return g.to.Write(p)
 }
 
-// pass waits until two processes can reach each other. It returns false once the network is closed.
+// pass waits until two processes can reach each other. It returns false if the network is closed meanwhile.
 func (n *Network) pass(source func() string, target string) bool {
 	if n.isWhole() {
-		return n.life.Err() == nil
+		return true
 	}
 	from := source()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for n.life.Err() == nil && (n.cut[from] || n.cut[target]) {
+	for !n.closed && (n.cut[from] || n.cut[target]) {
 		n.changed.Wait()
 	}
-	return n.life.Err() == nil
+	return !n.closed
 }
 
 func (n *Network) isWhole() bool {

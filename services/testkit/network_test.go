@@ -30,7 +30,7 @@ func TestNetworkCutsProcessesOff(t *testing.T) {
 			go func() { _, _ = io.Copy(c, c) }() // It ends with the connection.
 		}
 	}()
-	n := newNetwork(t, func(net.Conn) string { return "caller" })
+	n := newNetwork(func(net.Conn) string { return "caller" })
 	c, err := net.Dial("tcp", n.listen(t, "called", echo.Addr().String()))
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 // dropper breaks connections in place of chosen responses. It drops only those that report success, since their requests have had
@@ -74,7 +74,7 @@ func (d *dropper) checkRecovered(application string) error {
 }
 
 // filters carry one connection.
-func (d *dropper) filters() (requests, responses testkit.Filter) {
+func (d *dropper) filters() (requests, responses proxy.Filter) {
 	var sent sync.Map // by correlation id
 	requests = filterFrames(func(r *kbin.Reader) bool {
 		req := kmsg.RequestForKey(r.Int16())
@@ -168,7 +168,7 @@ func heartbeatPurpose(memberEpoch int32) string {
 }
 
 // filterFrames copies requests or responses up to the first that does not pass.
-func filterFrames(passes func(*kbin.Reader) bool) testkit.Filter {
+func filterFrames(passes func(*kbin.Reader) bool) proxy.Filter {
 	const sizeBytes = 4
 	return func(to io.Writer, from io.Reader) (copied int64, err error) {
 		for {

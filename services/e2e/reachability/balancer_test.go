@@ -4,10 +4,11 @@ package reachability_test
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 // healthCheckInterval is how often the load balancer asks each gateway's /readyz.
@@ -45,7 +46,7 @@ func (c *bridgedHosts) startBalancer() string {
 	}
 	c.t.Cleanup(running.Wait)
 	turn := 0
-	route := func() testkit.Route {
+	route := func(net.Conn) proxy.Route {
 		mu.Lock()
 		defer mu.Unlock()
 		g := gateways[turn%len(gateways)]
@@ -53,9 +54,9 @@ func (c *bridgedHosts) startBalancer() string {
 		if !ready[g] {
 			g = gateways[turn%len(gateways)]
 		}
-		return testkit.Route{Address: g.ip + ":9092", Broken: alive[g]}
+		return proxy.Route{Address: g.ip + ":9092", Broken: alive[g]}
 	}
-	return testkit.StartProxy(c.t, c.subnet+"1:9092", route).Address
+	return proxy.Start(c.t, c.subnet+"1:9092", route).Address
 }
 
 // pace spaces out the rounds of a loop that runs until the context ends.

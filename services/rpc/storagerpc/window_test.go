@@ -2,7 +2,9 @@ package storagerpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/transport"
+	"chancery.example/chancery.git/services/testkit/proxy"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -30,19 +33,22 @@ type farLink struct {
 // holdAfter is more than handshakes and requests, and less than a frame of records.
 const holdAfter = 32 << 10
 
-func (l *farLink) carry(to, from net.Conn, own, opposite, total *atomic.Int64) {
-	defer to.Close()
-	b := make([]byte, 64<<10)
-	for {
-		n, err := from.Read(b)
-		if opposite.Load() > holdAfter {
-			<-l.over
-			return
-		}
-		own.Add(int64(n))
-		total.Add(int64(n))
-		if _, failure := to.Write(b[:n]); err != nil || failure != nil {
-			return
+// direction counts what passes in own and total, until the connection's opposite direction has carried too much.
+func (l *farLink) direction(own, opposite, total *atomic.Int64) proxy.Filter {
+	return func(to io.Writer, from io.Reader) (int64, error) {
+		b := make([]byte, 64<<10)
+		for {
+			n, err := from.Read(b)
+			if opposite.Load() > holdAfter {
+				<-l.over
+				return own.Load(), net.ErrClosed
+			}
+			own.Add(int64(n))
+			total.Add(int64(n))
+			_, writeErr := to.Write(b[:n])
+			if err != nil || writeErr != nil {
+				return own.Load(), errors.Join(err, writeErr)
+			}
 		}
 	}
 }
@@ -62,28 +68,22 @@ func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
 	if err := f.grpcServer.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	front, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		for client, err := front.Accept(); err == nil; client, err = front.Accept() {
-			if server, err := net.Dial("tcp", f.grpcServer.Address()); err == nil {
-				var up, down atomic.Int64
-				go link.carry(server, client, &up, &down, &link.toNode)
-				go link.carry(client, server, &down, &up, &link.toClient)
-			}
+	front := proxy.Start(t, "127.0.0.1:0", func(net.Conn) proxy.Route {
+		var up, down atomic.Int64
+		return proxy.Route{
+			Address:   f.grpcServer.Address(),
+			Requests:  link.direction(&up, &down, &link.toNode),
+			Responses: link.direction(&down, &up, &link.toClient),
 		}
-	}()
+	})
 	config := ClientConfig{Dialer: transport.NewDialer(options, nil), Logger: discard()}
-	f.client, err = NewClient(front.Addr().String(), config)
+	f.client, err = NewClient(front.Address, config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		close(link.over)
 		_ = f.client.Close()
-		_ = front.Close()
 		f.stopServer()
 	})
 	return f, link

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"net"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/testkit/proxy"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -48,31 +48,12 @@ func serveAs(t *testing.T, who *Self, controller bool) string {
 // reusedAddress leads its first connection to one server, and all later ones to another.
 func reusedAddress(t *testing.T, first, later string) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	pipe := func(to, from net.Conn) {
-		io.Copy(to, from)
-		to.Close()
-	}
-	go func() {
-		for target := first; ; target = later {
-			near, err := l.Accept()
-			if err != nil {
-				return
-			}
-			far, err := net.Dial("tcp", target)
-			if err != nil {
-				near.Close()
-				continue
-			}
-			go pipe(near, far)
-			go pipe(far, near)
-		}
-	}()
-	return l.Addr().String()
+	next := first
+	return proxy.Start(t, "127.0.0.1:0", func(net.Conn) proxy.Route {
+		route := proxy.Route{Address: next}
+		next = later
+		return route
+	}).Address
 }
 
 var kindsOfCalls = map[string]func(context.Context, Conn) error{

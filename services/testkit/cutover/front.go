@@ -1,15 +1,17 @@
 package cutover
 
 import (
+	"net"
 	"sync"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/proxy"
 )
 
 // Front is the one address of all clients. Switching it breaks their connections.
 type Front struct {
-	proxy *testkit.Proxy
+	proxy *proxy.Proxy
 
 	mu       sync.Mutex
 	backend  string
@@ -17,18 +19,18 @@ type Front struct {
 }
 
 // StartFront listens until the test ends. Forward is io.Copy, unless the test changes what clients send.
-func StartFront(t *testing.T, forward testkit.Filter) *Front {
-	return StartFilteringFront(t, func() (requests, responses testkit.Filter) { return forward, nil })
+func StartFront(t *testing.T, forward proxy.Filter) *Front {
+	return StartFilteringFront(t, func() (requests, responses proxy.Filter) { return forward, nil })
 }
 
 // StartFilteringFront is like StartFront, but asks for the filters of each new connection.
-func StartFilteringFront(t *testing.T, filters func() (requests, responses testkit.Filter)) *Front {
+func StartFilteringFront(t *testing.T, filters func() (requests, responses proxy.Filter)) *Front {
 	f := &Front{switched: make(chan struct{})}
-	f.proxy = testkit.StartProxy(t, testkit.FreeAddress(t), func() testkit.Route {
+	f.proxy = proxy.Start(t, testkit.FreeAddress(t), func(net.Conn) proxy.Route {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		requests, responses := filters()
-		return testkit.Route{Address: f.backend, Broken: f.switched, Requests: requests, Responses: responses}
+		return proxy.Route{Address: f.backend, Broken: f.switched, Requests: requests, Responses: responses}
 	})
 	return f
 }

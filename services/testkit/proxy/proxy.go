@@ -1,4 +1,5 @@
-package testkit
+// Package proxy forwards TCP connections for tests, which choose where each one leads and what happens to its bytes.
+package proxy
 
 import (
 	"context"
@@ -15,6 +16,9 @@ type Filter func(to io.Writer, from io.Reader) (int64, error)
 // Route says where a proxy leads one connection.
 type Route struct {
 	Address string
+	// Admit may hold the connection before its server is dialed, until the context ends. If it returns false, the connection is
+	// reset. It may be nil.
+	Admit func(context.Context) bool
 	// Broken resets the connection when it is closed. It may be nil.
 	Broken <-chan struct{}
 	// Requests and Responses are io.Copy if they are nil.
@@ -30,8 +34,9 @@ type Proxy struct {
 	running sync.WaitGroup
 }
 
-// StartProxy listens until the test ends, and asks for the route of one new connection at a time.
-func StartProxy(t testing.TB, address string, route func() Route) *Proxy {
+// Start listens until the test ends, and asks for the route of one new connection at a time. The test's end waits for
+// its filters, so a clean-up that lets them go must be registered after this call.
+func Start(t testing.TB, address string, route func(client net.Conn) Route) *Proxy {
 	t.Helper()
 	// The test's own context ends before its clean-ups, which may still close clients.
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
@@ -41,7 +46,9 @@ func StartProxy(t testing.TB, address string, route func() Route) *Proxy {
 		p.running.Wait()
 	})
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	context.AfterFunc(ctx, func() { _ = listener.Close() })
 	p.Address = listener.Addr().String()
 	p.running.Go(func() {
@@ -50,7 +57,7 @@ func StartProxy(t testing.TB, address string, route func() Route) *Proxy {
 			if err != nil {
 				return
 			}
-			chosen := route()
+			chosen := route(client)
 			p.running.Go(func() { p.carry(ctx, client.(*net.TCPConn), chosen) })
 		}
 	})
@@ -72,6 +79,9 @@ func (p *Proxy) carry(ctx context.Context, client *net.TCPConn, route Route) {
 		_ = client.SetLinger(0) // After an orderly close, this fails.
 		_ = client.Close()
 	})
+	if route.Admit != nil && !route.Admit(ctx) {
+		return
+	}
 	server, err := new(net.Dialer).DialContext(ctx, "tcp", route.Address)
 	if err != nil {
 		p.Refused.Add(1)
