@@ -5,32 +5,31 @@ import (
 	"strings"
 )
 
-// Capability is something that a member's release can do. It is stored as the name of an endpoint with the address of GRPCEndpoint,
-// because controllers of every release store endpoints. A gateway has no such address, so its capabilities have no port. Their names
-// begin with capabilityPrefix, so that no release takes them for listeners.
+// Capability is something that a member says of itself. It is stored as the name of an endpoint with the address of GRPCEndpoint.
+// A gateway has no such address, so its capabilities have no port. Their names begin with capabilityPrefix, so that no release takes
+// them for listeners. What depends on a member's release is no capability, but a clustersettings.Feature.
 type Capability string
 
 const capabilityPrefix = "can/"
 
+// These follow a member's configuration.
 const (
-	// KnowsMirrors is a storage node's. One without it would accept clients' writes to mirrors.
-	KnowsMirrors Capability = "MIRROR"
-	// HeedsNotices means that a storage node prepares the handover of its leaderships.
-	HeedsNotices Capability = "HANDOVER"
 	// Relays means that a storage node resolves references to the relay, or that a tiering instance serves it.
 	Relays Capability = "RELAY"
-	// KeepsPoints is a tiering instance's. One without it would delete segments that recovery points need.
+	// KeepsPoints means that a tiering instance keeps recovery points, and the segments that they need.
 	KeepsPoints Capability = "POINTS"
-	// IndexesPoints means that a tiering instance reads recovery points whose logs are in an index, and copies ranges for them.
-	IndexesPoints Capability = "POINT_INDEX"
-	// IndexesSegments means that a tiering instance reads a __remote_log_metadata that is trimmed and refers to index objects.
+)
+
+// Every member of the right kind announces these, because release 1.0 refuses it or gives it no work otherwise. SharesTopics also
+// tells a storage node from one before 0.9.
+const (
+	KnowsMirrors    Capability = "MIRROR"
+	HeedsNotices    Capability = "HANDOVER"
+	IndexesPoints   Capability = "POINT_INDEX"
 	IndexesSegments Capability = "SEGMENT_INDEX"
-	// SharesTopics means that a gateway, a coordinator or a storage node knows the names under which tenants read shared topics.
-	SharesTopics Capability = capabilityPrefix + "share"
-	// SuspendsTenants means that a gateway refuses a suspended tenant, or that a coordinator keeps its offsets.
+	SharesTopics    Capability = capabilityPrefix + "share"
 	SuspendsTenants Capability = capabilityPrefix + "suspend"
-	// RevokesUsers means that a gateway closes the connections of a user in RevokedUsers.
-	RevokesUsers Capability = capabilityPrefix + "revoke"
+	RevokesUsers    Capability = capabilityPrefix + "revoke"
 )
 
 // Announce returns a member's endpoints with a capability added.

@@ -221,10 +221,6 @@ func (w *World) register(n *node, previous int64) {
 	req.ClusterID = clusterID
 	req.IncarnationID = n.incarnation
 	req.PreviousBrokerEpoch = previous
-	if w.o.Mirror {
-		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.KnowsMirrors)})
-	}
-	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.HeedsNotices)})
 	if w.o.Balancer {
 		req.Rack = new(rackOf(n.id))
 	}
