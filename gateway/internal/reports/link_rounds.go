@@ -51,10 +51,6 @@ func tryLink[T any](ctx context.Context, r request, kind report.Kind[T]) (out re
 	return out, nil
 }
 
-func linkPreview(ctx context.Context, r request) (report.Result[report.SourceTopic], error) {
-	return tryLink(ctx, r, report.LinkPreview)
-}
-
 func linkCheck(ctx context.Context, r request) (report.Result[report.Round], error) {
 	out, err := tryLink(ctx, r, report.LinkCheck)
 	for i := range out.Rows {

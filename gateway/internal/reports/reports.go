@@ -72,7 +72,6 @@ func table() []row {
 		serve(report.Violations, violations),
 		serve(report.Balancer, balancer, operator),
 		serve(report.Links, mirrorLinks, operator),
-		serve(report.LinkPreview, linkPreview),
 		serve(report.LinkCheck, linkCheck),
 		serve(report.LinkRounds, linkRounds),
 		serve(report.Revocations, revocations, describer),

@@ -95,7 +95,7 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	outsideID := c.awaitState("outside", mirror.Mirroring).TopicID
 	wantChange(t, acme.Client, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: "orders", TopicID: outsideID}, errcode.InconsistentTopicId)
 	wantReport(t, acme.Client, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
-	wantReport(t, acme.Client, report.LinkPreview, report.Query{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.Client, report.LinkCheck, report.Query{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
 	wantReport(t, acme.Client, report.MirrorComparisons, report.Query{Topics: []string{"orders"}, Link: "out"}, errcode.ClusterAuthorizationFailed)
 	if rows := wantReport(t, acme.Client, report.Mirrors, report.Query{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
 		t.Errorf("got %+v, want the tenant's two mirrors", rows)

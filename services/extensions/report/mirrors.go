@@ -96,16 +96,11 @@ type Ending struct {
 	SourceGrewBy int64 `json:"source_grew_by,omitempty"`
 }
 
-// LinkPreview has a row for each topic that the link Query.ProposedLink would select. It needs the right to create the link. A
-// source that cannot be used is an error in Missing. It is the part of LinkCheck that release 0.6 knows.
-const LinkPreview Kind[SourceTopic] = "link-preview"
-
 // SourceTopic is a topic at a link's source.
 type SourceTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int32  `json:"partitions"`
-	// Replicas is 0 in the report of a release before 0.7.
-	Replicas int `json:"replicas,omitempty"`
+	Replicas   int    `json:"replicas,omitempty"`
 	// Records is the sum of the differences between end and start offsets.
 	Records int64 `json:"records"`
 	// Skipped says why it would not be mirrored.

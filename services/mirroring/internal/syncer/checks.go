@@ -58,18 +58,3 @@ func (s *Syncer) check(ctx context.Context, q report.Query) report.Result[report
 	}
 	return report.Result[report.Round]{Rows: []report.Round{round}}
 }
-
-func (s *Syncer) preview(ctx context.Context, q report.Query) report.Result[report.SourceTopic] {
-	w, err := s.proposed(q)
-	if err != nil {
-		return unusable[report.SourceTopic](err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	defer w.disconnect()
-	_, round, err := w.tryTopics(ctx, reasons{})
-	if err != nil {
-		return unusable[report.SourceTopic](err)
-	}
-	return report.Result[report.SourceTopic]{Rows: round.Topics}
-}

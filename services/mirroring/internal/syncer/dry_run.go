@@ -20,29 +20,20 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// tryTopics is the first part of dryRun.
-func (w *worker) tryTopics(ctx context.Context, lacks reasons) (sourceTopics, report.Round, error) {
+// dryRun goes through a round of a link that need not exist, and changes nothing. It fails if the source's topics cannot be read.
+func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
+	defer w.disconnect()
+	lacks := reasons{}
 	w.look()
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
-		return nil, report.Round{}, err
+		return report.Round{}, err
 	}
 	if err := w.followTopics(ctx, time.Now(), topics, true); err != nil {
 		lacks["checking the topics"] = err.Error()
 	}
 	round := w.status.round(w.link.Name)
 	w.countRecords(ctx, round.Topics)
-	return topics, round, nil
-}
-
-// dryRun goes through a round of a link that need not exist, and changes nothing. It fails if the source's topics cannot be read.
-func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
-	defer w.disconnect()
-	lacks := reasons{}
-	topics, round, err := w.tryTopics(ctx, lacks)
-	if err != nil {
-		return round, err
-	}
 	groups, err := w.remote.groups(ctx, w.link)
 	if err != nil {
 		lacks["group offsets"] = err.Error()

@@ -15,7 +15,6 @@ func (s *Syncer) Provide(sources *reportrpc.Sources) {
 	reportrpc.Provide(sources, report.Links, s.links)
 	reportrpc.Provide(sources, report.LinkRounds, s.rounds)
 	reportrpc.Provide(sources, report.LinkCheck, s.check)
-	reportrpc.Provide(sources, report.LinkPreview, s.preview)
 }
 
 func (s *Syncer) running() map[string]*worker {

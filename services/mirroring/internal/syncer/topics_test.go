@@ -222,7 +222,7 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 		w.want("what they have found", slow.Skipped, got.Skipped)
 
 		w.do(func() { w.source.down = true })
-		w.want("the report of a source that is away", w.syncer.preview(w.t.Context(), report.Query{ProposedLink: &link}).Missing,
+		w.want("the report of a source that is away", w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Missing,
 			"[The source cannot be used: Metadata at the source: connection refused.]")
 	})
 }
