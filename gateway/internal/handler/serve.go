@@ -16,10 +16,11 @@ import (
 func (h *Handlers) Serve(ctx context.Context, state *ConnState, rs []*Request, done inbound.Done) {
 	a := h.byKey[rs[0].Key]
 	passed := rs[:0]
-	refused := admit(ctx, a, rs)
+	// Without memory for their work, all are refused: answer finds the reason in the request.
+	memoryErr := admit(ctx, a, rs)
 	for i, r := range rs {
 		r.Ctx = ctx
-		if refused != nil {
+		if memoryErr != nil {
 			h.answer(r, nil, nil)
 			done(rs[i : i+1])
 			continue

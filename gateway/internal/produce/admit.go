@@ -12,35 +12,47 @@ import (
 // overQuota is, unlike THROTTLING_QUOTA_EXCEEDED, an error that every producer retries.
 const overQuota = errcode.RequestTimedOut
 
-// admit makes img the request's image, and judges the parts that have not been admitted yet.
+// admit makes img the request's image, and checks the parts that have not been admitted yet.
 func (p *produce) admit(img metadata.Reader) {
 	p.imageOffset = img.Offset()
 	for i := range p.parts {
 		part := &p.parts[i]
 		part.knownTopic, part.knownPartition = p.find(img, part)
-		if p.r.Version >= 13 && !p.r.Conn.Sees(part.knownTopic) {
+		// A name gets its tenant's prefix, but an id can be anybody's. For this client, the topics of others do not exist.
+		namesByID := p.r.Version >= 13
+		if namesByID && !p.r.Conn.Sees(part.knownTopic) {
 			p.refuseShared(img, part)
 			part.knownTopic = nil
 			part.knownPartition = nil
 			continue
 		}
-		if part.state != partPending || part.admitted {
-			continue
-		}
-		if code, message := p.refusal(img, part); code != errcode.None {
-			p.fail(part, code)
-			part.state = partRefused
-			part.result.ErrorMessage = message
-		} else if faults, err := p.validate(img, part); err != nil {
-			p.fail(part, errcode.Of(err))
-			part.state = partRefused
-			part.result.ErrorMessage = errcode.Text(err)
-			part.result.RecordErrors = faults
-		} else if part.knownPartition != nil {
-			part.admitted = true
-			p.h.NoteUse(p.r, part.knownTopic.ID, topicusage.Write)
+		if part.state == partPending && !part.admitted {
+			p.admitPart(img, part)
 		}
 	}
+}
+
+// admitPart refuses or admits a part. One whose partition the image lacks may stay undecided, for a later image.
+func (p *produce) admitPart(img metadata.Reader, part *producePart) {
+	if code, message := p.refusal(img, part); code != errcode.None {
+		p.refuse(part, code, message)
+		return
+	}
+	if invalidRecords, err := p.validate(img, part); err != nil {
+		p.refuse(part, errcode.Of(err), errcode.Text(err))
+		part.result.RecordErrors = invalidRecords
+		return
+	}
+	if part.knownPartition != nil {
+		part.admitted = true
+		p.h.NoteUse(p.r, part.knownTopic.ID, topicusage.Write)
+	}
+}
+
+func (p *produce) refuse(part *producePart, code errcode.Code, message string) {
+	p.fail(part, code)
+	part.state = partRefused
+	part.result.ErrorMessage = message
 }
 
 // refuseShared tells a client that names a shared topic by its id not to try again.
@@ -49,9 +61,7 @@ func (p *produce) refuseShared(img metadata.Reader, part *producePart) {
 		return
 	}
 	if shared := img.SharedWith(p.r.Conn.Tenant).Topic(part.knownTopic.ID); shared != nil && p.r.Access.DeniesTopic(shared, "") {
-		p.fail(part, errcode.TopicAuthorizationFailed)
-		part.state = partRefused
-		part.result.ErrorMessage = "The topic is shared with this tenant, which can only read it."
+		p.refuse(part, errcode.TopicAuthorizationFailed, "The topic is shared with this tenant, which can only read it.")
 	}
 }
 
@@ -68,7 +78,7 @@ func (p *produce) refusal(img metadata.Reader, part *producePart) (code errcode.
 		return errcode.InvalidRequest, ""
 	case p.acks < storage.AcksAll || p.acks > storage.AcksLeader:
 		return errcode.InvalidRequiredAcks, ""
-	case internaltopic.Is(part.knownTopic.Name) && !p.admin():
+	case internaltopic.Is(part.knownTopic.Name) && !p.isAdminTool():
 		return errcode.InvalidTopicException, ""
 	}
 	if p.r.Conn.Tenant != "" {

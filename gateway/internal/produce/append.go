@@ -35,12 +35,16 @@ func (p *produce) waitsAlike(a, b *metadata.Partition) bool {
 	if a.Leader != b.Leader {
 		return false
 	}
-	return p.acks != storage.AcksAll ||
-		len(a.ISR) == len(b.ISR) && !slices.ContainsFunc(a.ISR, func(id int32) bool { return !slices.Contains(b.ISR, id) })
+	if p.acks != storage.AcksAll {
+		return true
+	}
+	isOnlyInA := func(id int32) bool { return !slices.Contains(b.ISR, id) }
+	return len(a.ISR) == len(b.ISR) && !slices.ContainsFunc(a.ISR, isOnlyInA)
 }
 
-// send sends the routed parts, and calls settled once each has a result or is pending again; that may be before send returns.
-func (ps produces) send(settled func(produces)) {
+// send makes one attempt with the routed parts. It calls afterAttempt once each has a result or is pending again, which may be before
+// send returns.
+func (ps produces) send(afterAttempt func(produces)) {
 	first := ps[0]
 	now := first.h.Now()
 	for _, p := range ps {
@@ -48,8 +52,9 @@ func (ps produces) send(settled func(produces)) {
 			p.sentAt = now
 		}
 	}
-	first.settled = settled
-	first.out.Store(int32(len(first.nodes)) + 1)
+	first.afterAttempt = afterAttempt
+	// A node may answer at once, and the last answer hands the requests on. The extra count keeps them ours until this function ends.
+	first.outstanding.Store(int32(len(first.nodes)) + 1)
 	for _, node := range first.nodes {
 		ps.sendTo(now, node)
 	}
@@ -74,7 +79,7 @@ func (ps produces) sendTo(now time.Time, node int32) {
 	}
 	o := ps.newOutgoing(now, node, to)
 	done := ps[0].sampledAppend(now, node, o, func(res *storage.AppendResult) {
-		ps.take(node, res.Partitions)
+		ps.takeResults(node, res.Partitions)
 		ps.appendDone()
 	})
 	o.done = h.tracedAppend(ps[0].r.Trace, node, o.req, done)
@@ -110,13 +115,14 @@ func (ps produces) appendRequest(now time.Time, node int32) *storage.AppendReque
 		Chain:           ps[len(ps)-1].chain,
 		Partitions:      make([]storage.PartitionAppend, 0, n),
 	}
-	if first.admin() {
+	if first.isAdminTool() {
 		req.WriterEpoch = storage.AdminWriterEpoch
 	}
 	buffers := make(storage.Buffers, 0, n)
 	for p, part := range ps.partsOf(node) {
 		batch := storage.PartitionAppend{TopicID: part.result.TopicID, Partition: part.partition, Reference: part.reference}
-		if part.reference == nil || part.resolver != node {
+		referenceIsEnough := part.reference != nil && part.resolver == node
+		if !referenceIsEnough {
 			buffers = append(buffers, p.records(part))
 			k := len(buffers)
 			batch.Records = buffers[k-1 : k : k]
@@ -132,8 +138,8 @@ func (p *produce) records(part *producePart) mem.Buffer {
 	return p.r.Frame.Slice(at, at+part.size)
 }
 
-// take distributes a node's results, which are in the order of its parts.
-func (ps produces) take(node int32, results []storage.PartitionAppendResult) {
+// takeResults distributes a node's results, which are in the order of its parts.
+func (ps produces) takeResults(node int32, results []storage.PartitionAppendResult) {
 	for p, part := range ps.partsOf(node) {
 		if len(results) == 0 {
 			return
@@ -144,17 +150,20 @@ func (ps produces) take(node int32, results []storage.PartitionAppendResult) {
 		if p.r.Version < 13 {
 			part.result.Error = inbound.ByName(part.result.Error)
 		}
-		part.state = partDone
-		if leadershipLost(part.result.Error) && (!part.result.OutcomeUnknown || part.id.idempotent) {
+		// The old leader may have written a batch whose outcome is unknown. The next one drops a second copy only if it is idempotent.
+		cannotDuplicate := !part.result.OutcomeUnknown || part.id.idempotent
+		if leadershipLost(part.result.Error) && cannotDuplicate {
 			part.state = partPending
+		} else {
+			part.state = partDone
 		}
 	}
 }
 
-// appendDone counts down out; the last call settles the attempt.
+// appendDone counts an append as answered. The last call ends the attempt.
 func (ps produces) appendDone() {
-	if first := ps[0]; first.out.Add(-1) == 0 {
-		first.settled(ps)
+	if first := ps[0]; first.outstanding.Add(-1) == 0 {
+		first.afterAttempt(ps)
 	}
 }
 

@@ -49,7 +49,8 @@ type produceOrder struct {
 func (o *produceOrder) begin(p *produce, img metadata.Reader) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.retrying || len(o.waiting) > 0 || o.running > 0 && p.leadersDiffer(o.routedBy, img) {
+	othersWait := o.retrying || len(o.waiting) > 0
+	if othersWait || o.running > 0 && p.leadersDiffer(o.routedBy, img) {
 		o.waiting = append(o.waiting, p)
 		o.queues.Store(true)
 		return false
@@ -71,16 +72,19 @@ func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
 	for i := range p.parts {
 		_, a := p.find(before, &p.parts[i])
 		_, b := p.find(after, &p.parts[i])
-		if a != b && (a == nil || b == nil || a.Leader != b.Leader || a.LeaderEpoch != b.LeaderEpoch) {
+		if a == b { // Images share the partitions that have not changed.
+			continue
+		}
+		if a == nil || b == nil || a.Leader != b.Leader || a.LeaderEpoch != b.LeaderEpoch {
 			return true
 		}
 	}
 	return false
 }
 
-// firstSettled is called when the first attempt of some requests has returned. From the first that may need another, they go to
+// afterFirstAttempt is called when the first attempt of some requests has returned. From the first that may need another, they go to
 // the goroutine, which also judges a sequence gap once the results of the earlier requests are known.
-func firstSettled(ps produces) {
+func afterFirstAttempt(ps produces) {
 	o := &ps[0].conn.order
 	finished := 0
 	for finished < len(ps) && !ps[finished].shouldRetry() && !ps[finished].hasSequenceGap() {
@@ -92,15 +96,16 @@ func firstSettled(ps produces) {
 	if o.running == 0 {
 		o.routedBy = nil
 	}
-	begin := o.running == 0 && len(o.waiting) > 0
-	if begin {
+	// The retries begin only when no first attempt is in flight, because any of those may have to join them, in its place in the order.
+	startsRetries := o.running == 0 && len(o.waiting) > 0
+	if startsRetries {
 		o.retrying = true
 	}
 	o.mu.Unlock()
 	if finished > 0 {
 		ps[:finished].finish()
 	}
-	if begin {
+	if startsRetries {
 		go o.retry()
 	}
 }
@@ -125,12 +130,12 @@ func (o *produceOrder) take(queue []*produce) []*produce {
 	return queue
 }
 
-// retry is the goroutine.
+// retry sends the queue in rounds until it is empty. It pauses before a round that repeats an attempt.
 func (o *produceOrder) retry() {
 	rounds := 0
 	queue := o.take(nil)
 	for {
-		queue = o.take(finishSettled(queue))
+		queue = o.take(finishAnswered(queue))
 		if len(queue) == 0 {
 			return
 		}
@@ -173,9 +178,9 @@ func attemptAll(queue []*produce) {
 	wg.Wait()
 }
 
-// finishSettled answers the requests that are done and returns the rest. A batch that was refused for a sequence gap behind a batch
+// finishAnswered answers the requests that are done and returns the rest. A batch that was refused for a sequence gap behind a batch
 // that did not reach the leader is retried with it: the gap is not the producer's doing.
-func finishSettled(queue []*produce) (left []*produce) {
+func finishAnswered(queue []*produce) (left []*produce) {
 	missed := make(map[produceKey]bool)
 	for _, p := range queue {
 		for i := range p.parts {

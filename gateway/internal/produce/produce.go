@@ -3,19 +3,16 @@
 // Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
 // has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
 //
-// A batch is admitted (admit.go), then relayed if its topic asks for that (relay.go), and then routed. It may have to wait for
-// its tenant's turn at the node (turns.go).
-// Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
-// (retryLimit) if nothing can have been written or the producer is idempotent (order.go), and if there was spare memory to keep
+// A request is decoded (decode.go). Each of its batches is admitted (admit.go), relayed if its topic asks for that (relay.go), and
+// routed to its leader. It may have to wait for its tenant's turn at the node (turns.go).
+// Batches stay slices of the frame and go out in one append per leader (append.go). Leadership errors are retried for a while
+// (retry.go) if nothing can have been written or the producer is idempotent (order.go), and if there was spare memory to keep
 // the batch. Null records get INVALID_REQUEST, where Kafka never responds.
 package produce
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,8 +24,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -114,16 +109,17 @@ type produce struct {
 	ctx  context.Context
 	done inbound.Done
 
-	// identified distinguishes an empty transactionalID from null.
 	transactionalID string
-	identified      bool
-	transactional   bool
-	acks            int16
-	timeoutMs       int32
-	deadline        time.Time
-	sequence        uint64
-	topics          []produceTopic
-	parts           []producePart
+	// hasTransactionalID distinguishes an empty id from null.
+	hasTransactionalID bool
+	// transactional means that a batch has the flag.
+	transactional bool
+	acks          int16
+	timeoutMs     int32
+	deadline      time.Time
+	sequence      uint64
+	topics        []produceTopic
+	parts         []producePart
 
 	// attempts counts the times that pending parts were sent; nodes are those of the current attempt.
 	attempts int32
@@ -139,10 +135,11 @@ type produce struct {
 	// delayed means that the request has waited for the relay.
 	delayed bool
 
-	// The rest is used in the first of the requests that share an append. out counts outstanding appends, plus one while they are sent.
-	out      atomic.Int32
-	requests []*inbound.Request
-	settled  func(produces)
+	// The rest is used in the first of the requests that share an append.
+	// outstanding counts the appends without a result, plus one while they are being sent.
+	outstanding  atomic.Int32
+	requests     []*inbound.Request
+	afterAttempt func(produces)
 }
 
 func (h *Handler) recycle(q *produce) {
@@ -177,159 +174,41 @@ func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, 
 		ps = append(ps, p)
 	}
 	conn.spread = ps.spread()
-	if len(ps) > 0 && (h.relay == nil || !h.awaitRelay(img, ps)) {
-		ps.dispatch(img)
+	if len(ps) == 0 {
+		return
 	}
+	if h.relay != nil && h.awaitRelay(img, ps) {
+		return // The relay dispatches them when it has their records.
+	}
+	ps.dispatch(img)
 }
 
-// dispatch sends consecutive requests of a connection, or queues them behind earlier ones. It reuses the slice.
+// dispatch sends consecutive requests of a connection, or queues them behind earlier ones. Neighbors that wait for the same nodes share
+// one append. It reuses the slice.
 func (ps produces) dispatch(img metadata.Reader) {
 	order := &ps[0].conn.order
-	unsent := ps[:0]
+	sharing := ps[:0]
+	flush := func() {
+		if len(sharing) > 0 {
+			sharing.send(afterFirstAttempt)
+			sharing = sharing[len(sharing):]
+		}
+	}
 	for _, p := range ps {
-		due := order.begin(p, img)
-		if due {
-			p.routePending(img)
+		if !order.begin(p, img) {
+			flush()
+			continue
 		}
-		if len(unsent) > 0 && (!due || !unsent.accepts(p)) {
-			unsent.send(firstSettled)
-			unsent = unsent[len(unsent):]
+		p.routePending(img)
+		if len(sharing) > 0 && !sharing.accepts(p) {
+			flush()
 		}
-		if due {
-			unsent = append(unsent, p)
-		}
+		sharing = append(sharing, p)
 	}
-	if len(unsent) > 0 {
-		unsent.send(firstSettled)
-	}
+	flush()
 }
 
-// prepare decodes the request, and reports whether it is well-formed.
-func (p *produce) prepare() bool {
-	r := p.r
-	if !p.decode(r) {
-		return false
-	}
-	p.mergeTopics()
-	p.dropRepeated()
-	if p.transactional && (!p.identified || r.Access.DeniesTransaction(p.transactionalID)) {
-		for i := range p.parts {
-			p.fail(&p.parts[i], errcode.TransactionalIdAuthorizationFailed)
-		}
-	}
-	p.deadline = r.Arrived.Add(time.Duration(max(p.timeoutMs, 0)) * time.Millisecond)
-	return true
-}
-
-// decode reads the request. The records stay where they are.
-func (p *produce) decode(r *inbound.Request) bool {
-	flexible := r.Version >= 9
-	in := wire.NewReader(r.Body)
-	var id []byte
-	id, p.identified = in.NullableString(flexible)
-	if len(id) > 0 {
-		p.transactionalID = r.Conn.Tenant.Add(string(id))
-	}
-	p.acks = in.Int16()
-	p.timeoutMs = in.Int32()
-	for range in.Count(flexible, 2) {
-		t := p.conn.decodeTopic(&in, r.Conn.Tenant, r.Version)
-		t.parts = in.Count(flexible, 5)
-		p.topics = append(p.topics, t)
-		for range t.parts {
-			part := producePart{topic: int32(len(p.topics) - 1), partition: in.Int32()}
-			part.at, part.size = in.Span(flexible)
-			in.SkipTags(flexible)
-			if in.Failed() {
-				return false
-			}
-			if part.size >= recordbatch.HeaderSize {
-				first := recordbatch.Header(r.Body[part.at:])
-				part.id, part.nextID = batchIDs(first)
-				p.transactional = p.transactional || first.Magic() == recordbatch.Magic && first.IsTransactional()
-			}
-			p.parts = append(p.parts, part)
-		}
-		in.SkipTags(flexible)
-		if in.Failed() {
-			return false
-		}
-	}
-	in.SkipTags(flexible)
-	return !in.Failed()
-}
-
-// decodeTopic reads a topic's id or its stored name. It allocates only if the name differs from the last one.
-func (c *Conn) decodeTopic(in *wire.Reader, prefix tenant.Prefix, version int16) produceTopic {
-	if version >= 13 {
-		return produceTopic{id: in.Uuid()}
-	}
-	name := in.String(version >= 9)
-	if rest, ok := strings.CutPrefix(c.lastTopic, string(prefix)); !ok || rest != string(name) {
-		c.lastTopic = prefix.Add(string(name))
-	}
-	return produceTopic{name: c.lastTopic}
-}
-
-// produceKey identifies a partition as the request does: by topic name or by topic id.
-type produceKey struct {
-	name      string
-	id        uuid.UUID
-	partition int32
-}
-
-func (p *produce) key(part *producePart) produceKey {
-	t := &p.topics[part.topic]
-	return produceKey{t.name, t.id, part.partition}
-}
-
-// mergeTopics moves the partitions of a topic that is named twice to its first entry, so that the response names it once.
-func (p *produce) mergeTopics() {
-	if len(p.topics) < 2 {
-		return
-	}
-	first := make(map[produceKey]int32)
-	for i := range p.parts {
-		part := &p.parts[i]
-		t := &p.topics[part.topic]
-		key := produceKey{name: t.name, id: t.id}
-		if at, seen := first[key]; seen {
-			t.parts--
-			p.topics[at].parts++
-			part.topic = at
-		} else {
-			first[key] = part.topic
-		}
-	}
-	if len(first) < len(p.topics) {
-		slices.SortStableFunc(p.parts, func(a, b producePart) int { return cmp.Compare(a.topic, b.topic) })
-	}
-}
-
-// dropRepeated keeps the last of what a request has for one partition, as Kafka does: the others are neither written nor answered.
-func (p *produce) dropRepeated() {
-	if len(p.parts) < 2 {
-		return
-	}
-	last := make(map[produceKey]int, len(p.parts))
-	for i := range p.parts {
-		last[p.key(&p.parts[i])] = i
-	}
-	if len(last) == len(p.parts) {
-		return
-	}
-	kept := p.parts[:0]
-	for i, part := range p.parts {
-		t := &p.topics[part.topic]
-		if last[p.key(&part)] == i {
-			kept = append(kept, part)
-		} else {
-			t.parts--
-		}
-	}
-	p.parts = kept
-}
-
+// fail gives a part its final error.
 func (p *produce) fail(part *producePart, code errcode.Code) {
 	part.state = partDone
 	part.result = storage.PartitionAppendResult{
@@ -340,7 +219,7 @@ func (p *produce) fail(part *producePart, code errcode.Code) {
 // routePending begins an attempt: it finds the nodes of all pending parts.
 func (p *produce) routePending(img metadata.Reader) {
 	if img.Offset() != p.imageOffset {
-		p.admit(img)
+		p.admit(img) // The topics, the ACLs or the leaders may have changed.
 	}
 	p.attempts++
 	p.nodes = p.nodes[:0]
@@ -358,7 +237,8 @@ func (p *produce) routePending(img metadata.Reader) {
 // route finds the node of a part that admit has seen, or why there is none.
 func (p *produce) route(img metadata.Reader, part *producePart) {
 	overtaken := p.conn.order.checkOvertaking(p, part)
-	switch partition := part.knownPartition; {
+	partition := part.knownPartition
+	switch {
 	case part.state == partRefused:
 		part.state = partDone
 		if part.result.Error == overQuota {
@@ -380,100 +260,21 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 		part.node = partition.Leader
 		part.attempt = p.attempts
 		part.state = partSent
-		if p.target == nil {
-			p.target = partition
-		} else if !p.mixed {
-			p.mixed = !p.waitsAlike(p.target, partition)
-		}
+		p.noteTarget(partition)
 	}
 }
 
-// admin reports whether the client is one of Kafka's administrative tools.
-func (p *produce) admin() bool { return p.r.ClientIDString() == internaltopic.AdminClientID }
-
-// retryLater leaves a part pending, with the error to report if time runs out.
-func (p *produce) retryLater(part *producePart, code errcode.Code) {
-	p.fail(part, code)
-	part.state = partPending
+// noteTarget remembers which nodes the request waits for, which decides whether it can share an append.
+func (p *produce) noteTarget(partition *metadata.Partition) {
+	if p.target == nil {
+		p.target = partition
+		return
+	}
+	p.mixed = p.mixed || !p.waitsAlike(p.target, partition)
 }
 
-// leadershipLost reports whether an error means that somebody else leads the partition now, or soon.
-func leadershipLost(code errcode.Code) bool {
-	switch code {
-	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch, errcode.NetworkException, errcode.BrokerNotAvailable,
-		errcode.ReplicaNotAvailable, errcode.LeaderNotAvailable:
-		return true
-	}
-	return false
-}
-
-func (p *produce) timeLeftMs(now time.Time) int32 {
-	left := p.deadline.Sub(now).Milliseconds()
-	return int32(max(0, min(left, int64(max(p.timeoutMs, 0)))))
-}
-
-// shouldRetry reports whether any pending part has time left, and still its records. The others keep their last error.
-func (p *produce) shouldRetry() bool {
-	again := false
-	for i := range p.parts {
-		part := &p.parts[i]
-		if part.state != partPending {
-			continue
-		}
-		if now := p.h.Now(); p.r.Frame != nil && now.Before(p.retryLimit(part, now)) && p.ctx.Err() == nil {
-			again = true
-			continue
-		}
-		part.state = partDone
-		if leadershipLost(part.result.Error) || part.result.Error == errcode.NotEnoughReplicas {
-			p.conn.order.turnedAway(p, part)
-		}
-	}
-	return again
-}
-
-// retryLimit returns until when a pending part is retried. Responses leave in order, so the retries hold up the whole connection.
-func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
-	if code := part.result.Error; code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicId {
-		return p.r.Arrived.Add(inbound.UnknownTopicGrace)
-	}
-	if part.result.Unresolved {
-		return p.deadline
-	}
-	if part.result.Error == errcode.NotEnoughReplicas { // A leader's own refusal is never pending.
-		return p.promotionLimit()
-	}
-	if p.failedAt.IsZero() {
-		p.failedAt = now
-	}
-	img := p.h.Image()
-	holdsOthers := p.leaderless(img, part) || p.h.Folded(img, p.r)
-	if limit := p.failedAt.Add(inbound.HandoverWait); holdsOthers && limit.Before(p.deadline) {
-		return limit
-	}
-	return p.deadline
-}
-
-// errorOfAcksZero returns the error that closes the connection, which makes the client refresh its metadata. A client with a folded
-// view would learn nothing from that while the partition has a leader, and would lose the records that it has sent to other nodes.
-func (p *produce) errorOfAcksZero() error {
-	for i := range p.parts {
-		part := &p.parts[i]
-		code := part.result.Error
-		if code == errcode.None {
-			continue
-		}
-		if img := p.h.Image(); !leadershipLost(code) || p.leaderless(img, part) || !p.h.Folded(img, p.r) {
-			return fmt.Errorf("a produce request with acks=0 failed: %s", code.Name())
-		}
-	}
-	return nil
-}
-
-func (p *produce) leaderless(img metadata.Reader, part *producePart) bool {
-	_, partition := p.find(img, part)
-	return partition != nil && partition.Leader < 0
-}
+// isAdminTool reports whether the client is one of Kafka's administrative tools.
+func (p *produce) isAdminTool() bool { return p.r.ClientIDString() == internaltopic.AdminClientID }
 
 func (p *produce) find(img metadata.Reader, part *producePart) (*metadata.Topic, *metadata.Partition) {
 	t := &p.topics[part.topic]

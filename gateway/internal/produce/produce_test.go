@@ -67,7 +67,7 @@ func FuzzDecodeProduce(f *testing.F) {
 func TestTopicAskedByName(t *testing.T) {
 	for version, want := range map[int16]errcode.Code{12: errcode.UnknownTopicOrPartition, 13: errcode.UnknownTopicId} {
 		p := &produce{r: &inbound.Request{Version: version}, attempts: 1, parts: []producePart{{node: 1, attempt: 1}}}
-		produces{p}.take(1, []storage.PartitionAppendResult{{Error: errcode.UnknownTopicId}})
+		produces{p}.takeResults(1, []storage.PartitionAppendResult{{Error: errcode.UnknownTopicId}})
 		if got := p.parts[0].result.Error; got != want {
 			t.Errorf("version %d: %s, want %s", version, got.Name(), want.Name())
 		}

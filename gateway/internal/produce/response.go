@@ -1,6 +1,8 @@
 package produce
 
 import (
+	"fmt"
+
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/cluster/storage"
@@ -102,4 +104,20 @@ func appendProducePart(b []byte, v int16, prefix tenant.Prefix, part *producePar
 		return append(b, 0)
 	}
 	return inbound.AppendCurrentLeader(append(b, 1), 0, res.Leader)
+}
+
+// errorOfAcksZero returns the error that closes the connection, which makes the client refresh its metadata. A client with a folded
+// view would learn nothing from that while the partition has a leader, and would lose the records that it has sent to other nodes.
+func (p *produce) errorOfAcksZero() error {
+	for i := range p.parts {
+		part := &p.parts[i]
+		code := part.result.Error
+		if code == errcode.None {
+			continue
+		}
+		if img := p.h.Image(); !leadershipLost(code) || p.leaderless(img, part) || !p.h.Folded(img, p.r) {
+			return fmt.Errorf("a produce request with acks=0 failed: %s", code.Name())
+		}
+	}
+	return nil
 }

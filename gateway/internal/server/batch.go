@@ -31,7 +31,7 @@ type batch struct {
 // readBatch reads the next request, and those behind it that have arrived already and are within the client's quotas.
 func (c *conn) readBatch(next head) (*batch, error) {
 	c.cpu.Wait(c.waits)
-	refused := c.awaitTurn(next)
+	isOverQuota := c.awaitTurn(next)
 	limit := 1
 	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.Batched {
 		c.mu.Lock()
@@ -58,20 +58,30 @@ func (c *conn) readBatch(next head) (*batch, error) {
 		b.release()
 		return nil, err
 	}
-	b.exchanges[0].req.OverQuota = refused
+	b.exchanges[0].req.OverQuota = isOverQuota
 	c.bind()
 	c.charge(&b.exchanges[0])
+	b.addPipelined(now)
+	return b, nil
+}
+
+// addPipelined adds the requests that the frame has behind its first one. It stops at one that is over a quota, or malformed.
+// That one stays in the reader and starts the next batch, which waits for it or reports it.
+func (b *batch) addPipelined(arrived time.Time) {
+	c := b.conn
+	f := &b.frame
 	for end := f.size; end < len(f.data); {
 		size := int(binary.BigEndian.Uint32(f.data[end:]))
-		// A request that is left out, also a malformed one, stays in the reader and starts the next batch.
-		if c.mustWait(&b.exchanges[0], size) || b.add(end+sizeLength, size, now) != nil {
-			break
+		if c.mustWait(&b.exchanges[0], size) {
+			return
+		}
+		if err := b.add(end+sizeLength, size, arrived); err != nil {
+			return
 		}
 		c.charge(&b.exchanges[len(b.exchanges)-1])
 		c.reader.skip(sizeLength + size)
 		end += sizeLength + size
 	}
-	return b, nil // The next batch reports a malformed request.
 }
 
 // leaveToRequests gives up the frame's own hold on its buffer.
@@ -91,6 +101,7 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 	api := c.s.deps.Handlers.API(key)
 	switch {
 	case key == apiVersionsKey, handler.Legacy(key, version):
+		// These are answered in versions that the table does not list.
 	case api == nil || version < 0:
 		return fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)
 	case !api.Serves(version):

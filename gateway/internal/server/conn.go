@@ -30,7 +30,11 @@ const (
 // errRequestFailed stops the reading. The writer logs the request's own error.
 var errRequestFailed = errors.New("a request failed")
 
-// conn is a client's connection.
+// conn is a client's connection. One goroutine reads its requests and starts them. Whichever goroutine ends the oldest request
+// sees to the writing (responses.go).
+//
+// Responses leave in the order of their requests, as Kafka's protocol demands. The queue keeps that order: a request joins it before it
+// starts, and leaves it only at the head.
 type conn struct {
 	s      *Server
 	client *listener.Conn
@@ -49,8 +53,12 @@ type conn struct {
 	endGrace context.CancelFunc
 	// active is when something was last read or written, in nanoseconds since the server began.
 	active atomic.Int64
-	// used is set by the first request other than ApiVersions, retiring by retire, rebalancing during JoinGroup and SyncGroup.
-	used, retiring, rebalancing atomic.Bool
+	// used is set by the first request other than ApiVersions.
+	used atomic.Bool
+	// retiring means that the connection is to end at the next moment that does not disturb its client.
+	retiring atomic.Bool
+	// rebalancing is set during JoinGroup and SyncGroup. A connection that ends then would cost its group another rebalance.
+	rebalancing atomic.Bool
 	// sentAway means that the gateway ends the connection, through no fault of its client.
 	sentAway atomic.Bool
 	// evicted is set once a withdrawal has begun to end the connection.
@@ -154,35 +162,41 @@ func (c *conn) Serve() {
 	if err == nil {
 		err = c.readRequests()
 	}
+	c.finish(err)
+}
+
+// finish answers what is still running, gives back what the connection holds, and closes it.
+func (c *conn) finish(reason error) {
 	sentAway := c.sentAway.Load()
 	c.holding.Store(false)
 	c.stopWaits()
-	graceful := c.settle()
-	if graceful && !c.used.Load() {
-		graceful = !resetOnClose(c.client.Socket)
+	// A client that may still be reading must get its last responses, which a reset of the socket would discard.
+	linger := c.awaitAnswers()
+	if linger && !c.used.Load() {
+		linger = !resetOnClose(c.client.Socket)
 	}
 	c.reader.close()
 	c.account.Close()
 	c.leaveTenant()
 	c.leaveReserve()
 	level := slog.LevelDebug
-	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errFrameSize) {
+	if errors.Is(reason, wire.ErrMalformed) || errors.Is(reason, errFrameSize) {
 		level = slog.LevelInfo
-		graceful = true
+		linger = true
 	}
-	if reason, ok := errors.AsType[unsupportedVersion](err); ok {
-		c.noteUnsupported(reason)
-		graceful = true
+	if unsupported, ok := errors.AsType[unsupportedVersion](reason); ok {
+		c.noteUnsupported(unsupported)
+		linger = true
 	}
-	if graceful {
+	if linger {
 		c.client.Linger()
 	}
-	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.client.Address, "listener", c.info.Listener, "reason", err)
+	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.client.Address, "listener", c.info.Listener, "reason", reason)
 	c.close()
 	c.s.deps.Handlers.Disconnected(c.ctx, &c.info, sentAway)
 }
 
-// readRequests returns the reason why there are no more requests.
+// readRequests is the connection's loop. It returns the reason why there are no more requests.
 func (c *conn) readRequests() error {
 	for {
 		next, err := c.awaitRequest()
@@ -193,35 +207,39 @@ func (c *conn) readRequests() error {
 		if err != nil {
 			return err
 		}
-		x := &b.exchanges[0]
-		key := next.Key
-		rebalance := key == joinGroupKey || key == syncGroupKey
-		if rebalance {
+		api := b.exchanges[0].api
+		isRebalance := next.Key == joinGroupKey || next.Key == syncGroupKey
+		if isRebalance {
 			c.rebalancing.Store(true)
 		}
-		if key != apiVersionsKey && !c.used.Swap(true) {
+		isFirstUse := next.Key != apiVersionsKey && !c.used.Swap(true)
+		if isFirstUse {
 			c.drainIfRetiring()
 		}
-		reauthenticate, err := c.client.Admit(key)
-		switch {
-		case err != nil:
-			b.release()
-			c.drain()
-		case reauthenticate:
-			b.release()
-			err = c.reauthenticate(b.frame.data)
-		default:
-			err = b.run()
-		}
-		if err != nil {
+		if err := c.start(b, next.Key); err != nil {
 			return err
 		}
-		if rebalance && c.rebalancing.Swap(false) {
+		if isRebalance && c.rebalancing.Swap(false) {
 			c.drainIfRetiring()
 		}
 		c.refreshIdentity()
-		c.mute(x.api.MutedBy())
+		c.mute(api.MutedBy())
 	}
+}
+
+// start runs a batch if the connection's login still holds. A client that logs in again talks to the listener, and not to a handler.
+func (c *conn) start(b *batch, key int16) error {
+	isLogin, err := c.client.Admit(key)
+	if err != nil {
+		b.release()
+		c.drain()
+		return err
+	}
+	if isLogin {
+		b.release()
+		return c.reauthenticate(b.frame.data)
+	}
+	return b.run()
 }
 
 // begin waits until requests may begin, and puts them into the queue.
@@ -229,8 +247,9 @@ func (c *conn) begin(order handler.Order, xs []exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	waited := false
-	for ; !c.closed && !c.mayBegin(order); waited = true {
+	for !c.closed && !c.mayBegin(order) {
 		c.changed.Wait()
+		waited = true
 	}
 	if c.closed {
 		return net.ErrClosed
@@ -243,7 +262,8 @@ func (c *conn) begin(order handler.Order, xs []exchange) error {
 	c.s.metrics.inFlight.Add(int64(len(xs)))
 	now := c.s.deps.Now()
 	c.heldSince.Store(int64(now.Sub(c.s.began)))
-	if c.head > 0 && len(c.queue)+len(xs) > cap(c.queue) {
+	wouldGrow := len(c.queue)+len(xs) > cap(c.queue)
+	if wouldGrow && c.head > 0 { // Reuse the places of the responses that have left.
 		n := copy(c.queue, c.queue[c.head:])
 		clear(c.queue[n:])
 		c.queue = c.queue[:n]
@@ -268,14 +288,25 @@ func (c *conn) openPlaces() int {
 // mayBegin reports whether a request may start alongside the running ones. Unsent responses count too: a client that does not
 // read gets no more work done.
 func (c *conn) mayBegin(order handler.Order) bool {
-	if c.openPlaces() <= 0 || c.info.Memory.Backlogged() || order == handler.Fetches && c.running >= maxFetches {
+	if c.openPlaces() <= 0 || c.info.Memory.Backlogged() {
 		return false
 	}
-	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order
+	if c.running == 0 {
+		return true
+	}
+	// Kafka runs a connection's requests one after the other. Only those of one kind may overlap, where no client can tell.
+	switch order {
+	case handler.Produces:
+		return c.order == handler.Produces
+	case handler.Fetches:
+		return c.order == handler.Fetches && c.running < maxFetches
+	default:
+		return false
+	}
 }
 
-// settle waits until all started requests are answered, and reports whether the connection is open and draining.
-func (c *conn) settle() (draining bool) {
+// awaitAnswers waits until all started requests are answered, and reports whether the connection is open and draining.
+func (c *conn) awaitAnswers() (draining bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.running > 0 || c.writing {

@@ -37,7 +37,7 @@ func (c *conn) APIVersions(request []byte) ([]byte, error) {
 
 // reauthenticate hands the connection to the listener for a new login, once all earlier requests are answered.
 func (c *conn) reauthenticate(handshake []byte) error {
-	c.settle()
+	c.awaitAnswers()
 	if err := c.client.Reauthenticate(handshake, c.reader); err != nil {
 		return err
 	}

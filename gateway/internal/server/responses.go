@@ -49,20 +49,24 @@ func (c *conn) end(xs []*exchange) {
 		x.done = true
 	}
 	c.running -= len(xs)
-	due := !c.writing && c.queue[c.head].done
-	if due {
+	// Only the head of the queue may be sent, and only by one goroutine. If another one is writing, it finds these responses when it
+	// looks again, under this mutex.
+	mustWrite := !c.writing && c.queue[c.head].done
+	if mustWrite {
 		c.writing = true
 	}
 	// A produce request ends on a goroutine of its storage node, which must not wait for the client.
-	here := c.order != handler.Produces
-	pipelined := c.running >= gatherFrom
+	mayBlock := c.order != handler.Produces
+	othersEndSoon := c.running >= gatherFrom
 	c.changed.Broadcast()
 	c.mu.Unlock()
+	if !mustWrite {
+		return
+	}
 	switch {
-	case !due:
-	case here:
+	case mayBlock:
 		c.flush()
-	case pipelined:
+	case othersEndSoon:
 		c.s.workers.Go(c.gatherAndFlush)
 	default:
 		c.s.workers.Go(c.flush)

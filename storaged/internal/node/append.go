@@ -1,11 +1,6 @@
 package node
 
 import (
-	"iter"
-	"maps"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/cluster/storage"
@@ -14,7 +9,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// Append implements storage.Node.
+// Append implements storage.Node. It hands each partition to its replica, and does not wait: the last one to finish calls done.
 func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	if req.Acks < storage.AcksAll || req.Acks > storage.AcksLeader {
 		op := replica.NewAppendOp(req, done)
@@ -28,7 +23,8 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 		return
 	}
 	now := time.Now()
-	if req.WriterEpoch == storage.NoWriterEpoch {
+	fromCoordinatorOrTool := req.WriterEpoch != storage.NoWriterEpoch
+	if !fromCoordinatorOrTool {
 		bytes := 0
 		for i := range req.Partitions {
 			bytes += req.Partitions[i].RecordBytes()
@@ -43,14 +39,17 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
 	op := replica.NewAppendOp(req, done)
 	resolution := newResolution(req)
-	held := false
+	anyHeld := false
 	for i := range req.Partitions {
-		held = n.place(op, i, resolution) || held
+		if held := n.place(op, i, resolution); held {
+			anyHeld = true
+		}
 	}
 	if resolution != nil {
 		go n.resolve(resolution)
 	}
-	if held || acksAll {
+	// As in Kafka, the timeout bounds the wait for others, and not a write to the leader's own disk.
+	if anyHeld || acksAll {
 		n.timeouts.Watch(op, now, timeout)
 	} else {
 		n.timeouts.List(op)
@@ -70,11 +69,13 @@ func (n *Node) redirectStuck() {
 	})
 }
 
-// place routes one partition of an append to its replica, or holds it until the image shows whether there is one, and until its
-// reference is resolved. The resolution is nil for an append that has come with all its records.
+// place sends one partition of an append to its replica, refuses it, or holds it. The resolution is nil for an append that has come
+// with all its records.
 func (n *Node) place(op *replica.AppendOp, i int, resolution *resolution) (held bool) {
 	k := appendKey(op, i)
-	if n.held.count.Load() == 0 && resolution == nil && op.Request().Chain == 0 {
+	// Nearly every append has nothing to wait for and nothing to overtake, and takes no lock here.
+	usesRelay := resolution != nil || op.Request().Chain != 0
+	if n.held.count.Load() == 0 && !usesRelay {
 		if r, where := n.routeAppend(op.Request(), k); where == toReplica {
 			r.Append(op, i)
 			return false
@@ -84,27 +85,34 @@ func (n *Node) place(op *replica.AppendOp, i int, resolution *resolution) (held 
 	if op.Request().Partitions[i].Unresolved() {
 		h.resolution = resolution
 	}
-	n.held.mu.Lock()
-	var r *replica.Replica
-	where := toHold
-	// An append must not overtake those held for the same partition.
-	if len(n.held.byKey[k]) == 0 {
-		r, where = n.routeFirst(h, k)
-	}
-	if where == toHold {
-		n.held.add(k, h)
-		n.held.mu.Unlock()
+	where := n.placeBehindHeld(h, k)
+	switch where {
+	case toHold:
 		op.Held(i)
-		return true
+	case toRefusal, toResend:
+		n.refuse(op, i, where) // Its callback may append again, so this runs outside of the lock.
+	case toReplica:
 	}
-	if where == toReplica {
-		r.Append(op, i)
+	return where == toHold
+}
+
+// placeBehindHeld gives an append to its replica or holds it, without overtaking those that are held. It leaves a refusal to the caller.
+func (n *Node) placeBehindHeld(h heldAppend, k kafka.TopicIDPartition) appendRoute {
+	n.held.mu.Lock()
+	defer n.held.mu.Unlock()
+	if len(n.held.byKey[k]) > 0 {
+		n.held.add(k, h)
+		return toHold
 	}
-	n.held.mu.Unlock()
-	if where != toReplica {
-		n.refuse(op, i, where)
+	r, where := n.routeFirst(h, k)
+	switch where {
+	case toHold:
+		n.held.add(k, h)
+	case toReplica:
+		r.Append(h.op, h.index)
+	case toRefusal, toResend:
 	}
-	return false
+	return where
 }
 
 func appendKey(op *replica.AppendOp, i int) kafka.TopicIDPartition {
@@ -112,11 +120,14 @@ func appendKey(op *replica.AppendOp, i int) kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}
 }
 
+// appendRoute is where one partition of an append goes.
 type appendRoute int8
 
 const (
 	toReplica appendRoute = iota
+	// toHold makes it wait for a newer image, or for its records from the relay.
 	toHold
+	// toRefusal answers that this node has no such replica.
 	toRefusal
 	// toResend refuses a batch because of a reference that could not be resolved.
 	toResend
@@ -126,111 +137,29 @@ const (
 // image.
 func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
 	r := n.replicas.Lookup(k)
-	behind := n.AppliedOffset() < req.MetadataOffset && n.replicas.Running()
-	switch {
-	case r == nil && behind:
-		return nil, toHold
-	case r == nil:
-		return nil, toRefusal
-	case behind && (!r.View().Leads() || n.writerAhead(req, r) || req.Mirrored || r.View().Mirror.RefusesClients()):
+	senderKnowsMore := n.AppliedOffset() < req.MetadataOffset && n.replicas.Running()
+	if senderKnowsMore && n.imageMayDecide(req, r) {
 		return nil, toHold
 	}
+	if r == nil {
+		return nil, toRefusal
+	}
 	return r, toReplica
+}
+
+// imageMayDecide reports whether a newer image could turn the refusal of an append into its acceptance. The replica may be nil.
+func (n *Node) imageMayDecide(req *storage.AppendRequest, r *replica.Replica) bool {
+	if r == nil || !r.View().Leads() {
+		return true
+	}
+	// A mirror's state says who may write to it: its link, or clients.
+	dependsOnMirror := req.Mirrored || r.View().Mirror.RefusesClients()
+	return dependsOnMirror || n.writerAhead(req, r)
 }
 
 // writerAhead reports whether a coordinator writes with a shard epoch that this node does not know yet.
 func (n *Node) writerAhead(req *storage.AppendRequest, r *replica.Replica) bool {
 	return req.WriterEpoch > n.replicas.Newest().Shard(r.Shards(), r.Key().Partition).Epoch
-}
-
-// heldAppends are the appends that wait for the image or for the relay, in call order per partition.
-type heldAppends struct {
-	count  atomic.Int64
-	mu     sync.Mutex
-	byKey  map[kafka.TopicIDPartition][]heldAppend
-	broken brokenChains
-}
-
-type heldAppend struct {
-	op    *replica.AppendOp
-	index int
-	// resolution is set if the batch has come as a reference.
-	resolution *resolution
-}
-
-func (h *heldAppends) add(k kafka.TopicIDPartition, a heldAppend) {
-	if h.byKey == nil {
-		h.byKey = map[kafka.TopicIDPartition][]heldAppend{}
-	}
-	h.byKey[k] = append(h.byKey[k], a)
-	h.count.Add(1)
-}
-
-// routeFirst decides about an append that has none held before it. The mutex of heldAppends is held.
-func (n *Node) routeFirst(h heldAppend, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
-	chain := h.op.Request().Chain
-	p := &h.op.Request().Partitions[h.index]
-	switch {
-	case h.resolution.fill(p, h.index):
-		return nil, toHold
-	case p.Unresolved(), h.op.Settled(h.index):
-		// One that has timed out keeps its answer, and must not be overtaken either.
-		n.held.broken.add(chain, time.Now())
-		return nil, toResend
-	case n.held.broken.has(chain):
-		return nil, toResend
-	}
-	return n.routeAppend(h.op.Request(), k)
-}
-
-// resolve asks the relay for the bytes of an append whose partitions have been placed, and releases them.
-func (n *Node) resolve(r *resolution) {
-	r.finish(n.o.Resolver.Resolve(r.references))
-	n.release(slices.Values(r.keys))
-}
-
-// releaseHeld releases the held appends that the applied image resolves, and those that have timed out.
-func (n *Node) releaseHeld() {
-	if n.held.count.Load() > 0 {
-		n.release(func(yield func(kafka.TopicIDPartition) bool) { maps.Keys(n.held.byKey)(yield) })
-	}
-}
-
-// release releases what need not be held any longer in some partitions. It reads them with the mutex of heldAppends held.
-func (n *Node) release(keys iter.Seq[kafka.TopicIDPartition]) {
-	type refusal struct {
-		heldAppend
-		where appendRoute
-	}
-	var refused []refusal
-	n.held.mu.Lock()
-	for k := range keys {
-		waiting := n.held.byKey[k]
-		taken := 0
-		for _, h := range waiting {
-			r, where := n.routeFirst(h, k)
-			if where == toHold {
-				break
-			}
-			if where == toReplica {
-				r.Append(h.op, h.index)
-			} else {
-				refused = append(refused, refusal{h, where})
-			}
-			taken++
-		}
-		n.held.count.Add(-int64(taken))
-		if taken == len(waiting) {
-			delete(n.held.byKey, k)
-		} else {
-			n.held.byKey[k] = waiting[taken:]
-		}
-	}
-	n.held.mu.Unlock()
-	// Callbacks may append again, so they run outside of the lock.
-	for _, h := range refused {
-		n.refuse(h.op, h.index, h.where)
-	}
 }
 
 // refuse answers a partition that no replica gets.

@@ -100,6 +100,7 @@ func (p *Partition) CheckAppend(acksAll bool) errcode.Code {
 
 // Appended records the leader's new log end.
 func (p *Partition) Appended(now time.Time, logEnd int64) Effects {
+	// Followers name only the partitions that have changed. One that was at the end has been caught up until its node's last fetch.
 	if p.config.LastContact != nil {
 		for i := range p.followers {
 			if f := &p.followers[i]; f.known && f.logEnd == p.logEnd {
@@ -175,6 +176,7 @@ func (p *Partition) FollowerFetched(now time.Time, fetch FollowerFetch) Effects 
 	case fetch.FetchOffset >= fetch.LeaderEnd:
 		f.caughtUp = later(f.caughtUp, fetch.At)
 	case fetch.FetchOffset >= f.leaderEndThen:
+		// Under a steady load it is never at the end, but it has all that the leader had at its previous fetch.
 		f.caughtUp = later(f.caughtUp, f.lastFetch)
 	}
 	f.epoch = fetch.BrokerEpoch
@@ -209,7 +211,11 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// advance moves the leader's high watermark as far as the replicas allow, and reports which acknowledgements that releases.
+// advance moves the leader's high watermark as far as the replicas allow. It never moves back.
+//
+// Every replica that the controller may elect has all records below the high watermark. So it waits for the ISR, and also for a follower
+// whose entry the controller may have accepted without our knowing. Below min.insync.replicas it stands still, which keeps the
+// replicas that have left the ISR since then eligible.
 //
 // Followers that are caught up and may join the ISR count as members: otherwise a follower that comes back could chase a high
 // watermark that the leader alone moves, and never catch it.
@@ -223,7 +229,7 @@ func (p *Partition) advance(now time.Time, out *Effects) {
 		if f.logEnd >= end {
 			continue
 		}
-		if p.inMaximalISR(f.id) || f.isCaughtUp(now, p.logEnd, p.config.ReplicaLagTimeMax) && p.mayJoin(f) {
+		if p.inMaximalISR(f.id) || p.isAboutToJoin(now, f) {
 			end = f.logEnd
 		}
 	}
@@ -232,6 +238,10 @@ func (p *Partition) advance(now time.Time, out *Effects) {
 	}
 	p.highWatermark = end
 	out.HighWatermarkMoved = true
+}
+
+func (p *Partition) isAboutToJoin(now time.Time, f *follower) bool {
+	return f.isCaughtUp(now, p.logEnd, p.config.ReplicaLagTimeMax) && p.mayJoin(f)
 }
 
 // CopiedTo is the offset below which every replica that could succeed this leader has the records, or UnknownOffset. Unlike the high

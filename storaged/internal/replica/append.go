@@ -33,7 +33,8 @@ func (r *Replica) Append(op *AppendOp, index int) {
 	r.post(event{append: appendEvent{op, index}})
 }
 
-// appendAll validates appends in order and writes the accepted ones together.
+// appendAll validates appends in order and writes the accepted ones together. An accepted batch is staged: it has its offsets, but
+// is not in the log yet. Nothing is staged when appendAll returns, so no other event of the loop sees that state.
 func (r *Replica) appendAll(events []event) {
 	now := r.env.now()
 	r.setTimeRules(now)
@@ -56,15 +57,17 @@ func (r *Replica) appendAll(events []event) {
 			r.handOverProducerID(now, a)
 		}
 		batch := r.staged.spareBatch()
-		switch v := r.judge(a, r.staged.nextOffset(r.machine.LogEnd()), batch); v.action {
+		nextOffset := r.staged.nextOffset(r.machine.LogEnd())
+		d := r.judge(a, nextOffset, batch)
+		switch d.action {
 		case actionWrite:
 			r.stage(now, a, batch)
 		case actionDuplicate:
-			r.answerDuplicate(now, a, v.original)
+			r.answerDuplicate(now, a, d.original)
 		case actionWait:
 			r.awaitVerification(now, a, batch.Header())
 		case actionRefuse:
-			r.refuse(a, v.err)
+			r.refuse(a, d.err)
 		}
 	}
 	r.write(now)
@@ -93,24 +96,29 @@ func (r *Replica) countIn(bytes, records int64) {
 // answerDuplicate acknowledges a retried batch once its original is as durable as the retry asks for.
 func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup producerstate.Duplicate) {
 	a.op.free(a.index)
-	if dup.LastOffset >= r.machine.LogEnd() {
-		// It duplicates a batch that is still staged.
+	isWritten := func() bool { return dup.LastOffset < r.machine.LogEnd() }
+	if !isWritten() { // The original is still staged.
 		r.write(now)
 	}
 	// For a duplicate batch Kafka returns its largest timestamp as the log append time, regardless of the topic's timestamp
 	// type.
 	res := appendResult{dup.BaseOffset, dup.TimestampMs, r.machine.LogStart()}
+	ack := waitingAck{appendEvent: a, offset: dup.LastOffset + 1, result: res, since: now}
+	isCommitted := dup.LastOffset < r.machine.HighWatermark()
 	switch {
-	case dup.LastOffset >= r.machine.LogEnd():
-		a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
-			p.Error = errcode.KafkaStorageError
-			p.OutcomeUnknown = true
-		})
-	case a.op.req.Acks == storage.AcksAll && dup.LastOffset >= r.machine.HighWatermark():
-		r.acks.add(waitingAck{a, dup.LastOffset + 1, res, now})
+	case !isWritten():
+		a.op.settle(a.index, writeFailed)
+	case a.op.req.Acks == storage.AcksAll && !isCommitted:
+		r.acks.add(ack)
 	default:
-		r.settleAsLeader(waitingAck{a, dup.LastOffset + 1, res, now})
+		r.settleAsLeader(ack)
 	}
+}
+
+// writeFailed is the result of a batch that the disk has refused. A part of the write may have reached it.
+func writeFailed(p *storage.PartitionAppendResult) {
+	p.Error = errcode.KafkaStorageError
+	p.OutcomeUnknown = true
 }
 
 // write writes the staged appends, then acknowledges each one or parks it until it is replicated.
@@ -124,10 +132,7 @@ func (r *Replica) write(now time.Time) {
 	}
 	if err != nil {
 		for _, s := range r.staged.appends {
-			s.op.settle(s.index, func(p *storage.PartitionAppendResult) {
-				p.Error = errcode.KafkaStorageError
-				p.OutcomeUnknown = true
-			})
+			s.op.settle(s.index, writeFailed)
 		}
 		r.staged.clear()
 		r.fail(fmt.Errorf("append: %w", err))

@@ -14,8 +14,8 @@ import (
 // AppendOp is an append request in progress: it collects the outcomes of its partitions, in whatever order they come, and
 // answers once all have arrived or the timeout has expired.
 //
-// Each partition settles once. A timeout before the write starts reports the batch as not written; after that, the outcome is
-// unknown.
+// A partition is settled when it has its outcome. Its replica and the timer race for that, and the first one counts. A timeout before
+// the replica has the batch reports it as not written; after that, the outcome is unknown.
 type AppendOp struct {
 	req  *storage.AppendRequest
 	done func(*storage.AppendResult)
@@ -27,12 +27,13 @@ type AppendOp struct {
 	// freed counts the partitions whose records are gone.
 	freed atomic.Int32
 
-	mu      sync.Mutex
-	gather  *gather
-	result  storage.AppendResult
-	stages  []stage
-	pending int
-	timer   *time.Timer
+	mu sync.Mutex
+	// verification collects what the partitions have to ask their transaction's coordinator.
+	verification *gather
+	result       storage.AppendResult
+	stages       []stage
+	pending      int
+	timer        *time.Timer
 	// overdue means that the timeout has passed and only writes are still awaited.
 	overdue bool
 	// timeouts is the list that the append was put in. Its mutex guards slot.
@@ -70,7 +71,7 @@ func NewAppendOp(req *storage.AppendRequest, done func(*storage.AppendResult)) *
 		op.arrived = new(time.Now())
 	}
 	if req.TransactionalID != "" && n > 1 {
-		op.gather = &gather{left: n, has: make([]bool, n)}
+		op.verification = &gather{left: n, has: make([]bool, n)}
 	}
 	op.result.Partitions = make([]storage.PartitionAppendResult, n)
 	for i := range req.Partitions {
@@ -123,7 +124,8 @@ func (op *AppendOp) expire(extra time.Duration) {
 	stages := slices.Clone(op.stages)
 	op.mu.Unlock()
 	for i, s := range stages {
-		if extra <= 0 || s == stageHeld || s == stageReplicating {
+		waitsForOthers := s == stageHeld || s == stageReplicating
+		if extra <= 0 || waitsForOthers {
 			op.timeOut(i)
 		}
 	}
@@ -189,30 +191,34 @@ func (op *AppendOp) chargeStage(i int) {
 }
 
 // settle sets a partition's outcome, unless it already has one, and answers the request once the last partition settles.
-func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
+func (op *AppendOp) settle(i int, setOutcome func(*storage.PartitionAppendResult)) {
 	op.mu.Lock()
 	if op.stages[i] == stageSettled {
 		op.mu.Unlock()
 		return
 	}
-	questions := op.gather.said(i)
-	set(&op.result.Partitions[i])
+	// The other partitions may be waiting for this one, in order to ask the coordinator together.
+	questions := op.verification.report(i)
+	setOutcome(&op.result.Partitions[i])
 	op.enter(i, stageSettled)
 	op.pending--
-	last := op.pending == 0
+	isLast := op.pending == 0
 	timer := op.timer
 	timeouts := op.timeouts
 	op.mu.Unlock()
+
+	// The rest calls code that may come back to this append, so the mutex is free.
 	questions.send()
-	if last {
-		if timer != nil {
-			timer.Stop()
-		}
-		if timeouts != nil {
-			timeouts.forget(op)
-		}
-		op.done(&op.result)
+	if !isLast {
+		return
 	}
+	if timer != nil {
+		timer.Stop()
+	}
+	if timeouts != nil {
+		timeouts.forget(op)
+	}
+	op.done(&op.result)
 }
 
 // Refuse settles a partition whose batch no replica has taken, and frees its records.

@@ -16,8 +16,8 @@ type questions struct {
 	to   func(*transactionclient.Question)
 }
 
-// said records that a partition has reported whether it has a query. After the last partition it returns all queries.
-func (g *gather) said(i int) questions {
+// report records that a partition has reported whether it has a query. After the last partition it returns all queries.
+func (g *gather) report(i int) questions {
 	if g == nil || g.has[i] {
 		return questions{}
 	}
@@ -51,25 +51,25 @@ func (q questions) send() {
 // ask submits a partition's query, batched with those of the request's other partitions unless they were already sent.
 func (op *AppendOp) ask(i int, to func(*transactionclient.Question), q transactionclient.Question) {
 	op.mu.Lock()
-	if op.gather == nil || op.gather.has[i] {
+	if op.verification == nil || op.verification.has[i] {
 		op.mu.Unlock()
 		to(new(q))
 		return
 	}
-	op.gather.to = to
-	op.gather.add(q)
-	all := op.gather.said(i)
+	op.verification.to = to
+	op.verification.add(q)
+	all := op.verification.report(i)
 	op.mu.Unlock()
 	all.send()
 }
 
 // decided records that a partition has no query, at least for now.
 func (op *AppendOp) decided(i int) {
-	if op.gather == nil {
+	if op.verification == nil {
 		return
 	}
 	op.mu.Lock()
-	all := op.gather.said(i)
+	all := op.verification.report(i)
 	op.mu.Unlock()
 	all.send()
 }

@@ -29,8 +29,8 @@ const (
 	actionRefuse
 )
 
-// verdict is the decision about one partition of an append.
-type verdict struct {
+// decision is what judge has decided about one partition of an append.
+type decision struct {
 	action action
 	// original is set with actionDuplicate, and err with actionRefuse.
 	original producerstate.Duplicate
@@ -38,11 +38,11 @@ type verdict struct {
 }
 
 // writeUnless refuses an append if there is an error.
-func writeUnless(err error) verdict {
+func writeUnless(err error) decision {
 	if err != nil {
-		return verdict{action: actionRefuse, err: err}
+		return decision{action: actionRefuse, err: err}
 	}
-	return verdict{action: actionWrite}
+	return decision{action: actionWrite}
 }
 
 // errStaleProducer marks an old producer epoch found during verification, before the log has seen the batch.
@@ -51,7 +51,7 @@ var errStaleProducer = errors.New("the producer has a newer epoch")
 // judge decides about an append whose first record would get offset next, and decodes its stamped batch into batch. It
 // answers nobody and writes nothing; the log only notes the sequence numbers of a batch that passes, so that the batches
 // of one write can be judged in a row. The order of the steps determines the error code and matches Kafka's.
-func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) verdict {
+func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) decision {
 	req := a.op.req
 	part := &a.op.req.Partitions[a.index]
 
@@ -67,7 +67,7 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 		}
 	}
 
-	// 3. The batch must be valid. Kafka verifies a transaction first, so that verdict takes precedence.
+	// 3. The batch must be valid, and a transactional one must belong to an open transaction.
 	fromClient := req.WriterEpoch < 0 && a.op.marker == nil
 	r.rules.APIVersion = req.APIVersion
 	r.rules.Origin = recordbatch.FromCoordinator
@@ -76,40 +76,60 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 	}
 	invalid := r.validate(part.Records, batch)
 	h := batch.Header()
-	transactional := fromClient && h.Magic() == recordbatch.Magic && h.HasProducerID() && h.IsTransactional()
+	isTransactional := fromClient && h.Magic() == recordbatch.Magic && h.HasProducerID() && h.IsTransactional()
 	h.SetBaseOffset(next)
 	h.SetLeaderEpoch(r.machine.LeaderEpoch())
-	if transactional && (invalid == nil || h.ProducerID() != r.verified.producerID) {
-		if v := r.judgeTransaction(req, h); v.action != actionWrite {
-			return v
+	// Kafka asks the coordinator before it validates. So an invalid batch is refused as such only once the coordinator has answered.
+	hasCoordinatorsAnswer := isTransactional && h.ProducerID() == r.verified.producerID
+	if isTransactional && (invalid == nil || !hasCoordinatorsAnswer) {
+		if d := r.judgeTransaction(req, h); d.action != actionWrite {
+			return d
 		}
 	}
-	if invalid == nil && fromClient && r.room.tally != nil {
-		invalid = r.room.admit(h, part.Records.Len(), r.Log().Producers(), len(r.View().ISR), r.config.RemoteStorageEnable)
-	}
-	if invalid != nil || !h.HasProducerID() {
+	if invalid != nil {
 		return writeUnless(invalid)
 	}
 
-	// 4. The batch must follow its producer's earlier ones. A coordinator has checked that for its own shard.
-	if m := a.op.marker; m != nil {
-		err := r.Log().Producers().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion)
-		if errcode.Of(err) == errcode.TransactionCoordinatorFenced && r.hasSourcesCoordinator(h.ProducerID()) {
-			err = nil
+	// 4. The topic's tenant must have room.
+	if fromClient && r.room.tally != nil {
+		err := r.room.admit(h, part.Records.Len(), r.Log().Producers(), len(r.View().ISR), r.config.RemoteStorageEnable)
+		if err != nil {
+			return writeUnless(err)
 		}
+	}
+
+	// 5. The batch must follow its producer's earlier ones. A coordinator has checked that for its own shard.
+	switch {
+	case !h.HasProducerID():
+		return decision{action: actionWrite}
+	case a.op.marker != nil:
+		return writeUnless(r.checkMarker(h, a.op.marker))
+	case fromClient:
+		return r.judgeSequence(h)
+	}
+	return decision{action: actionWrite}
+}
+
+// checkMarker refuses a marker from an old producer epoch, or from a coordinator that has been replaced.
+func (r *Replica) checkMarker(h recordbatch.Header, m *Marker) error {
+	err := r.Log().Producers().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion)
+	// A former mirror has the coordinator epochs of another cluster, which fence nobody here.
+	if errcode.Of(err) == errcode.TransactionCoordinatorFenced && r.hasSourcesCoordinator(h.ProducerID()) {
+		return nil
+	}
+	return err
+}
+
+// judgeSequence accepts the next batch of an idempotent producer, and recognizes the retry of one of its last batches.
+func (r *Replica) judgeSequence(h recordbatch.Header) decision {
+	original, err := r.Log().Producers().Check(h, recordbatch.FromClient)
+	if !original.Found {
 		return writeUnless(err)
 	}
-	if !fromClient {
-		return verdict{action: actionWrite}
+	if err := r.checkDuplicate(h, original); err != nil {
+		return writeUnless(err)
 	}
-	original, err := r.Log().Producers().Check(h, recordbatch.FromClient)
-	if original.Found {
-		err = r.checkDuplicate(h, original)
-		if err == nil {
-			return verdict{action: actionDuplicate, original: original}
-		}
-	}
-	return writeUnless(err)
+	return decision{action: actionDuplicate, original: original}
 }
 
 func (r *Replica) checkEndOffset(part *storage.PartitionAppend, end int64) error {
@@ -120,7 +140,7 @@ func (r *Replica) checkEndOffset(part *storage.PartitionAppend, end int64) error
 }
 
 // judgeTransaction decides whether a client's transactional batch needs verification. actionWrite means no objection.
-func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Header) verdict {
+func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Header) decision {
 	if h.ProducerID() == r.verified.producerID && h.ProducerEpoch() == r.verified.epoch {
 		return writeUnless(r.checkVerified(h))
 	}
@@ -128,17 +148,17 @@ func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Hea
 	pending := r.verifications.byProducer[h.ProducerID()]
 	switch {
 	case s.Duplicate.Found:
-		return verdict{action: actionWrite} // Step 4 answers it.
+		return decision{action: actionWrite} // judgeSequence answers it.
 	case h.ProducerEpoch() < s.Epoch:
 		return writeUnless(errcode.InvalidProducerEpoch.Wrap(errStaleProducer))
 	case s.InTransaction, req.APIVersion < addingVersion && !r.env.Transactions.Verify():
-		return verdict{action: actionWrite}
+		return decision{action: actionWrite}
 	case req.TransactionalID == "":
 		return writeUnless(errcode.InvalidRequest.Errorf("there is no transaction with an empty transactional id"))
 	case pending != nil && pending.asked && h.ProducerEpoch() < pending.epoch:
 		return writeUnless(errcode.InvalidProducerEpoch.Wrap(errStaleProducer))
 	}
-	return verdict{action: actionWait}
+	return decision{action: actionWait}
 }
 
 // admit runs the checks that do not depend on the batch.
@@ -147,6 +167,7 @@ func (r *Replica) admit(op *AppendOp) error {
 	if r.failed {
 		return errcode.KafkaStorageError.Err()
 	}
+	// A replica that does not lead must say so whatever else is wrong, or the client would not look for the leader.
 	if err := r.mirror.Admit(r, op.req.Mirrored, op.marker != nil); err != nil && r.View().Leads() {
 		return err
 	}
@@ -156,19 +177,18 @@ func (r *Replica) admit(op *AppendOp) error {
 	if code := r.machine.CheckAppend(req.Acks == storage.AcksAll); code != errcode.None {
 		return code.Err()
 	}
-	if req.WriterEpoch == storage.AdminWriterEpoch {
+	isInternal := r.shards != 0
+	switch {
+	case req.WriterEpoch == storage.AdminWriterEpoch:
 		return nil
+	case req.WriterEpoch != storage.NoWriterEpoch:
+		return r.admitWriter(req)
+	case isInternal && op.marker != nil:
+		return errcode.InvalidRequest.Errorf("markers of %s are written by the owner of the shard", r.topic)
+	case isInternal:
+		return errcode.InvalidTopicException.Errorf("Cannot append to internal topic %s", r.topic)
 	}
-	if req.WriterEpoch == storage.NoWriterEpoch {
-		if r.shards != 0 && op.marker != nil {
-			return errcode.InvalidRequest.Errorf("markers of %s are written by the owner of the shard", r.topic)
-		}
-		if r.shards != 0 {
-			return errcode.InvalidTopicException.Errorf("Cannot append to internal topic %s", r.topic)
-		}
-		return nil
-	}
-	return r.admitWriter(req)
+	return nil
 }
 
 // admitWriter fences coordinators that have lost their shard: an append must never follow an append or a read by the owner of a

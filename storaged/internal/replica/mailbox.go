@@ -15,7 +15,8 @@ type event struct {
 	do      func()
 }
 
-// mailbox queues events for the loop.
+// mailbox queues events for the replica's loop. The loop alone changes the replica and its log, so they need no lock. It runs on a
+// goroutine only while there are events.
 type mailbox struct {
 	mu    sync.Mutex
 	queue []event
@@ -38,13 +39,13 @@ type scratch struct {
 func (r *Replica) post(e event) {
 	b := &r.box
 	b.mu.Lock()
-	start := r.scratch == nil
-	if start {
+	wasIdle := r.scratch == nil
+	if wasIdle {
 		r.borrowScratch()
 	}
 	b.queue = append(b.queue, e)
 	b.mu.Unlock()
-	if start {
+	if wasIdle {
 		r.env.Workers.Go(b.loop)
 	}
 }
