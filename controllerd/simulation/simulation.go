@@ -70,7 +70,7 @@ type Decided struct {
 // Handle decides on a request.
 func (c *Controller) Handle(now time.Time, req kmsg.Request) Decided {
 	c.manager.At(now)
-	d, ok := c.manager.Handle(req, "", true)
+	d, ok := c.manager.Handle(req, rules.Caller{Trusted: true})
 	if !ok {
 		return Decided{Err: fmt.Errorf("controllers do not answer %T", req)}
 	}

@@ -121,7 +121,7 @@ func (w *world) apply(d rules.Decision) any {
 
 func (w *world) handle(req kmsg.Request) any {
 	req.SetVersion(req.MaxVersion())
-	d, _ := w.manager.Handle(req, "User:admin", false)
+	d, _ := w.manager.Handle(req, rules.Caller{Principal: "User:admin"})
 	return w.apply(d)
 }
 

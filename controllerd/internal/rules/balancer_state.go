@@ -42,7 +42,7 @@ func (b *balancing) isMarked(prefix string, node int32) bool {
 
 func (b *balancing) isDraining(node int32) bool { return b.isMarked(balance.LeavingPrefix, node) }
 
-// ChangeBalancer stores a change that the planner has found possible.
+// ChangeBalancer stores a change that the planner has found possible. Only a gateway asks, in its own name.
 func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	records, err := m.topicRequests(c)
 	if err != nil {
@@ -89,7 +89,7 @@ func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record,
 		factor := c.Replicas[name]
 		var value *string
 		if factor > 0 {
-			if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) { t.Replicas = factor }); err != nil {
+			if err := m.checkTopicChange(ownRequest(), t, 0, func(t *topicpolicy.Topic) { t.Replicas = factor }); err != nil {
 				return nil, err
 			}
 			value = new(strconv.Itoa(factor))
@@ -127,8 +127,8 @@ func (p *placedManually) add(topic uuid.UUID, first, count int) {
 
 // pin returns the records that keep the balancer from undoing manual placements. Tenants cannot pin, because the placement of
 // replicas is the operator's business.
-func (b *balancing) pin(placed placedManually, asker tenant.Prefix) (records []metarecord.Record) {
-	if asker != "" {
+func (b *balancing) pin(placed placedManually, caller tenant.Prefix) (records []metarecord.Record) {
+	if caller != "" {
 		return nil
 	}
 	slices.SortFunc(placed, comparePartitions)

@@ -41,7 +41,7 @@ func BenchmarkCreatePartitions(b *testing.B) {
 			}
 			for b.Loop() {
 				for range 20 {
-					if d := w.m.CreateTopics(req); len(d.Records) < 5000 {
+					if d := w.m.createTopics(request{}, req); len(d.Records) < 5000 {
 						b.Fatalf("got %+v, want 5,000 partitions", d.Reply)
 					}
 				}

@@ -540,7 +540,7 @@ func TestReassignmentDropsELR(t *testing.T) {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	to := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Replicas: []int32{2}}
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "a", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{to}}}
-	w.apply(w.m.AlterPartitionReassignments(req))
+	w.apply(w.m.alterPartitionReassignments(request{}, req))
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
 }
 
@@ -561,7 +561,7 @@ func TestReassignmentReplaced(t *testing.T) {
 				req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 				req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "a",
 					Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: target}}}}
-				w.apply(w.m.AlterPartitionReassignments(req))
+				w.apply(w.m.alterPartitionReassignments(request{}, req))
 			}
 			p := w.partition("a", 0)
 			if !slices.Equal(p.Replicas, c.replicas) || !slices.Equal(p.AddingReplicas, c.adding) || !slices.Equal(p.RemovingReplicas, c.removing) {
@@ -587,7 +587,7 @@ func TestReassignment(t *testing.T) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "a",
 			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: partition, Replicas: replicas}}}}
-		return errcode.Code(w.apply(w.m.AlterPartitionReassignments(req)).(*kmsg.AlterPartitionAssignmentsResponse).Topics[0].Partitions[0].ErrorCode)
+		return errcode.Code(w.apply(w.m.alterPartitionReassignments(request{}, req)).(*kmsg.AlterPartitionAssignmentsResponse).Topics[0].Partitions[0].ErrorCode)
 	}
 	list := func() []kmsg.ListPartitionReassignmentsResponseTopic {
 		return w.m.ListPartitionReassignments(kmsg.NewPtrListPartitionReassignmentsRequest(), "").Reply.(*kmsg.ListPartitionReassignmentsResponse).Topics
@@ -646,7 +646,7 @@ func TestReassignment(t *testing.T) {
 	v1.AllowReplicationFactorChange = false
 	v1.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "a",
 		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2, 3}}}}}
-	resp := w.apply(w.m.AlterPartitionReassignments(v1)).(*kmsg.AlterPartitionAssignmentsResponse)
+	resp := w.apply(w.m.alterPartitionReassignments(request{}, v1)).(*kmsg.AlterPartitionAssignmentsResponse)
 	if code := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); code != errcode.InvalidReplicationFactor {
 		t.Fatalf("the reassignment returned %s, want INVALID_REPLICATION_FACTOR", code.Name())
 	}

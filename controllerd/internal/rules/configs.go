@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -29,14 +28,14 @@ func (m *Manager) node() *configdef.Node {
 	return metadata.Configs(m.image, m.settings.Node)
 }
 
-// IncrementalAlterConfigs changes single configs of resources. Each resource has its own result; those that can be changed
+// incrementalAlterConfigs changes single configs of resources. Each resource has its own result; those that can be changed
 // are changed together.
-func (m *Manager) IncrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest) Decision {
-	return m.alterResources(req, false)
+func (m *Manager) incrementalAlterConfigs(from request, req *kmsg.IncrementalAlterConfigsRequest) Decision {
+	return m.alterResources(from, req, false)
 }
 
-// AlterConfigs replaces all configs of resources.
-func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
+// alterConfigs replaces all configs of resources.
+func (m *Manager) alterConfigs(from request, req *kmsg.AlterConfigsRequest) Decision {
 	sets := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: req.ValidateOnly}
 	for _, r := range req.Resources {
 		set := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
@@ -45,7 +44,7 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 		}
 		sets.Resources = append(sets.Resources, set)
 	}
-	d := m.alterResources(sets, true)
+	d := m.alterResources(from, sets, true)
 	resp := &kmsg.AlterConfigsResponse{Version: req.Version}
 	for _, r := range d.Reply.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource(r))
@@ -56,6 +55,7 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 
 // configRequest is what the resources of one request share.
 type configRequest struct {
+	from request
 	// replace means that the request only sets configs, and those that it does not name are deleted.
 	replace bool
 	// named is how often the request names each resource.
@@ -68,8 +68,10 @@ type configRequest struct {
 }
 
 // alterResources decides on a request.
-func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, replace bool) Decision {
-	q := &configRequest{replace: replace, named: map[resourceName]int{}, granted: m.newGrants(), altered: map[string]map[string]string{}}
+func (m *Manager) alterResources(from request, req *kmsg.IncrementalAlterConfigsRequest, replace bool) Decision {
+	q := &configRequest{
+		from: from, replace: replace, named: map[resourceName]int{}, granted: m.newGrants(), altered: map[string]map[string]string{},
+	}
 	for _, r := range req.Resources {
 		q.named[resourceName{r.ResourceType, r.ResourceName}]++
 	}
@@ -82,7 +84,7 @@ func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, repla
 			if (r.ResourceType == kmsg.ConfigResourceTypeBroker) != ofBrokers {
 				continue
 			}
-			records, err := m.alterConfigs(q, resourceName{r.ResourceType, r.ResourceName}, alterationsOf(r))
+			records, err := m.alterResource(q, resourceName{r.ResourceType, r.ResourceName}, alterationsOf(r))
 			d.Records = append(d.Records, records...)
 			out := &resp.Resources[i]
 			*out = kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
@@ -110,8 +112,8 @@ func alterationsOf(r kmsg.IncrementalAlterConfigsRequestResource) []configdef.Al
 	return alterations
 }
 
-// alterConfigs returns the records for one resource.
-func (m *Manager) alterConfigs(q *configRequest, r resourceName, alterations []configdef.Alteration) ([]metarecord.Record, error) {
+// alterResource returns the records for one resource.
+func (m *Manager) alterResource(q *configRequest, r resourceName, alterations []configdef.Alteration) ([]metarecord.Record, error) {
 	if q.named[r] > 1 {
 		return nil, errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
 	}
@@ -155,7 +157,7 @@ func (m *Manager) alterConfigs(q *configRequest, r resourceName, alterations []c
 			after[c.Name] = *c.Value
 		}
 	}
-	is := m.withOwnConfigs(r.resource(), was, after)
+	is := m.withOwnConfigs(q.from, r.resource(), was, after)
 	if err := m.checkConfigs(r, kind, is.Stored(), was.Stored()); err != nil {
 		return nil, err
 	}
@@ -176,15 +178,20 @@ func (m *Manager) alterConfigs(q *configRequest, r resourceName, alterations []c
 func (m *Manager) checkEffects(q *configRequest, r resourceName, was, is markedConfigs) error {
 	switch r.resource().Type {
 	case metadata.ResourceTopic:
-		if err := m.checkConfigChange(m.image.TopicByName(r.name), was.Stored(), is.Stored(), is.marks); err != nil {
+		if err := m.checkConfigChange(q.from, m.image.TopicByName(r.name), was.Stored(), is.Stored(), is.marks); err != nil {
 			return err
 		}
 		return m.checkRequestKeepsRecords(r.name, was.Stored(), is.Stored(), q.replace)
 	case metadata.ResourceBroker:
 		before := m.nodeWith(r.name, was.Resource)
 		after := m.nodeWith(r.name, is.Resource)
-		return cmp.Or(m.checkTieringDefault(was.Resource, is.Resource), m.checkNewDefaults(before, after),
-			m.checkDefaultsKeepRecords(before, after, q.altered))
+		if err := m.checkTieringDefault(was.Resource, is.Resource); err != nil {
+			return err
+		}
+		if err := m.checkNewDefaults(before, after); err != nil {
+			return err
+		}
+		return m.checkDefaultsKeepRecords(before, after, q.altered)
 	default:
 		return nil
 	}

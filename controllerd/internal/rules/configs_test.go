@@ -44,7 +44,7 @@ func incremental(kind kmsg.ConfigResourceType, name string, configs ...kmsg.Incr
 
 func (w *world) alter(req *kmsg.IncrementalAlterConfigsRequest) errcode.Code {
 	w.t.Helper()
-	resp := w.apply(w.m.IncrementalAlterConfigs(req)).(*kmsg.IncrementalAlterConfigsResponse)
+	resp := w.apply(w.m.incrementalAlterConfigs(request{}, req)).(*kmsg.IncrementalAlterConfigsResponse)
 	if len(resp.Resources) != len(req.Resources) {
 		w.t.Fatalf("got %d results for %d resources, want one each", len(resp.Resources), len(req.Resources))
 	}
@@ -128,7 +128,7 @@ func TestResourceTwice(t *testing.T) {
 	w.mustCreate(newTopic("a", 1, 1))
 	req := incremental(topicResource, "a", alteration("retention.ms", opSet, "1"))
 	req.Resources = append(req.Resources, req.Resources...)
-	resp := w.apply(w.m.IncrementalAlterConfigs(req)).(*kmsg.IncrementalAlterConfigsResponse)
+	resp := w.apply(w.m.incrementalAlterConfigs(request{}, req)).(*kmsg.IncrementalAlterConfigsResponse)
 	for _, r := range resp.Resources {
 		if errcode.Code(r.ErrorCode) != errcode.InvalidRequest {
 			t.Fatalf("got %+v, want INVALID_REQUEST", r)
@@ -139,7 +139,7 @@ func TestResourceTwice(t *testing.T) {
 	}
 	legacy := kmsg.NewPtrAlterConfigsRequest()
 	legacy.Resources = []kmsg.AlterConfigsRequestResource{{ResourceType: topicResource, ResourceName: "a"}, {ResourceType: topicResource, ResourceName: "a"}}
-	for _, r := range w.apply(w.m.AlterConfigs(legacy)).(*kmsg.AlterConfigsResponse).Resources {
+	for _, r := range w.apply(w.m.alterConfigs(request{}, legacy)).(*kmsg.AlterConfigsResponse).Resources {
 		if errcode.Code(r.ErrorCode) != errcode.InvalidRequest {
 			t.Fatalf("got %+v, want INVALID_REQUEST", r)
 		}
@@ -157,7 +157,7 @@ func TestAlterConfigsReplaces(t *testing.T) {
 		}
 		req := kmsg.NewPtrAlterConfigsRequest()
 		req.Resources = append(req.Resources, r)
-		return errcode.Code(w.apply(w.m.AlterConfigs(req)).(*kmsg.AlterConfigsResponse).Resources[0].ErrorCode)
+		return errcode.Code(w.apply(w.m.alterConfigs(request{}, req)).(*kmsg.AlterConfigsResponse).Resources[0].ErrorCode)
 	}
 	if code := alter(topicResource, "a", "retention.ms", "1000", "retention.bytes", "7"); code != 0 {
 		t.Fatalf("AlterConfigs returned %s, want NONE", code.Name())
@@ -253,7 +253,7 @@ func TestOperationsOrderOfResources(t *testing.T) {
 	w.mustCreate(newTopic("b", 1, 1))
 	req := incremental(topicResource, "nope", alteration("retention.ms", opSet, "1"))
 	req.Resources = append(req.Resources, incremental(topicResource, "b", alteration("retention.ms", opSet, "1")).Resources...)
-	resp := w.apply(w.m.IncrementalAlterConfigs(req)).(*kmsg.IncrementalAlterConfigsResponse)
+	resp := w.apply(w.m.incrementalAlterConfigs(request{}, req)).(*kmsg.IncrementalAlterConfigsResponse)
 	var names []string
 	for _, r := range resp.Resources {
 		names = append(names, r.ResourceName)

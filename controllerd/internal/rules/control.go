@@ -24,7 +24,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
@@ -64,6 +63,8 @@ type Decision struct {
 	Reply  any
 	// Leaders are the nodes that lead new partitions: the reply waits until each of them has taken its role.
 	Leaders []int32
+	// Mutations are the partitions that were charged to the caller's controller_mutation_rate.
+	Mutations int64
 }
 
 // Manager decides. It belongs to one goroutine.
@@ -102,12 +103,6 @@ type Manager struct {
 	topicDefaults configdef.Topic
 	haveDefaults  bool
 	policies      topicpolicy.Cache
-	// meter charges the request that is being decided; nil if it has no quota.
-	meter *mutationquota.Meter
-	// asker is the tenant of the client whose request is being decided; empty for the operator and for services.
-	asker tenant.Prefix
-	// ownRequest means that a service asks on its own behalf.
-	ownRequest bool
 	// shardsChanged means that shards may have to change owners.
 	shardsChanged bool
 	addressing    addressing

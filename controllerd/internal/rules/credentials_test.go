@@ -67,6 +67,6 @@ func TestDelegationTokenLifetime(t *testing.T) {
 }
 
 func (w *world) decideFor(req kmsg.Request, principal string) Decision {
-	d, _ := w.m.Handle(req, principal, false)
+	d, _ := w.m.Handle(req, Caller{Principal: principal})
 	return d
 }

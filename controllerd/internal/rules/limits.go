@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/mutationquota"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -25,15 +26,16 @@ func (m *Manager) limitWrites(req kmsg.Request, d Decision) Decision {
 	return d
 }
 
-// Metered runs decide under a client's controller_mutation_rate, and sets the throttle time of its reply. It also returns the
-// partitions that it has charged.
-func (m *Manager) Metered(req kmsg.Request, principal, clientID string, decide func(*Manager) (Decision, error)) (Decision, int64, error) {
-	quota, limited := clientquota.Resolve(m.image.ClientQuota, clientquota.ControllerMutationRate, clientquota.User(principal), clientID)
-	if limited {
-		seconds := int64(configdef.ControllerQuotaWindowNum.Of(m.node())) * int64(configdef.ControllerQuotaWindowSizeSeconds.Of(m.node()))
-		m.meter = m.mutations.Meter(req, quota, saturate.Duration(seconds, time.Second), m.now)
-		defer func() { m.meter = nil }()
+// meterOf returns what charges a request to its caller's controller_mutation_rate; nil if there is no such quota.
+func (m *Manager) meterOf(req kmsg.Request, caller Caller) *mutationquota.Meter {
+	if !caller.ViaListener {
+		return nil
 	}
-	d, err := decide(m)
-	return d, m.meter.Finish(d.Reply), err
+	user := clientquota.User(caller.Principal)
+	quota, limited := clientquota.Resolve(m.image.ClientQuota, clientquota.ControllerMutationRate, user, caller.ClientID)
+	if !limited {
+		return nil
+	}
+	seconds := int64(configdef.ControllerQuotaWindowNum.Of(m.node())) * int64(configdef.ControllerQuotaWindowSizeSeconds.Of(m.node()))
+	return m.mutations.Meter(req, quota, saturate.Duration(seconds, time.Second), m.now)
 }

@@ -113,7 +113,7 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 			state.Overridden = append(state.Overridden, key)
 		}
 	}
-	result, records, err := m.createTopic(&topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) {
+	result, records, err := m.createTopic(ownRequest(), &topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) {
 		return m.mirrorTopicID(q, link, c.SourceID), nil
 	})
 	if err != nil {
@@ -169,7 +169,7 @@ func (m *mirrorRules) withMinISR(c *mirror.Change, replicas int, configs map[str
 }
 
 func (m *mirrorRules) allowsMirror(c *mirror.Change, replicas int, configs map[string]string) bool {
-	return m.checkPolicies(c.Topic, nil, m.policyTopic(c.Topic, int(c.PartitionCount), replicas, configs)) == nil
+	return m.checkPolicies(ownRequest(), c.Topic, nil, m.policyTopic(c.Topic, int(c.PartitionCount), replicas, configs)) == nil
 }
 
 // mirrorTopicID keeps the source's id if it can, so that running clients need no restart at the cutover.
@@ -199,7 +199,7 @@ func (m *mirrorRules) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Ch
 		return nil, err
 	}
 	if int(c.PartitionCount) > have {
-		added, err := m.createPartitions(&kmsg.CreatePartitionsRequestTopic{Topic: c.Topic, Count: c.PartitionCount}, q.granted, maxPartitionsPerRequest)
+		added, err := m.growTopic(ownRequest(), &kmsg.CreatePartitionsRequestTopic{Topic: c.Topic, Count: c.PartitionCount}, q.granted, maxPartitionsPerRequest)
 		if err != nil {
 			return nil, err
 		}
@@ -230,8 +230,10 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		forbidden := m.checkConfigChange(e.topic, local, after, nil)
-		return cmp.Or(m.node().CheckTopic(after, local), forbidden)
+		if err := m.node().CheckTopic(after, local); err != nil {
+			return err
+		}
+		return m.checkConfigChange(ownRequest(), e.topic, local, after, nil)
 	})
 	if q.granted.GrantConfigs(resource.resource(), local, after) != nil {
 		after = local

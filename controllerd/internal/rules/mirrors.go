@@ -32,10 +32,10 @@ type mirrorRules struct {
 
 // topicRules are the rules that mirrors share with other topics.
 type topicRules interface { //nolint:interfacebloat // It lists all that mirrors may use.
-	createTopic(*kmsg.CreateTopicsRequestTopic, map[string]string, *tenantlimit.Grants, map[string]string,
+	createTopic(request, *kmsg.CreateTopicsRequestTopic, map[string]string, *tenantlimit.Grants, map[string]string,
 		func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error)
 	newGrants() *tenantlimit.Grants
-	createPartitions(*kmsg.CreatePartitionsRequestTopic, *tenantlimit.Grants, int) ([]metarecord.Record, error)
+	growTopic(request, *kmsg.CreatePartitionsRequestTopic, *tenantlimit.Grants, int) ([]metarecord.Record, error)
 	newPartitions(*kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error)
 	newPlacer(topic string, replicationFactor int16) (*planner.Placer, error)
 	newTopicID() uuid.UUID
@@ -46,8 +46,8 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	defaultReplicationFactor() int16
 	hasUsedTopicID(uuid.UUID) bool
 	policyTopic(name string, partitions, replicas int, configs map[string]string) topicpolicy.Topic
-	checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
-	checkConfigChange(topic *metadata.Topic, before, after map[string]string, marks configdef.DefaultMarks) error
+	checkPolicies(from request, name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
+	checkConfigChange(from request, topic *metadata.Topic, before, after map[string]string, marks configdef.DefaultMarks) error
 	checkDeletable(*metadata.Topic) error
 }
 

@@ -66,8 +66,8 @@ func linked(t *testing.T, properties map[string]string, edits ...func(*mirror.Li
 func (w *world) mirror(changes ...mirror.Change) []error {
 	w.t.Helper()
 	req := mirror.Request(false, changes...)
-	preview, _ := w.m.Handle(mirror.Request(true, changes...), "", true)
-	d, _ := w.m.Handle(req, "", true)
+	preview, _ := w.m.Handle(mirror.Request(true, changes...), Caller{Trusted: true})
+	d, _ := w.m.Handle(req, Caller{Trusted: true})
 	errs, err := mirror.Refusals(req, w.apply(d).(kmsg.Response))
 	if err != nil {
 		w.t.Fatal(err)
@@ -109,7 +109,7 @@ func (w *world) mirrorState(topic string) *mirror.Topic {
 }
 
 func (w *world) deleteTopic(name string) errcode.Code {
-	d := w.m.DeleteTopics(&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}})
+	d := w.m.deleteTopics(request{}, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}})
 	return errcode.Code(w.apply(d).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode)
 }
 
@@ -212,11 +212,11 @@ func TestRefusedMirrorChanges(t *testing.T) {
 	if _, err := w.m.tenantRecords("acme", tenant.DeleteWithTopics, nil); err == nil || !strings.Contains(err.Error(), "link in") {
 		t.Errorf("deleting the tenant: got %v, want an error that names its link", err)
 	}
-	d := w.m.CreatePartitions(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}})
+	d := w.m.createPartitions(request{}, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}})
 	if got := d.Reply.(*kmsg.CreatePartitionsResponse).Topics[0]; errcode.Code(got.ErrorCode) != errcode.PolicyViolation || !strings.Contains(*got.ErrorMessage, "link old") {
 		t.Errorf("CreatePartitions: got %+v, want POLICY_VIOLATION with the link's name", got)
 	}
-	d, _ = w.m.Handle(mirror.Request(false, onTopic(mirror.Pause)), "User:admin", true)
+	d, _ = w.m.Handle(mirror.Request(false, onTopic(mirror.Pause)), Caller{Principal: "User:admin", Trusted: true})
 	if len(d.Records) > 0 {
 		t.Errorf("a client's own request wrote %d records, want none", len(d.Records))
 	}
@@ -503,7 +503,7 @@ func TestATopicWhoseMirrorHasEndedCanBeDeletedForGood(t *testing.T) {
 
 	later := following("t", 1)
 	later.SourceID = uuid.UUID{8}.String()
-	if d, _ := w.m.Handle(mirror.Request(false, later), "", true); len(d.Records) == 0 {
+	if d, _ := w.m.Handle(mirror.Request(false, later), Caller{Trusted: true}); len(d.Records) == 0 {
 		t.Errorf("a later topic of that name got %+v, want it mirrored", d.Reply)
 	}
 	without := testLink("old", func(l *mirror.Link) { l.Topics.Exclude = []string{"t"} })
@@ -522,14 +522,14 @@ func TestALinkIsTriedBeforeItIsStored(t *testing.T) {
 	c := following("t", 1, "cleanup.policy", "compact", "segment.bytes", "1")
 	c.Link = testLink("old", func(l *mirror.Link) { l.Configs = map[string]string{"flush.ms": "5"} })
 	c.SourceReplicas = 3
-	d, _ := w.m.Handle(mirror.Request(true, c), "", true)
+	d, _ := w.m.Handle(mirror.Request(true, c), Caller{Trusted: true})
 	want := mirror.Encode(mirror.Outcome{
 		Replicas: 2, Configs: map[string]string{"cleanup.policy": "compact", "flush.ms": "5"}, Followed: map[string]string{"cleanup.policy": "compact"},
 	})
 	if got := d.Reply.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 || *got.ErrorMessage != want || len(d.Records) > 0 {
 		t.Errorf("got the code %d, %s and %d records; want %s and none", got.ErrorCode, *got.ErrorMessage, len(d.Records), want)
 	}
-	d, _ = w.m.Handle(mirror.Request(false, c), "", true)
+	d, _ = w.m.Handle(mirror.Request(false, c), Caller{Trusted: true})
 	if len(d.Records) > 0 {
 		t.Errorf("a link that is not stored wrote %d records, want none", len(d.Records))
 	}

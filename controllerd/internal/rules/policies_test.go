@@ -16,7 +16,7 @@ import (
 // outcomeFor returns the code of the first item that a principal asks for. The empty principal is a gateway itself.
 func (w *world) outcomeFor(principal string, req kmsg.Request) errcode.Code {
 	req.SetVersion(req.MaxVersion())
-	d, _ := w.m.Handle(req, principal, true)
+	d, _ := w.m.Handle(req, Caller{Principal: principal, Trusted: true})
 	switch r := w.apply(d).(type) {
 	case *kmsg.CreateTopicsResponse:
 		return errcode.Code(r.Topics[0].ErrorCode)

@@ -82,10 +82,7 @@ func TestMutationQuota(t *testing.T) {
 		{0, "a", create(7, "d", 1), false, 7000},
 	} {
 		w.advance(step.after)
-		d, _, _ := w.m.Metered(step.req, "User:"+step.user, "", func(m *Manager) (Decision, error) {
-			d, _ := m.Handle(step.req, "User:"+step.user, true)
-			return d, nil
-		})
+		d, _ := w.m.Handle(step.req, Caller{Principal: "User:" + step.user, Trusted: true, ViaListener: true})
 		if ms, _ := w.apply(d).(kmsg.ThrottleResponse).Throttle(); ms != step.throttleMs || (len(d.Records) > 0) != step.applied {
 			t.Errorf("step %d: got %d ms and %d records, want %d ms and applied=%v", i, ms, len(d.Records), step.throttleMs, step.applied)
 		}

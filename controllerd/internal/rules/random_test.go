@@ -129,13 +129,13 @@ func (w *life) topicSteps() map[string]func(*rapid.T) {
 			name, _ := w.someTopic(t)
 			req := kmsg.NewPtrDeleteTopicsRequest()
 			req.TopicNames = []string{name}
-			w.apply(w.m.DeleteTopics(req))
+			w.apply(w.m.deleteTopics(request{}, req))
 		},
 		"grow": func(t *rapid.T) {
 			name, _ := w.someTopic(t)
 			req := kmsg.NewPtrCreatePartitionsRequest()
 			req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: rapid.Int32Range(1, 6).Draw(t, "count")}}
-			w.apply(w.m.CreatePartitions(req))
+			w.apply(w.m.createPartitions(request{}, req))
 		},
 		"reassign": func(t *rapid.T) {
 			name, partition := w.someTopic(t)
@@ -145,7 +145,7 @@ func (w *life) topicSteps() map[string]func(*rapid.T) {
 			}
 			req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 			req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{in}}}
-			w.apply(w.m.AlterPartitionReassignments(req))
+			w.apply(w.m.alterPartitionReassignments(request{}, req))
 		},
 	}
 }

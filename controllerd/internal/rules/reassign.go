@@ -13,8 +13,8 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
-// AlterPartitionReassignments starts or cancels partition reassignments.
-func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest) Decision {
+// alterPartitionReassignments starts or cancels partition reassignments.
+func (m *Manager) alterPartitionReassignments(from request, req *kmsg.AlterPartitionAssignmentsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	d := Decision{Reply: resp, Atomic: true}
@@ -23,7 +23,7 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 		topic := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: req.Topics[i].Topic}
 		for j := range req.Topics[i].Partitions {
 			in := &req.Topics[i].Partitions[j]
-			record, err := m.reassign(topic.Topic, in, req.Version < 1 || req.AllowReplicationFactorChange)
+			record, err := m.reassign(from, topic.Topic, in, req.Version < 1 || req.AllowReplicationFactorChange)
 			d.Records = appendRecord(d.Records, record)
 			if err == nil && in.Replicas != nil {
 				placed.add(m.image.TopicByName(topic.Topic).ID, int(in.Partition), 1)
@@ -39,11 +39,11 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 		resp.Topics = nil
 		return Decision{Reply: resp}
 	}
-	d.Records = slices.Concat(d.Records, m.balancing.pin(placed, m.asker), m.balancing.disown(placed))
+	d.Records = slices.Concat(d.Records, m.balancing.pin(placed, from.tenant), m.balancing.disown(placed))
 	return d
 }
 
-func (m *Manager) reassign(topic string, in *kmsg.AlterPartitionAssignmentsRequestTopicPartition, allowFactor bool) (metarecord.Record, error) {
+func (m *Manager) reassign(from request, topic string, in *kmsg.AlterPartitionAssignmentsRequestTopicPartition, allowFactor bool) (metarecord.Record, error) {
 	t := m.image.TopicByName(topic)
 	switch {
 	case t == nil:
@@ -59,7 +59,7 @@ func (m *Manager) reassign(topic string, in *kmsg.AlterPartitionAssignmentsReque
 	} else {
 		err = c.beginReassignment(in.Replicas, allowFactor, planner.ForManualAssignment())
 		if err == nil {
-			err = m.checkTopicChange(t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
+			err = m.checkTopicChange(from, t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
 		}
 	}
 	if err != nil {

@@ -178,7 +178,7 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 	case c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest:
 		err = errcode.InvalidPartitions.Errorf("A restored topic can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)
 	default:
-		_, records, err = m.createTopic(topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) { return id, nil })
+		_, records, err = m.createTopic(ownRequest(), topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) { return id, nil })
 	}
 	if err != nil {
 		return nil, err

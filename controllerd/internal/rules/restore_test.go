@@ -37,7 +37,7 @@ func TestAPartitionThatIsAddedAfterARestoreStartsAboveLostEpochs(t *testing.T) {
 	w.up(1)
 	w.mustCreate(newTopic("a", 1, 1))
 	add := func(count int32) int32 {
-		w.apply(w.m.CreatePartitions(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: count}}}))
+		w.apply(w.m.createPartitions(request{}, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: count}}}))
 		return w.m.Image().TopicByName("a").Partitions[count-1].LeaderEpoch
 	}
 	if got := add(2); got != 0 {

@@ -227,7 +227,7 @@ func testShards(t *testing.T, members controllerv1.ServiceKind, shards metadata.
 	req.TopicNames = []string{topic}
 	before = w.shards(shards)
 	w.setTopicConfig(topic, "deletion.protection.enable", new("false"))
-	w.apply(w.m.DeleteTopics(req))
+	w.apply(w.m.deleteTopics(request{}, req))
 	w.assign()
 	want(before, map[int32]int{-1: 50})
 	before = w.shards(shards)

@@ -23,7 +23,7 @@ func TestTakeoverTopicKeepsItsIdentity(t *testing.T) {
 	}
 	w.mustCreate(newTopic("new", 1, 1))
 	for name, want := range map[string]errcode.Code{"old": errcode.TopicDeletionDisabled, "new": errcode.None} {
-		resp := w.apply(w.m.DeleteTopics(&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}})).(*kmsg.DeleteTopicsResponse)
+		resp := w.apply(w.m.deleteTopics(request{}, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}})).(*kmsg.DeleteTopicsResponse)
 		if got := errcode.Code(resp.Topics[0].ErrorCode); got != want {
 			t.Errorf("deleting %s: got %s, want %s", name, got.Name(), want.Name())
 		}

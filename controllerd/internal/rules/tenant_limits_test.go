@@ -73,7 +73,7 @@ func TestTopicConfigsCountAsMetadataBytes(t *testing.T) {
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Add("small"),
 		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: key, Value: &long}},
 	}}}
-	if got := w.apply(w.m.AlterConfigs(req)).(*kmsg.AlterConfigsResponse).Resources[0]; errcode.Code(got.ErrorCode) != errcode.PolicyViolation {
+	if got := w.apply(w.m.alterConfigs(request{}, req)).(*kmsg.AlterConfigsResponse).Resources[0]; errcode.Code(got.ErrorCode) != errcode.PolicyViolation {
 		t.Errorf("a large config for an existing topic: got %+v, want POLICY_VIOLATION", got)
 	}
 }
@@ -87,7 +87,7 @@ func TestRewritingLargeEntriesIsLimited(t *testing.T) {
 		d, _ := w.m.Handle(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: p.Add(group),
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "consumer.session.timeout.ms", Value: new(fmt.Sprint(timeoutMs))}},
-		}}}, "User:a", false)
+		}}}, Caller{Principal: "User:a"})
 		return errcode.Code(w.apply(d).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
 	}
 	long := strings.Repeat("x", 30_000)

@@ -60,7 +60,7 @@ func (m *Manager) checkTieringDefault(before, after map[string]string) error {
 
 // newTopicDefaults returns the defaults of a topic that a client creates. It gets none for tiering if it would be refused for them,
 // as a compacted topic would.
-func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfigs {
+func (m *Manager) newTopicDefaults(from request, t *kmsg.CreateTopicsRequestTopic) markedConfigs {
 	enable, localRetention := m.tieringDefaults(t.Topic)
 	_, takenOver := m.settings.Takeover[t.Topic]
 	name := tenant.PrefixOf(t.Topic).Cut(t.Topic)
@@ -96,7 +96,7 @@ func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfi
 	plain.Configs.TopicDefaults = withoutTiering.TopicDefaults
 	given := plain
 	given.Configs = c.Layers
-	if !c.tiered() || m.node().CheckTopic(c.Stored(), nil) != nil || m.checkPolicies(t.Topic, &plain, given) != nil {
+	if !c.tiered() || m.node().CheckTopic(c.Stored(), nil) != nil || m.checkPolicies(from, t.Topic, &plain, given) != nil {
 		return withoutTiering
 	}
 	return c
@@ -104,7 +104,7 @@ func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfi
 
 // withOwnConfigs returns the configs of a resource after a change of its own ones. A topic keeps the defaults that it has, also while
 // it overrides them. It takes its tenant's local retention when it becomes tiered.
-func (m *Manager) withOwnConfigs(r metadata.ConfigResource, before markedConfigs, own map[string]string) markedConfigs {
+func (m *Manager) withOwnConfigs(from request, r metadata.ConfigResource, before markedConfigs, own map[string]string) markedConfigs {
 	t := m.image.TopicByName(r.Name)
 	if r.Type != metadata.ResourceTopic || t == nil {
 		return markedConfigs{Layers: m.node().Layers(own)}
@@ -118,7 +118,7 @@ func (m *Manager) withOwnConfigs(r metadata.ConfigResource, before markedConfigs
 	}
 	asked := defaultsAfter(t.Name, before, own)
 	_, declinedTiering := before.Resource[remoteStorageEnable]
-	if declinedTiering && !before.tiered() && own[remoteStorageEnable] == "" && !m.admits(t, fit(asked)) {
+	if declinedTiering && !before.tiered() && own[remoteStorageEnable] == "" && !m.admits(from, t, fit(asked)) {
 		delete(asked, remoteStorageEnable) // As for a new topic, the default is no reason to refuse a request.
 	}
 	if !before.tiered() && fit(asked).tiered() {
@@ -153,9 +153,9 @@ func defaultsAfter(topic string, before markedConfigs, own map[string]string) co
 }
 
 // admits reports whether a topic may have some configs.
-func (m *Manager) admits(t *metadata.Topic, c markedConfigs) bool {
+func (m *Manager) admits(from request, t *metadata.Topic, c markedConfigs) bool {
 	return m.node().CheckTopic(c.Stored(), nil) == nil &&
-		m.checkTopicChange(t, 0, func(judged *topicpolicy.Topic) { judged.Configs = c.Layers }) == nil
+		m.checkTopicChange(from, t, 0, func(judged *topicpolicy.Topic) { judged.Configs = c.Layers }) == nil
 }
 
 // followLimits returns the records that fit the topics to the cluster's limits, where records change those by a request or a file.

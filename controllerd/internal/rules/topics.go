@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,8 +21,8 @@ type doomed struct {
 	id   uuid.UUID
 }
 
-// DeleteTopics deletes topics, given by name or by id.
-func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
+// deleteTopics deletes topics, given by name or by id.
+func (m *Manager) deleteTopics(from request, req *kmsg.DeleteTopicsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
 	wanted := make([]doomed, 0, len(req.TopicNames)+len(req.Topics))
 	for i := range req.TopicNames {
@@ -51,9 +50,12 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 	var deleted []uuid.UUID
 	for _, t := range m.resolveDeletions(wanted, add) {
 		name := t.Name
-		err := cmp.Or(m.checkDeletable(t), m.mirrors().checkNotMirroredAgain(t))
+		err := m.checkDeletable(t)
 		if err == nil {
-			err = m.meter.Charge(name, len(t.Partitions))
+			err = m.mirrors().checkNotMirroredAgain(t)
+		}
+		if err == nil {
+			err = from.meter.Charge(name, len(t.Partitions))
 		}
 		add(&name, t.ID, err)
 		if err != nil {
@@ -126,8 +128,8 @@ func (m *Manager) resolveDeletions(wanted []doomed, refuse func(*string, uuid.UU
 	return topics
 }
 
-// CreatePartitions adds partitions to topics.
-func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
+// createPartitions adds partitions to topics.
+func (m *Manager) createPartitions(from request, req *kmsg.CreatePartitionsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	add := func(name string, err error) {
 		t := kmsg.CreatePartitionsResponseTopic{Topic: name}
@@ -154,14 +156,14 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 			add(t.Topic, err)
 			continue
 		}
-		records, err := m.createPartitions(t, granted, maxRecordsPerOperation-len(d.Records))
+		records, err := m.growTopic(from, t, granted, maxRecordsPerOperation-len(d.Records))
 		add(t.Topic, err)
 		d.Records = append(d.Records, records...)
 		if err == nil && t.Assignment != nil {
 			placed.add(m.image.TopicByName(t.Topic).ID, int(t.Count)-len(records), len(records))
 		}
 	}
-	d.Records = append(d.Records, m.balancing.pin(placed, m.asker)...)
+	d.Records = append(d.Records, m.balancing.pin(placed, from.tenant)...)
 	if req.ValidateOnly {
 		d.Records = nil
 	}
@@ -169,8 +171,8 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 	return d
 }
 
-// createPartitions returns the records of a topic's new partitions, at most limit of them.
-func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, granted *tenantlimit.Grants, limit int) ([]metarecord.Record, error) {
+// growTopic returns the records of a topic's new partitions, at most limit of them.
+func (m *Manager) growTopic(from request, req *kmsg.CreatePartitionsRequestTopic, granted *tenantlimit.Grants, limit int) ([]metarecord.Record, error) {
 	t := m.image.TopicByName(req.Topic)
 	if t == nil {
 		return nil, errcode.UnknownTopicOrPartition.Err()
@@ -195,7 +197,7 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 			"were specified.", additional, len(req.Assignment))
 	}
 	factor := m.balancing.replicationFactor(t)
-	if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) {
+	if err := m.checkTopicChange(from, t, 0, func(t *topicpolicy.Topic) {
 		t.Partitions = int(req.Count)
 		t.Replicas = int(factor)
 	}); err != nil {
@@ -234,7 +236,7 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 	if err := granted.GrantPartitions(t.Name, additional); err != nil {
 		return nil, err
 	}
-	if err := m.meter.Charge(t.Name, additional); err != nil {
+	if err := from.meter.Charge(t.Name, additional); err != nil {
 		return nil, err
 	}
 	return records, nil

@@ -19,8 +19,8 @@ import (
 // maxPartitionsPerRequest is how many partitions one request may create.
 const maxPartitionsPerRequest = 10_000
 
-// CreateTopics creates the valid topics of a request together. Each topic has its own result.
-func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
+// createTopics creates the valid topics of a request together. Each topic has its own result.
+func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	if err := m.checkPartitionCount(req); err != nil {
 		return refuseAll(req, err)
@@ -40,8 +40,8 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		if counts[t.Topic] > 1 || t.Topic == internaltopic.ClusterMetadata {
 			continue
 		}
-		defaults := m.newTopicDefaults(t)
-		result, records, err := m.createTopic(t, defaults.TopicDefaults, granted, planned, m.identify)
+		defaults := m.newTopicDefaults(from, t)
+		result, records, err := m.createTopic(from, t, defaults.TopicDefaults, granted, planned, m.identify)
 		if err != nil {
 			resp.Topics = append(resp.Topics, failedTopic(t.Topic, err))
 			continue
@@ -57,7 +57,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		}
 	}
 	resp.Topics = append(resp.Topics, refusedNames(req, counts)...)
-	d.Records = slices.Concat(d.Records, ofDefaults, m.balancing.pin(placed, m.asker))
+	d.Records = slices.Concat(d.Records, ofDefaults, m.balancing.pin(placed, from.tenant))
 	d.Reply = resp
 	d.Atomic = true
 	if req.ValidateOnly {
@@ -126,8 +126,8 @@ func (m *Manager) defaultReplicationFactor() int16 {
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
 // collision key. identify returns the topic's id, and may set the partitions' leader epochs. The caller stores the defaults.
-func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, defaults map[string]string, granted *tenantlimit.Grants, planned map[string]string,
-	identify func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
+func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, defaults map[string]string, granted *tenantlimit.Grants,
+	planned map[string]string, identify func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
 	if err := m.names.checkNew(m.image, t.Topic); err != nil {
 		return result, nil, err
@@ -153,7 +153,7 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, defaults map[str
 	}
 	judged := m.policyTopic(t.Topic, len(partitions), len(partitions[0].Replicas), configs)
 	judged.Configs = layers
-	if err := m.checkPolicies(t.Topic, nil, judged); err != nil {
+	if err := m.checkPolicies(from, t.Topic, nil, judged); err != nil {
 		return result, nil, err
 	}
 	id, err := identify(t.Topic, partitions)
@@ -163,7 +163,7 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, defaults map[str
 	if err := granted.GrantTopic(t.Topic, len(partitions), configs); err != nil {
 		return result, nil, err
 	}
-	if err := m.meter.Charge(t.Topic, len(partitions)); err != nil {
+	if err := from.meter.Charge(t.Topic, len(partitions)); err != nil {
 		return result, nil, err
 	}
 	records := make([]metarecord.Record, 0, 1+len(configs)+len(partitions))

@@ -135,7 +135,7 @@ func TestValidateOnlyChangesNothing(t *testing.T) {
 	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 5}}
 	alter := incremental(topicResource, "a", alteration("retention.ms", kmsg.IncrementalAlterConfigOpSet, "1"))
 	alter.ValidateOnly = true
-	for _, d := range []Decision{w.m.CreateTopics(create), w.m.CreatePartitions(grow), w.m.IncrementalAlterConfigs(alter)} {
+	for _, d := range []Decision{w.m.createTopics(request{}, create), w.m.createPartitions(request{}, grow), w.m.incrementalAlterConfigs(request{}, alter)} {
 		if len(d.Records) != 0 || len(d.Leaders) != 0 {
 			t.Fatalf("%T has records, want none", d.Reply)
 		}
@@ -148,7 +148,7 @@ func TestCreationNamesTheLeaders(t *testing.T) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	req.Topics = append(req.Topics, assigned("a", []int32{2, 1}, []int32{3, 1}, []int32{2, 3}))
-	if d := w.m.CreateTopics(req); !slices.Equal(d.Leaders, []int32{2, 3}) {
+	if d := w.m.createTopics(request{}, req); !slices.Equal(d.Leaders, []int32{2, 3}) {
 		t.Fatalf("leaders %v, want [2 3]", d.Leaders)
 	}
 }
@@ -204,7 +204,7 @@ func TestDeleteTopics(t *testing.T) {
 			if c.topics != nil {
 				req.Topics = c.topics(a, b)
 			}
-			resp := w.apply(w.m.DeleteTopics(req)).(*kmsg.DeleteTopicsResponse)
+			resp := w.apply(w.m.deleteTopics(request{}, req)).(*kmsg.DeleteTopicsResponse)
 			var got []want
 			for _, r := range resp.Topics {
 				g := want{id: r.TopicID != [16]byte{}, code: errcode.Code(r.ErrorCode)}
@@ -235,7 +235,7 @@ func TestNamesAreFreeAfterDeletion(t *testing.T) {
 		w.mustCreate(newTopic(name, 1, 1))
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.TopicNames = []string{name}
-		w.apply(w.m.DeleteTopics(req))
+		w.apply(w.m.deleteTopics(request{}, req))
 	}
 }
 
@@ -273,7 +273,7 @@ func TestCreatePartitions(t *testing.T) {
 			w.mustCreate(newTopic("a", 2, 2))
 			req := kmsg.NewPtrCreatePartitionsRequest()
 			req.Topics = append(req.Topics, c.topic)
-			resp := w.apply(w.m.CreatePartitions(req)).(*kmsg.CreatePartitionsResponse)
+			resp := w.apply(w.m.createPartitions(request{}, req)).(*kmsg.CreatePartitionsResponse)
 			if len(resp.Topics) != 1 || errcode.Code(resp.Topics[0].ErrorCode) != c.want {
 				t.Fatalf("got %+v, want %s", resp.Topics, c.want.Name())
 			}

@@ -193,7 +193,7 @@ func (w *world) create(topics ...kmsg.CreateTopicsRequestTopic) []kmsg.CreateTop
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	req.Topics = topics
-	return w.apply(w.m.CreateTopics(req)).(*kmsg.CreateTopicsResponse).Topics
+	return w.apply(w.m.createTopics(request{}, req)).(*kmsg.CreateTopicsResponse).Topics
 }
 
 func (w *world) mustCreate(topics ...kmsg.CreateTopicsRequestTopic) *metadata.Topic {

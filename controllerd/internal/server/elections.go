@@ -19,7 +19,7 @@ func (s *Server) electPreferred(ctx context.Context, e *commonv1.Envelope,
 	deadline := time.Now().Add(time.Duration(req.TimeoutMillis) * time.Millisecond)
 	var began *kmsg.ElectLeadersResponse
 	_, err := s.metered(ctx, e, req, func(m *rules.Manager) (rules.Decision, error) {
-		d, _ := m.Handle(req, e.GetPrincipal(), e.GetTrusted())
+		d, _ := m.Handle(req, callerOf(e))
 		began, _ = d.Reply.(*kmsg.ElectLeadersResponse)
 		return d, nil
 	})

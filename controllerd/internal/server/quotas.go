@@ -85,18 +85,19 @@ func (s *Server) alterClientQuotas(ctx context.Context, e *commonv1.Envelope, re
 
 type decider = func(*rules.Manager) (rules.Decision, error)
 
-// metered answers a request under the sender's mutation quota. The services' own requests come through no listener and have none.
+func callerOf(e *commonv1.Envelope) rules.Caller {
+	return rules.Caller{Principal: e.GetPrincipal(), ClientID: e.GetClientId(), Trusted: e.GetTrusted(), ViaListener: e.GetListener() != ""}
+}
+
+// metered answers a request, and tells the sender what was charged to its mutation quota.
 func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Request, decide decider) (*commonv1.EnvelopeReply, error) {
 	var mutations int64
 	arrived := time.Now()
 	endCreation := s.awaitCreation(ctx, e, req)
 	wait, _ := maxWait(req)
 	answer, err := s.admit(ctx, e, max(wait-time.Since(arrived), wait/2), func(m *rules.Manager) (rules.Decision, error) {
-		if e.GetListener() == "" {
-			return decide(m)
-		}
-		d, charged, err := m.Metered(req, e.GetPrincipal(), e.GetClientId(), decide)
-		mutations = charged
+		d, err := decide(m)
+		mutations = d.Mutations
 		return d, err
 	})
 	endCreation(answer.Opened)

@@ -112,7 +112,7 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
 			s.noteApplied(m)
 		}
-		d, ok := m.Handle(req, envelope.GetPrincipal(), envelope.GetTrusted())
+		d, ok := m.Handle(req, callerOf(envelope))
 		if !ok {
 			return d, errcode.UnsupportedVersion.Errorf("a controller does not answer %s", kmsg.NameForKey(req.Key()))
 		}
