@@ -151,17 +151,3 @@ func servedAddresses(image metadata.Reader) map[string]map[string]bool {
 	}
 	return served
 }
-
-// cutHostPrefix reads a name as a broker's host name, by the prefix of any gateway's listener.
-func cutHostPrefix(image metadata.Reader, name string) (node int32, host string, ok bool) {
-	for _, gateway := range image.Services(metadata.Gateway) {
-		for _, listener := range gateway.ListenerNames() {
-			l, _ := gateway.Listener(listener)
-			node, host, ok = l.HostPrefix.Cut(name)
-			if ok {
-				return node, host, true
-			}
-		}
-	}
-	return 0, "", false
-}

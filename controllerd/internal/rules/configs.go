@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/controllerd/internal/tenants"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -91,7 +93,7 @@ func (m *Manager) alterResources(from request, req *kmsg.IncrementalAlterConfigs
 			out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
 		}
 	}
-	if err := tooMany(d.Records); err != nil {
+	if err := batchlimit.Check(d.Records); err != nil {
 		for i := range resp.Resources {
 			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = errcode.Fields(err)
 		}
@@ -185,7 +187,7 @@ func (m *Manager) checkEffects(q *configRequest, r resourceName, was, is markedC
 	case metadata.ResourceBroker:
 		before := m.nodeWith(r.name, was.Resource)
 		after := m.nodeWith(r.name, is.Resource)
-		if err := m.checkTieringDefault(was.Resource, is.Resource); err != nil {
+		if err := tenants.CheckTieringDefault(m.node(), was.Resource, is.Resource); err != nil {
 			return err
 		}
 		if err := m.checkNewDefaults(before, after); err != nil {

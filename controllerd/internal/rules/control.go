@@ -5,31 +5,27 @@
 // never do IO, start a goroutine, read a clock, or change the image: records do that, when they are applied.
 //
 // Rules with a state of their own are in packages that do not know the Manager: sessions, reachability, tokens, mutationquota and
-// tenantlimit. Package shards computes who owns the coordinators' shards.
+// tenantlimit. So are those that need little but the image: tenants, shares, users, acls, quotas, policies and shards.
 package rules
 
 import (
 	"time"
 
 	"chancery.example/chancery.git/controllerd/internal/mutationquota"
+	"chancery.example/chancery.git/controllerd/internal/policies"
 	"chancery.example/chancery.git/controllerd/internal/reachability"
 	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/controllerd/internal/tokens"
 	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
-
-// maxRecordsPerOperation is how many records one request of a client may lead to.
-const maxRecordsPerOperation = 10_000
 
 // Settings are what an operator sets.
 type Settings struct {
@@ -102,7 +98,7 @@ type Manager struct {
 	// topicDefaults are the resolved configs of a topic that sets none.
 	topicDefaults configdef.Topic
 	haveDefaults  bool
-	policies      topicpolicy.Cache
+	policies      *policies.Table
 	// shardsChanged means that shards may have to change owners.
 	shardsChanged bool
 	addressing    addressing
@@ -134,7 +130,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 		}
 	}
 	m.haveDefaults = false
-	m.policies = topicpolicy.Cache{}
+	m.policies = policies.New()
 	m.shardsChanged = true
 	m.addressing = addressing{membersChanged: true}
 	m.outages = map[kafka.TopicIDPartition]outage{}
@@ -217,14 +213,6 @@ func (m *Manager) FollowUp() Decision {
 func (m *Manager) RemoveExpiredTokens() (d Decision, more bool) {
 	d.Records, more = m.tokens.RemoveExpired(m.now)
 	return d, more
-}
-
-// tooMany refuses operations that would lead to too many records.
-func tooMany(records []metarecord.Record) error {
-	if len(records) > maxRecordsPerOperation {
-		return errcode.PolicyViolation.Errorf("Unable to perform excessively large batch operation.")
-	}
-	return nil
 }
 
 // elrEnabled reports whether eligible leader replicas are kept (KIP-966).

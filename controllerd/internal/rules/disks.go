@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
@@ -80,7 +81,7 @@ func (m *Manager) leaveHungDirs(node int32) (records []metarecord.Record) {
 		return t.Hung && m.now.Sub(t.Since) >= diskSettleTime && !leaderless(p) && slices.Contains(p.ISR, node)
 	}
 	m.partitionsWhere(due, func(t *metadata.Topic, partition int32) {
-		if len(records) < maxRecordsPerOperation {
+		if len(records) < batchlimit.MaxRecords {
 			records = appendRecord(records, m.activeChange(t, partition).leaveHungDir(node))
 		}
 	})

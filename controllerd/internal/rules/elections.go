@@ -3,6 +3,7 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -65,7 +66,7 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 			resp.Topics = append(resp.Topics, results)
 		}
 	}
-	if err := tooMany(records); err != nil {
+	if err := batchlimit.Check(records); err != nil {
 		return refuseAll(req, err)
 	}
 	return Decision{Records: records, Reply: resp}

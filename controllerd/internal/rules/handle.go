@@ -3,19 +3,16 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/acls"
 	"chancery.example/chancery.git/controllerd/internal/mutationquota"
+	"chancery.example/chancery.git/controllerd/internal/quotas"
+	"chancery.example/chancery.git/controllerd/internal/tenants"
+	"chancery.example/chancery.git/controllerd/internal/users"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
-
-// ownChanges decide on our own resources. The balancer's changes are planned first, off the event loop, and come as ChangeBalancer.
-var ownChanges = map[metadata.ResourceType]func(*Manager, *kmsg.IncrementalAlterConfigsRequest) Decision{
-	metadata.ResourceTenant:   (*Manager).changeTenant,
-	metadata.ResourcePolicy:   (*Manager).changePolicy,
-	metadata.ResourceRecovery: (*Manager).changeRecovery,
-	metadata.ResourceMirror:   func(m *Manager, r *kmsg.IncrementalAlterConfigsRequest) Decision { return m.mirrors().changeMirrors(r) },
-}
 
 // Caller is who sends a request.
 type Caller struct {
@@ -63,17 +60,16 @@ func (m *Manager) decide(req kmsg.Request, caller Caller, from request) (Decisio
 	case *kmsg.CreatePartitionsRequest:
 		return m.createPartitions(from, r), true
 	case *kmsg.IncrementalAlterConfigsRequest:
-		change := ownChanges[metadata.OwnChange(r)]
-		if change != nil && from.isOwn {
-			return change(m, r), true
+		if from.isOwn {
+			return m.changeOwnResources(r), true
 		}
 		return m.incrementalAlterConfigs(from, r), true
 	case *kmsg.AlterConfigsRequest:
 		return m.alterConfigs(from, r), true
 	case *kmsg.CreateACLsRequest:
-		return m.CreateACLs(r), true
+		return m.logged("creating ACLs", atomically(acls.Create(m.image, r, m.newID, m.newGrants()))), true
 	case *kmsg.DeleteACLsRequest:
-		return m.DeleteACLs(r, from.tenant), true
+		return m.logged("deleting ACLs", atomically(acls.Delete(m.image, r, from.tenant))), true
 	case *kmsg.ElectLeadersRequest:
 		return m.ElectLeaders(r), true
 	case *kmsg.AlterPartitionAssignmentsRequest:
@@ -81,7 +77,8 @@ func (m *Manager) decide(req kmsg.Request, caller Caller, from request) (Decisio
 	case *kmsg.ListPartitionReassignmentsRequest:
 		return m.ListPartitionReassignments(r, from.tenant), true
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
-		return m.AlterUserScramCredentials(r), true
+		rules := users.Rules{Image: m.image, Now: m.now, Grants: m.newGrants(), Logger: m.logger}
+		return atomically(rules.Alter(r)), true
 	case *kmsg.CreateDelegationTokenRequest:
 		return decided(m.tokens.Create(r, caller.Principal, m.now, m.newID(), m.newGrants())), true
 	case *kmsg.RenewDelegationTokenRequest:
@@ -108,6 +105,48 @@ func (m *Manager) decide(req kmsg.Request, caller Caller, from request) (Decisio
 		return m.RegisterController(r, caller.Trusted), true
 	}
 	return Decision{}, false
+}
+
+// changeOwnResources decides on the resources that Kafka does not have. The balancer's changes are planned first, off the event loop,
+// and come as ChangeBalancer.
+func (m *Manager) changeOwnResources(req *kmsg.IncrementalAlterConfigsRequest) Decision {
+	switch metadata.OwnChange(req) {
+	case metadata.ResourceTenant:
+		return atomically(m.tenants().Change(req))
+	case metadata.ResourcePolicy:
+		records, err := m.policies.Change(m.image, &req.Resources[0], m.logger)
+		return atomically(records, api.ErrorResponse(req, err))
+	case metadata.ResourceRecovery:
+		return m.changeRecovery(req)
+	case metadata.ResourceMirror:
+		return m.mirrors().changeMirrors(req)
+	default:
+		return m.incrementalAlterConfigs(ownRequest(), req)
+	}
+}
+
+func (m *Manager) tenants() *tenants.Rules {
+	return &tenants.Rules{
+		Image: m.image, Now: m.now, Node: m.node(), Logger: m.logger, IntN: m.random.IntN, NewID: m.newID,
+		CheckDeletable: m.checkDeletable, Retire: m.retire,
+	}
+}
+
+// AlterClientQuotas is Handle for quotas, whose host names must be looked up off the event loop. Resolved holds the valid ones.
+func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved map[string]bool) Decision {
+	return m.limitWrites(req, atomically(quotas.Alter(m.image, req, resolved, m.newGrants())))
+}
+
+// logged logs the number of a decision's records, if it has any.
+func (m *Manager) logged(event string, d Decision) Decision {
+	if len(d.Records) > 0 {
+		m.logger.Info(event, "count", len(d.Records))
+	}
+	return d
+}
+
+func atomically(records []metarecord.Record, reply kmsg.Response) Decision {
+	return Decision{Records: records, Atomic: true, Reply: reply}
 }
 
 func decided(records []metarecord.Record, reply kmsg.Response) Decision {

@@ -78,14 +78,10 @@ func (m *mirrorRules) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.L
 		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is outside tenant %s, into which link %s leads.", c.Topic, link.Tenant, link.Name)
 	case tenant.PrefixOf(name) != "": // A link from the cluster to itself would otherwise mirror its own mirrors without end.
 		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is named like a tenant's. Mirror it with a link that logs in to that tenant.", name)
-	case isInternalTopic(name):
+	case internaltopic.IsReserved(name):
 		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be mirrored.", name)
 	}
 	return link, nil
-}
-
-func isInternalTopic(name string) bool {
-	return isShardTopic(name) || name == internaltopic.ClusterMetadata
 }
 
 func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Change) ([]metarecord.Record, error) {

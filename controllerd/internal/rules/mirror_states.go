@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -382,7 +383,7 @@ func (e *mirrorEdit) fence() error {
 	switch name := e.topic.Name; {
 	case e.state.IsReadOnly():
 		return errcode.PolicyViolation.Errorf("Topic '%s' is itself a mirror, of link %s, and cannot be fenced.", name, e.state.Link)
-	case isInternalTopic(name):
+	case internaltopic.IsReserved(name):
 		return errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be fenced.", name)
 	}
 	e.enter(mirror.Fenced)

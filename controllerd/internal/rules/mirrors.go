@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -20,7 +21,7 @@ import (
 
 // maxMirrorRecords is the number of records after which the remaining changes of a request are refused. It is above the limit of
 // other requests, because a failover writes two records for each partition.
-const maxMirrorRecords = 10 * maxRecordsPerOperation
+const maxMirrorRecords = 10 * batchlimit.MaxRecords
 
 // mirrorRules decide on links and mirrors at one moment. All their state is in the image, and they see none of the Manager's.
 type mirrorRules struct {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/policies"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -209,7 +210,7 @@ func TestRefusedMirrorChanges(t *testing.T) {
 	} {
 		w.wantRefusal(c.change, c.code, c.text)
 	}
-	if _, err := w.m.tenantRecords("acme", tenant.DeleteWithTopics, nil); err == nil || !strings.Contains(err.Error(), "link in") {
+	if _, err := w.m.tenants().Records("acme", tenant.DeleteWithTopics, nil); err == nil || !strings.Contains(err.Error(), "link in") {
 		t.Errorf("deleting the tenant: got %v, want an error that names its link", err)
 	}
 	d := w.m.createPartitions(request{}, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}})
@@ -343,7 +344,7 @@ func TestPoliciesBindMirrors(t *testing.T) {
 	w := linked(t, nil)
 	w.mustMirror(following("t", 1, "retention.ms", "5"))
 	rule := topicpolicy.Rule{Subject: "retention.ms", Max: "10"}
-	w.apply(Decision{Records: []metarecord.Record{ruleRecord("", rule.Subject, new(rule.Encode()))}})
+	w.apply(Decision{Records: []metarecord.Record{policies.Record("", rule.Subject, new(rule.Encode()))}})
 	w.wantRefusal(following("long", 1, "retention.ms", "11"), errcode.PolicyViolation, "retention.ms")
 	w.mustMirror(following("t", 2, "retention.ms", "11"))
 	if w.mirrorState("t").Followed["retention.ms"] != "5" || len(w.m.image.TopicByName("t").Partitions) != 2 {
@@ -479,7 +480,7 @@ func TestAMirrorKeepsItsSourcesReplicas(t *testing.T) {
 	} {
 		w := linked(t, map[string]string{"default.replication.factor": c.byDefault}, func(l *mirror.Link) { l.ReplicationFactor = c.ofLink })
 		if rule := (topicpolicy.Rule{Subject: topicpolicy.Replicas, Max: c.policy}); c.policy != "" {
-			w.apply(Decision{Records: []metarecord.Record{ruleRecord("", rule.Subject, new(rule.Encode()))}})
+			w.apply(Decision{Records: []metarecord.Record{policies.Record("", rule.Subject, new(rule.Encode()))}})
 		}
 		change := following("t", 1)
 		change.SourceReplicas = c.replicas

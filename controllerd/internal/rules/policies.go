@@ -1,76 +1,16 @@
 package rules
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// changePolicy sets or removes rules; see topicpolicy.Request.
-func (m *Manager) changePolicy(req *kmsg.IncrementalAlterConfigsRequest) Decision {
-	records, err := m.policyRecords(&req.Resources[0])
-	return Decision{Records: records, Atomic: true, Reply: api.ErrorResponse(req, err)}
-}
-
-func (m *Manager) policyRecords(r *kmsg.IncrementalAlterConfigsRequestResource) ([]metarecord.Record, error) {
-	scope := tenant.Prefix("")
-	whose := "the cluster"
-	if r.ResourceName != "" {
-		t := m.image.Tenants().Named(r.ResourceName)
-		if t == nil {
-			return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", r.ResourceName)
-		}
-		scope = t.Prefix
-		whose = "tenant " + t.Name
-	}
-	if len(r.Configs) != 1 {
-		return nil, errcode.InvalidRequest.Errorf("the request changes %d rules, expected 1", len(r.Configs))
-	}
-	subject := r.Configs[0].Name
-	text := *cmp.Or(r.Configs[0].Value, new(""))
-	record := ruleRecord(scope, subject, nil)
-	if text != "" {
-		rule, err := topicpolicy.Decode(text)
-		if err != nil {
-			return nil, errcode.InvalidConfig.Errorf("%v", err)
-		}
-		if err := naming.CheckPolicy(rule.Rule, m.rulesOf(scope)); err != nil {
-			return nil, err
-		}
-		record = ruleRecord(scope, rule.Subject, new(rule.Encode()))
-	} else if m.image.Config(metadata.ResourcePolicy, record.ResourceName)[subject] == "" {
-		return nil, errcode.ResourceNotFound.Errorf("%s has no rule for %.100q", whose, subject)
-	}
-	m.logger.Info("changing a topic policy", "of", whose, "subject", record.Name, "rule", *cmp.Or(record.Value, new("none")))
-	return []metarecord.Record{record}, nil
-}
-
-func ruleRecord(scope tenant.Prefix, subject string, rule *string) *metarecord.ConfigRecord {
-	return &metarecord.ConfigRecord{ResourceType: topicpolicy.ResourceType, ResourceName: topicpolicy.Resource(scope), Name: subject, Value: rule}
-}
-
-// newTenantRules returns the records of the rules that a tenant starts with.
-func newTenantRules(p tenant.Prefix) (records []metarecord.Record) {
-	for _, rule := range topicpolicy.ForNewTenants() {
-		records = append(records, ruleRecord(p, rule.Subject, new(rule.Encode())))
-	}
-	return records
-}
-
-func (m *Manager) rulesOf(scope tenant.Prefix) []*topicpolicy.Compiled {
-	return m.policies.Rules(m.image.Config(metadata.ResourcePolicy, topicpolicy.Resource(scope)))
-}
+// This file enforces topic policies. Every way of creating or changing a topic comes here. Package policies stores the rules.
 
 // checkPolicies refuses a change of a topic that breaks a rule of the cluster or of its tenant. Before is nil for a new topic.
 func (m *Manager) checkPolicies(from request, name string, before *topicpolicy.Topic, after topicpolicy.Topic) error {
@@ -79,7 +19,7 @@ func (m *Manager) checkPolicies(from request, name string, before *topicpolicy.T
 		return nil // The schema registry works only with the settings that it asks for.
 	}
 	for _, scope := range topicpolicy.Scopes(name) {
-		for _, rule := range m.rulesOf(scope) {
+		for _, rule := range m.policies.Of(m.image, scope) {
 			if isWaived(rule, scope, from) {
 				continue
 			}
@@ -142,7 +82,7 @@ func (m *Manager) checkNewDefaults(before, after *configdef.Node) error {
 		for _, scope := range topicpolicy.Scopes(t.Name) {
 			rules, sifted := affected[scope]
 			if !sifted {
-				rules = slices.DeleteFunc(m.rulesOf(scope), isUnaffected)
+				rules = slices.DeleteFunc(m.policies.Of(m.image, scope), isUnaffected)
 				affected[scope] = rules
 			}
 			for _, rule := range rules {

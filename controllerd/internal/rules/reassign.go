@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -34,7 +35,7 @@ func (m *Manager) alterPartitionReassignments(from request, req *kmsg.AlterParti
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
-	if err := tooMany(d.Records); err != nil {
+	if err := batchlimit.Check(d.Records); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(err)
 		resp.Topics = nil
 		return Decision{Reply: resp}

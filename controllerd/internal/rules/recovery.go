@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/past"
+	"chancery.example/chancery.git/controllerd/internal/tenants"
 	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
@@ -17,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -48,7 +51,7 @@ func (m *Manager) fromPoint(p *backup.Point) Decision {
 	}
 	for _, record := range restored(p.Image).Records {
 		keep := !slices.ContainsFunc(purged, func(t *tenant.Tenant) bool {
-			_, own := tenantRemoval(t, record)
+			_, own := tenants.Removal(t, record)
 			return own
 		})
 		switch r := record.(type) {
@@ -149,7 +152,8 @@ func (m *Manager) purge(name string) ([]metarecord.Record, error) {
 		return nil, err
 	}
 	m.logger.Warn("purging deleted topics from the recovery points, as a request asks", "name", name)
-	return m.listNames(metadata.ResourceRecovery, recovery.PurgesResource, []string{name}, maxPurges), nil
+	purges := past.List{Kind: metadata.ResourceRecovery, Name: recovery.PurgesResource, Limit: maxPurges}
+	return purges.Add(m.image, m.now, name), nil
 }
 
 func errRestoring(topic string) error {
@@ -173,7 +177,7 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 		if err == nil {
 			records, err = m.recoverTopic(topic, id)
 		}
-	case isInternalTopic(c.Topic) || isInternalTopic(c.Restore.Topic):
+	case internaltopic.IsReserved(c.Topic) || internaltopic.IsReserved(c.Restore.Topic):
 		err = errcode.InvalidTopicException.Errorf("An internal topic comes back only with its whole cluster.")
 	case c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest:
 		err = errcode.InvalidPartitions.Errorf("A restored topic can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)

@@ -55,7 +55,7 @@ func TestWhatEndsAPasswordAndItsTokens(t *testing.T) {
 			}})
 		}
 		for _, q := range c.requests {
-			w.apply(w.m.AlterUserScramCredentials(&q))
+			w.apply(w.decideFor(&q, "User:admin"))
 		}
 		left := slices.DeleteFunc([]int8{1, 2}, func(m int8) bool { return w.m.image.ScramCredential("eve", m) == nil })
 		if revoked := metadata.LastRevocation(w.m.image, "eve") != ""; !slices.Equal(left, c.left) || revoked != c.revoked {

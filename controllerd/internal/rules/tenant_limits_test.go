@@ -14,7 +14,7 @@ import (
 
 func (w *world) limitedTenant(limits map[string]string) tenant.Prefix {
 	w.t.Helper()
-	records, err := w.m.tenantRecords("acme", tenant.Create, limits)
+	records, err := w.m.tenants().Records("acme", tenant.Create, limits)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestEntriesOfOneRequestShareALimit(t *testing.T) {
 				Name: name, Mechanism: mechanism, Iterations: 4096, SaltedPassword: []byte("x"),
 			})
 		}
-		for _, r := range w.apply(w.m.AlterUserScramCredentials(req)).(*kmsg.AlterUserSCRAMCredentialsResponse).Results {
+		for _, r := range w.apply(w.decideFor(req, "User:admin")).(*kmsg.AlterUserSCRAMCredentialsResponse).Results {
 			codes = append(codes, errcode.Code(r.ErrorCode).Name())
 		}
 		return codes

@@ -10,7 +10,6 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -47,15 +46,6 @@ func (m *Manager) tieringDefaults(topic string) (enable bool, localRetention map
 		return *cmp.Or(t.Tiering.Enable, &enable), t.Tiering.LocalRetention
 	}
 	return enable, nil
-}
-
-// checkTieringDefault refuses to turn a default on that could have no effect.
-func (m *Manager) checkTieringDefault(before, after map[string]string) error {
-	turnedOn := sameValue(after[tenant.TieredKey], "true") && !sameValue(before[tenant.TieredKey], "true")
-	if turnedOn && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
-		return errcode.InvalidConfig.Errorf("%s=true needs remote.log.storage.system.enable=true on the controllers.", tenant.TieredKey)
-	}
-	return nil
 }
 
 // newTopicDefaults returns the defaults of a topic that a client creates. It gets none for tiering if it would be refused for them,

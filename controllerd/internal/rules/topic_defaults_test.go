@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -134,7 +135,7 @@ func TestATopicKeepsItsTieringDefaults(t *testing.T) {
 func TestTieringDefaultsMakeNoRequestTooLarge(t *testing.T) {
 	var topics []kmsg.CreateTopicsRequestTopic
 	for i := range 2 {
-		topics = append(topics, newTopic(fmt.Sprint(i), maxRecordsPerOperation/2-1, 1))
+		topics = append(topics, newTopic(fmt.Sprint(i), batchlimit.MaxRecords/2-1, 1))
 	}
 	newTieringWorld(t).mustCreate(topics...)
 }
@@ -253,7 +254,7 @@ func TestSettingAndRemovingAConfigChangesNothing(t *testing.T) {
 			key := rapid.SampledFrom(limits).Draw(r, "key")
 			word := rapid.SampledFrom([]string{key + "=" + value.Draw(r, "value"), "-" + key, "segment.ms=9999999"}).Draw(r, "change")
 			w.outcomeFor("", changing(kmsg.ConfigResourceTypeTopic, topic, word))
-			records, err := w.m.tenantRecords("acme", tenant.Alter, defaults())
+			records, err := w.m.tenants().Records("acme", tenant.Alter, defaults())
 			if err != nil {
 				r.Fatal(err)
 			}
@@ -284,7 +285,7 @@ func TestTheMarksOfDefaultsMakeNoChangeTooLarge(t *testing.T) {
 	w := newTieringWorld(t)
 	prefix := w.limitedTenant(map[string]string{"max.topics": "unlimited"})
 	req := &kmsg.IncrementalAlterConfigsRequest{}
-	for i := range maxRecordsPerOperation / 4 {
+	for i := range batchlimit.MaxRecords / 4 {
 		topic := prefix.Add(fmt.Sprint(i))
 		w.apply(Decision{Records: []metarecord.Record{
 			&metarecord.TopicRecord{Name: topic, TopicID: uuid.UUID{1, byte(i), byte(i >> 8)}},

@@ -1,13 +1,12 @@
 package rules
 
 import (
-	"cmp"
 	"encoding/binary"
 	"hash/crc32"
-	"maps"
 	"slices"
-	"strconv"
 
+	"chancery.example/chancery.git/controllerd/internal/past"
+	"chancery.example/chancery.git/controllerd/internal/shares"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -45,33 +44,16 @@ func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
 			foreign = append(foreign, id)
 		}
 	}
-	return slices.Concat(records, m.endAllShares(ids),
-		m.listIDs(metadata.ResourceMirror, mirror.UsedIDsResource, foreign, maxUsedIDs),
-		m.listIDs(metadata.ResourcePast, metadata.DeletedTopics, ids, metadata.MaxDeletedTopics))
+	used := past.List{Kind: metadata.ResourceMirror, Name: mirror.UsedIDsResource, Limit: maxUsedIDs}
+	deleted := past.List{Kind: metadata.ResourcePast, Name: metadata.DeletedTopics, Limit: metadata.MaxDeletedTopics}
+	return slices.Concat(records, shares.EndAll(m.image, ids),
+		used.Add(m.image, m.now, idStrings(foreign)...), deleted.Add(m.image, m.now, idStrings(ids)...))
 }
 
-// listIDs returns the records that add ids to a list, and drop its oldest beyond a limit.
-func (m *Manager) listIDs(kind metadata.ResourceType, list string, ids []uuid.UUID, limit int) []metarecord.Record {
+func idStrings(ids []uuid.UUID) []string {
 	names := make([]string, len(ids))
 	for i, id := range ids {
 		names[i] = id.String()
 	}
-	return m.listNames(kind, list, names, limit)
-}
-
-func (m *Manager) listNames(kind metadata.ResourceType, list string, names []string, limit int) (records []metarecord.Record) {
-	set := func(id string, value *string) {
-		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: list, Name: id, Value: value})
-	}
-	listed := m.image.Config(kind, list)
-	if excess := min(len(listed)+len(names)-limit, len(listed)); excess > 0 {
-		byAge := func(a, b string) int { return cmp.Or(cmp.Compare(listed[a], listed[b]), cmp.Compare(a, b)) }
-		for _, id := range slices.SortedFunc(maps.Keys(listed), byAge)[:excess] {
-			set(id, nil)
-		}
-	}
-	for _, name := range names {
-		set(name, new(strconv.FormatInt(m.now.UnixMilli(), 10)))
-	}
-	return records
+	return names
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
@@ -66,7 +67,7 @@ func (m *Manager) deleteTopics(from request, req *kmsg.DeleteTopicsRequest) Deci
 		deleted = append(deleted, t.ID)
 		m.logger.Info("deleting a topic at a client's request", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}
-	if err := tooMany(d.Records); err != nil {
+	if err := batchlimit.Check(d.Records); err != nil {
 		resp.Topics = nil
 		for _, w := range wanted {
 			add(w.name, w.id, err)
@@ -156,7 +157,7 @@ func (m *Manager) createPartitions(from request, req *kmsg.CreatePartitionsReque
 			add(t.Topic, err)
 			continue
 		}
-		records, err := m.growTopic(from, t, granted, maxRecordsPerOperation-len(d.Records))
+		records, err := m.growTopic(from, t, granted, batchlimit.MaxRecords-len(d.Records))
 		add(t.Topic, err)
 		d.Records = append(d.Records, records...)
 		if err == nil && t.Assignment != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
@@ -52,7 +53,7 @@ func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Deci
 		if _, takenOver := m.settings.Takeover[t.Topic]; !takenOver { // Such a topic names its replicas only because the logs are there.
 			placed.add(result.TopicID, 0, len(t.ReplicaAssignment))
 		}
-		if err := tooMany(d.Records); err != nil {
+		if err := batchlimit.Check(d.Records); err != nil {
 			return refuseAll(req, err)
 		}
 	}

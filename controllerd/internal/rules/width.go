@@ -3,6 +3,7 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -61,8 +62,8 @@ func widthOf(req kmsg.Request) (w width) {
 func CheckWidth(req kmsg.Request) error {
 	const refusal = "The request has %d %s, expected at most %d. Send them in several requests."
 	switch w := widthOf(req); {
-	case w.resources > maxRecordsPerOperation:
-		return errcode.PolicyViolation.Errorf(refusal, w.resources, "resources", maxRecordsPerOperation)
+	case w.resources > batchlimit.MaxRecords:
+		return errcode.PolicyViolation.Errorf(refusal, w.resources, "resources", batchlimit.MaxRecords)
 	case w.subscriptions > maxMetricsSubscriptions:
 		return errcode.PolicyViolation.Errorf(refusal, w.subscriptions, "subscriptions to client metrics", maxMetricsSubscriptions)
 	case w.bytes > maxConfigBytes:

@@ -129,6 +129,9 @@ func (k ShardKind) Topic() string {
 // Is reports whether a topic is internal.
 func Is(name string) bool { return ShardKindOf(name) != NoShard }
 
+// IsReserved is Is, and also holds for the name of the metadata log.
+func IsReserved(name string) bool { return Is(name) || name == ClusterMetadata }
+
 // AdminClientID is the client id with which Kafka's tools may write to internal topics.
 const AdminClientID = "__admin_client"
 

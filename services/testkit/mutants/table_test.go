@@ -135,7 +135,7 @@ func mutants() []mutant {
 		},
 		{
 			name:  "tenant-takes-others-acls",
-			file:  rules + "/tenants.go",
+			file:  "controllerd/internal/tenants/tenants.go",
 			old:   "(r.Principal) == t.Prefix",
 			new:   "(r.Principal) != t.Prefix",
 			tests: []selection{{rules, "DeletedTenant"}},
@@ -317,9 +317,9 @@ func mutants() []mutant {
 		},
 		{
 			name:  "shared-topic-replaces-another",
-			file:  rules + "/shares.go",
-			old:   "metadata.ReadableTopic(m.image, name) != nil",
-			new:   "m.image.TopicByName(name) != nil",
+			file:  "controllerd/internal/shares/shares.go",
+			old:   "metadata.ReadableTopic(image, name) != nil",
+			new:   "image.TopicByName(name) != nil",
 			tests: []selection{{rules, "SharedTopics"}},
 		},
 		{

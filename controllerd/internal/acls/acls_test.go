@@ -1,4 +1,4 @@
-package rules
+package acls
 
 import (
 	"slices"
@@ -7,14 +7,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func TestCreateAndDeleteACLs(t *testing.T) {
-	w := newWorld(t, nil)
-	w.m.newID = uuid.Random
+	loader := metadata.NewLoader(metadata.Empty("c"))
 	prefixes := func(n int) (list []kmsg.CreateACLsRequestCreation) {
 		for i := range n {
 			list = append(list, kmsg.CreateACLsRequestCreation{
@@ -50,18 +52,24 @@ func TestCreateAndDeleteACLs(t *testing.T) {
 		{"too many matches", remove(11, nil, acl.Prefixed), errcode.InvalidRequest, 0},
 		{"a deleted one again", create(prefixes(2)), errcode.None, 1},
 	} {
-		var d Decision
+		var records []metarecord.Record
+		var resp kmsg.Response
 		var code int16
+		image := loader.Image()
 		switch req := step.req.(type) {
 		case *kmsg.CreateACLsRequest:
-			d = w.m.CreateACLs(req)
-			code = w.apply(d).(*kmsg.CreateACLsResponse).Results[0].ErrorCode
+			records, resp = Create(image, req, uuid.Random, tenantlimit.NewGrants(image, nil))
+			code = resp.(*kmsg.CreateACLsResponse).Results[0].ErrorCode
 		case *kmsg.DeleteACLsRequest:
-			d = w.m.DeleteACLs(req, "")
-			code = w.apply(d).(*kmsg.DeleteACLsResponse).Results[0].ErrorCode
+			records, resp = Delete(image, req, "")
+			code = resp.(*kmsg.DeleteACLsResponse).Results[0].ErrorCode
 		}
-		if errcode.Code(code) != step.code || len(d.Records) != step.records {
-			t.Fatalf("%s: got %s and %d records, want %s and %d", step.name, errcode.Code(code), len(d.Records), step.code, step.records)
+		if errcode.Code(code) != step.code || len(records) != step.records {
+			t.Fatalf("%s: got %s and %d records, want %s and %d", step.name, errcode.Code(code), len(records), step.code, step.records)
 		}
+		if err := loader.Add(loader.NextOffset(), 1, records); err != nil {
+			t.Fatal(err)
+		}
+		loader.Take()
 	}
 }

@@ -1,9 +1,10 @@
-package rules
+package tenants
 
 import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/controllerd/internal/past"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -24,8 +25,8 @@ func confined(t *tenant.Tenant) []string {
 }
 
 // changeClaims returns what metadata.ChooseTenant must know of a change. Before is nil for a new tenant, and after for a deleted one.
-func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record, _ error) {
-	former := m.image.Config(metadata.ResourcePast, metadata.FormerClaims)
+func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record, _ error) {
+	former := at.Image.Config(metadata.ResourcePast, metadata.FormerClaims)
 	claimed := map[string]bool{}
 	for _, claim := range confined(after) {
 		claimed[claim] = true
@@ -46,13 +47,13 @@ func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metareco
 		return records, nil
 	}
 	if after != nil && len(after.Principals) == 0 {
-		records = append(records, pastRecord(after.Prefix, metadata.HadPrincipalsKey, new("true")))
+		records = append(records, past.Record(after.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
-	return records, clustersettings.Require(m.image, clustersettings.FormerClaims)
+	return records, clustersettings.Require(at.Image, clustersettings.FormerClaims)
 }
 
 // releaseClaims decides on tenant.Release. The tenant may have been deleted.
-func (m *Manager) releaseClaims(name string, lists map[string]string) (records []metarecord.Record, _ error) {
+func (at *Rules) releaseClaims(name string, lists map[string]string) (records []metarecord.Record, _ error) {
 	named, err := tenant.Parse(name, lists)
 	isOther := func(key string) bool { return key != "principals" && key != "listeners" }
 	switch {
@@ -61,14 +62,14 @@ func (m *Manager) releaseClaims(name string, lists map[string]string) (records [
 	case err != nil:
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
-	former := m.image.Config(metadata.ResourcePast, metadata.FormerClaims)
+	former := at.Image.Config(metadata.ResourcePast, metadata.FormerClaims)
 	for _, claim := range confined(named) {
 		switch last := former[claim]; {
 		case last == name:
 			records = append(records, formerClaimRecord(claim, nil))
 		case last != "":
 			return nil, errcode.InvalidConfig.Errorf("%s last belonged to tenant %s; name that tenant", claim, last)
-		case slices.Contains(confined(m.image.Tenants().Named(name)), claim):
+		case slices.Contains(confined(at.Image.Tenants().Named(name)), claim):
 			return nil, errcode.InvalidConfig.Errorf("%s still belongs to tenant %s; first remove it with 'chancery tenants alter'", claim, name)
 		default:
 			return nil, errcode.ResourceNotFound.Errorf("%s was not taken from tenant %s, or has been released already", claim, name)
@@ -82,5 +83,5 @@ func openTenant(t *tenant.Tenant) ([]metarecord.Record, error) {
 	if len(t.Principals) > 0 {
 		return nil, errcode.InvalidConfig.Errorf("tenant %s admits only its principals; first remove them with 'chancery tenants alter %[1]s principals='", t.Name)
 	}
-	return []metarecord.Record{pastRecord(t.Prefix, metadata.HadPrincipalsKey, nil)}, nil
+	return []metarecord.Record{past.Record(t.Prefix, metadata.HadPrincipalsKey, nil)}, nil
 }

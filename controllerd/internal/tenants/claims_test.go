@@ -1,13 +1,26 @@
-package rules
+package tenants
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
+
+// world is a metadata log.
+type world struct{ loader *metadata.Loader }
+
+func (w *world) apply(records ...metarecord.Record) error {
+	err := w.loader.Add(w.loader.NextOffset(), 1, records)
+	w.loader.Take()
+	return err
+}
 
 // tryTenants runs commands such as "alter acme principals=", and returns the first error.
 func (w *world) tryTenants(commands ...string) error {
@@ -18,17 +31,23 @@ func (w *world) tryTenants(commands ...string) error {
 			key, value, _ := strings.Cut(word, "=")
 			changes[key] = value
 		}
-		records, err := w.m.tenantRecords(words[1], tenant.Action(words[0]), changes)
+		at := Rules{
+			Image: w.loader.Image(), Node: configdef.NewNode(nil), IntN: rand.IntN, NewID: uuid.Random,
+			Retire: func([]uuid.UUID) []metarecord.Record { return nil }, // There are no topics.
+		}
+		records, err := at.Records(words[1], tenant.Action(words[0]), changes)
+		if err == nil {
+			err = w.apply(records...)
+		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", command, err)
 		}
-		w.apply(Decision{Records: records})
 	}
 	return nil
 }
 
 func withClaims(t *testing.T, commands ...string) *world {
-	w := newWorld(t, nil)
+	w := &world{metadata.NewLoader(metadata.Empty("c"))}
 	err := w.tryTenants(append([]string{
 		"create acme listeners=ACME server.names=acme.test principals=User:alice;User:bob",
 		"create globex listeners=GLOBEX server.names=globex.test",
@@ -42,7 +61,7 @@ func withClaims(t *testing.T, commands ...string) *world {
 
 // entered returns the tenant that a client enters, "operator", or nothing if it is refused.
 func (w *world) entered(listener, serverName, user string) string {
-	switch t, err := metadata.ChooseTenant(w.m.image, listener, serverName, user); {
+	switch t, err := metadata.ChooseTenant(w.loader.Image(), listener, serverName, user); {
 	case err != nil, (t == nil) != (listener == "OPERATOR"): // The other listeners are for tenants.
 		return ""
 	case t == nil:
@@ -118,7 +137,7 @@ func TestWhatAdmitsAClientAgain(t *testing.T) {
 
 func TestRefusedChangesOfClaims(t *testing.T) {
 	w := withClaims(t, "delete initech")
-	if err := w.registerVersion(1, "1.0.0"); err != nil {
+	if err := w.apply(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 1, Version: "1.0.0", Fenced: true}); err != nil {
 		t.Fatal(err)
 	}
 	for command, want := range map[string]string{

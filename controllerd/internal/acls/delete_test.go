@@ -1,4 +1,4 @@
-package rules
+package acls
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,7 @@
-package rules
+// Package quotas sets and removes clients' quotas.
+//
+// It is pure, like package rules, which gives it the requests.
+package quotas
 
 import (
 	"fmt"
@@ -7,18 +10,24 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
-// AlterClientQuotas sets and removes quotas; each entity succeeds or fails as a whole. resolved holds the valid names of ip entities.
-func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved map[string]bool) Decision {
+// maxNameBytes limits the name of an entity, because every gateway keeps all quotas in memory.
+const maxNameBytes = 32767
+
+// Alter sets and removes quotas; each entity succeeds or fails as a whole. resolved holds the valid names of ip entities.
+func Alter(image *metadata.Image, req *kmsg.AlterClientQuotasRequest, resolved map[string]bool, granted *tenantlimit.Grants,
+) ([]metarecord.Record, kmsg.Response) {
 	resp := &kmsg.AlterClientQuotasResponse{Version: req.Version}
 	var changes [][]metarecord.Record
 	seen := map[string]int{}
-	granted := m.newGrants()
 	for _, entry := range req.Entries {
 		parts, identity := distinctParts(entry.Entity)
 		if i, ok := seen[identity]; ok {
@@ -34,7 +43,7 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 		var records []metarecord.Record
 		entity, err := checkQuotaEntity(parts, resolved)
 		if err == nil {
-			records, err = m.quotaRecords(entity, entry.Ops)
+			records, err = quotaRecords(image, entity, entry.Ops)
 		}
 		if err == nil {
 			err = granted.GrantQuotas(entity, records)
@@ -47,13 +56,13 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 		changes = append(changes, records)
 	}
 	records := slices.Concat(changes...)
-	if err := tooMany(records); err != nil {
-		return refuseAll(req, err)
+	if err := batchlimit.Check(records); err != nil {
+		return nil, api.ErrorResponse(req, err)
 	}
 	if req.ValidateOnly {
 		records = nil
 	}
-	return m.limitWrites(req, Decision{Reply: resp, Records: records, Atomic: true})
+	return records, resp
 }
 
 // distinctParts sorts an entity by type. As in Kafka, the last name of a repeated type counts.
@@ -81,8 +90,8 @@ func checkQuotaEntity(parts []metarecord.QuotaEntity, resolved map[string]bool) 
 			return e, errcode.InvalidRequest.Errorf("Unhandled client quota entity type: %.200s", p.Type)
 		case p.Name != nil && *p.Name == "":
 			return e, errcode.InvalidRequest.Errorf("Empty %s not supported", p.Type)
-		case p.Name != nil && len(*p.Name) > maxUserNameBytes:
-			return e, errcode.InvalidRequest.Errorf("A %s may have at most %d bytes", p.Type, maxUserNameBytes)
+		case p.Name != nil && len(*p.Name) > maxNameBytes:
+			return e, errcode.InvalidRequest.Errorf("A %s may have at most %d bytes", p.Type, maxNameBytes)
 		}
 	}
 	switch {
@@ -97,8 +106,8 @@ func checkQuotaEntity(parts []metarecord.QuotaEntity, resolved map[string]bool) 
 	return e, nil
 }
 
-func (m *Manager) quotaRecords(entity metadata.QuotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp) (records []metarecord.Record, err error) {
-	current := m.image.ClientQuota(entity)
+func quotaRecords(image *metadata.Image, entity metadata.QuotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp) (records []metarecord.Record, err error) {
+	current := image.ClientQuota(entity)
 	seen := map[string]bool{}
 	for _, op := range ops {
 		if seen[op.Key] {

@@ -1,8 +1,16 @@
-package rules
+// Package users sets, deletes and revokes the SCRAM credentials of users.
+//
+// It is pure, like package rules, which gives it the requests.
+package users
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -15,13 +23,26 @@ const (
 	maxSaltBytes     = 1024
 )
 
-// AlterUserScramCredentials sets and deletes SCRAM credentials, at most one per user.
-func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest) Decision {
-	if n := len(req.Deletions) + len(req.Upsertions); n > maxRecordsPerOperation {
-		return Decision{Reply: api.ErrorResponse(req, errcode.PolicyViolation.Errorf("%d changes in one request, expected at most %d", n, maxRecordsPerOperation))}
+// Logger receives events for operators; *slog.Logger implements it.
+type Logger interface {
+	Info(msg string, args ...any)
+}
+
+// Rules decide on one request. All their state is in the image.
+type Rules struct {
+	Image  *metadata.Image
+	Now    time.Time
+	Grants *tenantlimit.Grants
+	Logger Logger
+}
+
+// Alter sets and deletes SCRAM credentials, at most one per user.
+func (at *Rules) Alter(req *kmsg.AlterUserSCRAMCredentialsRequest) ([]metarecord.Record, kmsg.Response) {
+	if n := len(req.Deletions) + len(req.Upsertions); n > batchlimit.MaxRecords {
+		return nil, api.ErrorResponse(req, errcode.PolicyViolation.Errorf("%d changes in one request, expected at most %d", n, batchlimit.MaxRecords))
 	}
 	if purpose := scram.PurposeOf(req); purpose != "" {
-		return m.setPassword(req, purpose)
+		return at.setPassword(req, purpose)
 	}
 	type change struct {
 		record metarecord.Record
@@ -39,7 +60,7 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 	}
 	for _, d := range req.Deletions {
 		err := checkScramUser(d.Name, d.Mechanism)
-		if err == nil && m.image.ScramCredential(d.Name, d.Mechanism) == nil {
+		if err == nil && at.Image.ScramCredential(d.Name, d.Mechanism) == nil {
 			err = errcode.ResourceNotFound.Errorf("Attempt to delete a user credential that does not exist")
 		}
 		add(d.Name, &metarecord.RemoveUserScramCredentialRecord{Name: d.Name, Mechanism: d.Mechanism}, err)
@@ -49,22 +70,20 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 		add(req.Upsertions[i].Name, record, err)
 	}
 	resp := &kmsg.AlterUserSCRAMCredentialsResponse{Version: req.Version}
-	d := Decision{Reply: resp, Atomic: true}
-	granted := m.newGrants()
+	var records []metarecord.Record
 	for _, user := range users {
 		c := changes[user]
 		result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: user}
 		if c.err == nil {
-			c.err = granted.GrantUser(user)
+			c.err = at.Grants.GrantUser(user)
 		}
 		result.ErrorCode, result.ErrorMessage = errcode.Fields(c.err)
 		resp.Results = append(resp.Results, result)
 		if c.err == nil {
-			d.Records = append(d.Records, c.record)
+			records = append(records, c.record)
 		}
 	}
-	d.Records = append(d.Records, m.credentialEffects(d.Records)...)
-	return d
+	return append(records, at.credentialEffects(records)...), resp
 }
 
 func checkScramUser(name string, mechanism int8) error {

@@ -1,8 +1,10 @@
-package rules
+package acls
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -13,7 +15,7 @@ import (
 
 const (
 	// maxACLMatches and maxACLMatchBytes bound a DeleteAcls response, which lists an ACL once for every filter that matches it.
-	maxACLMatches, maxACLMatchBytes = 10 * maxRecordsPerOperation, 16 << 20
+	maxACLMatches, maxACLMatchBytes = 10 * batchlimit.MaxRecords, 16 << 20
 	// maxACLComparisons bounds the time of a request whose filters the indexes do not help: about a tenth of a second.
 	maxACLComparisons = 10_000_000
 )
@@ -45,8 +47,8 @@ func (c *aclCandidates) add(d *deletable) {
 	c.byName[d.Name] = append(c.byName[d.Name], d)
 }
 
-// aclCandidates indexes the ACLs that a client's filters can reach.
-func (m *Manager) aclCandidates(filters []kmsg.DeleteACLsRequestFilter, client tenant.Prefix) *aclCandidates {
+// reachable indexes the ACLs that a client's filters can reach.
+func reachable(image *metadata.Image, filters []kmsg.DeleteACLsRequestFilter, client tenant.Prefix) *aclCandidates {
 	named := map[string]bool{}
 	for _, f := range filters {
 		if f.Principal != nil && client == "" {
@@ -54,7 +56,7 @@ func (m *Manager) aclCandidates(filters []kmsg.DeleteACLsRequestFilter, client t
 		}
 	}
 	c := newACLCandidates()
-	for r := range m.image.ACLs() {
+	for r := range image.ACLs() {
 		if tenant.PrefixOfPrincipal(r.Principal) != client && !named[r.Principal] {
 			continue
 		}
@@ -86,17 +88,17 @@ func (c *aclCandidates) of(f *acl.Filter) []*deletable {
 	return list
 }
 
-// DeleteACLs removes the ACLs that match any filter of a request, together.
-func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) Decision {
-	reject := func(format string, limit int) Decision {
-		return Decision{Reply: api.ErrorResponse(req, errcode.InvalidRequest.Errorf(format, limit))}
+// Delete removes the ACLs that match any filter of a request, together.
+func Delete(image *metadata.Image, req *kmsg.DeleteACLsRequest, client tenant.Prefix) ([]metarecord.Record, kmsg.Response) {
+	reject := func(format string, limit int) ([]metarecord.Record, kmsg.Response) {
+		return nil, api.ErrorResponse(req, errcode.InvalidRequest.Errorf(format, limit))
 	}
-	if len(req.Filters) > maxRecordsPerOperation {
-		return reject("Cannot apply more than %d filters in a single delete operation.", maxRecordsPerOperation)
+	if len(req.Filters) > batchlimit.MaxRecords {
+		return reject("Cannot apply more than %d filters in a single delete operation.", batchlimit.MaxRecords)
 	}
-	index := m.aclCandidates(req.Filters, client)
+	index := reachable(image, req.Filters, client)
 	resp := &kmsg.DeleteACLsResponse{Version: req.Version, Results: make([]kmsg.DeleteACLsResponseResult, len(req.Filters))}
-	d := Decision{Reply: resp, Atomic: true}
+	var records []metarecord.Record
 	var comparisons, matches, matchBytes int
 	for k := range req.Filters {
 		filter := (*acl.Filter)(&req.Filters[k])
@@ -117,14 +119,14 @@ func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) 
 			matchBytes += len(b.Name) + len(b.Principal) + len(b.Host)
 			if !b.removed {
 				b.removed = true
-				d.Records = append(d.Records, &metarecord.RemoveAccessControlEntryRecord{ID: b.id})
+				records = append(records, &metarecord.RemoveAccessControlEntryRecord{ID: b.id})
 			}
 		}
 		comparisons += len(candidates)
 		matches += len(result.MatchingACLs)
 		switch {
-		case len(d.Records) > maxRecordsPerOperation:
-			return reject("Cannot remove more than %d acls in a single delete operation.", maxRecordsPerOperation)
+		case len(records) > batchlimit.MaxRecords:
+			return reject("Cannot remove more than %d acls in a single delete operation.", batchlimit.MaxRecords)
 		case matches > maxACLMatches:
 			return reject("The filters of a single delete operation may have at most %d matches in all.", maxACLMatches)
 		case matchBytes > maxACLMatchBytes:
@@ -133,8 +135,5 @@ func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) 
 			return reject("The filters need more than %d comparisons. Send fewer, or name a resource or principal in each.", maxACLComparisons)
 		}
 	}
-	if len(d.Records) > 0 {
-		m.logger.Info("deleting ACLs", "count", len(d.Records))
-	}
-	return d
+	return records, resp
 }

@@ -1,0 +1,271 @@
+// Package tenants creates, alters and deletes tenants.
+//
+// It is pure, like package rules, which gives it the requests.
+package tenants
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/controllerd/internal/past"
+	"chancery.example/chancery.git/controllerd/internal/policies"
+	"chancery.example/chancery.git/controllerd/internal/shares"
+	"chancery.example/chancery.git/services/access/naming"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// Logger receives events for operators; *slog.Logger implements it.
+type Logger interface {
+	Info(msg string, args ...any)
+}
+
+// Rules decide on one request. All their state is in the image.
+type Rules struct {
+	Image *metadata.Image
+	Now   time.Time
+	// Node has the configs that all nodes have in common.
+	Node   *configdef.Node
+	Logger Logger
+	// IntN and NewID are the sources of a new tenant's prefix and cluster id.
+	IntN  func(n int) int
+	NewID func() uuid.UUID
+	// CheckDeletable refuses to delete a topic, and Retire returns the records that go with the deletion of topics.
+	CheckDeletable func(*metadata.Topic) error
+	Retire         func(ids []uuid.UUID) []metarecord.Record
+}
+
+// Change creates, alters or deletes a tenant; see tenant.ActionKey.
+func (at *Rules) Change(req *kmsg.IncrementalAlterConfigsRequest) ([]metarecord.Record, kmsg.Response) {
+	r := req.Resources[0]
+	action, dryRun, changes := tenant.ParseRequest(r)
+	records, err := at.Records(r.ResourceName, action, changes)
+	if err != nil || dryRun {
+		return nil, api.ErrorResponse(req, err)
+	}
+	at.Logger.Info("changing a tenant", "tenant", r.ResourceName, "action", action, "changes", changes)
+	if action == tenant.Delete || action == tenant.DeleteWithTopics {
+		at.logTenantDeletion(at.Image.Tenants().Named(r.ResourceName))
+	}
+	return records, api.ErrorResponse(req, nil)
+}
+
+// Records returns the records of an action on a tenant.
+func (at *Rules) Records(name string, action tenant.Action, changes map[string]string) ([]metarecord.Record, error) {
+	if action == tenant.Share || action == tenant.Unshare {
+		return shares.Change(at.Image, name, action, changes)
+	}
+	if err := tenant.CheckName(name); err != nil {
+		return nil, errcode.InvalidConfig.Errorf("%v", err)
+	}
+	if err := tenant.CheckKeys(changes); err != nil {
+		return nil, errcode.InvalidConfig.Errorf("%v", err)
+	}
+	switch t := at.Image.Tenants().Named(name); {
+	case action == tenant.Create && t != nil:
+		return nil, errcode.DuplicateResource.Errorf("tenant %s exists already", name)
+	case action == tenant.Create:
+		changes[tenant.PrefixKey] = string(at.newPrefix())
+		changes[tenant.ClusterIDKey] = at.NewID().String()
+		records, err := at.configureTenant(name, changes)
+		if err != nil {
+			return nil, err
+		}
+		return append(records, policies.ForNewTenant(tenant.Prefix(changes[tenant.PrefixKey]))...), nil
+	case action == tenant.Release:
+		return at.releaseClaims(name, changes)
+	case t == nil:
+		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %s", name)
+	case action == tenant.Open:
+		return openTenant(t)
+	case action == tenant.Alter:
+		return at.configureTenant(name, changes)
+	case action == tenant.Delete, action == tenant.DeleteWithTopics:
+		return at.deleteTenant(t, action == tenant.DeleteWithTopics)
+	}
+	return nil, errcode.InvalidRequest.Errorf("unknown action %.100q on a tenant", action)
+}
+
+func (at *Rules) newPrefix() tenant.Prefix {
+	for {
+		p := tenant.NewPrefix(at.IntN)
+		if !metadata.OfDeletedTenant(at.Image, string(p)) && at.Image.Tenants().Get(p) == nil && at.Image.TenantUsage(p)[tenant.Topics] == 0 {
+			return p
+		}
+	}
+}
+
+func (at *Rules) configureTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
+	if err := naming.ResolveTenant(at.Image, name, changes); err != nil {
+		return nil, err
+	}
+	closed, isClosing := changes[tenant.ClosedKey]
+	configs := map[string]string{}
+	maps.Copy(configs, at.Image.Config(metadata.ResourceTenant, name))
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		if key == tenant.ClosedKey {
+			configs[key] = closed // It is only checked.
+			continue
+		}
+		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
+		delete(configs, key)
+		if value := changes[key]; value != "" && (key != tenant.SuspendedKey || value != tenant.NotSuspended) {
+			configs[key] = value
+			record.Value = &value
+		}
+		records = append(records, record)
+	}
+	if err := CheckTieringDefault(at.Node, at.Image.Config(metadata.ResourceTenant, name), configs); err != nil {
+		return nil, err
+	}
+	t, err := tenant.Parse(name, configs)
+	if err == nil {
+		err = at.Image.Tenants().CheckClaims(t)
+	}
+	if err == nil {
+		err = at.checkServerNames(t)
+	}
+	if err != nil {
+		return nil, errcode.InvalidConfig.Errorf("%v", err)
+	}
+	claims, err := at.changeClaims(at.Image.Tenants().Named(name), t)
+	if err != nil {
+		return nil, err
+	}
+	if isClosing {
+		if err := clustersettings.Require(at.Image, clustersettings.FormerClaims); err != nil {
+			return nil, err
+		}
+		claims = append(claims, past.Record(t.Prefix, metadata.HadPrincipalsKey, new("true")))
+	}
+	return slices.Concat(records, claims, at.noteResumption(t)), nil
+}
+
+// checkServerNames refuses a new server name that a gateway could take for a broker's host name.
+func (at *Rules) checkServerNames(t *tenant.Tenant) error {
+	old := at.Image.Tenants().Named(t.Name)
+	for _, name := range t.ServerNames {
+		if old != nil && slices.Contains(old.ServerNames, name) {
+			continue
+		}
+		if node, host, ok := cutHostPrefix(at.Image, name); ok {
+			return fmt.Errorf("by broker.host.prefixes, the server name %s stands for broker %d at %s; choose one that begins otherwise", name, node, host)
+		}
+	}
+	return nil
+}
+
+// CheckTieringDefault refuses to turn the default of a tenant or of the cluster on, if it could have no effect.
+func CheckTieringDefault(node *configdef.Node, before, after map[string]string) error {
+	isOn := func(configs map[string]string) bool {
+		return strings.EqualFold(strings.TrimSpace(configs[tenant.TieredKey]), "true")
+	}
+	turnedOn := isOn(after) && !isOn(before)
+	if turnedOn && !configdef.RemoteLogStorageSystemEnable.Of(node) {
+		return errcode.InvalidConfig.Errorf("%s=true needs remote.log.storage.system.enable=true on the controllers.", tenant.TieredKey)
+	}
+	return nil
+}
+
+// noteResumption returns the record of the time at which a suspension ends, if a change of a tenant ends one.
+func (at *Rules) noteResumption(changed *tenant.Tenant) []metarecord.Record {
+	old := at.Image.Tenants().Named(changed.Name)
+	wasSuspended := old != nil && old.Suspension != ""
+	if !wasSuspended || changed.Suspension != "" {
+		return nil
+	}
+	return []metarecord.Record{past.Record(changed.Prefix, metadata.ResumedKey, new(strconv.FormatInt(at.Now.UnixMilli(), 10)))}
+}
+
+// cutHostPrefix reads a name as a broker's host name, by the prefix of any gateway's listener.
+func cutHostPrefix(image metadata.Reader, name string) (node int32, host string, ok bool) {
+	for _, gateway := range image.Services(metadata.Gateway) {
+		for _, listener := range gateway.ListenerNames() {
+			l, _ := gateway.Listener(listener)
+			node, host, ok = l.HostPrefix.Cut(name)
+			if ok {
+				return node, host, true
+			}
+		}
+	}
+	return 0, "", false
+}
+
+// deleteTenant removes all that the metadata has of a tenant. Coordinators then delete its groups and transactional ids.
+func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) (records []metarecord.Record, _ error) {
+	switch topics := at.Image.TenantUsage(t.Prefix)[tenant.Topics]; {
+	case topics > 0 && !withTopics:
+		return nil, errcode.PolicyViolation.Errorf("tenant %s has %d topic(s); delete them first, or use --delete-topics", t.Name, topics)
+	case topics > 0 && !configdef.DeleteTopicEnable.Of(at.Node):
+		return nil, errcode.TopicDeletionDisabled.Errorf("tenant %s has %d topic(s), and delete.topic.enable is false", t.Name, topics)
+	}
+	for _, link := range at.Image.Mirrors().Links() {
+		if link.Prefix == t.Prefix {
+			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
+		}
+	}
+	claims, err := at.changeClaims(t, nil)
+	if err != nil {
+		return nil, err
+	}
+	var deleted []uuid.UUID
+	for r := range at.Image.Records() {
+		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {
+			// Nobody has asked for the protection of the tenant's registry, which is of no use without the tenant.
+			if err := at.CheckDeletable(at.Image.Topic(topic.TopicID)); err != nil && topic.Name != t.Prefix.Add(configdef.SchemaTopic) {
+				return nil, err
+			}
+			deleted = append(deleted, topic.TopicID)
+		}
+		if undo, own := Removal(t, r); own {
+			records = append(records, undo)
+		}
+	}
+	deletedTenants := past.List{Kind: metadata.ResourcePast, Name: metadata.DeletedTenants, Limit: metadata.MaxDeletedTenants}
+	listed := deletedTenants.Add(at.Image, at.Now, string(t.Prefix))
+	return slices.Concat(records, at.Retire(deleted), listed, claims), nil
+}
+
+func (at *Rules) logTenantDeletion(t *tenant.Tenant) {
+	for topic := range at.Image.TopicsOf(t.Prefix) {
+		at.Logger.Info("deleting a topic, because a request deletes its tenant", "topic", topic.Name, "id", topic.ID.String())
+	}
+}
+
+// Removal returns the record that undoes a record of a snapshot, and whether that one is the tenant's.
+func Removal(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Record, own bool) {
+	switch r := r.(type) {
+	case *metarecord.TopicRecord:
+		return &metarecord.RemoveTopicRecord{TopicID: r.TopicID}, t.Prefix.Owns(r.Name)
+	case *metarecord.ConfigRecord:
+		kind := metadata.ResourceType(r.ResourceType)
+		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics || kind == metadata.ResourceShares
+		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name ||
+			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix) ||
+			kind == metadata.ResourcePast && r.ResourceName == metadata.PastOf(t.Prefix)
+		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
+	case *metarecord.AccessControlEntryRecord:
+		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix
+	case *metarecord.UserScramCredentialRecord:
+		return &metarecord.RemoveUserScramCredentialRecord{Name: r.Name, Mechanism: r.Mechanism}, t.Prefix.Owns(r.Name)
+	case *metarecord.DelegationTokenRecord:
+		return &metarecord.RemoveDelegationTokenRecord{TokenID: r.TokenID}, tenant.PrefixOfPrincipal(r.Owner) == t.Prefix
+	case *metarecord.ClientQuotaRecord:
+		own = slices.ContainsFunc(r.Entity, func(e metarecord.QuotaEntity) bool { return e.Name != nil && t.Prefix.Owns(*e.Name) })
+		return &metarecord.ClientQuotaRecord{Entity: r.Entity, Key: r.Key, Remove: true}, own
+	}
+	return nil, false
+}
