@@ -50,7 +50,8 @@ func (s *Service) searchByTime(ctx context.Context, h *history, req *tieringv1.F
 		if err != nil {
 			return coldread.TimestampOffset{}, false, err
 		}
-		if found, ok, err := s.deps.Store.Reader().OffsetForTimestamp(ctx, []coldread.Segment{coldSegment(span)}, req.GetTimestampMs(), start); ok || err != nil {
+		found, ok, err := s.deps.Store.Reader().OffsetForTimestamp(ctx, []coldread.Segment{coldSegment(span)}, req.GetTimestampMs(), start)
+		if ok || err != nil {
 			return found, ok, err
 		}
 	}
@@ -71,7 +72,8 @@ func (s *Service) searchNewest(ctx context.Context, h *history, start, end, atLe
 			}
 			segments = append(segments, coldSegment(span))
 		}
-		if found, ok, err := s.deps.Store.Reader().OffsetOfMaxTimestamp(ctx, segments, sinceMs, start); ok || err != nil {
+		found, ok, err := s.deps.Store.Reader().OffsetOfMaxTimestamp(ctx, segments, sinceMs, start)
+		if ok || err != nil {
 			return found, ok, err
 		}
 	}

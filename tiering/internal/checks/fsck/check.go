@@ -59,7 +59,7 @@ func New(deps Deps) *Fsck { return &Fsck{deps: deps} }
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
 // orphan: it knows of every copy before its object exists.
 func (s *Fsck) Check(ctx context.Context, o tieringclient.CheckOptions) (*tieringclient.CheckReport, error) {
-	return s.runCheck(ctx, &check{server: s, options: o})
+	return s.runCheck(ctx, &check{deps: s.deps, options: o})
 }
 
 func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckReport, error) {
@@ -121,7 +121,7 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 
 // check is a Check in progress.
 type check struct {
-	server  *Fsck
+	deps    Deps
 	options tieringclient.CheckOptions
 	// sweeping makes the check slow, and limits it to orphans and uploads.
 	sweeping bool
@@ -146,7 +146,7 @@ func (c *check) failed(err error) {
 // updateFindings lets the continuous check follow: at once where its findings may be outdated, and soon where it has missed something.
 // The pause keeps a command that only reports from causing repairs while the operator reads its answer.
 func (c *check) updateFindings(p kafka.TopicIDPartition) {
-	c.server.deps.Checks.WithObjects(p, func(objects *inspect.State) {
+	c.deps.Checks.WithObjects(p, func(objects *inspect.State) {
 		if now := time.Now(); len(objects.Report(now).Faults) > 0 {
 			objects.CheckBy(now)
 		} else if c.unsound[p] {
@@ -157,7 +157,7 @@ func (c *check) updateFindings(p kafka.TopicIDPartition) {
 
 // shardOf returns a partition's shard, if it is one of those that are checked.
 func (c *check) shardOf(p kafka.TopicIDPartition) (metashards.Shard, bool) {
-	number, exists := metashards.NumberOf(c.server.deps.View.Newest(), p)
+	number, exists := metashards.NumberOf(c.deps.View.Newest(), p)
 	owned, here := c.shards[number]
 	return owned, exists && here
 }
@@ -179,8 +179,8 @@ func (c *check) views(ctx context.Context) (all []*remotestate.View) {
 
 // suspectsOf returns the segments of a partition in which a check or a consumer has found a fault, and where.
 func (c *check) suspectsOf(ctx context.Context, owned metashards.Shard, p kafka.TopicIDPartition) (map[uuid.UUID]inspect.Part, error) {
-	suspects, err := c.server.deps.Checks.SuspectsOf(ctx, owned, p)
-	for _, f := range c.server.deps.Store.Reader().Failures() {
+	suspects, err := c.deps.Checks.SuspectsOf(ctx, owned, p)
+	for _, f := range c.deps.Store.Reader().Failures() {
 		if f.Segment.TopicID == p.TopicID && f.Segment.Partition == p.Partition && errors.Is(f.Err, objectstore.ErrCorrupt) {
 			suspects[f.Segment.ID] = inspect.Whole
 		}
@@ -208,13 +208,13 @@ func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed
 	}
 	if !c.sweeping {
 		j := passes.Job{Partition: p, Topic: l.topic, Shard: owned}
-		objects := c.server.deps.Checks.NewCheck(ctx, j, inspect.Plan{Suspects: suspects, Thorough: true, ReadsAll: c.options.Verify})
+		objects := c.deps.Checks.NewCheck(ctx, j, inspect.Plan{Suspects: suspects, Thorough: true, ReadsAll: c.options.Verify})
 		objects.UseListing(found)
 		c.takeResult(ctx, j, objects.Compare(ctx, segments))
 	}
 	known := map[uuid.UUID]bool{}
 	var unread []*remotelog.Index
-	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.deps.Store.Manager())) {
+	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.deps.Store.Manager())) {
 		if failed, ok := errors.AsType[*remotestate.IndexError](err); ok {
 			unread = append(unread, failed.Index)
 			isNeedless := failed.Index.State == remotelog.DeleteStarted && remoteindex.IsLost(failed) // Its deletion does without it.
@@ -259,7 +259,7 @@ func (c *check) index(ctx context.Context, owned metashards.Shard, f *inspect.Fi
 	}
 	d := c.differenceOf(f)
 	if c.options.Repair || c.options.ForgetMissing || c.options.ForgetDamaged {
-		missing, err := c.server.deps.Passes.RebuildIndex(ctx, owned, index)
+		missing, err := c.deps.Passes.RebuildIndex(ctx, owned, index)
 		if err != nil {
 			c.failed(fmt.Errorf("rebuild %s: %w", d.Key, err))
 		} else {
@@ -282,14 +282,14 @@ func (c *check) isOverdue(ctx context.Context, e *remotestate.Entry) bool {
 		return false
 	}
 	// A finished copy's grace begins when recovery points let it go. It is over when they would let go one that was marked that much later.
-	return e.CustomMetadata == nil || !c.server.deps.Points.Need(ctx, e.Topic, e.Partition.TopicID, marked.Add(max(0, grace)))
+	return e.CustomMetadata == nil || !c.deps.Points.Need(ctx, e.Topic, e.Partition.TopicID, marked.Add(max(0, grace)))
 }
 
 // leftover reports a segment whose copy or deletion does not end.
 func (c *check) leftover(ctx context.Context, owned metashards.Shard, e *remotestate.Entry, found map[string]objectstore.Object) {
 	var d tieringclient.Difference
 	switch {
-	case e.State == remotelog.CopyStarted && !c.server.deps.Passes.Of(e.Partition).Running:
+	case e.State == remotelog.CopyStarted && !c.deps.Passes.Of(e.Partition).Running:
 		// The next pass over the partition starts deleting it; until then it stays.
 		d = c.ofSegment("unfinished", e)
 		d.Bytes = found[d.Key].SizeBytes
@@ -305,7 +305,7 @@ func (c *check) leftover(ctx context.Context, owned metashards.Shard, e *remotes
 
 // isListedRight is all that a sweep asks about a segment, because it reads none.
 func (c *check) isListedRight(e *remotestate.Entry, found map[string]objectstore.Object) bool {
-	at, err := c.server.deps.Checks.Inspector().Locate(e)
+	at, err := c.deps.Checks.Inspector().Locate(e)
 	object, isListed := found[at.Key]
 	return err == nil && at.Shown(isListed, object.SizeBytes, object.StorageClass) == nil
 }
@@ -314,7 +314,7 @@ func (c *check) isListedRight(e *remotestate.Entry, found map[string]objectstore
 func (c *check) unchanged(ctx context.Context, owned metashards.Shard, e *remotestate.Entry) bool {
 	segments, err := owned.Segments(ctx, e.Partition)
 	c.failed(err)
-	now, ok, err := segments.Find(e.ID, e.StartOffset, c.server.deps.Store.Indexes().Loader(ctx))
+	now, ok, err := segments.Find(e.ID, e.StartOffset, c.deps.Store.Indexes().Loader(ctx))
 	c.failed(err)
 	return ok && now.State == e.State
 }

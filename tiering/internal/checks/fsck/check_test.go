@@ -29,7 +29,7 @@ func TestDeletedObjectsAreNoOrphans(t *testing.T) {
 	store := listing{objects: map[int32][]objectstore.Object{1: {{Key: "a"}, {Key: "left"}}, 2: {{Key: "gone"}}}}
 	holder := openstore.NewHolder(openstore.Deps{})
 	holder.Hold(&openstore.Store{Manager: store})
-	c := &check{server: New(Deps{Store: holder})}
+	c := &check{deps: Deps{Store: holder}}
 	for key, want := range map[string]bool{"left": true, "gone": false} {
 		there, err := c.isListed(t.Context(), objectstore.Object{Key: key}, kafka.TopicIDPartition{Partition: 1})
 		if there != want || err != nil {

@@ -22,7 +22,7 @@ func (c *check) takeResult(ctx context.Context, j passes.Job, result inspect.Res
 	var lost []lostSegment
 	for _, f := range result.Findings {
 		if f.Hidden {
-			c.server.deps.Checks.WithObjects(j.Partition, func(objects *inspect.State) { objects.Suspect(time.Now(), f.Entry.ID, f.Part) })
+			c.deps.Checks.WithObjects(j.Partition, func(objects *inspect.State) { objects.Suspect(time.Now(), f.Entry.ID, f.Part) })
 		}
 		if f.PointsOnly {
 			c.report.OfPoints = append(c.report.OfPoints, c.differenceOf(&f))
@@ -62,7 +62,7 @@ func (c *check) differenceOf(f *inspect.Finding) tieringclient.Difference {
 		o := &f.OfIndex.Object
 		return tieringclient.Difference{
 			Kind: string(f.Kind), Topic: o.Topic, TopicID: o.Partition.TopicID.String(), Partition: o.Partition.Partition,
-			Key: c.server.deps.Store.Manager().IndexKey(o), Bytes: int64(o.SizeBytes),
+			Key: c.deps.Store.Manager().IndexKey(o), Bytes: int64(o.SizeBytes),
 			Detail: fmt.Sprintf("it is the index object of offsets %d-%d", f.FirstOffset, f.LastOffset),
 		}
 	}
@@ -79,7 +79,7 @@ func (c *check) differenceOf(f *inspect.Finding) tieringclient.Difference {
 }
 
 func (c *check) ofSegment(kind string, e *remotestate.Entry) tieringclient.Difference {
-	key, err := c.server.deps.Store.Manager().ObjectKey(keeper.SegmentMetadata(e))
+	key, err := c.deps.Store.Manager().ObjectKey(keeper.SegmentMetadata(e))
 	c.failed(err)
 	return tieringclient.Difference{
 		Kind: kind, Topic: e.Topic, TopicID: e.Partition.TopicID.String(), Partition: e.Partition.Partition,

@@ -78,12 +78,13 @@ func partitionOf(o objectstore.Object) (kafka.TopicIDPartition, bool) {
 
 // list goes over the current prefix, those that the options name, and those that the partitions have recorded.
 func (c *check) list(ctx context.Context, views []*remotestate.View) error {
-	c.searched = slices.Concat([]string{c.server.deps.Store.Prefix()}, c.options.FormerPrefixes)
+	c.searched = slices.Concat([]string{c.deps.Store.Prefix()}, c.options.FormerPrefixes)
 	slices.Sort(c.searched)
 	c.searched = slices.Compact(c.searched)
 	listAll := func(prefix string) error {
 		visited := 0
-		return c.server.deps.Store.Manager().ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, func(o objectstore.Object) error {
+		scope := objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}
+		return c.deps.Store.Manager().ListObjects(ctx, scope, func(o objectstore.Object) error {
 			c.visit(o)
 			visited++
 			if visited%sweepStep != 0 {
@@ -108,7 +109,7 @@ func (c *check) list(ctx context.Context, views []*remotestate.View) error {
 
 // recordedPrefixes returns the prefixes that have objects of some partitions, and are not searched.
 func (c *check) recordedPrefixes(views []*remotestate.View) (prefixes []string) {
-	moves := metadata.ClusterRestore(c.server.deps.View.Newest()).Moves
+	moves := metadata.ClusterRestore(c.deps.View.Newest()).Moves
 	for _, v := range views {
 		for _, recorded := range remoteindex.Prefixes(v.Segments) {
 			if prefix := moves.Resolve(recorded); !slices.Contains(c.searched, prefix) && !slices.Contains(prefixes, prefix) {
@@ -164,7 +165,7 @@ func (c *check) screen(ctx context.Context) error {
 		needsHead := l.mayHaveArchived || p.Partition == 0
 		if agrees && needsHead && oldest.Key != "" && !c.sweeping {
 			heads.Go(func() error {
-				_, l.agrees = c.server.deps.Checks.Inspector().Head(ctx, oldest)
+				_, l.agrees = c.deps.Checks.Inspector().Head(ctx, oldest)
 				return nil
 			})
 		}
@@ -189,11 +190,11 @@ func (c *check) agrees(ctx context.Context, p kafka.TopicIDPartition, l *listed)
 		return oldest, false
 	}
 	var recorded digest
-	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.deps.Store.Manager())) {
+	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.deps.Store.Manager())) {
 		if err != nil || e.State == remotelog.CopyStarted || c.isOverdue(ctx, &e) {
 			return oldest, false
 		}
-		at, err := c.server.deps.Checks.Inspector().Locate(&e)
+		at, err := c.deps.Checks.Inspector().Locate(&e)
 		if err != nil {
 			return oldest, false
 		}
@@ -206,7 +207,7 @@ func (c *check) agrees(ctx context.Context, p kafka.TopicIDPartition, l *listed)
 	for _, index := range segments.Indexes() {
 		if !seen[index.Object.ID] {
 			seen[index.Object.ID] = true
-			recorded.add(c.seed, c.server.deps.Store.Manager().IndexKey(&index.Object), int64(index.Object.SizeBytes))
+			recorded.add(c.seed, c.deps.Store.Manager().IndexKey(&index.Object), int64(index.Object.SizeBytes))
 		}
 	}
 	return oldest, recorded == l.digest
@@ -216,7 +217,7 @@ func (c *check) agrees(ctx context.Context, p kafka.TopicIDPartition, l *listed)
 func (c *check) listAgain(ctx context.Context, p kafka.TopicIDPartition, l *listed) (map[string]objectstore.Object, error) {
 	found := map[string]objectstore.Object{}
 	for _, at := range l.locations {
-		err := c.server.deps.Store.Manager().ListObjects(ctx, at.scope(p), func(o objectstore.Object) error {
+		err := c.deps.Store.Manager().ListObjects(ctx, at.scope(p), func(o objectstore.Object) error {
 			found[o.Key] = o
 			return nil
 		})

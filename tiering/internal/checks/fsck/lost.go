@@ -56,7 +56,7 @@ func (c *check) repairTogether(ctx context.Context, owned metashards.Shard, lost
 	for i, l := range lost {
 		entries[i] = l.entry
 	}
-	for i, outcome := range c.server.deps.Passes.Repair(ctx, owned, entries, mayForget) {
+	for i, outcome := range c.deps.Passes.Repair(ctx, owned, entries, mayForget) {
 		switch l := lost[i]; {
 		case errors.Is(outcome.Err, keeper.ErrNoReplica):
 			flag, _ := c.forgetFlag(l.Kind)

@@ -37,7 +37,7 @@ func (c *check) orphan(ctx context.Context, o objectstore.Object) {
 	if o.Segment != nil {
 		d.Segment = o.Segment.ID.String()
 	}
-	if topic := c.server.deps.View.Newest().Topic(p.TopicID); topic != nil {
+	if topic := c.deps.View.Newest().Topic(p.TopicID); topic != nil {
 		d.Topic = topic.Name
 	}
 	c.failed(c.settle(ctx, passes.Job{Partition: p, Topic: d.Topic, Shard: shard}, o, &d))
@@ -52,13 +52,13 @@ func (c *check) isKnown(ctx context.Context, shard metashards.Shard, o objectsto
 	if o.Index != nil {
 		return segments.HasObject(o.Index.ID), nil
 	}
-	_, known, err := segments.Find(o.Segment.ID, o.Segment.BaseOffset, c.server.deps.Store.Indexes().Loader(ctx))
+	_, known, err := segments.Find(o.Segment.ID, o.Segment.BaseOffset, c.deps.Store.Indexes().Loader(ctx))
 	return known, err
 }
 
 // isListed rechecks that an object exists: it may have been deleted since the listing, along with its metadata.
 func (c *check) isListed(ctx context.Context, o objectstore.Object, p kafka.TopicIDPartition) (there bool, err error) {
-	err = c.server.deps.Store.Manager().ListObjects(ctx, locationOf(o).scope(p), func(listed objectstore.Object) error {
+	err = c.deps.Store.Manager().ListObjects(ctx, locationOf(o).scope(p), func(listed objectstore.Object) error {
 		there = there || listed.Key == o.Key
 		return nil
 	})
@@ -74,7 +74,7 @@ func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, 
 	d.Detail = decision.Reason
 	switch {
 	case decision.Fate == remotestate.Adopt && c.options.Repair:
-		if err := c.server.deps.Passes.NewPass(j, c.server.deps.View.Newest()).Adopt(ctx, segment); err != nil {
+		if err := c.deps.Passes.NewPass(j, c.deps.View.Newest()).Adopt(ctx, segment); err != nil {
 			return err
 		}
 		d.Repaired = true
@@ -93,16 +93,16 @@ func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, 
 // adoptReturned looks for objects that were put back after they had been given up. While recovery points keep their segments in the
 // metadata, they are no orphans.
 func (c *check) adoptReturned(ctx context.Context, p kafka.TopicIDPartition) error {
-	s := c.server
-	image := c.server.deps.View.Newest()
+	image := c.deps.View.Newest()
 	shard, here := c.shardOf(p)
 	topic := image.Topic(p.TopicID)
-	if !here || topic == nil || s.deps.Passes.Of(p).Lag.LostOffsets == 0 {
+	if !here || topic == nil || c.deps.Passes.Of(p).Lag.LostOffsets == 0 {
 		return nil
 	}
-	return s.deps.Passes.InPlaceOfPass(ctx, passes.Job{Partition: p, Topic: topic.Name, Shard: shard}, func(pass *keeper.Pass, _ *keeper.Lag) error {
+	j := passes.Job{Partition: p, Topic: topic.Name, Shard: shard}
+	return c.deps.Passes.InPlaceOfPass(ctx, j, func(pass *keeper.Pass, _ *keeper.Lag) error {
 		adopted, err := pass.AdoptReturned(ctx, func(m *objectstore.SegmentMetadata) bool {
-			_, err := s.deps.Checks.Inspector().Verify(ctx, m, inspect.Whole)
+			_, err := c.deps.Checks.Inspector().Verify(ctx, m, inspect.Whole)
 			return err == nil
 		})
 		for _, e := range adopted {
@@ -117,8 +117,8 @@ func (c *check) adoptReturned(ctx context.Context, p kafka.TopicIDPartition) err
 
 // judge finds the evidence about an orphan. The segment is set if it is to be adopted.
 func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
-	image := c.server.deps.View.Newest()
-	pass := c.server.deps.Passes.NewPass(j, image)
+	image := c.deps.View.Newest()
+	pass := c.deps.Passes.NewPass(j, image)
 	if image.Partition(j.Partition.TopicID, j.Partition.Partition) == nil || !pass.Config.RemoteStorageEnable {
 		removed, err := j.Shard.Removed(ctx, j.Partition)
 		return remotestate.JudgeUntieredOrphan(removed), nil, err
@@ -127,7 +127,7 @@ func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (
 		return remotestate.OrphanDecision{Fate: remotestate.Delete, Reason: "it is an index object that nothing refers to, and holds no records"}, nil, nil
 	}
 	var err error
-	pass.Node, err = c.server.deps.Replicas.LeaderOf(image, j.Partition)
+	pass.Node, err = c.deps.Replicas.LeaderOf(image, j.Partition)
 	if err != nil {
 		return remotestate.OrphanDecision{}, nil, err
 	}
@@ -144,11 +144,12 @@ func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o obje
 	}
 	// What the lost cluster copied after the restored point is an orphan here, but its later points may need it.
 	p, _ := partitionOf(o)
-	if since := metadata.ClusterRestore(c.server.deps.View.Newest()).SinceMs; since > 0 && c.server.deps.Points.Need(ctx, d.Topic, p.TopicID, time.UnixMilli(since)) {
+	since := metadata.ClusterRestore(c.deps.View.Newest()).SinceMs
+	if since > 0 && c.deps.Points.Need(ctx, d.Topic, p.TopicID, time.UnixMilli(since)) {
 		d.Detail += "; it is kept while points from before the restore are"
 		return nil
 	}
-	err := c.server.deps.Ownership.GuardOf(shard).MayDelete(ctx, o.Prefix)
+	err := c.deps.Ownership.GuardOf(shard).MayDelete(ctx, o.Prefix)
 	if errors.Is(err, ownership.ErrRefused) {
 		d.Detail += "; " + err.Error()
 		return nil
@@ -156,10 +157,10 @@ func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o obje
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(c.server.deps.Store.Manager().DeleteObjects(ctx, []string{o.Key})...); err != nil {
+	if err := errors.Join(c.deps.Store.Manager().DeleteObjects(ctx, []string{o.Key})...); err != nil {
 		return err
 	}
-	c.server.deps.Logger.Info("deleted an orphan", "key", o.Key, "reason", d.Detail)
+	c.deps.Logger.Info("deleted an orphan", "key", o.Key, "reason", d.Detail)
 	d.Repaired = true
 	return nil
 }
@@ -168,25 +169,25 @@ func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o obje
 // this instance's must be allowed to delete.
 func (c *check) staleUploads(ctx context.Context) (int, error) {
 	before := c.oldBefore()
-	stale, err := c.server.deps.Store.Manager().AbortStaleUploads(ctx, before, true)
+	stale, err := c.deps.Store.Manager().AbortStaleUploads(ctx, before, true)
 	if err != nil || stale == 0 || !c.options.Repair || len(c.shards) == 0 {
 		return stale, err
 	}
 	for _, shard := range c.shards {
-		switch err := c.server.deps.Ownership.GuardOf(shard).MayDelete(ctx); {
+		switch err := c.deps.Ownership.GuardOf(shard).MayDelete(ctx); {
 		case errors.Is(err, ownership.ErrRefused):
 			return stale, nil
 		case err != nil:
 			return stale, err
 		}
 	}
-	c.server.deps.Logger.Info("aborting uploads that nobody has completed", "uploads", stale, "begun_before", before)
-	return c.server.deps.Store.Manager().AbortStaleUploads(ctx, before, false)
+	c.deps.Logger.Info("aborting uploads that nobody has completed", "uploads", stale, "begun_before", before)
+	return c.deps.Store.Manager().AbortStaleUploads(ctx, before, false)
 }
 
 // oldBefore returns the time of the store up to which an object or an upload is old enough to go.
 func (c *check) oldBefore() time.Time {
-	clock := c.server.deps.Clock
+	clock := c.deps.Clock
 	if clock.InDoubt() {
 		return time.Time{}
 	}

@@ -35,7 +35,7 @@ func (s *Fsck) Sweep(ctx context.Context) {
 
 // SweepOnce is one sweep.
 func (s *Fsck) SweepOnce(ctx context.Context) (*tieringclient.CheckReport, error) {
-	return s.runCheck(ctx, &check{server: s, sweeping: true, options: tieringclient.CheckOptions{Repair: true, OlderThan: SweepAge}})
+	return s.runCheck(ctx, &check{deps: s.deps, sweeping: true, options: tieringclient.CheckOptions{Repair: true, OlderThan: SweepAge}})
 }
 
 // rest paces a sweep. A check that somebody waits for goes on at once.

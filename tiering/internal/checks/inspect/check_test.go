@@ -209,7 +209,7 @@ func TestIntelligentTieringIsCheckedWithoutReads(t *testing.T) {
 			b.leavePrefix()
 		}
 		b.change(0, segmentCount, func(o *object) { o.class = blob.IntelligentTiering })
-		b.entries = b.entries[:10]
+		b.keepFirst(10)
 		b.change(9, 10, func(o *object) { o.failure = objectstore.ErrArchived })
 		for checks := 0; checks <= sampleRounds && len(b.state.Report(b.now).Faults) == 0; {
 			checks += b.runFor(t, day, math.MaxInt64)
@@ -224,6 +224,12 @@ func TestIntelligentTieringIsCheckedWithoutReads(t *testing.T) {
 func (b *bucket) leavePrefix() {
 	b.check.Prefix = "next"
 	b.onList = func() error { return objectstore.ErrRejected }
+}
+
+// keepFirst drops the later segments, for a test whose result does not depend on their number.
+func (b *bucket) keepFirst(segments int) {
+	b.entries = b.entries[:segments]
+	b.keys = b.keys[:segments]
 }
 
 func (b *bucket) change(from, to int, change func(*object)) {
@@ -241,6 +247,7 @@ func TestWhatADayOfChecksFinds(t *testing.T) {
 	// loseTwo loses the offsets 0 to 19, of a log that starts at some offset and is on a replica's disk from another.
 	loseTwo := func(start, localStart int64) func(*bucket) {
 		return func(b *bucket) {
+			b.keepFirst(10)
 			delete(b.objects, b.keys[0])
 			delete(b.objects, b.keys[1])
 			b.check.Replicas = func(context.Context) keeper.Logs {
@@ -251,6 +258,7 @@ func TestWhatADayOfChecksFinds(t *testing.T) {
 	// replace loses a segment that points need, and adds a living one with some of its offsets.
 	replace := func(first, last int64) func(*bucket) {
 		return func(b *bucket) {
+			b.keepFirst(10)
 			markAndLose(b, 0, 1)
 			segment := &remotelog.Segment{ID: uuid.UUID{2}, StartOffset: first, EndOffset: last, LeaderEpochs: []kafka.EpochStart{{}}}
 			b.entries = append(b.entries, remotestate.Entry{Segment: segment, State: remotelog.CopyFinished})

@@ -73,10 +73,10 @@ func (s *Service) TendClaims(ctx context.Context) {
 func (s *Service) UsesStore() bool {
 	image := s.deps.View.Newest()
 	tiered := func(name string) bool { return s.deps.View.TopicConfig(image, name).RemoteStorageEnable }
-	if s.deps.Settings.KeepsPoints() || metadata.RestoreStage(image) != "" || slices.ContainsFunc(image.ConfigResources(metadata.ResourceTopic), tiered) {
+	if s.deps.Settings.KeepsPoints() || metadata.RestoreStage(image) != "" {
 		return true
 	}
-	return s.deps.Passes.Len() > 0
+	return slices.ContainsFunc(image.ConfigResources(metadata.ResourceTopic), tiered) || s.deps.Passes.Len() > 0
 }
 
 // takeOverConfirmed takes over the shards that have made no claim since a restore which the operator has confirmed.

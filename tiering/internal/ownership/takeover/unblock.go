@@ -24,7 +24,10 @@ func (s *Service) PreviewUnblock(ctx context.Context, q url.Values) (*tieringcli
 	if reason := s.deps.Ownership.WhyNotOwner(); reason != "" {
 		return nil, errors.New("this cluster does not own the object store: " + reason)
 	}
-	report := &tieringclient.UnblockReport{Shards: len(s.deps.Shards.Serving()), ShardsInAll: metashards.Count(s.deps.View.Newest()), Blocked: s.deps.Ownership.BlockedShards()}
+	report := &tieringclient.UnblockReport{
+		Shards: len(s.deps.Shards.Serving()), ShardsInAll: metashards.Count(s.deps.View.Newest()),
+		Blocked: s.deps.Ownership.BlockedShards(),
+	}
 	writer := s.deps.Points.Writer()
 	if writer == nil || q.Get(tieringclient.DiscardPointsParameter) != "true" {
 		return report, nil
