@@ -26,7 +26,9 @@ type consumerGroup struct {
 	refusedDowngrade struct{ maxBatchBytes, members int }
 }
 
-// consumerHeartbeat answers a ConsumerGroupHeartbeat.
+// consumerHeartbeat answers a ConsumerGroupHeartbeat, which is all there is to a rebalance of such a group. The coordinator computes a
+// target assignment, and each member moves towards it at its own pace. A member gets a partition only after its former owner has
+// reported that it has given it up, or was removed, so no partition has two owners.
 func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *Effects) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
 	if resp, err := m.handOver(now, hb.Request); resp != nil || err != nil {
 		return resp, err
@@ -57,7 +59,9 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 	}
 	c.write(replacement...)
 	reported := reportedBy(req)
-	if err := g.CheckEpoch(&before.Base, req.MemberEpoch, reported != nil && reported.Within(before.Assigned)); err != nil {
+	// A member whose last response was lost is one epoch behind. That is harmless if it owns nothing that it should have given up.
+	ownsOnlyItsOwn := reported != nil && reported.Within(before.Assigned)
+	if err := g.CheckEpoch(&before.Base, req.MemberEpoch, ownsOnlyItsOwn); err != nil {
 		return nil, err
 	}
 
@@ -85,8 +89,10 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 	resp.MemberID = &mem.ID
 	resp.MemberEpoch = mem.Epoch
 	resp.HeartbeatIntervalMillis = int32(c.settings.HeartbeatInterval.Milliseconds())
-	full := req.RebalanceTimeoutMillis != -1 && (req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil) && reported != nil
-	if claim.Joining || full || reported.Differs(mem.Assigned) || !before.Assigned.Equal(mem.Assigned) {
+	hasSubscription := req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil
+	isFullRequest := req.RebalanceTimeoutMillis != -1 && hasSubscription && reported != nil
+	mayHaveMissedIt := claim.Joining || isFullRequest || reported.Differs(mem.Assigned)
+	if mayHaveMissedIt || !before.Assigned.Equal(mem.Assigned) {
 		resp.Assignment = assignmentOf(mem)
 	}
 	return resp, nil

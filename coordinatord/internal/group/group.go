@@ -71,6 +71,9 @@ type member struct {
 
 func (m *member) isStatic() bool { return m.instanceID != nil }
 
+// hasJoined reports whether the member's JoinGroup waits for the end of the join phase.
+func (m *member) hasJoined() bool { return m.join != 0 }
+
 // metadata returns the member's metadata for a protocol, or nil if it does not support it.
 func (m *member) metadata(protocol string) []byte {
 	for _, p := range m.protocols {

@@ -11,6 +11,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// A rebalance of a classic group has two phases. In the first, which is here, each member sends JoinGroup and gets no answer until all
+// have done so, or the rebalance timeout has passed. The answers start a new generation, and give one member, the leader, everybody's
+// subscriptions. In the second (sync.go), the leader's SyncGroup brings the assignment, which the others' SyncGroup waits for.
+//
+// A member gives up its partitions before it joins, or with a cooperative assignor those that must move before it joins again. A
+// member that stays away is removed, and its generation no longer commits. So no two members of one generation own a partition.
+
 const (
 	// joinMemberIDRequired is the first version of JoinGroup that returns MEMBER_ID_REQUIRED (KIP-394), so that a client that
 	// disconnects leaves no member behind.
@@ -52,7 +59,7 @@ func joined(g *Group, m *member) *kmsg.JoinGroupResponse {
 
 // answerJoin answers a member's waiting JoinGroup, if there is one.
 func (m *Machine) answerJoin(g *Group, mem *member, r *kmsg.JoinGroupResponse, out *Effects) {
-	if mem.join != 0 {
+	if mem.hasJoined() {
 		out.AnswerNow(g.takeJoin(mem), r)
 	}
 }
@@ -65,17 +72,18 @@ func (g *Group) takeJoin(mem *member) Ticket {
 	return t
 }
 
-// await parks a member's JoinGroup. If an earlier one of the same member is still parked, it is answered with a request to
+// parkJoin parks a member's JoinGroup. If an earlier one of the same member is still parked, it is answered with a request to
 // rejoin.
-func (m *Machine) await(g *Group, mem *member, t Ticket, out *Effects) {
+func (m *Machine) parkJoin(g *Group, mem *member, t Ticket, out *Effects) {
 	m.answerJoin(g, mem, JoinError(mem.id, errcode.RebalanceInProgress), out)
 	mem.join = t
 	g.awaitingJoin++
 }
 
+// join handles a JoinGroup. It answers a refusal at once, and otherwise parks the request for completeJoin.
 func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	req := c.Request
-	m.see(c.Image)
+	m.adoptImage(c.Image)
 	if m.holdsJoin(req) {
 		out.AnswerNow(t, JoinError(req.MemberID, errcode.CoordinatorLoadInProgress))
 		return
@@ -85,7 +93,9 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		m.joinConsumer(now, t, consumers, c, out)
 		return
 	}
-	if _, ok := old.(modernGroup); ok && !old.isEmpty() || isShareGroup(old) {
+	_, isModern := old.(modernGroup)
+	hasOtherMembers := isModern && !old.isEmpty()
+	if hasOtherMembers || isShareGroup(old) {
 		out.Answer(t, JoinError("", errcode.InconsistentGroupProtocol))
 		return
 	}
@@ -102,7 +112,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	}
 	protocols := protocolsOf(req)
 	if err := m.checkJoin(now, g, c, protocols); err != nil {
-		if m.forgetPending(g, req.MemberID) {
+		if m.forgetPending(g, req.MemberID) { // The others may have waited only for this one.
 			m.completeIfJoined(now, g, out)
 		}
 		out.Answer(t, JoinError(req.MemberID, errcode.Of(err)))
@@ -110,7 +120,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	}
 	m.touch(g.id)
 	switch {
-	case !m.accepts(g, req):
+	case !m.hasRoomFor(g, req):
 		if mem := g.members[req.MemberID]; mem != nil {
 			m.remove(g, mem, out)
 		}
@@ -153,9 +163,9 @@ func rebalanceTimeoutMs(req *kmsg.JoinGroupRequest) int32 {
 	return req.RebalanceTimeoutMillis
 }
 
-// accepts reports whether the group has room. During the join phase only members that have rejoined count, so an oversized
+// hasRoomFor reports whether the group has room. During the join phase only members that have rejoined count, so an oversized
 // group sheds those that rejoin last.
-func (m *Machine) accepts(g *Group, req *kmsg.JoinGroupRequest) bool {
+func (m *Machine) hasRoomFor(g *Group, req *kmsg.JoinGroupRequest) bool {
 	mem := g.members[req.MemberID]
 	if req.MemberID == "" && req.InstanceID != nil {
 		mem = g.static[*req.InstanceID] // It takes that member's place.
@@ -164,7 +174,8 @@ func (m *Machine) accepts(g *Group, req *kmsg.JoinGroupRequest) bool {
 	case empty:
 		return true
 	case preparingRebalance:
-		return mem != nil && mem.join != 0 || g.awaitingJoin < m.config.MaxSize
+		isCounted := mem != nil && mem.hasJoined()
+		return isCounted || g.awaitingJoin < m.config.MaxSize
 	default:
 		return mem != nil || len(g.members) < m.config.MaxSize
 	}
@@ -187,10 +198,11 @@ func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols 
 		m.addMember(now, t, g, id, c, protocols, out)
 		return
 	}
-	a := &alarm{}
-	a.fire = func(now time.Time, out *Effects) { m.expirePending(now, g, id, out) }
-	g.pendingJoin[id] = a
-	m.alarms.set(a, now.Add(time.Duration(req.SessionTimeoutMillis)*time.Millisecond))
+	// The client must come back with this id. Until then it is pending: no member yet, but a rebalance waits for it.
+	expiry := &alarm{}
+	expiry.fire = func(now time.Time, out *Effects) { m.expirePending(now, g, id, out) }
+	g.pendingJoin[id] = expiry
+	m.alarms.set(expiry, now.Add(time.Duration(req.SessionTimeoutMillis)*time.Millisecond))
 	out.Answer(t, JoinError(id, errcode.MemberIdRequired))
 }
 
@@ -256,7 +268,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 		return
 	}
 	m.updateMember(g, mem, req, protocols)
-	m.await(g, mem, t, out)
+	m.parkJoin(g, mem, t, out)
 	m.rebalance(now, g, "member "+mem.id+" joins again", out)
 }
 
@@ -283,7 +295,7 @@ func (m *Machine) addMember(now time.Time, t Ticket, g *Group, id string, c *Joi
 		isNew:              true,
 	}
 	m.prepareSession(g, mem)
-	if g.state == preparingRebalance && g.previous == empty {
+	if g.isInInitialRebalance() {
 		g.newMemberAdded = true
 	}
 	if len(g.members) == 0 {
@@ -305,15 +317,20 @@ func (m *Machine) rebalance(now time.Time, g *Group, reason string, out *Effects
 
 // completeIfJoined ends the join phase once every member has rejoined. The initial rebalance always waits for its delay.
 func (m *Machine) completeIfJoined(now time.Time, g *Group, out *Effects) {
-	if g.state == preparingRebalance && g.previous != empty && g.allJoined() {
+	if g.state == preparingRebalance && !g.isInInitialRebalance() && g.allJoined() {
 		m.completeJoin(now, g, out)
 	}
 }
 
-// prepareRebalance makes the members join again.
+// isInInitialRebalance reports whether a group that had no members waits for more of them.
+func (g *Group) isInInitialRebalance() bool {
+	return g.state == preparingRebalance && g.previous == empty
+}
+
+// prepareRebalance begins the join phase. The members learn of it from their next heartbeat, or from their waiting SyncGroup.
 func (m *Machine) prepareRebalance(now time.Time, g *Group, reason string, out *Effects) {
 	if g.state == completingRebalance {
-		m.propagate(now, g, nil, errcode.RebalanceInProgress, out)
+		m.answerAllSyncs(now, g, nil, errcode.RebalanceInProgress, out)
 	}
 	clear(g.pendingSync)
 	m.alarms.cancel(&g.syncAlarm)
@@ -322,7 +339,9 @@ func (m *Machine) prepareRebalance(now time.Time, g *Group, reason string, out *
 	m.config.Logger.Info("group rebalances", "group", g.id, "reason", reason,
 		"generation", int(g.generation), "members", len(g.members))
 	if initial {
-		delay := max(m.config.InitialRebalanceDelay, min(m.handoverLeft(now, g.id), g.rebalanceTimeout()))
+		// Members that come from a mirror's source get the time to follow, as far as the rebalance timeout allows.
+		handover := min(m.handoverLeft(now, g.id), g.rebalanceTimeout())
+		delay := max(m.config.InitialRebalanceDelay, handover)
 		m.delayInitial(now, g, delay, max(g.rebalanceTimeout()-delay, 0))
 		return
 	}
@@ -374,7 +393,7 @@ func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 		"generation", int(g.generation), "members", len(g.members))
 	m.storeStaticIDs(g, out)
 	for _, mem := range g.order {
-		if mem.isStatic() && mem.join != 0 {
+		if mem.isStatic() && mem.hasJoined() {
 			// It learns its id once that is durable. The record may also be an earlier one that is still being written.
 			out.Answer(g.takeJoin(mem), joined(g, mem))
 		} else {
@@ -391,7 +410,7 @@ func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 func (m *Machine) dropAbsent(g *Group, out *Effects) {
 	var absent []*member
 	for _, mem := range g.order {
-		if mem.join == 0 && !mem.isStatic() {
+		if !mem.hasJoined() && !mem.isStatic() {
 			absent = append(absent, mem)
 		}
 	}
@@ -405,11 +424,11 @@ func (m *Machine) dropAbsent(g *Group, out *Effects) {
 
 // electJoined ensures that the leader has rejoined, and reports whether any member has.
 func (g *Group) electJoined() bool {
-	if leader := g.members[g.leader]; leader != nil && leader.join != 0 {
+	if leader := g.members[g.leader]; leader != nil && leader.hasJoined() {
 		return true
 	}
 	for _, mem := range g.order {
-		if mem.join != 0 {
+		if mem.hasJoined() {
 			g.leader = mem.id
 			return true
 		}
@@ -428,7 +447,9 @@ func (m *Machine) remove(g *Group, mem *member, out *Effects) {
 
 // expireSession handles a session timeout. A member with a parked request counts as alive, except during its first join.
 func (m *Machine) expireSession(now time.Time, g *Group, mem *member, out *Effects) {
-	if g.members[mem.id] != mem || !mem.isNew && (mem.join != 0 || mem.sync != 0) {
+	wasRemoved := g.members[mem.id] != mem
+	waitsForUs := mem.hasJoined() || mem.sync != 0
+	if wasRemoved || waitsForUs && !mem.isNew {
 		return
 	}
 	m.config.Logger.Info("member session expired", "group", g.id, "member", mem.id)

@@ -71,15 +71,15 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	defer m.settleCharges()
 	switch c := c.(type) {
 	case *CommitOffsets:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, m.commitOffsets(now, c, out))
 	case *CommitInTransaction:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, m.commitInTransaction(now, c, out))
 	case *EndTransaction:
 		out.Answer(t, m.endTransaction(c, out))
 	case *FetchOffsets:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		m.fetchOffsets(t, c, out)
 	case *Heartbeat:
 		out.Answer(t, m.heartbeat(now, c))
@@ -105,35 +105,35 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 		m.topicsGone(now, c, out)
 		out.Answer(t, nil)
 	case *ConsumerHeartbeat:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, replyOrError(m.consumerHeartbeat(now, c, out)))
 	case *ShareHeartbeat:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, replyOrError(m.shareHeartbeat(now, c, out)))
 	case *DescribeShareGroups:
 		out.Answer(t, m.describeShareGroups(c))
 	case *ListSharePartitions:
 		out.Answer(t, m.listSharePartitions(c))
 	case *AlterShareOffsets:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, replyOrError(m.alterShareOffsets(now, c, out)))
 	case *DeleteShareOffsets:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, replyOrError(m.deleteShareOffsets(now, c, out)))
 	case *FinishShareOperation:
 		out.Answer(t, m.finishShareOperation(now, c, out))
 	case *StreamsHeartbeat:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, replyOrError(m.streamsHeartbeat(now, c, out)))
 	case *DescribeStreamsGroups:
 		out.Answer(t, m.describeStreamsGroups(c))
 	case *UpdateTopologyDescription:
 		out.Answer(t, replyOrError(m.updateTopologyDescription(now, c.Request, out)))
 	case *DescribeConsumerGroups:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		out.Answer(t, m.describeConsumerGroups(c))
 	case *NewImage:
-		m.see(c.Image)
+		m.adoptImage(c.Image)
 		if c.DeletedTenants {
 			m.alarms.set(&m.tenantRemoval, now)
 		}
@@ -155,8 +155,8 @@ func replyOrError(reply Reply, err error) Reply {
 	return reply
 }
 
-// see adopts an image if it is newer than the current one.
-func (m *Machine) see(image metadata.Reader) {
+// adoptImage adopts an image if it is newer than the current one.
+func (m *Machine) adoptImage(image metadata.Reader) {
 	if image != nil && image.Offset() > m.image.Offset() {
 		m.image = image
 		if m.config.Update != nil {

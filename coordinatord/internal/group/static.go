@@ -28,7 +28,7 @@ func (m *Machine) replaceStatic(now time.Time, t Ticket, g *Group, old *member, 
 	mem := m.substitute(g, old, id, out)
 	m.keepAlive(now, mem)
 	m.updateMember(g, mem, c.Request, protocols)
-	m.await(g, mem, t, out)
+	m.parkJoin(g, mem, t, out)
 	m.config.Logger.Info("static member rejoined", "group", g.id, "instance", *mem.instanceID,
 		"old", old.id, "new", id)
 	switch g.state {
@@ -240,7 +240,7 @@ func (m *Machine) answerReplacement(now time.Time, g *Group, r *replaced, out *E
 // to the leader.
 func (m *Machine) undoReplacement(now time.Time, g *Group, r *replaced, reason errcode.Code, out *Effects) {
 	mem := g.members[r.new.id]
-	if mem == nil || mem.join == 0 && mem == r.new {
+	if mem == nil || !mem.hasJoined() && mem == r.new {
 		return
 	}
 	resp := joined(g, mem)

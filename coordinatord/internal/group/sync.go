@@ -40,6 +40,7 @@ func (m *Machine) answerSync(mem *member, r *kmsg.SyncGroupResponse, out *Effect
 	return true
 }
 
+// sync handles a SyncGroup. A stable group answers at once. Otherwise the request waits until the leader's assignment is durable.
 func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 	req := c.Request
 	if consumers, ok := m.find(req.Group).(*consumerGroup); ok {
@@ -73,7 +74,8 @@ func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 	// An earlier request of the same member is overtaken.
 	m.answerSync(mem, SyncError(errcode.RebalanceInProgress), out)
 	mem.sync = t
-	if g.leader == mem.id && g.assigning != g.generation {
+	hasAssignment := g.assigning == g.generation
+	if g.leader == mem.id && !hasAssignment {
 		m.storeAssignment(now, g, req, out)
 	}
 }
@@ -88,14 +90,15 @@ func (m *Machine) forgetPendingSync(g *Group, mem *member) {
 	}
 }
 
-// storeAssignment writes the leader's assignment. Members get it only once it is durable.
+// storeAssignment writes the leader's assignment. Members get it only once it is durable, so the next owner of the shard knows
+// every assignment that a member may be using, and the group goes on without a rebalance.
 func (m *Machine) storeAssignment(now time.Time, g *Group, req *kmsg.SyncGroupRequest, out *Effects) {
 	assignments := make(map[string][]byte, len(req.GroupAssignment))
 	for _, a := range req.GroupAssignment {
 		assignments[a.MemberID] = bytes.Clone(a.MemberAssignment) // or it would keep the whole request alive
 	}
 	if err := m.checkAssignments(g, assignments); err != nil {
-		m.propagate(now, g, nil, errcode.Of(err), out)
+		m.answerAllSyncs(now, g, nil, errcode.Of(err), out)
 		m.rebalance(now, g, "the tenant has no room for the assignment", out)
 		return
 	}
@@ -112,15 +115,17 @@ func (m *Machine) storeAssignment(now time.Time, g *Group, req *kmsg.SyncGroupRe
 	r := g.record(assignments)
 	r.settled = func(now time.Time, reason errcode.Code, out *Effects) {
 		m.noteRefusal(g, r, reason)
-		switch {
-		case g.state != completingRebalance || g.generation != r.metadata.Generation: // A rebalance has begun meanwhile.
-		case reason == errcode.None:
-			m.propagate(now, g, assignments, errcode.None, out)
-			g.transition(stable, now.UnixMilli())
-		default:
-			m.propagate(now, g, nil, reason, out)
-			m.rebalance(now, g, "the assignment could not be stored", out)
+		isCurrent := g.state == completingRebalance && g.generation == r.metadata.Generation
+		if !isCurrent {
+			return // A rebalance has begun meanwhile, and has answered the members.
 		}
+		if reason != errcode.None {
+			m.answerAllSyncs(now, g, nil, reason, out)
+			m.rebalance(now, g, "the assignment could not be stored", out)
+			return
+		}
+		m.answerAllSyncs(now, g, assignments, errcode.None, out)
+		g.transition(stable, now.UnixMilli())
 	}
 	out.Append(r)
 }
@@ -137,8 +142,8 @@ func (m *Machine) noteRefusal(g *Group, r *Record, reason errcode.Code) {
 	}
 }
 
-// propagate stores the members' assignments, or an error, and answers their parked SyncGroup requests.
-func (m *Machine) propagate(now time.Time, g *Group, assignments map[string][]byte, code errcode.Code, out *Effects) {
+// answerAllSyncs stores the members' assignments, or an error, and answers their parked SyncGroup requests.
+func (m *Machine) answerAllSyncs(now time.Time, g *Group, assignments map[string][]byte, code errcode.Code, out *Effects) {
 	m.touch(g.id)
 	for _, mem := range g.order {
 		mem.assignment = assignments[mem.id]
@@ -155,7 +160,8 @@ func (m *Machine) propagate(now time.Time, g *Group, assignments map[string][]by
 
 // expireSync removes the members that have not asked for their assignment in time.
 func (m *Machine) expireSync(now time.Time, g *Group, out *Effects) {
-	if g.state != completingRebalance && g.state != stable || len(g.pendingSync) == 0 {
+	hasGeneration := g.state == completingRebalance || g.state == stable
+	if !hasGeneration || len(g.pendingSync) == 0 {
 		return
 	}
 	for id := range g.pendingSync {

@@ -10,13 +10,16 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// A fetch waits only at the gateway's tails (package tail). What they cannot answer is read from the nodes without a wait.
+// A fetch waits only at the gateway's tails (package tail): its copies of the logs' ends, which all readers share. What they cannot
+// answer is read from the nodes, without a wait. So a thousand waiting consumers cost a node one poll, and hold no records.
 
 // progress is how far a fetch has come with a partition.
 type progress struct {
-	// read means that the result is the node's own, and idle that the partition is parked.
-	read, idle bool
-	// checked means that the node's result was too little. The fetch then waits at its end, and only counts what came before.
+	// read means that the result is from a read of the node, and not from a tail.
+	read bool
+	// idle means that the partition is parked.
+	idle bool
+	// checked means that the node's result was too little. The fetch then waits at end, and only counts the skippedBytes before it.
 	checked      bool
 	end          int64
 	skippedBytes int
@@ -31,33 +34,45 @@ func (f *fetching) collect(ctx context.Context, wait time.Duration, minBytes, ma
 		}
 	}
 	deadline := time.Now().Add(wait)
-	for reads := 0; ; {
+	reads := 0
+	for {
 		f.watch.Changed(f.wake)
-		shared, outside := f.look()
-		own := f.recordBytes()
+		tailBytes, notInTails := f.look()
+		readBytes := f.recordBytes()
 		left := time.Until(deadline)
-		over := left <= 0 || minBytes <= 0 || ctx.Err() != nil
-		switch {
-		case len(outside) > 0:
+		waitIsOver := left <= 0 || minBytes <= 0 || ctx.Err() != nil
+
+		// 1. Read from the nodes what the tails lack.
+		if len(notInTails) > 0 {
 			reads++
-			if reads > 2 && !over {
+			if reads > 2 && !waitIsOver {
 				// The node may answer a read and refuse the poll, while one of us lacks metadata.
 				_ = lifecycle.Sleep(ctx, inbound.MinLeaderRetry)
 			}
-			f.watch.Confirm(over) // in the same round trip
-			f.readNodes(ctx, outside, left, int(maxBytes)-own-min(shared, int(maxBytes)/2))
-		case !over && !f.enough(int(minBytes), shared):
-			if !f.moveToTails(own+shared > 0) {
-				f.watch.Await(ctx, int(minBytes)-shared, deadline)
-			}
-		case f.watch.Confirm(over || own+shared == 0):
-			// The confirming poll may have come since this round began, with changes to partitions that are still parked.
-			f.watch.Changed(f.wake)
-			f.takeTails(ctx, int(maxBytes)-own)
-			return
-		default:
-			<-f.watch.Progress()
+			f.watch.Confirm(waitIsOver) // Step 3 then needs no round trip of its own.
+			keptForTails := min(tailBytes, int(maxBytes)/2)
+			f.readNodes(ctx, notInTails, left, int(maxBytes)-readBytes-keptForTails)
+			continue
 		}
+
+		// 2. Wait for the client's minimum.
+		if !waitIsOver && !f.enough(int(minBytes), tailBytes) {
+			if moved := f.moveToTails(readBytes+tailBytes > 0); !moved {
+				f.watch.Await(ctx, int(minBytes)-tailBytes, deadline)
+			}
+			continue
+		}
+
+		// 3. A tail may be behind its log, so its node confirms it before the answer. Without records, or at the end of the wait, that
+		// holds for all tails: the answer then says that there is nothing more.
+		if !f.watch.Confirm(waitIsOver || readBytes+tailBytes == 0) {
+			<-f.watch.Progress()
+			continue
+		}
+		// The confirming poll may have come since this round began, with changes to partitions that are still parked.
+		f.watch.Changed(f.wake)
+		f.takeTails(ctx, int(maxBytes)-readBytes)
+		return
 	}
 }
 
@@ -76,18 +91,21 @@ func (f *fetching) tailPosition(i int) (p tail.Position, skips bool) {
 }
 
 // look returns how many bytes are there for the partitions in the tails, and which must be asked of their nodes.
-func (f *fetching) look() (bytes int, outside []int) {
+func (f *fetching) look() (bytes int, notInTails []int) {
 	for i := range f.places {
-		if at := &f.places[i]; at.node != noNode && !at.read {
-			p, _ := f.tailPosition(i)
-			if n, ok := f.watch.Look(&p); ok && f.owed == nil {
-				bytes += at.skippedBytes + n
-			} else {
-				outside = append(outside, i)
-			}
+		at := &f.places[i]
+		if at.node == noNode || at.read {
+			continue
+		}
+		p, _ := f.tailPosition(i)
+		n, inTail := f.watch.Look(&p)
+		if inTail && f.reservedFor == nil {
+			bytes += at.skippedBytes + n
+		} else {
+			notInTails = append(notInTails, i)
 		}
 	}
-	return bytes, outside
+	return bytes, notInTails
 }
 
 // moveToTails gives up the nodes' own results, because a fetch that waits must hold no records. It reports whether there were any.
@@ -110,21 +128,21 @@ func (f *fetching) moveToTails(hasRecords bool) (moved bool) {
 
 // takeTails adds the remaining results, with up to left bytes. Only the first partition with records may exceed that.
 func (f *fetching) takeTails(ctx context.Context, left int) {
-	var outside []int
+	var notInTails []int
 	first := true
 	for i := range f.places {
 		at := &f.places[i]
 		res := &f.results[i]
 		if at.node != noNode && !at.read {
 			if !f.takeTail(i, min(left, int(f.reads[i].MaxBytes)), first) {
-				outside = append(outside, i)
+				notInTails = append(notInTails, i)
 			}
 			left -= res.Records.Len()
 		}
 		first = first && res.Records.Len() == 0
 	}
-	if len(outside) > 0 {
-		f.readNodes(ctx, outside, 0, left)
+	if len(notInTails) > 0 {
+		f.readNodes(ctx, notInTails, 0, left)
 	}
 }
 

@@ -85,7 +85,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestTopicAskedByName(t *testing.T) {
 	for version, want := range map[int16]errcode.Code{12: errcode.UnknownTopicOrPartition, 13: errcode.UnknownTopicId} {
 		f := &fetching{r: &inbound.Request{Version: version}, places: []place{{node: 1}}, results: make([]storage.FetchPartitionResult, 1)}
-		f.take(nodeCall{partitions: []int{0}, res: &storage.FetchResult{Partitions: []storage.FetchPartitionResult{{Error: errcode.UnknownTopicId}}}})
+		f.takeAnswer(nodeCall{partitions: []int{0}, res: &storage.FetchResult{Partitions: []storage.FetchPartitionResult{{Error: errcode.UnknownTopicId}}}})
 		if got := f.results[0].Error; got != want {
 			t.Errorf("version %d: %s, want %s", version, got.Name(), want.Name())
 		}

@@ -83,12 +83,12 @@ func (l *largeBatches) leave(key largeKey) {
 // If it cannot, the batch stays withheld, and the connection's next fetch waits for room as after any records that did not fit.
 func (f *fetching) addLargeBatch(ctx context.Context, id int32, req *storage.FetchRequest, i int, p *storage.FetchPartitionResult) {
 	key := largeKey{f.r.Conn.Tenant, id, kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}, p.WithheldHeader}
-	if f.owed != nil && *f.owed != key.partition {
+	if f.reservedFor != nil && *f.reservedFor != key.partition {
 		return
 	}
 	size := int64(p.WithheldBytes)
 	batches := &f.h.large
-	b, first := batches.join(key, func() *memory.Records { return f.r.Records.Detach(size, f.owed != nil) })
+	b, first := batches.join(key, func() *memory.Records { return f.r.Records.Detach(size, f.reservedFor != nil) })
 	if b == nil {
 		return
 	}

@@ -14,11 +14,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// ask fetches from all nodes, waiting at most wait for the client's minimum of bytes. It reports false if some partitions must
+// readAll fetches from all nodes, waiting at most wait for the client's minimum of bytes. It reports false if some partitions must
 // be routed again, to their leaders.
-func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
-	if len(f.reads) >= f.session.Size && !slices.ContainsFunc(f.places, func(at place) bool { return at.node != noNode }) {
-		return true
+func (f *fetching) readAll(ctx context.Context, wait time.Duration) bool {
+	hasParked := len(f.reads) < f.session.Size
+	hasRouted := slices.ContainsFunc(f.places, func(at place) bool { return at.node != noNode })
+	if !hasParked && !hasRouted {
+		return true // There is nothing to wait for.
 	}
 	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.maxBytes))
 	defer func() { f.r.Conn.Memory.ReleaseFetch(maxBytes, f.recordBytes()) }()
@@ -79,13 +81,13 @@ func (f *fetching) readNodes(ctx context.Context, partitions []int, wait time.Du
 		calls[k].partitions = append(calls[k].partitions, i)
 		calls[k].asked = append(calls[k].asked, p.FetchPartition)
 	}
-	// Collect all results first: the goroutines read what take writes.
+	// Collect all results first: the goroutines read what takeAnswer writes.
 	workers.Each(len(calls), len(calls), func(k int) {
 		c := &calls[k]
 		c.res, c.err = f.fetchFrom(ctx, c.from, c.asked, wait, int32(max(maxBytes/len(calls), 1)))
 	})
 	for _, c := range calls {
-		f.take(c)
+		f.takeAnswer(c)
 	}
 }
 
@@ -129,8 +131,8 @@ func (f *fetching) fetchFrom(
 	return res, err
 }
 
-// take distributes a node's results.
-func (f *fetching) take(c nodeCall) {
+// takeAnswer distributes a node's results.
+func (f *fetching) takeAnswer(c nodeCall) {
 	defer c.res.Release()
 	if c.err != nil {
 		f.h.Logger.Debug("fetch from a storage node failed", "node", c.from.Node, "error", c.err)

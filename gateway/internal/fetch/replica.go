@@ -23,7 +23,7 @@ import (
 
 // readsInZone reports whether the gateway chooses the replicas of this fetch. Otherwise the client and the leaders do, as in Kafka.
 func (f *fetching) readsInZone() bool {
-	return f.h.zone != "" && f.h.inZone && f.q.replicaID < 0 && !f.inspectsReplica()
+	return f.h.zone != "" && f.h.inZone && f.q.fromConsumer() && !f.inspectsReplica()
 }
 
 func (f *fetching) inspectsReplica() bool { return f.r.Conn.InspectsReplica(f.q.replicaID) }

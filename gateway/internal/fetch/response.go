@@ -22,7 +22,7 @@ func (f *fetching) response(answer fetchsession.Answer) *wire.Message {
 	f.appendTopics(m, answer.Include)
 	f.release() // the records of partitions that were left out
 	if v >= 12 {
-		m.B = f.h.AppendNodeEndpoints(m.B, f.r, f.leaders, v >= 16 && f.q.replicaID < 0)
+		m.B = f.h.AppendNodeEndpoints(m.B, f.r, f.leaders, v >= 16 && f.q.fromConsumer())
 	}
 	return m
 }

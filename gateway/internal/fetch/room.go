@@ -23,30 +23,30 @@ func (f *fetching) awaitRoom(ctx context.Context) bool {
 	if reserved := f.r.Records.ReservedBytes(); reserved > 0 {
 		f.q.maxWaitMs = 0
 		f.q.maxBytes = min(f.q.maxBytes, reserved)
-		f.owed = f.conn.lacking.Load()
+		f.reservedFor = f.conn.lacking.Load()
 	}
 	return ok
 }
 
 // roomOf returns the memory for a node's records, and which of the node's partitions must be read first.
 func (f *fetching) roomOf(node int32, asked []storage.FetchPartition) (room storage.Room, first int) {
-	if f.owed == nil {
+	if f.reservedFor == nil {
 		return f.r.Records, 0
 	}
 	for i := range f.places {
-		if at := f.places[i].node; at != noNode && at != node && f.key(i) == *f.owed {
+		if at := f.places[i].node; at != noNode && at != node && f.key(i) == *f.reservedFor {
 			return noRoom{}, 0
 		}
 	}
 	isOwed := func(p storage.FetchPartition) bool {
-		return p.TopicID == f.owed.TopicID && p.Partition == f.owed.Partition
+		return p.TopicID == f.reservedFor.TopicID && p.Partition == f.reservedFor.Partition
 	}
 	return f.r.Records, max(0, slices.IndexFunc(asked, isOwed))
 }
 
 // noteDropped makes the next fetch wait for room, if the i-th partition has lacked more than any other and did not just give way.
 func (f *fetching) noteDropped(i int) {
-	if bytes := f.results[i].WithheldBytes; bytes > f.droppedBytes && (f.owed == nil || *f.owed == f.key(i)) {
+	if bytes := f.results[i].WithheldBytes; bytes > f.droppedBytes && (f.reservedFor == nil || *f.reservedFor == f.key(i)) {
 		f.droppedBytes = bytes
 		f.conn.lacking.Store(new(f.key(i)))
 		f.r.Records.Lacked(int(bytes))

@@ -42,7 +42,7 @@ type watchTerms struct {
 
 // parks reports whether the fetch may skip partitions.
 func (f *fetching) parks() bool {
-	return f.session.Size > 0 && f.q.replicaID < 0 && !f.inspectsReplica() && f.q.maxBytes >= 0 && ValidIsolation(f.q.isolation)
+	return f.session.Size > 0 && f.q.fromConsumer() && !f.inspectsReplica() && f.q.maxBytes >= 0 && ValidIsolation(f.q.isolation)
 }
 
 // takeWatch takes over the watch of the connection's previous fetch, or starts one.

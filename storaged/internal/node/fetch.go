@@ -35,7 +35,8 @@ type fetchTarget struct {
 	view *replica.View
 }
 
-// Fetch implements storage.Node.
+// Fetch implements storage.Node. It runs on the caller's goroutine and takes no turn in a replica's loop: it reads up to the offsets
+// of the View that the loop has published last.
 func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
 	if !n.replicas.Running() {
 		return nil, errNotRunning
@@ -59,10 +60,13 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	}
 	f.targets = make([]fetchTarget, len(f.positions))
 	maxWait := time.Duration(req.MaxWaitMs) * time.Millisecond
-	if f.resolve() && n.AppliedOffset() < req.MetadataOffset && n.await(ctx, req.MetadataOffset, maxWait) {
-		f.resolve()
+	// The sender may know of a topic or a leader that this node has not heard of yet. It then waits for that image before it refuses.
+	wouldRefuse := f.findReplicas()
+	senderKnowsMore := n.AppliedOffset() < req.MetadataOffset
+	if wouldRefuse && senderKnowsMore && n.await(ctx, req.MetadataOffset, maxWait) {
+		f.findReplicas()
 	}
-	if !f.follower && req.RackID != "" {
+	if f.mayReadFollowers() {
 		f.catchUp(ctx)
 	}
 	if req.Session != nil {
@@ -77,7 +81,8 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 		f.session.update(f)
 	}
 	res := &storage.FetchResult{InSession: f.session != nil}
-	if !f.read(res, true) && maxWait > 0 {
+	isReady := f.read(res, true)
+	if !isReady && maxWait > 0 {
 		f.wait(ctx, res, maxWait-time.Since(f.at))
 	}
 	n.countFetch(req, res)
@@ -87,9 +92,12 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 // FollowerFetchTimes returns how long followers' fetches have taken.
 func (n *Node) FollowerFetchTimes() *telemetry.Histogram { return n.followerFetchTimes }
 
-// resolve finds the replicas and reports whether a newer image might find more.
-func (f *fetch) resolve() (refused bool) {
-	leaderOnly := f.follower || f.req.RackID == ""
+// mayReadFollowers reports whether the reader is a consumer that has named its rack (KIP-392).
+func (f *fetch) mayReadFollowers() bool { return !f.follower && f.req.RackID != "" }
+
+// findReplicas fills in the targets, and reports whether one is refused for a reason that a newer image might remove.
+func (f *fetch) findReplicas() (refused bool) {
+	leaderOnly := !f.mayReadFollowers()
 	for i := range f.targets {
 		t := &f.targets[i]
 		p := &f.positions[i]
@@ -137,6 +145,7 @@ func (f *fetch) read(res *storage.FetchResult, first bool) (enough bool) {
 	res.Partitions = slices.Grow(res.Partitions[:0], len(f.targets))[:len(f.targets)]
 	left := int(f.req.MaxBytes)
 	bytes := 0
+	// The first batch is returned whatever its size, or a reader with a small limit would never get past it (KIP-74).
 	minOne := true
 	enough = f.req.MinBytes <= 0 || f.req.MaxWaitMs <= 0
 	for i := range f.targets {
@@ -165,8 +174,9 @@ func (f *fetch) read(res *storage.FetchResult, first bool) (enough bool) {
 			minOne = false
 		}
 		left = max(0, left-n)
-		bytes = bytes + n
-		if out.Error != errcode.None || out.Diverging != storage.NoDivergence || out.Tiered {
+		bytes += n
+		readerMustAct := out.Error != errcode.None || out.Diverging != storage.NoDivergence || out.Tiered
+		if readerMustAct {
 			enough = true
 			continue
 		}
@@ -183,7 +193,7 @@ func (f *fetch) read(res *storage.FetchResult, first bool) (enough bool) {
 
 // preferred returns a consumer's preferred read replica; -1 for this one.
 func (f *fetch) preferred(r *replica.Replica, p *storage.FetchPartition) int32 {
-	if !f.node.rackAware || f.follower || f.req.RackID == "" || !r.View().Leads() {
+	if !f.node.rackAware || !f.mayReadFollowers() || !r.View().Leads() {
 		return -1
 	}
 	return f.node.closest(r, p.FetchOffset, f.req.RackID)
@@ -214,7 +224,10 @@ func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 // and the follower is out of sync, so no producer is waiting for it.
 func (n *Node) throttled(req *storage.FetchRequest, r *replica.Replica) bool {
 	asLeader, _ := r.Throttled()
-	return asLeader && req.ReplicaID >= 0 && !slices.Contains(r.View().ISR, req.ReplicaID) && n.replicas.Env().LeaderQuota.Exceeded(time.Now())
+	if !asLeader || req.ReplicaID < 0 || slices.Contains(r.View().ISR, req.ReplicaID) {
+		return false
+	}
+	return n.replicas.Env().LeaderQuota.Exceeded(time.Now())
 }
 
 func (f *fetch) redirect(t *fetchTarget, p *storage.FetchPartition, id int32) storage.FetchPartitionResult {
@@ -251,25 +264,30 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 	defer f.node.waiting.fetches.Add(-1)
 	timer := time.NewTimer(left)
 	defer timer.Stop()
-	over := false
-	for news := f.missed(); ; news = true {
-		if news {
-			res.Release()
-			res.Waited = time.Since(f.at)
-			res.Interrupted = ctx.Err() != nil
-			if f.read(res, false) || over {
-				return
-			}
-		}
+	// readAgain replaces the result, and reports whether it is ready.
+	readAgain := func() bool {
+		res.Release()
+		res.Waited = time.Since(f.at)
+		res.Interrupted = ctx.Err() != nil
+		return f.read(res, false)
+	}
+	// A change between the first read and the registration above wakes nobody, so look for one.
+	if f.missed() && readAgain() {
+		return
+	}
+	for {
 		select {
 		case <-wake:
+			if readAgain() {
+				return
+			}
+			continue
 		case <-timer.C:
-			over = true
 		case <-ctx.Done():
-			over = true
 		case <-f.node.replicas.Stopping():
-			over = true
 		}
+		readAgain() // The wait is over, so whatever is there goes out.
+		return
 	}
 }
 
@@ -302,11 +320,15 @@ func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 		if size == 0 {
 			continue
 		}
-		if r := n.replicas.Lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}); r != nil && follower {
+		r := n.replicas.Lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition})
+		if r == nil {
+			continue
+		}
+		if follower {
 			now := time.Now()
 			r.CountReplicated(now, size)
 			n.replicas.Copies().To(r.Key(), req.ReplicaID).Copied(now, size)
-		} else if r != nil {
+		} else {
 			r.Activity.BytesOut.Add(int64(size))
 		}
 	}

@@ -82,7 +82,7 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 		return FailedFetch(p, code, v.CurrentLeader()), v
 	}
 	if res.Diverging.Epoch >= 0 {
-		return res, v
+		return res, v // The reader must truncate first.
 	}
 	if p.FetchOffset < v.LogStart || p.FetchOffset > v.LogEnd {
 		return FailedFetch(p, errcode.OffsetOutOfRange, v.CurrentLeader()), v
@@ -104,7 +104,8 @@ func (r *Replica) readRecords(
 	req *storage.FetchRequest, p *storage.FetchPartition, v *View, res storage.FetchPartitionResult, maxBytes int, minOne bool,
 ) storage.FetchPartitionResult {
 	end := v.End(BoundOf(req))
-	if p.FetchOffset >= end || maxBytes <= 0 && !minOne {
+	hasRoom := maxBytes > 0 || minOne
+	if p.FetchOffset >= end || !hasRoom {
 		return res
 	}
 	if req.ReplicaID >= 0 && req.TakesReferences {
@@ -120,7 +121,8 @@ func (r *Replica) readRecords(
 	var err error
 	res.Records, res.AbortedTransactions, err = r.Log().Fetch(req, p.FetchOffset, maxBytes, end, minOne)
 	res.AbortedTransactions = abortedIn(&res, p.FetchOffset, end)
-	if err == nil && req.ReplicaID >= 0 && v.Mirror.IsMirror() && r.View().LeaderEpoch != v.LeaderEpoch {
+	forMirrorsFollower := req.ReplicaID >= 0 && v.Mirror.IsMirror()
+	if err == nil && forMirrorsFollower && r.View().LeaderEpoch != v.LeaderEpoch {
 		// The records may be those of the next leader, which the follower cannot tell from a source's epochs.
 		err = errcode.FencedLeaderEpoch.Err()
 	}
@@ -224,7 +226,8 @@ func (r *Replica) checkDivergence(p *storage.FetchPartition, v *View, res *stora
 	if p.LastFetchedEpoch < 0 {
 		return errcode.None
 	}
-	if p.LastFetchedEpoch == v.LastEpoch && p.FetchOffset >= v.LogStart && p.FetchOffset <= v.LogEnd {
+	isInLog := p.FetchOffset >= v.LogStart && p.FetchOffset <= v.LogEnd
+	if p.LastFetchedEpoch == v.LastEpoch && isInLog {
 		return errcode.None // the usual case: the newest epoch ends where the log does
 	}
 	end := r.Log().EndOffsetForEpoch(p.LastFetchedEpoch)
