@@ -105,7 +105,10 @@ func (c *Cluster) Lacking(f Feature) (lacking []Lack) {
 
 // versionOf prefers a service's registration, which is there before its declaration.
 func (c *Cluster) versionOf(p process) string {
-	return cmp.Or(c.registeredSetup(p.Member).Version, p.Version())
+	if version := c.registeredSetup(p.Member).Version; version != "" {
+		return version
+	}
+	return p.Version()
 }
 
 // Version returns the version that a file declares; empty for none.
