@@ -31,8 +31,8 @@ const managesKey = "manages"
 type parser struct {
 	reader
 	Manifest
-	// bare is the latest resource that has only a name.
-	bare *resource
+	// lastWithoutSettings is the latest resource that has only a name.
+	lastWithoutSettings *resource
 	// strimziCluster is the first one that a label names.
 	strimziCluster value
 	secrets        []*kubernetesSecret
@@ -122,7 +122,7 @@ func (p *parser) section(kind Kind, section entry) {
 			r := p.declare(kind, e.name, e.key)
 			p.named(r, e)
 			if isOmitted(e.value) {
-				p.bare = r
+				p.lastWithoutSettings = r
 			}
 		}
 	}
