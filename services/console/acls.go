@@ -149,8 +149,11 @@ func editACL(r *request) (*page, error) {
 		if !r.posted() {
 			principal, principalErr := tenantname.Func(r.editable).Principal(rule.Principal)
 			name, nameErr := tenantname.Func(r.editable).Resource(rule.ResourceType, rule.ResourceName)
-			if err := cmp.Or(principalErr, nameErr); err != nil {
-				return nil, err
+			if principalErr != nil {
+				return nil, principalErr
+			}
+			if nameErr != nil {
+				return nil, nameErr
 			}
 			r.Form = url.Values{
 				"principal": {principal}, "permission": {kafkaadmin.Word(rule.Permission)},

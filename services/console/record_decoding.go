@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"compress/flate"
 	"encoding/base64"
 	"encoding/json"
@@ -116,8 +115,11 @@ func (r *request) uploadedFiles() (map[string]string, error) {
 			return nil, err
 		}
 		text, err := io.ReadAll(part)
-		if _, twice := files[part.FileName()]; err != nil || twice {
-			return nil, cmp.Or(err, fmt.Errorf("two of them are called %.100q", part.FileName()))
+		if err != nil {
+			return nil, err
+		}
+		if _, twice := files[part.FileName()]; twice {
+			return nil, fmt.Errorf("two of them are called %.100q", part.FileName())
 		}
 		if part.FileName() != "" {
 			files[part.FileName()] = string(text)

@@ -68,7 +68,9 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	p.Data["Rows"] = rows
 	p.Data["Progress"] = found.Progress
 	p.Data["Unstable"] = found.Unstable
-	p.Problem = cmp.Or(p.Problem, err)
+	if p.Problem == nil {
+		p.Problem = err
+	}
 	return p, nil
 }
 
@@ -138,7 +140,9 @@ func (f *results) prepend(before results, older browse.Cursor) {
 	f.Bytes = f.Bytes + before.Bytes
 	f.Deleted = f.Deleted + before.Deleted
 	f.FilterFailures = f.FilterFailures + before.FilterFailures
-	f.FilterError = cmp.Or(f.FilterError, before.FilterError)
+	if f.FilterError == nil {
+		f.FilterError = before.FilterError
+	}
 	for _, s := range before.read {
 		if i := slices.IndexFunc(f.read, func(read browse.Span) bool { return read.Partition == s.Partition }); i >= 0 {
 			f.read[i].Next = s.Next

@@ -157,9 +157,11 @@ func errValuesHidden() error {
 func showRecord(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	decoding := r.decoding()
 	found, err := r.recordInPath(decoding.Decoders)
-	err = cmp.Or(err, decoding.err)
 	if err != nil {
 		return nil, err
+	}
+	if decoding.err != nil {
+		return nil, decoding.err
 	}
 	switch part := r.FormValue("download"); {
 	case part == "":

@@ -68,8 +68,12 @@ func (r *request) schemaMisfits(source string, sent *kgo.Record) []replay.Misfit
 	var ids browse.SchemaIDs
 	ids.Add(sent)
 	o := replay.CheckSchemaIDs(r.Context(), &ids, from, browse.Place{Registry: r.registry(sent.Topic), Topic: sent.Topic})
-	if err := cmp.Or(o.Refusal, o.Warning); err != nil {
-		return []replay.Misfit{{Kind: replay.OtherSchema, Reason: tenantname.Message(err.Error()).Show(r.tenants)}}
+	reason := o.Refusal
+	if reason == nil {
+		reason = o.Warning
+	}
+	if reason != nil {
+		return []replay.Misfit{{Kind: replay.OtherSchema, Reason: tenantname.Message(reason.Error()).Show(r.tenants)}}
 	}
 	return nil
 }

@@ -71,8 +71,11 @@ func tenants(r *request) (*page, error) {
 	usage := loadReport(r, report.TenantUsage, report.Query{InUse: true})
 	throttles := loadReport(r, report.Throttles, report.Query{})
 	r.loading.Wait()
-	if err := cmp.Or(listed.Err, usage.Err); err != nil {
-		return nil, err
+	if listed.Err != nil {
+		return nil, listed.Err
+	}
+	if usage.Err != nil {
+		return nil, usage.Err
 	}
 	type row = tenantRow
 	all := tenantRows(listed.Value.Rows, usage.Value.Rows, throttles.Value.Rows, r.now)

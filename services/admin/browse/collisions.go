@@ -76,7 +76,9 @@ func (s *SchemaIDs) Collisions(ctx context.Context, from, to Place) (ids []int32
 			if here != "" && here != there {
 				ids = append(ids, id)
 			}
-			failure = cmp.Or(failure, err)
+			if failure == nil {
+				failure = err
+			}
 			if _, unreachable := errors.AsType[unreachableError](err); unreachable {
 				break
 			}

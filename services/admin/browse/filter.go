@@ -1,7 +1,6 @@
 package browse
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -85,7 +84,13 @@ func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	if match {
 		return true, nil
 	}
-	return false, cmp.Or(r.value.Err, r.key.Err, err)
+	if r.value.Err != nil {
+		return false, r.value.Err
+	}
+	if r.key.Err != nil {
+		return false, r.key.Err
+	}
+	return false, err
 }
 
 func (f *Filter) match(ctx context.Context, r *Record) (bool, error) {

@@ -1,7 +1,6 @@
 package browse
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +48,10 @@ func CompileProtos(ctx context.Context, files map[string]string) (*Protos, error
 	defer cancel()
 	compiled, err := schema.CompileProtos(ctx, files, slices.Sorted(maps.Keys(files))...)
 	if err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
+		if cause := context.Cause(ctx); cause != nil {
+			return nil, cause
+		}
+		return nil, err
 	}
 	return newProtos(compiled...), nil
 }

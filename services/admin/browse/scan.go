@@ -362,7 +362,10 @@ func (s *scan) stuck(f *kafkaadmin.Fetched, span *Span) error {
 	if !ok {
 		s.stuckSince[f.Partition] = time.Now()
 	} else if time.Since(since) > s.Patience && (f.Err != nil || !s.busy) {
-		return cmp.Or(f.Err, fmt.Errorf("partition %q: no records at offset %d for %v, though it ends at %d", f.Name(), span.Next, s.Patience, span.End))
+		if f.Err != nil {
+			return f.Err
+		}
+		return fmt.Errorf("partition %q: no records at offset %d for %v, though it ends at %d", f.Name(), span.Next, s.Patience, span.End)
 	}
 	return nil
 }
@@ -376,7 +379,13 @@ func (s *scan) skipDeleted(ctx context.Context, f *kafkaadmin.Fetched, span *Spa
 	bounds, err := s.admin.Bounds(ctx, s.partitions[f.Partition:f.Partition+1], s.Isolation())
 	start := min(bounds.Start[f.TopicPartition], span.End)
 	if start <= span.Next {
-		return cmp.Or(context.Cause(ctx), err, fmt.Errorf("offset %d: %w", span.Next, f.Err))
+		if cause := context.Cause(ctx); cause != nil {
+			return cause
+		}
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("offset %d: %w", span.Next, f.Err)
 	}
 	s.Deleted += start - span.Next
 	span.Next = start

@@ -119,8 +119,11 @@ func (s *scan) runForTable(ctx context.Context) (Progress, error) {
 	s.emit = s.table.add
 	s.MaxRecords = 0
 	p, err := s.run(ctx)
-	if err != nil || len(p.Rest) > 0 {
-		return p, cmp.Or(err, ErrTableUnfinished)
+	if err != nil {
+		return p, err
+	}
+	if len(p.Rest) > 0 {
+		return p, ErrTableUnfinished
 	}
 	rows := slices.SortedFunc(maps.Values(s.table.rows), func(a, b *kgo.Record) int {
 		return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(a.Partition, b.Partition))

@@ -294,5 +294,8 @@ const maxChangesPerRequest = 1000
 func (a *Admin) ConfigResources(ctx context.Context, kind string) ([]string, error) {
 	listed, err := a.kadm.ListConfigResources(ctx, resourceType(kind))
 	names := lists.Pick(listed.Resources, func(r kadm.ConfigResource) (string, bool) { return r.Name, r.Type == resourceType(kind) })
-	return lists.Distinct(names), withMessage(cmp.Or(err, listed.Err), "")
+	if err == nil {
+		err = listed.Err
+	}
+	return lists.Distinct(names), withMessage(err, "")
 }

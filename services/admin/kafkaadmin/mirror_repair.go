@@ -237,8 +237,11 @@ func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
 		}
 		ends, endsErr := a.listOffsets(ctx, open, latestTimestamp, ReadUncommitted)
 		stable, stableErr := a.listOffsets(ctx, open, latestTimestamp, ReadCommitted)
-		if err := cmp.Or(endsErr, stableErr); err != nil {
-			return err
+		if endsErr != nil {
+			return endsErr
+		}
+		if stableErr != nil {
+			return stableErr
 		}
 		open = slices.DeleteFunc(open, func(p Partition) bool { return stable[p.key()] >= ends[p.key()] })
 		if len(open) == 0 {

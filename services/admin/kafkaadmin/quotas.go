@@ -116,7 +116,9 @@ func (a *Admin) AlterQuotas(ctx context.Context, entity QuotaEntity, values map[
 	}
 	results, err := send(ctx, []kadm.AlterClientQuotaEntry{entry})
 	for _, r := range results {
-		err = cmp.Or(err, withMessage(r.Err, r.ErrMessage))
+		if err == nil {
+			err = withMessage(r.Err, r.ErrMessage)
+		}
 	}
 	return err
 }

@@ -224,7 +224,10 @@ func (a *Admin) ApplyReset(ctx context.Context, plan ResetPlan) error {
 		results, err := atCoordinator(ctx, a, plan.Group, func() (kadm.AlterShareGroupOffsetsResponses, error) {
 			return a.kadm.AlterShareGroupOffsets(ctx, plan.Group, offsets)
 		})
-		return a.groupError(ctx, plan.Group, cmp.Or(err, partitionErrors(results)))
+		if err == nil {
+			err = partitionErrors(results)
+		}
+		return a.groupError(ctx, plan.Group, err)
 	}
 	results, err := a.kadm.CommitOffsets(ctx, plan.Group, offsets)
 	errs := []error{withMessage(err, "")}
@@ -277,7 +280,10 @@ func (a *Admin) DeleteOffsets(ctx context.Context, group string, selections ...S
 		return a.kadm.DeleteOffsets(ctx, group, set)
 	})
 	deleted := slices.DeleteFunc(selected, func(tp TopicPartition) bool { return err != nil || results[tp.Topic][tp.Partition] != nil })
-	return slices.Compact(sortByPartition(deleted)), a.groupError(ctx, group, cmp.Or(err, partitionErrors(results)))
+	if err == nil {
+		err = partitionErrors(results)
+	}
+	return slices.Compact(sortByPartition(deleted)), a.groupError(ctx, group, err)
 }
 
 func (a *Admin) deleteShareOffsets(ctx context.Context, group string, set, committed kadm.TopicsSet) (kadm.DeleteOffsetsResponses, error) {

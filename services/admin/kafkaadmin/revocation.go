@@ -1,7 +1,6 @@
 package kafkaadmin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +32,9 @@ func (a *Admin) UserToRevoke(ctx context.Context, written string) ([]Credential,
 	}
 	if len(literal) == 0 {
 		unknown := about("user", written, &Error{Code: kerr.ResourceNotFound})
-		unknown = cmp.Or(err, unknown)
+		if err != nil {
+			unknown = err
+		}
 		if known, _ := a.tokensKnownTo(ctx, userType+strings.TrimPrefix(written, userType)); len(known) > 0 {
 			return nil, fmt.Errorf("%w\n%s%s", unknown, stillWorking, abridged(known))
 		}

@@ -329,7 +329,10 @@ func (a *Admin) GrowTopic(ctx context.Context, name string, total int32, validat
 		grow = a.kadm.ValidateUpdatePartitions
 	}
 	results, err := grow(ctx, int(total), name)
-	return cmp.Or(err, topicError(name, results[name].Err, results[name].ErrMessage))
+	if err != nil {
+		return err
+	}
+	return topicError(name, results[name].Err, results[name].ErrMessage)
 }
 
 // Trim is the deletion of a partition's oldest records.
@@ -392,7 +395,10 @@ func (a *Admin) explainRefusedTrims(ctx context.Context, topics []string) error 
 	const anyReason = "it cannot be trimmed: it may be compacted, protected from deletion or a mirror, or its tenant may be read-only"
 	reasons, _ := a.foresee(ctx, Trimming, topics) // The refusal stands without a reason too.
 	return errors.Join(lists.Map(topics, func(topic string) error {
-		return cmp.Or(reasons[topic], topicError(topic, kerr.PolicyViolation, anyReason))
+		if err := reasons[topic]; err != nil {
+			return err
+		}
+		return topicError(topic, kerr.PolicyViolation, anyReason)
 	})...)
 }
 

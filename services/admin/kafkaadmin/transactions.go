@@ -211,7 +211,10 @@ func (a *Admin) AbortHanging(ctx context.Context, tp TopicPartition, startOffset
 	results, err := a.kadm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
 		ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch, CoordinatorEpoch: max(0, p.CoordinatorEpoch), Topics: setOf([]Producer{p}),
 	})
-	return tp.wrap(withMessage(cmp.Or(err, results[p.ProducerID].Topics[tp.Topic].Partitions[tp.Partition].Err), ""))
+	if err == nil {
+		err = results[p.ProducerID].Topics[tp.Topic].Partitions[tp.Partition].Err
+	}
+	return tp.wrap(withMessage(err, ""))
 }
 
 // PlanAbort returns the producer whose transaction AbortHanging would abort.
@@ -219,7 +222,10 @@ func (a *Admin) PlanAbort(ctx context.Context, tp TopicPartition, startOffset in
 	producers, err := a.Producers(ctx, tp.Only())
 	i := slices.IndexFunc(producers, func(p Producer) bool { return p.startsAt(startOffset) })
 	if i < 0 {
-		return Producer{}, cmp.Or(err, tp.wrap(fmt.Errorf("no open transaction starts at offset %d", startOffset)))
+		if err != nil {
+			return Producer{}, err
+		}
+		return Producer{}, tp.wrap(fmt.Errorf("no open transaction starts at offset %d", startOffset))
 	}
 	p := producers[i]
 	if !force {

@@ -55,7 +55,10 @@ func skeleton(name string) string {
 // ACL checks a rule that is added along with others. An ALLOW for an odd name gets only a warning: if it matches nobody, the client's
 // errors show that.
 func (c NameCheck) ACL(r ACL, along ...ACL) Objection {
-	if err := cmp.Or(r.checkMatchable(), checkOperation(r, along)); err != nil {
+	if err := r.checkMatchable(); err != nil {
+		return Objection{Refusal: err}
+	}
+	if err := checkOperation(r, along); err != nil {
 		return Objection{Refusal: err}
 	}
 	kind, name, _ := strings.Cut(r.Principal, ":")
@@ -146,7 +149,10 @@ func (c NameCheck) user(name string) Objection {
 	if own == "" || slices.Contains(alike, name) {
 		return Objection{}
 	}
-	o := Objection{Refusal: cmp.Or(CheckUserName(own), checkLiteral("user", own))}
+	o := Objection{Refusal: CheckUserName(own)}
+	if o.Refusal == nil {
+		o.Refusal = checkLiteral("user", own)
+	}
 	if len(alike) > 0 {
 		o.Warning = fmt.Errorf("no user %q has a password, did you mean %q?", name, alike[0])
 	}

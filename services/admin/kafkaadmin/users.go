@@ -170,5 +170,8 @@ func (a *Admin) alterUser(ctx context.Context, user string, remove []kadm.Delete
 		upsert[i].User = sent
 	}
 	results, err := a.kadm.AlterUserSCRAMs(ctx, remove, upsert)
-	return about("user", user, withMessage(cmp.Or(err, results[sent].Err), results[sent].ErrMessage))
+	if err == nil {
+		err = results[sent].Err
+	}
+	return about("user", user, withMessage(err, results[sent].ErrMessage))
 }

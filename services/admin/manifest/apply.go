@@ -170,7 +170,10 @@ func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refu
 			err = r.replicas(ctx, batch, -1)
 		}
 	}
-	return refused, cmp.Or(err, ctx.Err())
+	if err != nil {
+		return refused, err
+	}
+	return refused, ctx.Err()
 }
 
 // replicas changes the replication factors that rise, with the direction 1, or that fall, with -1.

@@ -154,7 +154,10 @@ func (x *resolution) name(ctx context.Context, at Place, kind tenantname.Kind, w
 		x.warnings = append(x.warnings, at.errorf("%q means the user who really has that name; see 'chancery diagnose'", written))
 		return written, nil
 	}
-	return meant, cmp.Or(err, refusal)
+	if err != nil {
+		return meant, err
+	}
+	return meant, refusal
 }
 
 // tenant leaves the lists of principals to the controller, and only finds out whether they mean what the tenant has already.

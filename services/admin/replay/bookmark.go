@@ -141,8 +141,11 @@ func (s shelf) commit(ctx context.Context, id int64, epoch int16, group, metadat
 		Topic: s.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: -1, LeaderEpoch: -1, Metadata: &metadata}},
 	}}
 	committed, err := commit.RequestWith(ctx, s.client)
-	if err != nil || len(committed.Topics) != 1 || len(committed.Topics[0].Partitions) != 1 {
-		return cmp.Or(err, errors.New("the response does not name the partition"))
+	if err != nil {
+		return err
+	}
+	if len(committed.Topics) != 1 || len(committed.Topics[0].Partitions) != 1 {
+		return errors.New("the response does not name the partition")
 	}
 	return kerr.ErrorForCode(committed.Topics[0].Partitions[0].ErrorCode)
 }

@@ -1,7 +1,6 @@
 package replay
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,8 +74,11 @@ func (p *Plan) Run(ctx context.Context, progress func(copied int64)) (copied int
 		copied = copied + committed
 		deleted = deleted + scanned.Deleted
 		rest = scanned.Rest
-		if commitErr != nil || err != nil && !errors.Is(err, errTransactionFull) {
-			return copied, cmp.Or(commitErr, err)
+		if commitErr != nil {
+			return copied, commitErr
+		}
+		if err != nil && !errors.Is(err, errTransactionFull) {
+			return copied, err
 		}
 	}
 	kafkaadmin.New(c.client).AwaitMarkers(ctx, p.ID)
@@ -150,7 +152,10 @@ func (c *copier) send(ctx context.Context, r *kgo.Record) error {
 	}
 	out, d, err := c.outgoing(ctx, r)
 	if out == nil {
-		return cmp.Or(err, fmt.Errorf("%s:%d@%d %s", r.Topic, r.Partition, r.Offset, d.Explain(NoOrigin)))
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("%s:%d@%d %s", r.Topic, r.Partition, r.Offset, d.Explain(NoOrigin))
 	}
 	if c.records == 0 {
 		if err := c.client.BeginTransaction(); err != nil {
@@ -185,7 +190,9 @@ func (c *copier) send(ctx context.Context, r *kgo.Record) error {
 func (c *copier) fail(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.failure = cmp.Or(c.failure, err)
+	if c.failure == nil {
+		c.failure = err
+	}
 	return c.failure
 }
 

@@ -176,8 +176,13 @@ func aclsAdd(f *pflag.FlagSet) session.Command {
 		RequiredRole: kafkaadmin.AccessAdmin,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			given, err := flags.rules()
-			err = cmp.Or(err, s.Require("principal"), s.Exclusive("operation", "producer", "consumer"))
 			if err != nil {
+				return err
+			}
+			if err := s.Require("principal"); err != nil {
+				return err
+			}
+			if err := s.Exclusive("operation", "producer", "consumer"); err != nil {
 				return err
 			}
 			given = output.Map(given, kafkaadmin.ACL.WithinTenant)

@@ -5,7 +5,6 @@ package bundle
 
 import (
 	"archive/zip"
-	"cmp"
 	"compress/flate"
 	"context"
 	"encoding/json"
@@ -74,7 +73,10 @@ func Write(ctx context.Context, w io.Writer, o Options) (Summary, error) {
 	c.add("errors.txt", []byte(strings.Join(c.summary.Errors, "\n")+"\n"), nil)
 	slices.Sort(c.summary.Files)
 	closeErr := c.archive.Close()
-	return c.summary, cmp.Or(c.err, closeErr)
+	if c.err != nil {
+		return c.summary, c.err
+	}
+	return c.summary, closeErr
 }
 
 // add stores what there is of a part, and why it is incomplete.
@@ -100,7 +102,10 @@ func (c *collector) addJSON(name string, value any, failure error) {
 	if failure != nil && string(data) == "null" {
 		data = nil
 	}
-	c.add(name, data, cmp.Or(failure, err))
+	if failure == nil {
+		failure = err
+	}
+	c.add(name, data, failure)
 }
 
 // flatName turns a path or an address into a file name that every system can unpack.

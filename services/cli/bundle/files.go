@@ -2,7 +2,6 @@ package bundle
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +116,9 @@ func (c *collector) disks(ctx context.Context) {
 		dirs := map[string]usage{}
 		var failure error
 		err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
-			failure = cmp.Or(failure, err)
+			if failure == nil {
+				failure = err
+			}
 			if err == nil && entry.Type().IsRegular() {
 				if info, err := entry.Info(); err == nil { // retention may have deleted it
 					u := dirs[filepath.Dir(path)]
@@ -126,6 +127,9 @@ func (c *collector) disks(ctx context.Context) {
 			}
 			return ctx.Err()
 		})
-		c.addJSON("disks/"+flatName(root)+".json", dirs, cmp.Or(failure, err))
+		if failure == nil {
+			failure = err
+		}
+		c.addJSON("disks/"+flatName(root)+".json", dirs, failure)
 	}
 }

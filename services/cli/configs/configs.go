@@ -93,7 +93,10 @@ func findResources(ctx context.Context, s *session.Session, r kafkaadmin.Resourc
 			groups, err := s.Admin.Groups(ctx)
 			return append(output.Map(groups, session.GroupName), configured...), err
 		})
-		return f, cmp.Or(err, unmatched)
+		if err != nil {
+			return f, err
+		}
+		return f, unmatched
 	}
 	return session.Found{Names: []string{r.Name}}, nil
 }

@@ -1,7 +1,6 @@
 package connect
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -60,12 +59,12 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	c.Conn, err = new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		c.end(nil)
-		return nil, cmp.Or(c.givenUp(), err)
+		return nil, c.explain(err)
 	}
 	c.whenGivenUp(func() { c.Conn.Close() })
 	conn, err := clientconfig.Secure(ctx, c, address, d.tls)
 	if err != nil {
-		return nil, cmp.Or(c.givenUp(), err)
+		return nil, c.explain(err)
 	}
 	return conn, nil
 }
@@ -185,7 +184,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.end(nil)
 	if err != nil {
-		err = cmp.Or(c.givenUp(), err)
+		err = c.explain(err)
 	}
 	return n, err
 }
@@ -193,4 +192,12 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 func (c *watchedConn) Close() error {
 	c.end(nil)
 	return c.Conn.Close()
+}
+
+// explain replaces the error of a connection that was given up by the reason for that.
+func (c *watchedConn) explain(err error) error {
+	if reason := c.givenUp(); reason != nil {
+		return reason
+	}
+	return err
 }

@@ -58,7 +58,13 @@ func (t Target) newDialer() (*dialer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(t.CheckProtocol(), checkTLSKeys(t.Properties), checkScheme(t.Properties)); err != nil {
+	if err := t.CheckProtocol(); err != nil {
+		return nil, err
+	}
+	if err := checkTLSKeys(t.Properties); err != nil {
+		return nil, err
+	}
+	if err := checkScheme(t.Properties); err != nil {
 		return nil, err
 	}
 	d := &dialer{seeds: servers, givenUp: map[string]int{}}

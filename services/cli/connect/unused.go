@@ -48,7 +48,10 @@ func (t Target) CheckServer(change Context) error {
 	if change.BootstrapServers != "" {
 		return nil
 	}
-	return cmp.Or(checkServerKey(t.Properties, DefaultServer), checkServerKey(change.Properties, cmp.Or(bootstrap(t.Properties), DefaultServer)))
+	if err := checkServerKey(t.Properties, DefaultServer); err != nil {
+		return err
+	}
+	return checkServerKey(change.Properties, cmp.Or(bootstrap(t.Properties), DefaultServer))
 }
 
 // Unused returns a warning about those of the given properties that have no effect on the target, or nil.

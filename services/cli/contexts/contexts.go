@@ -115,8 +115,10 @@ func contextsSet(f *pflag.FlagSet) session.Command {
 			return err
 		}
 		target := connect.Target{Properties: p}
-		_, err = target.Options()
-		if err := cmp.Or(target.CheckServer(given), err); err != nil {
+		if err := target.CheckServer(given); err != nil {
+			return err
+		}
+		if _, err := target.Options(); err != nil {
 			return err
 		}
 		s.Warn(target.Unused(p))

@@ -25,7 +25,9 @@ func ManCommand() *cobra.Command {
 		err := os.MkdirAll(args[0], 0o755)
 		write := func(name, text string) {
 			writeErr := os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644)
-			err = cmp.Or(err, writeErr)
+			if err == nil {
+				err = writeErr
+			}
 		}
 		if markdown {
 			write("commands.md", reference(c.Root()))

@@ -1,7 +1,6 @@
 package perf
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -181,8 +180,10 @@ func (r *perfRun) prepare(ctx context.Context, s *session.Session, own bool) (fu
 	}
 	if own && reads {
 		s.Note("Writing %s to read.", phrase.SizeCell(r.MaxBytes))
-		produceErr := r.Produce(ctx, func(int, time.Duration) {})
-		if err := cmp.Or(produceErr, ctx.Err()); err != nil {
+		if err := r.Produce(ctx, func(int, time.Duration) {}); err != nil {
+			return nil, err
+		}
+		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 	}
@@ -263,7 +264,9 @@ func (r *perfRun) measure(ctx context.Context, s *session.Session, work func(con
 	if !over {
 		err = <-ended
 	}
-	err = cmp.Or(err, ctx.Err())
+	if err == nil {
+		err = ctx.Err()
+	}
 	switch {
 	case total.Records > 0:
 		if over && err == nil {
@@ -274,7 +277,10 @@ func (r *perfRun) measure(ctx context.Context, s *session.Session, work func(con
 	case err == nil && over:
 		return fmt.Errorf("the --limit of %s was reached during the warm-up", phrase.SizeCell(r.MaxBytes))
 	}
-	return cmp.Or(err, fmt.Errorf("no record arrived in %v: see 'chancery diagnose', or raise --duration", r.duration))
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("no record arrived in %v: see 'chancery diagnose', or raise --duration", r.duration)
 }
 
 type perfResult struct {

@@ -43,7 +43,10 @@ func recoveryState(ctx context.Context, s *session.Session) (report.RecoveryStat
 		// That report says so if recovery points are off.
 		_, err = s.Admin.Restorable(ctx)
 		if errcode.Of(err) == errcode.PolicyViolation || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
-			return report.RecoveryState{}, cmp.Or(err, ctx.Err())
+			if err != nil {
+				return report.RecoveryState{}, err
+			}
+			return report.RecoveryState{}, ctx.Err()
 		}
 	}
 }

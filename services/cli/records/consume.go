@@ -1,7 +1,6 @@
 package records
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,9 +82,16 @@ func Consume(f *pflag.FlagSet) session.Command {
 		Unchecked: "Read on the group",
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			selections, err := session.ParseSelections(args)
-			err = cmp.Or(err, s.Exclusive("follow", "to"), s.Exclusive("group", "from", "to", "filter", "grep"),
-				s.Exclusive("queue", "group", "from", "to", "filter", "grep", "uncommitted"))
 			if err != nil {
+				return err
+			}
+			if err := s.Exclusive("follow", "to"); err != nil {
+				return err
+			}
+			if err := s.Exclusive("group", "from", "to", "filter", "grep"); err != nil {
+				return err
+			}
+			if err := s.Exclusive("queue", "group", "from", "to", "filter", "grep", "uncommitted"); err != nil {
 				return err
 			}
 			if s.Cmd.Flags().Changed("ack") && *queue == "" {
@@ -248,8 +254,9 @@ func scan(ctx context.Context, s *session.Session, q browse.Query, out *Writer) 
 	if errors.Is(err, browse.ErrTableTooLarge) {
 		err = fmt.Errorf("%w; raise --max-memory, or select less with --filter or TOPIC:PARTITIONS", err)
 	}
-	flushErr := out.Flush()
-	err = cmp.Or(flushErr, err)
+	if flushErr := out.Flush(); flushErr != nil {
+		err = flushErr
+	}
 	warnDeleted(p)
 	if err != nil {
 		return scanned{p, offsets}, err
@@ -302,7 +309,10 @@ func consumeInGroup(ctx context.Context, s *session.Session, group string, topic
 	defer member.CloseAllowingRebalance()
 	for printed := int64(0); q.MaxRecords == 0 || printed < q.MaxRecords; member.AllowRebalance() {
 		fetches := member.PollRecords(ctx, int(q.MaxRecords-printed))
-		if err := cmp.Or(context.Cause(ctx), fetches.Err()); err != nil {
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		if err := fetches.Err(); err != nil {
 			return err
 		}
 		if err := out.writeAll(ctx, fetches, q); err != nil {

@@ -1,7 +1,6 @@
 package records
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,9 +114,13 @@ func (c *copyFlags) parse(ctx context.Context, s *session.Session, args []string
 		return err
 	}
 	selections, err := session.ParseSelections([]string{source})
-	err = cmp.Or(err, s.Exclusive("repartition", "keep-partitions"),
-		s.Exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition"))
 	if err != nil {
+		return err
+	}
+	if err := s.Exclusive("repartition", "keep-partitions"); err != nil {
+		return err
+	}
+	if err := s.Exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition"); err != nil {
 		return err
 	}
 	r := &c.request

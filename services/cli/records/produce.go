@@ -87,8 +87,13 @@ func Produce(f *pflag.FlagSet) session.Command {
 
 func (p *produceFlags) run(ctx context.Context, s *session.Session, args []string) error {
 	selections, err := session.ParseSelections(args[:1])
-	err = cmp.Or(err, s.Exclusive("key", "key-separator"), s.Exclusive("repartition", "keep-partitions"))
 	if err != nil {
+		return err
+	}
+	if err := s.Exclusive("key", "key-separator"); err != nil {
+		return err
+	}
+	if err := s.Exclusive("repartition", "keep-partitions"); err != nil {
 		return err
 	}
 	target := selections[0]
@@ -172,7 +177,10 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 		if r != nil && err == nil {
 			err = ahead.add(line, r)
 		}
-		return cmp.Or(err, context.Cause(reading))
+		if err != nil {
+			return err
+		}
+		return context.Cause(reading)
 	})
 	if err == nil {
 		err = ahead.release()
@@ -314,7 +322,9 @@ type delivery struct {
 func (d *delivery) failed(err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.err = cmp.Or(d.err, err)
+	if d.err == nil {
+		d.err = err
+	}
 	d.fail(err)
 	return err
 }
@@ -365,7 +375,10 @@ func (d *delivery) watch(ctx context.Context, s *session.Session, out *producer)
 func (d *delivery) report(s *session.Session, sent int64, inputErr error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	err := cmp.Or(d.err, inputErr)
+	err := d.err
+	if err == nil {
+		err = inputErr
+	}
 	if err != nil && sent > 0 {
 		defer s.Say("Stopped with %s sent and %d acknowledged.", phrase.Count(sent, "record"), d.acknowledged)
 	}

@@ -48,7 +48,10 @@ func consumeQueue(ctx context.Context, s *session.Session, group, ack string, to
 	defer member.Close()
 	for printed := int64(0); q.MaxRecords == 0 || printed < q.MaxRecords; {
 		fetches := member.PollFetches(ctx)
-		err := cmp.Or(context.Cause(ctx), fetches.Err())
+		err := context.Cause(ctx)
+		if err == nil {
+			err = fetches.Err()
+		}
 		if err == nil {
 			err = out.writeAll(ctx, fetches, q)
 		}

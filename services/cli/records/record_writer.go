@@ -123,7 +123,9 @@ func (w *Writer) Write(ctx context.Context, r *browse.Record, limit int64) (err 
 	}
 	w.line = line
 	_, writeErr := w.out.Write(line)
-	err = cmp.Or(err, writeErr)
+	if err == nil {
+		err = writeErr
+	}
 	if err == nil && w.written == limit {
 		return errEnough
 	}

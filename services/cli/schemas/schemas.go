@@ -1,7 +1,6 @@
 package schemas
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,9 +34,12 @@ func schemasCommand(f *pflag.FlagSet, spec session.Command, run registryRun) ses
 			return session.Usagef("--schema-registry or an argument is empty")
 		}
 		registry, err := s.Registry(ctx, *address)
-		if err != nil || registry == nil {
-			return cmp.Or(err, errors.New("the cluster names no schema registry for this listener: "+
-				"see schema.registry.listeners and schema.registry.listener.names on its gateways, or add --schema-registry URL"))
+		if err != nil {
+			return err
+		}
+		if registry == nil {
+			return errors.New("the cluster names no schema registry for this listener: " +
+				"see schema.registry.listeners and schema.registry.listener.names on its gateways, or add --schema-registry URL")
 		}
 		registry, err = enterTenant(s, registry, spec.Use, args)
 		if err != nil {

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +121,10 @@ func After[T any](find func(*Session, context.Context, ...string) (T, error), ru
 // FindTopics expands names and patterns of topics. It fails if a pattern matches nothing.
 func (s *Session) FindTopics(ctx context.Context, args ...string) (Found, error) {
 	f, unmatched, err := s.Expand(args, "topic", kerr.UnknownTopicOrPartition, s.OrdinaryTopics(ctx))
-	return f, cmp.Or(err, unmatched)
+	if err != nil {
+		return f, err
+	}
+	return f, unmatched
 }
 
 // CheckTopicNames keeps a stray argument from failing a command after it has changed the other topics.
@@ -145,7 +147,10 @@ func (s *Session) FindGroups(ctx context.Context, args ...string) (Found, error)
 		SortByShownName(s, groups, GroupName)
 		return output.Map(groups, GroupName), err
 	})
-	return f, cmp.Or(err, unmatched)
+	if err != nil {
+		return f, err
+	}
+	return f, unmatched
 }
 
 // ExpandSelections gives each topic that a pattern matches the partitions that follow the pattern. A topic that is named twice
@@ -155,9 +160,11 @@ func (s *Session) ExpandSelections(given []kafkaadmin.Selection, kind string, ex
 	index := map[string]int{}
 	for _, selection := range given {
 		f, unmatched, err := s.Expand([]string{selection.Topic}, kind, kerr.UnknownTopicOrPartition, existing)
-		err = cmp.Or(err, unmatched)
 		if err != nil {
 			return nil, err
+		}
+		if unmatched != nil {
+			return nil, unmatched
 		}
 		for _, selection.Topic = range f.Names {
 			switch i, seen := index[selection.Topic]; {

@@ -60,7 +60,16 @@ func (s *Session) run(ctx context.Context, spec Command, args []string) error {
 			return Usagef("--%s is empty", name)
 		}
 	}
-	if err := cmp.Or(s.Require(spec.Required...), s.Exclusive(spec.Exclusive...), s.checkNoneEmpty(spec, args), s.checkNoDryRunAfterDash(spec, args)); err != nil {
+	if err := s.Require(spec.Required...); err != nil {
+		return err
+	}
+	if err := s.Exclusive(spec.Exclusive...); err != nil {
+		return err
+	}
+	if err := s.checkNoneEmpty(spec, args); err != nil {
+		return err
+	}
+	if err := s.checkNoDryRunAfterDash(spec, args); err != nil {
 		return err
 	}
 	s.warnOfFlagsAfterDash(args)
@@ -89,9 +98,11 @@ func (s *Session) run(ctx context.Context, spec Command, args []string) error {
 	}
 	ctx, cancel = s.Step(ctx)
 	defer cancel()
-	runErr := spec.Run(ctx, s, args)
+	if err := spec.Run(ctx, s, args); err != nil {
+		return s.Explain(err)
+	}
 	// Optional details fail silently, so an interrupted listing has no error of its own.
-	return s.Explain(cmp.Or(runErr, s.Cmd.Context().Err()))
+	return s.Explain(s.Cmd.Context().Err())
 }
 
 // Step bounds one exchange with the cluster.

@@ -1,7 +1,6 @@
 package tenants
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -83,7 +82,10 @@ func tenantsDescribe(*pflag.FlagSet) session.Command {
 func printTenant(s *session.Session, all []report.Tenant, err error, name string) error {
 	t, found := tenantNamed(all, name)
 	if !found {
-		return cmp.Or(err, fmt.Errorf("there is no tenant %q", name))
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("there is no tenant %q", name)
 	}
 	if s.Port.JSON {
 		return s.Print(report.AdminTenant(t))
@@ -110,8 +112,11 @@ func printTenant(s *session.Session, all []report.Tenant, err error, name string
 // changeTenant returns the tenants after a change.
 func changeTenant(ctx context.Context, s *session.Session, name string, action tenant.Action, configs url.Values) (all []report.Tenant, err error) {
 	action = action.DryRun(s.DryRun)
+	if err := tenant.CheckName(name); err != nil {
+		return nil, err
+	}
 	q, err := tenant.Request(name, action, configs)
-	if err := cmp.Or(tenant.CheckName(name), err); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if s.Port.Used() {

@@ -211,7 +211,9 @@ func topicsDelete(f *pflag.FlagSet) session.Command {
 		Examples: []string{"topics delete orders", "topics delete 'test-*' --execute"},
 		Cost: func(ctx context.Context, s *session.Session, args []string) (kafkaadmin.Cost, error) {
 			f, unmatched, err := s.Expand(args, "topic", kerr.UnknownTopicOrPartition, s.OrdinaryTopics(ctx))
-			err = cmp.Or(err, session.CheckTopicNames(f.Names))
+			if err == nil {
+				err = session.CheckTopicNames(f.Names)
+			}
 			if err != nil || unmatched != nil && !*ifExists {
 				return kafkaadmin.Cost{}, err
 			}
@@ -219,10 +221,16 @@ func topicsDelete(f *pflag.FlagSet) session.Command {
 		},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			f, unmatched, err := s.Expand(args, "topic", kerr.UnknownTopicOrPartition, s.OrdinaryTopics(ctx))
-			err = cmp.Or(err, session.CheckTopicNames(f.Names), session.CheckInternal(*internal, f.Names))
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+			if err := session.CheckTopicNames(f.Names); err != nil {
+				return err
+			}
+			if err := session.CheckInternal(*internal, f.Names); err != nil {
+				return err
+			}
+			switch {
 			case unmatched != nil && !*ifExists:
 				return unmatched
 			case len(f.Names) == 0:
