@@ -165,7 +165,7 @@ func TestRules(t *testing.T) {
 			f.unanswered = []string{"node 3"}
 			f.paths = []report.Path{{From: "gateway 7", To: "node 3", State: report.PathDown, Avoided: "gateway 7"}}
 		},
-		`critical 1 range .*node 2: UNSUPPORTED_VERSION.*finish the upgrade.*only if they are gone for good.*`: func() {
+		`critical 1 range .*node 2: UNSUPPORTED_VERSION.*Bring those copies back.*only if they are gone for good.*`: func() {
 			f.damages = []report.Damage{{Node: 1, EndOffset: 9, NoCopy: true, Failure: "node 2: UNSUPPORTED_VERSION"}}
 		},
 		`critical 2 partitions whose last copy.*a:1: node 2 had the last copy.*`: func() {
