@@ -330,6 +330,13 @@ func mutants() []mutant {
 			tests: []selection{{"gateway/internal/produce", ""}, {acls, "Denied"}},
 		},
 		{
+			name:  "full-tenant-keeps-its-speed",
+			file:  "gateway/internal/throttle/account.go",
+			old:   " && previous.nearlyFullRate == previous.tally.NearlyFullRate()",
+			new:   "",
+			tests: []selection{{"gateway/internal/throttle", ""}},
+		},
+		{
 			name:  "allow-beats-deny",
 			file:  "services/kafka/acl/index.go",
 			old:   "d.By == nil || b.Permission != Allow",

@@ -145,7 +145,7 @@ func newHistory(t *testing.T, abortAt int) history {
 			store.batches[int64(i)] = data
 		}
 		res.Records.Release()
-		pass(time.Minute)
+		pass(10 * time.Second)
 	}
 	updateTier(t, c.node(1), h.id, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset = remoteEnd })
 	return h
