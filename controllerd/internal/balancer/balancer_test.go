@@ -244,7 +244,7 @@ func TestADrainingNodeEmptiesAndIsUnregisteredOnceItHasStopped(t *testing.T) {
 	before := w.held(4)
 	w.create("new", 12, 3, 0, 0)
 	if w.held(4) != before || w.reassign("new", 0, 4, 2, 3) != errcode.InvalidReplicaAssignment {
-		t.Error("a leaving node has got a new replica")
+		t.Error("a draining node has got a new replica")
 	}
 	w.run(time.Hour)
 	w.stop(4)

@@ -37,7 +37,7 @@ type Logger interface {
 type Rules struct {
 	Image *metadata.Image
 	Now   time.Time
-	// Node has the configs that all nodes have in common.
+	// Node has the controller's static configs.
 	Node   *configdef.Node
 	Logger Logger
 	// IntN and NewID are the sources of a new tenant's prefix and cluster id.
@@ -128,7 +128,7 @@ func (at *Rules) configureTenant(name string, changes map[string]string) (record
 		}
 		records = append(records, record)
 	}
-	if err := CheckTieringDefault(at.Node, at.Image.Config(metadata.ResourceTenant, name), configs); err != nil {
+	if err := CheckTieringDefault(metadata.Configs(at.Image, at.Node), at.Image.Config(metadata.ResourceTenant, name), configs); err != nil {
 		return nil, err
 	}
 	t, err := tenant.Parse(name, configs)
@@ -209,7 +209,7 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) (records []meta
 	switch topics := at.Image.TenantUsage(t.Prefix)[tenant.Topics]; {
 	case topics > 0 && !withTopics:
 		return nil, errcode.PolicyViolation.Errorf("tenant %s has %d topic(s); delete them first, or use --delete-topics", t.Name, topics)
-	case topics > 0 && !configdef.DeleteTopicEnable.Of(at.Node):
+	case topics > 0 && !configdef.DeleteTopicEnable.Of(metadata.Configs(at.Image, at.Node)):
 		return nil, errcode.TopicDeletionDisabled.Errorf("tenant %s has %d topic(s), and delete.topic.enable is false", t.Name, topics)
 	}
 	for _, link := range at.Image.Mirrors().Links() {
