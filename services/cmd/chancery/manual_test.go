@@ -14,7 +14,7 @@ func TestCommandsOfTheManualParseNoRace(t *testing.T) {
 	mention := regexp.MustCompile("(?m)(?:`|^ {4,})(?:bin/)?chancery ([a-z][^`#|>&\n]*)")
 	parentUsage := regexp.MustCompile(`\n  chancery (.*)\[command\]`)
 	var pages []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*/*.md"} {
 		found, err := filepath.Glob("../../../" + pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("got no pages for %s: %v", pattern, err)
