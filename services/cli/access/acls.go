@@ -266,7 +266,7 @@ func aclsDelete(f *pflag.FlagSet) session.Command {
 			}
 			kafkaadmin.SortACLsAsShown(s.OutputTenants(), acls)
 			defer flags.noteTenantACLs(ctx, s)
-			err = s.Print(output.Changes[kafkaadmin.ACL]{s.Execute, acls}, output.TableOf(acls, aclHeader, aclRow))
+			err = s.Print(output.Changes[kafkaadmin.ACL]{Executed: s.Execute, Changes: acls}, output.TableOf(acls, aclHeader, aclRow))
 			if s.Execute || len(acls) == 0 {
 				s.Note("Deleted %s.", phrase.Count(len(acls), "ACL"))
 			} else {

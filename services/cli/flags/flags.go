@@ -25,6 +25,7 @@ type ChoiceValue struct {
 
 func (c ChoiceValue) String() string { return *c.value }
 
+// Type is the name of the value in the help.
 func (ChoiceValue) Type() string { return "string" }
 
 // Set takes one of the choices, in any case.

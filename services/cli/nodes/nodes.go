@@ -108,7 +108,7 @@ func nodesRemoveController(*pflag.FlagSet) session.Command {
 			defer s.PreviewNote(s.Execute)
 			status := map[bool]string{true: "removed", false: "to remove"}[s.Execute]
 			shown := output.Table{Header: quorumHeader + " STATUS", Rows: []output.Row{append(quorumRow(voter), status)}}
-			return s.Print(output.Changes[kafkaadmin.QuorumMember]{s.Execute, []kafkaadmin.QuorumMember{voter}}, shown)
+			return s.Print(output.Changes[kafkaadmin.QuorumMember]{Executed: s.Execute, Changes: []kafkaadmin.QuorumMember{voter}}, shown)
 		},
 	}
 }

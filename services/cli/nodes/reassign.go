@@ -139,7 +139,7 @@ func moveCommand(f *pflag.FlagSet, spec session.Command, makePlan func(context.C
 		if err != nil {
 			return err
 		}
-		if err := s.Print(output.Changes[kafkaadmin.Move]{s.Execute, plan.moves}, plan.table()); err != nil {
+		if err := s.Print(output.Changes[kafkaadmin.Move]{Executed: s.Execute, Changes: plan.moves}, plan.table()); err != nil {
 			return err
 		}
 		for _, o := range plan.obstacles {

@@ -59,7 +59,7 @@ func nodesRelocate(f *pflag.FlagSet) session.Command {
 			shown := output.TableOf(moves, moveHeader, func(m kafkaadmin.Relocation) output.Row {
 				return output.Row{m.Shown(), m.From, m.To, phrase.SizeCell(m.BytesLeft)}
 			})
-			err = s.Print(output.Changes[kafkaadmin.Relocation]{s.Execute, moves}, shown)
+			err = s.Print(output.Changes[kafkaadmin.Relocation]{Executed: s.Execute, Changes: moves}, shown)
 			switch {
 			case err != nil:
 			case len(moves) == 0:

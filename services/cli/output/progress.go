@@ -7,6 +7,7 @@ import (
 )
 
 const (
+	// ProgressInterval is the least time between two updates of the line.
 	ProgressInterval = 500 * time.Millisecond
 	// estimateWindow is how far back the rate of an estimate looks.
 	estimateWindow = 30 * time.Second

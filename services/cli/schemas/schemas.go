@@ -315,7 +315,7 @@ func schemasDelete(f *pflag.FlagSet) session.Command {
 		shown := output.TableOf(plan, "SUBJECT VERSION ID PERMANENT DONE", func(d browse.Deletion) output.Row {
 			return output.Row{d.Subject, d.Version, d.ID, d.Permanent, d.Done}
 		})
-		err = errors.Join(err, s.Print(output.Changes[browse.Deletion]{s.Execute, plan}, shown))
+		err = errors.Join(err, s.Print(output.Changes[browse.Deletion]{Executed: s.Execute, Changes: plan}, shown))
 		switch {
 		case len(plan) == 0:
 			s.Note("It is soft-deleted already. Add --permanent to remove it.")
@@ -362,7 +362,7 @@ func schemasImport(f *pflag.FlagSet) session.Command {
 				err = errors.Join(err, errors.New("the import is not complete; running it again goes on from there"))
 			}
 		}
-		err = errors.Join(err, s.Print(output.Changes[browse.ImportStep]{s.Execute, steps}, output.TableOf(steps, "ACTION SUBJECT DETAIL DONE", func(i browse.ImportStep) output.Row {
+		err = errors.Join(err, s.Print(output.Changes[browse.ImportStep]{Executed: s.Execute, Changes: steps}, output.TableOf(steps, "ACTION SUBJECT DETAIL DONE", func(i browse.ImportStep) output.Row {
 			return output.Row{i.Action, i.Subject, i.Detail, i.Done}
 		})))
 		if len(steps) == 0 {

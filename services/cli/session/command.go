@@ -37,7 +37,7 @@ type Command struct {
 	// Exclusive has flags of which the first cannot be combined with the others.
 	Exclusive []string
 	// Complete suggests the next argument.
-	Complete completer
+	Complete Completer
 	// Unbounded commands apply --timeout to their steps themselves, with Session.Step.
 	Unbounded bool
 	// Destructive commands ask first in a protected context; Risky ones do so only at a terminal.

@@ -20,10 +20,10 @@ import (
 // completionTimeout keeps a shell responsive when the cluster is not. --timeout overrides it.
 const completionTimeout = 900 * time.Millisecond
 
-// completer returns the candidates for the argument after args. A shell has no place for errors.
-type completer func(ctx context.Context, s *Session, args []string) []string
+// Completer returns the candidates for the argument after args. A shell has no place for errors.
+type Completer func(ctx context.Context, s *Session, args []string) []string
 
-func (s *Session) addCompletions(arguments completer) {
+func (s *Session) addCompletions(arguments Completer) {
 	s.Cmd.ValidArgsFunction = func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if strings.Contains(c.Use, "FILE") {
 			return nil, cobra.ShellCompDirectiveDefault
@@ -59,7 +59,7 @@ func (s *Session) addCompletions(arguments completer) {
 	})
 }
 
-func (s *Session) completion(candidates completer) cobra.CompletionFunc {
+func (s *Session) completion(candidates Completer) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if !c.Flags().Changed("timeout") {
 			s.Timeout = completionTimeout
@@ -117,7 +117,7 @@ func ContextNames(_ context.Context, s *Session, _ []string) []string {
 }
 
 // FirstThen completes the first argument with first, and the others with rest, which may be nil.
-func FirstThen(first, rest completer) completer {
+func FirstThen(first, rest Completer) Completer {
 	return func(ctx context.Context, s *Session, args []string) []string {
 		switch {
 		case len(args) == 0:

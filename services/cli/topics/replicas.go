@@ -102,7 +102,7 @@ func topicsRecopy(f *pflag.FlagSet) session.Command {
 			}
 			defer s.PreviewNote(s.Execute)
 			shown := output.TableOf(plan, "PARTITION REPLACED-ON KEPT-ON", func(m kafkaadmin.Move) output.Row { return output.Row{m.Shown(), *node, m.To} })
-			return s.Print(output.Changes[kafkaadmin.Move]{s.Execute, plan}, shown)
+			return s.Print(output.Changes[kafkaadmin.Move]{Executed: s.Execute, Changes: plan}, shown)
 		},
 	}
 }

@@ -327,7 +327,7 @@ func topicsTrim(f *pflag.FlagSet) session.Command {
 				return err
 			}
 			defer s.PreviewNote(s.Execute)
-			return s.Print(output.Changes[kafkaadmin.Trim]{s.Execute, plan}, output.TableOf(plan, "PARTITION OLD-START NEW-START DELETED KEPT", func(t kafkaadmin.Trim) output.Row {
+			return s.Print(output.Changes[kafkaadmin.Trim]{Executed: s.Execute, Changes: plan}, output.TableOf(plan, "PARTITION OLD-START NEW-START DELETED KEPT", func(t kafkaadmin.Trim) output.Row {
 				return output.Row{t.Shown(), t.OldStartOffset, t.NewStartOffset, t.NewStartOffset - t.OldStartOffset, t.EndOffset - t.NewStartOffset}
 			}))
 		},
