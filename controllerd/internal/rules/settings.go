@@ -78,7 +78,7 @@ func (m *Manager) DeclareSettings(req *controllerv1.DeclareSettingsRequest) (Dec
 	records := append(m.settingRecords(cluster), declaration)
 	if err := clustersettings.CheckMember(member.String(), file.Version()); err != nil {
 		// The declaration is stored all the same, so that every later controller keeps such a node fenced.
-		return Decision{Records: records, Atomic: true, Reply: err}, nil
+		return Decision{Records: records, Atomic: true, Reply: err}, nil //nolint:nilerr // The reply is the refusal.
 	}
 	reply := &controllerv1.DeclareSettingsResponse{MetadataOffset: m.next + int64(len(records)) - 1}
 	return Decision{Records: records, Atomic: true, Reply: reply}, nil

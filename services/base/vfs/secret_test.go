@@ -10,7 +10,7 @@ import (
 
 func TestASecretDoesNotInheritAnOpenMode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
-	if err := os.WriteFile(path, []byte("old"), 0o644); err != nil { //nolint:gosec // The open mode is the case.
+	if err := os.WriteFile(path, []byte("old"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := vfs.WriteSecret(path, []byte("new")); err != nil {
