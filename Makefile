@@ -3,8 +3,6 @@
 # The git revisions of release 1.0, and of 0.1, 0.2, 0.6, 0.7, 0.8 and 0.9.
 LAST_RELEASE   := c70c06ac
 OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318 1d8fa845 f5c01d39
-# test-promises also compares with the release before the last, so that a regression does not become the baseline.
-COMPARED_RELEASES ?= $(LAST_RELEASE) $(lastword $(OLDER_RELEASES))
 
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.

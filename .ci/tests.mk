@@ -161,19 +161,20 @@ test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, 
 pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs/start; needs what test-browser needs
 	go test -count=1 -tags $(PURE_GO),browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
-RELEASES ?= $(LAST_RELEASE)
-test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each of RELEASES and back, under load
-	@CHANCERY_UPGRADE_FROM=$$(echo $(RELEASES:%=$(TOOLS)/chancery-%) | tr ' ' :) \
-		$(QUEUED_TEST) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
+test-upgrade: build s3-server $(TOOLS)/chancery-$(LAST_RELEASE) ## a rolling upgrade from the last release and back, under load
+	@CHANCERY_UPGRADE_FROM=$(TOOLS)/chancery-$(LAST_RELEASE) $(QUEUED_TEST) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
 
-# Release 0.8 is the last whose tiering metadata needs converting.
-UNCONVERTED_BINARY = $(TOOLS)/chancery-1d8fa845
-test-conversion: build $(UNCONVERTED_BINARY) ## CI's part of test-older-upgrades: the conversion of tiering's metadata
-	@CHANCERY_UPGRADE_FROM=$(UNCONVERTED_BINARY) $(QUEUED_TEST) -run '^TestUpgradeKeepsTheHistory$$' ./services/e2e
+# Tests the binaries among a target's prerequisites.
+OLDER_RELEASES_TEST = CHANCERY_OLDER_RELEASES=$$(echo $(filter $(TOOLS)/chancery-%,$^) | tr ' ' :) $(QUEUED_TEST) -run '^TestOlderRelease' ./services/e2e
+test-older-upgrades: build s3-server $(OLDER_RELEASES:%=$(TOOLS)/chancery-%) ## each release before the last: its stopped cluster upgrades, and its processes are refused
+	@$(OLDER_RELEASES_TEST)
 
-test-older-upgrades: ## test-upgrade from each release before the last
-	$(MAKE) test-upgrade RELEASES='$(OLDER_RELEASES)'
+# Release 0.8 is the last whose tiering metadata needs converting. Release 0.9 is the one that differs least from a process that may join.
+CONVERSION_BINARIES = $(TOOLS)/chancery-1d8fa845 $(TOOLS)/chancery-f5c01d39
+test-conversion: build s3-server $(CONVERSION_BINARIES) ## CI's part of test-older-upgrades, with the conversion of tiering's metadata
+	@$(OLDER_RELEASES_TEST)
 
+COMPARED_RELEASES ?= $(LAST_RELEASE)
 COMPARED_BINARIES = $(COMPARED_RELEASES:%=$(TOOLS)/chancery-%)
 test-promises: $(TOOLS)/buf-$(BUF_VERSION) build $(COMPARED_BINARIES) ## the contracts, names and command lines of COMPARED_RELEASES still work
 	@status=0; for release in $(COMPARED_RELEASES); do \
@@ -185,7 +186,7 @@ test-promises: $(TOOLS)/buf-$(BUF_VERSION) build $(COMPARED_BINARIES) ## the con
 test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
 	$(QUEUED_TEST) -tags $(PURE_GO),recovery -run '^TestRecover' ./services/e2e
 
-ci-tools: $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(UNCONVERTED_BINARY) ## what the later steps of .ci/run download and build
+ci-tools: $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(CONVERSION_BINARIES) ## what the later steps of .ci/run download and build
 
 .PHONY: test-cluster test-e2e race-heavy test-simulator stress lifetime lifetime-new mutants race-build race-faults test-minio test-scaling
 .PHONY: test-links long test-overload sim faults rehearsal rehearsal-packages test-jvm test-jvm-short test-snippets test-serializers test-browser
