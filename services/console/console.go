@@ -1,8 +1,8 @@
 // Package console is the gateway's web interface.
 //
-// It owns the HTTP listeners and the session cookies, and keeps only sign-outs between requests. Each page is built by a Kafka
-// client that connects to this gateway, in process, as the user. A page must never reach the cluster in another way: that is what
-// makes ACLs, quotas, tenants and the audit log apply.
+// It owns the HTTP listeners and the session cookies, and keeps only sign-outs and the ids of sent forms between requests.
+// Each page is built by a Kafka client that connects to this gateway, in process, as the user. A page must never reach the cluster
+// in another way: that is what makes ACLs, quotas, tenants and the audit log apply.
 package console
 
 import (
@@ -70,6 +70,7 @@ type Console struct {
 	pageSlots, loginSlots, formSlots *ratelimit.Slots
 	templates                        templatePool
 
+	submissions submissions
 	signOuts    signOuts
 	stopPolling func()
 

@@ -20,6 +20,8 @@ const (
 	flowCookie    = "oidc"
 	noticeCookie  = "notice"
 	warningCookie = "warning"
+	sentCookie    = "sent"
+	undoCookie    = "undo"
 )
 
 // sealer encrypts and authenticates values. Each scope has its own key, so that a value is useless in any other.

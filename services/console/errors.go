@@ -31,6 +31,11 @@ func badInput(format string, args ...any) error {
 	return refuse(http.StatusBadRequest, format, args...)
 }
 
+// unknownOutcome is the error of a change to which the cluster has said neither yes nor no.
+type unknownOutcome struct{ error }
+
+func (u unknownOutcome) Unwrap() error { return u.error }
+
 func codeOf(err error) errcode.Code {
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return errcode.Code(e.Code)
@@ -47,6 +52,9 @@ func deniedOn(err error) string {
 }
 
 func statusOf(err error) int {
+	if _, ok := errors.AsType[unknownOutcome](err); ok {
+		return http.StatusGatewayTimeout
+	}
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.status
 	}
@@ -70,6 +78,10 @@ func statusOf(err error) int {
 
 // explain words an error for the page.
 func explain(err error) string {
+	if u, ok := errors.AsType[unknownOutcome](err); ok {
+		return "The cluster did not answer, so the change may have been made, or may still be. Look before you send it again, and see Health. " +
+			"The cause: " + clip(u.Error(), 2000)
+	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "The cluster did not answer in time. A node may be down, or a quota may be throttling you; see Health."

@@ -1,7 +1,11 @@
 package console
 
 import (
+	"cmp"
+	"maps"
 	"math"
+	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +26,46 @@ func (r *request) submit(form *page, change func() (*page, error)) (*page, error
 		return next, nil
 	}
 	return form, nil
+}
+
+// The hidden fields in which a form says what it has shown.
+const (
+	wasField     = "was"
+	subjectField = "subject-id"
+)
+
+// edit is submit for a form that opens with current values. If it comes back as it was opened, nothing changes: the values may
+// be inherited, or somebody else may have changed them meanwhile.
+func (r *request) edit(form *page, current url.Values, back string, change func() (*page, error)) (*page, error) {
+	was := cmp.Or(r.PostFormValue(wasField), current.Encode())
+	r.hidden.Set(wasField, was)
+	if !r.posted() {
+		maps.Copy(r.Form, current)
+	}
+	return r.submit(form, func() (*page, error) {
+		entered := maps.Clone(r.PostForm)
+		for _, name := range []string{formIDField, wasField, subjectField, "confirm"} {
+			entered.Del(name)
+		}
+		if entered.Encode() == was {
+			return r.unchanged(back)
+		}
+		return change()
+	})
+}
+
+// unchanged ends a form that had nothing to do.
+func (r *request) unchanged(next string) (*page, error) {
+	return &page{redirect: next, Warning: "Nothing was changed, because the form asked for nothing new."}, nil
+}
+
+// pin refuses a form whose subject has been replaced by another of the same name since the form was shown.
+func (r *request) pin(subject, id string) error {
+	r.hidden.Set(subjectField, id)
+	if shown := r.PostFormValue(subjectField); shown != "" && shown != id {
+		return refuse(http.StatusConflict, "Nothing was changed: %s was deleted and created again after this form was opened.", subject)
+	}
+	return nil
 }
 
 // confirmation describes a change that cannot be undone. The user has to type word.
@@ -52,7 +96,7 @@ func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, 
 
 func (r *request) checkTyped(word string) error {
 	if typed := strings.TrimSpace(r.PostFormValue("confirm")); typed != word && typed != r.shown(word) {
-		return badInput("Nothing was changed. Type %s to confirm.", r.shown(word))
+		return badInput("Nothing was changed, because you typed %.300q. Type %s to confirm.", typed, r.shown(word))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ type session struct {
 }
 
 // identify sets the request's principal, or returns the URL at which to sign in.
-func (r *request) identify() (loginURL string, err error) {
+func (r *request) identify(rt route) (loginURL string, err error) {
 	if !r.site.hasLogin() {
 		r.principal = principal.Anonymous
 		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
@@ -42,7 +42,11 @@ func (r *request) identify() (loginURL string, err error) {
 	case s.SingleSignOn && r.Method == http.MethodGet:
 		loginURL = signOnPath
 	}
-	return loginURL + "?next=" + url.QueryEscape(r.URL.RequestURI()), nil
+	next := r.URL.RequestURI()
+	if rt.methods == http.MethodPost && rt.path != resetRoute { // Such a button has no page at its address.
+		next = sectionPath(rt)
+	}
+	return loginURL + "?next=" + url.QueryEscape(next), nil
 }
 
 // maxNextBytes keeps the cookie of an OIDC flow within what browsers store.

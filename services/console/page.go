@@ -96,6 +96,9 @@ type view struct {
 // Param returns a parameter of the request.
 func (v *view) Param(name string) string { return v.request.Form.Get(name) }
 
+// Posted reports whether the page answers a form, and so has no address of its own.
+func (v *view) Posted() bool { return v.request.posted() }
+
 // Chosen reports whether a parameter that may be repeated has a value.
 func (v *view) Chosen(name, value string) bool { return slices.Contains(v.request.Form[name], value) }
 
@@ -185,7 +188,7 @@ func (r *request) render(section string, p *page) (string, error) {
 	case principal.Anonymous:
 		v.User = "Anonymous"
 	}
-	v.Body = template.HTML(out.String()) //nolint:gosec // A template has escaped it.
+	v.Body = template.HTML(r.addHiddenFields(out.String())) //nolint:gosec // A template has escaped it.
 	out.Reset()
 	err = templates.ExecuteTemplate(&out, frame, v)
 	return out.String(), err

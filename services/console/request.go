@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -43,6 +44,8 @@ type request struct {
 	site    *site
 	now     time.Time
 	origin  listener.Origin
+	// hidden has the fields that each form of the page gets.
+	hidden url.Values
 	// loading has the panels that are not complete.
 	loading sync.WaitGroup
 	// These are unset on public routes.
@@ -63,7 +66,7 @@ func (c *Console) serve(at *site, rt route) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 		defer cancel()
-		r := &request{Request: req.WithContext(ctx), w: w, console: c, site: at, now: c.deps.Now()}
+		r := &request{Request: req.WithContext(ctx), w: w, console: c, site: at, now: c.deps.Now(), hidden: url.Values{}}
 		r.origin = c.originOf(req)
 		p, err := r.run(rt)
 		if err != nil {
@@ -85,13 +88,15 @@ func (r *request) run(rt route) (p *page, err error) {
 	if rt.access == public {
 		return r.within(c.loginSlots, r.origin.Address.String(), maxLoginFormBytes, rt.handle)
 	}
-	loginURL, err := r.identify()
+	loginURL, err := r.identify(rt)
 	switch {
 	case loginURL != "" && r.background():
 		if strings.HasPrefix(loginURL, signOnPath) {
 			r.w.Header().Set("HX-Refresh", "true") // Tokens often last only minutes, and reloading renews them.
 		}
 		return nil, refuse(http.StatusUnauthorized, "Your session has ended. Reload the page to sign in.")
+	case loginURL != "" && r.posted():
+		return &page{redirect: loginURL, Warning: "Your session had ended, so nothing was changed. Sign in, and send the form again."}, nil
 	case loginURL != "":
 		return &page{redirect: loginURL}, nil
 	case err == nil:
@@ -107,6 +112,9 @@ func (r *request) run(rt route) (p *page, err error) {
 		return nil, refuse(http.StatusForbidden, "This console is read-only (console.read.only).")
 	case rt.access == readsRecords && c.records == recordsNone:
 		return nil, refuse(http.StatusForbidden, "This console does not show records (console.records).")
+	}
+	if rt.access == changes && r.posted() {
+		rt.handle = once(rt)
 	}
 	owner := cmp.Or(r.tenant, r.principal) // A tenant can create any number of users.
 	handle := func(r *request) (*page, error) {

@@ -1,31 +1,39 @@
 package console
 
 import (
+	"bytes"
+	"compress/flate"
 	"encoding/json"
+	"net/http"
+	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// The forms of a reset carry the offsets to write and those that they replace. So the undo depends on no gateway, and no repetition
+// can replace it.
+const resetRoute = "/groups/{group}/reset"
+
 func (r *request) resetPage() (name string, p *page) {
 	name = groupName(r.PathValue("group"))
-	return name, &page{Template: "reset", Title: "Reset offsets", Data: fields{"Name": name, "Forms": kafkaadmin.PositionForms}}
+	_, hasUndo := r.lastUndo(name)
+	return name, &page{Template: "reset", Title: "Reset offsets", Data: fields{"Name": name, "Forms": kafkaadmin.PositionForms, "HasUndo": hasUndo}}
 }
 
 func previewReset(r *request) (*page, error) {
 	name, p := r.resetPage()
+	if previous, ok := r.lastUndo(name); ok && r.Form.Has("back") {
+		plan, err := r.admin.PlanRestore(r.Context(), previous)
+		return r.showPreview(p, plan, err)
+	}
 	if r.FormValue("to") == "" {
 		return p, nil
 	}
 	p.Data["Reading"] = kafkaadmin.TimeReading(r.FormValue("to"), r.now.UTC())
-	var plan kafkaadmin.ResetPlan
-	plan, p.Problem = r.planReset(name)
-	if p.Problem == nil {
-		return p, r.showPlan(p, plan, targetsOf(plan))
-	}
-	return p, nil
+	plan, err := r.planReset(name)
+	return r.showPreview(p, plan, err)
 }
 
 func (r *request) planReset(name string) (plan kafkaadmin.ResetPlan, err error) {
@@ -34,65 +42,171 @@ func (r *request) planReset(name string) (plan kafkaadmin.ResetPlan, err error) 
 	if err != nil {
 		return plan, err
 	}
-	topics, err := lists.Try(strings.Fields(r.FormValue("topics")), func(text string) (string, error) { return r.resolve(tenantname.Topic, text) })
-	if err != nil {
-		return plan, asBadInput(err)
-	}
-	reset.Topics, err = lists.Try(topics, kafkaadmin.ParseSelection)
+	reset.Topics, err = kafkaadmin.ParseSelections(r.FormValue("topics"))
 	if err != nil {
 		return plan, err
+	}
+	for i, s := range reset.Topics {
+		reset.Topics[i].Topic, err = r.resolve(tenantname.Topic, s.Topic)
+		if err != nil {
+			return plan, asBadInput(err)
+		}
 	}
 	return r.admin.PlanReset(r.Context(), reset)
 }
 
-// targetsOf pins a plan's offsets, so that what is applied is what was previewed even though "end" and "-1h" move.
-func targetsOf(plan kafkaadmin.ResetPlan) kafkaadmin.SavedOffsets {
-	targets := kafkaadmin.SavedOffsets{Group: plan.Group, Type: plan.Type}
-	for _, c := range plan.Changes {
-		targets.Offsets = append(targets.Offsets, kafkaadmin.SavedOffset{TopicPartition: c.TopicPartition, Offset: c.New})
+func (r *request) showPreview(p *page, plan kafkaadmin.ResetPlan, err error) (*page, error) {
+	if err != nil {
+		p.Problem = err
+		return p, nil
 	}
-	return targets
+	if refused := r.admin.PrecheckReset(r.Context(), plan).Refusal; refused != nil {
+		p.Problem = refused
+		p.Data["Refused"] = true
+	}
+	p.Data["Idle"] = plan.Idle()
+	return p, r.showPlan(p, plan)
 }
 
-// showPlan puts a plan on the page, with the offsets that its button will write.
-func (r *request) showPlan(p *page, plan kafkaadmin.ResetPlan, next kafkaadmin.SavedOffsets) error {
+// showPlan puts a plan on the page. Its offsets are pinned, so that what is applied is what was previewed even though "end" and "-1h" move.
+func (r *request) showPlan(p *page, plan kafkaadmin.ResetPlan) error {
 	var total kafkaadmin.OffsetChange
 	for _, c := range plan.Changes {
 		total.Replayed += c.Replayed
 		total.Skipped += c.Skipped
 	}
-	offsets, err := json.Marshal(next)
+	offsets, err := json.Marshal(plan.Targets())
+	if err != nil {
+		return err
+	}
+	previous, err := json.Marshal(plan.Saved())
 	p.Data["Plan"] = plan
 	p.Data["Total"] = total
-	p.Data["Offsets"] = string(offsets)
+	p.Data["Targets"] = string(offsets)
+	p.Data["Previous"] = string(previous)
 	p.Data["Table"] = paginate(r, plan.Changes, nil)
 	return err
 }
 
-// applyReset writes the posted offsets and offers the replaced ones: undoing is the same request.
-func applyReset(r *request) (*page, error) {
+// postedPlan returns the plan that the form has shown.
+func (r *request) postedPlan(name string) (kafkaadmin.ResetPlan, error) {
+	var previous, targets kafkaadmin.SavedOffsets
+	if json.Unmarshal([]byte(r.PostFormValue("previous")), &previous) == nil && json.Unmarshal([]byte(r.PostFormValue("targets")), &targets) == nil {
+		previous.Group = name
+		if plan, ok := kafkaadmin.PlanBetween(previous, targets); ok {
+			return plan, nil
+		}
+	}
+	return kafkaadmin.ResetPlan{}, badInput("The form has no valid offsets. Preview the reset again.")
+}
+
+func (r *request) showApplied(p *page, shown kafkaadmin.ResetPlan) (*page, error) {
+	p.Data["Applied"] = true
+	return p, r.showPlan(p, shown)
+}
+
+// repeatedReset still offers the offsets that the first submission has replaced.
+func (r *request) repeatedReset(warning string) (*page, error) {
 	name, p := r.resetPage()
-	posted := []byte(r.PostFormValue("offsets"))
-	var offsets kafkaadmin.SavedOffsets
-	if err := json.Unmarshal(posted, &offsets); err != nil {
-		return nil, badInput("The form has no valid offsets. Preview the reset again.")
-	}
-	if r.PostForm.Has("download") {
-		return &page{fileName: "offsets.json", file: posted}, nil
-	}
-	offsets.Group = name
-	plan, err := r.admin.PlanRestore(r.Context(), offsets)
-	if err == nil {
-		err = r.admin.ApplyReset(r.Context(), plan)
-	}
-	if r.PostForm.Has("undo") {
-		return r.done(err, groupPath(name), "Restored the previous offsets of %s.", r.shown(name))
-	}
-	applied, err := r.done(err, "", "Reset the offsets of %s in %s.", r.shown(name), plural(len(plan.Changes), "partition"))
+	shown, err := r.postedPlan(name)
 	if err != nil {
 		return nil, err
 	}
-	p.Notice = applied.Notice
-	p.Data["Applied"] = true
-	return p, r.showPlan(p, plan, plan.Saved())
+	p.Warning = warning
+	p.Data["Repeated"] = true
+	return r.showApplied(p, shown)
+}
+
+func applyReset(r *request) (*page, error) {
+	name, p := r.resetPage()
+	edited := func(field string) bool {
+		return strings.TrimSpace(r.PostFormValue(field)) != strings.TrimSpace(r.PostFormValue("previewed-"+field))
+	}
+	if r.PostForm.Has("preview") || edited("to") || edited("topics") {
+		again := &page{redirect: r.with("to", r.PostFormValue("to"), "topics", r.PostFormValue("topics"))}
+		if !r.PostForm.Has("preview") {
+			again.Warning = "Nothing was changed, because the fields were edited after the preview. This is the new preview."
+		}
+		return again, nil
+	}
+	shown, err := r.postedPlan(name)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.PostForm.Has("download"):
+		return &page{fileName: "offsets.json", file: []byte(r.PostFormValue("previous"))}, nil
+	case r.PostForm.Has("undo"):
+		return r.undoReset(p, shown)
+	}
+	plan, err := r.admin.PlanRestore(r.Context(), shown.Targets())
+	switch {
+	case err != nil:
+		return nil, err
+	case plan.Idle() && !shown.Idle():
+		return r.repeatedReset("The group has these offsets already, so nothing was changed.")
+	case plan.Idle():
+		return r.unchanged(groupPath(name))
+	case !slices.EqualFunc(plan.Changes, shown.Changes, kafkaadmin.OffsetChange.SameOffsets):
+		p.Problem = refuse(http.StatusConflict, "Nothing was changed, because the group or its topics have changed since the preview. This is the new preview.")
+		return r.showPreview(p, plan, nil)
+	case plan.Blocked() != nil:
+		p.Problem = plan.Blocked()
+		return r.showPreview(p, plan, nil)
+	}
+	r.keepUndo(plan.Saved())
+	applied, err := r.done(r.admin.ApplyReset(r.Context(), plan), "", "Reset the offsets of %s in %s.", r.shown(name), plural(len(plan.Changes), "partition"))
+	if err != nil { // Some partitions may have their new offsets.
+		p.Problem = err
+		p.Data["Repeated"] = true
+	} else {
+		p.Notice = applied.Notice
+	}
+	return r.showApplied(p, plan)
+}
+
+func (r *request) undoReset(p *page, shown kafkaadmin.ResetPlan) (*page, error) {
+	plan, err := r.admin.PlanRestore(r.Context(), shown.Saved())
+	if err == nil && plan.Idle() {
+		return r.unchanged(groupPath(shown.Group))
+	}
+	if err == nil {
+		err = r.admin.ApplyReset(r.Context(), plan)
+	}
+	if err != nil {
+		p.Problem = err
+		return r.showApplied(p, shown)
+	}
+	if _, ok := r.lastUndo(shown.Group); ok {
+		r.clearCookie(undoCookie)
+	}
+	if slices.ContainsFunc(plan.Changes, func(c kafkaadmin.OffsetChange) bool { return c.Clamped }) {
+		return r.done(nil, groupPath(shown.Group), "Some previous offsets of %s are no longer in the log, and became the nearest ones. The others are restored.", r.shown(shown.Group))
+	}
+	return r.done(nil, groupPath(shown.Group), "Restored the previous offsets of %s.", r.shown(shown.Group))
+}
+
+// undo is the way back from the browser's last reset, for a user who has left its page.
+type undo struct {
+	Principal string
+	Offsets   kafkaadmin.SavedOffsets
+}
+
+// maxUndoBytes keeps the headers within what proxies take. It is enough for about 200 partitions.
+const maxUndoBytes = 1400
+
+func (r *request) keepUndo(previous kafkaadmin.SavedOffsets) {
+	var packed bytes.Buffer
+	w, _ := flate.NewWriter(&packed, flate.BestCompression) // The level is valid.
+	if json.NewEncoder(w).Encode(undo{r.principal, previous}) != nil || w.Close() != nil || packed.Len() > maxUndoBytes {
+		r.clearCookie(undoCookie)
+		return
+	}
+	_ = r.setCookie(undoCookie, packed.Bytes(), submissionLifetime) // Bytes can always be sealed.
+}
+
+func (r *request) lastUndo(group string) (_ kafkaadmin.SavedOffsets, ok bool) {
+	var packed []byte
+	var last undo
+	ok = r.readCookie(undoCookie, &packed) && json.NewDecoder(flate.NewReader(bytes.NewReader(packed))).Decode(&last) == nil
+	return last.Offsets, ok && last.Principal == r.principal && last.Offsets.Group == group
 }

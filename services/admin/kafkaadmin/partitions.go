@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -126,6 +127,19 @@ func ParseSelection(text string) (Selection, error) {
 	}
 	return s, nil
 }
+
+// ParseSelections reads a list such as "orders, payments:0,1". A number after a partition and a comma is another partition.
+func ParseSelections(text string) ([]Selection, error) {
+	joined := partitionList.ReplaceAllStringFunc(text, func(list string) string { return ":" + strings.Join(lists.Split(list[1:]), ":") + " " })
+	return lists.Try(lists.Split(joined), func(item string) (Selection, error) {
+		if topic, partitions, listed := strings.Cut(item, ":"); listed {
+			item = topic + ":" + strings.ReplaceAll(partitions, ":", ",")
+		}
+		return ParseSelection(item)
+	})
+}
+
+var partitionList = regexp.MustCompile(`:\s*\d+(\s*,\s*\d+)*(\s|,|$)`)
 
 // ParseIDs reads a comma-separated list of partition or node ids.
 func ParseIDs(text string) ([]int32, error) {

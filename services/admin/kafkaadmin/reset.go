@@ -165,6 +165,47 @@ func (p ResetPlan) Saved() SavedOffsets {
 	return saved
 }
 
+// Targets returns the offsets that the plan writes.
+func (p ResetPlan) Targets() SavedOffsets {
+	targets := SavedOffsets{Group: p.Group, Type: p.Type}
+	for _, c := range p.Changes {
+		targets.Offsets = append(targets.Offsets, SavedOffset{c.key(), cmp.Or(c.New, new(int64(-1))), c.newMetadata})
+	}
+	return targets
+}
+
+// PlanBetween returns the plan that had these Saved and Targets, without asking the cluster. It fails if they are not of one plan.
+func PlanBetween(saved, targets SavedOffsets) (_ ResetPlan, ok bool) {
+	plan := ResetPlan{Group: saved.Group, Type: saved.Type}
+	to := indexOf(targets.Offsets)
+	for _, from := range saved.Offsets {
+		target := to[from.key()]
+		if from.Offset == nil || target.Offset == nil {
+			return plan, false
+		}
+		c := OffsetChange{TopicPartition: from.key(), Old: known(*from.Offset), New: known(*target.Offset), oldMetadata: from.Metadata, newMetadata: target.Metadata}
+		if c.Old != nil && c.New != nil {
+			c.Replayed = max(0, *c.Old-*c.New)
+			c.Skipped = max(0, *c.New-*c.Old)
+		}
+		plan.Changes = append(plan.Changes, c)
+	}
+	sortByPartition(plan.Changes)
+	return plan, len(plan.Changes) > 0 && len(plan.Changes) == len(targets.Offsets)
+}
+
+// Idle reports whether the group has the plan's offsets already.
+func (p ResetPlan) Idle() bool {
+	return !slices.ContainsFunc(p.Changes, func(c OffsetChange) bool { return !sameOffset(c.Old, c.New) })
+}
+
+// SameOffsets reports whether two changes move one partition from the same offset to the same offset.
+func (c OffsetChange) SameOffsets(other OffsetChange) bool {
+	return c.TopicPartition == other.TopicPartition && sameOffset(c.Old, other.Old) && sameOffset(c.New, other.New)
+}
+
+func sameOffset(a, b *int64) bool { return (a == nil) == (b == nil) && deref(a) == deref(b) }
+
 // PlanRestore plans the return to saved offsets.
 func (a *Admin) PlanRestore(ctx context.Context, saved SavedOffsets) (ResetPlan, error) {
 	r := Reset{Group: saved.Group, Type: saved.Type}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -75,7 +76,11 @@ func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.Incremen
 	}
 	for _, r := range resp.Resources {
 		if code := errcode.Code(r.ErrorCode); code != errcode.None {
-			return nil, errors.New(*cmp.Or(r.ErrorMessage, new(code.Message())))
+			refusal := errors.New(*cmp.Or(r.ErrorMessage, new(code.Message())))
+			if cause := kerr.ErrorForCode(r.ErrorCode); Unanswered(cause) {
+				return nil, fmt.Errorf("%w%.0w", refusal, cause)
+			}
+			return nil, refusal
 		}
 	}
 	result, err := kind.Get(ctx, gateway, q)

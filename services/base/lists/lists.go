@@ -5,6 +5,8 @@ package lists
 import (
 	"cmp"
 	"slices"
+	"strings"
+	"unicode"
 )
 
 // Map returns the result of a function for each item.
@@ -80,6 +82,11 @@ func Index[T any, K comparable, V any](items []T, entry func(T) (K, V)) map[K]V 
 		index[key] = value
 	}
 	return index
+}
+
+// Split reads a list as people write it, with commas, spaces or line breaks between the items.
+func Split(text string) []string {
+	return slices.Collect(strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }))
 }
 
 // Distinct returns each item once, sorted.

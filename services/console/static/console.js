@@ -133,7 +133,7 @@ addEventListener("DOMContentLoaded", () => {
   if (current?.parentElement) current.parentElement.scrollLeft = current.offsetLeft - (innerWidth - current.offsetWidth) / 2;
 });
 
-// A second click would send a record twice, or apply a reset again and so lose its undo.
+// A second click may reach another gateway, which cannot know of the first while that has no answer.
 let submitted = -Infinity;
 const requestTimeoutMs = 20_000;
 

@@ -131,14 +131,13 @@ func TestResetAndUndo(t *testing.T) {
 		c.Commit(name, topic, 1)
 		v.await("/groups", "1 group.") // The first commit creates the offsets topic, and waits only for its own shard to load.
 		path := v.get("/groups").want(200, "1 group.", "!\u202e").attribute("<th><a href")
-		const offsets = `name="offsets" value`
 		preview := v.get(path+"/reset?to=end").want(200, "2 skipped")
 		// This record was not in the preview, so it must not be skipped.
 		v.post("/topics/"+topic+"/send", "value", "d").want(200)
 		v.get(path).want(200, "Lag in records 3")
-		applied := v.post(path+"/reset", "offsets", preview.attribute(offsets)).want(200, "Applied")
+		applied := v.send(preview.form()).want(200, "Applied")
 		v.get(path).want(200, "Lag in records 1")
-		v.post(path+"/reset", "offsets", applied.attribute(offsets), "undo", "").want(200, "Lag in records 3")
+		v.send(applied.form("undo", "")).want(200, "Lag in records 3")
 		v.post(path+"/delete", "confirm", "delete").want(200, "No groups")
 	}
 	check(t, c.NewClient(kgo.ClientID("worker"), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("t0")).PollFetches(t.Context()).Err())
@@ -172,7 +171,7 @@ func TestShareGroup(t *testing.T) {
 	v.get("/groups").want(200, "queue Empty share")
 	v.get("/groups/queue").want(200, "t / 0 nobody 0 2", "Reset offsets")
 	preview := v.get("/groups/queue/reset?to=1").want(200, "1 skipped")
-	v.post("/groups/queue/reset", "offsets", preview.attribute(`name="offsets" value`)).want(200, "Applied")
+	v.send(preview.form()).want(200, "Applied")
 	v.get("/groups/queue").want(200, "t / 0 nobody 1 2")
 }
 
