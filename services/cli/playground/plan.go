@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -229,6 +230,7 @@ func plan(c Config, r resized) []processPlan {
 	for i := range all {
 		completeProperties(c, &all[i], common)
 	}
+	keepPortsToFirst(all[len(all)-len(gateways):])
 	return all
 }
 
@@ -261,6 +263,21 @@ func addFrontEnds(c Config, gateways []processPlan) {
 		}
 	}
 }
+
+// keepPortsToFirst leaves an address that the user has set for the console or the schema registry to the first gateway, since only
+// one process can listen there.
+func keepPortsToFirst(gateways []processPlan) {
+	for i, p := range gateways {
+		for key, otherwise := range map[string]string{consoleKey: "", registryKey: "auto"} {
+			if i > 0 && fixedPort.MatchString(p.properties[key]) {
+				p.properties[key] = otherwise
+			}
+		}
+	}
+}
+
+// fixedPort finds a listener with a port other than 0 in a list.
+var fixedPort = regexp.MustCompile(`:[1-9]\d*/?\s*(,|$)`)
 
 // addListener gives a gateway a listener whose name is not that of its protocol.
 func (p *processPlan) addListener(name, protocol, address string) {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 func (r *running) storage(t *testing.T) string {
@@ -114,4 +116,18 @@ func TestProcessesKeepTheirPortsWhileGatewaysComeAndGo(t *testing.T) {
 	r.Removed = []int{1}
 	add(true)
 	check("gateway-2:auto gateway-4:")
+}
+
+func TestOnlyOneGatewayGetsAFrontEndsPort(t *testing.T) {
+	for _, key := range []string{consoleKey, registryKey} {
+		for value, want := range map[string]int{"http://127.0.0.1:8080": 1, "http://[::1]:0, https://[::1]:8443": 1, "http://[::1]:0": 2} {
+			c := smallCluster(t.TempDir(), 1000)
+			c.Gateways = 2
+			c.Overrides = map[string]string{key: value}
+			got := lists.Filter(plan(c, resized{}), func(p processPlan) bool { return p.service == serviceGateway && p.properties[key] == value })
+			if len(got) != want || got[0].name != "gateway-1" {
+				t.Errorf("%s=%s: %d gateways have it, want the first %d", key, value, len(got), want)
+			}
+		}
+	}
 }
