@@ -58,6 +58,19 @@ func newColumns(chosen []string, filter, find string) *columns {
 // Chosen reports whether the user asked for a column.
 func (c *columns) Chosen(path string) bool { return slices.Contains(c.chosen, path) }
 
+// Span counts the cells of a row. uncommitted is the parameter that adds the transaction's.
+func (c *columns) Span(withValue bool, uncommitted string) int {
+	const timePartitionOffsetAndKey = 4
+	n := timePartitionOffsetAndKey + len(c.Paths)
+	if withValue {
+		n++
+	}
+	if uncommitted != "" {
+		n++
+	}
+	return n
+}
+
 func (c *columns) show(path string) {
 	if !slices.Contains(c.Paths, path) {
 		c.Paths = append(c.Paths, path)

@@ -12,10 +12,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 )
 
@@ -25,16 +27,25 @@ const maxExportBytes = 16 << 20
 // export is a pair of links.
 type export struct{ Title, JSON, CSV string }
 
-// exports offers the offsets that a page has read, and the whole range of its search.
-func (r *request) exports(topic string, columns []string, shown browse.Cursor) []export {
-	links := func(title, cursor string) export {
-		query := r.URL.Query()
-		query["column"] = columns
-		query["cursor"] = []string{cursor}
-		start := topicPath(topic) + "/records/export?" + query.Encode()
+// exports offers the offsets that a page has read, and the whole range of its search in the partitions that it has not skipped.
+func (r *request) exports(t *kafkaadmin.Topic, q browse.Query, columns []string, shown browse.Page) []export {
+	query := r.URL.Query()
+	query["column"] = columns
+	links := func(title string) export {
+		start := topicPath(t.Name) + "/records/export?" + query.Encode()
 		return export{title, start + "&format=jsonl", start + "&format=csv"}
 	}
-	return []export{links("Export this page", shown.String()), links("All pages", "")}
+	query.Set("cursor", shown.Read.String())
+	thisPage := links("Export this page")
+	query.Del("cursor")
+	if len(shown.Offline) == 0 {
+		return []export{thisPage, links("All pages")}
+	}
+	searched := lists.Pick(t.Partitions, func(p kafkaadmin.Partition) (int32, bool) {
+		return p.Partition, (q.Partitions == nil || slices.Contains(q.Partitions, p.Partition)) && !slices.Contains(shown.Offline, p.Partition)
+	})
+	query.Set("partitions", joinIDs(searched, ","))
+	return []export{thisPage, links("All pages, without " + partitionList(shown.Offline))}
 }
 
 func exportRecords(r *request) (*page, error) {
@@ -71,6 +82,8 @@ func exportRecords(r *request) (*page, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case progress.Inverted:
+		return nil, errInverted()
 	case len(progress.Rest) > 0:
 		return nil, refuse(http.StatusUnprocessableEntity, "Nothing was exported: the search reached its limit of %v or %s with %s to go. %s",
 			searchTimeLimit, formatBytes(searchByteLimit), plural(progress.Rest.Offsets(), "offset"), advice)
@@ -155,7 +168,27 @@ func sheetCell(text string, plain bool) string {
 // ignores the quotes, and starts a cell there.
 var formulaStart = regexp.MustCompile(`(^|[;\t\r\n])([\p{Z}\p{Cf}\x00-\x08\x0b\x0c\x0e-\x1f"]*[=+\-@＝＋－＠])`)
 
-// inert puts an apostrophe before what a spreadsheet would take for a formula.
+// inert keeps a spreadsheet from taking text for a formula. An apostrophe within the text would change it, so that is the last resort.
 func inert(text string) string {
-	return formulaStart.ReplaceAllString(strings.ToValidUTF8(text, "\ufffd"), "$1'$2")
+	text = strings.ToValidUTF8(text, "\ufffd")
+	isWithin := slices.ContainsFunc(formulaStart.FindAllStringSubmatch(text, 2), func(match []string) bool { return match[1] != "" })
+	if isWithin && !strings.ContainsFunc(text, unicode.IsControl) {
+		const maxFormulaBytes = 8192
+		if formula := constantFormula(text); len(formula) < maxFormulaBytes {
+			return formula
+		}
+	}
+	return formulaStart.ReplaceAllString(text, "$1'$2")
+}
+
+// constantFormula joins the text from pieces, as in ="a;"&"=1". So each semicolon is followed by an ampersand, which begins no formula.
+func constantFormula(text string) string {
+	const maxPieceRunes = 120 // Each may count twice toward a piece's 255 characters.
+	var pieces []string
+	for part := range strings.SplitAfterSeq(text, ";") {
+		for piece := range slices.Chunk([]rune(part), maxPieceRunes) {
+			pieces = append(pieces, `"`+strings.ReplaceAll(string(piece), `"`, `""`)+`"`)
+		}
+	}
+	return "=" + strings.Join(pieces, "&")
 }

@@ -95,8 +95,12 @@ func newRecord(ctx context.Context, r *browse.Record, d detail) record {
 	return out
 }
 
-// scan is the console's only way to records.
 func (r *request) scan(q browse.Query, emit func(*browse.Record) error) (browse.Progress, error) {
+	return browse.Scan(r.Context(), r.kafka, r.limited(q), emit)
+}
+
+// limited adds the console's limits and redaction. Every query whose records are shown must go through it.
+func (r *request) limited(q browse.Query) browse.Query {
 	q.MaxBytes = cmp.Or(q.MaxBytes, searchByteLimit)
 	q.MaxTime = cmp.Or(q.MaxTime, searchTimeLimit)
 	q.Patience = searchTimeLimit / 2
@@ -108,7 +112,7 @@ func (r *request) scan(q browse.Query, emit func(*browse.Record) error) (browse.
 			raw.Headers = nil
 		}
 	}
-	return browse.Scan(r.Context(), r.kafka, q, emit)
+	return q
 }
 
 func (r *request) recordQuery(topic string, decoding decoding) (browse.Query, error) {

@@ -50,7 +50,9 @@ func TestColumns(t *testing.T) {
 func TestNoCellIsAFormula(t *testing.T) {
 	for text, want := range map[string]string{
 		"=1+1": "'=1+1", "+49": "'+49", "-2+3": "'-2+3", "@a": "'@a", " =1": "' =1", "\t=1": "\t'=1", "＝1": "'＝1", "\u200b=1": "'\u200b=1",
-		"a;=1": "a;'=1", "a;\"=1": "a;'\"=1", "a\r\n=1": "a\r\n'=1", "a=b-c": "a=b-c", "": "",
+		"a;=1": `="a;"&"=1"`, `a;"=1`: `="a;"&"""=1"`, "=a; -5;": `="=a;"&" -5;"`, "a;b": "a;b",
+		"a;=1" + strings.Repeat("x", 9000): "a;'=1" + strings.Repeat("x", 9000),
+		"a\r\n=1":                          "a\r\n'=1", "a=b-c": "a=b-c", "": "",
 	} {
 		if got := sheetCell(text, true); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)

@@ -110,7 +110,7 @@ func subject(r *request) (*page, error) {
 }
 
 // encode replaces the JSON of a key or value by the bytes for the latest schema of the topic's subject.
-func (r *request) encode(record *kgo.Record, part browse.Part) error {
+func (r *request) encode(record *kgo.Record, part browse.Part, form *page) error {
 	registry := r.registry(record.Topic)
 	if registry == nil {
 		return badInput("Cannot send the %s with a schema: this gateway has no schema registry.", part)
@@ -119,7 +119,11 @@ func (r *request) encode(record *kgo.Record, part browse.Part) error {
 		return refuse(http.StatusForbidden, "You may not write to this topic.")
 	}
 	subject := tenant.PrefixOf(record.Topic).Cut(record.Topic) + "-" + string(part)
-	encoder, err := registry.Encoder(r.Context(), record.Topic, part, subject, "")
+	message := r.FormValue(messageField(part))
+	if names, _ := form.Data[messageField(part)].([]string); len(names) > 0 && message == "" && *part.Of(record) != nil {
+		return badInput("Nothing was sent. Choose the %s's message: the schema %s has several, and the topic's records do not show which.", part, subject)
+	}
+	encoder, err := registry.Encoder(r.Context(), record.Topic, part, subject, message)
 	if err != nil {
 		return err
 	}

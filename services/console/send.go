@@ -19,10 +19,8 @@ import (
 
 func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	may, _ := form.Data["May"].(rights)
-	if !r.posted() && may.Write {
-		for part := range replay.Subjects(r.Context(), r.registry(t.Name), t.Name) {
-			r.Form.Set(string(part)+"-format", "schema")
-		}
+	if may.Write { // The answers describe the schemas.
+		r.offerSchemas(t, form)
 	}
 	return r.submit(form, func() (*page, error) {
 		key, keyErr := decodeField("key", r.FormValue("key"), r.FormValue("key-format"))
@@ -38,7 +36,7 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		sent := &kgo.Record{Topic: t.Name, Partition: int32(partition), Key: key, Value: value, Headers: headers}
 		for _, part := range []browse.Part{browse.KeyPart, browse.ValuePart} {
 			if r.FormValue(string(part)+"-format") == "schema" {
-				if err := r.encode(sent, part); err != nil {
+				if err := r.encode(sent, part, form); err != nil {
 					return nil, err
 				}
 			}
@@ -63,6 +61,30 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	})
 }
 
+// messageField is the name of the field for a part's Protobuf message, and the key of its choices in the form's data.
+func messageField(part browse.Part) string { return string(part) + "-message" }
+
+// offerSchemas chooses the formats and the Protobuf messages that the topic has, unless the user has chosen.
+func (r *request) offerSchemas(t *kafkaadmin.Topic, form *page) {
+	fit := r.newFit(replay.NewDestination(t.Name, t.PartitionCount, nil))
+	for part := range fit.Subjects() {
+		if !r.posted() {
+			r.Form.Set(string(part)+"-format", "schema")
+		}
+		names, own := fit.Messages(r.Context(), part)
+		form.Data[messageField(part)] = names
+		if r.FormValue(messageField(part)) == "" {
+			r.Form.Set(messageField(part), own)
+		}
+	}
+}
+
+func (r *request) newFit(topic *replay.Destination) *replay.Fit {
+	fit := replay.NewFit(r.Context(), r.admin, r.registry(topic.Topic), topic)
+	fit.Blind = r.console.records != recordsAll // The answers would tell which keys the topic has.
+	return fit
+}
+
 // checkFit refuses a record that does not fit its topic. If it may still do what was meant, the form offers to send it anyway.
 func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Record, known ...replay.Misfit) error {
 	if trouble := topic.Check(record, r.now); trouble != "" {
@@ -72,9 +94,8 @@ func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Re
 	if anyway && record.Value != nil || !r.topicRights(topic.Topic).Write {
 		return nil
 	}
-	fit := replay.NewFit(r.Context(), r.admin, r.registry(record.Topic), topic)
-	fit.Blind = r.console.records != recordsAll // The answer would tell which keys the topic has.
-	misfits := slices.Concat(known, fit.CheckSchemas(record), fit.CheckKey(r.Context(), record))
+	fit := r.newFit(topic)
+	misfits := slices.Concat(known, fit.CheckSchemas(r.Context(), record), fit.CheckKey(r.Context(), record))
 	misses := slices.ContainsFunc(misfits, func(m replay.Misfit) bool { return m.Kind == replay.Missed })
 	if len(misfits) == 0 || anyway && !misses {
 		return nil

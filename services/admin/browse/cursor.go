@@ -1,8 +1,11 @@
 package browse
 
 import (
-	"fmt"
-	"strings"
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
 
 	"chancery.example/chancery.git/services/base/lists"
 )
@@ -16,44 +19,50 @@ type Span struct {
 // Cursor is what is left of a scan.
 type Cursor []Span
 
-const spanFormat = "%d:%d-%d"
-
-// String returns a form such as "0:5-100,2:0-7".
+// String returns a short form for addresses. Each span is three varints, which are its differences from the span before it, since
+// the partitions of a topic tend to be alike. So 1,000 partitions take about 6 KB.
 func (c Cursor) String() string {
-	return strings.Join(lists.Map(c, func(s Span) string { return fmt.Sprintf(spanFormat, s.Partition, s.Next, s.End) }), ",")
+	var packed []byte
+	var last Span
+	for _, s := range c {
+		packed = binary.AppendVarint(packed, int64(s.Partition-last.Partition))
+		packed = binary.AppendVarint(packed, s.Next-last.Next)
+		packed = binary.AppendVarint(packed, (s.End-s.Next)-(last.End-last.Next))
+		last = s
+	}
+	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(packed, crc32.ChecksumIEEE(packed)))
 }
 
-// ParseCursor is the inverse of String.
+var errCursor = errors.New("the cursor in this address is damaged or cut off: search again")
+
+// ParseCursor is the inverse of String. Empty text is no cursor.
 func ParseCursor(text string) (Cursor, error) {
 	if text == "" {
 		return nil, nil
 	}
+	packed, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(packed) < crc32.Size {
+		return nil, errCursor
+	}
 	var c Cursor
+	var last Span
 	seen := map[int32]bool{}
-	for field := range strings.SplitSeq(text, ",") {
-		var s Span
-		_, err := fmt.Sscanf(field, spanFormat, &s.Partition, &s.Next, &s.End)
-		if err != nil || s.Partition < 0 || s.Next < 0 || s.End < s.Next || seen[s.Partition] || (Cursor{s}).String() != field {
-			return nil, fmt.Errorf("%q is not part of a cursor: expected PARTITION:FROM-TO, once for each partition", field)
+	for in := bytes.NewReader(packed[:len(packed)-crc32.Size]); in.Len() > 0; {
+		// After an error the cursor differs from its text.
+		partition, _ := binary.ReadVarint(in)
+		next, _ := binary.ReadVarint(in)
+		length, _ := binary.ReadVarint(in)
+		last = Span{last.Partition + int32(partition), last.Next + next, last.End + next + length}
+		if last.Partition < 0 || last.Next < 0 || last.End < last.Next || seen[last.Partition] {
+			return nil, errCursor
 		}
-		c = append(c, s)
-		seen[s.Partition] = true
+		c = append(c, last)
+		seen[last.Partition] = true
+	}
+	if c.String() != text {
+		return nil, errCursor
 	}
 	return c, nil
-}
-
-// Before returns what a scan that began with c has read, if rest is left.
-func (c Cursor) Before(rest Cursor) (read Cursor) {
-	next := lists.Index(rest, func(s Span) (int32, int64) { return s.Partition, s.Next })
-	for _, s := range c {
-		if end, unfinished := next[s.Partition]; unfinished {
-			s.End = end
-		}
-		if s.Next < s.End {
-			read = append(read, s)
-		}
-	}
-	return read
 }
 
 // Offsets counts the offsets that are left. It means nothing for a scan that follows.

@@ -1,7 +1,9 @@
 package browse
 
 import (
+	"bytes"
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -57,4 +59,17 @@ func (r *Record) decoded(ctx context.Context, part Part, chosen Decoder, kept *D
 // Size returns the bytes of key, value and headers.
 func (r *Record) Size() int {
 	return len(r.Key) + len(r.Value) + lists.Sum(r.Headers, func(h kgo.RecordHeader) int { return len(h.Key) + len(h.Value) })
+}
+
+// detached copies a record, which would otherwise hold on to its whole fetch response.
+func detached(r *kgo.Record) *kgo.Record {
+	c := *r
+	c.Key = bytes.Clone(r.Key)
+	c.Value = bytes.Clone(r.Value)
+	c.Context = nil
+	c.Headers = nil
+	for _, h := range r.Headers {
+		c.Headers = append(c.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return &c
 }

@@ -68,6 +68,8 @@ type Progress struct {
 	Deleted int64
 	// Unstable counts the offsets left out because they are behind an open transaction.
 	Unstable int64
+	// Inverted means that the range is empty because From is after To.
+	Inverted bool
 	// Keyless counts the records that a table leaves out for lack of a key.
 	Keyless int64
 	// FilterFailures counts the records that the filter could not evaluate, such as those without a field that it names.
@@ -110,22 +112,30 @@ type scan struct {
 // Scan calls emit for each record that matches, in offset order within each partition. A record shares memory with its whole
 // fetch response. If emit fails, Rest starts at that record.
 func Scan(ctx context.Context, client *kgo.Client, q Query, emit func(*Record) error) (Progress, error) {
-	s := &scan{Query: q, admin: kafkaadmin.New(client), emit: emit, stuckSince: map[int32]time.Time{}}
-	s.Patience = cmp.Or(q.Patience, 30*time.Second)
-	s.begun = map[int32]bool{}
-	s.aligned = map[int32]bool{}
+	s := newScan(client, q)
+	s.emit = emit
 	if q.TableBytes > 0 {
 		return s.runForTable(ctx)
 	}
 	return s.run(ctx)
 }
 
-func (s *scan) run(ctx context.Context) (Progress, error) {
+func newScan(client *kgo.Client, q Query) *scan {
+	s := &scan{Query: q, admin: kafkaadmin.New(client), stuckSince: map[int32]time.Time{}, begun: map[int32]bool{}, aligned: map[int32]bool{}}
+	s.Patience = cmp.Or(q.Patience, 30*time.Second)
+	return s
+}
+
+func (s *scan) withTimeLimit(ctx context.Context) (context.Context, context.CancelFunc) {
 	if s.MaxTime > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, s.MaxTime, errLimit)
-		defer cancel()
+		return context.WithTimeoutCause(ctx, s.MaxTime, errLimit)
 	}
+	return ctx, func() {}
+}
+
+func (s *scan) run(ctx context.Context) (Progress, error) {
+	ctx, cancel := s.withTimeLimit(ctx)
+	defer cancel()
 	err := s.plan(ctx)
 	if err != nil {
 		return Progress{}, err
@@ -143,37 +153,54 @@ func (s *scan) dropFinished() {
 	s.Rest = slices.DeleteFunc(s.Rest, func(span Span) bool { return span.Next >= span.End })
 }
 
-func (s *scan) plan(ctx context.Context) (err error) {
+func (s *scan) plan(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
-	s.partitions, err = s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic})
-	if err != nil {
-		return err
-	}
-	s.refreshed = time.Now()
-	ids := s.Partitions
-	if len(s.Resume) > 0 {
-		s.Rest = slices.Clone(s.Resume)
-		ids = lists.Map(s.Resume, func(span Span) int32 { return span.Partition })
-	}
-	selected, err := kafkaadmin.Selection{Topic: s.Topic, Partitions: ids}.Of(s.partitions)
+	selected, err := s.selected(ctx)
 	if err != nil || len(s.Resume) > 0 {
+		s.Rest = slices.Clone(s.Resume)
 		return err
 	}
-	stretches, err := s.admin.Stretches(ctx, selected, s.From, s.To, s.Isolation())
+	stretches, err := s.stretches(ctx, selected)
 	for _, stretch := range stretches {
-		span := Span{stretch.Partition, stretch.From, math.MaxInt64}
-		if !s.Follow {
-			span.End = stretch.To
-			s.Unstable = s.Unstable + stretch.Unstable
+		span := Span{stretch.Partition, stretch.From, stretch.To}
+		if s.Follow {
+			span.End = math.MaxInt64
 		}
 		s.Rest = append(s.Rest, span)
 	}
 	return err
 }
 
-// refresh looks up the leaders again. Passing failures are left to the next fetch to report.
+// selected looks up the topic, and returns the partitions to read.
+func (s *scan) selected(ctx context.Context) (_ []kafkaadmin.Partition, err error) {
+	s.partitions, err = s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic})
+	if err != nil {
+		return nil, err
+	}
+	s.refreshed = time.Now()
+	ids := s.Partitions
+	if len(s.Resume) > 0 {
+		ids = lists.Map(s.Resume, func(span Span) int32 { return span.Partition })
+	}
+	return kafkaadmin.Selection{Topic: s.Topic, Partitions: ids}.Of(s.partitions)
+}
+
+// stretches resolves From and To.
+func (s *scan) stretches(ctx context.Context, partitions []kafkaadmin.Partition) ([]kafkaadmin.Stretch, error) {
+	stretches, err := s.admin.Stretches(ctx, partitions, s.From, s.To, s.Isolation())
+	if !s.Follow {
+		s.Unstable = lists.Sum(stretches, func(stretch kafkaadmin.Stretch) int64 { return stretch.Unstable })
+		s.Inverted = err == nil && kafkaadmin.Inverted(s.From, s.To, stretches)
+	}
+	return stretches, err
+}
+
+// refresh looks up the leaders again if they may be stale. Passing failures are left to the next fetch to report.
 func (s *scan) refresh(ctx context.Context) error {
+	if time.Since(s.refreshed) <= metadataMaxAge {
+		return nil
+	}
 	s.refreshed = time.Now()
 	partitions, err := s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic})
 	if errors.Is(err, kerr.UnknownTopicOrPartition) || len(partitions) > 0 && partitions[0].TopicID != s.partitions[0].TopicID {
@@ -240,10 +267,8 @@ func (s *scan) round(ctx context.Context) error {
 func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience+fetchWait)
 	defer cancel()
-	if time.Since(s.refreshed) > metadataMaxAge {
-		if err := s.refresh(ctx); err != nil {
-			return nil, err
-		}
+	if err := s.refresh(ctx); err != nil {
+		return nil, err
 	}
 	var ask []kafkaadmin.Partition
 	from := kafkaadmin.Offsets{}
@@ -280,18 +305,15 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	if f.Err != nil || damaged == nil && next == span.Next && !s.Follow {
 		return s.stuck(f, span)
 	}
-	if s.aligned[f.Partition] && f.Straddles() {
-		return fmt.Errorf("partition %q: the log is damaged: two batches have offset %d", f.Name(), span.Next-1)
+	if err := s.checkAligned(f, span.Next); err != nil {
+		return err
 	}
 	delete(s.stuckSince, f.Partition)
 	s.aligned[f.Partition] = s.aligned[f.Partition] || next > span.Next
 	if err := s.readOnPastGap(f, span, next); err != nil {
 		return err
 	}
-	var judge *outcomes
-	if s.Uncommitted {
-		judge = newOutcomes(s.admin.Client(), s.partitions[f.Partition], records)
-	}
+	judge := s.judge(f, records)
 	for _, r := range records {
 		if r.Offset < span.End && !r.Attrs.IsControl() && !s.early(r) {
 			span.Next = r.Offset
@@ -302,6 +324,21 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	}
 	span.Next = next
 	return damaged
+}
+
+func (s *scan) checkAligned(f *kafkaadmin.Fetched, from int64) error {
+	if s.aligned[f.Partition] && f.Straddles() {
+		return fmt.Errorf("partition %q: the log is damaged: two batches have offset %d", f.Name(), from-1)
+	}
+	return nil
+}
+
+// judge returns nil for a scan of committed records.
+func (s *scan) judge(f *kafkaadmin.Fetched, records []*kgo.Record) *outcomes {
+	if !s.Uncommitted {
+		return nil
+	}
+	return newOutcomes(s.admin.Client(), s.partitions[f.Partition], records)
 }
 
 // early reports whether a record comes before From. A scan that follows starts at the end if the log has not reached From yet.
@@ -319,38 +356,45 @@ func (s *scan) offer(ctx context.Context, raw *kgo.Record, judge *outcomes) erro
 		return err
 	}
 	r := NewRecord(raw, s.Registry).With(s.Decoders)
-	size := r.Size()
 	if s.table != nil && !s.table.supersede(raw) {
 		s.Scanned++
-		s.Bytes += int64(size)
+		s.Bytes += int64(r.Size())
 		return nil
 	}
+	match, err := s.examine(ctx, r, judge)
+	if !match || err != nil {
+		return err
+	}
+	if err := s.emit(r); err != nil {
+		return err
+	}
+	s.Matched++
+	return nil
+}
+
+// examine applies the filter to a record, and counts it.
+func (s *scan) examine(ctx context.Context, r *Record, judge *outcomes) (bool, error) {
+	size := r.Size()
 	if s.Redact != nil {
-		s.Redact(raw)
+		s.Redact(r.Record)
 	}
 	match, failure := s.Filter.Match(ctx, r)
 	if match {
-		r.Transaction = judge.of(ctx, raw)
+		r.Transaction = judge.of(ctx, r.Record)
 	}
 	if ctx.Err() != nil { // the result may be that of an interrupted filter
-		return context.Cause(ctx)
+		return false, context.Cause(ctx)
 	}
 	if errors.Is(failure, ErrRegistry) {
-		return fmt.Errorf("the filter cannot be applied to %s:%d@%d: %w", r.Topic, r.Partition, r.Offset, failure)
+		return false, fmt.Errorf("the filter cannot be applied to %s:%d@%d: %w", r.Topic, r.Partition, r.Offset, failure)
 	}
 	if failure != nil {
 		s.FilterFailures++
 		s.FilterError = failure
 	}
-	if match {
-		if err := s.emit(r); err != nil {
-			return err
-		}
-		s.Matched++
-	}
 	s.Scanned++
 	s.Bytes += int64(size)
-	return nil
+	return match, nil
 }
 
 // stuck returns an error once it is no use fetching a partition again.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -69,21 +68,12 @@ func (t *keyTable) supersede(r *kgo.Record) bool {
 	return r.Value != nil
 }
 
-// add copies the record, which would otherwise hold on to its whole fetch response.
 func (t *keyTable) add(r *Record) error {
 	t.bytes += rowBytes(r.Record)
 	if t.bytes > t.maxBytes {
 		return fmt.Errorf("%w of %s", ErrTableTooLarge, phrase.Size(t.maxBytes))
 	}
-	row := *r.Record
-	row.Key = bytes.Clone(r.Key)
-	row.Value = bytes.Clone(r.Value)
-	row.Context = nil
-	row.Headers = nil
-	for _, h := range r.Headers {
-		row.Headers = append(row.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
-	}
-	t.rows[rowKey{string(r.Key), r.Partition}] = &row
+	t.rows[rowKey{string(r.Key), r.Partition}] = detached(r.Record)
 	return nil
 }
 

@@ -29,7 +29,9 @@ const (
 type FetchOptions struct {
 	Isolation         Isolation
 	PartitionMaxBytes int32
-	MaxWait           time.Duration
+	// MaxBytesOf takes the place of PartitionMaxBytes for some partitions.
+	MaxBytesOf map[TopicPartition]int32
+	MaxWait    time.Duration
 }
 
 // Fetched is one partition's part of a response, not yet decompressed.
@@ -74,7 +76,7 @@ func (a *Admin) fetchFrom(ctx context.Context, leader int32, partitions []Partit
 		rp.Partition = p.Partition
 		rp.CurrentLeaderEpoch = p.LeaderEpoch
 		rp.FetchOffset = from[p.key()]
-		rp.PartitionMaxBytes = o.PartitionMaxBytes
+		rp.PartitionMaxBytes = cmp.Or(o.MaxBytesOf[p.key()], o.PartitionMaxBytes)
 		rt := &req.Topics[len(req.Topics)-1]
 		rt.Partitions = append(rt.Partitions, rp)
 	}
@@ -126,6 +128,25 @@ func (f *Fetched) Records() (records []*kgo.Record, next int64, err error) {
 	}
 	repairTimestamps(p.Records, f.response.RecordBatches)
 	return p.Records, next, f.wrap(cmp.Or(p.Err, disorder))
+}
+
+// Rewind makes Records begin with the whole first batch, also before the offset that was asked for. It returns the new offset.
+func (f *Fetched) Rewind() int64 {
+	if f.Straddles() {
+		it := recordbatch.Iterate(f.response.RecordBatches)
+		it.Next()
+		f.offset = it.Header().BaseOffset()
+	}
+	return f.offset
+}
+
+// Sizes returns the bytes of all batches as they were sent, and those of the first.
+func (f *Fetched) Sizes() (all, first int) {
+	all = len(f.response.RecordBatches)
+	if it := recordbatch.Iterate(f.response.RecordBatches); it.Next() && it.Next() {
+		return all, it.Position()
+	}
+	return all, all
 }
 
 // StableOffset is the partition's last stable offset at the time of the fetch.

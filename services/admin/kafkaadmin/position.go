@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -83,16 +84,34 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 			return Position{atTime, int64(n)}, nil
 		}
 	}
-	if ago, ok := ParseDuration(text[1:]); ok && ago >= 0 && text[0] == '-' {
-		return AtTime(now.Add(-ago)), nil
-	}
-	date := strings.Replace(text, " ", "T", 1)
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, date, now.Location()); err == nil {
-			return AtTime(t), nil
-		}
+	if t, ok := parseTime(text, now); ok {
+		return AtTime(t), nil
 	}
 	return Position{}, fmt.Errorf("%q is not a position: expected %s", text, PositionForms)
+}
+
+// FixedPosition returns a text that will always mean what this one means now. That is the text itself, unless it is a relative time.
+func FixedPosition(text string, now time.Time) string {
+	t, isRelative := parseTimeAgo(strings.TrimSpace(text), now)
+	if strings.EqualFold(strings.TrimSpace(text), "now") {
+		t = now
+	} else if at, _ := ParsePosition(text, now); !isRelative || at.kind != atTime {
+		return text
+	}
+	return t.UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+// Inverted reports whether a range is empty because it begins after its end. Positions of different kinds are compared by their
+// stretches.
+func Inverted(from, to Position, stretches []Stretch) bool {
+	switch {
+	case from.kind != to.kind:
+		return slices.ContainsFunc(stretches, func(s Stretch) bool { return s.From > s.To }) &&
+			!slices.ContainsFunc(stretches, func(s Stretch) bool { return s.From < s.To })
+	case from.kind == beforeEnd:
+		return from.n < to.n
+	}
+	return from.n > to.n
 }
 
 // TimeReading says which moment a date without a zone stands for. It is empty for all other positions.
@@ -100,8 +119,8 @@ func TimeReading(text string, now time.Time) string {
 	here, _ := ParsePosition(text, now) // An error leaves no time.
 	t, isTime := here.Time()
 	// No real zone is one second from UTC, so only a text that does not depend on the zone is the same there.
-	elsewhere, _ := ParsePosition(text, now.In(time.FixedZone("", 1)))
-	if !isTime || here == elsewhere {
+	elsewhere, err := ParsePosition(text, now.In(time.FixedZone("", 1)))
+	if !isTime || err != nil || here == elsewhere {
 		return ""
 	}
 	const layout = "2006-01-02 15:04:05 MST"

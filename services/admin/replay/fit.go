@@ -47,6 +47,10 @@ const (
 	Unencoded Mismatch = iota
 	// OtherSchema is a copy whose schema id means another schema in its topic's registry.
 	OtherSchema
+	// Unreadable is a key or a value with a schema or a Protobuf message that its topic's consumers do not expect.
+	Unreadable
+	// RegistryState is any record for the topic of the schema registry.
+	RegistryState
 	// Misplaced is a key that belongs in another partition.
 	Misplaced
 	// Missed is a tombstone that leaves its key in a partition where it was found. It must not be sent.
@@ -63,7 +67,7 @@ const (
 type Misfit struct {
 	Kind   Mismatch
 	Reason string
-	// Part and Subject are set for Unencoded.
+	// Part and Subject are set for Unencoded and Unreadable.
 	Part    browse.Part
 	Subject string
 	// Partitions are where a Misplaced or Missed record belongs. Placement is set if it puts the record there.
@@ -75,6 +79,8 @@ type Misfit struct {
 type Fit struct {
 	admin *kafkaadmin.Admin
 	topic *Destination
+	// registry may be nil.
+	registry *browse.Registry
 	// Blind keeps it from reading records.
 	Blind bool
 	// Sparing is for scripts, which may send each record with a command of its own, and whose reads count against the user's quota.
@@ -85,6 +91,10 @@ type Fit struct {
 	subjects map[browse.Part]string
 	answered chan struct{}
 	asked    time.Time
+
+	schemas       map[browse.Part]*browse.TopicSchemas
+	newestRecords []*kgo.Record
+	hasNewest     bool
 
 	sampled, searched bool
 	recordsRead       int64
@@ -99,15 +109,16 @@ type Fit struct {
 // NewFit begins to look up the topic's schemas. The registry may be nil.
 func NewFit(ctx context.Context, admin *kafkaadmin.Admin, registry *browse.Registry, topic *Destination) *Fit {
 	f := &Fit{admin: admin, topic: topic, holders: map[uint64][]int32{}, seed: maphash.MakeSeed(), answered: make(chan struct{}), asked: time.Now()}
+	f.registry = registry
+	f.schemas = map[browse.Part]*browse.TopicSchemas{}
 	go func() {
 		defer close(f.answered)
-		f.subjects = Subjects(ctx, registry, topic.Topic)
+		f.subjects = subjectsOf(ctx, registry, topic.Topic)
 	}()
 	return f
 }
 
-// Subjects returns the subjects of those parts of a topic's records that are known to have a schema.
-func Subjects(ctx context.Context, registry *browse.Registry, topic string) map[browse.Part]string {
+func subjectsOf(ctx context.Context, registry *browse.Registry, topic string) map[browse.Part]string {
 	ctx, cancel := context.WithTimeout(ctx, registryTime)
 	defer cancel()
 	ofKeys := make(chan string, 1)
@@ -118,8 +129,9 @@ func Subjects(ctx context.Context, registry *browse.Registry, topic string) map[
 	return subjects
 }
 
-// awaitSubjects returns nothing if a Sparing Fit has no answer in time. One that comes later counts for the later records.
-func (f *Fit) awaitSubjects() map[browse.Part]string {
+// Subjects returns the subjects of those parts of the topic's records that are known to have a schema. It returns nothing if a
+// Sparing Fit has no answer in time. One that comes later counts for the later records.
+func (f *Fit) Subjects() map[browse.Part]string {
 	select {
 	case <-f.answered:
 		return f.subjects
@@ -135,20 +147,6 @@ func (f *Fit) awaitSubjects() map[browse.Part]string {
 	case <-impatient:
 		return nil
 	}
-}
-
-// CheckSchemas finds the parts of a record that the topic's consumers cannot decode.
-func (f *Fit) CheckSchemas(r *kgo.Record) (misfits []Misfit) {
-	for _, part := range []browse.Part{browse.KeyPart, browse.ValuePart} {
-		if *part.Of(r) == nil || part.NamesSchema(r) {
-			continue
-		}
-		if subject := f.awaitSubjects()[part]; subject != "" {
-			reason := "the " + string(part) + " is not encoded with the schema " + subject + ", so the topic's consumers may fail on it"
-			misfits = append(misfits, Misfit{Kind: Unencoded, Reason: reason, Part: part, Subject: subject})
-		}
-	}
-	return misfits
 }
 
 // CheckKey finds out whether a record joins the others of its key. Without a partition, it is placed as by Java's producer.
@@ -280,11 +278,15 @@ func (f *Fit) sample(ctx context.Context, partition int32) {
 	}
 }
 
+func (f *Fit) mayRead(ctx context.Context) bool {
+	return !f.Blind && len(f.admin.TopicsWithout(ctx, kmsg.ACLOperationRead, f.topic.Topic)) == 0
+}
+
 // read reports whether it has noted all records of a query.
 func (f *Fit) read(ctx context.Context, q browse.Query) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
-	if f.Blind || len(f.admin.TopicsWithout(ctx, kmsg.ACLOperationRead, f.topic.Topic)) > 0 {
+	if !f.mayRead(ctx) {
 		return false
 	}
 	q.Topic = f.topic.Topic

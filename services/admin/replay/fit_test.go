@@ -92,11 +92,11 @@ func TestAScriptHardlyWaitsForTheRegistry(t *testing.T) {
 			record := &kgo.Record{Key: row.data, Value: row.data}
 			f := NewFit(t.Context(), nil, registry, &Destination{Topic: "orders"})
 			f.Sparing = row.script
-			f.CheckSchemas(record)
-			warnings := len(f.CheckSchemas(record))
+			f.CheckSchemas(t.Context(), record)
+			warnings := len(f.CheckSchemas(t.Context(), record))
 			waits := time.Since(began)
 			<-f.answered
-			if later := len(f.CheckSchemas(record)); waits != row.waits || warnings != row.warnings || later != row.later {
+			if later := len(f.CheckSchemas(t.Context(), record)); waits != row.waits || warnings != row.warnings || later != row.later {
 				t.Errorf("%s: got %d warnings after %v and %d later, want %+v", name, warnings, waits, later, row)
 			}
 		})

@@ -44,6 +44,8 @@ type Request struct {
 
 // Plan is what a copy would do. Its JSON is a contract.
 type Plan struct {
+	// Inverted means that there is nothing to copy because From is after To.
+	Inverted bool
 	// ID is the copy's transactional id, and the group that keeps its progress.
 	ID      string `json:"id"`
 	Resumed bool   `json:"resumed"`
@@ -218,6 +220,7 @@ func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, 
 func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partitions []kafkaadmin.Partition) error {
 	q := p.request.Query
 	stretches, err := source.Stretches(ctx, partitions, q.From, q.To, kafkaadmin.ReadCommitted)
+	p.Inverted = kafkaadmin.Inverted(q.From, q.To, stretches)
 	p.from = make([]int64, p.sourceWidth)
 	for _, s := range stretches {
 		if p.Resumed && int(s.Partition) < len(p.saved.Next) {

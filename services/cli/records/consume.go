@@ -170,6 +170,8 @@ func tableBytes(s *session.Session, latest bool, maxMemory string) (int64, error
 // maxFollowed bounds the topics that are followed at once: their fetches wait in line on each connection.
 const maxFollowed = 20
 
+const invertedWarning = "warning: --from is after --to, so the range is empty"
+
 var errEnough = errors.New("the limit is reached")
 
 // scanned is what a scan has met. Offsets is the size of its range.
@@ -210,8 +212,11 @@ func scanAll(ctx context.Context, s *session.Session, selections []kafkaadmin.Se
 		all.Scanned = all.Scanned + r.Scanned
 		all.Deleted = all.Deleted + r.Deleted
 		all.offsets = all.offsets + r.offsets
+		all.Inverted = all.Inverted || r.Inverted
 	}
-	if all.Scanned == 0 && all.offsets > all.Deleted {
+	if all.Scanned == 0 && all.Inverted {
+		s.Say(invertedWarning)
+	} else if all.Scanned == 0 && all.offsets > all.Deleted {
 		s.Note("No records in %s, only transaction markers and aborted or compacted records; start earlier with --from.", phrase.Count(all.offsets, "offset"))
 	} else if all.Scanned == 0 {
 		s.Note("No records in this range; --follow waits for new ones.")

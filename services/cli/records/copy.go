@@ -206,6 +206,9 @@ func (c *copyFlags) run(ctx context.Context, s *session.Session, args []string) 
 	} else if plan == nil {
 		return err
 	}
+	if plan.Inverted {
+		s.Say(invertedWarning)
+	}
 	var refusal error
 	if !s.Execute {
 		refusal = s.FailDryRunOrWarn(plan.Refusal(ctx))

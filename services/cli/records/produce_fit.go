@@ -42,7 +42,7 @@ func (f *fitter) partitionOf(r *kgo.Record) int32 {
 
 // check refuses a tombstone that would miss its key. The lookahead checks the partition of a record from a dump.
 func (f *fitter) check(ctx context.Context, line int64, r *kgo.Record) error {
-	misfits := f.CheckSchemas(r)
+	misfits := f.CheckSchemas(ctx, r)
 	isDumped := r.Topic != "" && r.Partition != browse.AnyPartition
 	if !isDumped {
 		misfits = append(misfits, f.CheckKey(ctx, &kgo.Record{Key: r.Key, Value: r.Value, Partition: f.partitionOf(r)})...)

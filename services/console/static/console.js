@@ -152,7 +152,7 @@ addEventListener("pagehide", () => {
 
 // Searches
 
-addEventListener("DOMContentLoaded", () => {
+function highlightMatches() {
   const text = optional(".records")?.dataset.find;
   if (!text || !CSS.highlights) return;
   const pattern = new RegExp(text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"), "gi");
@@ -165,6 +165,28 @@ addEventListener("DOMContentLoaded", () => {
     }
   }
   CSS.highlights.set("found", found);
+}
+
+addEventListener("DOMContentLoaded", highlightMatches);
+
+// An update of Follow has only what has arrived since the last one, so the earlier rows move below it.
+const maxFollowedRows = 500;
+/** @type {HTMLElement | null} */
+let followed = null;
+let droppedRows = 0;
+
+addEventListener("DOMContentLoaded", () => (followed = optional("#followed")));
+addEventListener("htmx:afterSwap", () => {
+  const rows = optional("#followed");
+  if (!followed || !rows || rows === followed) return;
+  rows.append(...followed.children);
+  followed = rows;
+  for (const row of [...rows.children].slice(maxFollowedRows)) {
+    row.remove();
+    droppedRows++;
+  }
+  if (droppedRows) one("#followed-note").textContent = `The page keeps ${maxFollowedRows} rows, and has dropped ${droppedRows.toLocaleString("en")} older ones. Pause to page back.`;
+  highlightMatches();
 });
 
 // The choice of a decoder applies at once.
@@ -197,6 +219,21 @@ function showSearches() {
 
 addEventListener("DOMContentLoaded", showSearches);
 
+// A search fixes a time such as -10m, but a saved one is meant to stay relative. So the next page learns what was typed.
+const positionFields = () => /** @type {HTMLInputElement[]} */ (all("form.search .position input"));
+/** @type {(field: HTMLInputElement) => string} */
+const asTyped = (field) => (field.value === field.defaultValue ? (field.dataset.typed ?? field.value) : field.value);
+
+addEventListener("submit", ({ target }) => {
+  if (target === optional("form.search")) sessionStorage.positions = JSON.stringify(positionFields().map(asTyped));
+});
+addEventListener("DOMContentLoaded", () => {
+  /** @type {string[]} */
+  const typed = JSON.parse(sessionStorage.positions ?? "[]");
+  sessionStorage.removeItem("positions");
+  positionFields().forEach((field, i) => (field.dataset.typed = typed[i] ?? field.defaultValue));
+});
+
 // Buttons and keys
 
 /** @param {string} selector */
@@ -221,7 +258,9 @@ const actions = {
   saveSearch(button) {
     const name = prompt("Name of this search");
     const fields = [...new FormData(button.form ?? undefined)].map(([field, value]) => [field, String(value)]);
-    if (name) editSearches((searches) => searches.set(name, new URLSearchParams(fields).toString()));
+    const query = new URLSearchParams(fields);
+    for (const field of positionFields()) query.set(field.name, asTyped(field));
+    if (name) editSearches((searches) => searches.set(name, query.toString()));
   },
   removeSearch: (button) => editSearches((searches) => searches.delete(button.value)),
 };

@@ -55,6 +55,9 @@ scenario("send a record after correcting a mistake, then follow the topic", asyn
   await shows(page, "following");
   await page.request.post("/topics/orders/send", { form: { value: "arrived later" } });
   await shows(page, "arrived later");
+  await page.request.post("/topics/orders/send", { form: { value: "arrived last" } });
+  await shows(page, "arrived last");
+  assert.deepEqual(await page.locator("tbody td:nth-child(3)").allTextContents(), Array.from({ length: 33 }, (_, i) => String(32 - i)));
   await page.context().clearCookies();
   await shows(page, "Your session has ended");
 });

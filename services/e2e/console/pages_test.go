@@ -110,7 +110,7 @@ func TestRecords(t *testing.T) {
 	}
 	v.get("/topics/t/records?"+form("filter", `record.headers["trace"] == "t77"`)).want(200, "1 record found", "key-77", "Searched 450")
 	v.get("/topics/t/records?"+form("filter", "record.value.m > 1")).want(200, "did not apply to 450 records")
-	for _, bad := range []string{"filter=record.", "from=soon", "partitions=7", "cursor=9:0-1", "within=x"} {
+	for _, bad := range []string{"filter=record.", "from=soon", "partitions=7", "cursor=9:0-1", "follow=on&seen=x"} {
 		if got := v.get("/topics/t/records?" + bad); got.StatusCode/100 != 4 || !strings.Contains(got.body, "notice critical") {
 			t.Errorf("%s: got %d, want the form with an error: %s", bad, got.StatusCode, got.text)
 		}
@@ -185,9 +185,10 @@ func TestNodeDown(t *testing.T) {
 	}
 	p.Stop("storage-2")
 	v.await("/", "Gateways 1 Storage nodes 1 of 2 Coordinators 1")
-	v.get("/topics/t/records?q=needle").want(200, "1 offline partition", "1 record found")
+	v.get("/topics/t/records?q=needle").want(200, "because offline: partition ", "1 record found", "All pages, without partition ")
+	v.get("/topics/t/records?q=needle&partitions=0,1").want(200, "because offline: partition ", "1 record found")
 	v.header.Set("HX-Request", "true")
-	v.get("/topics/t/records?follow=on").want(200, "1 offline partition", "needle")
+	v.get("/topics/t/records?follow=on").want(200, "because offline: partition ", "needle")
 }
 
 func TestOversizedBatchIsRefused(t *testing.T) {

@@ -84,3 +84,14 @@ scenario("a topic is read as a table, and its usage names the writer and that re
   await inspect(page, "usage-narrow");
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375);
 });
+
+scenario("a search fixes a relative time, and a saved search keeps it", async (page) => {
+  await page.goto("/topics/orders/records");
+  await page.getByLabel("From", { exact: true }).fill("-10m");
+  await click(page, "Search");
+  await page.waitForURL(/from=\d{4}-/);
+  page.once("dialog", (dialog) => dialog.accept("recent"));
+  await click(page, "Save");
+  assert.match(await page.getByRole("link", { name: "recent" }).getAttribute("href"), /from=-10m/);
+  await inspect(page, "fixed");
+});
