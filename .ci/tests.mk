@@ -101,6 +101,24 @@ test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and rest
 		$(QUEUED_TEST) -p 1 -run '^TestExternalStore|OnAnyStore$$' \
 		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/restore
 
+WITH_STORES = PATH="$(TOOLS)/garage/bin:$(TOOLS)/seaweedfs/bin:$$PATH"
+test-garage: $(TOOLS)/garage ## what every store must do, against Garage, with both clients of S3; needs micromamba
+	@$(WITH_STORES) CHANCERY_TEST_STORE=garage $(STATIC) $(GO_TEST) -count=1 -run '^TestExternalStore$$' ./tiering/internal/objectstore/stores
+
+STORES ?= garage seaweedfs ceph
+test-stores: build $(TOOLS)/garage $(TOOLS)/seaweedfs ## tiering, the relay, purges and restores against STORES, with both clients of S3; needs micromamba, and root to install Ceph
+	@$(if $(filter ceph,$(STORES)),.ci/install ceph-mon:ceph-mon ceph-osd:ceph-osd radosgw:radosgw)
+	@status=0; for store in $(STORES); do \
+		echo "== $$store"; \
+		$(WITH_STORES) CHANCERY_TEST_STORE=$$store $(STATIC) $(QUEUED_TEST) -run '^TestExternalStore$$' \
+			./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e || status=1; \
+		for client in s3 minio; do \
+			echo "== $$store, restores with the client $$client"; \
+			$(WITH_STORES) CHANCERY_TEST_STORE=$$store CHANCERY_TEST_CLIENT=$$client $(STATIC) $(QUEUED_TEST) \
+				-run 'OnAnyStore$$|AFullGarage$$' ./services/e2e/restore || status=1; \
+		done; \
+	done; exit $$status
+
 test-scaling: build ## gateways that come and go under load; needs the machine to itself
 	CHANCERY_E2E_ROUNDS=1 $(CLUSTER_TEST) -run '^TestGatewaysScale$$' ./services/e2e
 
@@ -186,8 +204,8 @@ test-promises: $(TOOLS)/buf-$(BUF_VERSION) build $(COMPARED_BINARIES) ## the con
 test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
 	$(QUEUED_TEST) -tags $(PURE_GO),recovery -run '^TestRecover' ./services/e2e
 
-ci-tools: $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(CONVERSION_BINARIES) ## what the later steps of .ci/run download and build
+ci-tools: $(TOOLS)/garage $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(CONVERSION_BINARIES) ## what the later steps of .ci/run download and build
 
 .PHONY: test-cluster test-e2e race-heavy test-simulator stress lifetime lifetime-new mutants race-build race-faults test-minio test-scaling
-.PHONY: test-links long test-overload sim faults rehearsal rehearsal-packages test-jvm test-jvm-short test-snippets test-serializers test-browser
+.PHONY: test-garage test-stores test-links long test-overload sim faults rehearsal rehearsal-packages test-jvm test-jvm-short test-snippets test-serializers test-browser
 .PHONY: pictures test-upgrade test-conversion test-older-upgrades test-promises test-recovery ci-tools

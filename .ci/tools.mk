@@ -7,6 +7,8 @@ VERSITYGW_VERSION          := v1.8.0
 GOVULNCHECK_VERSION        := v1.11.0
 GOTESTSUM_VERSION          := v1.13.0
 MINIO_VERSION              := 2025.01.20
+GARAGE_VERSION             := 2.2.0
+SEAWEEDFS_VERSION          := 4.18
 HELM_VERSION               := 4.2
 COREDNS_VERSION            := 1.8.4
 PYTHON_VERSION             := 3.12
@@ -57,6 +59,12 @@ $(TOOLS)/js: $(call version,js,$(JS_PACKAGES))
 
 $(TOOLS)/minio-$(MINIO_VERSION): $(call version,minio,$(MINIO_VERSION))
 	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge 'minio-server=$(MINIO_VERSION)' && $(INSTALLED)
+
+$(TOOLS)/garage: $(call version,garage,$(GARAGE_VERSION))
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge garage=$(GARAGE_VERSION) && $(INSTALLED)
+
+$(TOOLS)/seaweedfs: $(call version,seaweedfs,$(SEAWEEDFS_VERSION))
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge seaweedfs=$(SEAWEEDFS_VERSION) && $(INSTALLED)
 
 # Without Debezium's protobuf-java, which its pgoutput decoder does not use, and which would hide that of Confluent's converters.
 DEBEZIUM_POM := services/e2e/rehearsal/testdata/pom.xml

@@ -4,33 +4,32 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"maps"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/s3"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestExternalStore relays and tiers records through a real store, with each client of S3; see docs/reference/object-stores.md.
 func TestExternalStore(t *testing.T) {
-	given := os.Getenv("CHANCERY_TEST_STORE")
-	if given == "" {
+	given := s3.External(t)
+	if given == nil {
 		t.Skip("run make test-minio, or set CHANCERY_TEST_STORE")
 	}
 	for _, client := range []string{"s3", "minio"} {
 		t.Run(client, func(t *testing.T) {
 			slots.Parallel(t)
 			properties := map[string]string{
-				"remote.log.storage.manager.class.name": client, "rsm.config.prefix": rand.Text(), "rsm.config.region": "us-east-1",
+				"remote.log.storage.manager.class.name": client, "rsm.config.prefix": rand.Text(),
 				"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.timeout.ms": "4000",
 				"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "500",
 			}
 			maps.Copy(properties, tieringOn)
-			for pair := range strings.FieldsSeq(given) {
-				key, value, _ := strings.Cut(pair, "=")
+			for key, value := range given {
 				properties["rsm.config."+key] = value
 			}
 			c := &relayCluster{t: t, Playground: testkit.StartPlayground(t, testkit.PlaygroundOptions{

@@ -46,20 +46,21 @@ type bucket struct {
 }
 
 func newBucket(t testing.TB) *bucket {
-	given := map[string]string{}
-	for pair := range strings.FieldsSeq(os.Getenv("CHANCERY_TEST_STORE")) {
-		key, value, _ := strings.Cut(pair, "=")
-		given[key] = value
-	}
+	given := s3.External(t)
 	if len(given) == 0 {
 		server := s3.Start(t, false)
 		server.CreateBucket(t, "points")
 		given = map[string]string{"endpoint": server.Endpoint, "bucket": "points", "access.key": s3.AccessKey, "secret.key": s3.SecretKey}
 	}
+	return bucketOf(t, given)
+}
+
+// bucketOf uses the client of S3 in CHANCERY_TEST_CLIENT, if that is set.
+func bucketOf(t testing.TB, given map[string]string) *bucket {
 	b := &bucket{t: t, upstream: given["endpoint"], settings: map[string]string{
 		"recovery.points.enable": "true", "recovery.points.interval.ms": fmt.Sprint(interval.Milliseconds()),
 		"recovery.points.key.file": keyFile(t), "recovery.points.hold.max.ms": "3000",
-		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "s3",
+		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": cmp.Or(os.Getenv("CHANCERY_TEST_CLIENT"), "s3"),
 		"rsm.config.prefix": rand.Text(), "rsm.config.region": s3.Region,
 		"remote.log.manager.task.interval.ms": "200", "remote.log.manager.task.retry.backoff.max.ms": "500",
 		"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "300", "log.cleaner.backoff.ms": "300",

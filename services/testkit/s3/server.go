@@ -1,5 +1,5 @@
 // Package s3 starts object stores for tests: versitygw, a real S3 server over a directory, behind a proxy that makes faults
-// (Proxy), and a store in memory with the speed of a far one (Simulated).
+// (Proxy), a store in memory with the speed of a far one (Simulated), and Garage, SeaweedFS and Ceph (External).
 //
 // It owns those processes and servers, which end with the test. It must never know what is stored.
 package s3
@@ -15,7 +15,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/pki"
@@ -107,12 +106,12 @@ func run(t testing.TB, cmd *exec.Cmd, address string) {
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // It may have ended by itself.
 		if exit := cmd.Wait(); !listens {
-			t.Logf("versitygw ended with %v: %s", exit, &log)
+			t.Logf("%s ended with %v: %s", cmd.Path, exit, &log)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), startTime)
 	defer cancel()
-	wait.Within(ctx, t, "versitygw to listen", func() (bool, error) {
+	wait.Within(ctx, t, cmd.Path+" to listen", func() (bool, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		listens = err == nil
 		if listens {
