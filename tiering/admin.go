@@ -25,6 +25,9 @@ func (s *Server) Offer(a *adminport.Server) {
 			ForgetDamaged: q.Get("forget-damaged") == "true", ForgetOrphans: q.Get("forget-orphans") == "true",
 		})
 	})
+	a.Handle("GET "+tieringclient.ProgressPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
+		respond(w, s.fsck.Progress(r.URL.Query().Get("id")), nil)
+	})
 	a.Handle("GET "+tieringclient.TakeOverPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.takeover.PreviewTakeOver(r.Context())
 		respond(w, report, err)
@@ -51,6 +54,8 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, o tieringclient.C
 	q := r.URL.Query()
 	o.OlderThan = fsck.SweepAge
 	o.Verify = q.Get("verify") == "true"
+	o.ID = q.Get("id")
+	o.Topics = q["topic"]
 	o.FormerPrefixes = q["former-prefix"]
 	if text := q.Get("older-than"); text != "" {
 		d, err := time.ParseDuration(text)

@@ -168,6 +168,8 @@ func (w *world) answerOfFsck() string {
 		return isUnknown
 	case len(got.Differences) > 0:
 		return strings.Replace(got.Differences[0].Kind, "short", "damaged", 1)
+	case len(got.OfPoints) > 0 && got.OfPoints[0].GivenUp:
+		return "given up"
 	case len(got.OfPoints) > 0:
 		return got.OfPoints[0].Kind + " for points"
 	}
@@ -233,6 +235,9 @@ func TestTheCheckFsckAndARestoreAgree(t *testing.T) {
 				if lost := strings.Contains(w.remote(tiered), "DELETE"); lost != report.FaultKind(tt.want).IsLoss() {
 					w.t.Errorf("got %s, want only a lost segment to be given up", w.remote(tiered))
 				}
+				if report.FaultKind(tt.want).IsLoss() {
+					w.expectAnswer("fsck afterwards", w.answerOfFsck(), "given up")
+				}
 			})
 		})
 	}
@@ -251,6 +256,8 @@ func TestAllAgreeOnASegmentThatOnlyPointsNeed(t *testing.T) {
 		w.expectAnswer("restore", w.answerOfRestore(point), "missing")
 		w.expectAnswer("fsck", w.answerOfFsck(), "missing for points")
 		w.expectAnswer("check", w.answerOfCheck(), "missing")
+		w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true})
+		w.expectAnswer("fsck after --forget-missing", w.answerOfFsck(), "given up")
 
 		time.Sleep(5 * 24 * time.Hour)
 		w.expectAnswer("fsck when its deletion is due", w.answerOfFsck(), isIntact)
@@ -276,4 +283,17 @@ func TestARefusedIndexObjectIsRebuiltOnlyIfAWholeListingLacksIt(t *testing.T) {
 			w.expectAnswer(fmt.Sprintf("%+v", state), w.answerOfCheck(), want)
 		})
 	}
+}
+
+func TestFsckCanBeLimitedToTopics(t *testing.T) {
+	inOddBucket(t, 50, func(w *world, b *oddBucket) {
+		b.key = w.keyOf(2)
+		b.objectState = objectState{altered: true}
+		for topic, want := range map[string]int{"tiered": 1, "other": 0} {
+			got, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Verify: true, Topics: []string{topic}})
+			if err != nil || len(got.Differences) != want || len(got.Topics) != want || got.Objects != got.Segments {
+				w.t.Errorf("%s: got %+v and %v, want %d topics and differences", topic, got, err, want)
+			}
+		}
+	})
 }

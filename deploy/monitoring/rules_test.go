@@ -174,6 +174,7 @@ func scenarios() []scenario {
 		{"disk failed", "LogDirectoryFailed", series{"s3 storage_offline_replicas": "12"}, 2},
 		{"uncleanable", "CompactionStuck", series{"s1 storage_log_cleaner_uncleanable_partitions_count": "1"}, 0},
 		{"store away", "ObjectStoreUnavailable TieringBehind", series{"t1 objectstore_unavailable": "1", "t1 remote_copy_lag_bytes": "301"}, 35},
+		{"store ignores encryption", "ObjectStoreUnencrypted", series{"t1 objectstore_unencrypted": "1"}, 35},
 		{"no recovery point", "RecoveryPointOld", series{"t1 recovery_atomic_point_age_seconds": "181", "t1 recovery_point_interval_seconds": "60"}, 0},
 		{"damaged mark of a purge", "RestoreBlocked", series{"t1 recovery_restore_blocked": "1"}, 35},
 		{"lifecycle rule", "RemoteSegmentsFaulty", series{`t1 tiering_faulty_segments fault="missing"`: "3"}, 35},

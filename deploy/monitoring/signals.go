@@ -347,6 +347,14 @@ func tiering() []signal {
 				action:   "The log of a tiering instance has the store's error.",
 				runbooks: []string{"runbooks/store-away.md"},
 			}}},
+		{title: "Object store ignores encryption", unit: "short",
+			query: "max by (CLUSTER) (chancery_objectstore_unencrypted)",
+			alerts: []alert{{
+				name: "ObjectStoreUnencrypted", severity: warning, pending: "15m", when: "> 0",
+				summary:  "The object store ignores rsm.config.sse, so no records are uploaded.",
+				action:   "Remove that line, or make the store encrypt.",
+				runbooks: []string{"runbooks/store-away.md"},
+			}}},
 		{title: "Age of the newest atomic recovery point", unit: "s",
 			query: "min by (CLUSTER) (chancery_recovery_atomic_point_age_seconds)",
 			alerts: []alert{{

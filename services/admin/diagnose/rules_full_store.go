@@ -1,20 +1,35 @@
 package diagnose
 
 import (
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/base/phrase"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
-// checkFullStore finds a store without room, and what keeps the cluster from freeing some.
+// checkFullStore finds a store that gets no records for lack of room or of encryption, and what keeps the cluster from freeing some.
 func checkFullStore(f *facts, c *findings) {
 	for _, s := range f.stores {
 		if s.Full != "" {
-			c.add(Finding{
+			finding := Finding{
 				Severity: Warning, Check: "store-full", Summary: "The object store is full", Runbook: "store-full",
 				Cause: "It refuses uploads, so segments stay on the local disks.",
 				Next:  "Give the store more room, or lower the retention of tiered topics." + diskOutlook(f),
-			}, "", "tiering instance %d: %s", s.Instance, plain(s.Full))
+			}
+			if strings.Contains(s.Full, report.UploadsKeepFailing) {
+				finding.Summary = "The object store may be full"
+				finding.Cause = "It serves listings but takes no uploads, so segments stay on the local disks. Many stores answer so when they are full."
+				finding.Next = "Unless the store's answer names another cause, give it more room, or lower the retention of tiered topics." + diskOutlook(f)
+			}
+			c.add(finding, "", "tiering instance %d: %s", s.Instance, plain(s.Full))
+		}
+		if s.Unencrypted != "" {
+			c.add(Finding{
+				Severity: Warning, Check: "store-unencrypted", Summary: "The object store does not encrypt", Runbook: "store-away",
+				Cause: "It ignores rsm.config.sse, so no segments and no recovery points are uploaded. Reads and deletions go on.",
+				Next:  "Remove the line rsm.config.sse, with rsm.config.sse.kms.key.id, and restart tiering; or make the store encrypt." + diskOutlook(f),
+			}, "", "tiering instance %d: %s", s.Instance, plain(s.Unencrypted))
 		}
 		if s.BlockedShards > 0 {
 			c.add(Finding{

@@ -28,7 +28,10 @@ func askingInstances(c *cobra.Command, run func(context.Context, io.Writer, tier
 	adminTLSFlags(c, &i.Keystore, &i.Truststore)
 	c.Flags().BoolVar(&i.JSON, "json", false, "print JSON")
 	c.Args = session.NoArgs
-	c.RunE = func(c *cobra.Command, _ []string) error { return session.Failed(run(c.Context(), c.OutOrStdout(), i)) }
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		i.Progress = c.ErrOrStderr()
+		return session.Failed(run(c.Context(), c.OutOrStdout(), i))
+	}
 	return c
 }
 
@@ -80,7 +83,7 @@ func tieringCheckCommand() *cobra.Command {
 	var o tieringclient.CheckOptions
 	c := askingInstances(&cobra.Command{
 		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
-			"[--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
+			"[--older-than 24h] [--verify] [--topic TOPIC ...] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
 		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it manages, so name all of them.\n" +
 			"Without --repair or --forget-* nothing is changed; with them it has to run on the instances' own machines,\n" +
@@ -97,7 +100,8 @@ func tieringCheckCommand() *cobra.Command {
 			"  unfinished  a copy that nobody finishes; the next pass over the partition deletes it\n" +
 			"  undeleted   a segment that the store keeps refusing to delete; see 'chancery tiering status'\n" +
 			"  foreign     an object that is neither a segment nor an index object; it is left alone, and does not count\n\n" +
-			"The state points-only marks an object that only earlier recovery points need; no flag repairs it, and it does not count.\n" +
+			"The state points-only marks an object that only recovery points need. It counts until it is put back, or given up\n" +
+			"with --forget-missing or --forget-damaged.\n" +
 			"A cluster that does not own the store deletes nothing, and that counts as a difference.\n" +
 			"The relay's objects are only counted: nothing refers to them, and tiering instances delete them after relay.retention.ms.\n" +
 			"Orphans below an earlier rsm.config.prefix are only looked for with --former-prefix.\n\n" +
@@ -118,6 +122,7 @@ func tieringCheckCommand() *cobra.Command {
 	c.Flags().BoolVar(&o.ForgetOrphans, "forget-orphans", false, "delete the orphans that --repair keeps, which may hold the only copy")
 	flags.Duration(c.Flags(), &o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")
+	c.Flags().StringArrayVar(&o.Topics, "topic", nil, "compare only the segments of this `TOPIC`; repeatable")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); repeatable")
 	return withDryRun(c, &dryRun)
 }

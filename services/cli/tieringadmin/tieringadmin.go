@@ -9,6 +9,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type Instances struct {
 	JSON      bool
 	// Keystore and Truststore are PEM files, for admin ports that want a client certificate.
 	Keystore, Truststore string
+	// Progress, unless nil, is told how far a long check is.
+	Progress io.Writer
 }
 
 // askAll calls each with the answers of the instances that give one.
@@ -139,6 +142,8 @@ var ErrDifferences = errors.New("differences are left")
 
 func checkQuery(o tieringclient.CheckOptions) (method string, q url.Values) {
 	q = url.Values{"older-than": {o.OlderThan.String()}, "former-prefix": o.FormerPrefixes, "verify": {strconv.FormatBool(o.Verify)}}
+	q["topic"] = o.Topics
+	q.Set("id", o.ID)
 	if !o.Repair && !o.ForgetMissing && !o.ForgetDamaged && !o.ForgetOrphans {
 		return http.MethodGet, q
 	}
@@ -152,18 +157,38 @@ func checkQuery(o tieringclient.CheckOptions) (method string, q url.Values) {
 // Check prints how the store and the metadata differ. Its error is ErrDifferences when something is left to be repaired, and
 // another one when not everything could be compared.
 func Check(ctx context.Context, out io.Writer, of Instances, o tieringclient.CheckOptions) error {
+	if len(o.Topics) > 0 { // An instance of release 1.0 would ignore the limit, and repair or give up other topics too.
+		if _, err := askProgress(ctx, of, ""); err != nil {
+			return fmt.Errorf("--topic needs tiering instances of release 1.1 or later: %w", err)
+		}
+	}
+	o.ID = rand.Text()
 	method, q := checkQuery(o)
+	stop := showProgress(ctx, of, o)
 	var reports []tieringclient.CheckReport
 	unanswered := askAll(ctx, of, method, tieringclient.CheckPath, q, func(address string, r tieringclient.CheckReport) {
 		r.Instance = address
 		reports = append(reports, r)
 	})
+	stop()
 	left, err := summary(reports)
+	if unanswered == nil && err == nil {
+		err = unknownTopics(o.Topics, reports)
+	}
 	if err := errors.Join(unanswered, err, show(out, of, reports, printReports)); err != nil {
 		return err
 	}
 	if left > 0 {
 		return fmt.Errorf("%w to be repaired: %d", ErrDifferences, left)
+	}
+	return nil
+}
+
+func unknownTopics(topics []string, reports []tieringclient.CheckReport) error {
+	for _, topic := range topics {
+		if !slices.ContainsFunc(reports, func(r tieringclient.CheckReport) bool { return slices.Contains(r.Topics, topic) }) {
+			return fmt.Errorf("no topic %q has remote segments; 'chancery tiering status' lists those that do", topic)
+		}
 	}
 	return nil
 }
@@ -182,6 +207,11 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 		}
 		for _, d := range r.Differences {
 			if !d.Repaired && d.Kind != "foreign" {
+				left++
+			}
+		}
+		for _, d := range r.OfPoints {
+			if !d.GivenUp {
 				left++
 			}
 		}
@@ -209,7 +239,11 @@ func printReports(out *bufio.Writer, reports []tieringclient.CheckReport) {
 			add(d, state)
 		}
 		for _, d := range r.OfPoints {
-			add(d, "points-only")
+			state := "points-only"
+			if d.GivenUp {
+				state = "given-up"
+			}
+			add(d, state)
 		}
 	}
 	if len(rows) > 1 {

@@ -39,6 +39,8 @@ func TestCheck(t *testing.T) {
 		"an orphan":          {difference("orphan", false), true, ""},
 		"a repaired orphan":  {difference("orphan", true), false, ""},
 		"somebody else's":    {difference("foreign", false), false, ""},
+		"lost to points":     {tieringclient.CheckReport{OfPoints: []tieringclient.Difference{{Kind: "missing"}}}, true, ""},
+		"given up":           {tieringclient.CheckReport{OfPoints: []tieringclient.Difference{{Kind: "missing", GivenUp: true}}}, false, ""},
 		"not all shards":     {tieringclient.CheckReport{Shards: 1, ShardsInAll: 2}, false, "1 of 2 shards"},
 		"work that failed":   {tieringclient.CheckReport{Shards: 2, ShardsInAll: 2, Errors: []string{"refused"}}, false, "1 checks or repairs failed"},
 		"no shards to check": {tieringclient.CheckReport{}, false, ""},

@@ -24,6 +24,8 @@ type Store struct {
 	Failure string `json:"failure,omitempty"`
 	// Full is the error with which the store refuses uploads for lack of room.
 	Full string `json:"full,omitempty"`
+	// Unencrypted says why no records are uploaded, if the store ignores rsm.config.sse.
+	Unencrypted string `json:"unencrypted,omitempty"`
 	// BlockedShards counts the shards that delete nothing, because the store has refused their claims since they were loaded.
 	BlockedShards int `json:"blocked_shards,omitempty"`
 	// WrongStore means that the store answers, but is not the one with the cluster's objects.
@@ -161,3 +163,6 @@ func (d Disagreement) String() string {
 		return fmt.Sprintf("%s: %s; it belongs in the files of %s", d.Key, difference, d.Service)
 	}
 }
+
+// UploadsKeepFailing is part of Store.Full if the store itself does not say that it is full.
+const UploadsKeepFailing = "uploads keep failing while listings work"

@@ -10,6 +10,7 @@ import (
 const (
 	StatusPath   = "/tiering/status"
 	CheckPath    = "/tiering/check"
+	ProgressPath = "/tiering/check/progress"
 	TakeOverPath = "/tiering/take-over"
 	ConvertPath  = "/tiering/convert"
 )
@@ -34,6 +35,8 @@ type Difference struct {
 	Detail string
 	// Repaired says that the difference is gone.
 	Repaired bool
+	// GivenUp says that the operator does without an object that only recovery points need.
+	GivenUp bool `json:",omitempty"`
 }
 
 // CheckOptions control what a check does in addition to comparing.
@@ -50,6 +53,15 @@ type CheckOptions struct {
 	FormerPrefixes []string
 	// Verify reads every segment and compares it with its checksums. Those that a consumer found corrupt are always read.
 	Verify bool
+	// Topics, unless empty, limit the check to their partitions.
+	Topics []string
+	// ID is the name under which ProgressPath knows the check.
+	ID string
+}
+
+// CheckProgress is how far a check with Verify is. Segments is 0 until the store has been listed.
+type CheckProgress struct {
+	Segments, Verified, VerifiedBytes int64
 }
 
 // CheckReport is what Check found for the shards of this instance.
@@ -66,8 +78,10 @@ type CheckReport struct {
 	// been deleted long ago.
 	RelayObjects, RelayOverdue int `json:",omitempty"`
 	Differences                []Difference
-	// OfPoints are the faults of objects that only earlier recovery points need. No option repairs those, so they are no differences.
+	// OfPoints are the faults of objects that only recovery points need.
 	OfPoints []Difference `json:",omitempty"`
+	// Topics are those of CheckOptions.Topics that the instance has partitions of.
+	Topics []string `json:",omitempty"`
 	// NotOwner is why this cluster does not own the store; empty if it does.
 	NotOwner string `json:",omitempty"`
 	// Errors are parts of the work that could not be done.

@@ -221,18 +221,34 @@ func (p *Pass) deleteIndex(ctx context.Context, x *remotelog.Index) error {
 	return fmt.Errorf("delete an index object of %s: %w", p.name(), err)
 }
 
-// deleteIndexed deletes the objects of an index's segments.
+// deleteIndexed deletes the objects of an index's segments. If that works only for some, the others take the index's place, so that
+// the next pass does not begin anew.
 func (p *Pass) deleteIndexed(ctx context.Context, x *remotelog.Index) error {
-	segments, err := remotestate.EntriesOf(x, p.loader(ctx))
-	if remoteindex.IsLost(err) {
-		segments, _, err = Recover(ctx, p.Env.Store, p.view.Segments, x, x.StartOffset, p.loader(ctx))
-	}
+	segments, err := p.segmentsOf(ctx, x)
 	if err != nil {
 		return fmt.Errorf("delete segments of %s: %w", p.name(), err)
 	}
 	var failed []error
+	var left []remotestate.Entry
 	for batch := range slices.Chunk(segments, maxDelete) {
-		failed = append(failed, p.deleteObjects(ctx, batch)...)
+		for i, err := range p.deleteObjects(ctx, batch) {
+			if err != nil {
+				failed = append(failed, err)
+				left = append(left, batch[i])
+			}
+		}
+	}
+	if len(left) > 0 && len(left) < len(segments) {
+		failed = append(failed, p.unindexMarked(ctx, x, left))
 	}
 	return errors.Join(failed...)
+}
+
+// segmentsOf returns the segments of a marked index, or those that the store has if its object is lost.
+func (p *Pass) segmentsOf(ctx context.Context, x *remotelog.Index) ([]remotestate.Entry, error) {
+	segments, err := remotestate.EntriesOf(x, p.loader(ctx))
+	if remoteindex.IsLost(err) {
+		segments, _, err = Recover(ctx, p.Env.Store, p.view.Segments, x, x.StartOffset, p.loader(ctx))
+	}
+	return segments, err
 }

@@ -381,3 +381,38 @@ func TestAnUncleanElectionCutsAnIndex(t *testing.T) {
 		t.Errorf("got the log start offset %d, want 115", w.leader.start)
 	}
 }
+
+// throttledStore deletes one segment with each call, and counts the deletions that it is asked for.
+type throttledStore struct {
+	objectstore.Manager
+	asked int
+}
+
+func (s *throttledStore) DeleteLogSegmentData(ctx context.Context, segments []*objectstore.SegmentMetadata) []error {
+	s.asked += len(segments)
+	errs := slices.Repeat([]error{objectstore.ErrThrottled}, len(segments))
+	errs[0] = objectstore.FirstFailure(s.Manager.DeleteLogSegmentData(ctx, segments[:1]))
+	return objectstore.AnyFailed(errs)
+}
+
+func TestAThrottledDeletionOfAnIndexKeepsItsProgress(t *testing.T) {
+	const segments = 8
+	for _, deleted := range []bool{false, true} {
+		w := newIndexWorld(t, segments)
+		store := &throttledStore{Manager: w.counted}
+		w.env.Store = store
+		w.config.FileDeleteDelayMs = 0
+		w.keepFrom(10 * segments)
+		for range segments + 2 {
+			if p := w.pass(); deleted {
+				p.Deleted = true
+				p.Remove(t.Context(), &w.lag, "a test")
+			} else {
+				p.Run(t.Context(), &w.lag)
+			}
+		}
+		if left := w.keys(); len(left) > 0 || store.asked > segments*(segments+1)/2 {
+			t.Errorf("topic deleted: %t: got %d deletions, and %q is left; want none that repeats a success, and nothing", deleted, store.asked, left)
+		}
+	}
+}

@@ -224,6 +224,7 @@ func (p *Pass) giveUp(ctx context.Context, lost []remotestate.Entry, reason stri
 func (p *Pass) markLost(ctx context.Context, lost []remotestate.Entry, reason string) (marked []remotestate.Entry, _ error) {
 	for _, e := range lost {
 		e.State = remotelog.DeleteStarted
+		e = remotestate.GivenUp(e)
 		e.EventTimestampMs = p.Env.Now().UnixMilli() // The points are asked about the time of the mark.
 		marked = append(marked, e)
 	}
@@ -246,7 +247,7 @@ func (p *Pass) markLost(ctx context.Context, lost []remotestate.Entry, reason st
 
 func (p *Pass) writeMarks(ctx context.Context, marked []remotestate.Entry) error {
 	if len(marked) == 1 {
-		return p.update(ctx, marked[0].ID, remotelog.DeleteStarted, nil)
+		return p.writeGivenUp(ctx, marked[0])
 	}
 	ids := make([]uuid.UUID, len(marked))
 	for i, e := range marked {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
@@ -28,7 +29,16 @@ var (
 	ErrArchived = fmt.Errorf("%w because the object is archived", ErrRejected)
 	// ErrFull means that the store takes no upload until it has more room. It is an ErrRejected in the same way.
 	ErrFull = fmt.Errorf("%w because the store is full", ErrRejected)
+	// ErrMayBeFull is the ErrFull of a store that does not say so.
+	ErrMayBeFull error = mayBeFull{}
+	// ErrUnencrypted means that the store was seen to ignore rsm.config.sse. It is an ErrRejected too.
+	ErrUnencrypted = fmt.Errorf("%w because the store ignores the encryption that is asked for", ErrRejected)
 )
+
+type mayBeFull struct{}
+
+func (mayBeFull) Error() string { return report.UploadsKeepFailing }
+func (mayBeFull) Unwrap() error { return ErrFull }
 
 // Error is a failed operation of a store.
 type Error struct {

@@ -71,6 +71,8 @@ type Monitor interface {
 	Unavailable() error
 	// Full returns the error with which the store currently refuses uploads for lack of room, or nil.
 	Full() error
+	// Unencrypted returns an ErrUnencrypted while the store gets no records for that reason, or nil.
+	Unencrypted() error
 	// Traffic returns the counts since the store was opened.
 	Traffic() Traffic
 }

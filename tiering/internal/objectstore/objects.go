@@ -25,6 +25,8 @@ const (
 type Objects interface {
 	// Put creates or replaces an object. If that has these bytes already, it succeeds even in a bucket that forbids overwriting.
 	Put(ctx context.Context, key string, data []byte) error
+	// MayPutRecords fails with ErrUnencrypted once the store has ignored rsm.config.sse in a test, which it makes if one is due.
+	MayPutRecords(ctx context.Context) error
 	// Get reads a range. It returns fewer bytes only if the object ends earlier.
 	Get(ctx context.Context, key string, position, length int64) ([]byte, error)
 	// Head describes an object without reading it.
@@ -47,6 +49,6 @@ type Versions interface {
 	ListVersions(ctx context.Context, prefix string, wanted func(blob.Version) bool) ([]blob.Version, error)
 	// DeleteVersions deletes listed versions for good.
 	DeleteVersions(ctx context.Context, versions []blob.Version) (errs []error)
-	// Erase deletes objects with their versions, whatever rsm.config.delete.versions says.
+	// Erase deletes objects with their versions, whatever rsm.config.delete.versions says, and fails for those that are left.
 	Erase(ctx context.Context, keys []string) (errs []error)
 }

@@ -132,6 +132,17 @@ func (s *Holder) FollowLimits() {
 	}
 }
 
+// Unencrypted says why the store gets no records, if it ignores rsm.config.sse.
+func (s *Holder) Unencrypted() string {
+	if !s.IsOpen() {
+		return ""
+	}
+	if err := s.Manager().Unencrypted(); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
 // Full returns why the store takes no more objects, or nil.
 func (s *Holder) Full() error {
 	if !s.IsOpen() {

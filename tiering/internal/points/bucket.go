@@ -62,6 +62,14 @@ func (b Bucket) put(ctx context.Context, key string, data []byte) error {
 	return b.Store.Put(ctx, b.root()+key, data)
 }
 
+// putRecords is put for a new pack. Purges must go on in a store that gets no more records.
+func (b Bucket) putRecords(ctx context.Context, key string, data []byte) error {
+	if err := b.Store.MayPutRecords(ctx); err != nil {
+		return err
+	}
+	return b.put(ctx, key, data)
+}
+
 func (b Bucket) get(ctx context.Context, key string, position, length int64) ([]byte, error) {
 	return b.Store.Get(ctx, b.root()+key, position, length)
 }

@@ -104,7 +104,7 @@ func (b Bucket) oldest(ctx context.Context) (listedPoint, error) {
 // putPack stores an object that is one piece, under a key that has never been used.
 func (b Bucket) putPack(ctx context.Context, folder string, id ID, topic uuid.UUID, data []byte) (Piece, error) {
 	piece := Piece{Key: packKey(folder, id, topic), Bytes: int64(len(data)), CRC32C: segmentobject.Checksum(data)}
-	err := b.put(ctx, piece.Key, data)
+	err := b.putRecords(ctx, piece.Key, data)
 	return piece, err
 }
 

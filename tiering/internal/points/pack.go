@@ -169,7 +169,7 @@ func (p *packer) storeOwn(ctx context.Context, r *run) {
 	p.readBytes += int64(len(r.data))
 	p.mu.Unlock()
 	key := packKey(topicsFolder+r.of.Topic+"/", ID(p.req.GetPoint()), r.of.ID)
-	if err := p.Bucket.put(ctx, key, r.data); err != nil {
+	if err := p.Bucket.putRecords(ctx, key, r.data); err != nil {
 		p.fail(err)
 		return
 	}
@@ -231,7 +231,7 @@ func (p *packer) putShared(ctx context.Context, prefix tenant.Prefix, runs []*ru
 		r.data = pack[positions[i]:] // This frees the first copy during the upload.
 	}
 	key := packKey(sharedFolderOf(prefix), ID(p.req.GetPoint()), uuid.Zero)
-	if err := p.Bucket.put(ctx, key, pack); err != nil {
+	if err := p.Bucket.putRecords(ctx, key, pack); err != nil {
 		return err
 	}
 	for i, r := range runs {

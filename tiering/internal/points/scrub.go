@@ -1,6 +1,7 @@
 package points
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -115,6 +116,7 @@ func (p *purge) isSegment(b Bucket) func(key string) bool {
 
 func deleteMatching(ctx context.Context, b Bucket, prefix string, matches func(key string) bool) error {
 	var failures []error
+	deleted := 0
 	err := b.Store.List(ctx, prefix, func(page []blob.Info) error {
 		var keys []string
 		for _, o := range page {
@@ -122,13 +124,33 @@ func deleteMatching(ctx context.Context, b Bucket, prefix string, matches func(k
 				keys = append(keys, o.Key)
 			}
 		}
+		deleted += len(keys)
 		failures = append(failures, slices.DeleteFunc(b.Store.Delete(ctx, keys), func(err error) bool { return err == nil })...)
 		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("objects may be left under %s: %w", prefix, err)
 	}
+	if len(failures) > 0 || deleted == 0 {
+		return leftBehind("objects", prefix, failures)
+	}
+	err = b.Store.List(ctx, prefix, func(page []blob.Info) error {
+		for _, o := range page {
+			if matches(o.Key) {
+				failures = append(failures, stillThere(o.Key))
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("objects may be left under %s: %w", prefix, err)
+	}
 	return leftBehind("objects", prefix, failures)
+}
+
+// stillThere is a refusal, so that whoever waits for the purge learns of it.
+func stillThere(key string) error {
+	return &objectstore.Error{Kind: objectstore.ErrRejected, Op: "delete", Key: key, Err: errors.New("the store has agreed, but still has the records")}
 }
 
 // leftBehind sums up the failures to remove some things.
@@ -177,7 +199,17 @@ func (p *purge) scrubPack(ctx context.Context, b Bucket, o blob.Info) error {
 	if !changed {
 		return nil
 	}
-	return b.put(ctx, o.Key, data)
+	if err := b.put(ctx, o.Key, data); err != nil {
+		return err
+	}
+	switch stored, err := b.get(ctx, o.Key, 0, o.Bytes); {
+	case errors.Is(err, objectstore.ErrNotFound):
+	case err != nil:
+		return err
+	case !bytes.Equal(stored, data):
+		return stillThere(b.root() + o.Key)
+	}
+	return nil
 }
 
 // deleteVersions removes what a versioned bucket has kept. Reading a former version would need another right, so those of all shared
@@ -200,18 +232,63 @@ func (p *purge) deleteVersions(ctx context.Context, b Bucket) error {
 	}
 	var errs []error
 	for _, prefix := range slices.Sorted(maps.Keys(places)) {
-		versions, err := b.Store.ListVersions(ctx, prefix, func(v blob.Version) bool { return !v.IsDeleteMarker && places[prefix](v) })
-		switch {
-		case err != nil:
-			err = fmt.Errorf("former versions may be left under %s, and finding them needs s3:ListBucketVersions: %w", prefix, err)
-		case b.Store.DeletesVersions():
-			err = leftBehind("former versions", prefix, b.Store.DeleteVersions(ctx, versions))
-		default:
-			err = leftBehind("former versions", prefix, slices.Repeat([]error{errKeepsVersions}, len(versions)))
-		}
-		errs = append(errs, err)
+		errs = append(errs, eraseVersions(ctx, b.Store, prefix, places[prefix]))
 	}
 	return errors.Join(errs...)
+}
+
+// eraseVersions deletes the matching versions under a prefix, until a whole listing shows none.
+func eraseVersions(ctx context.Context, store objectstore.Objects, prefix string, matches func(blob.Version) bool) error {
+	deleted := map[blob.Version]bool{}
+	for {
+		lastKey := ""
+		versions, err := store.ListVersions(ctx, prefix, func(v blob.Version) bool {
+			lastKey = max(lastKey, v.Key)
+			return !v.IsDeleteMarker && matches(v)
+		})
+		switch {
+		case err != nil:
+			return fmt.Errorf("former versions may be left under %s, and finding them needs s3:ListBucketVersions: %w", prefix, err)
+		case len(versions) == 0:
+			return checkListingEnd(ctx, store, prefix, lastKey)
+		case !store.DeletesVersions():
+			return leftBehind("former versions", prefix, slices.Repeat([]error{errKeepsVersions}, len(versions)))
+		}
+		var failures []error
+		for _, v := range versions {
+			if deleted[v] {
+				failures = append(failures, stillThere(v.Key))
+			}
+			deleted[v] = true
+		}
+		failures = append(failures, store.DeleteVersions(ctx, versions)...)
+		if err := leftBehind("former versions", prefix, failures); err != nil {
+			return err
+		}
+	}
+}
+
+// checkListingEnd fails if a listing of versions has ended early, at lastKey, without saying so. An object behind that key may be new.
+// It shows a cut only if a second listing does not reach it either, and it still exists after that.
+func checkListingEnd(ctx context.Context, store objectstore.Objects, prefix, lastKey string) error {
+	behind := lastKey
+	err := store.List(ctx, prefix, func(page []blob.Info) error {
+		for _, o := range page {
+			behind = max(behind, o.Key)
+		}
+		return nil
+	})
+	if err != nil || behind == lastKey {
+		return err
+	}
+	reached, err := store.ListVersions(ctx, prefix, func(v blob.Version) bool { return v.Key >= behind })
+	if err != nil || len(reached) > 0 {
+		return err
+	}
+	if _, err := store.Head(ctx, behind); err != nil {
+		return fmt.Errorf("former versions may be left under %s: %w", prefix, err)
+	}
+	return fmt.Errorf("%w: former versions may be left under %s, because the store's listing of them ends before %s", objectstore.ErrRejected, prefix, behind)
 }
 
 var errKeepsVersions = fmt.Errorf("their deletion is %w without rsm.config.delete.versions=true; set that, or let a lifecycle rule expire them",

@@ -33,7 +33,7 @@ func (w *Writer) State() report.RecoveryState {
 		NewestAtomic:  p.cutOf(p.Atomic),
 		Doubt:         p.Doubt,
 		Copying:       w.progress,
-		StoreFull:     errors.Is(w.failure, objectstore.ErrFull),
+		StoreFull:     errors.Is(w.failure, objectstore.ErrFull) || objectstore.IsRefusal(w.failure) && w.Segments.Full() != nil,
 		KeptFor:       w.keptFor,
 		Stage:         metadata.RestoreStage(image),
 		RestoredPoint: p.cutOf(ID(metadata.ClusterRestore(image).Point)),

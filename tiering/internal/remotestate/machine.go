@@ -253,7 +253,8 @@ func (p *partition) admits(c *remotelog.Change) bool {
 		}
 	}
 	lives := func(x *remotelog.Index) bool { return x.State != remotelog.DeleteStarted }
-	return !p.deleting || len(c.Segments) == 0 && !slices.ContainsFunc(c.Indexes, lives)
+	segmentLives := func(e Entry) bool { return e.State != remotelog.DeleteStarted }
+	return !p.deleting || !slices.ContainsFunc(c.Segments, segmentLives) && !slices.ContainsFunc(c.Indexes, lives)
 }
 
 // latest returns a copy of a partition, which may be nil, as the records on their way will leave it. Of the durable segments it has
@@ -404,6 +405,9 @@ func (p *partition) update(r *remotelog.SegmentUpdate) {
 	}
 	e.State = r.State
 	e.EventTimestampMs = r.EventTimestampMs
+	if r.BrokerID == GivenUpBy {
+		e = GivenUp(e)
+	}
 	if r.CustomMetadata != nil {
 		e.CustomMetadata = r.CustomMetadata
 	}

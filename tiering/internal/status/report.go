@@ -68,6 +68,7 @@ func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[r
 	isDir := configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node) == stores.Dir
 	row := report.Store{Instance: s.deps.Settings.NodeID, IgnoresBucket: isDir && settings.NamesBucket(s.deps.Settings.Properties)}
 	row.Unconverted = !clustersettings.IsConverted(s.deps.View.Newest())
+	row.Unencrypted = s.deps.Store.Unencrypted()
 	row.BlockedShards = s.deps.Ownership.BlockedShards()
 	if s.deps.Store.IsOpen() {
 		row.Location = s.deps.Store.Current().Location

@@ -376,6 +376,15 @@ groups:
           summary: "The object store is unreachable, refuses the credentials or lacks the bucket."
           description: "The log of a tiering instance has the store's error."
           runbook: "docs/runbooks/store-away.md"
+      - alert: ChanceryObjectStoreUnencrypted
+        expr: "(max by (namespace, job) (chancery_objectstore_unencrypted)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The object store ignores rsm.config.sse, so no records are uploaded."
+          description: "Remove that line, or make the store encrypt."
+          runbook: "docs/runbooks/store-away.md"
       - alert: ChanceryRecoveryPointOld
         expr: "(min by (namespace, job) (chancery_recovery_atomic_point_age_seconds)) > 3 * max by (namespace, job) (chancery_recovery_point_interval_seconds)"
         for: 5m

@@ -50,7 +50,8 @@ type Deps struct {
 
 // Fsck is safe for concurrent use.
 type Fsck struct {
-	deps Deps
+	deps    Deps
+	running running
 }
 
 // New returns the fsck of an instance.
@@ -59,7 +60,10 @@ func New(deps Deps) *Fsck { return &Fsck{deps: deps} }
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
 // orphan: it knows of every copy before its object exists.
 func (s *Fsck) Check(ctx context.Context, o tieringclient.CheckOptions) (*tieringclient.CheckReport, error) {
-	return s.runCheck(ctx, &check{deps: s.deps, options: o})
+	c := &check{deps: s.deps, options: o}
+	remove := s.running.add(o.ID, &c.progress)
+	defer remove()
+	return s.runCheck(ctx, c)
 }
 
 func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckReport, error) {
@@ -87,6 +91,7 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 	if err := c.screen(ctx); err != nil {
 		return nil, err
 	}
+	c.progress.segments.Store(int64(c.report.Segments))
 	for p, l := range c.listed {
 		if !l.agrees {
 			if err := c.rest(ctx); err != nil {
@@ -99,14 +104,9 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 		}
 		c.updateFindings(p)
 	}
-	if r := s.deps.Relay.Running(); r != nil {
-		var err error
-		c.report.RelayObjects, c.report.RelayOverdue, err = r.Count(ctx)
-		c.failed(err)
+	if len(c.options.Topics) == 0 {
+		c.checkTheRest(ctx)
 	}
-	stale, err := c.staleUploads(ctx)
-	c.failed(err)
-	c.report.StaleUploads = stale
 	c.report.NotOwner = s.deps.Ownership.WhyNotOwner()
 	for _, differences := range [][]tieringclient.Difference{c.report.Differences, c.report.OfPoints} {
 		for i, d := range differences {
@@ -117,6 +117,39 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 		})
 	}
 	return &c.report, nil
+}
+
+// checkTheRest looks at what belongs to no partition.
+func (c *check) checkTheRest(ctx context.Context) {
+	if r := c.deps.Relay.Running(); r != nil {
+		var err error
+		c.report.RelayObjects, c.report.RelayOverdue, err = r.Count(ctx)
+		c.failed(err)
+	}
+	stale, err := c.staleUploads(ctx)
+	c.failed(err)
+	c.report.StaleUploads = stale
+	if !c.sweeping {
+		c.checkPacks(ctx)
+	}
+}
+
+// isAskedFor reports whether the options include a topic, by its stored or its shown name, and notes which of their names exist.
+func (c *check) isAskedFor(topic string) bool {
+	if len(c.options.Topics) == 0 {
+		return true
+	}
+	asked := false
+	for _, name := range []string{topic, clusterview.ShownTopic(c.deps.View.Newest(), topic)} {
+		if !slices.Contains(c.options.Topics, name) {
+			continue
+		}
+		asked = true
+		if !slices.Contains(c.report.Topics, name) {
+			c.report.Topics = append(c.report.Topics, name)
+		}
+	}
+	return asked
 }
 
 // check is a Check in progress.
@@ -130,9 +163,10 @@ type check struct {
 	// searched are the prefixes under which an unknown object is reported. Under the others it may be another cluster's.
 	searched []string
 	// listed has the partitions of these shards.
-	listed map[kafka.TopicIDPartition]*listed
-	seed   maphash.Seed
-	report tieringclient.CheckReport
+	listed   map[kafka.TopicIDPartition]*listed
+	seed     maphash.Seed
+	report   tieringclient.CheckReport
+	progress progress
 	// unsound are the partitions with a segment that is missing or damaged, or could not be checked.
 	unsound map[kafka.TopicIDPartition]bool
 }
@@ -169,7 +203,7 @@ func (c *check) views(ctx context.Context) (all []*remotestate.View) {
 		c.failed(err)
 		for _, v := range views {
 			// Otherwise the topic has got more partitions, and another shard has adopted these segments.
-			if now, here := c.shardOf(v.Partition); here && now.Number == owned.Number {
+			if now, here := c.shardOf(v.Partition); here && now.Number == owned.Number && c.isAskedFor(v.Topic) {
 				all = append(all, v)
 			}
 		}
@@ -210,6 +244,10 @@ func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed
 		j := passes.Job{Partition: p, Topic: l.topic, Shard: owned}
 		objects := c.deps.Checks.NewCheck(ctx, j, inspect.Plan{Suspects: suspects, Thorough: true, ReadsAll: c.options.Verify})
 		objects.UseListing(found)
+		objects.OnRead = func(bytes int64) {
+			c.progress.verified.Add(1)
+			c.progress.verifiedBytes.Add(bytes)
+		}
 		c.takeResult(ctx, j, objects.Compare(ctx, segments))
 	}
 	known := map[uuid.UUID]bool{}

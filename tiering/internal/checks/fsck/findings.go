@@ -20,12 +20,13 @@ func (c *check) takeResult(ctx context.Context, j passes.Job, result inspect.Res
 		c.unchecked(j, err)
 	}
 	var lost []lostSegment
+	var ofPoints []inspect.Finding
 	for _, f := range result.Findings {
 		if f.Hidden {
 			c.deps.Checks.WithObjects(j.Partition, func(objects *inspect.State) { objects.Suspect(time.Now(), f.Entry.ID, f.Part) })
 		}
 		if f.PointsOnly {
-			c.report.OfPoints = append(c.report.OfPoints, c.differenceOf(&f))
+			ofPoints = append(ofPoints, f)
 			continue
 		}
 		c.unsound[j.Partition] = true
@@ -44,6 +45,7 @@ func (c *check) takeResult(ctx context.Context, j passes.Job, result inspect.Res
 		}
 	}
 	c.repair(ctx, j.Shard, lost)
+	c.ofPoints(ctx, j, ofPoints)
 }
 
 // unchecked reports that the check has left out a partition, or some of its offsets.

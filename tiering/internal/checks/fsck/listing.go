@@ -81,17 +81,30 @@ func (c *check) list(ctx context.Context, views []*remotestate.View) error {
 	c.searched = slices.Concat([]string{c.deps.Store.Prefix()}, c.options.FormerPrefixes)
 	slices.Sort(c.searched)
 	c.searched = slices.Compact(c.searched)
+	scopes := []objectstore.Scope{{Partition: objectstore.AllPartitions}}
+	if len(c.options.Topics) > 0 {
+		scopes = nil
+		for _, v := range views {
+			scopes = append(scopes, objectstore.Scope{TopicID: v.Partition.TopicID, Partition: v.Partition.Partition})
+		}
+	}
+	visited := 0
 	listAll := func(prefix string) error {
-		visited := 0
-		scope := objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}
-		return c.deps.Store.Manager().ListObjects(ctx, scope, func(o objectstore.Object) error {
-			c.visit(o)
-			visited++
-			if visited%sweepStep != 0 {
-				return nil
+		for _, scope := range scopes {
+			scope.Former = &prefix
+			err := c.deps.Store.Manager().ListObjects(ctx, scope, func(o objectstore.Object) error {
+				c.visit(o)
+				visited++
+				if visited%sweepStep != 0 {
+					return nil
+				}
+				return c.rest(ctx)
+			})
+			if err != nil {
+				return err
 			}
-			return c.rest(ctx)
-		})
+		}
+		return nil
 	}
 	for _, prefix := range c.searched {
 		if err := listAll(prefix); err != nil {

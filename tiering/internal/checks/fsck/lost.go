@@ -18,7 +18,9 @@ type lostSegment struct {
 	tieringclient.Difference
 }
 
-func (l *lostSegment) addDetail(text string) { l.Detail = strings.TrimPrefix(l.Detail+"; "+text, "; ") }
+func (l *lostSegment) addDetail(text string) { l.Detail = withDetail(l.Detail, text) }
+
+func withDetail(detail, text string) string { return strings.TrimPrefix(detail+"; "+text, "; ") }
 
 // repair reports a partition's lost segments, and restores them or gives them up as far as the options allow. It takes them all at
 // once, because a range is given up with one change.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -27,7 +28,10 @@ type Check struct {
 	Replicas func(context.Context) keeper.Logs
 	// Needed reports whether a recovery point needs a segment that was marked for deletion at a time.
 	Needed func(markedMs int64) bool
+	// OnRead, unless nil, is called from any goroutine for each segment that Plan.ReadsAll has read.
+	OnRead func(bytes int64)
 
+	pending []remotestate.Entry
 	// previousMs is the largest timestamp of the segment before the current one.
 	previousMs int64
 	seenIntact bool
@@ -72,9 +76,13 @@ func (c *Check) Compare(ctx context.Context, segments remotestate.Segments) Resu
 	c.sample = NewSample(c.Round, segments.Total(remotelog.CopyFinished), c.SampleBytes)
 	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.Store)) {
 		if failed, ok := errors.AsType[*remotestate.IndexError](err); ok {
+			c.judgePending(ctx)
 			c.index(ctx, segments, failed)
 		} else if e.CustomMetadata != nil && c.isWanted(e.State, e.EventTimestampMs) && !segments.IsLeftBehind(e.Segment) {
-			c.segment(ctx, &e)
+			c.pending = append(c.pending, e)
+		}
+		if !c.ReadsAll || len(c.pending) == maxPending {
+			c.judgePending(ctx)
 		}
 		if err := ctx.Err(); err != nil {
 			return Failed(err)
@@ -84,10 +92,40 @@ func (c *Check) Compare(ctx context.Context, segments remotestate.Segments) Resu
 			break
 		}
 	}
+	c.judgePending(ctx)
+	if err := ctx.Err(); err != nil {
+		return Failed(err)
+	}
 	if err := c.keepCurrent(ctx); err != nil {
 		return Failed(err)
 	}
 	return Result{Findings: c.found, Unchecked: objectstore.FirstFailure(c.unanswered), Reasons: c.unanswered}
+}
+
+// A check that reads all segments collects up to maxPending of them, and reads readsAtOnce at a time.
+const (
+	maxPending  = 256
+	readsAtOnce = 8
+)
+
+// judgePending judges the segments that have been collected, in their order.
+func (c *Check) judgePending(ctx context.Context) {
+	reads := make([]*wholeRead, len(c.pending))
+	if c.ReadsAll {
+		workers.Each(len(reads), readsAtOnce, func(i int) {
+			part, err := c.Verify(ctx, keeper.SegmentMetadata(&c.pending[i]), Whole)
+			reads[i] = &wholeRead{part, err}
+			if c.OnRead != nil {
+				c.OnRead(int64(c.pending[i].SizeBytes))
+			}
+		})
+	}
+	for i := range c.pending {
+		c.readAhead = reads[i]
+		c.segment(ctx, &c.pending[i])
+	}
+	c.readAhead = nil
+	c.pending = c.pending[:0]
 }
 
 func (c *Check) isWanted(state remotelog.SegmentState, sinceMs int64) bool {

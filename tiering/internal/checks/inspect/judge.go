@@ -41,6 +41,14 @@ type Judge struct {
 	follows    bool
 	followed   int
 	seenLiving bool
+	// readAhead is set if the current segment has been read whole already.
+	readAhead *wholeRead
+}
+
+// wholeRead is the result of Verify.
+type wholeRead struct {
+	part Part
+	err  error
 }
 
 // folder is a complete listing, by key, or the reason why there is none.
@@ -165,9 +173,14 @@ func (j *Judge) look(ctx context.Context, e *remotestate.Entry, v *Observation) 
 	if !ok {
 		return nil
 	}
-	v.Part, err = j.Verify(ctx, keeper.SegmentMetadata(e), part)
-	v.Hidden = KindOf(err) != ""
-	return err
+	read := j.readAhead
+	if read == nil {
+		read = new(wholeRead)
+		read.part, read.err = j.Verify(ctx, keeper.SegmentMetadata(e), part)
+	}
+	v.Part = read.part
+	v.Hidden = KindOf(read.err) != ""
+	return read.err
 }
 
 // list returns the objects in the folder of a key. They are nil if the right to list ends with the current prefix.

@@ -8,6 +8,7 @@ package blob
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -83,6 +84,8 @@ type Info struct {
 	StorageClass string
 	// InArchiveTier is set by Head if Intelligent-Tiering has archived the object, which no listing shows.
 	InArchiveTier bool
+	// Encryption is set by Head if the store says that it has encrypted the object, such as with AES256.
+	Encryption string
 	// VersionID is set by Head in a versioned bucket.
 	VersionID string
 	// Metadata is set only by Head, with lowercase names.
@@ -95,6 +98,12 @@ const IntelligentTiering = "INTELLIGENT_TIERING"
 // IsArchiveClass reports whether Amazon S3 serves the objects of a storage class only after a restore. An object keeps that class
 // while it is restored, so only a read tells.
 func IsArchiveClass(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
+
+// IsReadableClass reports whether a storage class of Amazon or Google is known to serve its objects at once. Elsewhere an administrator
+// names the classes, and one may stand for an archive or for another store.
+func IsReadableClass(class string) bool {
+	return slices.Contains([]string{"STANDARD", "STANDARD_IA", "ONEZONE_IA", "GLACIER_IR", IntelligentTiering, "NEARLINE", "COLDLINE"}, class)
+}
 
 // Page is a part of a listing; Next is empty at the end.
 type Page struct {

@@ -223,6 +223,7 @@ func (s *Store) Head(ctx context.Context, key string) (blob.Info, error) {
 	}
 	info := blob.Info{Key: key, Bytes: out.Size, LastModified: out.LastModified, VersionID: out.VersionID, Metadata: make(map[string]string)}
 	info.StorageClass = out.Headers.Get("X-Amz-Storage-Class")
+	info.Encryption = out.Headers.Get("X-Amz-Server-Side-Encryption")
 	info.InArchiveTier = out.Headers.Get("X-Amz-Archive-Status") != ""
 	for name, values := range out.Metadata {
 		if name, ok := strings.CutPrefix(name, metadataPrefix); ok && len(values) > 0 {
@@ -286,10 +287,8 @@ const listPage = 1000
 
 // List returns a page; its token is the last key of the page before.
 func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var page blob.Page
-	list := s.core.Client.ListObjects(ctx, s.settings.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: listPage})
+	list := s.core.ListObjectsIter(ctx, s.settings.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: listPage})
 	for o := range list {
 		if o.Err != nil {
 			return page, s.failed("list", prefix, o.Err)

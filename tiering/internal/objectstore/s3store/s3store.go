@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -31,10 +32,13 @@ import (
 
 // Store is a bucket.
 type Store struct {
-	client      *s3.Client
-	http        *http.Client
-	settings    s3wire.Settings
-	credentials *aws.CredentialsCache
+	client   *s3.Client
+	http     *http.Client
+	settings s3wire.Settings
+	// credentials are replaced by what options lead to now, once they are outdated.
+	credentials atomic.Pointer[aws.CredentialsCache]
+	outdated    atomic.Bool
+	options     []func(*config.LoadOptions) error
 	renewal     s3wire.Renewal
 	signer      *signer
 }
@@ -86,13 +90,8 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	if loaded.Region == "" {
 		return nil, errors.New(settings.KeyPrefix + "region is not set, and neither is AWS_REGION: it names the region of the bucket; stores that are not Amazon's take us-east-1")
 	}
-	s := &Store{http: client, settings: settings, signer: newSigner()}
-	// The configuration already has a cache; wrapping it in another would keep invalidations from reaching it.
-	cache, ok := loaded.Credentials.(*aws.CredentialsCache)
-	if !ok {
-		cache = aws.NewCredentialsCache(loaded.Credentials)
-	}
-	s.credentials = cache
+	s := &Store{http: client, settings: settings, options: options, signer: newSigner()}
+	s.credentials.Store(cacheOf(loaded.Credentials))
 	loaded.Credentials = aws.CredentialsProviderFunc(s.retrieveCredentials)
 	s.client = s3.NewFromConfig(loaded, func(o *s3.Options) {
 		o.HTTPClient = client
@@ -106,13 +105,34 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	return s, nil
 }
 
+// cacheOf returns the cache that a configuration has. Wrapping it in another would keep invalidations from reaching it.
+func cacheOf(provider aws.CredentialsProvider) *aws.CredentialsCache {
+	if cache, ok := provider.(*aws.CredentialsCache); ok {
+		return cache
+	}
+	return aws.NewCredentialsCache(provider)
+}
+
+// renewCredentials loads the configuration again, because Amazon's client reads the default files only then.
+func (s *Store) renewCredentials(ctx context.Context) {
+	loaded, err := config.LoadDefaultConfig(ctx, s.options...)
+	if err != nil { // A file may be half written. The next refusal brings another try.
+		s.credentials.Load().Invalidate()
+		return
+	}
+	s.credentials.Store(cacheOf(loaded.Credentials))
+}
+
 // renewEarly keeps a token from expiring while a request is under way, or by the store's clock.
 func renewEarly(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = max(o.ExpiryWindow, 2*time.Minute) }
 
 // retrieveCredentials keeps only the text of a provider's error. Its HTTP status and error code would be taken for the store's.
 // The store has refused nothing, so consumers see an outage, which they retry.
 func (s *Store) retrieveCredentials(ctx context.Context) (aws.Credentials, error) {
-	c, err := s.credentials.Retrieve(ctx)
+	if s.outdated.Swap(false) {
+		s.renewCredentials(ctx)
+	}
+	c, err := s.credentials.Load().Retrieve(ctx)
 	if err != nil {
 		return c, fmt.Errorf("%w: %w: %s", objectstore.ErrTransient, objectstore.ErrCredentials, err.Error())
 	}
@@ -170,7 +190,7 @@ func (s *Store) failed(op, key string, err error) error {
 	}
 	e := s.settings.Failed(op, key, status, code, message, err)
 	if s.renewal.IsDue(e) {
-		s.credentials.Invalidate()
+		s.outdated.Store(true)
 		s.signer.renew()
 	}
 	return e
@@ -287,6 +307,7 @@ func (s *Store) Head(ctx context.Context, key string) (blob.Info, error) {
 	info := blob.Info{Key: key, Bytes: aws.ToInt64(out.ContentLength), LastModified: aws.ToTime(out.LastModified), Metadata: make(map[string]string)}
 	info.VersionID = aws.ToString(out.VersionId)
 	info.StorageClass = string(out.StorageClass)
+	info.Encryption = string(out.ServerSideEncryption)
 	info.InArchiveTier = out.ArchiveStatus != ""
 	for name, value := range out.Metadata {
 		info.Metadata[strings.ToLower(name)] = value

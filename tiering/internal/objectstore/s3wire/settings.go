@@ -4,19 +4,12 @@
 package s3wire
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
-	"golang.org/x/net/http/httpproxy"
-
-	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
@@ -105,31 +98,9 @@ func (s *Settings) CheckEndpoint() error {
 
 // Client creates the HTTP client. It follows no redirects of its own, and has no timeouts: those belong to each request.
 func (s *Settings) Client() (*http.Client, error) {
-	const dialTimeout = 5 * time.Second
-	// Not http.ProxyFromEnvironment, which a controller in this process may have disabled.
-	proxyFor := httpproxy.FromEnvironment().ProxyFunc()
-	base := &http.Transport{
-		Proxy:               func(r *http.Request) (*url.URL, error) { return proxyFor(r.URL) },
-		DialContext:         (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
-		TLSHandshakeTimeout: dialTimeout,
-		MaxIdleConns:        s.MaxConnections,
-		MaxIdleConnsPerHost: s.MaxConnections,
-		IdleConnTimeout:     time.Minute,
-		DisableCompression:  true,
-		WriteBufferSize:     128 << 10,
-		ReadBufferSize:      128 << 10,
-		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
+	connections, err := newPool(s)
+	if err != nil {
+		return nil, err
 	}
-	if s.CAFile != "" {
-		pem, err := config.ReadFile(s.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("%stls.ca.file: %w", s.KeyPrefix, err)
-		}
-		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%stls.ca.file: %s has no certificate in PEM", s.KeyPrefix, s.CAFile)
-		}
-		base.TLSClientConfig.RootCAs = pool
-	}
-	return &http.Client{Transport: transport{base, s.OnVersioned}}, nil
+	return &http.Client{Transport: transport{connections, s.OnVersioned}}, nil
 }

@@ -20,13 +20,13 @@ var (
 
 // transport checks responses before an S3 client interprets them.
 type transport struct {
-	*http.Transport
+	*pool
 	onVersioned func()
 }
 
 // RoundTrip turns responses that the clients would misread into errors.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := t.Transport.RoundTrip(r)
+	resp, err := t.pool.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		resp.Body.Close()
 		return nil, err
 	}
-	if id := resp.Header.Get("X-Amz-Version-Id"); id != "" && id != "null" && t.onVersioned != nil {
+	// Garage and R2 keep no versions, but name one in their answers to writes.
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if id := resp.Header.Get("X-Amz-Version-Id"); isRead && id != "" && id != "null" && t.onVersioned != nil {
 		t.onVersioned()
 	}
 	return resp, nil

@@ -55,7 +55,10 @@ func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.Segment
 	if err != nil {
 		return nil, fmt.Errorf("copy segment %s: %w", s.ID, err)
 	}
-	err = m.upload(ctx, s, o, blocks)
+	err = m.MayPutRecords(ctx)
+	if err == nil {
+		err = m.observeUpload(ctx, o.Bytes, m.upload(ctx, s, o, blocks))
+	}
 	if err == nil {
 		err = m.verify(ctx, s, o)
 	}

@@ -3,8 +3,10 @@ package segmentstore
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -31,34 +33,56 @@ func (l *lane) DeleteVersions(ctx context.Context, objects []blob.Version) []err
 	return objectstore.AnyFailed(errs)
 }
 
-// deleteBatch deletes objects with one request if it can, and otherwise one by one.
+// deleteBatch deletes objects with one request if it can, and otherwise one by one. A store may lack that request, or deny it although
+// it permits each deletion, as Ceph does.
 func (l *lane) deleteBatch(ctx context.Context, objects []blob.Version) []error {
 	store, deletesSingly := l.store.(blob.SingleDeleter)
-	var refusal error
-	if !l.noBatchDelete.Load() {
-		if err := l.step(StepDeleteBegun); err != nil {
-			return slices.Repeat([]error{err}, len(objects))
-		}
-		errs := l.deleteSome(ctx, objects, 1)
-		if err := l.step(StepObjectsDeleted); err != nil {
-			return slices.Repeat([]error{err}, len(objects))
-		}
-		refusal = allOf(errs)
-		if !deletesSingly || !errors.Is(refusal, blob.ErrUnsupported) {
-			return errs
-		}
+	oneByOne := func() []error {
+		return l.each(len(objects), func(i int) error { return l.deleteOne(ctx, store, objects[i]) })
 	}
-	errs := l.each(len(objects), func(i int) error { return l.deleteOne(ctx, store, objects[i]) })
-	if refusal == nil || errs[0] != nil {
+	if at := l.batchRefusedAt.Load(); at != nil && time.Since(*at) < fallbackLifetime {
+		return oneByOne()
+	}
+	if err := l.step(StepDeleteBegun); err != nil {
+		return slices.Repeat([]error{err}, len(objects))
+	}
+	errs := l.deleteSome(ctx, objects, 1)
+	if err := l.step(StepObjectsDeleted); err != nil {
+		return slices.Repeat([]error{err}, len(objects))
+	}
+	refusal := allOf(errs)
+	if !deletesSingly || !l.mayBeAboutBatches(refusal) {
 		return errs
 	}
-	// The refusal may have been a passing one, so it is tried again with an object that is gone.
-	err := l.do(ctx, "delete", objects[0].Key, 0, func(ctx context.Context) error { return allOf(l.sendBatch(ctx, objects[:1])) })
-	if errors.Is(err, blob.ErrUnsupported) {
-		l.noBatchDelete.Store(true)
-		l.deps.Logger.Warn("the object store lacks batch deletion; objects are deleted one by one", "error", refusal)
+	// The trial takes any of the objects, because a certain one may be locked.
+	gone := []blob.Version{objects[rand.IntN(len(objects))]}
+	if err := l.deleteOne(ctx, store, gone[0]); err != nil {
+		if errors.Is(refusal, blob.ErrUnsupported) {
+			return oneByOne()
+		}
+		return errs
 	}
-	return errs
+	// The refusal may have been a passing one, so it is tried again with the object that is gone.
+	err := l.do(ctx, "delete", gone[0].Key, 0, func(ctx context.Context) error { return allOf(l.sendBatch(ctx, gone)) })
+	if l.mayBeAboutBatches(err) && l.batchRefusedAt.Swap(new(time.Now())) == nil {
+		l.deps.Logger.Warn("the object store refuses batch deletions; objects are deleted one by one", "error", refusal)
+	}
+	if len(objects) == 1 {
+		return []error{nil}
+	}
+	return oneByOne()
+}
+
+// mayBeAboutBatches reports whether single deletions are worth a try after a batch has failed as a whole.
+func (l *lane) mayBeAboutBatches(err error) bool {
+	answer, ok := errors.AsType[*objectstore.Error](err)
+	switch {
+	case ok && answer.Code == "NoSuchBucket":
+		return false
+	case objectstore.IsRefusal(err):
+		return true
+	}
+	return ok && answer.Code != "" && errors.Is(err, objectstore.ErrTransient) && !objectstore.IsBusy(err) && l.Unavailable() == nil
 }
 
 // each runs some requests side by side. Once one has failed and the store is unavailable, the rest fail without being made.

@@ -52,7 +52,9 @@ func (m *Manager) Watch(ctx context.Context) {
 // probe lists an empty prefix, which needs the endpoint, the bucket and the credentials but no object.
 func (m *Manager) probe(ctx context.Context) error {
 	prefix := segmentobject.Root(m.config.Prefix, m.config.ClusterID) + uuid.Random().String() + "/"
-	err := m.do(ctx, "list", prefix, 0, func(ctx context.Context) error {
+	err := m.retry(ctx, "list", prefix, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, m.config.RequestTimeout) // It does not grow, so that an outage is known soon.
+		defer cancel()
 		_, err := m.store.List(ctx, prefix, "")
 		return err
 	})
@@ -66,7 +68,11 @@ func (m *Manager) probe(ctx context.Context) error {
 func (s *shared) observe(err error) {
 	switch {
 	case err == nil:
-		s.unavailable.Store(nil)
+		if s.unavailable.Swap(nil) != nil { // The outage is over for all uses.
+			for _, b := range s.breakers {
+				b.done(time.Now(), "", answered, nil, 0)
+			}
+		}
 	case errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrCredentials), errors.Is(err, objectstore.ErrRejected):
 		lifecycle.Wake(s.requestFailed)
 	}
@@ -76,35 +82,6 @@ func (s *shared) observe(err error) {
 func (s *shared) Unavailable() error {
 	if err := s.unavailable.Load(); err != nil {
 		return *err
-	}
-	return nil
-}
-
-// refusal is an upload that has found no room.
-type refusal struct {
-	err error
-	at  time.Time
-}
-
-// refusalLifetime is how long a refusal counts if nothing repeats the upload.
-const refusalLifetime = 10 * time.Minute
-
-// observeRoom keeps the uses apart, because a quota may leave room for a claim, but not for a segment.
-func (l *lane) observeRoom(op string, err error) {
-	switch {
-	case errors.Is(err, objectstore.ErrFull):
-		l.full.Store(&refusal{err: err, at: time.Now()})
-	case err == nil && (op == "put" || op == opComplete):
-		l.full.Store(nil)
-	}
-}
-
-// Full implements objectstore.Monitor.
-func (m *Manager) Full() error {
-	for _, use := range []objectstore.Use{objectstore.ForSegments, objectstore.ForPoints, objectstore.ForClaims} {
-		if r := m.lanes[use].full.Load(); r != nil && time.Since(r.at) < refusalLifetime {
-			return r.err
-		}
 	}
 	return nil
 }

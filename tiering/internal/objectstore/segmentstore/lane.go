@@ -19,14 +19,13 @@ type lane struct {
 	*shared
 	use  objectstore.Use
 	gate *gate
-	// breaker is nil except for segments: the other uses have few callers, which pace themselves.
+	// breaker is nil except for segments and claims: the other uses have few callers, which pace themselves.
 	breaker *breaker
-	// slowness lengthens the timeouts of uploads.
-	slowness atomic.Int32
+	// slowness lengthens the timeouts of uploads, and readSlowness the wait for the first byte of a segment.
+	slowness, readSlowness atomic.Int32
 	// checksumRefusedAt is when the store last took a plain object only without a checksum.
 	checksumRefusedAt atomic.Pointer[time.Time]
-	// full is set while the last upload has found no room.
-	full atomic.Pointer[refusal]
+	room              room
 }
 
 // errStopped marks the error of a Step.
@@ -78,12 +77,18 @@ func (l *lane) doGrowing(ctx context.Context, op, key string, request func(ctx c
 	})
 }
 
-// do is retry with a deadline for each attempt. bytes is how much data the store has to process.
+// do is retry with a deadline for each attempt. bytes is how much data the store has to process. A store that is slow, but
+// available, gets more time after each timeout.
 func (l *lane) do(ctx context.Context, op, key string, bytes int64, request func(context.Context) error) error {
+	timeout := l.timeout(bytes)
 	return l.retry(ctx, op, key, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, l.timeout(bytes))
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return request(ctx)
+		err := request(ctx)
+		if ctx.Err() != nil && l.Unavailable() == nil {
+			timeout = min(2*timeout, l.timeout(bytes)*maxTimeouts)
+		}
+		return err
 	})
 }
 
@@ -154,7 +159,7 @@ func (l *lane) enter(ctx context.Context, op, key string) error {
 	if l.breaker == nil {
 		return nil
 	}
-	if d, ok := l.breaker.allow(time.Now(), key); !ok {
+	if d, ok := l.breaker.allow(time.Now(), op+key); !ok {
 		l.gate.leave(time.Now(), false, false)
 		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: l.circuitOpen(d)}
 	}
@@ -162,7 +167,7 @@ func (l *lane) enter(ctx context.Context, op, key string) error {
 }
 
 // leave releases a request's slot and records its outcome.
-func (l *lane) leave(ctx context.Context, key string, err error) {
+func (l *lane) leave(ctx context.Context, op, key string, err error) {
 	o := answered
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -174,7 +179,7 @@ func (l *lane) leave(ctx context.Context, key string, err error) {
 		l.observe(err)
 	}
 	if l.breaker != nil {
-		l.breaker.done(time.Now(), key, o, err, rand.Float64())
+		l.breaker.done(time.Now(), op+key, o, err, rand.Float64())
 	}
 	l.gate.leave(time.Now(), l.isThrottled(err), err == nil)
 }
@@ -186,8 +191,10 @@ func (l *lane) once(ctx context.Context, op, key string, request func(context.Co
 	begun := time.Now()
 	err := withKind(op, key, request(ctx))
 	l.metrics.requested(l.use, op, err, time.Since(begun))
-	l.leave(ctx, key, err)
-	l.observeRoom(op, err)
+	l.leave(ctx, op, key, err)
+	if err == nil && op == "list" {
+		l.listedAt.Store(new(time.Now()))
+	}
 	return err
 }
 

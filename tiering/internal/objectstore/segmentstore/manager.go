@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -39,6 +41,8 @@ type Config struct {
 	Checksums blob.Checksums
 	// DeleteVersions deletes objects by version id, so that a versioned bucket keeps nothing of them.
 	DeleteVersions bool
+	// Encryption is what the store is asked to encrypt with; empty for nothing.
+	Encryption string
 	// Attempts is the maximum number of attempts per request.
 	Attempts int
 	// RequestTimeout is a request's base timeout; each MinBytesPerSecond of body adds a second.
@@ -103,8 +107,15 @@ type shared struct {
 	// requestFailed wakes Watch; unavailable is what that has found.
 	requestFailed chan struct{}
 	unavailable   atomic.Pointer[error]
-	// noBatchDelete is set once the store is known to lack that request.
-	noBatchDelete atomic.Bool
+	// listedAt is when a listing has last worked.
+	listedAt atomic.Pointer[time.Time]
+	// batchRefusedAt is when the store last deleted objects only one by one.
+	batchRefusedAt atomic.Pointer[time.Time]
+	// encryption is nil before the first test.
+	encryption        atomic.Pointer[encryptionTest]
+	testingEncryption *semaphore.Weighted
+	// breakers are those of the lanes.
+	breakers []*breaker
 }
 
 // Manager is a RemoteStorageManager with an Inventory.
@@ -128,6 +139,7 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 		return nil, err
 	}
 	common := &shared{store: store, config: config, deps: deps, metrics: newMetrics(), requestFailed: make(chan struct{}, 1)}
+	common.testingEncryption = semaphore.NewWeighted(1)
 	lanes := map[objectstore.Use]*lane{}
 	for _, use := range []objectstore.Use{
 		objectstore.ForSegments, objectstore.ForPoints, objectstore.ForClaims, objectstore.ForRelay, objectstore.ForRelaySweep,
@@ -135,7 +147,10 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 		lanes[use] = &lane{shared: common, use: use, gate: newGate(config.RequestConcurrency)}
 	}
 	m := &Manager{lane: lanes[objectstore.ForSegments], lanes: lanes}
-	m.breaker = new(breaker)
+	for _, use := range []objectstore.Use{objectstore.ForSegments, objectstore.ForClaims} {
+		lanes[use].breaker = new(breaker)
+		common.breakers = append(common.breakers, lanes[use].breaker)
+	}
 	m.unregisterMetrics = deps.Metrics.Register(m.collect)
 	return m, nil
 }

@@ -96,6 +96,7 @@ func (m *Manager) Traffic() (t objectstore.Traffic) {
 func (m *Manager) collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_objectstore_request_limit", "Requests that may be in flight.", m.gate.bound())
 	to.Gauge("chancery_objectstore_unavailable", "1 while the object store is unreachable, refuses the credentials or lacks the bucket.", telemetry.OneIf(m.Unavailable() != nil))
+	to.Gauge("chancery_objectstore_unencrypted", "1 while no records are uploaded, because the store ignores rsm.config.sse.", telemetry.OneIf(m.Unencrypted() != nil))
 	for op, o := range m.metrics.ops.All() {
 		for result, n := range o.results.All() {
 			to.Counter("chancery_objectstore_requests_total", "Requests to the object store.", n.Load(), "op", op, "result", result)

@@ -18,8 +18,18 @@ import (
 
 // Put implements objectstore.Objects.
 func (l *lane) Put(ctx context.Context, key string, data []byte) error {
+	if l.use != objectstore.ForRelay {
+		return l.observeUpload(ctx, int64(len(data)), l.putOrFind(ctx, key, data))
+	}
+	if err := l.MayPutRecords(ctx); err != nil {
+		return err
+	}
+	return l.putBytes(ctx, key, data)
+}
+
+func (l *lane) putOrFind(ctx context.Context, key string, data []byte) error {
 	err := l.putBytes(ctx, key, data)
-	if !objectstore.IsRefusal(err) || l.use == objectstore.ForRelay {
+	if !objectstore.IsRefusal(err) {
 		return err
 	}
 	// An earlier attempt may have succeeded without an answer, in a bucket that forbids overwriting.

@@ -98,8 +98,8 @@ func TestVersionsAreDeletedInBatches(t *testing.T) {
 		if left := bucket.Holding(""); errs != nil || !slices.Equal(left, []string{"packs/10.kept"}) {
 			t.Errorf("with the right to list: %t: got %v, and %q is left; want only the other object", mayList, errs, left)
 		}
-		if mayList && requests.Load() != 3 {
-			t.Errorf("got %d requests, want 3", requests.Load())
+		if mayList && requests.Load() != 4 {
+			t.Errorf("got %d requests, want a HEAD, a listing, the deletion, and the listing that checks it", requests.Load())
 		}
 	}
 }

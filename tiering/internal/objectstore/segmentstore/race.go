@@ -113,6 +113,6 @@ func (r *rangeReader) race(ctx context.Context, start int64, data []byte) error 
 	r.m.metrics.ops.Of("get").bytes.Add(int64(got))
 	r.m.metrics.chargeTopic(r.topic, "get", int64(got), 1)
 	cancel() // A failed race does not count against the store: the first request is still being answered.
-	r.m.leave(ctx, r.key, err)
+	r.m.leave(ctx, "get", r.key, err)
 	return err
 }

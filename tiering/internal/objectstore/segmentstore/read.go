@@ -131,11 +131,20 @@ func (r *rangeReader) openOnce() error {
 	}
 	r.request, r.cancel = context.WithCancelCause(r.ctx)
 	cancel := r.cancel
-	r.stall = time.AfterFunc(r.m.config.StallTimeout, func() { cancel(errStalled) })
+	slowness := r.m.readSlowness.Load()
+	timeout := r.m.config.StallTimeout << slowness
+	r.stall = time.AfterFunc(timeout, func() { cancel(errStalled) })
 	r.begun = time.Now()
 	r.got = 0
 	body, size, err := r.m.store.Get(r.request, r.key, r.at, r.end)
-	r.stall.Stop()
+	switch inTime := r.stall.Stop(); {
+	case !inTime && r.m.Unavailable() != nil:
+		r.m.readSlowness.Store(0)
+	case !inTime: // The store may be slow to begin its answers, and would then never be read.
+		r.m.readSlowness.CompareAndSwap(slowness, min(slowness+1, maxSlowness))
+	case err == nil && time.Since(r.begun) < timeout/4:
+		r.m.readSlowness.CompareAndSwap(slowness, max(0, slowness-1))
+	}
 	if err == nil {
 		err = r.checkSize(size)
 		if err != nil {
@@ -164,14 +173,14 @@ func (r *rangeReader) checkSize(size int64) error {
 // finish ends a request and classifies its error.
 func (r *rangeReader) finish(err error) error {
 	if err != nil && errors.Is(context.Cause(r.request), errStalled) {
-		err = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "get", Key: r.key, Err: errStalled}
+		err = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "get", Key: r.key, Err: fmt.Errorf("%w; see rsm.config.read.stall.timeout.ms", errStalled)}
 	}
 	err = withKind("get", r.key, err)
 	r.m.metrics.requested(r.m.use, "get", err, time.Since(r.begun))
 	r.m.metrics.ops.Of("get").bytes.Add(r.got)
 	r.m.metrics.chargeTopic(r.topic, "get", r.got, 1)
 	r.m.races.earn(float64(r.got) / bytesPerRace)
-	r.m.leave(r.ctx, r.key, err)
+	r.m.leave(r.ctx, "get", r.key, err)
 	r.cancel(nil)
 	return err
 }

@@ -89,6 +89,16 @@ func (c *checker) isListed(ctx context.Context, key string) (listed bool, err er
 	return listed, err
 }
 
+// tryEncryption reports whether a cluster would upload records.
+func (c *checker) tryEncryption(ctx context.Context) bool {
+	if c.Config.S3.SSE == "" {
+		return true
+	}
+	err := c.manager.TestEncryption(ctx)
+	c.note("encryption", "", Failed, err)
+	return !errors.Is(err, objectstore.ErrUnencrypted)
+}
+
 // copySegment uses the configured storage class and the fallbacks for missing features, and reads the copy back.
 func (c *checker) copySegment(ctx context.Context, size int64) error {
 	log := make([]byte, size)

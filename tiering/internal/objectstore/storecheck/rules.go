@@ -87,15 +87,22 @@ func (c *checker) judgeRule(r blob.Rule) {
 	}
 	detail := fmt.Sprintf("rule %q %s under %q", r.ID, cmp.Or(strings.Join(actions, " and "), "removes no object"), r.Prefix)
 	destroys := r.Expires || slices.ContainsFunc(r.Classes, blob.IsArchiveClass)
+	inDoubt := slices.ContainsFunc(r.Classes, func(class string) bool { return !blob.IsReadableClass(class) })
 	result := OK
 	for _, f := range c.foldersOf(r) {
-		if destroys && f.name != relayFolder && result != Failed { // The relay's objects are needed only for seconds.
+		switch {
+		case f.name == relayFolder, result == Failed: // The relay's objects are needed only for seconds.
+		case destroys:
 			result = f.ifBroken
+		case inDoubt:
+			result = Warning
 		}
 	}
 	coversFolder := slices.ContainsFunc(c.folders(), func(f folder) bool { return strings.HasPrefix(c.root(f.name), r.Prefix) })
 	switch {
 	case result == OK:
+	case !destroys:
+		detail += "; remove the rule unless the store serves objects of that class at once, under the same keys"
 	case c.anyCluster && !coversFolder:
 		result = Warning
 		detail += ", which destroys history if that is this cluster's id; remove the rule, or check again with --set cluster.id=ID"

@@ -100,9 +100,14 @@ func Run(ctx context.Context, o Options) ([]Finding, error) {
 	for _, f := range c.folders() {
 		c.tryFolder(ctx, f)
 	}
-	c.note("copy a segment", "", Failed, c.copySegment(ctx, smallSegmentBytes))
+	takesRecords := o.Name == stores.Dir || c.tryEncryption(ctx)
+	if takesRecords {
+		c.note("copy a segment", "", Failed, c.copySegment(ctx, smallSegmentBytes))
+	}
 	if o.Name != stores.Dir {
-		c.note("copy a large segment", "", Failed, c.copySegment(ctx, largeSegmentBytes))
+		if takesRecords {
+			c.note("copy a large segment", "", Failed, c.copySegment(ctx, largeSegmentBytes))
+		}
 		c.tryUploads(ctx)
 		c.tryVersions(ctx)
 		c.readRules(ctx)

@@ -110,6 +110,7 @@ func TestOnlyRulesThatDestroyNeededObjectsFail(t *testing.T) {
 		{blob.Rule{Expires: true}, Failed},
 		{blob.Rule{Prefix: "v1/c/0", Classes: []string{"STANDARD_IA", "GLACIER"}}, Failed},
 		{blob.Rule{Classes: []string{"GLACIER_IR"}, ExpiresVersions: true}, OK},
+		{blob.Rule{Classes: []string{"CLOUDTIER"}}, Warning},
 		{blob.Rule{Prefix: "relay/", Expires: true}, OK},
 		{blob.Rule{Prefix: "v1/another/", Expires: true}, OK},
 		{blob.Rule{Prefix: "rec", Expires: true}, Warning},
@@ -139,6 +140,26 @@ func TestEveryTransitionOfARuleForSomeClusterIsSeen(t *testing.T) {
 	settings := fmt.Sprintf("bucket=bucket endpoint=%s access.key=%s secret.key=%s", proxy.Endpoint, s3.AccessKey, s3.SecretKey)
 	for _, client := range []string{"s3", "minio"} {
 		expect(t, client, settings, false, `lifecycle warning  rule "save" moves objects to GLACIER`, "cluster.id=ID")
+	}
+}
+
+func TestExternalStore(t *testing.T) {
+	var settings string
+	for key, value := range s3.External(t) {
+		settings += " " + key + "=" + value
+	}
+	if settings == "" {
+		t.Skip("CHANCERY_TEST_STORE is not set")
+	}
+	for _, client := range []string{"s3", "minio"} {
+		t.Run(client, func(t *testing.T) { expect(t, client, settings, false) })
+	}
+}
+
+func TestIgnoredEncryptionFails(t *testing.T) {
+	server := s3.NewSimulated(t, s3.Latency{})
+	for _, client := range []string{"s3", "minio"} {
+		expect(t, client, "bucket=bucket access.key=a secret.key=b sse=AES256 endpoint="+server.Endpoint, true, "encryption failed", "rsm.config.sse=AES256")
 	}
 }
 

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -29,18 +29,12 @@ func bucketAt(endpoint string) map[string]string {
 
 // TestExternalStore runs the contract against a store of your own; see docs/reference/object-stores.md.
 func TestExternalStore(t *testing.T) {
-	given := os.Getenv("CHANCERY_TEST_STORE")
-	if given == "" {
+	given := s3.External(t)
+	if given == nil {
 		t.Skip("CHANCERY_TEST_STORE is not set")
 	}
 	settings := bucketAt("")
-	for pair := range strings.FieldsSeq(given) {
-		key, value, _ := strings.Cut(pair, "=")
-		settings[key] = value
-	}
-	if settings["endpoint"] == "" {
-		t.Fatal("CHANCERY_TEST_STORE has no endpoint=URL")
-	}
+	maps.Copy(settings, given)
 	for _, client := range []string{"s3", "minio"} {
 		t.Run(client, func(t *testing.T) {
 			storetest.Run(t, func(t *testing.T) objectstore.Manager {
@@ -130,7 +124,14 @@ func TestVersionedBucket(t *testing.T) {
 			var log bytes.Buffer
 			settings := bucketAt(server.URL)
 			settings["delete.versions"] = setting
-			errs := openLogging(t, client, settings, &log).DeleteObjects(t.Context(), []string{"key"})
+			m := openLogging(t, client, settings, &log)
+			if err := m.Objects(objectstore.ForPoints).Put(t.Context(), "key", nil); err != nil || log.Len() > 0 {
+				t.Errorf("%s: got %v and the log %q, want no conclusion from the version of an upload", client, err, log.String())
+			}
+			if _, err := m.Objects(objectstore.ForPoints).Head(t.Context(), "key"); err != nil {
+				t.Error(err)
+			}
+			errs := m.DeleteObjects(t.Context(), []string{"key"})
 			if errs != nil || int(versions.Load()) != want.left || strings.Count(log.String(), "is versioned") != want.warnings {
 				t.Errorf("%s, delete.versions=%s: errors %v, %d versions left, log %q; want %+v", client, setting, errs, versions.Load(), log.String(), want)
 			}

@@ -35,6 +35,8 @@ func Open(ctx context.Context, name string, config *Config, deps segmentstore.De
 		managed.Layout = segmentobject.ByTopicName
 		managed.PutDollars = 0
 		managed.GetDollars = 0
+	} else {
+		managed.Encryption = config.S3.SSE
 	}
 	m, err := segmentstore.New(store, managed, deps)
 	if err != nil {
