@@ -85,6 +85,17 @@ scenario("a topic is read as a table, and its usage names the writer and that re
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375);
 });
 
+scenario("Follow keeps its filter and its rows", async (page) => {
+  await page.goto("/topics/prices/records?q=plum");
+  await click(page, "Follow");
+  for (const value of ["plum 1", "fig", "plum 2"]) {
+    await page.request.post("/topics/prices/send", { form: { key: "k", value, anyway: "" } });
+    if (value !== "fig") await shows(page, value);
+  }
+  assert.deepEqual(await page.locator("td.value summary").allTextContents(), ["plum 2", "plum 1"]);
+  await inspect(page, "follow");
+});
+
 scenario("a search fixes a relative time, and a saved search keeps it", async (page) => {
   await page.goto("/topics/orders/records");
   await page.getByLabel("From", { exact: true }).fill("-10m");
