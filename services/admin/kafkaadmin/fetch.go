@@ -143,7 +143,9 @@ func (f *Fetched) Rewind() int64 {
 // Sizes returns the bytes of all batches as they were sent, and those of the first.
 func (f *Fetched) Sizes() (all, first int) {
 	all = len(f.response.RecordBatches)
-	if it := recordbatch.Iterate(f.response.RecordBatches); it.Next() && it.Next() {
+	it := recordbatch.Iterate(f.response.RecordBatches)
+	it.Next()
+	if it.Next() {
 		return all, it.Position()
 	}
 	return all, all

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
@@ -53,6 +54,31 @@ func TestSearchAndFollow(t *testing.T) {
 		slices.Reverse(backward)
 		if !slices.Equal(got, places) || !slices.Equal(backward, places) {
 			t.Errorf("got %v, and backward %v; want the order of time", got, backward)
+		}
+	})
+	t.Run("aborted records and markers are passed over", func(t *testing.T) {
+		c.topic("ledger", 3)
+		producer := c.NewClient(kgo.TransactionalID("ledger"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		var want []string
+		for round := range 8 {
+			var batch []*kgo.Record
+			for i := range 70 {
+				batch = append(batch, &kgo.Record{Topic: "ledger", Partition: int32(i % 3), Timestamp: began.Add(time.Duration(70*round+i) * time.Second)})
+			}
+			commits := round%3 != 1
+			check(t, producer.BeginTransaction())
+			check(t, producer.ProduceSync(t.Context(), batch...).FirstErr())
+			check(t, producer.EndTransaction(t.Context(), kgo.TransactionEndTry(commits)))
+			if commits {
+				want = append(want, lists.Map(batch, func(r *kgo.Record) string { return fmt.Sprint(r.Partition, "/", r.Offset) })...)
+			}
+		}
+		v := visit(t, c.url, nil)
+		got := v.pagedRows("/topics/ledger/records?from=start")
+		backward := v.pagedRows("/topics/ledger/records")
+		slices.Reverse(backward)
+		if !slices.Equal(got, want) || !slices.Equal(backward, want) {
+			t.Errorf("got %v, and backward %v; want %v", got, backward, want)
 		}
 	})
 	t.Run("a relative time is fixed", func(t *testing.T) {
