@@ -22,22 +22,21 @@ func TestTheRunbookFreesAFullGarage(t *testing.T) {
 	b := bucketOf(t, s3.StartGarage(t, 4<<20))
 	s, _, all := b.single()
 	s.create("clicks", 1, tiered...)
-	write := func(topic string, records int) {
+	write := func(records int) {
 		for range records {
 			value := make([]byte, 400_000)
 			rand.Read(value)
-			s.write(topic, "k="+base64.StdEncoding.EncodeToString(value))
+			s.write("clicks", "k="+base64.StdEncoding.EncodeToString(value))
 		}
 	}
-	write("clicks", 3)
+	write(3)
 	s.awaitRemote("clicks")
 	s.awaitPoint()
 	kept := b.objects(".seg")
 	if len(kept) == 0 {
 		t.Fatal("the bucket has no segment")
 	}
-	s.create("orders", 1)
-	write("orders", 6) // A point has room for these only without the segments.
+	write(16) // Once these have expired, points fit again, but the older ones keep the segments.
 	wait.Until(t, "diagnose to quote the store, and to offer that it is full", func() error {
 		if out, _ := s.try("diagnose"); !strings.Contains(out, "may be full") || !strings.Contains(out, "quota") {
 			return errors.New(out)

@@ -18,8 +18,9 @@ var errDiscarded = errors.New("all points have been discarded on request; the ne
 func (w *Writer) CheckDiscard() error {
 	var failure error
 	w.update(func() { failure = w.failure })
-	if !objectstore.IsRefusal(failure) && !errors.Is(failure, errDiscarded) {
-		return errors.New("the recovery points are kept, because the store does not refuse new ones; see 'chancery recovery status'")
+	// A quota may leave room for small points, but not for segments. The older points then keep what has expired.
+	if !objectstore.IsRefusal(failure) && !errors.Is(failure, errDiscarded) && w.Segments.Full() == nil {
+		return errors.New("the recovery points are kept, because the store does not refuse new ones, nor segments; see 'chancery recovery status'")
 	}
 	image := w.Metadata.Image()
 	for id, state := range image.Mirrors().Topics() {
