@@ -33,12 +33,16 @@ func acls(r *request) (*page, error) {
 	kafkaadmin.SortACLsAsShown(r.tenants, rows)
 	return &page{Template: "acls", Title: "ACLs", Data: fields{
 		"Disabled": disabled, "Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": !disabled && r.clusterRights().Alter,
-		"OmitsTenants": !disabled && r.admin.HasTenantACLs(r.Context()),
+		"OmitsTenants": !disabled && r.FormValue("user") == "" && r.admin.HasTenantACLs(r.Context()),
 	}}, nil
 }
 
 // searchedACLs returns the user's own rules. The operator also gets those of a tenant that the search names.
 func (r *request) searchedACLs() ([]kafkaadmin.ACL, error) {
+	if user := r.FormValue("user"); user != "" {
+		everyone := tenant.PrefixOf(user).Add("*")
+		return r.admin.ACLs(r.Context(), kafkaadmin.ACL{Principal: "User:" + user}, kafkaadmin.ACL{Principal: "User:" + everyone})
+	}
 	all, err := r.admin.ACLs(r.Context())
 	if err != nil || r.tenant != "" {
 		return all, err

@@ -34,7 +34,7 @@ func measures() []measure {
 		{"replicas", "Replicas", func(l balance.Load) float64 { return float64(l.Replicas) }, formatCount},
 		{"bytes", "Data", func(l balance.Load) float64 { return float64(l.Bytes) }, formatBytes},
 		{"leaders", "Leaders", func(l balance.Load) float64 { return float64(l.Leaders) }, formatCount},
-		{"traffic", "Traffic", func(l balance.Load) float64 { return l.LeaderBytesPerSec }, func(v any) string { return formatBytes(v) + "/s" }},
+		{"traffic", "Traffic", func(l balance.Load) float64 { return l.LeaderBytesPerSec }, formatByteRate},
 	}
 }
 
@@ -79,7 +79,7 @@ func balancer(r *request) (*page, error) {
 	planned := lists.Sum(status.Planned, func(t balance.Total) int { return t.Moves })
 	return &page{Template: "balance", Title: "Balance", Data: fields{
 		"Status": status, "Planned": planned, "Running": paginate(r, status.Running, nil), "Picture": draw(&status, shown),
-		"Measures": all, "Shown": shown, "May": r.clusterRights(),
+		"BytesToCopy": status.BytesToCopy(), "Measures": all, "Shown": shown, "May": r.clusterRights(),
 	}}, nil
 }
 

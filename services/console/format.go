@@ -18,20 +18,21 @@ import (
 	"chancery.example/chancery.git/services/base/units"
 )
 
+// unknown stands for a figure that nobody has reported. A figure that is zero is never shown like this.
 const unknown = "–"
 
 func templateFuncs() template.FuncMap {
 	return template.FuncMap{
 		"count": formatCount, "bytes": formatBytes, "rate": formatRate, "seconds": formatSeconds, "time": formatTime, "plural": plural,
-		"byteRate": func(v any) string { return formatBytes(v) + "/s" },
-		"millis":   func(v any) string { return formatSeconds(number(v) / 1000) },
-		"percent":  func(part, whole any) string { return fmt.Sprintf("%.0f%%", 100*share(part, whole)) },
-		"moment":   func(t time.Time) string { return t.UTC().Format(time.DateTime) },
-		"name":     func(s string) template.HTML { return markedName(clip(s, 300)) },
-		"list":     func(items ...any) []any { return items },
-		"since":    func(t time.Time) string { return formatSeconds(max(0, time.Since(t).Seconds())) },
-		"sinceMs":  func(ms int64) string { return formatSeconds(max(0, time.Since(time.UnixMilli(ms)).Seconds())) },
-		"bar":      bar, "largest": largest, "plotThroughput": plotThroughput, "tone": tone, "gloss": gloss, "join": strings.Join,
+		"byteRate": formatByteRate, "atLeast": atLeast, "purpose": purposeTitle,
+		"millis":  func(v any) string { return formatSeconds(number(v) / 1000) },
+		"percent": func(part, whole any) string { return fmt.Sprintf("%.0f%%", 100*share(part, whole)) },
+		"moment":  func(t time.Time) string { return t.UTC().Format(time.DateTime) },
+		"name":    func(s string) template.HTML { return markedName(clip(s, 300)) },
+		"list":    func(items ...any) []any { return items },
+		"since":   func(t time.Time) string { return formatSeconds(max(0, time.Since(t).Seconds())) },
+		"sinceMs": func(ms int64) string { return formatSeconds(max(0, time.Since(time.UnixMilli(ms)).Seconds())) },
+		"bar":     bar, "largest": largest, "plotThroughput": plotThroughput, "tone": tone, "gloss": gloss, "join": strings.Join,
 		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
 		"split": strings.Split, "shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam, "saturation": diagnose.DescribeSaturation,
@@ -78,6 +79,24 @@ func formatBytes(v any) string {
 		return unknown
 	}
 	return phrase.Size(n)
+}
+
+func formatByteRate(v any) string {
+	if number(v) < 0 {
+		return unknown
+	}
+	return formatBytes(v) + "/s"
+}
+
+// atLeast takes a sum and its text. If a part of the cluster has not contributed, the sum is only a lower bound, and zero says nothing.
+func atLeast(incomplete, sum any, text string) string {
+	switch isIncomplete, _ := template.IsTrue(incomplete); {
+	case !isIncomplete:
+		return text
+	case number(sum) <= 0:
+		return unknown
+	}
+	return "≥ " + text
 }
 
 func formatSeconds(v any) string {

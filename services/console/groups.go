@@ -25,13 +25,17 @@ func groups(r *request) (*page, error) {
 		}
 		return byName(a, b)
 	})
-	return &page{Template: "groups", Title: "Groups", Data: fields{"Result": result, "Table": paginate(r, rows, orders[row]{
+	return &page{Template: "groups", Title: "Groups", Data: fields{"Result": result, "UnknownLag": unknownLagOf(rows), "Table": paginate(r, rows, orders[row]{
 		"name":    byName,
 		"state":   by(func(g row) string { return g.State }),
 		"members": by(func(g row) int { return g.Members }),
 		"lag":     by(func(g row) int64 { return g.Records }),
 		"behind":  by(func(g row) float64 { return g.Seconds }),
 	})}}, nil
+}
+
+func unknownLagOf(groups []report.GroupLag) []string {
+	return kafkaadmin.UnknownLagNote(slices.ContainsFunc(groups, func(g report.GroupLag) bool { return g.Unknown > 0 }))
 }
 
 func group(r *request) (*page, error) {
@@ -43,6 +47,10 @@ func group(r *request) (*page, error) {
 		return nil, err
 	}
 	p := &page{Template: "group", Title: clip(r.shown(name), 300), Data: fields{"Group": g, "Err": err, "Diagnosis": diagnosis, "May": r.groupRights(name)}}
+	blocked := g.BlockedTopics()
+	p.Data["Blockers"] = r.loadBlockers(blocked...)
+	p.Data["Blocked"] = len(blocked) > 0
+	p.Data["UnknownLag"] = kafkaadmin.UnknownLagNote(g.LacksLag())
 	p.Data["Clients"] = lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID })
 	type row = kafkaadmin.GroupOffset
 	switch tab := r.FormValue("tab"); {

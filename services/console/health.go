@@ -22,6 +22,9 @@ func loadReport[T any](r *request, kind report.Kind[T], q report.Query) *panel[r
 	})
 }
 
+// lacks reports whether a part of a report, or all of it, has not arrived.
+func lacks[T any](p *panel[report.Result[T]]) bool { return p.Err != nil || len(p.Value.Missing) > 0 }
+
 func (r *request) loadDiagnosis(timeout time.Duration, o diagnose.Options) *panel[*diagnose.Diagnosis] {
 	o.Tenants = r.tenants
 	return load(r, func(admin *kafkaadmin.Admin) (*diagnose.Diagnosis, error) {
@@ -82,6 +85,8 @@ func health(r *request) (*page, error) {
 	})
 	r.loading.Wait()
 	data := fields{"Cluster": r.console.deps.ClusterID(), "Diagnosis": diagnosis, "Throughput": throughput, "Services": services}
+	data["LagIncomplete"] = diagnosis.Value == nil || diagnosis.Value.LagsIncomplete
+	data["HotIncomplete"] = diagnosis.Value == nil || diagnosis.Value.LoadsIncomplete
 	if samples := lists.Flat(loads.Value.Rows, func(g report.Gateway) []report.GatewaySample { return g.History }); len(samples) > 0 {
 		data["Plots"] = []*plot{plotLatency(samples), plotErrors(samples)}
 		data["Unplotted"] = loads.Value.Missing

@@ -50,7 +50,7 @@ func mirrorPartitions(r *request) (*page, error) {
 	}
 	type row = *report.Copy
 	rows := lists.Map(m.Copies, func(c report.Copy) row { return &c })
-	table := paginate(r, rows, orders[row]{"lag": by(row.LagRecords)})
+	table := paginate(r, rows, orders[row]{"lag": by(row.CurrentLag)})
 	return &page{Template: "mirror", Title: r.shown(m.Name), Data: fields{"Mirror": m, "Missing": missing, "Table": table, "May": r.topicRights(m.Name)}}, nil
 }
 

@@ -5,33 +5,52 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
+
+// nodeRow is a storage node. Silent means that it has not answered, although it is not fenced.
+type nodeRow struct {
+	kafkaadmin.Node
+	Silent bool
+}
 
 func nodes(r *request) (*page, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
 	defer cancel()
-	defer r.loading.Wait() // The panels need the context.
-	return &page{Template: "nodes", Title: "Nodes and disks", Data: fields{
-		"Nodes": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.Node, error) { return admin.Nodes(ctx) }),
-		"Disks": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.LogDir, error) { return admin.LogDirs(ctx) }),
+	listed := load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.Node, error) { return admin.Nodes(ctx) })
+	disks := load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.LogDir, error) { return admin.LogDirs(ctx) })
+	processes := load(r, func(admin *kafkaadmin.Admin) (kafkaadmin.Processes, error) { return admin.Processes(ctx), nil })
+	quorum := load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.QuorumMember, error) {
+		members, err := admin.Quorum(ctx)
+		return slices.DeleteFunc(members, func(m kafkaadmin.QuorumMember) bool { return m.Role == "observer" }), err
+	})
+	data := fields{
+		"Nodes": listed, "Disks": disks, "Processes": processes, "Quorum": quorum,
 		"Moves": load(r, func(admin *kafkaadmin.Admin) (*table[kafkaadmin.Move], error) {
 			moves, err := admin.Reassignments(ctx)
 			slices.SortStableFunc(moves, byShownName(r, func(m kafkaadmin.Move) string { return m.Topic }))
 			return paginate(r, moves, nil), err
 		}),
-		"Quorum": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.QuorumMember, error) {
-			members, err := admin.Quorum(ctx)
-			return slices.DeleteFunc(members, func(m kafkaadmin.QuorumMember) bool { return m.Role == "observer" }), err
-		}),
-		"Processes": load(r, func(admin *kafkaadmin.Admin) (kafkaadmin.Processes, error) { return admin.Processes(ctx), nil }),
-		"Lagging":   loadReport(r, report.LaggingReplicas, report.Query{Limit: topRows}),
-		"Services":  loadReport(r, report.Services, report.Query{}),
-		"Links":     loadReport(r, report.Reachability, report.Query{}),
-		"Names":     r.gatewayNames(),
-		"May":       r.clusterRights(),
-	}}, nil
+		"Lagging":  loadReport(r, report.LaggingReplicas, report.Query{Limit: topRows}),
+		"Services": loadReport(r, report.Services, report.Query{}),
+		"Links":    loadReport(r, report.Reachability, report.Query{}),
+		"Names":    r.gatewayNames(),
+		"May":      r.clusterRights(),
+	}
+	r.loading.Wait()
+	processes.Value.AddDrains(listed.Value)
+	data["Rows"] = lists.Map(listed.Value, func(n kafkaadmin.Node) nodeRow {
+		hasAnswered := slices.ContainsFunc(disks.Value, func(d kafkaadmin.LogDir) bool { return d.Node == n.ID })
+		return nodeRow{n, !n.Fenced && !hasAnswered && isOutage(disks.Err)}
+	})
+	// Without an active controller nothing is fenced, so dead processes would show as running.
+	data["StatesUnknown"] = isOutage(quorum.Err)
+	return &page{Template: "nodes", Title: "Nodes and disks", Data: data}, nil
 }
+
+// isOutage tells a failure from a missing permission.
+func isOutage(err error) bool { return err != nil && deniedOn(err) == "" }
 
 func electLeaders(r *request) (*page, error) {
 	elected, err := r.admin.ElectLeaders(r.Context(), false)

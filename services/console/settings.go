@@ -35,6 +35,24 @@ func (s setting) Meaning() string {
 	return ""
 }
 
+// Editable reports whether the cluster takes a new value for the owner. It takes some keys only for one node, or for one listener.
+func (s setting) Editable() bool {
+	if s.ReadOnly || s.Owner.Kind != kafkaadmin.ClusterResource || s.Source == kafkaadmin.ClusterResource {
+		return !s.ReadOnly
+	}
+	d := configdef.Lookup(configdef.BrokerResource, s.Name)
+	return d != nil && d.Name == s.Name && d.Mode == configdef.ClusterWide
+}
+
+// OtherReaders names the other services that take this setting from files of their own. The value here is the storage nodes'.
+func (s setting) OtherReaders() string {
+	scope := configdef.ScopeOf(s.Name)
+	if s.Owner.Kind == kafkaadmin.TopicResource || s.Source == kafkaadmin.ClusterResource || scope.Kind == configdef.ClusterScope {
+		return ""
+	}
+	return (scope.ReadBy &^ configdef.Storaged).String()
+}
+
 // Unit is what the setting's number counts.
 func (s setting) Unit() units.Unit { return units.Of(s.Name) }
 

@@ -52,6 +52,12 @@ func TestRareRows(t *testing.T) {
 	}{
 		{"nodes", "3 KiB", fields{"Moves": fields{"Value": paginate(r, []kafkaadmin.Move{{From: []int32{1}, BytesLeft: new(int64(3072))}}, nil)}}},
 		{"nodes", "out of sync", fields{"Lagging": reported(report.ReplicaLag{})}},
+		{"nodes", "hear from it.\">down", fields{"Quorum": fields{"Value": []kafkaadmin.QuorumMember{{Role: "follower"}}}, "Processes": fields{"Value": kafkaadmin.Processes{}}}},
+		{"zones", "<dt>Remote reads</dt>", fields{
+			"Total": 1.0, "Purposes": []report.ZoneFlow{{Purpose: report.ZoneColdRead}}, "Table": paginate(r, []report.ZoneFlow{{}}, nil),
+		}},
+		{"tiering", "<small>1 segment to delete", tiers(report.TierState{DeleteLagSegments: 5, FailedCopies: 4})},
+		{"tiering", "≥ 3 KiB", tiers(report.TierState{RemoteBytes: 3072}, report.TierState{RemoteBytes: -1})},
 		{"nodes", "offline", fields{"Disks": fields{"Value": []kafkaadmin.LogDir{{Error: "I/O error"}}}}},
 		{"tenant", "3 KiB", fields{"Row": tenantRow{}, "Bill": reported(report.BillLine{BytesIn: 3072})}},
 		{"transactions", "/0/7\">Abort", fields{"Open": reported(report.OpenTransaction{StartOffset: 7, Late: true})}},
@@ -59,7 +65,7 @@ func TestRareRows(t *testing.T) {
 		{"groups", "é…" + strings.Repeat("é", 17) + "7</a>", listing(strings.Repeat("é", 100) + "7")},
 		{"groups", "cannot be listed", fields{"Result": report.Result[report.GroupLag]{Missing: []string{"down"}}, "Table": paginate[report.GroupLag](r, nil, nil)}},
 		{"tenant", "5 KiB", fields{"Row": tenantRow{}, "Bill": reported(report.BillLine{CrossZoneBytes: report.ZoneBytes{2048, 3072}})}},
-		{"zones", "<td>copy</td><td>a</td><td>&lt;b&gt;</td>", fields{
+		{"zones", "<td>Uploads</td><td>a</td><td>&lt;b&gt;</td>", fields{
 			"Total": 1.0, "Purposes": []report.ZoneFlow{{Purpose: report.ZoneCopy}},
 			"Table": paginate(r, []report.ZoneFlow{{Topic: "t", Purpose: report.ZoneCopy, Zone: "a", PeerZone: "<b>", BytesPerSecond: 1}}, nil),
 		}},

@@ -17,6 +17,8 @@ const billDays = 30
 type tenantRow struct {
 	report.Tenant
 	In, Out, Local, Remote, Connections int64
+	// LocalIncomplete means that Local is a lower bound.
+	LocalIncomplete bool
 	// Nearest is the limit of which the largest share is in use; zero if none is in use.
 	Nearest report.Usage
 	// Throttle is the limit that has last delayed the tenant, and Throttled says that it did so within report.RateWindow.
@@ -47,6 +49,7 @@ func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Th
 		for _, u := range usageOf[t.Name] {
 			if l, known := tenant.LimitOf(u.Key); known {
 				used[l] = u.Used
+				row.LocalIncomplete = row.LocalIncomplete || l == tenant.LocalBytes && u.AtLeast
 			}
 			if usedShare(u) > usedShare(row.Nearest) {
 				row.Nearest = u
@@ -81,7 +84,7 @@ func tenants(r *request) (*page, error) {
 	all := tenantRows(listed.Value.Rows, usage.Value.Rows, throttles.Value.Rows, r.now)
 	rows := matching(r, all, func(t row) string { return t.Name + " " + t.State() })
 	return &page{Template: "tenants", Title: "Tenants", Data: fields{
-		"Count": len(all), "Throttles": throttles, "MayChange": r.mayChangeTenants(),
+		"Count": len(all), "Missing": usage.Value.Missing, "Throttles": throttles, "MayChange": r.mayChangeTenants(),
 		"Table": paginate(r, rows, orders[row]{
 			"name":      by(func(t row) string { return t.Name }),
 			"state":     by(row.State),
@@ -132,6 +135,7 @@ func tenantOverview(r *request, name string) (*page, error) {
 		delete(settings, u.Key)
 	}
 	data["Settings"] = settings
+	data["Missing"] = usage.Value.Missing
 	return &page{Template: "tenant", Title: "Tenant " + name, Data: data}, nil
 }
 

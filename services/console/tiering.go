@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,6 +35,10 @@ func tierStatusOf(s report.TierState) tierStatus {
 		return tierStatus{"warning", "failed " + plural(s.Failures, "time"), why}
 	case s.CannotDelete || s.NotOwner != "":
 		return tierStatus{"warning", "cannot delete", cmp.Or(s.NotOwner, why)}
+	case !s.Measured():
+		return tierStatus{"warning", "unknown", why}
+	case s.Deleted:
+		return tierStatus{"info", "being deleted", ""}
 	case s.Check.Overdue:
 		return tierStatus{"warning", "check overdue", s.Check.Unchecked}
 	case s.Reason == report.UntieredReason:
@@ -47,8 +52,11 @@ func tierStatusOf(s report.TierState) tierStatus {
 // tierRow sums up some partitions, and has the name of the first.
 type tierRow struct {
 	report.TopicPartition
-	Status                                        tierStatus
-	RemoteBytes, Segments, WaitingBytes, ToDelete int64
+	Status tierStatus
+	// Deleted means that the topic is gone. Incomplete means that the sums leave out partitions whose figures are unknown.
+	Deleted, Incomplete bool
+	// RemoteBytes includes KeptBytes, which belong to no log any more and are still in the store.
+	RemoteBytes, KeptBytes, Segments, WaitingBytes, ToDelete int64
 	// HistorySeconds is the age of the oldest remote segment, or -1.
 	HistorySeconds float64
 	Check          report.CheckSummary
@@ -59,18 +67,37 @@ type tierRow struct {
 	RetentionSeconds float64
 }
 
+// ShownBytes is the size of a topic's history, or what is left of a deleted topic.
+func (t tierRow) ShownBytes() int64 {
+	if t.Deleted {
+		return t.RemoteBytes
+	}
+	return t.RemoteBytes - t.KeptBytes
+}
+
 func sumTiers(partitions []report.TierState, now time.Time) tierRow {
 	row := tierRow{HistorySeconds: -1, Check: report.SummarizeChecks(partitions)}
 	for _, p := range partitions {
 		row.TopicPartition = cmp.Or(row.TopicPartition, p.TopicPartition)
-		row.RemoteBytes += p.RemoteBytes
-		row.Segments += p.RemoteSegments
-		row.WaitingBytes += p.CopyLagBytes
-		row.ToDelete += p.DeleteLagSegments
+		row.Deleted = p.Deleted
 		if status := tierStatusOf(p); status.severity() > row.Status.severity() {
 			row.Status = status
 		}
-		if p.OldestMs > 0 {
+		if !p.Measured() {
+			row.Incomplete = true
+			continue
+		}
+		toDelete := p.DeleteLagSegments - p.FailedCopies
+		row.RemoteBytes += p.RemoteBytes + p.KeptBytes
+		row.KeptBytes += p.KeptBytes
+		row.Segments += p.RemoteSegments
+		row.WaitingBytes += p.CopyLagBytes
+		row.ToDelete += toDelete
+		if p.Deleted {
+			row.KeptBytes += p.RemoteBytes
+			// An instance of release 1.0 counts what it keeps, but does not weigh it.
+			row.Incomplete = row.Incomplete || toDelete > 0 && p.RemoteBytes+p.KeptBytes == 0
+		} else if p.OldestMs > 0 {
 			row.HistorySeconds = max(row.HistorySeconds, 0, now.Sub(time.UnixMilli(p.OldestMs)).Seconds())
 		}
 	}
@@ -87,7 +114,7 @@ func (r *request) tierTable(rows []tierRow) *table[tierRow] {
 	return paginate(r, rows, orders[tierRow]{
 		"name":    byName,
 		"history": by(func(t tierRow) float64 { return t.HistorySeconds }),
-		"remote":  by(func(t tierRow) int64 { return t.RemoteBytes }),
+		"remote":  by(tierRow.ShownBytes),
 		"waiting": by(func(t tierRow) int64 { return t.WaitingBytes }),
 		"checked": by(func(t tierRow) int64 { return -t.Check.Oldest.Unix() }),
 	})
@@ -99,17 +126,18 @@ func tiering(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	topicOf := func(s report.TierState) string { return s.Topic }
-	partitions := matching(r, result.Rows, topicOf)
+	partitions := matching(r, result.Rows, func(s report.TierState) string { return s.Topic })
 	var rows []tierRow
-	for _, ofOneTopic := range lists.Group(partitions, topicOf) {
+	for _, ofOneTopic := range lists.Group(partitions, func(s report.TierState) string { return s.Topic + " " + s.TopicID }) {
 		rows = append(rows, sumTiers(ofOneTopic, r.now))
 	}
+	slices.SortFunc(rows, by(func(t tierRow) string { return fmt.Sprint(t.Deleted, t.RemoteBytes) })) // It orders topics of one name.
+	living := len(lists.Filter(rows, func(t tierRow) bool { return !t.Deleted }))
 	t := r.tierTable(rows)
-	r.describeTiered(t.Rows)
+	result.Missing = append(result.Missing, r.describeTiered(t.Rows)...)
 	r.loading.Wait()
 	return &page{Template: "tiering", Title: "Tiering", Data: fields{
-		"Result": result, "Total": sumTiers(partitions, r.now), "Table": t, "Plots": plotStores(stores.Value.Rows),
+		"Living": living, "Result": result, "Total": sumTiers(partitions, r.now), "Table": t, "Plots": plotStores(stores.Value.Rows),
 		"Locations": distinctTexts(stores.Value.Rows, func(s report.Store) string { return s.Location }),
 		"Failures":  storeFailures(stores.Value.Rows),
 	}}, nil
@@ -125,17 +153,23 @@ func distinctTexts(stores []report.Store, text func(report.Store) string) []stri
 
 // describeTiered adds the local size and the retention to the topics of one page. Both stay unknown if the user may not see them,
 // and for a deleted topic whose segments are still in the store.
-func (r *request) describeTiered(rows []tierRow) {
-	if len(rows) == 0 {
-		return
+func (r *request) describeTiered(rows []tierRow) (missing []string) {
+	names := lists.Pick(rows, func(t tierRow) (string, bool) { return t.Topic, !t.Deleted })
+	if len(names) == 0 {
+		return nil
 	}
-	names := lists.Map(rows, func(t tierRow) string { return t.Topic })
 	configs, _ := r.admin.ConfigsOf(r.Context(), kafkaadmin.TopicResource, names, "cleanup.policy", "retention.ms", "retention.bytes")
 	topics, _ := r.admin.Topics(r.Context(), names...)
-	r.admin.Measure(r.Context(), topics)
-	sizes := lists.Index(topics, func(t kafkaadmin.Topic) (string, *int64) { return t.Name, t.SizeBytes })
+	sizes, err := r.admin.LocalSizes(r.Context(), topics)
+	missing = kafkaadmin.OfflineNote(topics)
+	if isOutage(err) {
+		missing = append(missing, "some local sizes are unknown: "+err.Error())
+	}
 	for i := range rows {
 		row := &rows[i]
+		if row.Deleted {
+			continue
+		}
 		row.LocalBytes = sizes[row.Topic]
 		own := configs[row.Topic]
 		if len(own) > 0 {
@@ -145,6 +179,7 @@ func (r *request) describeTiered(rows []tierRow) {
 			row.RetentionSeconds = float64(ms) / 1000
 		}
 	}
+	return missing
 }
 
 func plotStores(stores []report.Store) []*plot {
@@ -169,11 +204,14 @@ func tieredPartitions(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The name leads to the topic that has it now, unless the address asks for those that had it.
+	deleted := r.FormValue("deleted") != "" || !slices.ContainsFunc(result.Rows, func(s report.TierState) bool { return !s.Deleted })
+	result.Rows = lists.Filter(result.Rows, func(s report.TierState) bool { return s.Deleted == deleted })
 	if len(result.Rows) == 0 && len(result.Missing) == 0 {
 		return nil, refuse(http.StatusNotFound, "There is no tiered topic %.300q that you may see.", r.shown(topic))
 	}
 	rows := lists.Map(result.Rows, func(p report.TierState) tierRow { return sumTiers([]report.TierState{p}, r.now) })
 	r.loading.Wait()
-	data := fields{"Topic": topic, "Result": result, "Table": r.tierTable(rows), "Failures": storeFailures(stores.Value.Rows)}
+	data := fields{"Topic": topic, "Deleted": deleted && len(rows) > 0, "Result": result, "Table": r.tierTable(rows), "Failures": storeFailures(stores.Value.Rows)}
 	return &page{Template: "tiered-partitions", Title: r.shown(topic), Data: data}, nil
 }

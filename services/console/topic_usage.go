@@ -2,8 +2,10 @@ package console
 
 import (
 	"net/http"
+	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 func topicUsage(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
@@ -16,6 +18,8 @@ func topicUsage(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	}
 	p.Data["Usage"] = result.Rows[0]
 	p.Data["Missing"] = result.Missing
+	lacksLag := slices.ContainsFunc(result.Rows[0].Groups, func(g report.TopicGroup) bool { return g.Lag == nil })
+	p.Data["UnknownLag"] = kafkaadmin.UnknownLagNote(lacksLag)
 	p.Data["OfCluster"] = kafkaadmin.HoldsClusterState(t.Name)
 	p.Data["Table"] = paginate(r, result.Rows[0].Clients, nil)
 	return p, nil

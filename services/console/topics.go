@@ -47,13 +47,14 @@ func topics(r *request) (*page, error) {
 		"in":         by(func(t row) float64 { return rates[t.Name].BytesInPerSecond }),
 		"out":        by(func(t row) float64 { return rates[t.Name].BytesOutPerSecond }),
 	})
-	r.admin.Measure(r.Context(), t.Rows)
+	missing := append(r.admin.Measure(r.Context(), t.Rows), kafkaadmin.OfflineNote(t.Rows)...)
 	var most float64
 	for _, topic := range t.Rows {
 		most = max(most, number(topic.StoredBytes()))
 	}
 	return &page{Template: "topics", Title: "Topics", Data: fields{
-		"Table": t, "Count": len(all), "Largest": most, "Rates": rates, "Hot": hot, "Err": cmp.Or(err, weighErr),
+		"Table": t, "Count": len(all), "Largest": most, "Rates": rates, "Hot": hot, "HotIncomplete": lacks(hot), "Missing": missing,
+		"Err": cmp.Or(err, weighErr),
 	}}, nil
 }
 
@@ -71,8 +72,9 @@ func (r *request) weigh(topics []kafkaadmin.Topic) (weights map[string]int64, er
 		for tp, size := range sizes {
 			weights[tp.Topic] += size
 		}
-		for tp, size := range r.admin.RemoteSizes(r.Context(), topics) {
-			weights[tp.Topic] += size
+		remote, _ := r.admin.RemoteSizes(r.Context(), topics) // The rows say which sizes are unknown.
+		for tp, size := range remote {
+			weights[tp.Topic] += int64(max(0, number(size)))
 		}
 	case "records":
 		partitions := lists.Flat(topics, func(t kafkaadmin.Topic) []kafkaadmin.Partition { return t.Partitions })
@@ -101,7 +103,8 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	q := report.Query{Topics: []string{t.Name}}
 	p.Data["Throughput"] = loadReport(r, report.Throughput, q)
 	p.Data["Diagnosis"] = r.loadDiagnosis(sideTimeout, diagnose.Options{Topics: q.Topics})
-	p.Data["Lag"] = loadReport(r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
+	lag := loadReport(r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
+	p.Data["Blockers"] = r.loadBlockers(t.Name)
 	hot := loadReport(r, report.HotPartitions, q)
 	p.Data["Retention"] = load(r, func(admin *kafkaadmin.Admin) ([]string, error) {
 		configs, err := admin.Configs(r.Context(), kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: q.Topics[0]})
@@ -111,9 +114,13 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 		return retention(configs), nil
 	})
 	measured := []kafkaadmin.Topic{*t}
-	r.admin.Measure(r.Context(), measured)
+	p.Data["Missing"] = append(r.admin.Measure(r.Context(), measured), kafkaadmin.OfflineNote(measured)...)
 	*t = measured[0]
 	r.loading.Wait()
+	p.Data["Lag"] = lag
+	p.Data["LagIncomplete"] = lacks(lag)
+	p.Data["UnknownLag"] = unknownLagOf(lag.Value.Rows)
+	p.Data["HotIncomplete"] = lacks(hot)
 	type row struct {
 		kafkaadmin.Partition
 		BytesInPerSecond, Records float64

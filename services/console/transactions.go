@@ -4,15 +4,26 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+func (r *request) loadBlockers(topics ...string) *panel[report.Result[kafkaadmin.Blocker]] {
+	return load(r, func(admin *kafkaadmin.Admin) (report.Result[kafkaadmin.Blocker], error) {
+		return admin.Blockers(r.Context(), topics...)
+	})
+}
+
 func transactions(r *request) (*page, error) {
-	open := loadReport(r, report.OpenTransactions, report.Query{Limit: 2 * topRows})
-	all, err := r.admin.Transactions(r.Context())
 	type row = kafkaadmin.Transaction
+	open := loadReport(r, report.OpenTransactions, report.Query{Topics: r.Form["topic"], Limit: 2 * topRows})
+	all, err := r.admin.Transactions(r.Context())
+	if topic := r.FormValue("topic"); topic != "" {
+		all = lists.Filter(all, func(t row) bool { return t.WritesTo(topic) })
+	}
 	slices.SortStableFunc(all, byShownName(r, func(t row) string { return t.ID }))
 	slices.SortStableFunc(all, by(func(t row) int64 {
 		if !t.Open() || t.Started == nil {
@@ -20,7 +31,10 @@ func transactions(r *request) (*page, error) {
 		}
 		return t.Started.UnixMilli()
 	}))
-	rows := matching(r, all, func(t row) string { return fmt.Sprint(t.ID, " ", t.State, " ", t.ProducerID) })
+	rows := matching(r, all, func(t row) string {
+		topics := lists.Map(t.Partitions, func(p kafkaadmin.TopicPartition) string { return r.shown(p.Topic) })
+		return fmt.Sprint(t.ID, " ", t.State, " ", t.ProducerID, " ", strings.Join(topics, " "))
+	})
 	return &page{Template: "transactions", Title: "Transactions", Data: fields{"Open": open, "Err": err, "Count": len(all), "Table": paginate(r, rows, nil)}}, nil
 }
 

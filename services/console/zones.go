@@ -30,3 +30,13 @@ func zones(r *request) (*page, error) {
 		"rate": by(func(f row) float64 { return f.BytesPerSecond }),
 	})}}, nil
 }
+
+// purposeTitle words a purpose for people. One of a later release keeps its name.
+func purposeTitle(p report.ZonePurpose) string {
+	titles := map[report.ZonePurpose]string{
+		report.ZoneProduce: "Producing", report.ZoneReplication: "Replication", report.ZoneConsume: "Consuming",
+		report.ZoneShare: "Share groups", report.ZoneClient: "To consumers", report.ZoneCopy: "Uploads",
+		report.ZoneColdRead: "Remote reads", report.ZoneMove: "Moves", report.ZoneRepair: "Repairs", report.ZoneInternal: "Internal",
+	}
+	return cmp.Or(titles[p], string(p))
+}

@@ -111,5 +111,27 @@ func disagreements(_ context.Context, r request) (out report.Result[report.Disag
 }
 
 func processes(_ context.Context, r request) (report.Result[report.Process], error) {
-	return report.Result[report.Process]{Rows: clustersettings.Read(r.from.Image()).Processes()}, nil
+	image := r.from.Image()
+	rows := clustersettings.Read(image).Processes()
+	for i, p := range rows {
+		if p.Kind == report.NodeKind {
+			rows[i].Drain = drainOf(image, p.ID)
+		}
+	}
+	return report.Result[report.Process]{Rows: rows}, nil
+}
+
+// drainOf looks at all topics, of which the client may see only some.
+func drainOf(image metadata.Reader, node int32) report.Drain {
+	if _, leaving := metadata.LeavingBy(image, node); !leaving {
+		return ""
+	}
+	for t := range image.Topics() {
+		for _, p := range t.Partitions {
+			if slices.Contains(p.Replicas, node) {
+				return report.Draining
+			}
+		}
+	}
+	return report.Drained
 }

@@ -24,7 +24,7 @@ func lag(ctx context.Context, r request) report.Result[report.GroupLag] {
 func gatherLag(ctx context.Context, r request) report.Result[report.GroupLag] {
 	out := reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.Lag, r.query)
 	if hasOrphanedGroups(r.from.Image()) {
-		out.Missing = append(out.Missing, "some groups have no coordinator")
+		out.Missing = append(out.Missing, orphanedGroups)
 	}
 	// While a shard moves, both of its owners may answer.
 	out.Rows = merge(out.Rows, func(g *report.GroupLag) string { return g.Group }, func(_, _ *report.GroupLag) {})
@@ -45,6 +45,8 @@ func (r request) revealLag(out report.Result[report.GroupLag]) report.Result[rep
 	})
 	return out
 }
+
+const orphanedGroups = "some groups have no coordinator"
 
 func hasOrphanedGroups(image metadata.Reader) bool {
 	if topic := image.TopicByName(metadata.GroupShard.Topic()); topic != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -103,7 +104,7 @@ func mirrorsInImage(r request) []report.Mirror {
 		}
 		for n := range int32(len(t.Partitions)) {
 			row.Copies = append(row.Copies, report.Copy{
-				Number: n, Partition: state.Partitions[n], Instance: -1, EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1,
+				Number: n, Partition: state.Partitions[n], Instance: -1, EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1, BytesPerSec: -1,
 			})
 		}
 		rows = append(rows, row)
@@ -120,10 +121,22 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 	}
 	for _, part := range parts {
 		row := byName[part.Name]
+		if row == nil || row.TopicID != part.TopicID {
+			continue
+		}
 		for _, c := range part.Copies {
-			if row != nil && c.Number >= 0 && int(c.Number) < len(row.Copies) && c.ContactMs >= row.Copies[c.Number].ContactMs {
+			if c.Number >= 0 && int(c.Number) < len(row.Copies) && c.ContactMs >= row.Copies[c.Number].ContactMs {
 				c.Partition = row.Copies[c.Number].Partition
 				row.Copies[c.Number] = c
+			}
+		}
+	}
+	failing := lists.Index(links, func(l report.MirrorLink) (string, bool) { return l.Name, l.Error != "" })
+	for _, row := range rows {
+		for i, c := range row.Copies {
+			// A paused mirror fetches nothing, so only its link notices that the source is gone.
+			if failing[row.Link] && row.State == mirror.Paused && c.SourceEnd >= 0 {
+				row.Copies[i].Outdated = true
 			}
 		}
 	}

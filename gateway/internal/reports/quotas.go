@@ -3,6 +3,8 @@ package reports
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
@@ -11,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/quota/clientquota"
 	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
@@ -55,8 +58,37 @@ func tenants(_ context.Context, r request) (report.Result[report.Tenant], error)
 	return ofTenants(r, tenantusage.Tenants)
 }
 
+// tenantUsage marks as unknown what the controller stops counting when the instance that has reported it is fenced.
 func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], error) {
-	return ofTenants(r, r.from.Usage.Usage)
+	lacking := map[string]string{}
+	if lacksTiering(r.from.Image()) {
+		lacking[tenant.RemoteBytes.Key()] = report.NoTieringInstance
+	}
+	if hasOrphanedGroups(r.from.Image()) {
+		lacking[tenant.Groups.Key()] = orphanedGroups
+	}
+	isNodeDown := slices.ContainsFunc(r.from.Image().Brokers(), func(b *metadata.Broker) bool { return b.Fenced })
+	onlyInUse := r.query.InUse
+	r.query.InUse = onlyInUse && len(lacking) == 0 && !isNodeDown
+	out, err := ofTenants(r, r.from.Usage.Usage)
+	if len(out.Rows) == 0 {
+		return out, err
+	}
+	out.Missing = slices.Sorted(maps.Values(lacking))
+	out.Rows = keep(out.Rows, func(u *report.Usage) bool {
+		if lacking[u.Key] != "" {
+			u.Used = -1
+		}
+		u.AtLeast = isNodeDown && (u.Key == tenant.LocalBytes.Key() || u.Key == tenant.ProducerIDs.Key())
+		return !onlyInUse || u.Used != 0 || u.AtLeast
+	})
+	if isNodeDown {
+		out.Missing = append(out.Missing, "the tenants' usage may leave out a storage node that is down")
+	}
+	if r.from.Usage.Outdated() {
+		out.Missing = append(out.Missing, "the tenants' usage is out of date, because no controller answers")
+	}
+	return out, err
 }
 
 func bill(_ context.Context, r request) (report.Result[report.BillLine], error) {

@@ -34,7 +34,7 @@ func table() []row {
 		byPartition(report.Refusals, mtls.Storage, func(x *report.Refusal) []*string { return []*string{&x.Message} }),
 		byPartition(report.Truncations, mtls.Storage, func(*report.Truncation) []*string { return nil }),
 		serve(report.OpenTransactions, openTransactions),
-		byPartition(report.Tiering, mtls.Tiering, tierFailures),
+		serve(report.Tiering, tiering),
 		serve(report.CrossZone, crossZone),
 		forOperator(report.Relays, mtls.Tiering),
 		forOperator(report.Stores, mtls.Tiering),
@@ -134,13 +134,4 @@ func Answer(ctx context.Context, from *reportrpc.Gatherer, v Viewer, body []byte
 		return json.Marshal(result)
 	}
 	return nil, nil
-}
-
-// tierFailures returns the texts that may name the bucket and its keys.
-func tierFailures(x *report.TierState) []*string {
-	texts := []*string{&x.Failure, &x.Check.Unchecked, &x.Check.RepairFailure}
-	for i := range x.Check.Faults {
-		texts = append(texts, &x.Check.Faults[i].Failure)
-	}
-	return texts
 }

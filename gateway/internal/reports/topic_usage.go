@@ -87,7 +87,10 @@ func groupsByTopic(ctx context.Context, r request) (_ map[string][]report.TopicG
 	groups := map[string][]report.TopicGroup{}
 	for _, g := range lags.Rows {
 		for _, t := range g.Topics {
-			row := report.TopicGroup{Group: g.Group, Type: g.Type, Members: g.Members, Lag: t.Records}
+			row := report.TopicGroup{Group: g.Group, Type: g.Type, Members: g.Members}
+			if t.Unknown == 0 {
+				row.Lag = &t.Records
+			}
 			if t.Unsubscribed {
 				row.Members = 0
 			}

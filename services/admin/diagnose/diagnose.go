@@ -80,6 +80,8 @@ type Diagnosis struct {
 	// Lags and Loads are the rows of the reports that were examined, which are too costly to request twice.
 	Lags  []report.GroupLag      `json:"-"`
 	Loads []report.PartitionLoad `json:"-"`
+	// LagsIncomplete and LoadsIncomplete mean that a part of the cluster has not contributed to them.
+	LagsIncomplete, LoadsIncomplete bool `json:"-"`
 	// Examined are the topics that Topics counts.
 	Examined []kafkaadmin.Topic `json:"-"`
 }
@@ -104,6 +106,8 @@ func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error)
 	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
 	d.Lags = g.groups
 	d.Loads = g.loads
+	d.LagsIncomplete = slices.Contains(g.incomplete, string(report.Lag))
+	d.LoadsIncomplete = slices.Contains(g.incomplete, string(report.HotPartitions))
 	d.Examined = g.topics
 	d.RemoteCheck = report.SummarizeChecks(g.tiers)
 	d.Partitions = lists.Sum(g.topics, func(t kafkaadmin.Topic) int { return len(t.Partitions) })

@@ -68,6 +68,8 @@ type facts struct {
 	transactions  []transaction
 	mirrors       []kafkaadmin.Mirror
 	mirrorLinks   []report.MirrorLink
+	// ownTenant has the client's tenant, if it has one.
+	ownTenant []report.Tenant
 	// schemaCollisions are known only to the operator.
 	schemaCollisions []report.SchemaCollision
 	// groups have partitions only if they are suspect.

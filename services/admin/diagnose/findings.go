@@ -34,7 +34,7 @@ func judge(f *facts) []Finding {
 		checkOffline, checkTierWaits, checkLeftBehind, checkLostPartitions, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkRecovery, checkThrottles, checkHotPartitions, checkVoters, checkDialed, checkUnanswered,
 		checkFullStore, checkSchemaCollisions,
-		checkOverload, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
+		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
 		checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkProduction,
 	} {

@@ -28,6 +28,8 @@ type gatherer struct {
 	// scope is the topics to examine, sorted; empty means all.
 	scope     []string
 	unchecked []string
+	// incomplete has the names of the reports that lack rows.
+	incomplete []string
 	// brokerHangs is set if a report timed out. A gateway that works answers in time, whatever the state of the other services.
 	brokerHangs bool
 }
@@ -128,6 +130,9 @@ func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report
 	default:
 		result.Missing = []string{err.Error()}
 	}
+	if err != nil || len(result.Missing) > 0 {
+		g.incomplete = append(g.incomplete, string(kind))
+	}
 	g.addMissing(result.Missing)
 	return result.Rows
 }
@@ -189,6 +194,9 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
 	if len(g.tenantUsage) > 0 && g.narrowed() {
 		g.prefixes = probe(ctx, g, "tenants", func(ctx context.Context) (kafkaadmin.Directory, error) { return g.admin.Directory(ctx, "") }).Prefixes
+	}
+	if len(g.tenantUsage) > 0 && len(g.services) == 0 { // Only an operator sees the services.
+		g.ownTenant = rows(ctx, g, report.Tenants, report.Query{})
 	}
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.tierWaits = rows(ctx, g, report.TierWaits, q)

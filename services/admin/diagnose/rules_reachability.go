@@ -18,6 +18,7 @@ func checkLinks(f *facts, c *findings) {
 			Next:     "Check the network, firewalls and certificates between them, and the advertised.grpc.listeners of the one that is called.",
 			Commands: []string{"chancery nodes reachability"},
 		}
+		noun := "link"
 		proof := "%s cannot reach %s"
 		switch {
 		case l.State == report.PathOnProbation:
@@ -28,6 +29,8 @@ func checkLinks(f *facts, c *findings) {
 			finding.Cause = "A link must work for a while before it is relied on."
 			finding.Next = "Wait. That takes longer each time that it fails."
 		case l.To == report.ObjectStore:
+			noun = tieringKind
+			finding.Summary = "without the object store"
 			finding.Cause = "A tiering instance cannot use the object store."
 			finding.Runbook = "store-away"
 			finding.Next = "The instance's log has the store's answer, if there was one."
@@ -37,7 +40,7 @@ func checkLinks(f *facts, c *findings) {
 		if l.Avoided != "" {
 			finding.Cause += fmt.Sprintf(" Others do the work of %s meanwhile.", plain(names.Show(l.Avoided)))
 		}
-		c.add(finding, "link", proof, plain(names.Show(l.From)), plain(l.To))
+		c.add(finding, noun, proof, plain(names.Show(l.From)), plain(l.To))
 	}
 }
 
@@ -49,12 +52,19 @@ func checkMissing(f *facts, c *findings) {
 		name := fmt.Sprint(s.Kind, " ", s.ID)
 		avoided := s.Avoided || slices.ContainsFunc(f.paths, func(l report.Path) bool { return l.Avoided == name })
 		if s.Fenced && !avoided && (s.Kind != coordinatorKind || !f.lacks(s.Kind)) {
-			c.add(Finding{
+			finding := Finding{
 				Severity: Warning, Check: "service-missing", Summary: "missing", Runbook: "broken-link",
 				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",
 				Next:     "If it runs, its /readyz says what it cannot reach. Otherwise start it, or another instance in its place.",
 				Commands: []string{"chancery nodes services"},
-			}, "instance", "%s is fenced", plain(names.Show(name)))
+			}
+			noun := "instance"
+			if s.Kind == gatewayKind {
+				noun = gatewayKind
+				finding.Cause += " Its clients need another gateway."
+				finding.Runbook = "docs/tasks/gateways.md#when-a-gateway-fails"
+			}
+			c.add(finding, noun, "%s is fenced", plain(names.Show(name)))
 		}
 	}
 }

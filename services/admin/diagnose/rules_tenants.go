@@ -72,3 +72,16 @@ func checkTenantLimits(f *facts, c *findings) {
 		c.add(finding, "tenant", "%s: %s of %s", plain(u.Tenant), amount(u.Used), amount(u.Limit))
 	}
 }
+
+// checkReadOnlyTenant tells a tenant why its writes fail. To the operator, who has asked for it, that is no fault.
+func checkReadOnlyTenant(f *facts, c *findings) {
+	for _, t := range f.ownTenant {
+		if tenant.Suspension(t.Configs[tenant.SuspendedKey]) == tenant.ReadOnly {
+			c.add(Finding{
+				Severity: Warning, Check: "tenant-read-only", Summary: "The tenant is read-only", Runbook: "docs/tasks/tenants.md",
+				Cause: "The operator has suspended its writes, so its producers are refused. Its consumers go on.",
+				Next:  "Ask the operator to resume the tenant.",
+			}, "", "%s: %s=%s", plain(t.Name), tenant.SuspendedKey, tenant.ReadOnly)
+		}
+	}
+}

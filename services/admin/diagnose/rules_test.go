@@ -190,8 +190,11 @@ func TestRules(t *testing.T) {
 		`warning .*tenant=acme has nearly reached a limit on its stored bytes.*`: func() {
 			f.throttles[0] = report.Throttle{Quota: "nearly.full.byte.rate", Entity: "tenant=acme", LastThrottled: f.now}
 		},
+		`warning 1 tiering instance without the object store.*`: func() {
+			f.paths = []report.Path{{From: "tiering instance 1", To: report.ObjectStore, State: report.PathDown}}
+		},
 		`info 1 link working again.*`:                         func() { f.paths = []report.Path{{From: "node 3", To: "node 1", State: report.PathOnProbation}} },
-		`warning 1 instance missing.*gateway 0 is fenced.*`:   func() { f.services[0].Avoided = false },
+		`warning 1 gateway missing.*gateway 0 is fenced.*`:    func() { f.services[0].Avoided = false },
 		`warning 1 disk nearly full.*1 GiB.*`:                 func() { f.dirs[1].FreeBytes = new(int64(1 << 30)) },
 		`critical 1 disk full.*\ncritical .*leader, node 1.*`: func() { f.fullDisks = []report.FullDisk{{Node: 1}} },
 		`critical 1 disk full.*/small.*\ncritical .*\nwarning 1 disk nearly full.*/data.*`: func() {

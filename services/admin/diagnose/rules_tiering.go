@@ -101,6 +101,9 @@ func checkRecovery(f *facts, c *findings) {
 func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook string) (out Finding, proof string) {
 	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered", Runbook: "store-away"}
 	proof = fmt.Sprintf("%s (%s) waiting", phrase.Count(t.CopyLagSegments, "segment"), phrase.Size(t.CopyLagBytes))
+	if !t.Measured() {
+		proof = "what waits is unknown"
+	}
 	switch {
 	case t.NotOwner != "":
 		out.Check = "store-not-owned"

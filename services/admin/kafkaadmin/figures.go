@@ -20,5 +20,8 @@ func Demand(rule report.TopicRule) string {
 
 // UsedPercent returns the share of a limit that is in use. It rounds down, so that 100% means that the limit is reached.
 func UsedPercent(u report.Usage) string {
+	if u.Used < 0 {
+		return ""
+	}
 	return fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit)))
 }

@@ -31,6 +31,8 @@ type GroupOffset struct {
 	Lag *int64 `json:"lag"`
 	// LagSeconds is the age of the first unread record.
 	LagSeconds *int64 `json:"lag_seconds"`
+	// Blocked counts the offsets after the group's that an open transaction hides. Only Chancery tells.
+	Blocked int64 `json:"blocked,omitempty"`
 	// Members holds the ids of the members that read the partition; only share groups have several.
 	Members []string `json:"members"`
 }
@@ -103,6 +105,7 @@ func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error 
 				o.Committed = known(p.Committed)
 				o.StartOffset = known(p.LogStart)
 				o.EndOffset = known(p.End)
+				o.Blocked = p.Blocked
 				o.Lag = nil
 				o.LagSeconds = nil
 				if p.Unknown == 0 {

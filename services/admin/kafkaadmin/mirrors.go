@@ -20,7 +20,7 @@ type Mirror struct {
 	LagRecords     *int64   `json:"lag_records"`
 	LagSeconds     *float64 `json:"lag_seconds"`
 	CatchUpSeconds *float64 `json:"catch_up_seconds"`
-	BytesPerSec    float64  `json:"bytes_per_sec"`
+	BytesPerSec    *float64 `json:"bytes_per_sec"`
 	Stopped        int      `json:"stopped_partitions"`
 }
 
@@ -29,7 +29,7 @@ const CaughtUpLag = 2 * time.Second
 
 // SummarizeMirror adds up a topic's partitions.
 func SummarizeMirror(row report.Mirror) Mirror {
-	m := Mirror{Mirror: row}
+	m := Mirror{Mirror: row, BytesPerSec: new(float64)}
 	if !row.IsMirror() {
 		return m
 	}
@@ -43,12 +43,18 @@ func SummarizeMirror(row report.Mirror) Mirror {
 		return new(max(*seconds, float64(ms)/1000))
 	}
 	for _, c := range row.Copies {
-		m.LagRecords = sum(m.LagRecords, known(c.LagRecords()))
+		m.LagRecords = sum(m.LagRecords, known(c.CurrentLag()))
 		m.LagSeconds = longest(m.LagSeconds, c.LagMs)
-		if c.LagRecords() != 0 {
+		if c.Outdated {
+			m.CatchUpSeconds = nil
+		} else if c.LagRecords() != 0 {
 			m.CatchUpSeconds = longest(m.CatchUpSeconds, c.CatchUpMs)
 		}
-		m.BytesPerSec += max(c.BytesPerSec, 0)
+		if m.BytesPerSec == nil || c.BytesPerSec < 0 {
+			m.BytesPerSec = nil
+		} else {
+			*m.BytesPerSec += c.BytesPerSec
+		}
 		if c.Stop != nil {
 			m.Stopped++
 		}
@@ -103,6 +109,8 @@ func (m *Mirror) Status() string {
 		return "stopped"
 	case m.State == mirror.Mirroring && slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Error != "" }):
 		return "retrying"
+	case m.State == mirror.Mirroring && m.LagRecords == nil:
+		return "unknown"
 	case m.State == mirror.Mirroring && !m.CaughtUp():
 		return "catching-up"
 	case m.State == mirror.Mirroring && m.CheckComplete() != nil:

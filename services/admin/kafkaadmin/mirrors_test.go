@@ -15,15 +15,15 @@ func TestSummarizeMirror(t *testing.T) {
 	behind := report.Copy{EndOffset: 1, SourceEnd: 9, LagMs: 4000, CatchUpMs: 7000}
 	unknown := report.Copy{EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1}
 	// The source has been silent, so more may be missing than the offsets show.
-	silent := report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 9000}
+	silent := report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 9000, Outdated: true}
 	for _, c := range []struct {
 		copies []report.Copy
 		want   string
 	}{
 		{[]report.Copy{level, level}, "mirroring 0 0 0"},
 		{[]report.Copy{level, behind, behind}, "catching-up 16 4 7"},
-		{[]report.Copy{behind, unknown, level}, "catching-up -1 -1 -1"},
-		{[]report.Copy{silent}, "catching-up 0 9 0"},
+		{[]report.Copy{behind, unknown, level}, "unknown -1 -1 -1"},
+		{[]report.Copy{silent}, "unknown -1 9 -1"},
 	} {
 		m := SummarizeMirror(report.Mirror{Topic: mirror.Topic{State: mirror.Mirroring}, Copies: c.copies})
 		got := fmt.Sprint(m.Status(), " ", *cmp.Or(m.LagRecords, new(int64(-1))), *cmp.Or(m.LagSeconds, new(-1.0)), *cmp.Or(m.CatchUpSeconds, new(-1.0)))

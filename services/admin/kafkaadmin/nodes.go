@@ -31,6 +31,8 @@ type Node struct {
 	Address string `json:"address"`
 	Rack    string `json:"rack"`
 	Fenced  bool   `json:"fenced"`
+	// Drain is set by Processes.AddDrains.
+	Drain report.Drain `json:"drain,omitempty"`
 	// The counts cover the topics that the user may see.
 	Leaders   int `json:"leaders"`
 	Replicas  int `json:"replicas"`

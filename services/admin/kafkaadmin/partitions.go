@@ -79,8 +79,10 @@ type Partition struct {
 	// SizeBytes is the size on the leader's disk.
 	SizeBytes *int64 `json:"size_bytes"`
 	// RemoteBytes is the size in the remote tier, part of which may be on the disk too. It is nil unless Chancery tiers the partition.
-	RemoteBytes *int64   `json:"remote_bytes,omitempty"`
-	TopicID     [16]byte `json:"-"`
+	RemoteBytes *int64 `json:"remote_bytes,omitempty"`
+	// RemoteUnknown means that the partition is tiered, but that nobody has told that size.
+	RemoteUnknown bool     `json:"remote_bytes_unknown,omitempty"`
+	TopicID       [16]byte `json:"-"`
 }
 
 // OutOfSync returns the replicas that should be in the ISR, and are not.

@@ -3,6 +3,7 @@ package kafkaadmin
 import (
 	"context"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -23,4 +24,13 @@ func (ps Processes) Setup(kind string, id int32) report.Setup {
 		}
 	}
 	return report.Setup{}
+}
+
+// AddDrains marks the nodes that are leaving.
+func (ps Processes) AddDrains(nodes []Node) {
+	drains := lists.Index(lists.Filter(ps, func(p report.Process) bool { return p.Kind == report.NodeKind }),
+		func(p report.Process) (int32, report.Drain) { return p.ID, p.Drain })
+	for i := range nodes {
+		nodes[i].Drain = drains[nodes[i].ID]
+	}
 }

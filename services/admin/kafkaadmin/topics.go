@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,7 +16,6 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -34,9 +32,10 @@ type Topic struct {
 	// Records counts offsets, so it includes transaction markers and compacted records. Measure sets it and SizeBytes.
 	Records   *int64 `json:"records"`
 	SizeBytes *int64 `json:"size_bytes"`
-	// RemoteBytes sums that of the partitions.
-	RemoteBytes *int64      `json:"remote_bytes,omitempty"`
-	Partitions  []Partition `json:"partitions,omitempty"`
+	// RemoteBytes sums that of the partitions. RemoteUnknown means that one of them has it set.
+	RemoteBytes   *int64      `json:"remote_bytes,omitempty"`
+	RemoteUnknown bool        `json:"remote_bytes_unknown,omitempty"`
+	Partitions    []Partition `json:"partitions,omitempty"`
 }
 
 // TopicNames returns the names of topics.
@@ -144,35 +143,6 @@ func topicError(name string, err error, message string) error {
 	return about("topic", name, withMessage(err, message))
 }
 
-// Measure fills in the offsets and sizes of topics and their partitions. What is offline, or what the user may not see (sizes
-// need Describe on the cluster), stays nil.
-func (a *Admin) Measure(ctx context.Context, topics []Topic) {
-	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
-	defer cancel()
-	partitions := partitionsOf(topics)
-	var sizes map[replicaKey]int64
-	var wg sync.WaitGroup
-	wg.Go(func() { sizes = a.replicaSizes(ctx, partitions) })
-	bounds, _ := a.Bounds(ctx, partitions, ReadUncommitted)
-	wg.Wait()
-	remote := a.RemoteSizes(ctx, topics)
-	for i := range topics {
-		t := &topics[i]
-		t.Records = new(int64)
-		t.SizeBytes = new(int64)
-		t.RemoteBytes = new(int64)
-		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			p.StartOffset, p.EndOffset = lookup(bounds.Start, p.key()), lookup(bounds.End, p.key())
-			p.SizeBytes = lookup(sizes, replicaKey{p.key(), p.Leader})
-			t.Records = sum(t.Records, sum(p.EndOffset, new(-deref(p.StartOffset))))
-			p.RemoteBytes = lookup(remote, p.key())
-			t.SizeBytes = sum(t.SizeBytes, p.SizeBytes)
-			t.RemoteBytes = sum(t.RemoteBytes, p.RemoteBytes)
-		}
-	}
-}
-
 // HasAtMost reports whether a topic is known to have no more than so many bytes on its leaders' disks.
 func (a *Admin) HasAtMost(ctx context.Context, topic string, bytes int64) bool {
 	if _, operations := a.clusterOperations(ctx); !grants(operations, kmsg.ACLOperationDescribe) {
@@ -188,23 +158,6 @@ func (a *Admin) HasAtMost(ctx context.Context, topic string, bytes int64) bool {
 		total = sum(total, lookup(sizes, replicaKey{p.key(), p.Leader}))
 	}
 	return total != nil && *total <= bytes
-}
-
-// RemoteSizes returns the bytes in the remote tier of those partitions that Chancery tiers, as far as it answers in time. Kafka's
-// protocol has no such figure.
-func (a *Admin) RemoteSizes(ctx context.Context, topics []Topic) map[TopicPartition]int64 {
-	const maxNamed = 1000 // for the size of the request
-	if len(topics) == 0 {
-		return nil
-	}
-	var q report.Query
-	if len(topics) <= maxNamed {
-		q.Topics = TopicNames(topics)
-	}
-	result, _ := report.Tiering.Get(ctx, a.client, q)
-	return lists.Index(result.Rows, func(s report.TierState) (TopicPartition, int64) {
-		return TopicPartition(s.TopicPartition), s.RemoteBytes
-	})
 }
 
 // StoredBytes ranks topics by size in both tiers; nil if neither is known.

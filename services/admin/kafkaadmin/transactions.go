@@ -34,6 +34,11 @@ func (t Transaction) Open() bool {
 	return slices.Contains([]string{"Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"}, t.State)
 }
 
+// WritesTo reports whether the transaction has a partition of a topic.
+func (t Transaction) WritesTo(topic string) bool {
+	return slices.ContainsFunc(t.Partitions, func(p TopicPartition) bool { return p.Topic == topic })
+}
+
 // Transactions describes the given transactional ids, or all.
 func (a *Admin) Transactions(ctx context.Context, ids ...string) ([]Transaction, error) {
 	if len(ids) == 0 {

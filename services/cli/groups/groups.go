@@ -52,6 +52,7 @@ func groupsList(f *pflag.FlagSet) session.Command {
 			}
 			if s.Format != output.FormatName || by != "name" || byTopic {
 				err = errors.Join(err, s.Admin.Inspect(ctx, groups))
+				warnOfUnknownLag(s, groups)
 			}
 			wanted := session.Wildcards(s.ShownTenants, *topic)
 			groups = slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return byTopic && !slices.ContainsFunc(g.Topics, wanted) })
@@ -65,6 +66,10 @@ func groupsList(f *pflag.FlagSet) session.Command {
 			return session.List(s, "groups", output.Map(groups, func(g kafkaadmin.Group) kafkaadmin.GroupSummary { return g.GroupSummary }), err, groupHeader, groupRow)
 		},
 	}
+}
+
+func warnOfUnknownLag(s *session.Session, groups []kafkaadmin.Group) {
+	s.WarnMissing(kafkaadmin.UnknownLagNote(slices.ContainsFunc(groups, func(g kafkaadmin.Group) bool { return g.LacksLag() })))
 }
 
 // checkTopicKnown looks up a topic's name or a pattern, only for the error.
@@ -84,6 +89,8 @@ func groupsDescribe(*pflag.FlagSet) session.Command {
 		Examples: []string{"groups describe billing", "groups describe billing -o json | jq .lag"}, Complete: session.GroupNames,
 		Run: session.After((*session.Session).FindGroups, func(ctx context.Context, s *session.Session, f session.Found) error {
 			groups, err := session.ForEach(ctx, f, func(name string) (kafkaadmin.Group, error) { return s.Admin.Group(ctx, name) })
+			warnOfUnknownLag(s, groups)
+			defer s.NoteBlockers(ctx, lists.Flat(groups, func(g kafkaadmin.Group) []string { return g.BlockedTopics() }))
 			for _, g := range groups {
 				session.SortByShownName(s, g.Topics, func(topic string) string { return topic })
 				session.SortByShownName(s, g.Offsets, func(o kafkaadmin.GroupOffset) string { return o.Topic })

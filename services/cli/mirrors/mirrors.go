@@ -176,7 +176,7 @@ func mirrorTable(mirrors []kafkaadmin.Mirror) output.Table {
 		if m.CatchUpSeconds != nil && !m.CaughtUp() {
 			left = output.Estimate(*m.CatchUpSeconds)
 		}
-		return output.Row{tenantname.Name(m.Name), m.Link, m.Status(), len(m.Copies), m.LagRecords, secondsText(m.LagSeconds), left, output.PerSecond(m.BytesPerSec), ageOf(m.SinceMs)}
+		return output.Row{tenantname.Name(m.Name), m.Link, m.Status(), len(m.Copies), m.LagRecords, secondsText(m.LagSeconds), left, output.PerSecond(*cmp.Or(m.BytesPerSec, new(-1.0))), ageOf(m.SinceMs)}
 	})
 }
 
@@ -194,8 +194,8 @@ func copyTable(mirrors []kafkaadmin.Mirror) output.Table {
 				c.EndOffset = c.End.Offset
 			}
 			t.Rows = append(t.Rows, output.Row{
-				kafkaadmin.TopicPartition{Topic: m.Name, Partition: c.Number}.Shown(), known(c.EndOffset), known(c.SourceEnd), known(c.LagRecords()),
-				output.Age(float64(c.LagMs) / 1000), c.Problem(), known(int64(c.Instance)), output.PerSecond(max(c.BytesPerSec, 0)), c.Restamped, c.Converted,
+				kafkaadmin.TopicPartition{Topic: m.Name, Partition: c.Number}.Shown(), known(c.EndOffset), known(c.SourceEnd), known(c.CurrentLag()),
+				output.Age(float64(c.LagMs) / 1000), c.Problem(), known(int64(c.Instance)), output.PerSecond(c.BytesPerSec), c.Restamped, c.Converted,
 			})
 		}
 	}

@@ -174,7 +174,7 @@ func awaitPlan(ctx context.Context, s *session.Session, plan *movePlan, clearThr
 		}
 		planned := plannedTotal(&status)
 		left := phrase.Count(len(status.Running)+planned.Moves-planned.Waiting, "move")
-		bar.Update(time.Now(), status.BytesLeft, fmt.Sprintf("%s left, %s to copy", left, phrase.SizeCell(status.BytesLeft)))
+		bar.Update(time.Now(), status.BytesToCopy(), fmt.Sprintf("%s left, %s to copy", left, phrase.SizeCell(status.BytesToCopy())))
 		return false, nil
 	})
 	if reached && clearThrottle {

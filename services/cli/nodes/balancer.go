@@ -107,7 +107,7 @@ func balancerStatus(*pflag.FlagSet) session.Command {
 				mode += ", paused"
 			}
 			summary := output.Fields("MODE RUNNING PLANNED TO-COPY RATE TIME-LEFT",
-				output.Row{mode, len(v.Running), plannedTotal(&v.Status).Moves, phrase.SizeCell(v.BytesLeft), output.PerSecond(v.BytesPerSec), output.Estimate(v.SecondsLeft)})
+				output.Row{mode, len(v.Running), plannedTotal(&v.Status).Moves, phrase.SizeCell(v.BytesToCopy()), output.PerSecond(v.BytesPerSec), output.Estimate(v.SecondsLeft)})
 			nodes := output.TableOf(v.Nodes, "NODE STATE ZONE REPLICAS SHARE LEADERS SIZE TRAFFIC DISK-USED | LEAVING-BY", func(n balance.NodeBalance) output.Row {
 				used := ""
 				if n.TotalBytes > 0 {

@@ -32,17 +32,38 @@ func nodesList(*pflag.FlagSet) session.Command {
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			nodes, err := s.Admin.Nodes(ctx)
 			processes := processesFor(ctx, s, len(nodes))
+			processes.AddDrains(nodes)
+			defer noteDrained(s, nodes)
 			return session.List(s, "nodes", nodes, err, "NODE STATE ADDRESS ZONE LEADERS REPLICAS OUT-OF-SYNC MACHINE VERSION", func(n kafkaadmin.Node) output.Row {
 				setup := processes.Setup(report.NodeKind, n.ID)
-				return output.Row{n.ID, liveness(n.Fenced), n.Address, n.Rack, n.Leaders, n.Replicas, n.OutOfSync, setup.Machine, setup.Version}
+				return output.Row{n.ID, nodeState(n), n.Address, n.Rack, n.Leaders, n.Replicas, n.OutOfSync, setup.Machine, setup.Version}
 			})
 		},
 	}
 }
 
-// processesFor asks only if there are rows of a table to fill.
+// nodeState has no spaces, so that the columns can be split at them.
+func nodeState(n kafkaadmin.Node) string {
+	switch {
+	case n.Drain == "":
+		return liveness(n.Fenced)
+	case n.Fenced:
+		return liveness(n.Fenced) + "," + string(n.Drain)
+	}
+	return string(n.Drain)
+}
+
+func noteDrained(s *session.Session, nodes []kafkaadmin.Node) {
+	for _, n := range nodes {
+		if n.Drain == report.Drained && !n.Fenced {
+			s.Note("Node %d is drained, and can be stopped.", n.ID)
+		}
+	}
+}
+
+// processesFor asks only if there are rows to fill.
 func processesFor(ctx context.Context, s *session.Session, rows int) kafkaadmin.Processes {
-	if rows == 0 || !s.ForPeople() {
+	if rows == 0 || s.Format == output.FormatName {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, processesTimeout)
@@ -68,6 +89,9 @@ func nodesQuorum(*pflag.FlagSet) session.Command {
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			members, err := s.Admin.Quorum(ctx)
 			processes := processesFor(ctx, s, len(members))
+			for _, m := range lists.Filter(members, kafkaadmin.QuorumMember.Silent) {
+				s.Say("warning: controller %d is down, or the active one does not hear from it", m.ID)
+			}
 			return session.List(s, "controllers", members, err, quorumHeader+" MACHINE VERSION", func(m kafkaadmin.QuorumMember) output.Row {
 				setup := processes.Setup(report.ControllerKind, m.ID)
 				if m.Role == "observer" {

@@ -171,7 +171,12 @@ func Estimate(seconds float64) string {
 }
 
 // PerSecond formats a rate of bytes.
-func PerSecond(bytes float64) string { return phrase.SizeCell(bytes) + "/s" }
+func PerSecond(bytes float64) string {
+	if bytes < 0 {
+		return ""
+	}
+	return phrase.SizeCell(bytes) + "/s"
+}
 
 // Map is lists.Map, but never returns nil, which JSON would show as null.
 func Map[T, U any](items []T, f func(T) U) []U {

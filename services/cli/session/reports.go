@@ -51,3 +51,17 @@ func (s *Session) SaySaturations(ctx context.Context) {
 		s.Say("%s", diagnose.DescribeSaturation(saturation))
 	}
 }
+
+// NoteBlockers names the open transactions of some topics, after a table whose figures they explain.
+func (s *Session) NoteBlockers(ctx context.Context, topics []string) {
+	if !s.ForPeople() {
+		return
+	}
+	blockers, _ := s.Admin.Blockers(ctx, topics...) // The table has said which leaders do not answer.
+	for _, b := range blockers.Rows {
+		s.Note("%s", b.Show(s.ShownTenants))
+	}
+	if len(blockers.Rows) > 0 {
+		s.Note("To see more: %s", s.Suggest("chancery transactions list --open -o wide"))
+	}
+}

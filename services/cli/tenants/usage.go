@@ -61,7 +61,7 @@ func tenantUsageRow(limits []report.Usage) output.Row {
 		used[tenant.ProduceByteRate], used[tenant.FetchByteRate], used[tenant.LocalBytes], used[tenant.RemoteBytes],
 	}
 	nearest := slices.MaxFunc(limits, func(a, b report.Usage) int { return cmp.Compare(percentOfLimit(a), percentOfLimit(b)) })
-	if percentOfLimit(nearest) == 0 {
+	if percentOfLimit(nearest) <= 0 {
 		return append(cells, nil, nil)
 	}
 	return append(cells, nearest.Key, kafkaadmin.UsedPercent(nearest))
@@ -76,6 +76,9 @@ func percentOfLimit(u report.Usage) float64 {
 
 // amount formats a number in the unit of a limit.
 func amount(key string, n int64) string {
+	if n < 0 {
+		return "?"
+	}
 	switch units.Of(key) {
 	case units.Bytes:
 		return phrase.SizeCell(n)

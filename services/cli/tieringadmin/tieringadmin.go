@@ -20,6 +20,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
@@ -88,8 +89,7 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
 		"BEING DELETED", "REASON"}}
 	for _, p := range all {
-		rows = append(rows, []any{topicOf(p), p.Partition, p.RemoteSegments, output.ByteCount(p.RemoteBytes), p.CopyLagSegments,
-			output.ByteCount(p.CopyLagBytes), p.DeleteLagSegments, p.Reason})
+		rows = append(rows, statusRow(p))
 	}
 	_ = output.WriteColumns(out, rows)
 	printed := map[string]bool{"": true}
@@ -124,6 +124,21 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 		}
 	}
 	printChecks(out, all)
+}
+
+func statusRow(p tieringclient.PartitionStatus) []any {
+	if p.RemoteBytes < 0 {
+		return []any{topicOf(p), p.Partition, "?", "?", "?", "?", "?", p.Reason}
+	}
+	reason := p.Reason
+	switch {
+	case p.Deleted && p.KeptBytes > 0:
+		reason = "the topic is deleted, and the store still has " + phrase.Size(p.RemoteBytes+p.KeptBytes)
+	case p.Deleted:
+		reason = "the topic is deleted"
+	}
+	return []any{topicOf(p), p.Partition, p.RemoteSegments, output.ByteCount(p.RemoteBytes), p.CopyLagSegments,
+		output.ByteCount(p.CopyLagBytes), p.DeleteLagSegments - p.FailedCopies, reason}
 }
 
 func topicOf(p tieringclient.PartitionStatus) string { return cmp.Or(p.ShownTopic, p.Topic) }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/configs"
 	"chancery.example/chancery.git/services/cli/flags"
@@ -26,15 +25,16 @@ import (
 const topicHeader = "TOPIC PARTITIONS REPLICAS RECORDS SIZE STATUS | INTERNAL ID"
 
 func topicRow(t kafkaadmin.Topic) output.Row {
-	return output.Row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, t.Records, tieredSize(t.SizeBytes, t.RemoteBytes), health(t.Offline > 0, t.UnderReplicated > 0), t.Internal, t.ID}
+	return output.Row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, t.Records, tieredSize(t.SizeBytes, t.RemoteBytes, t.RemoteUnknown), health(t.Offline > 0, t.UnderReplicated > 0), t.Internal, t.ID}
 }
 
 // tieredSize has no spaces, so that the columns can still be split at them.
-func tieredSize(local, remote *int64) string {
-	if output.OrUnknown(remote) <= 0 {
+func tieredSize(local, remote *int64, remoteUnknown bool) string {
+	if output.OrUnknown(remote) <= 0 && !remoteUnknown {
 		return phrase.SizeCell(output.OrUnknown(local))
 	}
-	return cmp.Or(phrase.SizeCell(output.OrUnknown(local)), "?") + "+" + phrase.SizeCell(*remote) + "(remote)"
+	size := func(n *int64) string { return cmp.Or(phrase.SizeCell(output.OrUnknown(n)), "?") }
+	return size(local) + "+" + size(remote) + "(remote)"
 }
 
 func health(offline, underReplicated bool) string {
@@ -47,13 +47,9 @@ func health(offline, underReplicated bool) string {
 	return "ok"
 }
 
-// measure warns of leaders that do not answer: the metadata shows them as healthy until they are fenced.
 func measure(ctx context.Context, s *session.Session, topics []kafkaadmin.Topic) {
-	s.Admin.Measure(ctx, topics)
-	partitions := lists.Flat(topics, func(t kafkaadmin.Topic) []kafkaadmin.Partition { return t.Partitions })
-	silent := len(lists.Filter(partitions, func(p kafkaadmin.Partition) bool { return p.Leader >= 0 && p.EndOffset == nil }))
-	if silent > 0 {
-		s.Say("warning: the offsets of %s did not arrive in time; see 'chancery diagnose'", phrase.Count(silent, "partition"))
+	for _, sentence := range s.Admin.Measure(ctx, topics) {
+		s.Say("warning: %s; see 'chancery diagnose'", sentence)
 	}
 }
 
@@ -105,6 +101,7 @@ func topicsDescribe(*pflag.FlagSet) session.Command {
 				return err
 			}
 			measure(ctx, s, topics)
+			defer s.NoteBlockers(ctx, kafkaadmin.TopicNames(topics))
 			configs, configsErr := s.Admin.ConfigsOf(ctx, kafkaadmin.TopicResource, kafkaadmin.TopicNames(topics))
 			if configsErr != nil {
 				s.Say("warning: configs are left out: %v", configsErr)
@@ -124,7 +121,7 @@ type describedTopic struct {
 func (t describedTopic) tables() []output.Table {
 	partitions := output.TableOf(t.Partitions, "PARTITION LEADER REPLICAS ISR START END SIZE STATUS | EPOCH OFFLINE-REPLICAS", func(p kafkaadmin.Partition) output.Row {
 		return output.Row{
-			p.Partition, p.Leader, p.Replicas, p.ISR, p.StartOffset, p.EndOffset, tieredSize(p.SizeBytes, p.RemoteBytes),
+			p.Partition, p.Leader, p.Replicas, p.ISR, p.StartOffset, p.EndOffset, tieredSize(p.SizeBytes, p.RemoteBytes, p.RemoteUnknown),
 			health(p.Leader < 0, len(p.OutOfSync()) > 0), p.LeaderEpoch, p.OfflineReplicas,
 		}
 	})

@@ -100,25 +100,43 @@ function inUse(region) {
   return region.querySelector(":focus-visible") || getSelection()?.isCollapsed === false || region.querySelector("details[open]:not([data-unfolded])");
 }
 
+// A page asks every ten seconds, so this leaves as long again for the answer.
+const overdueMs = 20_000;
+let updatedMs = Date.now();
+const lastUpdate = () => `The last update was at ${clock(updatedMs / 1000, 8)} UTC.`;
+
+/** @param {string} cause */
+function showStale(cause) {
+  one("#stale").hidden = false;
+  one("#stale p").textContent = `Not up to date. ${lastUpdate()} ${cause}`;
+}
+
 /** @param {HtmxEvent} event */
 function holdUpdate(event) {
   const source = event.detail.requestConfig.elt;
   if (source.id !== "live") return;
   one("#paused").hidden = !inUse(source);
+  one("#paused span").textContent = lastUpdate();
   if (document.hidden || inUse(source)) event.preventDefault();
 }
 
 addEventListener("htmx:beforeRequest", holdUpdate);
 addEventListener("htmx:beforeSwap", holdUpdate);
-addEventListener("htmx:afterRequest", ({ detail: { successful, xhr } }) => {
+addEventListener("htmx:afterRequest", ({ detail: { successful, xhr, requestConfig } }) => {
   if (!xhr.status) return;
-  one("#stale").hidden = successful;
-  if (!successful) one("#stale p").textContent = `Not up to date. ${xhr.responseText.slice(0, 300)}`;
+  if (!successful) return showStale(xhr.responseText.slice(0, 300));
+  const wasHeld = requestConfig.elt.id === "live" && (document.hidden || !one("#paused").hidden);
+  if (wasHeld || requestConfig.elt.closest("#palette")) return;
+  updatedMs = Date.now();
+  one("#stale").hidden = true;
 });
-addEventListener("htmx:sendError", () => {
-  one("#stale").hidden = false;
-  one("#stale p").textContent = "Not up to date. The gateway cannot be reached.";
-});
+addEventListener("htmx:sendError", () => showStale("The gateway cannot be reached."));
+
+// A gateway that hangs causes no event at all, and neither does a computer that has slept.
+setInterval(() => {
+  const isOverdue = optional("#live[hx-trigger]") && Date.now() - updatedMs > overdueMs;
+  if (isOverdue && one("#stale").hidden && one("#paused").hidden) showStale("No answer has come since.");
+}, 1000);
 
 // An update replaces the tables, which would scroll them back to their first column.
 /** @type {number[]} */

@@ -37,6 +37,17 @@ type Status struct {
 	Refusal string `json:"refusal,omitempty"`
 }
 
+// BytesToCopy is BytesLeft with the planned moves that wait, as all do during a pause.
+func (s *Status) BytesToCopy() (bytes int64) {
+	for _, r := range s.Running {
+		bytes += r.BytesLeft
+	}
+	for _, t := range s.Planned {
+		bytes += t.Bytes
+	}
+	return bytes
+}
+
 // Total sums the planned moves of one goal.
 type Total struct {
 	Goal  Goal  `json:"goal"`

@@ -133,6 +133,8 @@ type Copy struct {
 	EndOffset int64 `json:"end_offset"`
 	SourceEnd int64 `json:"source_end"`
 	ContactMs int64 `json:"contact_ms"`
+	// Outdated means that the source should have answered since, and has not. It may have taken any number of records.
+	Outdated bool `json:"outdated,omitempty"`
 	// SourceStart is the source's first offset; nil if unknown.
 	SourceStart *int64 `json:"source_start,omitempty"`
 	// LagMs is how old the newest moment is up to which everything at the source is known to be copied.
@@ -152,7 +154,15 @@ type Copy struct {
 	Error string `json:"error,omitempty"`
 }
 
-// LagRecords returns the offsets that are not copied yet; -1 if unknown.
+// CurrentLag is LagRecords, unless that is outdated.
+func (c *Copy) CurrentLag() int64 {
+	if c.Outdated {
+		return -1
+	}
+	return c.LagRecords()
+}
+
+// LagRecords returns the offsets up to the source's last known end that are not copied yet; -1 if unknown.
 func (c *Copy) LagRecords() int64 {
 	if c.EndOffset < 0 || c.SourceEnd < 0 {
 		return -1

@@ -19,7 +19,7 @@ const (
 	// OpenTransactions lists the transactions that hold back last stable offsets, oldest first. Like DescribeProducers, it needs
 	// Read on the topic.
 	OpenTransactions Kind[OpenTransaction] = "open-transactions"
-	// Tiering lists the partitions of tiered topics by name.
+	// Tiering lists the partitions of tiered topics by name, and those of deleted topics that are still in the store.
 	Tiering Kind[TierState] = "tiering"
 )
 
@@ -127,9 +127,19 @@ type OpenTransaction struct {
 // delete them.
 const UntieredReason = "tiering is off, and remote.log.delete.on.disable is not set"
 
-// TierState is a partition's state in the remote tier.
+// NoTieringInstance is in Result.Missing of Tiering while nobody can say what the store has.
+const NoTieringInstance = "no tiering instance is running"
+
+// UnmeasuredReason is the Reason of a partition whose figures are unknown.
+const UnmeasuredReason = "no tiering instance has measured it"
+
+// TierState is a partition's state in the remote tier. Its counts of segments and bytes are -1 while no instance knows them.
 type TierState struct {
 	TopicPartition
+	// TopicID tells topics of one name apart. It is empty from release 1.0.
+	TopicID string `json:"topic_id,omitempty"`
+	// Deleted means that the topic is gone, even if another one has its name.
+	Deleted        bool  `json:"deleted,omitempty"`
 	RemoteSegments int64 `json:"remote_segments"`
 	RemoteBytes    int64 `json:"remote_bytes"`
 	// OldestMs is the time from which retention counts for the first remote segment. It is 0 without one, and before release 0.9.
@@ -140,6 +150,10 @@ type TierState struct {
 	Reason             string `json:"reason,omitempty"`
 	DeleteLagSegments  int64  `json:"delete_lag_segments"`
 	UnreadableSegments int    `json:"unreadable_segments,omitempty"`
+	// FailedCopies counts those of DeleteLagSegments that were never stored. KeptBytes is the size of the others, as far as
+	// RemoteBytes leaves them out. Release 1.0 reports neither.
+	FailedCopies int64 `json:"failed_copies,omitempty"`
+	KeptBytes    int64 `json:"kept_bytes,omitempty"`
 	// Failures counts the passes that failed in a row.
 	Failures         int  `json:"failures,omitempty"`
 	StoreUnavailable bool `json:"store_unavailable,omitempty"`
@@ -155,6 +169,9 @@ type TierState struct {
 	// LeftBehind spans the remote records that an unclean election has taken out of the log.
 	LeftBehind OffsetRange `json:"left_behind,omitzero"`
 }
+
+// Measured reports whether the figures are known.
+func (s TierState) Measured() bool { return s.RemoteBytes >= 0 }
 
 // StoreSample is a tiering instance's traffic with the object store, for any purpose, in the interval that ends at a time.
 type StoreSample struct {

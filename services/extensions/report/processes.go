@@ -20,10 +20,21 @@ type Process struct {
 	// the machine, the version and the zone.
 	Described bool `json:"described"`
 	Setup
+	// Drain is set for a storage node that is leaving, from release 1.1 on.
+	Drain Drain `json:"drain,omitempty"`
 	// These two are for gateways.
 	EnforcesACLs    bool `json:"enforces_acls,omitempty"`
 	TrustsAnonymous bool `json:"trusts_anonymous,omitempty"`
 }
+
+// Drain is how far a node that is leaving has come.
+type Drain string
+
+// A node is drained when it has no replica of any topic, and can then be stopped.
+const (
+	Draining Drain = "draining"
+	Drained  Drain = "drained"
+)
 
 // Setup is what a process says of itself. It is stored in the metadata, so fields may only be added.
 type Setup struct {

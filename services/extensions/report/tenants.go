@@ -47,10 +47,12 @@ type Tenant struct {
 // Usage is how much of one limit a tenant uses.
 type Usage struct {
 	Tenant string `json:"tenant"`
-	// Key is the limit's, such as max.connections. Limit is 0 for none.
+	// Key is the limit's, such as max.connections. Used is -1 if unknown, and Limit is 0 for none.
 	Key   string `json:"key"`
 	Used  int64  `json:"used"`
 	Limit int64  `json:"limit,omitempty"`
+	// AtLeast means that Used may leave out what a storage node that is down has.
+	AtLeast bool `json:"at_least,omitempty"`
 	// Unit is empty in the report of a release before 0.4.
 	Unit tenant.Unit `json:"unit,omitempty"`
 	// Default means that the operator has not set the limit.

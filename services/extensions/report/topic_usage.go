@@ -58,8 +58,9 @@ type TopicGroup struct {
 	Group string `json:"group"`
 	Type  string `json:"type"`
 	// Members is 0 if none of them subscribes to the topic.
-	Members int   `json:"members"`
-	Lag     int64 `json:"lag"`
+	Members int `json:"members"`
+	// Lag is nil if the leader of a partition did not answer.
+	Lag *int64 `json:"lag"`
 }
 
 // TopicClient is a client that has used a topic.

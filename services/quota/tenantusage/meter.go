@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -51,6 +52,8 @@ type Meter struct {
 	wake        chan struct{}
 	cancel      context.CancelFunc
 	running     sync.WaitGroup
+	// failing is set while the controller does not answer.
+	failing atomic.Bool
 
 	// mu is taken before a tally's.
 	mu      sync.RWMutex
@@ -60,7 +63,6 @@ type Meter struct {
 	batches        []*controllerv1.TrafficBatch
 	sequence       int64
 	cutAt, ratedAt time.Time
-	failing        bool
 	// totals are the controller's, as of their version.
 	totals  map[string]*controllerv1.TenantLevels
 	version int64
@@ -103,6 +105,9 @@ func (m *Meter) Of(p tenant.Prefix) *Tally {
 	return m.tallies[p]
 }
 
+// Outdated reports whether the totals are those of the controller's last answer, because it gives no new ones.
+func (m *Meter) Outdated() bool { return m != nil && m.failing.Load() }
+
 // hurry asks for an early report.
 func (m *Meter) hurry() { lifecycle.Wake(m.wake) }
 
@@ -123,10 +128,10 @@ func (m *Meter) Start(ctx context.Context) error {
 			case <-m.wake:
 			}
 			err := m.report(ctx)
-			if err != nil && !m.failing && ctx.Err() == nil {
+			if err != nil && !m.failing.Load() && ctx.Err() == nil {
 				m.config.Logger.Warn("cannot report the tenants' usage to the active controller; keeping the last totals", "error", err)
 			}
-			m.failing = err != nil
+			m.failing.Store(err != nil)
 			_ = lifecycle.Sleep(ctx, reportSpacing(m.config.Image().Tenants())) // The select sees a cancellation.
 		}
 	})

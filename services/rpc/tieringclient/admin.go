@@ -105,9 +105,11 @@ type ConvertReport struct {
 	Already bool
 }
 
-// PartitionStatus is how the remote tier of a partition is.
+// PartitionStatus is how the remote tier of a partition is. Its figures are those of report.TierState.
 type PartitionStatus struct {
-	Topic string
+	Topic   string
+	TopicID string `json:",omitempty"`
+	Deleted bool   `json:",omitempty"`
 	// ShownTopic is the name for tables if the topic is a tenant's, such as @acme/orders.
 	ShownTopic                  string `json:",omitempty"`
 	Partition                   int32
@@ -118,6 +120,8 @@ type PartitionStatus struct {
 	Reason, Failure   string
 	DeleteLagSegments int64
 	Failures          int
+	// FailedCopies counts the segments to delete that were never stored, and KeptBytes is the size of the others.
+	FailedCopies, KeptBytes int64 `json:",omitempty"`
 	// DeleteFailure is what the last deletion failed with.
 	DeleteFailure string `json:",omitempty"`
 	// Unreadable are the segments whose last read failed.

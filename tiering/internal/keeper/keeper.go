@@ -163,6 +163,7 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	err = errors.Join(rebuildErr, unlessLostIndex(searchErr), copyErr, err, indexErr, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
 		lag.CountRemote(p.view)
+		lag.countFailed(p.view)
 		lag.UnreadableIndex = p.unreadableIndex()
 	}
 	if searchErr != nil {

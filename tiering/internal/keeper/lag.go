@@ -22,6 +22,8 @@ type Lag struct {
 	Failure string
 	// DeleteSegments and DeleteBytes count segments whose deletion has begun.
 	DeleteSegments, DeleteBytes int64
+	// FailedSegments and FailedBytes count those among them whose copy has never finished.
+	FailedSegments, FailedBytes int64
 	// UnmarkedSegments and UnmarkedBytes count segments whose deletion is due, and waits for a later turn to begin.
 	UnmarkedSegments, UnmarkedBytes int64
 	// DeleteFailure is the first error of the last deletion. DeleteRefused is set if that will not pass by itself.
@@ -84,6 +86,18 @@ func (l *Lag) CountRemote(v *remotestate.View) {
 	l.KnownSegments = int64(v.Segments.Len())
 	l.SizeBytes = l.RemoteBytes + l.DeleteBytes
 	l.OldestMs = v.Segments.OldestMs()
+}
+
+// countFailed visits all marked segments, so a pass calls it only once.
+func (l *Lag) countFailed(v *remotestate.View) {
+	l.FailedSegments = 0
+	l.FailedBytes = 0
+	for e := range v.Segments.InState(remotelog.DeleteStarted) {
+		if e.CustomMetadata == nil {
+			l.FailedSegments++
+			l.FailedBytes += int64(e.SizeBytes)
+		}
+	}
 }
 
 // note brings the lag up to date, and shows it while the pass continues: one copy may take minutes.

@@ -20,6 +20,12 @@ type Progress struct {
 	Lag keeper.Lag
 }
 
+// Measured reports whether Lag says anything. It is zero until a pass has got as far as counting.
+func (p Progress) Measured() bool {
+	hasSucceeded := !p.Ended.IsZero() && p.Failures == 0
+	return hasSucceeded || p.Lag != keeper.Lag{}
+}
+
 // task tracks the sequential passes over one partition. The scheduler's mutex guards it.
 type task struct {
 	Progress

@@ -24,7 +24,11 @@ func (r *Relay) State() report.Relay {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := report.Relay{Instance: r.config.ID, Zone: r.config.Zone, Undeleted: text(r.sweepErr), KeptVersions: text(r.versionErr)}
+	out := report.Relay{Instance: r.config.ID, Zone: r.config.Zone, KeptVersions: text(r.versionErr)}
+	// Every instance with a zone lists, also where no topic uses the relay. A listing that fails there is the store's trouble.
+	if r.usedAt.Load() != nil || r.hasListedObjects.Load() {
+		out.Undeleted = text(r.sweepErr)
+	}
 	if r.admission.suspended(time.Now()) {
 		out.Suspended = text(r.sendErr)
 	}

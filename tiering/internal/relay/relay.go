@@ -67,6 +67,8 @@ type Relay struct {
 	// usedAt is when an object was last stored or loaded.
 	usedAt atomic.Pointer[time.Time]
 	stuck  atomic.Int32
+	// hasListedObjects is set once a listing has shown an object of the relay.
+	hasListedObjects atomic.Bool
 
 	mu        sync.Mutex
 	admission admission

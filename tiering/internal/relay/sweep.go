@@ -81,6 +81,7 @@ func (r *Relay) list(ctx context.Context, visit func([]blob.Info) error) error {
 		for _, info := range page {
 			if _, ok := madeAt(r.config.Prefix, info); ok {
 				own = append(own, info)
+				r.hasListedObjects.Store(true)
 			}
 		}
 		return visit(own)

@@ -66,14 +66,25 @@ func (s *Reporter) Partitions() []tieringclient.PartitionStatus {
 	notOwner := s.deps.Ownership.NotOwner()
 	for p, t := range s.deps.Passes.All() {
 		number, _ := metashards.NumberOf(image, p)
-		out = append(out, tieringclient.PartitionStatus{
+		row := tieringclient.PartitionStatus{
 			Topic: t.Topic, Partition: p.Partition, RemoteSegments: t.Lag.RemoteSegments, RemoteBytes: t.Lag.RemoteBytes, CopyLagSegments: t.Lag.CopySegments,
 			CopyLagBytes: t.Lag.CopyBytes, Reason: t.Lag.Reason, Failure: t.Lag.Failure, Failures: t.Failures,
 			Unreadable: unreadable[p], LostOffsets: t.Lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
 			ExpiredSegments: t.Lag.ExpiredSegments, ExpiredBytes: t.Lag.ExpiredBytes, DeleteFailure: t.Lag.DeleteFailure,
 			DeleteLagSegments: t.Lag.DeleteSegments + t.Lag.UnmarkedSegments, ShownTopic: clusterview.ShownTopic(image, t.Topic),
 			Check: s.deps.Checks.Report(p), OldestMs: t.Lag.OldestMs, LeftBehind: t.Lag.LeftBehind,
-		})
+			TopicID: p.TopicID.String(), Deleted: image.Topic(p.TopicID) == nil,
+			FailedCopies: min(t.Lag.FailedSegments, t.Lag.DeleteSegments), KeptBytes: max(0, t.Lag.DeleteBytes-t.Lag.FailedBytes),
+		}
+		if !t.Measured() {
+			row.RemoteSegments = -1
+			row.RemoteBytes = -1
+			row.CopyLagSegments = -1
+			row.CopyLagBytes = -1
+			row.DeleteLagSegments = -1
+			row.Reason = report.UnmeasuredReason
+		}
+		out = append(out, row)
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))

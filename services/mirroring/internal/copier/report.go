@@ -86,6 +86,9 @@ func (l *link) copies(t *topic) (copies []report.Copy) {
 		if err := l.obstacle(p); err != nil {
 			row.Error = err.Error()
 		}
+		// One that is behind may only be waiting for its turn, or for the link's rate.
+		expectsAnswer := p.copies && (row.Error != "" || p.end >= p.sourceEnd)
+		row.Outdated = expectsAnswer && p.sourceEnd >= 0 && l.now.Sub(p.contactAt) >= 4*idleWait
 		copies = append(copies, row)
 	}
 	return copies

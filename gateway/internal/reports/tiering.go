@@ -1,0 +1,138 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
+)
+
+// tiering has a row for each tiered partition of the metadata, so that one which no instance reports on is unknown, and not absent.
+func tiering(ctx context.Context, r request) (report.Result[report.TierState], error) {
+	out := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Tiering, r.query)
+	image := r.from.Image()
+	configs := metadata.Configs(image, r.from.Node)
+	isTiered := func(t *metadata.Topic) bool {
+		return !internaltopic.Is(t.Name) && configdef.RemoteStorageEnable.Of(configs.Layers(image.Config(metadata.ResourceTopic, t.Name)))
+	}
+	out.Rows = joinTiers(out.Rows, image, isTiered)
+	out.Rows = append(out.Rows, unreportedTiers(out.Rows, r.selectedTopics(image), isTiered)...)
+	out = revealPartitions(r, out, acl.Describe)
+	// A command of release 1.0 takes the last row of a name.
+	slices.SortStableFunc(out.Rows, func(a, b report.TierState) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(livingLast(a), livingLast(b)))
+	})
+	for i := range out.Rows {
+		for _, text := range tierFailures(&out.Rows[i]) {
+			r.redact(text)
+		}
+	}
+	mayHaveDeleted := len(r.query.Topics) == 0 && r.Tenant == ""
+	if len(out.Rows) > 0 && !tieringRuns(image) || mayHaveDeleted && lacksTiering(image) {
+		out.Missing = append(out.Missing, report.NoTieringInstance)
+	}
+	return out, nil
+}
+
+func tieringRuns(image metadata.Reader) bool {
+	return slices.ContainsFunc(image.Services(metadata.Tiering), func(s *metadata.Service) bool { return !s.Fenced })
+}
+
+// lacksTiering reports whether a cluster that has had a tiered topic has no instance for it.
+func lacksTiering(image metadata.Reader) bool {
+	return image.TopicByName(internaltopic.RemoteLogShard.Topic()) != nil && !tieringRuns(image)
+}
+
+// livingLast is a key for sorting: the tilde follows all characters of an id.
+func livingLast(s report.TierState) string {
+	if s.Deleted {
+		return s.TopicID
+	}
+	return "~"
+}
+
+// selectedTopics returns the topics of the query.
+func (r request) selectedTopics(image metadata.Reader) []*metadata.Topic {
+	if len(r.query.Topics) == 0 {
+		return slices.Collect(image.TopicsOf(r.query.Tenant))
+	}
+	return lists.Pick(lists.Distinct(r.query.Topics), func(name string) (*metadata.Topic, bool) {
+		t := image.TopicByName(name)
+		return t, t != nil && r.query.Tenant.Owns(name)
+	})
+}
+
+// joinTiers leaves one row for each partition, and marks those of deleted topics. An instance of release 1.0 gives no ids. Its row
+// belongs to the topic that has the name, unless there are two, which then say nothing about either.
+func joinTiers(rows []report.TierState, image metadata.Reader, isTiered func(*metadata.Topic) bool) []report.TierState {
+	withoutID := map[report.TopicPartition]int{}
+	for _, s := range rows {
+		if s.TopicID == "" {
+			withoutID[s.TopicPartition]++
+		}
+	}
+	rows = keep(rows, func(s *report.TierState) bool {
+		living := image.TopicByName(s.Topic)
+		switch {
+		case s.TopicID != "":
+			s.Deleted = living == nil || living.ID.String() != s.TopicID
+		case living == nil || int(s.Partition) >= len(living.Partitions):
+			s.Deleted = true
+		case withoutID[s.TopicPartition] > 1:
+			return false
+		case isTiered(living) || s.Reason == report.UntieredReason:
+			s.TopicID = living.ID.String()
+		default:
+			s.Deleted = true
+		}
+		return true
+	})
+	type key struct {
+		report.TopicPartition
+		id string
+	}
+	// While a shard moves, both of its owners may answer.
+	return merge(rows, func(s *report.TierState) key { return key{s.TopicPartition, s.TopicID} }, func(into, from *report.TierState) {
+		if !into.Measured() {
+			*into = *from
+		}
+	})
+}
+
+// unreportedTiers returns a row without figures for each tiered partition that has none.
+func unreportedTiers(rows []report.TierState, topics []*metadata.Topic, isTiered func(*metadata.Topic) bool) (unknown []report.TierState) {
+	reported := make(map[report.TopicPartition]bool, len(rows))
+	for _, s := range rows {
+		if !s.Deleted {
+			reported[s.TopicPartition] = true
+		}
+	}
+	for _, t := range lists.Filter(topics, isTiered) {
+		for number := range int32(len(t.Partitions)) {
+			if tp := (report.TopicPartition{Topic: t.Name, Partition: number}); !reported[tp] {
+				unknown = append(unknown, report.TierState{
+					TopicPartition: tp, TopicID: t.ID.String(), Reason: report.UnmeasuredReason,
+					RemoteSegments: -1, RemoteBytes: -1, CopyLagSegments: -1, CopyLagBytes: -1, DeleteLagSegments: -1,
+				})
+			}
+		}
+	}
+	return unknown
+}
+
+// tierFailures returns the texts that may name the bucket and its keys.
+func tierFailures(x *report.TierState) []*string {
+	texts := []*string{&x.Failure, &x.Check.Unchecked, &x.Check.RepairFailure}
+	for i := range x.Check.Faults {
+		texts = append(texts, &x.Check.Faults[i].Failure)
+	}
+	return texts
+}

@@ -1,0 +1,137 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+// Measure fills in the offsets and sizes of topics and their partitions. What is offline, or what the user may not see (sizes
+// need Describe on the cluster), stays nil. It returns a sentence for each part of the cluster that should have answered, and has not.
+func (a *Admin) Measure(ctx context.Context, topics []Topic) (missing []string) {
+	local, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	partitions := partitionsOf(topics)
+	var sizes map[replicaKey]int64
+	var wg sync.WaitGroup
+	wg.Go(func() { sizes = a.replicaSizes(local, partitions) })
+	bounds, _ := a.Bounds(local, partitions, ReadUncommitted)
+	wg.Wait()
+	remote, missing := a.RemoteSizes(ctx, topics)
+	silent := 0
+	for i := range topics {
+		t := &topics[i]
+		t.Records = new(int64)
+		t.SizeBytes = new(int64)
+		t.RemoteBytes = new(int64)
+		t.RemoteUnknown = false
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			p.StartOffset, p.EndOffset = lookup(bounds.Start, p.key()), lookup(bounds.End, p.key())
+			p.SizeBytes = lookup(sizes, replicaKey{p.key(), p.Leader})
+			size, isTiered := remote[p.key()]
+			p.RemoteBytes = size
+			p.RemoteUnknown = isTiered && size == nil
+			t.Records = sum(t.Records, sum(p.EndOffset, new(-deref(p.StartOffset))))
+			t.SizeBytes = sum(t.SizeBytes, p.SizeBytes)
+			t.RemoteBytes = sum(t.RemoteBytes, p.RemoteBytes)
+			t.RemoteUnknown = t.RemoteUnknown || p.RemoteUnknown
+			if p.Leader >= 0 && p.EndOffset == nil { // The metadata shows a silent leader as healthy until it is fenced.
+				silent++
+			}
+		}
+	}
+	if silent > 0 {
+		missing = append(missing, "the offsets of "+phrase.Count(silent, "partition")+" did not arrive in time")
+	}
+	return missing
+}
+
+// RemoteSizes has the bytes in the remote tier of each partition that Chancery tiers, or nil if they are unknown. Kafka's protocol
+// has no such figure.
+func (a *Admin) RemoteSizes(ctx context.Context, topics []Topic) (sizes map[TopicPartition]*int64, missing []string) {
+	const maxNamed = 1000 // for the size of the request
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	var q report.Query
+	if len(topics) <= maxNamed {
+		q.Topics = TopicNames(topics)
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	result, err := report.Tiering.Get(ctx, a.client, q)
+	if err != nil && !errors.Is(err, report.ErrUnsupported) && !Unsupported(err) {
+		return nil, []string{"the sizes in the remote tier are unknown: " + err.Error()}
+	}
+	sizes = remoteSizesOf(topics, result.Rows)
+	if len(sizes) == 0 { // Tiering has nothing to say about these topics.
+		return nil, nil
+	}
+	return sizes, result.Missing
+}
+
+// remoteSizesOf joins by the topics' ids, because a deleted topic keeps its rows for as long as it takes space. A gateway of
+// release 1.0 gives none, and two rows of one name then leave the size unknown.
+func remoteSizesOf(topics []Topic, rows []report.TierState) map[TopicPartition]*int64 {
+	ids := lists.Index(topics, func(t Topic) (string, string) { return t.Name, t.ID })
+	sizes := map[TopicPartition]*int64{}
+	for _, s := range rows {
+		id, isWanted := ids[s.Topic]
+		if !isWanted || s.Deleted || s.TopicID != "" && s.TopicID != id {
+			continue
+		}
+		tp := TopicPartition(s.TopicPartition)
+		if _, isAmbiguous := sizes[tp]; isAmbiguous {
+			sizes[tp] = nil
+		} else {
+			sizes[tp] = known(s.RemoteBytes)
+		}
+	}
+	return sizes
+}
+
+// LocalSizes returns only Topic.SizeBytes, by name. The error says why some are nil, unless their partitions are offline.
+func (a *Admin) LocalSizes(ctx context.Context, topics []Topic) (map[string]*int64, error) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	dirs, err := a.logDirs(ctx, setOf(partitionsOf(topics)))
+	sizes := sizesOf(dirs)
+	return lists.Index(topics, func(t Topic) (string, *int64) {
+		total := new(int64)
+		for _, p := range t.Partitions {
+			total = sum(total, lookup(sizes, replicaKey{p.key(), p.Leader}))
+		}
+		return t.Name, total
+	}), err
+}
+
+// OfflineNote says why the figures of topics with offline partitions are unknown; it has no sentence if there are none.
+func OfflineNote(topics []Topic) []string {
+	offline := lists.Sum(topics, func(t Topic) int { return t.Offline })
+	if offline == 0 {
+		return nil
+	}
+	return []string{"there is no leader for " + phrase.Count(offline, "partition")}
+}
+
+// UnknownLagNote says why a lag is unknown; it has no sentence if none is.
+func UnknownLagNote(isUnknown bool) []string {
+	if !isUnknown {
+		return nil
+	}
+	return []string{"some lag is unknown, because the leader of a partition is down or does not answer"}
+}
+
+// LacksLag reports whether the lag is unknown in a partition in which the group has an offset.
+func (g *Group) LacksLag() bool {
+	return slices.ContainsFunc(g.Offsets, func(o GroupOffset) bool { return o.Committed != nil && o.Lag == nil })
+}

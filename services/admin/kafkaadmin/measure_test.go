@@ -1,0 +1,35 @@
+package kafkaadmin
+
+import (
+	"testing"
+
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+func TestRemoteSizesAreJoinedByID(t *testing.T) {
+	row := func(id string, bytes int64) report.TierState {
+		return report.TierState{TopicPartition: report.TopicPartition{Topic: "t"}, TopicID: id, RemoteBytes: bytes}
+	}
+	const unknown, untiered = -1, -2
+	for name, c := range map[string]struct {
+		rows []report.TierState
+		want int64
+	}{
+		"a former topic comes last":  {[]report.TierState{row("new", 5), row("old", 9)}, 5},
+		"only a former topic":        {[]report.TierState{row("old", 9)}, untiered},
+		"nobody has measured it":     {[]report.TierState{row("new", -1), row("old", 9)}, unknown},
+		"release 1.0 gives one row":  {[]report.TierState{row("", 5)}, 5},
+		"release 1.0 gives two rows": {[]report.TierState{row("", 5), row("", 9)}, unknown},
+	} {
+		got := int64(untiered)
+		switch size, isTiered := remoteSizesOf([]Topic{{Name: "t", ID: "new"}}, c.rows)[TopicPartition{Topic: "t"}]; {
+		case size != nil:
+			got = *size
+		case isTiered:
+			got = unknown
+		}
+		if got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
