@@ -168,7 +168,7 @@ func startSeaweedFS(t testing.TB) map[string]string {
 		`{"identities": [{"name": "test", "actions": ["Admin"], "credentials": [{"accessKey": %q, "secretKey": %q}]}]}`, AccessKey, SecretKey))
 	var listeners string
 	for i, server := range servers {
-		listeners += fmt.Sprintf(" -%[1]s.port=%d -%[1]s.port.grpc=%d", server, m.port+2*i, m.port+2*i+1)
+		listeners += fmt.Sprintf(" -%[1]s.port=%[2]d -%[1]s.port.grpc=%[3]d", server, m.port+2*i, m.port+2*i+1)
 	}
 	run(t, m.command("weed server -dir=%s -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=256 -volume.max=32 "+
 		"-volume.minFreeSpace=100MiB -filer.localSocket=filer.sock -s3 -s3.localSocket=s3.sock -s3.port.iceberg=0 -s3.config=%s %s",
