@@ -23,10 +23,7 @@ const (
 // Objects keeps objects that fit into memory, in the bucket's default storage class: they live briefly, and other classes bill weeks.
 // Its requests are retried, limited and counted like those for segments. All methods may be called from any goroutine.
 type Objects interface {
-	// Put creates or replaces an object. If that has these bytes already, it succeeds even in a bucket that forbids overwriting.
-	Put(ctx context.Context, key string, data []byte) error
-	// MayPutRecords fails with ErrUnencrypted once the store has ignored rsm.config.sse in a test, which it makes if one is due.
-	MayPutRecords(ctx context.Context) error
+	Uploads
 	// Get reads a range. It returns fewer bytes only if the object ends earlier.
 	Get(ctx context.Context, key string, position, length int64) ([]byte, error)
 	// Head describes an object without reading it.
@@ -37,6 +34,14 @@ type Objects interface {
 	// Delete is as Inventory.DeleteObjects.
 	Delete(ctx context.Context, keys []string) (errs []error)
 	Versions
+}
+
+// Uploads is the part of Objects that stores them.
+type Uploads interface {
+	// Put creates or replaces an object. If that has these bytes already, it succeeds even in a bucket that forbids overwriting.
+	Put(ctx context.Context, key string, data []byte) error
+	// MayPutRecords fails with ErrUnencrypted once the store has ignored rsm.config.sse in a test, which it makes if one is due.
+	MayPutRecords(ctx context.Context) error
 }
 
 // Versions reaches what a versioned bucket keeps of objects that were replaced or deleted.
