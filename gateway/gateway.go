@@ -230,6 +230,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)
 	reportrpc.Provide(&g.reports.Own, report.TenantListeners, g.tenantListeners)
+	reportrpc.Provide(&g.reports.Own, report.FilePasswords, g.filePasswords)
 	reportrpc.Provide(&g.reports.Own, report.SharedAddresses, g.sharedAddresses)
 	return g, nil
 }

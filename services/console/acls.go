@@ -139,60 +139,72 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 	return rules, operations, nil
 }
 
-// editACL adds rules, in place of the one in the URL if there is one. It adds first, so that a failure takes no rule away.
-func editACL(r *request) (*page, error) {
-	var old []kafkaadmin.ACL
-	title := "Add ACLs"
-	if r.URL.Query().Has("rule") {
-		rule, err := r.namedRule()
-		if err != nil {
-			return nil, err
-		}
-		old = append(old, rule)
-		title = "Edit an ACL"
-		if !r.posted() {
-			principal, principalErr := tenantname.Func(r.editable).Principal(rule.Principal)
-			name, nameErr := tenantname.Func(r.editable).Resource(rule.ResourceType, rule.ResourceName)
-			if principalErr != nil {
-				return nil, principalErr
-			}
-			if nameErr != nil {
-				return nil, nameErr
-			}
-			r.Form = url.Values{
-				"principal": {principal}, "permission": {kafkaadmin.Word(rule.Permission)},
-				"operation": {kafkaadmin.Word(rule.Operation)}, "resource": {kafkaadmin.Word(rule.ResourceType)},
-				"pattern": {kafkaadmin.Word(rule.Pattern)}, "name": {name}, "host": {rule.Host},
-			}
-		}
+func (r *request) ruleFields(rule kafkaadmin.ACL) (url.Values, error) {
+	principal, err := tenantname.Func(r.editable).Principal(rule.Principal)
+	if err != nil {
+		return nil, err
 	}
-	form := &page{Template: "edit-acl", Title: title, Data: fields{"Operations": kafkaadmin.OperationNames(), "Replaces": old}}
-	return r.submit(form, func() (*page, error) {
-		rules, operations, err := r.postedRules()
-		if err != nil {
-			return nil, err
-		}
-		objection := r.admin.NameCheck(r.Context()).ACL(rules[0], rules...)
-		if objection.Refusal != nil {
-			return nil, badInput("%v.", objection.Refusal)
-		}
-		if err := r.admin.CheckOpening(r.Context(), old, rules); err != nil {
-			return nil, badInput("%v.", err)
-		}
-		if created, err := r.admin.CreateACLs(r.Context(), rules); len(created) > 0 && err != nil {
-			return nil, fmt.Errorf("only %d of the %d ACLs were added: %w", len(created), len(rules), err)
-		} else if err != nil {
-			return nil, err
-		}
-		added := describeRule(rules[0], operations...)
-		if len(old) == 0 || slices.Contains(rules, old[0]) {
-			return r.doneBut(objection.Warning, nil, r.aclsPath(rules[0]), "Added: %s.", added)
-		}
-		if err := r.admin.DeleteACLs(r.Context(), old); err != nil {
-			return nil, refuse(statusOf(err), "The new ACLs were added, but the old one remains. %s", explain(err))
-		}
-		return r.doneBut(objection.Warning, nil, r.aclsPath(rules[0]), "Added: %s. Deleted: %s.", added, describeRule(old[0], old[0].Operation))
-	})
+	name, err := tenantname.Func(r.editable).Resource(rule.ResourceType, rule.ResourceName)
+	return url.Values{
+		"principal": {principal}, "permission": {kafkaadmin.Word(rule.Permission)},
+		"operation": {kafkaadmin.Word(rule.Operation)}, "resource": {kafkaadmin.Word(rule.ResourceType)},
+		"pattern": {kafkaadmin.Word(rule.Pattern)}, "name": {name}, "host": {rule.Host},
+	}, err
+}
+
+// editACL adds rules, in place of the one in the URL if there is one.
+func editACL(r *request) (*page, error) {
+	form := &page{Template: "edit-acl", Title: "Add ACLs", Data: fields{"Operations": kafkaadmin.OperationNames()}}
+	if !r.URL.Query().Has("rule") {
+		return r.submit(form, func() (*page, error) { return r.saveRules(nil) })
+	}
+	rule, err := r.namedRule()
+	if err != nil {
+		return nil, err
+	}
+	current, err := r.ruleFields(rule)
+	if err != nil {
+		return nil, err
+	}
+	form.Title = "Edit an ACL"
+	form.Data["Replaces"] = true
+	return r.edit(form, current, r.aclsPath(rule), func() (*page, error) { return r.saveRules([]kafkaadmin.ACL{rule}) })
+}
+
+func (r *request) hasRules(rules []kafkaadmin.ACL) bool {
+	existing, _ := r.admin.ACLs(r.Context(), rules...) // Adding them again does no harm.
+	return !slices.ContainsFunc(rules, func(rule kafkaadmin.ACL) bool { return !slices.Contains(existing, rule) })
+}
+
+// saveRules adds first, so that a failure takes no rule away.
+func (r *request) saveRules(old []kafkaadmin.ACL) (*page, error) {
+	rules, operations, err := r.postedRules()
+	if err != nil {
+		return nil, err
+	}
+	objection := r.admin.NameCheck(r.Context()).ACL(rules[0], rules...)
+	if objection.Refusal != nil {
+		return nil, badInput("%v.", objection.Refusal)
+	}
+	if err := r.admin.CheckOpening(r.Context(), old, rules); err != nil {
+		return nil, badInput("%v.", err)
+	}
+	if len(old) == 0 && r.hasRules(rules) {
+		return &page{redirect: r.aclsPath(rules[0]), Warning: "Nothing was changed, because these ACLs exist already. " + r.warning(objection.Warning)}, nil
+	}
+	if created, err := r.admin.CreateACLs(r.Context(), rules); len(created) > 0 && err != nil {
+		return nil, fmt.Errorf("only %d of the %d ACLs were added: %w", len(created), len(rules), err)
+	} else if err != nil {
+		return nil, err
+	}
+	added := describeRule(rules[0], operations...)
+	if len(old) == 0 || slices.Contains(rules, old[0]) {
+		return r.doneBut(objection.Warning, nil, r.aclsPath(rules[0]), "Added: %s.", added)
+	}
+	if err := r.admin.DeleteACLs(r.Context(), old); err != nil {
+		return nil, refuse(statusOf(err), "The new ACLs were added, but the old one remains. %s", explain(err))
+	}
+	return r.doneBut(objection.Warning, nil, r.aclsPath(rules[0]), "Added: %s. Deleted: %s.", added, describeRule(old[0], old[0].Operation))
 }
 
 func deleteACL(r *request) (*page, error) {
@@ -202,6 +214,9 @@ func deleteACL(r *request) (*page, error) {
 	}
 	if err := r.admin.CheckOpening(r.Context(), []kafkaadmin.ACL{rule}, nil); err != nil {
 		return nil, badInput("%v.", err)
+	}
+	if err := r.foresee(r.mayAlterCluster); err != nil {
+		return nil, err
 	}
 	text := describeRule(rule, rule.Operation)
 	consequence := "This deletes the ACL: " + clip(text.Show(r.tenants), 1000) + ". It applies at once, to connected clients too."

@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // shownMoves bounds the list of planned moves.
@@ -83,12 +84,24 @@ func balancer(r *request) (*page, error) {
 	}}, nil
 }
 
+// balancerIs reports whether the balancer is known to be paused, or known to run.
+func (r *request) balancerIs(paused bool) bool {
+	status, err := report.Balancer.Get(r.Context(), r.kafka, report.Query{})
+	return err == nil && len(status.Rows) > 0 && status.Rows[0].Paused == paused
+}
+
 func pauseBalancer(r *request) (*page, error) {
+	if r.balancerIs(true) {
+		return r.unchanged("/balance")
+	}
 	_, err := r.admin.ChangeBalancer(r.Context(), balance.Change{Pause: new(true)})
 	return r.done(err, "/balance", "The balancer is paused. Running moves go on to their end.")
 }
 
 func resumeBalancer(r *request) (*page, error) {
+	if r.balancerIs(false) {
+		return r.unchanged("/balance")
+	}
 	_, err := r.admin.ChangeBalancer(r.Context(), balance.Change{Pause: new(false)})
 	return r.done(err, "/balance", "The balancer has resumed.")
 }

@@ -38,7 +38,7 @@ func templateFuncs() template.FuncMap {
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam, "saturation": diagnose.DescribeSaturation,
 		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "subjectPath": subjectPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
 		"tenantPath": tenantPath, "usedPercent": kafkaadmin.UsedPercent, "demand": kafkaadmin.Demand, "readable": units.Readable,
-		"pointTime": pointTime,
+		"pointTime": pointTime, "lacksUnit": units.LacksUnit,
 	}
 }
 

@@ -2,17 +2,20 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"math"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/units"
 )
 
 // submit shows a form, and runs change once it is posted. After a failure the form returns with what the user entered.
@@ -68,6 +71,33 @@ func (r *request) pin(subject, id string) error {
 	return nil
 }
 
+// pinTopic is pin for a form that has only a topic's name. What else is wrong with the topic is left to the change.
+func (r *request) pinTopic(name string) error {
+	if found, _ := r.admin.Topics(r.Context(), name); len(found) > 0 {
+		return r.pin("topic "+r.shown(name), found[0].ID)
+	}
+	return nil
+}
+
+// foresee runs a check before a form asks for a confirmation, and returns its refusal. Once the form is sent, the cluster decides.
+func (r *request) foresee(check func() error) error {
+	if r.posted() {
+		return nil
+	}
+	if err := check(); !kafkaadmin.Unanswered(err) {
+		return err
+	}
+	return nil
+}
+
+// mayAlterCluster is a check for foresee.
+func (r *request) mayAlterCluster() error {
+	if !r.clusterRights().Alter {
+		return kerr.ClusterAuthorizationFailed
+	}
+	return nil
+}
+
 // confirmation describes a change that cannot be undone. The user has to type word.
 type confirmation struct{ verb, subject, consequence, word, back string }
 
@@ -103,8 +133,8 @@ func (r *request) checkTyped(word string) error {
 
 // integer parses a number within bounds; empty text is 0.
 func integer(label, text string, least, most int64) (int64, error) {
-	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-	if text != "" && (err != nil || n < least || n > most) {
+	n, ok := units.Count(text)
+	if text != "" && (!ok || n < least || n > most) {
 		return 0, badInput("%s must be a number from %d to %d, not %.40q.", label, least, most, text)
 	}
 	return n, nil
@@ -143,7 +173,17 @@ func (r *request) postedSettings(keys ...string) ([]kgo.RecordHeader, error) {
 		}
 		settings = append(settings, kgo.RecordHeader{Key: key, Value: []byte(value)})
 	}
-	return settings, nil
+	return settings, errors.Join(lists.Map(settings, func(s kgo.RecordHeader) error { return checkHasUnit(s.Key, string(s.Value)) })...)
+}
+
+// checkHasUnit refuses a retention that is a bare number.
+func checkHasUnit(key, text string) error {
+	if !units.LacksUnit(key, text) {
+		return nil
+	}
+	unit := units.Of(key)
+	return badInput("The setting %s needs a unit, because %.40q alone would mean %s. Type a value such as %s, or -1 for no limit.",
+		key, strings.TrimSpace(text), unit, unit.Examples())
 }
 
 // location reads the topic, partition and offset in the path.

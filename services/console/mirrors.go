@@ -58,6 +58,9 @@ func mirrorPartitions(r *request) (*page, error) {
 func changeMirror(action mirror.Action, notice string) func(*request) (*page, error) {
 	return func(r *request) (*page, error) {
 		m, _, err := r.mirror()
+		if err == nil && action == mirror.Pause && m.State == "paused" {
+			return r.unchanged(mirrorPath(m.Name))
+		}
 		if err == nil {
 			_, err = r.admin.ChangeMirrors(r.Context(), false, m.Change(action))
 		}

@@ -2,16 +2,22 @@ package console
 
 import (
 	"errors"
+	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/access/listener"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/onboard"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
+
+// unfinishedField names the tenant that this very form has failed to finish, and may complete.
+const unfinishedField = "unfinished"
 
 // createTenant answers with the clients' settings instead of a redirect, so that the password is in no address and no cookie.
 func createTenant(r *request) (*page, error) {
@@ -27,22 +33,37 @@ func createTenant(r *request) (*page, error) {
 		if err != nil {
 			return nil, err
 		}
+		name := strings.TrimSpace(r.PostFormValue("name"))
 		plan, err := onboard.Prepare(r.Context(), r.admin, onboard.Request{
-			Tenant: strings.TrimSpace(r.PostFormValue("name")), User: strings.TrimSpace(r.PostFormValue("user")),
-			Listener: r.PostFormValue("listener"), Configs: configs,
+			Tenant: name, User: strings.TrimSpace(r.PostFormValue("user")),
+			Listener: r.PostFormValue("listener"), Configs: configs, OnlyNew: r.PostFormValue(unfinishedField) != name,
 		})
 		if errors.Is(err, onboard.ErrExists) {
-			return nil, refuse(http.StatusConflict, "%v. You can change a password under Users.", err)
+			return nil, refuse(http.StatusConflict, "%v. Change it on its page under Tenants, and its passwords under Users.", err)
 		}
 		if err != nil {
 			return nil, err
 		}
 		if err := plan.Execute(r.Context(), r.admin); err != nil {
+			r.hidden.Set(unfinishedField, name)
 			return nil, err
 		}
-		data := fields{"Client": plan.Client, "Warnings": append(lists.Map(plan.Warnings, capitalize), readings...)}
-		return &page{Template: "tenant-ready", Title: "Tenant " + plan.Client.Tenant + " is ready", Data: data}, nil
+		data := fields{"Client": plan.Client, "Console": r.consoleOf(plan.Client.Listener), "Proxied": r.console.publicURL != "", "Warnings": append(lists.Map(plan.Warnings, capitalize), readings...)}
+		return &page{Template: "tenant-ready", Title: "Tenant " + plan.Client.Tenant + " is ready", Data: data, Notice: "Created tenant " + name + "."}, nil
 	})
+}
+
+// consoleOf returns the address at which the users of a listener reach this gateway's console; empty if there is none.
+func (r *request) consoleOf(listenerName string) string {
+	at, found := lists.Find(r.console.sites, func(s *site) bool { return s.kafka.Name() == listenerName })
+	if !found {
+		return ""
+	}
+	host, port, _ := net.SplitHostPort(at.address) // The settings are checked.
+	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
+		host = listener.HostOf(r.Host)
+	}
+	return at.scheme + "://" + net.JoinHostPort(host, port) + string(r.console.base)
 }
 
 func (r *request) tenantConfigs() (_ url.Values, readings []string, _ error) {

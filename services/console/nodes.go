@@ -2,7 +2,10 @@ package console
 
 import (
 	"context"
+	"errors"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
@@ -54,5 +57,8 @@ func isOutage(err error) bool { return err != nil && deniedOn(err) == "" }
 
 func electLeaders(r *request) (*page, error) {
 	elected, err := r.admin.ElectLeaders(r.Context(), false)
+	if err != nil && (len(elected) > 0 || errors.Is(err, kerr.PreferredLeaderNotAvailable)) && !kafkaadmin.Unanswered(err) {
+		return r.doneBut(err, nil, "/nodes", "%s moved to the preferred leader, but not all could.", plural(len(elected), "partition"))
+	}
 	return r.done(err, "/nodes", "All partitions have their preferred leader; %s moved.", formatCount(len(elected)))
 }

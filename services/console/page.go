@@ -50,10 +50,18 @@ func (r *request) done(err error, next, format string, args ...any) (*page, erro
 // doneBut is done with a warning, which may be nil.
 func (r *request) doneBut(warning, err error, next, format string, args ...any) (*page, error) {
 	p, err := r.done(err, next, format, args...)
-	if err == nil && warning != nil {
-		p.Warning = clip(tenantname.Message(explain(warning)).Show(r.tenants), 400)
+	if err == nil {
+		p.Warning = r.warning(warning)
 	}
 	return p, err
+}
+
+// warning words an error, which may be nil, for page.Warning.
+func (r *request) warning(err error) string {
+	if err == nil {
+		return ""
+	}
+	return clip(tenantname.Message(explain(err)).Show(r.tenants), 400)
 }
 
 // panel is a part of a page that can fail, or be denied, on its own.

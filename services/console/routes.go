@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/access/listener"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
 )
 
@@ -99,6 +100,13 @@ func routes() []route {
 		{get, "/runbooks", "runbooks", reads, manual},
 		{get, "/runbooks/{page}", "runbooks", reads, manualPage},
 	}
+}
+
+// ChangingPaths returns the paths of the forms that change something, for the test that sends each.
+func ChangingPaths() []string {
+	return lists.Pick(routes(), func(rt route) (string, bool) {
+		return rt.path, rt.access == changes && strings.Contains(rt.methods, http.MethodPost)
+	})
 }
 
 func notFound(*request) (*page, error) {

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -160,18 +161,30 @@ func editSetting(r *request) (*page, error) {
 	}
 	current, _ := lists.Find(configs, func(c kafkaadmin.Config) bool { return c.Name == key })
 	current.Name = key
-	if !r.posted() {
-		r.Form.Set("value", units.Readable(key, valueOf(current.Value)))
+	if owner.Kind == kafkaadmin.TopicResource {
+		if err := r.pinTopic(owner.Name); err != nil {
+			return nil, err
+		}
 	}
+	if current.ReadOnly {
+		return nil, badInput("The setting %s cannot change while the process runs. Set it in the properties file.", clip(key, 200))
+	}
+	shown := url.Values{"value": {units.Readable(key, valueOf(current.Value))}}
 	form := &page{Template: "edit-setting", Title: clip(key, 200), Data: fields{
 		"Subject": subject, "Back": back, "IsSet": current.Source == owner.Kind, "Setting": setting{Config: current, Owner: owner},
 	}}
-	return r.submit(form, func() (*page, error) {
+	return r.edit(form, shown, back, func() (*page, error) {
 		change := kafkaadmin.ConfigChange{Name: key, Value: strings.TrimSpace(r.PostFormValue("value"))}
 		verb := "Set"
 		if r.PostForm.Has("unset") {
 			change = kafkaadmin.ConfigChange{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}
 			verb = "Unset"
+			if current.Source != owner.Kind && owner.Kind != kafkaadmin.ClusterResource { // Not every cluster-wide setting is described.
+				return r.unchanged(back)
+			}
+		}
+		if err := checkHasUnit(key, change.Value); err != nil {
+			return nil, err
 		}
 		alteration := kafkaadmin.Alteration{Resource: owner, ConfigChange: change}
 		if ask := r.askAboutLoss(alteration, verb, back); ask != nil {
@@ -209,6 +222,10 @@ func (r *request) askAboutLoss(change kafkaadmin.Alteration, verb, back string) 
 		return nil
 	}
 	form := c.form(r)
+	if r.PostForm.Has("confirm") {
+		form.Problem = r.checkTyped(c.word)
+	}
+	r.hidden.Set(wasField, "-") // The change is meant, whatever the first form has shown.
 	form.Data["Cost"] = cost
 	form.Data["Change"] = change
 	form.Data["Unset"] = change.Op == kmsg.IncrementalAlterConfigOpDelete

@@ -35,6 +35,9 @@ func ofTenant(handle func(*request, report.Tenant) (*page, error)) func(*request
 		if err != nil {
 			return nil, err
 		}
+		if err := r.pin("tenant "+t.Name, t.Configs[tenant.PrefixKey]); err != nil {
+			return nil, err
+		}
 		return handle(r, t)
 	}
 }
@@ -90,7 +93,7 @@ func editLimits(r *request, t report.Tenant) (*page, error) {
 			changes.Set(f.Key, value)
 		}
 		if len(changes) == 0 {
-			return r.done(nil, tenantPath(t.Name), "No limit was changed.")
+			return r.unchanged(tenantPath(t.Name))
 		}
 		err := r.changeTenant(t.Name, tenant.Alter, changes)
 		return r.done(err, tenantPath(t.Name), "Changed %s of tenant %s.", strings.Join(slices.Sorted(maps.Keys(changes)), ", "), t.Name)
@@ -107,6 +110,9 @@ func suspendTenant(r *request, t report.Tenant) (*page, error) {
 		if suspension != tenant.Suspended && suspension != tenant.ReadOnly {
 			return nil, badInput("Choose what the tenant's clients may still do.")
 		}
+		if string(suspension) == t.Configs[tenant.SuspendedKey] {
+			return r.unchanged(tenantPath(t.Name))
+		}
 		if err := r.checkTyped(t.Name); err != nil {
 			return nil, err
 		}
@@ -116,6 +122,9 @@ func suspendTenant(r *request, t report.Tenant) (*page, error) {
 }
 
 func resumeTenant(r *request, t report.Tenant) (*page, error) {
+	if cmp.Or(t.Configs[tenant.SuspendedKey], tenant.NotSuspended) == tenant.NotSuspended {
+		return r.unchanged(tenantPath(t.Name))
+	}
 	err := r.changeTenant(t.Name, tenant.Alter, url.Values{tenant.SuspendedKey: {tenant.NotSuspended}})
 	return r.done(err, tenantPath(t.Name), "Resumed tenant %s.", t.Name)
 }
@@ -144,9 +153,13 @@ func shareTopic(r *request, owner report.Tenant) (*page, error) {
 func unshareTopic(r *request, reader report.Tenant) (*page, error) {
 	topic := r.FormValue("topic")
 	back := tenantPath(cmp.Or(r.FormValue("from"), reader.Name))
+	share := url.Values{tenant.SharedTopicKey: {topic}}
+	if err := r.foresee(func() error { return r.changeTenant(reader.Name, tenant.Unshare.DryRun(true), share) }); err != nil {
+		return nil, err
+	}
 	consequence := "For tenant " + reader.Name + " the topic is then deleted, and its groups lose their offsets in it. The owner keeps the topic."
 	return r.confirm(confirmation{"Stop sharing", topic, consequence, reader.Name, back}, func() (*page, error) {
-		err := r.changeTenant(reader.Name, tenant.Unshare, url.Values{tenant.SharedTopicKey: {topic}})
+		err := r.changeTenant(reader.Name, tenant.Unshare, share)
 		return r.done(err, back, "Stopped sharing %s with tenant %s.", topic, reader.Name)
 	})
 }

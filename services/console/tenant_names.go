@@ -46,6 +46,11 @@ func (r *request) postedName(kind tenantname.Kind, field string) (string, error)
 
 // editable returns what a form must have for a stored name, so that it means the same when it is posted.
 func (r *request) editable(kind tenantname.Kind, stored string) (string, error) {
+	if shown := r.shown(stored); tenant.PrefixOf(stored) != "" {
+		if meant, err := r.resolve(kind, shown); err == nil && meant == stored {
+			return shown, nil
+		}
+	}
 	d, err := r.admin.DirectoryFor(r.Context(), stored)
 	return d.Resolver().Escape(kind, stored), err
 }

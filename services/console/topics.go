@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -11,9 +10,7 @@ import (
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/report"
-	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -160,96 +157,4 @@ func retention(configs []kafkaadmin.Config) []string {
 		words = append(words, "tiered")
 	}
 	return words
-}
-
-// topicRules returns the rules for the user's new topics; none if the user may not see them, since a refusal explains itself.
-func (r *request) topicRules() []report.TopicRule {
-	rules, _ := report.TopicRules.Get(r.Context(), r.kafka, report.Query{})
-	return slices.DeleteFunc(rules.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
-}
-
-// checkHasUnit refuses a bare number in a field of retention. Its label names no unit, and whoever types 7 does not want to lose
-// the records after 7 ms. Negative numbers are Kafka's marks, such as -1 for forever.
-func (r *request) checkHasUnit(label, key string) error {
-	text := strings.TrimSpace(r.PostFormValue(key))
-	n, err := strconv.ParseFloat(text, 64)
-	isBare := err == nil && n >= 0
-	if !isBare {
-		return nil
-	}
-	unit := units.Of(key)
-	return badInput("%s needs a unit, because %.40q alone would mean %s. Type a value such as %s.", label, text, unit, unit.Examples())
-}
-
-func createTopic(r *request) (*page, error) {
-	form := &page{Template: "new-topic", Title: "New topic", Data: fields{"Rules": r.topicRules(), "Defaults": r.topicDefaults()}}
-	return r.submit(form, func() (*page, error) {
-		partitions, partitionsErr := integer("Partitions", r.FormValue("partitions"), 1, math.MaxInt32)
-		replicas, replicasErr := integer("Replicas", r.FormValue("replicas"), 1, math.MaxInt16)
-		configs, err := r.postedSettings("retention.ms", "retention.bytes", "cleanup.policy", "remote.storage.enable", "local.retention.ms")
-		unitsErr := errors.Join(
-			r.checkHasUnit("Retention time", "retention.ms"),
-			r.checkHasUnit("Retention size", "retention.bytes"),
-			r.checkHasUnit("Time on local disks", "local.retention.ms"),
-		)
-		if err := errors.Join(partitionsErr, replicasErr, unitsErr, err); err != nil {
-			return nil, err
-		}
-		spec := kafkaadmin.TopicSpec{Partitions: int32(partitions), ReplicationFactor: int16(replicas), Configs: map[string]string{}}
-		name, err := r.postedName(tenantname.Topic, "name")
-		if err != nil {
-			return nil, err
-		}
-		var alterations []kafkaadmin.Alteration
-		for _, c := range configs {
-			spec.Configs[c.Key] = strings.TrimSpace(string(c.Value))
-			alterations = append(alterations, kafkaadmin.Alteration{
-				Resource:     kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: name},
-				ConfigChange: kafkaadmin.ConfigChange{Name: c.Key, Value: spec.Configs[c.Key]},
-			})
-		}
-		_, err = r.admin.CreateTopics(r.Context(), spec, name)
-		warnings := r.remarks(alterations...)
-		return r.done(err, topicPath(name), "Created topic %s.%s", r.shown(name), warnings)
-	})
-}
-
-func growTopic(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
-	return r.submit(form, func() (*page, error) {
-		total, err := integer("The new total", cmp.Or(r.FormValue("total"), "0"), int64(t.PartitionCount)+1, math.MaxInt32)
-		if err == nil {
-			err = r.admin.GrowTopic(r.Context(), t.Name, int32(total), false)
-		}
-		return r.done(err, topicPath(t.Name), "Topic %s now has %d partitions.", r.shown(t.Name), total)
-	})
-}
-
-// destroyTopic confirms a change that takes all records of a topic.
-func (r *request) destroyTopic(verb, name, consequence string, change func() (*page, error)) (*page, error) {
-	if err := kafkaadmin.CheckOrdinary(name); err != nil {
-		return nil, badInput("Nothing was changed: %v. Only the command line can do that, with --internal.", err)
-	}
-	cost := func() kafkaadmin.Cost { return r.admin.Cost(r.Context(), kafkaadmin.Deletions(name)...) }
-	return r.confirmCost(confirmation{verb, name, consequence, name, topicPath(name)}, cost, change)
-}
-
-func emptyTopic(r *request) (*page, error) {
-	name := r.PathValue("topic")
-	const consequence = "This permanently deletes all records. The topic, its settings and the offsets of groups remain."
-	return r.destroyTopic("Empty topic", name, consequence, func() (*page, error) {
-		plan, err := r.admin.PlanTrim(r.Context(), kafkaadmin.BeforeEnd(0), kafkaadmin.Selection{Topic: name})
-		if err == nil {
-			err = r.admin.Trim(r.Context(), plan)
-		}
-		return r.done(err, topicPath(name), "Deleted all records of %s.", r.shown(name))
-	})
-}
-
-func deleteTopic(r *request) (*page, error) {
-	name := r.PathValue("topic")
-	const consequence = "This permanently deletes the topic, its records in every tier, and the offsets that groups have for it."
-	return r.destroyTopic("Delete topic", name, consequence, func() (*page, error) {
-		_, err := r.admin.DeleteTopics(r.Context(), name)
-		return r.done(err, "/topics", "Deleted topic %s.", r.shown(name))
-	})
 }

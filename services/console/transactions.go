@@ -40,6 +40,9 @@ func transactions(r *request) (*page, error) {
 
 func terminateTransaction(r *request) (*page, error) {
 	id := r.FormValue("id")
+	if err := r.foresee(func() error { _, err := r.admin.Transactions(r.Context(), id); return err }); err != nil {
+		return nil, err
+	}
 	const consequence = "This aborts the open transaction and fences its producer, which fails until it is restarted."
 	return r.confirm(confirmation{"Terminate", id, consequence, "terminate", "/transactions"}, func() (*page, error) {
 		return r.done(r.admin.Terminate(r.Context(), id), "/transactions", "Terminated the transaction of %s.", r.shown(id))
@@ -51,8 +54,11 @@ func abortTransaction(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.foresee(func() error { _, err := r.admin.PlanAbort(r.Context(), tp, offset, false); return err }); err != nil {
+		return nil, err
+	}
 	subject := fmt.Sprintf("the transaction at offset %d of %s", offset, r.shown(tp.Name()))
-	const consequence = "Consumers with read_committed will skip its records and move on. This is refused if a coordinator still owns the transaction."
+	const consequence = "Consumers with read_committed will skip its records and move on."
 	return r.confirm(confirmation{"Abort", subject, consequence, "abort", "/transactions"}, func() (*page, error) {
 		err := r.admin.AbortHanging(r.Context(), tp, offset, false)
 		return r.done(err, "/transactions", "Aborted %s.", subject)

@@ -11,6 +11,8 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // user is a name with its SCRAM credentials.
@@ -72,15 +74,20 @@ func changePassword(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.submit(&page{Template: "password", Title: "Change the password of " + clip(r.shown(u.Name), 300), Data: fields{"Exists": true}}, func() (*page, error) {
+	if err := r.foresee(r.mayAlterCluster); err != nil {
+		return nil, err
+	}
+	remains := r.admin.FilePassword(r.Context(), u.Name)
+	form := &page{Template: "password", Title: "Change the password of " + clip(r.shown(u.Name), 300), Data: fields{"Exists": true}, Warning: r.warning(remains)}
+	return r.submit(form, func() (*page, error) {
 		if r.PostForm.Has("close-connections") {
-			return r.revokePassword(u)
+			return r.revokePassword(u, remains)
 		}
-		return r.done(r.setPassword(u.Credentials), "/users", "Changed the password of %s.", r.shown(u.Name))
+		return r.doneBut(remains, r.setPassword(u.Credentials), "/users", "Changed the password of %s.", r.shown(u.Name))
 	})
 }
 
-func (r *request) revokePassword(u user) (*page, error) {
+func (r *request) revokePassword(u user, remains error) (*page, error) {
 	password, err := r.postedPassword()
 	if err != nil {
 		return nil, err
@@ -88,7 +95,7 @@ func (r *request) revokePassword(u user) (*page, error) {
 	if err := r.admin.RevokePassword(r.Context(), u.Name, password, u.Credentials[0].Iterations); err != nil {
 		return nil, err
 	}
-	return r.done(nil, "/users", "Changed the password of %s, and closed its connections. %s", r.shown(u.Name), r.admin.Remains(r.Context(), u.Name))
+	return r.doneBut(remains, nil, "/users", "Changed the password of %s, and closed its connections. %s", r.shown(u.Name), r.admin.Remains(r.Context(), u.Name))
 }
 
 func (r *request) postedPassword() (string, error) {
@@ -122,14 +129,37 @@ func eachCredential(credentials []kafkaadmin.Credential, change func(kafkaadmin.
 	return nil
 }
 
+// isOnlySuperUser is false for the operator, who can name another.
+func (r *request) isOnlySuperUser(name string) bool {
+	if r.tenant == "" {
+		return false
+	}
+	t := r.console.deps.TenantOf(tenant.PrefixOfPrincipal(r.principal))
+	return t != nil && slices.Equal(t.SuperUsers, []string{principal.User(name)})
+}
+
 func deleteUser(r *request) (*page, error) {
 	u, err := r.namedUser()
 	if err != nil {
 		return nil, err
 	}
-	const consequence = "This deletes the user's passwords, and ends its connections, console sessions and tokens. The user's ACLs and quotas stay."
-	return r.confirm(confirmation{"Delete user", u.Name, consequence, "delete", "/users"}, func() (*page, error) {
-		err := eachCredential(u.Credentials, func(c kafkaadmin.Credential) error { return r.admin.DeleteCredential(r.Context(), c) })
-		return r.done(err, "/users", "Deleted user %s. %s", r.shown(u.Name), r.admin.Remains(r.Context(), u.Name))
+	if err := r.foresee(r.mayAlterCluster); err != nil {
+		return nil, err
+	}
+	if r.isOnlySuperUser(u.Name) && r.mayAlterCluster() == nil {
+		return nil, refuse(http.StatusConflict, "Nothing was changed: %.300s is the only super user of tenant %s, and only the operator could let "+
+			"anybody manage it again. Ask the operator to name another super user first.", u.Name, r.tenant)
+	}
+	remains := r.admin.FilePassword(r.Context(), u.Name)
+	const consequence = "This deletes the user's SCRAM passwords, and ends the connections, console sessions and tokens that depend on them. Its ACLs and quotas stay."
+	p, err := r.confirm(confirmation{"Delete user", u.Name, consequence, "delete", "/users"}, func() (*page, error) {
+		if err := eachCredential(u.Credentials, func(c kafkaadmin.Credential) error { return r.admin.DeleteCredential(r.Context(), c) }); err != nil {
+			return nil, err
+		}
+		return r.done(nil, "/users", "Deleted user %s. %s", r.shown(u.Name), r.admin.Remains(r.Context(), u.Name))
 	})
+	if err == nil {
+		p.Warning = r.warning(remains)
+	}
+	return p, err
 }

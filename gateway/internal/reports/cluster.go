@@ -94,6 +94,10 @@ func forOperator[T any](kind report.Kind[T], from mtls.Role) row {
 	}, request.needOperator)
 }
 
+func filePasswords(ctx context.Context, r request) (report.Result[report.FilePassword], error) {
+	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.FilePasswords, r.query), nil
+}
+
 func balancer(ctx context.Context, r request) (out report.Result[balance.Status], _ error) {
 	return reportrpc.AskController(ctx, r.from, report.Balancer, r.query)
 }

@@ -75,6 +75,7 @@ func table() []row {
 		serve(report.LinkCheck, linkCheck),
 		serve(report.LinkRounds, linkRounds),
 		serve(report.Revocations, revocations, describer),
+		serve(report.FilePasswords, filePasswords, describer),
 		serve(report.Mirrors, mirrors),
 		serve(report.MirrorComparisons, mirrorComparisons),
 		serve(report.MirrorChecks, mirrorChecks),

@@ -77,6 +77,12 @@ func (l *Local) Mechanisms() []string {
 	return names
 }
 
+// HasPlainPassword reports whether the listener's settings have a password of a user.
+func (l *Local) HasPlainPassword(user string) bool {
+	_, has := l.listener.plainPasswords[user]
+	return has
+}
+
 // TLS returns the configuration for one handshake, or nil if the listener has no TLS.
 func (l *Local) TLS() *tls.Config {
 	if l.listener.tls == nil {

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // The kinds of resources that have configs.
@@ -190,6 +191,21 @@ func (c ConfigChange) Reading() string {
 	return units.Reading(c.Name, c.Value)
 }
 
+// PlainValue turns a config's value, as people write it, into the one that Kafka takes. It leaves what it does not know to the cluster.
+func PlainValue(key, text string) (string, error) {
+	d := cmp.Or(configdef.Lookup(configdef.TopicResource, key), configdef.Lookup(configdef.BrokerResource, key))
+	switch {
+	case d == nil || units.Of(key) != units.None:
+	case d.Type == configdef.Boolean:
+		if on, ok := units.Bool(text); ok {
+			return strconv.FormatBool(on), nil
+		}
+	case d.Type == configdef.Int || d.Type == configdef.Long:
+		return units.Ungroup(text), nil
+	}
+	return units.Plain(key, text)
+}
+
 // AlterConfigs applies all changes or none.
 func (a *Admin) AlterConfigs(ctx context.Context, r Resource, validateOnly bool, changes ...ConfigChange) error {
 	_, err := a.AlterEach(ctx, r.Kind, []string{r.Name}, validateOnly, changes...)
@@ -249,7 +265,7 @@ func (a *Admin) AlterConfigsOf(ctx context.Context, kind string, validateOnly bo
 		for i, name := range names {
 			r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: sent[i]}
 			for _, c := range changes[name] {
-				value, err := units.Plain(c.Name, c.Value)
+				value, err := PlainValue(c.Name, c.Value)
 				refused.add(name, err)
 				r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: c.Op, Value: &value})
 			}

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/dustin/go-humanize"
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
@@ -49,7 +46,7 @@ func LinkSettings(l mirror.Link) map[string][]string {
 func SetLinkSetting(l *mirror.Link, key string, texts []string, now time.Time) (err error) {
 	switch text := strings.Join(texts, ","); key {
 	case "source":
-		l.Source = lists.Map(strings.Split(text, ","), strings.TrimSpace)
+		l.Source = lists.Split(text)
 	case "credentials":
 		l.Credentials = text
 	case "tenant":
@@ -88,9 +85,9 @@ func parseLinkStart(text string, now time.Time) (int64, error) {
 
 // ParseRate reads a positive number of bytes with an optional unit and "/s".
 func ParseRate(text string) (int64, error) {
-	n, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
-	if err != nil || n == 0 || n > math.MaxInt64 || strings.Contains(text, ",") { // 1,5MB would be read as 15 MB
+	n, ok := units.Size(text)
+	if !ok || n <= 0 {
 		return 0, errors.New("expected bytes a second, such as 1048576, 50MB or 1.5GiB")
 	}
-	return int64(n), nil
+	return n, nil
 }

@@ -201,7 +201,7 @@ func (l layers) alter(topic string, alterations []Alteration) map[string]string 
 			continue
 		}
 		sources := l[c.keepingKey()]
-		value, err := units.Plain(c.Name, c.Value)
+		value, err := PlainValue(c.Name, c.Value)
 		if sources == nil || err != nil {
 			continue
 		}

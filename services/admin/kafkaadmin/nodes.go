@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -301,6 +302,7 @@ func (a *Admin) ElectLeaders(ctx context.Context, unclean bool, selections ...Se
 		how = kadm.ElectLiveReplica
 	}
 	var errs []error
+	waiting := map[int32][]string{}
 	for chunk := range slices.Chunk(partitions, maxChangesPerRequest) {
 		results, err := a.kadm.ElectLeaders(ctx, how, setOf(chunk))
 		if err != nil {
@@ -309,10 +311,16 @@ func (a *Admin) ElectLeaders(ctx context.Context, unclean bool, selections ...Se
 		for _, p := range chunk {
 			if r := results[p.Topic][p.Partition]; r.Err == nil {
 				elected = append(elected, p.key())
+			} else if errors.Is(r.Err, kerr.PreferredLeaderNotAvailable) {
+				waiting[p.Replicas[0]] = append(waiting[p.Replicas[0]], p.Name())
 			} else if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
 				errs = append(errs, p.wrap(withMessage(r.Err, r.ErrMessage)))
 			}
 		}
+	}
+	for _, node := range sortedKeys(waiting) {
+		text := fmt.Sprintf("node %d is down or not in sync, so it cannot lead %s: %s", node, phrase.Count(len(waiting[node]), "partition"), abridged(waiting[node]))
+		errs = append(errs, &Error{kerr.PreferredLeaderNotAvailable, text})
 	}
 	return elected, errors.Join(errs...)
 }

@@ -143,10 +143,14 @@ func ParseSelections(text string) ([]Selection, error) {
 
 var partitionList = regexp.MustCompile(`:\s*\d+(\s*,\s*\d+)*(\s|,|$)`)
 
-// ParseIDs reads a comma-separated list of partition or node ids.
+// ParseIDs reads a list of partition or node ids.
 func ParseIDs(text string) ([]int32, error) {
-	return lists.Try(strings.Split(text, ","), func(field string) (int32, error) {
-		id, err := strconv.ParseUint(strings.TrimSpace(field), 10, 31)
+	fields := lists.Split(text)
+	if len(fields) == 0 { // An empty list would mean all.
+		fields = []string{text}
+	}
+	return lists.Try(fields, func(field string) (int32, error) {
+		id, err := strconv.ParseUint(field, 10, 31)
 		if err != nil {
 			return 0, fmt.Errorf("%q is not an id: expected a whole number from 0", field)
 		}

@@ -48,7 +48,11 @@ func QuotaKeys() []string {
 
 // ParseQuota reads the value of a quota. A rate of bytes may have a unit.
 func ParseQuota(key, text string) (float64, error) {
-	value, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+	number := strings.TrimSuffix(strings.TrimSpace(text), "/s")
+	if strings.HasSuffix(key, "percentage") {
+		number = strings.TrimSuffix(strings.TrimSpace(text), "%")
+	}
+	value, err := strconv.ParseFloat(units.Ungroup(number), 64)
 	if err != nil && units.Of(key) == units.BytesPerSecond {
 		rate, err := ParseRate(strings.TrimSpace(text))
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
@@ -51,6 +52,29 @@ func (a *Admin) Remains(ctx context.Context, user string, mechanisms ...string) 
 		kept = "its password for " + strings.Join(mechanisms, " and ")
 	}
 	return tenantname.Textf("User %q keeps %s. %s.", tenantname.Name(user), kept, a.remainingTokens(ctx, userType+user))
+}
+
+// FilePassword returns a warning if a user can log in with a password that no request changes, or if a gateway does not tell.
+// It is silent with a cluster that has no such report, and for a client that may not ask.
+func (a *Admin) FilePassword(ctx context.Context, user string) error {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	if _, may := a.MayDescribeCluster(ctx); !may {
+		return nil
+	}
+	result, err := report.FilePasswords.Get(ctx, a.client, report.Query{User: user})
+	listeners := lists.Distinct(lists.Map(result.Rows, func(p report.FilePassword) string { return p.Listener }))
+	const unknown = "user %q may also have a PLAIN password in a gateway's file, which would still work: %s"
+	switch {
+	case len(listeners) > 0:
+		return fmt.Errorf("user %q also has a PLAIN password on listener %s, which still works, as do the sessions and connections that use it; "+
+			"remove it from the gateways' sasl.jaas.config or JAAS file, and restart them", user, strings.Join(listeners, ", "))
+	case len(result.Missing) > 0:
+		return fmt.Errorf(unknown, user, strings.Join(result.Missing, "; "))
+	case Unanswered(err):
+		return fmt.Errorf(unknown, user, "the gateway did not answer")
+	}
+	return nil
 }
 
 const stillWorking = "These delegation tokens, whose passwords it may know, still work: "

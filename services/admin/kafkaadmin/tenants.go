@@ -38,7 +38,20 @@ func PlainTenantValue(key, value string) (string, error) {
 		return units.Plain(key, value)
 	}
 	l, isLimit := tenant.LimitOf(key)
-	if _, err := strconv.ParseInt(value, 10, 64); err == nil || !isLimit || !l.Definition().Unit.IsSize() || value == "" || value == tenant.Unlimited {
+	if !isLimit {
+		return value, nil
+	}
+	number := value
+	if l.Definition().Unit.IsRate() {
+		number = strings.TrimSuffix(value, "/s")
+	}
+	if n, ok := units.Count(number); ok {
+		return strconv.FormatInt(n, 10), nil
+	}
+	if strings.EqualFold(value, tenant.Unlimited) {
+		return tenant.Unlimited, nil
+	}
+	if !l.Definition().Unit.IsSize() || value == "" {
 		return value, nil
 	}
 	n, err := ParseRate(value)

@@ -15,7 +15,6 @@ import (
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -231,7 +230,7 @@ func (a *Admin) CreateEach(ctx context.Context, specs map[string]TopicSpec, vali
 func (s TopicSpec) request(name string) (kmsg.CreateTopicsRequestTopic, error) {
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: cmp.Or(s.Partitions, -1), ReplicationFactor: cmp.Or(s.ReplicationFactor, -1)}
 	for _, key := range sortedKeys(s.Configs) {
-		value, err := units.Plain(key, s.Configs[key])
+		value, err := PlainValue(key, s.Configs[key])
 		if err != nil {
 			return t, err
 		}

@@ -35,6 +35,8 @@ type Request struct {
 	Listener string
 	// Update allows for a tenant that is complete or in use. It gets the settings, and the user gets the password.
 	Update bool
+	// OnlyNew refuses every tenant that exists, also one that looks unfinished.
+	OnlyNew bool
 	// Roots are the CAs that the operator trusts, one of which may have signed the listener's certificate. It may be nil.
 	Roots *x509.CertPool
 }
@@ -107,7 +109,7 @@ func (c cluster) plan(r Request) (*Plan, error) {
 			others[t.Name] = t.Configs
 			continue
 		}
-		if err := c.checkUnfinished(t, r.User); err != nil && !r.Update {
+		if err := c.checkUnfinished(t, r); err != nil && !r.Update {
 			return nil, err
 		}
 		p.action = tenant.Alter
@@ -142,8 +144,10 @@ func (c cluster) plan(r Request) (*Plan, error) {
 	return p, nil
 }
 
-// checkUnfinished accepts what Execute leaves if it fails: a tenant without topics and other users, whose user lacks a password.
-func (c cluster) checkUnfinished(t report.Tenant, user string) error {
+// checkUnfinished accepts what Execute leaves if it fails: a tenant without topics and other users, whose user lacks a password,
+// and whose settings the request would not replace.
+func (c cluster) checkUnfinished(t report.Tenant, r Request) error {
+	user := r.User
 	prefix := tenant.Prefix(t.Configs[tenant.PrefixKey])
 	hasPassword := false
 	inUse := t.Topics > 0
@@ -159,6 +163,14 @@ func (c cluster) checkUnfinished(t report.Tenant, user string) error {
 	}
 	if inUse {
 		return fmt.Errorf("tenant %s %w, and has topics or users", t.Name, ErrExists)
+	}
+	if r.OnlyNew {
+		return fmt.Errorf("tenant %s %w", t.Name, ErrExists)
+	}
+	for _, key := range slices.Sorted(maps.Keys(r.Configs)) {
+		if was := t.Configs[key]; was != "" && was != r.Configs[key][0] && key != tenant.SuperUsersKey {
+			return fmt.Errorf("tenant %s %w with %s=%s", t.Name, ErrExists, key, was)
+		}
 	}
 	return nil
 }

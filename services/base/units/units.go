@@ -62,7 +62,7 @@ var (
 		{"y", 365 * dayMs}, {"mo", 30 * dayMs}, {"w", 7 * dayMs}, {"d", dayMs}, {"h", 3_600_000}, {"m", 60_000}, {"s", 1000}, {"ms", 1},
 	}
 	sizes = []factor{
-		{"PiB", 1 << 50}, {"PB", 1e15}, {"TiB", 1 << 40}, {"TB", 1e12}, {"GiB", 1 << 30}, {"GB", 1e9},
+		{"EiB", 1 << 60}, {"EB", 1e18}, {"PiB", 1 << 50}, {"PB", 1e15}, {"TiB", 1 << 40}, {"TB", 1e12}, {"GiB", 1 << 30}, {"GB", 1e9},
 		{"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"KB", 1e3}, {"B", 1},
 	}
 )
@@ -72,6 +72,23 @@ var timeWords = map[string]string{
 	"year": "y", "years": "y", "month": "mo", "months": "mo",
 	"week": "w", "weeks": "w", "day": "d", "days": "d", "hour": "h", "hours": "h",
 	"min": "m", "minute": "m", "minutes": "m", "second": "s", "seconds": "s",
+	"wk": "w", "wks": "w", "yr": "y", "yrs": "y", "hr": "h", "hrs": "h", "mins": "m", "sec": "s", "secs": "s",
+	"millisecond": "ms", "milliseconds": "ms",
+}
+
+// sizeWords are the other names of the factors of sizes, those of Kubernetes among them.
+var sizeWords = map[string]string{"byte": "B", "bytes": "B", "ki": "KiB", "mi": "MiB", "gi": "GiB", "ti": "TiB", "pi": "PiB", "ei": "EiB"}
+
+// factorNamed finds a unit in any case, except M, which could be a minute or a month.
+func (u Unit) factorNamed(word string) (_ factor, found bool) {
+	lower := strings.ToLower(word)
+	name := cmp.Or(timeWords[lower], sizeWords[lower], lower)
+	all, _ := u.factors()
+	i := slices.IndexFunc(all, func(f factor) bool { return strings.EqualFold(f.name, name) })
+	if i < 0 || word == "M" {
+		return factor{}, false
+	}
+	return all[i], true
 }
 
 func (u Unit) isSize() bool { return u == Bytes || u == BytesPerSecond }
@@ -107,19 +124,21 @@ const maxTextBytes = 64
 
 var (
 	// term is a number and its unit; a time may have several. A comma is refused, because 1,500 means two things.
-	term     = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?([A-Za-z]+) ?`)
-	hasDigit = regexp.MustCompile(`^-?\d`)
+	term     = regexp.MustCompile(`^(\d+(?:\.\d+)?|\.\d+) ?([A-Za-z]+) ?`)
+	hasDigit = regexp.MustCompile(`^[-.]?\d`)
+	// manyDays is the exception, because the console prints it.
+	manyDays = regexp.MustCompile(`^([1-9]\d{0,2}),(\d{3} days)$`)
 )
 
 // Plain turns a value with a unit into the number that the config takes. It returns every other text unchanged, for the
 // config's own check to judge.
 func Plain(key, text string) (string, error) {
 	u := Of(key)
-	rest := strings.TrimSpace(text)
+	rest := manyDays.ReplaceAllString(strings.Join(strings.Fields(text), " "), "$1$2")
 	if _, err := strconv.ParseFloat(rest, 64); err == nil || u == None {
 		return text, nil
 	}
-	if strings.EqualFold(rest, Forever) && hasForever(key) {
+	if hasForever(key) && slices.Contains([]string{Forever, "unlimited", "no limit", "no time limit"}, strings.ToLower(rest)) {
 		return "-1", nil
 	}
 	if !hasDigit.MatchString(rest) {
@@ -132,21 +151,19 @@ func Plain(key, text string) (string, error) {
 	if _, err := strconv.ParseInt(rest, 10, 64); err == nil {
 		return rest, nil
 	}
-	all, own := u.factors()
+	_, own := u.factors()
 	total := new(big.Rat)
 	for terms := 0; rest != ""; terms++ {
 		m := term.FindStringSubmatch(rest)
 		if m == nil || len(text) > maxTextBytes || terms > 0 && u.isSize() {
 			return "", wrong
 		}
-		name := cmp.Or(timeWords[m[2]], m[2])
-		// A time is in lower case, because 1M could be a month.
-		i := slices.IndexFunc(all, func(f factor) bool { return f.name == name || u.isSize() && strings.EqualFold(f.name, name) })
-		if i < 0 {
+		f, found := u.factorNamed(m[2])
+		if !found {
 			return "", wrong
 		}
 		n, _ := new(big.Rat).SetString(m[1])
-		total.Add(total, n.Mul(n, big.NewRat(all[i].n, own)))
+		total.Add(total, n.Mul(n, big.NewRat(f.n, own)))
 		rest = rest[len(m[0]):]
 	}
 	if !total.IsInt() && !u.isSize() {
@@ -180,7 +197,7 @@ func Readable(key, text string) string {
 }
 
 // ambiguous matches the units of time that people mean in several ways: m for months, and months and years of any length.
-var ambiguous = regexp.MustCompile(`^[\d.]+ ?m$|mo|[\d ]y`)
+var ambiguous = regexp.MustCompile(`(?i)^[\d.]+ ?m$|mo|[\d ]y`)
 
 // Reading says how a time with an ambiguous unit is read, as in "retention.ms=12m is read as 12 minutes". It is empty for other values.
 func Reading(key, text string) string {

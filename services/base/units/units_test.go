@@ -21,6 +21,13 @@ func TestPlain(t *testing.T) {
 		{"retention.ms", "180 days", "15552000000"},
 		{"retention.ms", "1 hour 30 minutes", "5400000"},
 		{"retention.ms", "17.8 min", "1068000"},
+		{"retention.ms", "30 Days", "2592000000"},
+		{"retention.ms", "2\u00a0Hrs  5 secs", "7205000"},
+		{"retention.ms", "3,650 days", "315360000000"},
+		{"retention.bytes", "no limit", "-1"},
+		{"retention.bytes", "2Gi", "2147483648"},
+		{"retention.bytes", "512 bytes", "512"},
+		{"retention.bytes", "1,500MB", "error: such as 512KiB"},
 		{"retention.ms", "1 fortnight", "error: such as 500ms"},
 		{"retention.bytes", "7 days", "error: such as 512KiB"},
 		{"retention.ms", "1,000", "error: number of milliseconds"},
@@ -43,6 +50,27 @@ func TestPlain(t *testing.T) {
 		got, err := Plain(c[0], c[1])
 		if want, fails := strings.CutPrefix(c[2], "error: "); fails != (err != nil) || fails && !strings.Contains(err.Error(), want) || !fails && got != want {
 			t.Errorf("%s=%s: got %q, %v; want %s", c[0], c[1], got, err, c[2])
+		}
+	}
+}
+
+func TestWhatPeopleType(t *testing.T) {
+	for text, want := range map[string]int64{"50M": 50e6, "1.5 GiB/s": 3 << 29, "1ki": 1024, "1k": 1000, "100": 100, "100/s": 100, "1,5MB": 0, "7d": 0, "": 0} {
+		if got, ok := Size(text); got != want || ok != (want > 0) {
+			t.Errorf("the size %q: got %d, %t; want %d", text, got, ok, want)
+		}
+	}
+	for text, want := range map[string]int64{"20,000": 20000, " 7 ": 7, "1,5": 0, "0,100": 0, "1.000": 0} {
+		if got, ok := Count(text); got != want || ok != (want > 0) {
+			t.Errorf("the count %q: got %d, %t; want %d", text, got, ok, want)
+		}
+	}
+	for setting, want := range map[string]bool{
+		"retention.ms=30": true, "retention.ms=0": true, "retention.ms=-2": true, "log.retention.bytes=1,000": true,
+		"retention.ms=-1": false, "local.retention.ms=-2": false, "retention.ms=30d": false, "segment.ms=30": false, "log.retention.hours=30": false,
+	} {
+		if key, text, _ := strings.Cut(setting, "="); LacksUnit(key, text) != want {
+			t.Errorf("%s lacks a unit: got %t, want %t", setting, !want, want)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 		base.Permission = kmsg.ACLPermissionTypeDeny
 	}
 	var operations []kmsg.ACLOperation
-	for _, name := range lists.Flat(a.operations, func(list string) []string { return strings.Split(list, ",") }) {
+	for _, name := range lists.Flat(a.operations, lists.Split) {
 		op, err := kmsg.ParseACLOperation(name)
 		if err != nil {
 			return nil, session.Usagef("unknown operation %q: expected %s", name, flags.OneOf(kafkaadmin.OperationNames()))

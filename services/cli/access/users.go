@@ -73,6 +73,7 @@ func usersSet(f *pflag.FlagSet) session.Command {
 				}
 			}
 			noteLogin(ctx, s, args[0])
+			s.Warn(s.Admin.FilePassword(ctx, args[0]))
 			return s.Done("USER", "set", nil, args[0])
 		},
 	}
@@ -99,6 +100,7 @@ func revokePassword(ctx context.Context, s *session.Session, written, password s
 			return err
 		}
 		s.Say("%s", s.Admin.Remains(ctx, user))
+		s.Warn(s.Admin.FilePassword(ctx, user))
 	}
 	return s.Done("USER", "set", nil, user)
 }
@@ -178,6 +180,7 @@ func deletePasswords(ctx context.Context, s *session.Session, written, only stri
 	if err != nil {
 		return "", err
 	}
+	s.Warn(s.Admin.FilePassword(ctx, credentials[0].User))
 	var kept []string
 	for _, c := range credentials {
 		if only != "" && c.Mechanism != only {

@@ -119,8 +119,11 @@ func Time(f *pflag.FlagSet, t *time.Time, name, usage string) {
 // Selections declares a repeatable --topic of the form TOPIC[:PARTITIONS].
 func Selections(f *pflag.FlagSet, selections *[]kafkaadmin.Selection, usage string) {
 	f.FuncP("topic", "t", usage+"; repeatable", func(text string) error {
-		s, err := kafkaadmin.ParseSelection(text)
-		*selections = append(*selections, s)
+		listed, err := kafkaadmin.ParseSelections(text)
+		if err == nil && len(listed) == 0 { // An unset shell variable must not select all.
+			_, err = kafkaadmin.ParseSelection("")
+		}
+		*selections = append(*selections, listed...)
 		return err
 	})
 }

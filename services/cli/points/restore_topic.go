@@ -111,7 +111,7 @@ func beginRestore(
 	plain := map[string]string{}
 	for key, value := range overrides {
 		var err error
-		plain[key], err = units.Plain(key, value)
+		plain[key], err = kafkaadmin.PlainValue(key, value)
 		if err != nil {
 			return err
 		}

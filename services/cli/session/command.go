@@ -74,6 +74,7 @@ func (e Env) Build(define definition) *cobra.Command {
 	f := c.Flags()
 	f.SortFlags = false
 	spec := define(f)
+	f.VisitAll(flags.ReadAsForms)
 	c.Use = spec.Use
 	c.Short = spec.Short
 	c.Long = strings.TrimSpace(spec.Short + ".\n\n" + spec.Long)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -117,6 +118,8 @@ func (s *Session) nextStep(err error) string {
 		return "Kafka's protocol has no such figures: this command needs a current Chancery."
 	case is(context.DeadlineExceeded):
 		return fmt.Sprintf("There was no answer within %v, so a change may or may not have been made. Raise --timeout, or run 'chancery diagnose'.", s.Timeout)
+	case s.changing && kafkaadmin.Unanswered(err):
+		return "The cluster did not answer, so the change may have been made, or may still be. Look before you repeat it, and run 'chancery diagnose'."
 	}
 	return ""
 }

@@ -47,7 +47,9 @@ type Session struct {
 
 	connection             connect.Context
 	contextName, confirmed string
-	reach                  *reach
+	// changing is set if the command is to change the cluster.
+	changing bool
+	reach    *reach
 }
 
 func (s *Session) run(ctx context.Context, spec Command, args []string) error {
@@ -75,6 +77,7 @@ func (s *Session) run(ctx context.Context, spec Command, args []string) error {
 	s.warnOfFlagsAfterDash(args)
 	s.Cmd.Flags().Visit(func(f *pflag.Flag) { s.NoteReadings(f.Annotations[flags.ReadingAnnotation]...) })
 	s.Execute = s.Execute && !s.DryRun
+	s.changing = spec.changesCluster() && !s.DryRun && (s.Execute || !spec.Previews)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if spec.Local {

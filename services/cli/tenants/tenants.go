@@ -163,7 +163,7 @@ func warnOfUnusableListeners(ctx context.Context, s *session.Session, configs ur
 	if err != nil || len(known.Missing) > 0 {
 		return // A gateway that has not answered may have the listener.
 	}
-	for _, name := range strings.Fields(strings.ReplaceAll(configs.Get("listeners"), ",", " ")) {
+	for _, name := range lists.Split(configs.Get("listeners")) {
 		if !slices.ContainsFunc(known.Rows, func(l report.Listener) bool { return strings.EqualFold(l.Name, name) }) {
 			s.Say("warning: no gateway has %s in tenant.listener.names, so no client can connect through that listener now", name)
 		}

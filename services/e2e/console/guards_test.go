@@ -45,6 +45,12 @@ func wrongConfig(topic, key, value string) mistake {
 	}
 }
 
+// withoutForm is for a mistake that the console refuses outright.
+func withoutForm(m mistake) mistake {
+	m.form = nil
+	return m
+}
+
 func wrongQuota(user, rate string) mistake {
 	return mistake{
 		command: fmt.Sprintf("quotas set --user '%s' producer_byte_rate=%s", user, rate),
@@ -86,7 +92,7 @@ func (m mistake) answers(shell *testkit.Shell, v *visitor) map[string]string {
 	answers["the command"] = shell.Run("echo secret | chancery " + m.command)
 	if len(m.form) == 1 {
 		answers["the console"] = v.get(m.form[0]).text
-	} else {
+	} else if m.form != nil {
 		answers["the console"] = v.post(m.form[0], m.form[1:]...).text
 	}
 	return answers
@@ -102,7 +108,7 @@ func TestCommandsConsoleAndApplyHaveTheSameGuards(t *testing.T) {
 		want string
 	}{
 		{wrongConfig("ledger", "retention.ms", "12m"), "12m is read as 12 minutes|Data loss|loses up to 1 record"},
-		{wrongConfig("ledger", "retention.ms", "7"), "7 is read as 7ms|Data loss"},
+		{withoutForm(wrongConfig("ledger", "retention.ms", "7")), "7 is read as 7ms|Data loss"},
 		{wrongConfig("ledger", "cleanup.policy", "compact"), "Data loss|only the last record of each key"},
 		{wrongConfig("empty", "retention.ms", "1y"), "1y is read as 365 days|!Data loss"},
 		{wrongConfig("empty", "retention.ms", "6mo"), "6mo is read as 180 days|!Data loss"},

@@ -90,5 +90,5 @@ func TestRetentionNeedsAUnit(t *testing.T) {
 	}
 	v.post("/new-topic", "name", "forever", "retention.ms", "-1").want(200, "No time limit")
 	v.post("/new-topic", "name", "words", "retention.ms", "180 days").want(200, "Retention 180 days")
-	v.post("/new-topic", "name", "plain", "configs", "retention.ms=7000").want(200, "Retention 7 s")
+	v.post("/new-topic", "name", "plain", "configs", "retention.ms=7s").want(200, "Retention 7 s")
 }

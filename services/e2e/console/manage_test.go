@@ -161,7 +161,7 @@ func TestManagingBelowAPath(t *testing.T) {
 	alice.get("/topics/orders/settings?q=tombstones").want(200, "delete.retention.ms How long tombstones", "In milliseconds. 86400000 24 h")
 	setting := "/settings/edit?kind=topic&name=orders&key=retention.ms"
 	alice.post(setting, "value", "36h").want(200, "129600000")
-	if got := alice.get(setting).want(200, "A number of milliseconds").attribute(`name="value" value`); got != "36h" {
+	if got := alice.get(setting).want(200, "A value such as").attribute(`name="value" value`); got != "36h" {
 		t.Errorf("the form has %q, want 36h", got)
 	}
 	alice.await("/topics", "B remote 0 B on disk")

@@ -35,7 +35,7 @@ func TestLifeOfATopic(t *testing.T) {
 	v.get("/topics/t").want(404, `no topic "t"`)
 	v.post("/new-topic", "name", "t", "replicas", "9").want(422, "INVALID_REPLICATION_FACTOR")
 	v.post("/new-topic", "name", "t", "configs", "oops").want(400, "line 1")
-	v.post("/new-topic", "name", "t", "configs", "retention.ms=7200000\r\ncompression.lz4.level=3").
+	v.post("/new-topic", "name", "t", "configs", "retention.ms=2h\r\ncompression.lz4.level=3").
 		want(200, "Created topic t", "Retention 2 h", "It needs compression.type=lz4")
 	v.get("/topics/t/records").want(200, "No records")
 	v.post("/topics/t/grow", "total", "3").want(200, "Partitions 3")
@@ -53,7 +53,7 @@ func TestLifeOfATopic(t *testing.T) {
 	v.get("/topics/t/settings").want(200, "forever. In milliseconds. 7200000 2 h")
 	v.post(edit, "value", "soon").want(422, "INVALID_CONFIG")
 	v.post(edit, "unset", "").want(200, "forever. In milliseconds. 604800000")
-	v.post("/settings/edit?kind=cluster&key=log.retention.ms", "value", "10800000").want(200, "of retention.ms. In milliseconds. 10800000 3 h")
+	v.post("/settings/edit?kind=cluster&key=log.retention.ms", "value", "3h").want(200, "of retention.ms. In milliseconds. 10800000 3 h")
 	wantDefaults(t, v, "1", "delete", "3h", "no limit", "off", "the retention time")
 	const protection = "/settings/edit?kind=topic&name=t&key=deletion.protection.enable"
 	v.get("/topics/t/settings").want(200, "shorten its retention. false default Edit")
@@ -63,16 +63,16 @@ func TestLifeOfATopic(t *testing.T) {
 	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "value", "1 MiB").want(200, "user default producer_byte_rate 1 MiB/s")
 	v.post("/topics/t/send", "value", "counted").want(200)
 	v.get("/quotas").want(200, "In use", "ANONYMOUS", "of 1 MiB/s")
-	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "remove", "").want(200, "No quotas")
+	v.send(formCase{page: "/quotas", link: "/quotas/edit?"}.open(v).form("remove", "")).want(200, "No quotas")
 	v.post("/nodes/elect").want(200, "0 moved")
 	v.post("/balance/pause").want(200, "paused", "Resume", "Node ")
 	v.post("/balance/resume").want(200, "has resumed", "Pause", "No move is planned")
 
 	const bySize = "/settings/edit?kind=topic&name=t&key=retention.bytes"
-	v.post(bySize, "value", "1").want(200, "Data loss in cluster", "because retention.bytes becomes 1", "to confirm")
+	v.post(bySize, "value", "1B").want(200, "Data loss in cluster", "because retention.bytes becomes 1", "to confirm")
 	v.get("/topics/t/settings?q=retention.bytes").want(200, "no limit. In bytes. -1")
 	v.get("/topics/t/delete").want(200, "Data loss in cluster", "loses 3 records", "no group reads it")
-	v.post(bySize, "value", "1", "confirm", "delete").want(200, "Set retention.bytes")
+	v.post(bySize, "value", "1B", "confirm", "delete").want(200, "Set retention.bytes")
 	v.post(strings.Replace(bySize, "retention.bytes", "min.compaction.lag.ms", 1), "value", "1").want(200, "It needs cleanup.policy=compact")
 	v.post("/topics/__consumer_offsets/delete", "confirm", "__consumer_offsets").want(400, "is internal")
 	v.post("/topics/t/empty", "confirm", "t").want(200, "Records 0")

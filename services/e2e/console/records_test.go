@@ -212,7 +212,7 @@ func TestResend(t *testing.T) {
 	}
 	v.post(resend).want(200, "Resent to dead, partition 0 at offset 2")
 
-	v.post("/new-topic", "name", "short", "configs", "retention.ms=3600000\ncleanup.policy=compact,delete").want(200)
+	v.post("/new-topic", "name", "short", "configs", "retention.ms=1h\ncleanup.policy=compact,delete").want(200)
 	v.post(resend, "to", "short", "keep-time", "on").want(400, "Nothing was sent", "acknowledged and then deleted")
 	v.post("/topics/dead/records/0/1/resend", "to", "short").want(400, "no key")
 	v.post(resend, "to", "short").want(200, "Resent")
