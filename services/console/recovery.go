@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -29,11 +30,12 @@ func recoveryPoints(r *request) (*page, error) {
 		data["Tiers"] = tiers
 		data["Faulty"] = report.SummarizeChecks(tiers.Value.Rows).Faulty
 	}
+	report.LinkRestores(result.Rows)
 	type row = report.RestorableTopic
 	rows := matching(r, result.Rows, func(t row) string { return t.Topic })
 	slices.SortStableFunc(rows, byShownName(r, func(t row) string { return t.Topic }))
-	existing := lists.Filter(rows, func(t row) bool { return t.State == report.TopicExists })
-	deleted := lists.Filter(rows, func(t row) bool { return t.State != report.TopicExists })
+	existing := lists.Filter(rows, func(t row) bool { return t.State == report.TopicExists || t.IsBack() })
+	deleted := lists.Filter(rows, func(t row) bool { return t.State != report.TopicExists && !t.IsBack() })
 	slices.SortStableFunc(deleted, func(a, b row) int { return cmp.Or(cmp.Compare(b.State, a.State), b.To.Compare(a.To)) }) // Work in progress comes first.
 	rows = deleted
 	if r.FormValue("existing") != "" {
@@ -109,6 +111,6 @@ func restorableTopic(r *request) (*page, error) {
 		command += " --as=" + r.shown(r.restoredName(name))
 	}
 	return &page{Template: "restorable", Title: "Restore " + shown, Data: fields{
-		"Topic": t, "Taken": taken, "Orphan": orphan, "Preview": command + " -- " + shown, "Execute": command + " --execute -- " + shown,
+		"Topic": t, "Lacks": kafkaadmin.NotRestored(t.To), "Taken": taken, "Orphan": orphan, "Preview": command + " -- " + shown, "Execute": command + " --execute -- " + shown,
 	}}, nil
 }

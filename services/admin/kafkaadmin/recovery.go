@@ -19,6 +19,7 @@ func (a *Admin) Restorable(ctx context.Context, names ...string) ([]report.Resto
 	for {
 		result, err := report.Restorable.Get(ctx, a.client, report.Query{Topics: names})
 		if err != nil || len(result.Missing) == 0 {
+			report.LinkRestores(result.Rows)
 			return result.Rows, err
 		} else if lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			return nil, errors.New(strings.Join(result.Missing, "; "))
@@ -44,6 +45,12 @@ func (a *Admin) PreviewRestore(ctx context.Context, topic string, at time.Time, 
 			return report.TopicPreview{}, err
 		}
 	}
+}
+
+// NotRestored says what a restore from the point that was complete at a time lacks.
+func NotRestored(point time.Time) string {
+	return "Records that were written after the recovery point of " + point.UTC().Format(time.DateTime) +
+		" UTC, or in the moments while it was taken, do not come back, and groups get the offsets that they had then."
 }
 
 // CheckExpiry refuses a restore whose retention would delete records at once. A limit among the given configs was chosen for this

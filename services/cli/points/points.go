@@ -111,6 +111,9 @@ func restorableRow(t report.RestorableTopic) output.Row {
 	if state == report.TopicRestoring {
 		state += fmt.Sprintf("(%d%%)", t.Percent)
 	}
+	if t.IsBack() {
+		state = "restored"
+	}
 	return output.Row{tenantname.Name(t.Topic), state, pointTime(t.From), pointTime(t.To), t.TopicID}
 }
 

@@ -151,6 +151,7 @@ func beginRestore(
 		s.Say("warning: the topic had %s=true, so only the records in remote segments come back", configdef.RecoveryPointsExclude)
 	}
 	maps.Copy(out.Configs, plain)
+	s.Say("%s", kafkaadmin.NotRestored(out.Time))
 	if out.Doubt != "" {
 		s.Say("warning: the recovery point is not atomic, so transactions may be torn: %s", tenantname.Message(out.Doubt))
 	}

@@ -181,6 +181,10 @@ func TestGatewaysShareSessionsAndSignOuts(t *testing.T) {
 	copied := v.copy()
 	copied.url = consoleOf(t, p, "gateway-2")
 	copied.get("/topics").want(200, "Sign out")
+	sent := v.get("/new-topic").form("name", "once")
+	v.send(sent).want(200, "Created topic")
+	sent.action = copied.url + "/new-topic"
+	v.send(sent).want(200, sentAlready)
 	v.post("/logout")
 	copied.await("/topics", loginPage)
 

@@ -1,7 +1,7 @@
 // TestBrowser starts the cluster and runs this file.
 const assert = require("node:assert/strict");
 const axe = require("axe-core");
-const { scenario, shows, click, signIn } = require("./scenario.js");
+const { inspect, scenario, shows, click, signIn } = require("./scenario.js");
 
 scenario("single sign-on returns to the page; signing out ends the session", async (page) => {
   await page.goto("/groups");
@@ -35,6 +35,9 @@ scenario("reset a group with a preview, and undo it", async (page) => {
   await shows(page, "20 read again");
   await click(page, "Apply these offsets");
   await shows(page, "Applied");
+  await page.reload();
+  await shows(page, "sent already");
+  await inspect(page, "reset-reloaded");
   await click(page, "Undo");
   await shows(page, "Lag in records10");
   await page.locator(".legend b", { hasText: /^10$/ }).waitFor();

@@ -307,6 +307,25 @@ func TestFormsDoWhatTheySay(t *testing.T) {
 	}
 }
 
+func TestChangesDuringAnOutage(t *testing.T) {
+	slots.Parallel(t)
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1})
+	v := visit(t, consoleOf(t, p, "gateway-1"), nil)
+	v.post("/new-topic", "name", "t", "partitions", "8", "replicas", "2").want(200)
+	p.Stop("storage-2")
+	v.post("/nodes/elect").want(200, "Nodes and disks", "not all could", "ode 2 is down or not in sync, so it cannot lead 4 partitions")
+
+	save := v.get("/settings/edit?kind=topic&name=t&key=segment.ms").form("value", "1h")
+	p.Pause("controller-1")
+	defer p.Resume("controller-1")
+	command := make(chan string)
+	go func() {
+		command <- testkit.NewShell(t, p.Bootstrap[0]).Run("chancery configs set topic t segment.ms=2h")
+	}()
+	v.send(save).want(504, "may have been made")
+	wantText(t, <-command, "have been made")
+}
+
 // wantText checks that a text has each part, or with a leading "!" has not.
 func wantText(t *testing.T, got string, parts ...string) {
 	t.Helper()

@@ -50,6 +50,10 @@ func TestTieringAndRecovery(t *testing.T) {
 		c.restoreAsShown(v, path)
 		v.get("/topics/" + restored).want(200)
 	}
+	v.await("/recovery", "Deleted topics (0)")
+	wantText(t, c.Run("recovery list drafts"), "restored", "!deleted")
+	wantText(t, c.Run("topics restore archive --as again"), "do not come back")
+	v.get("/topics/archive/delete").want(200, "can be restored as it was at")
 }
 
 // restoreAsShown runs the command for the first topic on a page of Recovery, and returns the page that has the command.
@@ -59,7 +63,7 @@ func (c *consoleServer) restoreAsShown(v *visitor, path string) *response {
 	c.Shell().MustRun(regexp.MustCompile(`<pre>(.*--execute.*)</pre>`).FindStringSubmatch(howTo.body)[1])
 	// A time that the user copies into --at must select the same recovery point.
 	at := regexp.MustCompile(`--at ([\d-]+)T([\d:.]+)Z`).FindStringSubmatch(howTo.body)
-	return howTo.want(200, " to "+at[1]+" "+at[2]+" UTC")
+	return howTo.want(200, " to "+at[1]+" "+at[2]+" UTC", "do not come back")
 }
 
 func TestRestoringTheTopicOfADeletedTenant(t *testing.T) {

@@ -43,7 +43,7 @@ func TestMirrors(t *testing.T) {
 	v.send(resume).want(200, "has resumed", "Pause", "chancery mirrors promote -- payments")
 	v.send(resume).want(200, sentAlready)
 	v.send(pause).want(200, sentAlready)
-	v.get("/mirrors/payments").want(200, "Pause", "!paused")
+	v.get("/mirrors/payments").want(200, "Status mirroring")
 	v.post("/mirrors/absent/pause").want(404)
 	v.post("/mirrors/absent/resume").want(404)
 

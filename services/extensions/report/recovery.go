@@ -89,6 +89,8 @@ type RestorableTopic struct {
 	KeptUntil time.Time `json:"kept_until,omitzero"`
 	// Restore is set if a restore has made the topic.
 	Restore *mirror.Restore `json:"restore,omitempty"`
+	// RestoredAs is the name under which a deleted topic is back. Clients set it, with LinkRestores.
+	RestoredAs string `json:"restored_as,omitempty"`
 	// Percent and Failure are those of a restore in progress. Notes name the groups and records that it has left out.
 	// The Failure of a purge names what it cannot remove.
 	Percent int      `json:"percent,omitempty"`
@@ -96,6 +98,32 @@ type RestorableTopic struct {
 	Notes   []string `json:"notes,omitempty"`
 	// AwaitsUploads says that the restore waits for tiering to copy what it has appended.
 	AwaitsUploads bool `json:"awaits_uploads,omitempty"`
+}
+
+// IsBack reports whether a deleted topic has been restored under its own name.
+func (t RestorableTopic) IsBack() bool { return t.RestoredAs != "" && t.RestoredAs == t.Topic }
+
+// LinkRestores sets RestoredAs. A restore records its point but not its source's id. Topics of one name follow each other, so
+// the source is the first of them whose points reach that far.
+func LinkRestores(topics []RestorableTopic) {
+	byName := map[string][]*RestorableTopic{}
+	for i, t := range topics {
+		byName[t.Topic] = append(byName[t.Topic], &topics[i])
+	}
+	for _, made := range topics {
+		if made.Restore == nil || made.State != TopicExists {
+			continue
+		}
+		var source *RestorableTopic
+		for _, t := range byName[made.Restore.Topic] {
+			if t.To.UnixMilli() >= made.Restore.Point && (source == nil || t.To.Before(source.To)) {
+				source = t
+			}
+		}
+		if source != nil && source.State == TopicDeleted && !source.IsBack() {
+			source.RestoredAs = made.Topic
+		}
+	}
 }
 
 // NotWhole is in the Failure of a restore that cannot go on, because an object is missing or damaged.
