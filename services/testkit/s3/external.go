@@ -122,8 +122,13 @@ func (m *machine) createBucket(accessKey, secretKey string) *minio.Client {
 	defer cancel()
 	wait.Within(ctx, m.t, "the bucket to take an object", func() (bool, error) {
 		_ = client.MakeBucket(ctx, scratchBucket, minio.MakeBucketOptions{}) // It may exist, and the upload tells.
-		_, err := client.PutObject(ctx, scratchBucket, "ready", strings.NewReader("ready"), 5, minio.PutObjectOptions{})
-		return err == nil, err
+		// SeaweedFS takes its first object at once, and holds the next ones while it creates volumes.
+		for range 3 {
+			if _, err := client.PutObject(ctx, scratchBucket, "ready", strings.NewReader("ready"), 5, minio.PutObjectOptions{}); err != nil {
+				return false, err
+			}
+		}
+		return true, nil
 	})
 	return client
 }
