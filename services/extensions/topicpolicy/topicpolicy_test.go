@@ -86,6 +86,31 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// A shorter retention of the whole log must neither hide a topic's local retention, nor count as a change of it.
+func TestLocalRetentionIsJudgedAsItIsSet(t *testing.T) {
+	node := configdef.NewNode(map[string]string{"log.local.retention.ms": "100"})
+	forbidden := Rule{Subject: "local.retention.ms", Forbidden: true}
+	for _, c := range []struct {
+		rule    Rule
+		configs map[string]string
+		want    bool
+	}{
+		{forbidden, map[string]string{"retention.ms": "10"}, true},
+		{Rule{Subject: "local.retention.ms", Min: "50"}, map[string]string{"retention.ms": "10"}, true},
+		{Rule{Subject: "local.retention.ms", Allowed: []string{"100"}}, map[string]string{"retention.ms": "10"}, true},
+		// Once it was set, a later change of retention.ms alone would bring it into force.
+		{forbidden, map[string]string{"retention.ms": "100", "local.retention.ms": "9000"}, false},
+	} {
+		rule, err := Decode(c.rule.Encode())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := rule.Check(nil, Topic{Name: "orders", Configs: node.Layers(c.configs)}); (err == nil) != c.want {
+			t.Errorf("%s with %v: got %v, want allowed: %t", c.rule.Encode(), c.configs, err, c.want)
+		}
+	}
+}
+
 func TestInvalidRules(t *testing.T) {
 	for _, r := range []Rule{
 		{Subject: "retention"}, {Subject: "retention.ms"}, {Subject: Name}, {Subject: Name, Pattern: "a)|(b"},

@@ -11,13 +11,14 @@ func IsUnprotected(configs map[string]string) bool {
 
 // TopicValue returns the value of a topic config that takes effect, for code that goes through the table. Other code uses a TopicKey.
 // Where a value stands for another config's, such as -2 in local.retention.ms, it returns that one.
+// Unlike Topic.LocalRetention, it does not cap the local retention, because a policy must see what a longer retention would bring back.
 func (l Layers) TopicValue(d *Def) Value {
 	v := l.effective(d)
 	switch d.Name {
 	case string(LocalRetentionMs):
-		v.Int = localRetention(v.Int, RetentionMs.Of(l))
+		v.Int = orWhole(v.Int, RetentionMs.Of(l))
 	case string(LocalRetentionBytes):
-		v.Int = localRetention(v.Int, RetentionBytes.Of(l))
+		v.Int = orWhole(v.Int, RetentionBytes.Of(l))
 	case string(RemoteCopyLagMs):
 		v.Int = copyLag(v.Int, LocalRetentionMs.Of(l))
 	case string(RemoteCopyLagBytes):
@@ -30,13 +31,21 @@ func (l Layers) TopicValue(d *Def) Value {
 	return v
 }
 
-// localRetention resolves -2, which stands for the whole log's retention. A change of the cluster's defaults can make the
-// local retention exceed that one, which then applies too.
-func localRetention(local, whole int64) int64 {
-	if local == -2 || whole >= 0 && local > whole {
+// orWhole resolves -2, which stands for the whole log's retention.
+func orWhole(local, whole int64) int64 {
+	if local == -2 {
 		return whole
 	}
 	return local
+}
+
+// localRetention is orWhole with a cap. A change of the cluster's defaults can make the local retention exceed the whole log's,
+// which then applies too.
+func localRetention(local, whole int64) int64 {
+	if whole >= 0 && local > whole {
+		return whole
+	}
+	return orWhole(local, whole)
 }
 
 // copyLag resolves -1, which stands for the local retention.
