@@ -126,6 +126,7 @@ func tiering(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+	noteUnmeasured(&result)
 	partitions := matching(r, result.Rows, func(s report.TierState) string { return s.Topic })
 	var rows []tierRow
 	for _, ofOneTopic := range lists.Group(partitions, func(s report.TierState) string { return s.Topic + " " + s.TopicID }) {
@@ -141,6 +142,14 @@ func tiering(r *request) (*page, error) {
 		"Locations": distinctTexts(stores.Value.Rows, func(s report.Store) string { return s.Location }),
 		"Failures":  storeFailures(stores.Value.Rows),
 	}}, nil
+}
+
+// noteUnmeasured explains unknown figures for which the report has no cause, as while an instance loads its shards.
+func noteUnmeasured(result *report.Result[report.TierState]) {
+	unmeasured := len(lists.Filter(result.Rows, func(s report.TierState) bool { return !s.Measured() }))
+	if unmeasured > 0 && len(result.Missing) == 0 {
+		result.Missing = []string{"tiering has not yet measured " + plural(unmeasured, "partition")}
+	}
 }
 
 func storeFailures(stores []report.Store) []string {
@@ -204,6 +213,7 @@ func tieredPartitions(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+	noteUnmeasured(&result)
 	// The name leads to the topic that has it now, unless the address asks for those that had it.
 	deleted := r.FormValue("deleted") != "" || !slices.ContainsFunc(result.Rows, func(s report.TierState) bool { return !s.Deleted })
 	result.Rows = lists.Filter(result.Rows, func(s report.TierState) bool { return s.Deleted == deleted })

@@ -61,8 +61,8 @@ func tenants(_ context.Context, r request) (report.Result[report.Tenant], error)
 // tenantUsage marks as unknown what the controller stops counting when the instance that has reported it is fenced.
 func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], error) {
 	lacking := map[string]string{}
-	if lacksTiering(r.from.Image()) {
-		lacking[tenant.RemoteBytes.Key()] = report.NoTieringInstance
+	if outage := tieringOutage(r.from.Image()); outage != "" {
+		lacking[tenant.RemoteBytes.Key()] = outage
 	}
 	if hasOrphanedGroups(r.from.Image()) {
 		lacking[tenant.Groups.Key()] = orphanedGroups

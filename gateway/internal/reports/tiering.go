@@ -36,8 +36,12 @@ func tiering(ctx context.Context, r request) (report.Result[report.TierState], e
 		}
 	}
 	mayHaveDeleted := len(r.query.Topics) == 0 && r.Tenant == ""
-	if len(out.Rows) > 0 && !tieringRuns(image) || mayHaveDeleted && lacksTiering(image) {
+	hasUnknown := slices.ContainsFunc(out.Rows, func(s report.TierState) bool { return !s.Measured() })
+	switch outage := tieringOutage(image); {
+	case hasUnknown && !tieringRuns(image):
 		out.Missing = append(out.Missing, report.NoTieringInstance)
+	case outage != "" && (hasUnknown || mayHaveDeleted):
+		out.Missing = append(out.Missing, outage)
 	}
 	return out, nil
 }
@@ -46,9 +50,21 @@ func tieringRuns(image metadata.Reader) bool {
 	return slices.ContainsFunc(image.Services(metadata.Tiering), func(s *metadata.Service) bool { return !s.Fenced })
 }
 
-// lacksTiering reports whether a cluster that has had a tiered topic has no instance for it.
-func lacksTiering(image metadata.Reader) bool {
-	return image.TopicByName(internaltopic.RemoteLogShard.Topic()) != nil && !tieringRuns(image)
+// tieringOutage says why nobody can measure some remote segments. It is empty in a cluster that has never had a tiered topic.
+func tieringOutage(image metadata.Reader) string {
+	shards := image.TopicByName(internaltopic.RemoteLogShard.Topic())
+	if shards == nil {
+		return ""
+	}
+	if !tieringRuns(image) {
+		return report.NoTieringInstance
+	}
+	for _, p := range shards.Partitions {
+		if p.Leader == metadata.NoLeader {
+			return "a partition of " + shards.Name + " has no leader"
+		}
+	}
+	return ""
 }
 
 // livingLast is a key for sorting: the tilde follows all characters of an id.
