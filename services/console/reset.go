@@ -58,7 +58,7 @@ func (r *request) planReset(name string) (plan kafkaadmin.ResetPlan, err error) 
 func (r *request) showPreview(p *page, plan kafkaadmin.ResetPlan, err error) (*page, error) {
 	if err != nil {
 		p.Problem = err
-		return p, nil
+		return p, nil //nolint:nilerr // The page shows it, below the fields.
 	}
 	if refused := r.admin.PrecheckReset(r.Context(), plan).Refusal; refused != nil {
 		p.Problem = refused
