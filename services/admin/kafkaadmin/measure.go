@@ -73,7 +73,15 @@ func (a *Admin) RemoteSizes(ctx context.Context, topics []Topic) (sizes map[Topi
 	if len(sizes) == 0 { // Tiering has nothing to say about these topics.
 		return nil, nil
 	}
-	return sizes, result.Missing
+	if len(result.Missing) > 0 {
+		return sizes, result.Missing
+	}
+	for _, size := range sizes {
+		if size == nil {
+			return sizes, []string{"tiering has not yet measured some partitions"}
+		}
+	}
+	return sizes, nil
 }
 
 // remoteSizesOf joins by the topics' ids, because a deleted topic keeps its rows for as long as it takes space. A gateway of
