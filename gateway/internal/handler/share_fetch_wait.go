@@ -45,7 +45,7 @@ func (f *shareFetching) awaitMinBytes(ctx context.Context, deadline time.Time) {
 			reached = reached || bytes >= targets[i]
 		}
 		if !reached {
-			return // The time is up, or the node is of a release that does not say what it has.
+			return // The time is up, or a node has failed.
 		}
 	}
 }

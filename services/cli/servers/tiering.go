@@ -134,7 +134,7 @@ func tieringConvertCommand() *cobra.Command {
 		Short: "Move the metadata of old segments into the object store, after an upgrade",
 		Long: "Let an upgraded cluster keep the metadata of old remote segments in the object store, and trim __remote_log_metadata.\n" +
 			"Tiering's memory, its start and recovery points then stop growing with the history. The cluster serves meanwhile.\n" +
-			"It cannot be undone: afterwards, an instance of an older release gets no work, so it is refused while one is registered.\n" +
+			"It cannot be undone.\n" +
 			"Any one instance can be asked. It has to run on that instance's own machine, or with an admin certificate (--keystore).",
 	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {

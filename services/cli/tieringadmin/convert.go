@@ -36,6 +36,6 @@ func PreviewConvert(ctx context.Context, out io.Writer, of Instances) error {
 		return err
 	}
 	return show(out, of, nil, func(out *bufio.Writer, _ []tieringclient.ConvertReport) {
-		fmt.Fprintln(out, "The cluster would be converted, unless it is already, or has a tiering instance of an older release.")
+		fmt.Fprintln(out, "The cluster would be converted, unless it is already.")
 	})
 }
