@@ -515,7 +515,7 @@ func TestUntieringKeepsSkippedHistoryWhileTheTimeIsInDoubt(t *testing.T) {
 		h.add(t, 2)
 		h.elect(h.id, 2, 2)
 		h.assign(h.id, 2)
-		h.setTopic("a", map[string]string{"local.retention.ms": "570000"})
+		h.setTopic("a", map[string]string{"local.retention.ms": onlyTheFirstExpiresMs})
 		h.setTopic("a", untiered)
 		pass(time.Minute)
 		if got := h.logOf(2).LogStartOffset(); got != 0 {

@@ -120,6 +120,9 @@ type history struct {
 
 const remoteEnd = 8
 
+// onlyTheFirstExpiresMs lies between the ages of a new history's first record, 150 s, and its second, 90 s.
+const onlyTheFirstExpiresMs = "120000"
+
 var untiered = map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
 
 func newHistory(t *testing.T, abortAt int) history {
@@ -146,6 +149,9 @@ func newHistory(t *testing.T, abortAt int) history {
 		}
 		res.Records.Release()
 		pass(10 * time.Second)
+		if i == 0 {
+			pass(50 * time.Second)
+		}
 	}
 	updateTier(t, c.node(1), h.id, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset = remoteEnd })
 	return h
@@ -305,7 +311,7 @@ func TestUntieringKeepsLocalRetention(t *testing.T) {
 			},
 		},
 		"all have skipped": {before: replaceAll},
-		"a limit of time":  {before: replaceAll, configs: map[string]string{"local.retention.ms": "570000"}, start: 1},
+		"a limit of time":  {before: replaceAll, configs: map[string]string{"local.retention.ms": onlyTheFirstExpiresMs}, start: 1},
 		"a limit of bytes": {before: replaceAll, configs: map[string]string{"local.retention.bytes": "600"}, start: 1},
 		"a restart between": {
 			before: func(t *testing.T, h history) {
