@@ -69,7 +69,7 @@ type Progress struct {
 	// Unstable counts the offsets left out because they are behind an open transaction.
 	Unstable int64
 	// Inverted means that the range is empty because From is after To.
-	Inverted bool
+	Inverted bool `json:"-"`
 	// Keyless counts the records that a table leaves out for lack of a key.
 	Keyless int64
 	// FilterFailures counts the records that the filter could not evaluate, such as those without a field that it names.

@@ -45,7 +45,7 @@ type Request struct {
 // Plan is what a copy would do. Its JSON is a contract.
 type Plan struct {
 	// Inverted means that there is nothing to copy because From is after To.
-	Inverted bool
+	Inverted bool `json:"-"`
 	// ID is the copy's transactional id, and the group that keeps its progress.
 	ID      string `json:"id"`
 	Resumed bool   `json:"resumed"`
