@@ -81,7 +81,7 @@ func TestSourcePathsExist(t *testing.T) {
 func TestMetricsExist(t *testing.T) {
 	known := slices.Collect(maps.Keys(metrics(t)))
 	series := regexp.MustCompile(`_(bucket|sum|count)$`)
-	known = append(known, "remote_bytes") // a field of the commands' JSON
+	known = append(known, "remote_bytes", "remote_bytes_unknown") // fields of the commands' JSON
 	eachMention(t, `\b((?:chancery|remote)_[a-z_*]+)[^a-z_*.]`, func(page, name string) {
 		if !matchesAny(name, known) && !matchesAny(series.ReplaceAllString(name, ""), known) {
 			t.Errorf("%s names the metric %s, which does not exist", page, name)

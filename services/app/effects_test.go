@@ -26,9 +26,9 @@ var pureFunctions = strings.Fields(`
 	fmt.Sprintf kmsg.NewPtrDescribeShareGroupOffsetsRequest kmsg.NewPtrOffsetFetchRequest net.JoinHostPort slices.Contains
 	slices.Index slices.MinFunc tenant.PrefixOf time.Now
 
-	AtOffset Back BeforeEnd CAFile ClusterRestore Context CurrentName Err Error Explain FileName Format FormValue FullName
+	AtOffset Back BeforeEnd CAFile ClusterRestore Context CurrentName Encode Err Error Explain FileName Format FormValue FullName
 	InitialClusterFromName Int Key MatchString Message Name Ready String Tenants UnixMilli UTC at bootstrap countOn described
-	exclusive expect firstBad firstFailure guid inRack isGoing mirrors name nextVersion oneIf ownMode partitionErrors perByte place
+	exclusive expect firstBad firstFailure guid inRack isGoing livingLast mirrors name nextVersion oneIf ownMode partitionErrors perByte place
 	plain preferTrue refusal require scope topicError undeclared whyNotDue withMessage wrap
 
 	best.replicas.Load d.replicas.Load s.find silent.lastContact.Add

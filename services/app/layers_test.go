@@ -52,9 +52,9 @@ var limits = []limit{
 	{[]string{"services/e2e", "deploy"}, slices.Concat(formats, testClients), "tests with real clients see a cluster from outside"},
 }
 
-// testClients start clusters and talk to them, or give a yardstick the product's certificates and buffers.
+// testClients start clusters and talk to them, list the console's routes, or give a yardstick the product's certificates and buffers.
 var testClients = []string{"services/testkit", "services/admin", "services/cli/playground", "services/access/mtls", "services/access/oauth",
-	"services/access/tlsconfig", "services/rpc/transport"}
+	"services/access/tlsconfig", "services/rpc/transport", "services/console"}
 
 // simulations are what the simulator, and nobody else, sees of the insides of services.
 var simulations = []string{"storaged/simulation", "controllerd/simulation"}
