@@ -16,3 +16,8 @@ lint:
 breaking:
   use:
     - FILE
+    - FIELD_NO_DELETE_UNLESS_NUMBER_RESERVED
+  # Release 1.0 declares the fields "job", but never sends them. Remove this once it is no longer the last release.
+  ignore_only:
+    FIELD_NO_DELETE:
+      - proto/tiering/v1/peers.proto
