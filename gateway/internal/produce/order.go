@@ -33,7 +33,8 @@ type produceOrder struct {
 	// running counts the first attempts in flight. All of them went to the leaders that routedBy names.
 	running  int
 	routedBy metadata.Reader
-	// chain is shared by them from the first that has a reference on, so that a leader that cannot resolve one refuses the rest.
+	// chain is 0 unless one of them has sent a reference to the relay in place of its records. From that one on, they carry this
+	// random id. A leader that cannot get those records then refuses the later appends too, so none overtakes the one that is resent.
 	chain uint64
 	// waiting is the queue of the goroutine, which runs while retrying is set.
 	waiting  []*produce
