@@ -109,11 +109,16 @@ func (d *disk) offer(b *block) {
 	}
 }
 
-// write stores the queued blocks until the context ends.
+// write stores the queued blocks until the context ends, and then those that wait: the next process would have to download them again.
 func (d *disk) write(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			for range len(d.queue) {
+				b := <-d.queue
+				d.store(b)
+				b.data.Free()
+			}
 			return
 		case b := <-d.queue:
 			d.store(b)

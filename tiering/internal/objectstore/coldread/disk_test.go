@@ -1,10 +1,13 @@
 package coldread
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"google.golang.org/grpc/mem"
 )
 
 // TestUnusableDisk: a reader whose cache on disk cannot be used reads without one.
@@ -24,6 +27,23 @@ func TestUnusableDisk(t *testing.T) {
 	}
 	if err := r.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// The writer may not get its turn before the reader is closed.
+func TestQueuedBlocksAreStoredAtTheEnd(t *testing.T) {
+	d, err := openDisk(t.TempDir(), 1<<20, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range int32(diskQueue) {
+		d.offer(&block{key: blockKey{index: i}, data: mem.SliceBuffer{1}})
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	d.write(ended)
+	if got := d.bytes(); got != diskQueue {
+		t.Errorf("%d blocks are on disk, want %d", got, diskQueue)
 	}
 }
 

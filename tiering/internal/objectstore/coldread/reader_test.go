@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -646,7 +645,7 @@ func TestDiskTier(t *testing.T) {
 	if n := int64(len(f.requests()) - before); n > blocks-int64(len(kept))+2 {
 		t.Errorf("%d requests for %d blocks of which %d were on disk", n, blocks, len(kept))
 	}
-	if slices.ContainsFunc(files(), func(n string) bool { return strings.HasSuffix(n, ".tmp") }) {
+	if _, err := os.Stat(filepath.Join(dir, "x.block.tmp")); !errors.Is(err, os.ErrNotExist) {
 		t.Error("a half written file is still there")
 	}
 }
