@@ -80,6 +80,13 @@ func TestRules(t *testing.T) {
 		},
 		`(a tiering instance of 0.8){0}`:  func() { f.stores = []report.Store{{Unconverted: true}, {Instance: 1}} },
 		`info .*grows with the history.*`: func() { f.stores = []report.Store{{Unconverted: true}, {Instance: 1, Unconverted: true}} },
+		`warning The object store does not encrypt.*Remove the line rsm.config.sse.*`: func() {
+			f.stores = []report.Store{{Instance: 1, Unencrypted: "a test object was stored without it"}}
+		},
+		`warning The object store is full.*QuotaExceeded.*`: func() { f.stores = []report.Store{{Instance: 1, Full: "QuotaExceeded"}} },
+		`warning The object store may be full.*InternalError.*`: func() {
+			f.stores = []report.Store{{Instance: 1, Full: report.UploadsKeepFailing + ": InternalError"}}
+		},
 		`warning .*cannot be deleted.*4 segments.*AccessDenied.*`: func() {
 			f.tiers = []report.TierState{{TopicPartition: orders0, DeleteLagSegments: 4, Failures: 3, CannotDelete: true, Failure: "AccessDenied"}}
 		},
