@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/saturate"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/ownership"
@@ -17,6 +18,9 @@ import (
 
 // maxDelete is how many segments are deleted at a time: S3's limit for one request.
 const maxDelete = 1000
+
+// headsAtOnce is for how many deleted objects a purge asks at a time.
+const headsAtOnce = 16
 
 // maxUnfinishedGrace bounds file.delete.delay.ms for copies that were never finished: too many of them stop further copies.
 const maxUnfinishedGrace = 10 * time.Minute
@@ -136,13 +140,36 @@ func (p *Pass) deleteObjects(ctx context.Context, batch []remotestate.Entry) []e
 	p.Env.Forget(list...)
 	p.Env.Metrics.Of(p.Topic).Deletes.Add(int64(len(batch)))
 	errs := make([]error, len(batch))
-	for i, err := range p.Env.Store.DeleteLogSegmentData(ctx, list) {
+	copy(errs, p.Env.Store.DeleteLogSegmentData(ctx, list))
+	if p.Purged {
+		workers.Each(len(list), headsAtOnce, func(i int) {
+			if errs[i] == nil {
+				errs[i] = p.checkGone(ctx, list[i])
+			}
+		})
+	}
+	for i, err := range errs {
 		if err != nil {
 			p.Env.Metrics.Of(p.Topic).DeleteErrors.Add(1)
 			errs[i] = fmt.Errorf("delete segment %s of %s: %w", list[i].ID, p.name(), err)
 		}
 	}
 	return errs
+}
+
+// checkGone asks for a deleted segment's object. If that is still there it returns a refusal, which ends the wait for the purge.
+func (p *Pass) checkGone(ctx context.Context, s *objectstore.SegmentMetadata) error {
+	key, err := p.Env.Store.ObjectKey(s)
+	if err != nil {
+		return nil //nolint:nilerr // The metadata names no object, as for a copy that was never finished.
+	}
+	switch _, err := p.Env.Store.Objects(objectstore.ForSegments).Head(ctx, key); {
+	case errors.Is(err, objectstore.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	}
+	return &objectstore.Error{Kind: objectstore.ErrRejected, Op: "delete", Key: key, Err: errors.New("the store has agreed, but still has the records")}
 }
 
 // Remove deletes all remote data of a partition that was deleted or is no longer tiered. If interrupted, it resumes where it left off.

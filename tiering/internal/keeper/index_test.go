@@ -288,6 +288,31 @@ func TestALockedBucketKeepsReplacedIndexObjectsQuietly(t *testing.T) {
 	}
 }
 
+// keepingStore agrees to the deletion of segments, and keeps them.
+type keepingStore struct{ objectstore.Manager }
+
+func (keepingStore) DeleteLogSegmentData(context.Context, []*objectstore.SegmentMetadata) []error {
+	return nil
+}
+
+func TestAPurgedSegmentIsKnownUntilItIsSeenToBeGone(t *testing.T) {
+	w := newIndexWorld(t, 11)
+	purge := func() error {
+		p := w.pass()
+		p.Purged = true
+		return p.Remove(t.Context(), &w.lag, "a test")
+	}
+	w.env.Store = keepingStore{w.counted}
+	if err := purge(); err == nil || !w.lag.DeleteRefused {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	w.env.Store = w.counted
+	if err := purge(); err != nil {
+		t.Fatal(err)
+	}
+	w.expect(0, 0)
+}
+
 func TestALostIndexObjectIsRebuiltFromFooters(t *testing.T) {
 	for name, damage := range map[string]func(w *indexWorld, key string){
 		"missing": func(w *indexWorld, key string) { w.lose(key) },

@@ -77,6 +77,8 @@ type Pass struct {
 	Partition kafka.TopicIDPartition
 	Topic     string
 	Config    *configdef.Topic
+	// Purged is set if the topic has been deleted and purged. An object then counts as deleted only once it was seen to be gone.
+	Purged bool
 	// Shard and ShardEpoch identify the owner to the leader.
 	Shard, ShardEpoch int32
 	// Node is the leader's node, and MetadataOffset the offset it must catch up to before rejecting a request.
