@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chancery.example/chancery.git/services/cluster/clustersettings"
@@ -46,9 +48,14 @@ type oddBucket struct {
 	storetest.Bucket
 	key string
 	objectState
+	// onGet, if set, is called for each read.
+	onGet func(key string)
 }
 
 func (b *oddBucket) Get(ctx context.Context, key string, start, end int64) (io.ReadCloser, int64, error) {
+	if b.onGet != nil {
+		b.onGet(key)
+	}
 	body, size, err := b.Bucket.Get(ctx, key, start, end)
 	if key != b.key || err != nil {
 		return body, size, err
@@ -295,5 +302,31 @@ func TestFsckCanBeLimitedToTopics(t *testing.T) {
 				w.t.Errorf("%s: got %+v and %v, want %d topics and differences", topic, got, err, want)
 			}
 		}
+	})
+}
+
+func TestFsckReadsTheSegmentsOfSeveralPartitionsAtOnce(t *testing.T) {
+	inOddBucket(t, 10, func(w *world, b *oddBucket) {
+		var reading atomic.Int32
+		held := make(chan struct{})
+		b.onGet = func(key string) {
+			if strings.HasSuffix(key, ".seg") {
+				reading.Add(1)
+				<-held
+			}
+		}
+		var checking sync.WaitGroup
+		checking.Go(func() {
+			got, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Verify: true})
+			if err != nil || got.Segments != 3 || len(got.Differences)+len(got.Errors) > 0 {
+				w.t.Errorf("got %+v and %v, want three intact segments", got, err)
+			}
+		})
+		synctest.Wait()
+		if got := reading.Load(); got != 3 {
+			w.t.Errorf("%d segments are being read, want one of each of the three partitions", got)
+		}
+		close(held)
+		checking.Wait()
 	})
 }

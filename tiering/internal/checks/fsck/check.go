@@ -9,10 +9,14 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"chancery.example/chancery.git/services/base/saturate"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -92,17 +96,8 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 		return nil, err
 	}
 	c.progress.segments.Store(int64(c.report.Segments))
-	for p, l := range c.listed {
-		if !l.agrees {
-			if err := c.rest(ctx); err != nil {
-				return nil, err
-			}
-			c.failed(c.compare(ctx, p, l))
-		}
-		if c.options.Repair {
-			c.failed(c.adoptReturned(ctx, p))
-		}
-		c.updateFindings(p)
+	if err := c.checkPartitions(ctx); err != nil {
+		return nil, err
 	}
 	if len(c.options.Topics) == 0 {
 		c.checkTheRest(ctx)
@@ -117,6 +112,41 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 		})
 	}
 	return &c.report, nil
+}
+
+// checkPartitions takes the partitions in turn. Only their segments are read side by side, because each may have few of them.
+func (c *check) checkPartitions(ctx context.Context) error {
+	atOnce := 1
+	if c.options.Verify {
+		atOnce = inspect.ReadsAtOnce
+	}
+	c.turn = make(chan struct{}, 1)
+	c.reads = semaphore.NewWeighted(inspect.ReadsAtOnce)
+	partitions := slices.Collect(maps.Keys(c.listed))
+	workers.Each(len(partitions), atOnce, func(i int) { c.checkPartition(ctx, partitions[i]) })
+	return ctx.Err()
+}
+
+func (c *check) checkPartition(ctx context.Context, p kafka.TopicIDPartition) {
+	c.turn <- struct{}{}
+	defer func() { <-c.turn }()
+	if l := c.listed[p]; !l.agrees {
+		if c.rest(ctx) != nil {
+			return
+		}
+		c.failed(c.compare(ctx, p, l))
+	}
+	if c.options.Repair {
+		c.failed(c.adoptReturned(ctx, p))
+	}
+	c.updateFindings(p)
+}
+
+// outOfTurn lets other partitions go on during work that must not touch the check's fields.
+func (c *check) outOfTurn(work func()) {
+	<-c.turn
+	defer func() { c.turn <- struct{}{} }()
+	work()
 }
 
 // checkTheRest looks at what belongs to no partition.
@@ -169,6 +199,9 @@ type check struct {
 	progress progress
 	// unsound are the partitions with a segment that is missing or damaged, or could not be checked.
 	unsound map[kafka.TopicIDPartition]bool
+	// turn guards the fields while partitions are checked, and reads bounds the segments that all of them read at a time.
+	turn  chan struct{}
+	reads *semaphore.Weighted
 }
 
 func (c *check) failed(err error) {
@@ -236,7 +269,8 @@ func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed
 	if err != nil {
 		return err
 	}
-	found, err := c.listAgain(ctx, p, l)
+	var found map[string]objectstore.Object
+	c.outOfTurn(func() { found, err = c.listAgain(ctx, p, l) })
 	if err != nil {
 		return fmt.Errorf("list partition %d of topic id %s: %w", p.Partition, p.TopicID, err)
 	}
@@ -244,11 +278,14 @@ func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed
 		j := passes.Job{Partition: p, Topic: l.topic, Shard: owned}
 		objects := c.deps.Checks.NewCheck(ctx, j, inspect.Plan{Suspects: suspects, Thorough: true, ReadsAll: c.options.Verify})
 		objects.UseListing(found)
+		objects.Reads = c.reads
 		objects.OnRead = func(bytes int64) {
 			c.progress.verified.Add(1)
 			c.progress.verifiedBytes.Add(bytes)
 		}
-		c.takeResult(ctx, j, objects.Compare(ctx, segments))
+		var result inspect.Result
+		c.outOfTurn(func() { result = objects.Compare(ctx, segments) })
+		c.takeResult(ctx, j, result)
 	}
 	known := map[uuid.UUID]bool{}
 	var unread []*remotelog.Index

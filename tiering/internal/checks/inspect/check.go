@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/semaphore"
+
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -28,6 +30,8 @@ type Check struct {
 	Replicas func(context.Context) keeper.Logs
 	// Needed reports whether a recovery point needs a segment that was marked for deletion at a time.
 	Needed func(markedMs int64) bool
+	// Reads, unless nil, has ReadsAtOnce turns for all checks that run side by side.
+	Reads *semaphore.Weighted
 	// OnRead, unless nil, is called from any goroutine for each segment that Plan.ReadsAll has read.
 	OnRead func(bytes int64)
 
@@ -102,23 +106,17 @@ func (c *Check) Compare(ctx context.Context, segments remotestate.Segments) Resu
 	return Result{Findings: c.found, Unchecked: objectstore.FirstFailure(c.unanswered), Reasons: c.unanswered}
 }
 
-// A check that reads all segments collects up to maxPending of them, and reads readsAtOnce at a time.
+// A check that reads all segments collects up to maxPending of them, and reads ReadsAtOnce at a time.
 const (
 	maxPending  = 256
-	readsAtOnce = 8
+	ReadsAtOnce = 8
 )
 
 // judgePending judges the segments that have been collected, in their order.
 func (c *Check) judgePending(ctx context.Context) {
 	reads := make([]*wholeRead, len(c.pending))
 	if c.ReadsAll {
-		workers.Each(len(reads), readsAtOnce, func(i int) {
-			part, err := c.Verify(ctx, keeper.SegmentMetadata(&c.pending[i]), Whole)
-			reads[i] = &wholeRead{part, err}
-			if c.OnRead != nil {
-				c.OnRead(int64(c.pending[i].SizeBytes))
-			}
-		})
+		workers.Each(len(reads), ReadsAtOnce, func(i int) { reads[i] = c.readWhole(ctx, &c.pending[i]) })
 	}
 	for i := range c.pending {
 		c.readAhead = reads[i]
@@ -126,6 +124,20 @@ func (c *Check) judgePending(ctx context.Context) {
 	}
 	c.readAhead = nil
 	c.pending = c.pending[:0]
+}
+
+func (c *Check) readWhole(ctx context.Context, e *remotestate.Entry) *wholeRead {
+	if c.Reads != nil {
+		if err := c.Reads.Acquire(ctx, 1); err != nil {
+			return &wholeRead{err: err}
+		}
+		defer c.Reads.Release(1)
+	}
+	part, err := c.Verify(ctx, keeper.SegmentMetadata(e), Whole)
+	if c.OnRead != nil {
+		c.OnRead(int64(e.SizeBytes))
+	}
+	return &wholeRead{part, err}
 }
 
 func (c *Check) isWanted(state remotelog.SegmentState, sinceMs int64) bool {
