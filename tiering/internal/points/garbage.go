@@ -1,11 +1,8 @@
 package points
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
@@ -89,23 +86,4 @@ func inspectPacks(used map[string]int64, packs []blob.Info, oldBefore ID) inspec
 		}
 	}
 	return f
-}
-
-// MissingPacks returns the keys of the packs that the newest point needs, and the store lacks.
-func (b Bucket) MissingPacks(ctx context.Context) (keys []string, _ error) {
-	p, skipped, err := b.newest(ctx, time.Time{})
-	if err != nil || p == nil || skipped != nil {
-		return nil, errors.Join(err, skipped)
-	}
-	if _, err := b.Obey(ctx, p); err != nil {
-		return nil, err
-	}
-	packs, err := b.list(ctx, packsFolder)
-	if err != nil {
-		return nil, err
-	}
-	for key := range inspectPacks(p.usedBytes(), packs, 0).missing {
-		keys = append(keys, b.root()+key)
-	}
-	return keys, nil
 }

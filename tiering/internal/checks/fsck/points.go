@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/passes"
+	"chancery.example/chancery.git/tiering/internal/points"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -47,18 +48,46 @@ func (c *check) ofPoints(ctx context.Context, j passes.Job, findings []inspect.F
 	}
 }
 
-// checkPacks reports the newest point's own objects that are missing, if this instance writes the points.
+// checkPacks reports the points' own objects that are lost, if this instance writes the points. It gives them up as far as the options allow.
 func (c *check) checkPacks(ctx context.Context) {
 	if c.deps.Points.Writer() == nil {
 		return
 	}
-	keys, err := c.deps.Points.Bucket().MissingPacks(ctx)
+	losses, err := c.deps.Points.Bucket().Losses(ctx)
 	if err != nil {
-		c.failed(fmt.Errorf("the objects of the newest recovery point are not checked: %w", err))
+		c.failed(fmt.Errorf("the objects of the recovery points are not checked: %w", err))
 	}
-	for _, key := range keys {
-		c.report.OfPoints = append(c.report.OfPoints, tieringclient.Difference{
-			Kind: string(report.ObjectMissing), Key: key, Detail: "the newest recovery point needs it; a later one copies its records again",
-		})
+	var unwanted []points.Loss
+	var places []int
+	for _, l := range losses {
+		d := tieringclient.Difference{Kind: string(report.ObjectMissing), Key: l.Key, GivenUp: l.GivenUp}
+		if l.Damaged {
+			d.Kind = string(report.ObjectDamaged)
+		}
+		switch flag, mayForget := c.forgetFlag(d.Kind); {
+		case l.GivenUp:
+		case l.OfNewest:
+			d.Detail = "the newest recovery point needs it; a later one copies its records again"
+		case !mayForget:
+			d.Detail = "an older recovery point needs it; put it back, or give it up with " + flag
+		default:
+			unwanted = append(unwanted, l)
+			places = append(places, len(c.report.OfPoints))
+		}
+		c.report.OfPoints = append(c.report.OfPoints, d)
+	}
+	if len(unwanted) == 0 {
+		return
+	}
+	if reason := c.deps.Ownership.WhyNotOwner(); reason != "" {
+		c.failed(fmt.Errorf("no objects of the recovery points are given up: %s", reason))
+		return
+	}
+	if err := c.deps.Points.Bucket().GiveUp(ctx, unwanted); err != nil {
+		c.failed(fmt.Errorf("give up objects of the recovery points: %w", err))
+		return
+	}
+	for _, i := range places {
+		c.report.OfPoints[i].GivenUp = true
 	}
 }
