@@ -49,7 +49,11 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := r.checkFit(form, topic, sent); err != nil {
+		var known []replay.Misfit
+		if key == nil && len(headers) == 0 && sent.Value != nil && len(sent.Value) == 0 {
+			known = append(known, replay.Misfit{Kind: replay.Empty, Reason: "the record is empty: it has no key, no value and no headers"})
+		}
+		if err := r.checkFit(form, topic, sent, known...); err != nil {
 			return nil, err
 		}
 		err = r.produce(sent, placed)

@@ -61,6 +61,8 @@ const (
 	Uncertain
 	// Unsearched is a tombstone whose key a Sparing Fit has not looked for.
 	Unsearched
+	// Empty is a record in which nothing was entered.
+	Empty
 )
 
 // Misfit says why a record that the cluster accepts may not do what was meant.

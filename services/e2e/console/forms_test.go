@@ -135,7 +135,7 @@ func formCases() []formCase {
 	const user = "echo p | chancery users set u"
 	return []formCase{
 		{route: "/new-topic", page: "/new-topic", enter: []string{"name", "new"}, notice: "Created topic"},
-		{route: "/topics/{topic}/send", before: topic, gone: noTopic, page: "/topics/t/send", button: true, notice: "Sent to"},
+		{route: "/topics/{topic}/send", before: topic, gone: noTopic, page: "/topics/t/send", enter: []string{"value", "v"}, notice: "Sent to"},
 		{route: "/topics/{topic}/records/{partition}/{offset}/resend", before: topic, gone: noTopic, page: "/topics/t/records/0/0/resend", button: true, notice: "Resent"},
 		{route: "/topics/{topic}/grow", before: topic, gone: noTopic + "; chancery topics create t", page: "/topics/t/grow", enter: []string{"total", "3"}, notice: "now has 3"},
 		{route: "/topics/{topic}/delete", gone: topic, page: "/topics/t/delete", enter: []string{"confirm", "t"}, notice: "Deleted topic"},

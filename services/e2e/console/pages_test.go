@@ -41,6 +41,7 @@ func TestLifeOfATopic(t *testing.T) {
 	v.post("/topics/t/grow", "total", "3").want(200, "Partitions 3")
 
 	v.post("/topics/t/send", "value", "{", "value-format", "json").want(400, "as json")
+	v.post("/topics/t/send", "partition", "1").want(409, "record is empty", "Send anyway")
 	v.post("/topics/t/send", "partition", "3").want(400, "from 0 to 2")
 	v.post("/topics/t/send", "value", "00 ff", "value-format", "hex", "partition", "2").want(200, "partition 2 at offset 0", "hex 00ff")
 	if got := v.get("/topics/t/records/2/0?download=value"); got.body != "\x00\xff" || got.Header.Get("Content-Type") != "application/octet-stream" {

@@ -189,5 +189,6 @@ func TestSentRecordsFitTheirTopic(t *testing.T) {
 	check(t, err)
 	v.post(resend).want(200, "Resent")
 
+	v.post("/topics/users/send", "anyway", "").want(200, "Sent")
 	v.post("/topics/_schemas/send", "key", "k", "value", "v").want(409, "Nothing was sent", "schema registry keeps its state")
 }
