@@ -60,6 +60,11 @@ type source struct {
 
 func (s *source) isFinished() bool { return s.Next >= s.End }
 
+// rankOf returns the rank of the source's next record, which has that time.
+func (s *source) rankOf(timeMs int64, order Order) rank {
+	return rank{max(s.rank.timeMs, timeMs*int64(order)), s.rank.partition}
+}
+
 // isUnread means that nothing is known yet about the times of its records.
 func (s *source) isUnread() bool {
 	return !s.isFinished() && s.rank.timeMs == noTime && s.Span == s.whole
@@ -129,6 +134,19 @@ func withMargin(bytes int) int { return bytes + bytes/4 }
 
 func (m *merge) admits(r rank) bool { return r.compare(m.bound) < 0 }
 
+// isFull means that the page has a bound.
+func (m *merge) isFull() bool { return m.bound.timeMs != math.MaxInt64 }
+
+// postpone leaves a source to a later page if its next record, which has that time, is too late for this one.
+func (m *merge) postpone(s *source, timeMs int64) bool {
+	at := s.rankOf(timeMs, m.order)
+	if m.admits(at) {
+		return false
+	}
+	s.rank = at
+	return true
+}
+
 // answer has all records from one offset up to next, which may both be outside of the window that was asked for.
 type answer struct {
 	records    []*kgo.Record
@@ -161,11 +179,10 @@ func (m *merge) take(s *source, a answer, match func(*kgo.Record) (*Record, erro
 	}
 	for _, r := range records {
 		m.standBefore(s, r.Offset)
-		at := rank{max(s.rank.timeMs, r.Timestamp.UnixMilli()*int64(m.order)), s.rank.partition}
-		if !m.admits(at) {
-			s.rank = at
+		if m.postpone(s, r.Timestamp.UnixMilli()) {
 			return nil
 		}
+		at := s.rankOf(r.Timestamp.UnixMilli(), m.order)
 		found, err := match(r)
 		if err != nil {
 			return err

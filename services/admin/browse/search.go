@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // Page is a part of a search. Its Rest has only partitions that can be read.
@@ -54,6 +55,7 @@ type search struct {
 	*scan
 	merge   *merge
 	offline []int32
+	codecs  *recordbatch.Codecs
 }
 
 func (s *search) plan(ctx context.Context) (Cursor, error) {
@@ -79,6 +81,7 @@ func (s *search) online(partitions []kafkaadmin.Partition) []kafkaadmin.Partitio
 
 func (s *search) run(ctx context.Context, spans Cursor, order Order) (Page, error) {
 	s.merge = newMerge(lists.Filter(spans, func(span Span) bool { return span.Next < span.End }), order, int(s.MaxRecords))
+	s.codecs = recordbatch.NewCodecs()
 	all := slices.Clone(s.merge.sources)
 	var err error
 	for round := s.merge.wanted(); err == nil && len(round) > 0; round = s.merge.wanted() {
@@ -147,6 +150,18 @@ func (s *search) fetch(ctx context.Context, round []window) (map[int32]*kafkaadm
 	return lists.Index(s.admin.Fetch(ctx, ask, from, o), func(f kafkaadmin.Fetched) (int32, *kafkaadmin.Fetched) { return f.Partition, &f }), nil
 }
 
+// postpone spares the decoding of a partition that has nothing for a full page, as most of a wide topic's have.
+func (s *search) postpone(f *kafkaadmin.Fetched, from *source) bool {
+	if s.merge.order == NewestFirst || !s.merge.isFull() {
+		return false
+	}
+	if !s.merge.admits(from.rank) {
+		return true
+	}
+	timeMs, known := f.FirstTimestamp(s.codecs)
+	return known && s.merge.postpone(from, timeMs)
+}
+
 func (s *search) consume(ctx context.Context, f *kafkaadmin.Fetched, w window) error {
 	switch {
 	case s.partitions[w.Partition].Leader < 0:
@@ -166,6 +181,10 @@ func (s *search) consume(ctx context.Context, f *kafkaadmin.Fetched, w window) e
 		a.from = f.Rewind()
 	} else if err := s.checkAligned(f, w.from); err != nil {
 		return err
+	}
+	if s.postpone(f, w.source) {
+		s.busy = true
+		return nil
 	}
 	var damaged error
 	a.records, a.next, damaged = f.Records()

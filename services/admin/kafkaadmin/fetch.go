@@ -140,6 +140,21 @@ func (f *Fetched) Rewind() int64 {
 	return f.offset
 }
 
+// FirstTimestamp returns the time of the first record that Records would return, for a fraction of its cost. It is unknown unless
+// that record is in the first batch, and that batch is intact and outside of any transaction.
+func (f *Fetched) FirstTimestamp(codecs *recordbatch.Codecs) (timestampMs int64, known bool) {
+	it := recordbatch.Iterate(f.response.RecordBatches)
+	if !it.Next() || it.Header().Magic() != recordbatch.Magic || it.Header().IsTransactional() || it.Header().IsControl() || !it.CheckCRC() {
+		return 0, false
+	}
+	err := codecs.Stamps(it.Bytes(), func(offset, ms int64) bool {
+		timestampMs = ms
+		known = offset >= f.offset
+		return !known
+	})
+	return timestampMs, known && err == nil
+}
+
 // Sizes returns the bytes of all batches as they were sent, and those of the first.
 func (f *Fetched) Sizes() (all, first int) {
 	all = len(f.response.RecordBatches)

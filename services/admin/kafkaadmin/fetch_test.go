@@ -49,3 +49,41 @@ func TestWrongBaseOffsetsAreAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFirstTimestampIsThatOfTheFirstRecord(t *testing.T) {
+	codecs := recordbatch.NewCodecs()
+	for _, c := range []struct {
+		offset                     int64
+		codec                      recordbatch.Compression
+		isTransactional, isDamaged bool
+		// want is 0 if the time is unknown.
+		want int64
+	}{
+		{offset: 0, want: 30},
+		{offset: 1, want: 10},
+		{offset: 2, codec: recordbatch.Zstd, want: 20},
+		{offset: 6},
+		{isTransactional: true},
+		{isDamaged: true},
+	} {
+		options := recordbatch.NewOptions()
+		options.Codec = c.codec
+		options.Transactional = c.isTransactional
+		builder := recordbatch.NewBuilder(codecs, options)
+		builder.AppendAt(0, 30, nil, []byte("a"))
+		builder.AppendAt(1, 10, nil, []byte("b"))
+		builder.AppendAt(5, 20, nil, []byte("c"))
+		batch, err := builder.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.isDamaged {
+			batch[len(batch)-2]++
+		}
+		f := Fetched{offset: c.offset}
+		f.response.RecordBatches = batch
+		if got, known := f.FirstTimestamp(codecs); known != (c.want != 0) || known && got != c.want {
+			t.Errorf("%+v: got %d, known: %v", c, got, known)
+		}
+	}
+}
