@@ -72,9 +72,8 @@ scenario("a user without rights sees and may do nothing", async (page) => {
     assert.doesNotMatch(await page.content(), /orders|billing|hostile/, path);
   }
   await page.goto("/topics/orders/delete");
-  await page.locator("[name=confirm]").fill("orders");
-  await click(page, "Delete topic");
   await shows(page, "You do not have the required permission");
+  assert.equal(await page.locator("[name=confirm]").count(), 0);
 });
 
 scenario("markup and bidi characters stay text, even without the policy", async (page) => {
