@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -15,9 +16,23 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// restorable fails with PolicyViolation if recovery points are off. Only a tiering instance knows that, and one that was stopped is
+// no longer registered, so the report's own refusal does not count while a cluster with tiering has none.
+func (r *request) restorable(ctx context.Context, q report.Query) (report.Result[report.RestorableTopic], error) {
+	result, err := report.Restorable.Get(ctx, r.kafka, q)
+	if errcode.Of(err) != errcode.PolicyViolation {
+		return result, err
+	}
+	tiers, _ := report.Tiering.Get(ctx, r.kafka, report.Query{Limit: 1}) // Without it, the refusal stands.
+	if slices.Contains(tiers.Missing, report.NoTieringInstance) {
+		return report.Result[report.RestorableTopic]{Missing: []string{report.NoTieringInstance}}, nil
+	}
+	return result, err
+}
+
 func recoveryPoints(r *request) (*page, error) {
 	data := fields{}
-	result, err := report.Restorable.Get(r.Context(), r.kafka, report.Query{})
+	result, err := r.restorable(r.Context(), report.Query{})
 	if err != nil && errcode.Of(err) != errcode.PolicyViolation { // That one says that points are off.
 		return nil, err
 	}
@@ -86,7 +101,7 @@ func (r *request) restoredName(old string) string {
 // restorableTopic selects by id too, because several deleted topics may have had one name.
 func restorableTopic(r *request) (*page, error) {
 	name := r.FormValue("name")
-	result, err := report.Restorable.Get(r.Context(), r.kafka, report.Query{Topics: []string{name}})
+	result, err := r.restorable(r.Context(), report.Query{Topics: []string{name}})
 	if err != nil {
 		return nil, err
 	}

@@ -90,7 +90,7 @@ func (r *request) destroyTopic(kind kafkaadmin.TopicChange, verb, name, conseque
 func (r *request) wayBack(t kafkaadmin.Topic) string {
 	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
 	defer cancel()
-	result, err := report.Restorable.Get(ctx, r.kafka, report.Query{Topics: []string{t.Name}})
+	result, err := r.restorable(ctx, report.Query{Topics: []string{t.Name}})
 	kept, found := lists.Find(result.Rows, func(row report.RestorableTopic) bool { return row.TopicID == t.ID && !row.To.IsZero() })
 	switch {
 	case found:

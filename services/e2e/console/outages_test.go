@@ -277,7 +277,10 @@ func TestEveryFigureIsTrueOrUnknownInAnOutage(t *testing.T) {
 	o.store.Script(func(string, *http.Request) s3.Fault {
 		return s3.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
 	})
-	o.Kill("tiering-1")
+	o.Playground.Stop("tiering-1") // Unlike a killed instance, it is no longer registered.
+	v.await("/tiering", "no tiering instance is running")
+	v.get("/recovery").want(200, "no tiering instance is running", "!Recovery points are off")
+	v.get("/topics/orders/delete").want(200, "Whether a recovery point has this topic is unknown")
 	o.Start("tiering-1")
 	v.await("/tiering", "The object store fails")
 	o.wantTruth("the store is away")
