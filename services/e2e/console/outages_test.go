@@ -152,7 +152,7 @@ func startOutages(t *testing.T) *outages {
 	o.Playground = testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 2, Gateways: 2, Controllers: 1, Coordinators: 1, Tiering: 1, Mirroring: 1, Properties: settings,
 	})
-	o.Cluster = testkit.Connect(t, o.Playground.Bootstrap[:1])
+	o.Cluster = testkit.Connect(t, o.Bootstrap[:1])
 	o.v = visit(t, consoleOf(t, o.Playground, "gateway-1"), nil)
 	return o
 }
@@ -277,7 +277,7 @@ func TestEveryFigureIsTrueOrUnknownInAnOutage(t *testing.T) {
 	o.store.Script(func(string, *http.Request) s3.Fault {
 		return s3.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
 	})
-	o.Playground.Stop("tiering-1") // Unlike a killed instance, it is no longer registered.
+	o.Stop("tiering-1") // Unlike a killed instance, it is no longer registered.
 	v.await("/tiering", "no tiering instance is running")
 	v.get("/recovery").want(200, "no tiering instance is running", "!Recovery points are off")
 	v.get("/topics/orders/delete").want(200, "Whether a recovery point has this topic is unknown")
