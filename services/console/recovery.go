@@ -16,15 +16,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// restorable fails with PolicyViolation if recovery points are off. Only a tiering instance knows that, and one that was stopped is
-// no longer registered, so the report's own refusal does not count while a cluster with tiering has none.
+// restorable fails with PolicyViolation if recovery points are off. Without a tiering instance, the page is shown with what it lacks.
 func (r *request) restorable(ctx context.Context, q report.Query) (report.Result[report.RestorableTopic], error) {
 	result, err := report.Restorable.Get(ctx, r.kafka, q)
-	if errcode.Of(err) != errcode.PolicyViolation {
-		return result, err
-	}
-	tiers, _ := report.Tiering.Get(ctx, r.kafka, report.Query{Limit: 1}) // Without it, the refusal stands.
-	if slices.Contains(tiers.Missing, report.NoTieringInstance) {
+	if errcode.Of(err) == errcode.BrokerNotAvailable {
 		return report.Result[report.RestorableTopic]{Missing: []string{report.NoTieringInstance}}, nil
 	}
 	return result, err
@@ -60,7 +55,8 @@ func recoveryPoints(r *request) (*page, error) {
 	data["Result"] = result
 	data["Table"] = paginate(r, rows, nil)
 	data["Deleted"] = len(deleted)
-	data["Existing"] = len(existing)
+	// A topic that is back under its name also has the row of its former id.
+	data["Existing"] = len(lists.Filter(existing, func(t row) bool { return t.State == report.TopicExists }))
 	data["Orphans"] = r.orphans(deleted...)
 	return &page{Template: "recovery", Title: "Recovery", Data: data}, nil
 }

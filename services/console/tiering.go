@@ -128,17 +128,23 @@ func tiering(r *request) (*page, error) {
 	}
 	noteUnmeasured(&result)
 	partitions := matching(r, result.Rows, func(s report.TierState) string { return s.Topic })
+	// Only tiering knows which partitions a deleted topic has. So those that it has left out have no row, not even an unknown one.
+	mayLackDeleted := len(result.Missing) > 0
 	var rows []tierRow
 	for _, ofOneTopic := range lists.Group(partitions, func(s report.TierState) string { return s.Topic + " " + s.TopicID }) {
-		rows = append(rows, sumTiers(ofOneTopic, r.now))
+		row := sumTiers(ofOneTopic, r.now)
+		row.Incomplete = row.Incomplete || row.Deleted && mayLackDeleted
+		rows = append(rows, row)
 	}
+	total := sumTiers(partitions, r.now)
+	total.Incomplete = total.Incomplete || mayLackDeleted
 	slices.SortFunc(rows, by(func(t tierRow) string { return fmt.Sprint(t.Deleted, t.RemoteBytes) })) // It orders topics of one name.
 	living := len(lists.Filter(rows, func(t tierRow) bool { return !t.Deleted }))
 	t := r.tierTable(rows)
 	result.Missing = append(result.Missing, r.describeTiered(t.Rows)...)
 	r.loading.Wait()
 	return &page{Template: "tiering", Title: "Tiering", Data: fields{
-		"Living": living, "Result": result, "Total": sumTiers(partitions, r.now), "Table": t, "Plots": plotStores(stores.Value.Rows),
+		"Living": living, "Result": result, "Total": total, "Table": t, "Plots": plotStores(stores.Value.Rows),
 		"Locations": distinctTexts(stores.Value.Rows, func(s report.Store) string { return s.Location }),
 		"Failures":  storeFailures(stores.Value.Rows),
 	}}, nil

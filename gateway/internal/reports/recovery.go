@@ -26,8 +26,8 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 	image := r.from.Image()
 	// The instance that writes the points adds a row without a topic.
 	if !slices.ContainsFunc(out.Rows, func(t report.RestorableTopic) bool { return t.Topic == "" }) {
-		if !slices.ContainsFunc(image.Services(metadata.Tiering), func(s *metadata.Service) bool { return s.Supports(metadata.KeepsPoints) }) {
-			return out, errcode.PolicyViolation.Errorf("The cluster keeps no recovery points: no tiering instance has recovery.points.enable=true.")
+		if err := checkPointsAreKept(image); err != nil {
+			return out, err
 		}
 		out.Missing = append(out.Missing, "no tiering instance has read the recovery points yet")
 	}
@@ -75,6 +75,19 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.To.Compare(b.To))
 	})
 	return out, nil
+}
+
+// checkPointsAreKept fails with PolicyViolation if recovery points are off, and with BrokerNotAvailable if nobody can tell. Only the
+// tiering instances know, and one that was stopped is no longer registered.
+func checkPointsAreKept(image metadata.Reader) error {
+	keepsPoints := func(s *metadata.Service) bool { return s.Supports(metadata.KeepsPoints) }
+	switch {
+	case slices.ContainsFunc(image.Services(metadata.Tiering), keepsPoints):
+		return nil
+	case tieringOutage(image) == report.NoTieringInstance:
+		return errcode.BrokerNotAvailable.Errorf("The recovery points are unknown, because %s. Start one.", report.NoTieringInstance)
+	}
+	return errcode.PolicyViolation.Errorf("The cluster keeps no recovery points: no tiering instance has recovery.points.enable=true.")
 }
 
 // restoreNote takes the name out of a note about a group that the client may not describe. It returns nothing for another

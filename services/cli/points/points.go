@@ -40,9 +40,10 @@ func recoveryState(ctx context.Context, s *session.Session) (report.RecoveryStat
 		if len(result.Rows) > 0 || err != nil {
 			return cmp.Or(result.Rows...), err
 		}
-		// That report says so if recovery points are off.
+		// That report says so if recovery points are off, or if no tiering instance runs.
 		_, err = s.Admin.Restorable(ctx)
-		if errcode.Of(err) == errcode.PolicyViolation || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
+		isFinal := errcode.Of(err) == errcode.PolicyViolation || errcode.Of(err) == errcode.BrokerNotAvailable
+		if isFinal || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			if err != nil {
 				return report.RecoveryState{}, err
 			}

@@ -51,6 +51,7 @@ func TestTieringAndRecovery(t *testing.T) {
 		v.get("/topics/" + restored).want(200)
 	}
 	v.await("/recovery", "Deleted topics (0)")
+	v.get("/recovery").want(200, "Existing topics (3)")
 	wantText(t, c.Run("recovery list drafts"), "restored", "!deleted")
 	wantText(t, c.Run("topics restore archive --as again"), "do not come back")
 	v.get("/topics/archive/delete").want(200, "can be restored as it was at")
