@@ -23,7 +23,7 @@ func mirrors(r *request) (*page, error) {
 	type row = *kafkaadmin.Mirror
 	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
 	slices.SortStableFunc(rows, byShownName(r, func(m row) string { return m.Name }))
-	data["Missing"] = missing
+	data["Missing"] = append(missing, kafkaadmin.UnknownLags(all)...)
 	data["Count"] = len(all)
 	data["Table"] = paginate(r, matching(r, rows, func(m row) string { return m.Name }), orders[row]{
 		"lag":    by(func(m row) float64 { return number(m.LagRecords) }),
@@ -40,7 +40,7 @@ func (r *request) mirror() (m *kafkaadmin.Mirror, missing []string, err error) {
 	if len(found) == 0 {
 		return nil, nil, refuse(http.StatusNotFound, "Topic %.300q is not a mirror.", r.PathValue("topic"))
 	}
-	return &found[0], missing, nil
+	return &found[0], append(missing, kafkaadmin.UnknownLags(found)...), nil
 }
 
 func mirrorPartitions(r *request) (*page, error) {

@@ -66,6 +66,7 @@ func linksDescribe(*pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
+			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
 			rate := ""
 			if l.BytesPerSec > 0 {
 				rate = output.PerSecond(float64(l.BytesPerSec))

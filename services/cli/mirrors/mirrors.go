@@ -253,6 +253,7 @@ func mirrorsList(f *pflag.FlagSet) session.Command {
 			if !*wait {
 				scope.warnLeftOut(ctx, s, mirrors)
 			}
+			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
 			session.SortByShownName(s, mirrors, func(m kafkaadmin.Mirror) string { return m.Name })
 			switch {
 			case len(mirrors) == 0:

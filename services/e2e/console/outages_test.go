@@ -309,7 +309,13 @@ func TestEveryFigureIsTrueOrUnknownInAnOutage(t *testing.T) {
 
 	source.Stop()
 	v.await("/mirrors/payments", "Lag – Behind")
-	v.get("/mirrors/payments").want(200, "Time left –")
+	v.get("/mirrors/payments").want(200, "Time left –", "the lag of payments:0 is unknown, because")
+	v.get("/mirrors").want(200, "the lag of payments:0 is unknown, because")
+	for _, command := range []string{"mirrors list", "links describe old"} {
+		if out := o.Shell().Run("chancery " + command); !strings.Contains(out, "the lag of payments:0 is unknown, because") {
+			t.Errorf("%s has printed %q, want why the lag is unknown", command, out)
+		}
+	}
 
 	o.wantDrainShown()
 }
