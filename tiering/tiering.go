@@ -71,6 +71,8 @@ type Deps struct {
 	CPU *processload.Meter
 	// LoadIn makes another zone load a relay object; without it the instance does not relay.
 	LoadIn func(ctx context.Context, zone string, object storage.RelayObject) error
+	// Reread returns the present value of a setting that refers to a file; nil keeps the store's keys as they were at the start.
+	Reread func(key string) string
 	// Usage has the tenants' limits and what they use; nil has none.
 	Usage   *tenantusage.Meter
 	Metrics *telemetry.Metrics

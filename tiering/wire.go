@@ -40,7 +40,7 @@ func wire(config Config, deps Deps, instead standIns) *Server {
 	s.view = clusterview.New(deps.Metadata, deps.Controller, s.settings.Node)
 	s.replicas = replicas.NewFinder(s.view, deps.Nodes)
 	s.store = openstore.NewHolder(openstore.Deps{
-		Settings: s.settings, Limits: s.limits, View: s.view, Metrics: deps.Metrics, Logger: deps.Logger,
+		Settings: s.settings, Limits: s.limits, View: s.view, Reread: deps.Reread, Metrics: deps.Metrics, Logger: deps.Logger,
 	})
 	s.shards = metashards.New(metashards.Deps{
 		Settings: s.settings, View: s.view,

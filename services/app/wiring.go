@@ -348,7 +348,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	t, err := tiering.New(p.instance(localTiering), tiering.Deps{
 		Clock:    p.clock,
 		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
-		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone, CPU: p.ownCPU,
+		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone, CPU: p.ownCPU, Reread: p.settings.Reread,
 	})
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -198,4 +199,30 @@ func TestProxyBeforeTheStore(t *testing.T) {
 		return s3.Fault{}
 	})
 	readFrom(t, b, "archive", 0, 0, 200)
+}
+
+// TestRenewedKeysInAFileOfSecrets starts with a wrong secret in the file that a setting refers to, and corrects it without a restart.
+func TestRenewedKeysInAFileOfSecrets(t *testing.T) {
+	slots.Parallel(t)
+	server := s3.Start(t, false)
+	server.CreateBucket(t, "segments")
+	for _, client := range []string{"s3", "minio"} {
+		t.Run(client, func(t *testing.T) {
+			proxy := s3.NewProxy(t, server.Endpoint)
+			file := filepath.Join(t.TempDir(), "secrets.properties")
+			testkit.Must(t, os.WriteFile(file, []byte("secret=former\n"), 0o600))
+			properties := map[string]string{
+				"remote.log.storage.manager.class.name": client, "rsm.config.bucket": "segments", "rsm.config.endpoint": proxy.Endpoint,
+				"rsm.config.region": s3.Region, "rsm.config.access.key": s3.AccessKey, "rsm.config.secret.key": "${file:" + file + ":secret}",
+				"config.providers": "file",
+			}
+			maps.Copy(properties, tieringOn)
+			bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: properties}).Bootstrap}
+			tieredTopic(t, bootstrap, "orders", 1, 1, nil)
+			fill(t, bootstrap, "orders", 0, 0, 10)
+			wait.For(t, "a request with the former secret", func() bool { return proxy.Requests("") > 0 })
+			testkit.Must(t, os.WriteFile(file, []byte("secret="+s3.SecretKey+" \r\n"), 0o600))
+			awaitOffset(t, bootstrap, "orders", 0, earliestLocal, 10)
+		})
+	}
 }

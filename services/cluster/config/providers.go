@@ -31,27 +31,48 @@ var variable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 // Resolve replaces the variables in the values of keys. Unlike in Kafka, one that cannot be resolved is an error: it would
 // otherwise become a password that anyone can guess.
 func (s *Settings) Resolve(keys ...string) error {
-	declared := configdef.SplitList(s.values[providersKey])
 	var errs []error
 	for _, key := range keys {
 		text := s.values[key]
-		s.values[key] = variable.ReplaceAllStringFunc(text, func(v string) string {
-			parts := variable.FindStringSubmatch(v)
-			value := v
-			err := error(nil)
-			if name := parts[1]; slices.Contains(declared, name) {
-				value, err = s.provide(name, parts[2], parts[3])
-				s.unresolved[key] = text
-			} else if usualProviders[name] != "" {
-				err = fmt.Errorf("add %s to %s", name, providersKey)
-			}
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: %s: cannot resolve %s: %w", s.where[key], key, v, err))
-			}
-			return value
-		})
+		value, hasVariables, err := s.expand(key, text)
+		s.values[key] = value
+		if hasVariables {
+			s.unresolved[key] = text
+		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// Reread returns the value of a key with its variables resolved again. While a file is gone or half written, it is that of the start.
+// It is safe for concurrent use once the settings no longer change.
+func (s *Settings) Reread(key string) string {
+	value, _, err := s.expand(key, s.unresolved[key])
+	if err != nil || value == "" {
+		return s.values[key]
+	}
+	return value
+}
+
+func (s *Settings) expand(key, text string) (expanded string, hasVariables bool, _ error) {
+	declared := configdef.SplitList(s.values[providersKey])
+	var errs []error
+	expanded = variable.ReplaceAllStringFunc(text, func(v string) string {
+		parts := variable.FindStringSubmatch(v)
+		value := v
+		err := error(nil)
+		if name := parts[1]; slices.Contains(declared, name) {
+			value, err = s.provide(name, parts[2], parts[3])
+			hasVariables = true
+		} else if usualProviders[name] != "" {
+			err = fmt.Errorf("add %s to %s", name, providersKey)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %s: cannot resolve %s: %w", s.where[key], key, v, err))
+		}
+		return value
+	})
+	return expanded, hasVariables, errors.Join(errs...)
 }
 
 // RefersTo reports whether a setting takes its value from an environment variable of this name.

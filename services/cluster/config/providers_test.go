@@ -45,3 +45,23 @@ func TestProviders(t *testing.T) {
 		}
 	}
 }
+
+func TestRereadFollowsAFileWhileItHasAValue(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write := func(text string) {
+		if err := os.WriteFile("secret", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("a=first")
+	s, err := Read("", []string{"config.providers=file,dir", "key=${file:secret:a}", "whole=${dir:.:secret}", "plain=text"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{"a=second": "second a=second text", "": "first a=first text"} {
+		write(text)
+		if got := s.Reread("key") + " " + s.Reread("whole") + " " + s.Reread("plain"); got != want {
+			t.Errorf("with %q in the file: got %q, want %q", text, got, want)
+		}
+	}
+}

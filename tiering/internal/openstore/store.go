@@ -36,6 +36,7 @@ type Deps struct {
 	Settings *settings.Settings
 	Limits   *settings.Limits
 	View     *clusterview.View
+	Reread   func(key string) string
 	Metrics  *telemetry.Metrics
 	Logger   *slog.Logger
 }
@@ -64,6 +65,7 @@ func (s *Holder) Open(ctx context.Context, hasSegments func(context.Context) (bo
 	if to := metadata.ClusterRestore(s.deps.View.Applied()).Moves.Resolve(config.Store.Prefix); to != config.Store.Prefix {
 		return nil, fmt.Errorf("rsm.config.prefix is the original's, %q, but this cluster was restored from the copy under %q", config.Store.Prefix, to)
 	}
+	config.S3.Reread = s.deps.Reread
 	store, err := stores.Open(ctx, configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node), config, segmentstore.Deps{
 		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: hasSegments, Moves: s.deps.View.Moves,
 	})

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -63,7 +64,8 @@ func Open(settings s3wire.Settings) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	region := cmp.Or(settings.Region, "us-east-1") // MinIO's default; looking it up would cost a request.
+	settings.Profile = cmp.Or(settings.Profile, os.Getenv("AWS_PROFILE")) // matches MinIO's own client
+	region := cmp.Or(settings.Region, "us-east-1")                        // MinIO's default; looking it up would cost a request.
 	s := &Store{http: client, settings: settings, credentials: credentialsOf(&settings)}
 	lookup := minio.BucketLookupDNS
 	if settings.PathStyle {
@@ -78,17 +80,6 @@ func Open(settings s3wire.Settings) (*Store, error) {
 	}
 	s.core = *core
 	return s, nil
-}
-
-func credentialsOf(s *s3wire.Settings) *credentials.Credentials {
-	if s.AccessKey != "" {
-		return credentials.NewStaticV4(s.AccessKey, s.SecretKey, s.SessionToken)
-	}
-	file := &credentials.FileAWSCredentials{Filename: s.CredentialsFile, Profile: s.Profile}
-	if s.CredentialsFile != "" {
-		return credentials.New(file)
-	}
-	return credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.EnvMinio{}, file, &credentials.IAM{}})
 }
 
 // Close releases the connections.
@@ -107,7 +98,7 @@ func (s *Store) failed(op, key string, err error) error {
 		return s.settings.Failed(op, key, 0, "", "", err)
 	}
 	e := s.settings.Failed(op, key, answer.StatusCode, answer.Code, answer.Message, err)
-	if s.renewal.IsDue(e) {
+	if s.renewal.IsDue(&s.settings, e) {
 		s.credentials.Expire()
 	}
 	return e

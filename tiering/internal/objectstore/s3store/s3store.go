@@ -4,7 +4,6 @@
 package s3store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,12 +12,10 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
@@ -74,13 +71,9 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	if settings.Profile != "" && settings.CredentialsFile == "" {
 		options = append(options, config.WithSharedConfigProfile(settings.Profile))
 	}
-	switch {
-	case settings.AccessKey != "":
-		options = append(options, config.WithCredentialsProvider(
-			credentials.NewStaticCredentialsProvider(settings.AccessKey, settings.SecretKey, settings.SessionToken)))
-	case settings.CredentialsFile != "":
-		options = append(options, config.WithCredentialsProvider(fileCredentials(settings.CredentialsFile, settings.Profile)))
-	default:
+	if settings.NamesKeys() {
+		options = append(options, config.WithCredentialsProvider(namedKeys(&settings)))
+	} else {
 		options = append(options, config.WithCredentialsCacheOptions(renewEarly))
 	}
 	loaded, err := config.LoadDefaultConfig(ctx, options...)
@@ -123,44 +116,30 @@ func (s *Store) renewCredentials(ctx context.Context) {
 	s.credentials.Store(cacheOf(loaded.Credentials))
 }
 
-// renewEarly keeps a token from expiring while a request is under way, or by the store's clock.
-func renewEarly(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = max(o.ExpiryWindow, 2*time.Minute) }
+func renewEarly(o *aws.CredentialsCacheOptions) {
+	o.ExpiryWindow = max(o.ExpiryWindow, s3wire.RenewalMargin)
+}
 
-// retrieveCredentials keeps only the text of a provider's error. Its HTTP status and error code would be taken for the store's.
-// The store has refused nothing, so consumers see an outage, which they retry.
 func (s *Store) retrieveCredentials(ctx context.Context) (aws.Credentials, error) {
 	if s.outdated.Swap(false) {
 		s.renewCredentials(ctx)
 	}
 	c, err := s.credentials.Load().Retrieve(ctx)
 	if err != nil {
-		return c, fmt.Errorf("%w: %w: %s", objectstore.ErrTransient, objectstore.ErrCredentials, err.Error())
+		return c, s3wire.NoCredentials(err)
 	}
 	return c, nil
 }
 
-// fileCredentialsLife is how long credentials from a file are cached before it is reread.
-const fileCredentialsLife = time.Minute
-
-// fileCredentials reads a file repeatedly, so that whoever renews it needs no restart.
-func fileCredentials(file, profile string) aws.CredentialsProvider {
-	profile = cmp.Or(profile, "default")
-	return aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
-		shared, err := config.LoadSharedConfigProfile(ctx, profile, func(o *config.LoadSharedConfigOptions) {
-			o.CredentialsFiles = []string{file}
-			o.ConfigFiles = []string{}
-		})
-		if err == nil && !shared.Credentials.HasKeys() {
-			err = fmt.Errorf("profile %s has no keys", profile)
-		}
-		if err != nil {
-			return aws.Credentials{}, fmt.Errorf("credentials.file %s: %w", file, err)
-		}
-		c := shared.Credentials
-		c.CanExpire = true
-		c.Expires = time.Now().Add(fileCredentialsLife)
-		return c, nil
-	})
+// namedKeys provides the keys that the settings name.
+func namedKeys(s *s3wire.Settings) aws.CredentialsProviderFunc {
+	return func(context.Context) (aws.Credentials, error) {
+		keys, err := s.ReadKeys()
+		return aws.Credentials{
+			AccessKeyID: keys.Access, SecretAccessKey: keys.Secret, SessionToken: keys.SessionToken,
+			CanExpire: !keys.Expires.IsZero(), Expires: keys.Expires,
+		}, err
+	}
 }
 
 // Close releases the connections.
@@ -189,7 +168,7 @@ func (s *Store) failed(op, key string, err error) error {
 		message = apiError.ErrorMessage()
 	}
 	e := s.settings.Failed(op, key, status, code, message, err)
-	if s.renewal.IsDue(e) {
+	if s.renewal.IsDue(&s.settings, e) {
 		s.outdated.Store(true)
 		s.signer.renew()
 	}

@@ -28,6 +28,8 @@ type Settings struct {
 	SessionToken    string
 	CredentialsFile string
 	Profile         string
+	// Reread, unless nil, returns the present value of a setting, which may refer to a file.
+	Reread func(key string) string
 
 	// CAFile holds the CA certificates used to verify the store, replacing the system roots.
 	CAFile string
