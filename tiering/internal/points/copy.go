@@ -21,8 +21,8 @@ const (
 type step struct {
 	instance int32
 	req      *tieringv1.PackRequest
-	resp     *tieringv1.PackResponse
-	err      error
+	packed
+	err error
 }
 
 // copyAll has all steps of a draft done, each by an instance in its storage node's zone. Only this goroutine touches the draft.
@@ -46,7 +46,7 @@ func (w *Writer) copyAll(ctx context.Context, image *metadata.Image, d *draft, u
 			s.req.MetadataOffset = image.Offset()
 			running = append(running, s)
 			go func() {
-				s.resp, s.err = w.packOn(ctx, s.instance, s.req)
+				s.packed, s.err = w.packOn(ctx, s.instance, s.req)
 				ended <- s
 			}()
 		}
@@ -93,10 +93,7 @@ func (s *step) applyTo(d *draft, now time.Time) error {
 	if err := d.apply(s.req, s.resp, now); err != nil {
 		return err
 	}
-	if s.resp.GetStoreFailure() != "" {
-		return errors.New(s.resp.GetStoreFailure())
-	}
-	return nil
+	return s.storeFailure
 }
 
 // instanceFor returns the instance that copies from a storage node.
@@ -112,24 +109,20 @@ func (w *Writer) instanceFor(image *metadata.Image, node int32) int32 {
 	return instance
 }
 
-func (w *Writer) packOn(ctx context.Context, instance int32, req *tieringv1.PackRequest) (*tieringv1.PackResponse, error) {
+func (w *Writer) packOn(ctx context.Context, instance int32, req *tieringv1.PackRequest) (packed, error) {
 	if instance == w.ID {
-		return w.Pack(ctx, req)
+		return w.pack(ctx, req)
 	}
 	resp, err := w.Peers.Pack(ctx, instance, req)
 	if err != nil {
-		return nil, err
+		return packed{}, err
 	}
 	// The store may be out of reach for that instance alone. What it has stored counts, and if that is nothing, the writer tries.
 	storedAny := slices.ContainsFunc(resp.GetRanges(), func(r *tieringv1.PackedRange) bool { return len(r.GetPieces()) > 0 })
 	if resp.GetStoreFailure() != "" && !storedAny {
-		return nil, errors.New(resp.GetStoreFailure())
+		return packed{}, errors.New(resp.GetStoreFailure())
 	}
-	if err := w.findPacks(ctx, resp); err != nil {
-		return nil, err
-	}
-	resp.StoreFailure = ""
-	return resp, nil
+	return packed{resp: resp}, w.findPacks(ctx, resp)
 }
 
 func (w *Writer) showProgress(d *draft) {

@@ -24,11 +24,18 @@ const (
 	logsAtOnce = 8
 )
 
-// Pack does a step of a point: it copies ranges of logs into the store. The response names all that the store has taken, also if a
-// leader or the store has failed.
-func (e *Env) Pack(ctx context.Context, req *tieringv1.PackRequest) (*tieringv1.PackResponse, error) {
+// packed is the result of a step.
+type packed struct {
+	// resp names all that the store has taken, also if a leader or the store has failed.
+	resp *tieringv1.PackResponse
+	// storeFailure keeps its kind, by which the writer tells a full store from an outage.
+	storeFailure error
+}
+
+// pack does a step of a point: it copies ranges of logs into the store.
+func (e *Env) pack(ctx context.Context, req *tieringv1.PackRequest) (packed, error) {
 	if err := e.Metadata.Await(ctx, req.GetMetadataOffset()); err != nil {
-		return nil, err
+		return packed{}, err
 	}
 	p := &packer{Env: e, req: req}
 	resp := new(tieringv1.PackResponse)
@@ -45,15 +52,12 @@ func (e *Env) Pack(ctx context.Context, req *tieringv1.PackRequest) (*tieringv1.
 		}
 	}
 	if err := logs.Wait(); err != nil {
-		return nil, err
+		return packed{}, err
 	}
 	if p.storeFailure == nil {
 		p.storeShared(ctx, p.waiting)
 	}
-	if p.storeFailure != nil {
-		resp.StoreFailure = textOf(p.storeFailure)
-	}
-	return resp, nil
+	return packed{resp, p.storeFailure}, nil
 }
 
 // textOf returns an error's text for a protobuf string. It may quote whatever a store has answered.

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
@@ -40,7 +41,7 @@ func (n *trimmedNode) DescribeTier(context.Context, *storagev1.DescribeTierReque
 	return &storagev1.DescribeTierResponse{Partitions: []*storagev1.TierDescription{{LogStartOffset: n.batches}}}, nil
 }
 
-// packing is a site whose steps Pack does.
+// packing is a site whose steps pack does.
 type packing struct {
 	*site
 	node  *trimmedNode
@@ -69,7 +70,7 @@ func (p *packing) attempt() (*draft, error) {
 	e := &Env{Bucket: p.bucket, Metadata: p.node, Nodes: func(int32) (storage.Node, error) { return p.node, nil }}
 	d := p.draft([]cutTopic{p.topic})
 	s := step{req: d.nextStep(0)}
-	s.resp, s.err = e.Pack(p.t.Context(), s.req)
+	s.packed, s.err = e.pack(p.t.Context(), s.req)
 	return d, s.applyTo(d, time.Now())
 }
 
@@ -93,6 +94,9 @@ func TestAnotherWriterGoesOnFromAnInterruptedCopy(t *testing.T) {
 	d, err := p.attempt()
 	if got := d.progress(); err == nil || got.Percent != 75 || got.Bytes != p.store.putBytes || got.PartitionsLeft != 1 {
 		t.Fatalf("got %v and %+v, want a failure after the first of two packs", err, got)
+	}
+	if !objectstore.IsRefusal(err) {
+		t.Errorf("got %#v, want the store's refusal, by which the writer recognizes a full store", err)
 	}
 	p.store.refuses = func(string) bool { return false }
 	succeed(t, p.chain.save(t.Context(), d.checkpoint(p.now.Time()), p.upkeep()))

@@ -27,7 +27,7 @@ func (e *Env) writersBucket() Bucket {
 	return e.Bucket
 }
 
-// PackForWriter is Pack on another instance than the writer's. After a refusal, the writer copies by itself.
+// PackForWriter is pack on another instance than the writer's. After a refusal, the writer copies by itself.
 func (e *Env) PackForWriter(ctx context.Context, req *tieringv1.PackRequest) (*tieringv1.PackResponse, error) {
 	prefix, known := e.writersPrefix()
 	if !known {
@@ -35,7 +35,11 @@ func (e *Env) PackForWriter(ctx context.Context, req *tieringv1.PackRequest) (*t
 	}
 	theirs := *e
 	theirs.Bucket = e.Bucket.under(prefix)
-	return theirs.Pack(ctx, req)
+	result, err := theirs.pack(ctx, req)
+	if result.storeFailure != nil {
+		result.resp.StoreFailure = textOf(result.storeFailure)
+	}
+	return result.resp, err
 }
 
 // findPacks makes sure that another instance has stored a step where the point will look for it. One before 0.9 uses its own prefix
