@@ -1,14 +1,17 @@
 package tiering
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -25,7 +28,14 @@ var repairAll = tieringclient.CheckOptions{Repair: true, OlderThan: ever}
 
 // clone starts a cluster with copies of the logs and the same store. The original renews its claims afterwards.
 func (w *world) clone() *world {
-	c := newWorld(w.t, "rsm.config.dir.path", w.s.settings.Properties["rsm.config.dir.path"])
+	c := w.restarted()
+	w.s.takeover.RenewBeforeStop(w.t.Context())
+	return c
+}
+
+// restarted starts an instance with copies of the logs, the same store, and some more settings.
+func (w *world) restarted(properties ...string) *world {
+	c := newWorld(w.t, append(properties, "rsm.config.dir.path", w.s.settings.Properties["rsm.config.dir.path"])...)
 	c.node.local = w.node.local
 	c.node.end = w.node.end
 	for number, o := range w.s.shards.Serving() {
@@ -41,7 +51,6 @@ func (w *world) clone() *world {
 			}
 		}
 	}
-	w.s.takeover.RenewBeforeStop(w.t.Context())
 	return c
 }
 
@@ -262,5 +271,25 @@ func TestATakeOverWarnsOfTheOwnersPoints(t *testing.T) {
 		if err != nil || !strings.Contains(got.Points, "up to 2026-03-01T12:00:00Z") || c.s.ownership.WhyNotOwner() == "" {
 			t.Errorf("the clone got %+v and %v, want a warning and no take-over", got, err)
 		}
+	})
+}
+
+func TestADiscardEndsTheWaitOfAnInstanceThatWritesNoPoints(t *testing.T) {
+	threeRemote(t, func(before *world) {
+		before.rounds()
+		w := before.restarted("recovery.points.enable", "true")
+		defer w.stop()
+		stopped, stop := context.WithCancel(w.t.Context())
+		stop()
+		w.s.points.Start(stopped, &w.s.loops)
+		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
+		w.round()
+		time.Sleep(time.Second)
+		w.wantObjects("before the discard", 9)
+
+		_, err := w.s.takeover.Unblock(w.t.Context(), url.Values{tieringclient.DiscardedAtParameter: {time.Now().Format(time.RFC3339Nano)}})
+		must(w.t, err)
+		w.round()
+		w.wantObjects("after the discard", 0)
 	})
 }

@@ -41,13 +41,25 @@ func checkFullStore(f *facts, c *findings) {
 		}
 	}
 	for _, s := range f.recovery {
-		if s.StoreFull && !s.Newest.IsZero() {
-			c.add(Finding{
-				Severity: Warning, Check: "deletions-blocked", Summary: "The last recovery point keeps the object store full", Runbook: "store-full",
-				Cause:    "Whatever was deleted after the newest point stays until there is a newer one, for which the store has no room.",
-				Next:     "Give the store more room. If you cannot, lower the topics' retention, and then give up all recovery points.",
-				Commands: []string{"chancery tiering unblock --discard-recovery-points"},
-			}, "", "the newest point was cut at %s", s.Newest.Format(time.RFC3339))
+		if s.StoreFull {
+			blameRecoveryPoint(s, c)
 		}
 	}
+}
+
+// blameRecoveryPoint offers the discard also without a complete point, because expired segments wait for the points' retention even then.
+func blameRecoveryPoint(s report.RecoveryState, c *findings) {
+	finding := Finding{
+		Severity: Warning, Check: "deletions-blocked", Summary: "The last recovery point keeps the object store full", Runbook: "store-full",
+		Cause:    "Whatever was deleted after the newest point stays until there is a newer one, for which the store has no room.",
+		Next:     "Give the store more room. If you cannot, lower the topics' retention, and then give up all recovery points.",
+		Commands: []string{"chancery tiering unblock --discard-recovery-points"},
+	}
+	if !s.Newest.IsZero() {
+		c.add(finding, "", "the newest point was cut at %s", s.Newest.Format(time.RFC3339))
+		return
+	}
+	finding.Summary = "An unfinished recovery point keeps the object store full"
+	finding.Cause = "The store has no room for the first point. What that has copied stays, and so does whatever is deleted meanwhile."
+	c.add(finding, "", "no point is complete")
 }

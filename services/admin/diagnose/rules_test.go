@@ -87,6 +87,12 @@ func TestRules(t *testing.T) {
 		`warning The object store may be full.*InternalError.*`: func() {
 			f.stores = []report.Store{{Instance: 1, Full: report.UploadsKeepFailing + ": InternalError"}}
 		},
+		`warning The last recovery point keeps.*--discard-recovery-points.*`: func() {
+			f.recovery = []report.RecoveryState{{IntervalMs: 60_000, StoreFull: true, Newest: f.now}}
+		},
+		`warning An unfinished recovery point keeps.*--discard-recovery-points.*`: func() {
+			f.recovery = []report.RecoveryState{{IntervalMs: 60_000, StoreFull: true}}
+		},
 		`warning .*cannot be deleted.*4 segments.*AccessDenied.*`: func() {
 			f.tiers = []report.TierState{{TopicPartition: orders0, DeleteLagSegments: 4, Failures: 3, CannotDelete: true, Failure: "AccessDenied"}}
 		},

@@ -47,7 +47,11 @@ func (s *Service) Unblock(ctx context.Context, q url.Values) (*tieringclient.Unb
 	if err != nil {
 		return nil, err
 	}
-	if report.Blocked > 0 || report.DiscardsPoints {
+	discardedAt := q.Get(tieringclient.DiscardedAtParameter)
+	if err := s.deps.Points.NoteDiscard(ctx, discardedAt); err != nil {
+		return nil, err
+	}
+	if report.Blocked > 0 || report.DiscardsPoints || discardedAt != "" {
 		// The shards that have found room for a tentative claim may find none for the firm one.
 		if err := s.deps.Ownership.EachGuard(ctx, (*ownership.Guard).Unblock); err != nil {
 			return nil, err
@@ -56,7 +60,6 @@ func (s *Service) Unblock(ctx context.Context, q url.Values) (*tieringclient.Unb
 	}
 	if report.DiscardsPoints {
 		report.DiscardedAt, err = s.deps.Points.Discard(ctx)
-		return report, err
 	}
-	return report, s.deps.Points.NoteDiscard(ctx, q.Get(tieringclient.DiscardedAtParameter))
+	return report, err
 }
