@@ -21,6 +21,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/phrase"
+	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
@@ -36,16 +37,19 @@ type Instances struct {
 	Progress io.Writer
 }
 
-// askAll calls each with the answers of the instances that give one.
+// askAll calls each with the answers of the instances that give one, in their order. Only requests that change nothing run side by side.
 func askAll[T any](ctx context.Context, of Instances, method, path string, q url.Values, each func(address string, answer T)) error {
 	c := adminclient.Client{Of: "a tiering instance with remote.log.storage.system.enable=true", Keystore: of.Keystore, Truststore: of.Truststore}
-	var errs []error
-	for _, address := range of.Addresses {
-		var answer T
-		err := c.Ask(ctx, method, address, path, q, &answer)
-		errs = append(errs, err)
-		if err == nil {
-			each(address, answer)
+	atOnce := 1
+	if method == http.MethodGet {
+		atOnce = len(of.Addresses)
+	}
+	answers := make([]T, len(of.Addresses))
+	errs := make([]error, len(of.Addresses))
+	workers.Each(len(of.Addresses), atOnce, func(i int) { errs[i] = c.Ask(ctx, method, of.Addresses[i], path, q, &answers[i]) })
+	for i, address := range of.Addresses {
+		if errs[i] == nil {
+			each(address, answers[i])
 		}
 	}
 	return errors.Join(errs...)

@@ -8,9 +8,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 
 	"chancery.example/chancery.git/services/rpc/tieringclient"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // instance answers as a tiering instance does.
@@ -106,5 +108,29 @@ func TestATakeOverWarnsFirst(t *testing.T) {
 		if strings.Join(got, " ") != c.want || !errors.Is(err, c.answer) {
 			t.Errorf("got %q and %v, want %+v", got, err, c)
 		}
+	}
+}
+
+func TestInstancesVerifySideBySide(t *testing.T) {
+	ctx := wait.Context(t)
+	var asked sync.WaitGroup
+	asked.Add(2)
+	bothAsked := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		asked.Done()
+		select {
+		case <-bothAsked:
+			io.WriteString(w, "{}")
+		case <-ctx.Done():
+		}
+	}))
+	defer server.Close()
+	go func() {
+		asked.Wait()
+		close(bothAsked)
+	}()
+	address := server.Listener.Addr().String()
+	if err := Check(ctx, io.Discard, Instances{Addresses: []string{address, address}}, tieringclient.CheckOptions{Verify: true}); err != nil {
+		t.Errorf("got %v, want each instance to be asked before the other has answered", err)
 	}
 }
