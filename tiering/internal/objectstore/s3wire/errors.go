@@ -147,7 +147,7 @@ func (s *Settings) explain(code, message string, err error) string {
 		message = err.Error()
 	}
 	text := strings.TrimRight(message, ".") + " (" + s.where() + ")"
-	if hint := hintFor(code, message, err); hint != "" {
+	if hint := s.hintFor(code, message, err); hint != "" {
 		text += "; " + strings.ReplaceAll(hint, "rsm.config.", s.KeyPrefix)
 	}
 	return text
@@ -181,7 +181,10 @@ var hints = map[string]string{ //nolint:gosec // Advice about credentials, not c
 }
 
 // hintFor returns the remedy for an error; empty if none is known.
-func hintFor(code, message string, err error) string {
+func (s *Settings) hintFor(code, message string, err error) string {
+	if strings.Contains(s.Bucket, "/") && !strings.HasPrefix(s.Bucket, "arn:") {
+		return "rsm.config.bucket takes only the bucket's name; a folder goes into rsm.config.prefix"
+	}
 	if hint, ok := hints[code]; ok {
 		return hint
 	}

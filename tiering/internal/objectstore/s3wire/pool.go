@@ -113,12 +113,12 @@ func (s *Settings) roots() (roots *x509.CertPool, _ error) {
 	if s.CAFile == "" {
 		return roots, nil
 	}
-	pem, err := config.ReadFile(s.CAFile)
+	pem, err := config.ReadText(s.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("%stls.ca.file: %w", s.KeyPrefix, err)
 	}
 	roots = x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
+	if !roots.AppendCertsFromPEM([]byte(pem)) {
 		return nil, fmt.Errorf("%stls.ca.file: %s has no certificate in PEM", s.KeyPrefix, s.CAFile)
 	}
 	return roots, nil

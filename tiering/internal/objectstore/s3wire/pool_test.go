@@ -87,3 +87,15 @@ func TestARenewedCAIsTrusted(t *testing.T) {
 		t.Errorf("got the status %d for the last attempt of a request, want 200", got)
 	}
 }
+
+func TestACAFileMayBeginWithAByteOrderMark(t *testing.T) {
+	pem, err := os.ReadFile(pki.New(t).File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := Settings{CAFile: filepath.Join(t.TempDir(), "ca.pem")}
+	pki.Write(t, settings.CAFile, append([]byte("\ufeff"), pem...))
+	if _, err := settings.Client(); err != nil {
+		t.Errorf("got %v, want the certificate to be read", err)
+	}
+}

@@ -80,6 +80,16 @@ func TestWords(t *testing.T) {
 	}
 }
 
+func TestABucketWithASlashIsExplained(t *testing.T) {
+	for bucket, want := range map[string]bool{"s3://segments": true, "segments/kafka": true, "arn:aws:s3:eu-central-1:1:accesspoint/segments": false} {
+		settings := &s3wire.Settings{Bucket: bucket}
+		text := settings.Failed("list", "k", 404, "NoSuchBucket", "It does not exist.", nil).Error()
+		if got := strings.Contains(text, "a folder goes into prefix"); got != want {
+			t.Errorf("got %q, want advice about folders: %t", text, want)
+		}
+	}
+}
+
 func TestCheckRange(t *testing.T) {
 	for _, c := range []struct {
 		header string

@@ -137,7 +137,7 @@ func parse(values map[string]string, prefix, clusterID string) (*Config, []Probl
 			problems = append(problems, Problem{Key: name, Unknown: true, Err: fmt.Errorf("%s is not known; there are %s", name, all)})
 		}
 	}
-	if _, ok := values[prefix+"path.style"]; !ok {
+	if values[prefix+"path.style"] == "" {
 		c.S3.PathStyle = c.S3.Endpoint != ""
 	}
 	return c, problems

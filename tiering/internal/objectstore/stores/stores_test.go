@@ -154,6 +154,13 @@ func TestDefaultsAreValid(t *testing.T) {
 	}
 }
 
+func TestAnEmptyPathStyleFollowsTheEndpoint(t *testing.T) {
+	config, err := stores.Parse(map[string]string{prefix + "endpoint": "http://store:9000", prefix + "path.style": ""}, prefix, "cluster")
+	if err != nil || !config.S3.PathStyle {
+		t.Errorf("got %+v and %v, want the bucket in the path", config, err)
+	}
+}
+
 // docs/reference/object-stores.md has every setting with its default.
 func TestSettingsAreInTheReadme(t *testing.T) {
 	text, err := os.ReadFile("../../../../docs/reference/object-stores.md")
