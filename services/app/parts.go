@@ -76,6 +76,8 @@ type parts struct {
 	// ownCPU is nil if the services share one process.
 	ownCPU *processload.Meter
 	admin  *adminport.Server
+	// routedHost is this process's address on the way to the controllers, once it is known. Only the declarer uses it.
+	routedHost string
 	// grpcAddress is where other services reach this process; registrars are the servers behind it.
 	grpcAddress  string
 	registrars   []grpc.ServiceRegistrar

@@ -183,9 +183,11 @@ func (r *request) saveRules(old []kafkaadmin.ACL) (*page, error) {
 		return nil, err
 	}
 	objection := r.admin.NameCheck(r.Context()).ACL(rules[0], rules...)
-	if objection.Refusal != nil {
-		return nil, badInput("%v.", objection.Refusal)
+	ofHosts := r.admin.CheckHosts(r.Context(), rules...)
+	if err := cmp.Or(objection.Refusal, ofHosts.Refusal); err != nil {
+		return nil, badInput("%v.", err)
 	}
+	objection.Warning = cmp.Or(objection.Warning, ofHosts.Warning)
 	if err := r.admin.CheckOpening(r.Context(), old, rules); err != nil {
 		return nil, badInput("%v.", err)
 	}

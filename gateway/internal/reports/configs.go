@@ -121,6 +121,17 @@ func processes(_ context.Context, r request) (report.Result[report.Process], err
 	return report.Result[report.Process]{Rows: rows}, nil
 }
 
+func hiddenClients(_ context.Context, r request) (out report.Result[report.HidingListener], _ error) {
+	for _, p := range clustersettings.Read(r.from.Image()).Processes() {
+		for _, l := range p.HidingListeners() {
+			if !p.Fenced && !slices.Contains(out.Rows, l) {
+				out.Rows = append(out.Rows, l)
+			}
+		}
+	}
+	return out, nil
+}
+
 // drainOf looks at all topics, of which the client may see only some.
 func drainOf(image metadata.Reader, node int32) report.Drain {
 	if _, leaving := metadata.LeavingBy(image, node); !leaving {

@@ -41,6 +41,7 @@ func table() []row {
 		serve(report.IgnoredConfigs, ignoredConfigs, operator),
 		serve(report.Settings, settings),
 		serve(report.Processes, processes, operator),
+		serve(report.HiddenClients, hiddenClients),
 		serve(report.Disagreements, disagreements, operator),
 		serve(report.SlowReplicas, slowReplicas, operator),
 		forOperator(report.FullDisks, mtls.Storage),

@@ -54,6 +54,8 @@ func (f *FrontEnd) Serve(kafka *Local, scheme, address string, anyPort bool, ser
 		return err
 	}
 	f.urls.Store(append(f.URLs(), scheme+"://"+socket.Addr().String()))
+	// An ACL for a host must hold here too. The header is optional, because a load balancer may send it only to Kafka's ports.
+	socket = optionalProxyListener{Listener: socket, proxies: kafka.listener.proxies}
 	if scheme == "https" {
 		current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return kafka.TLS(), nil }
 		socket = tls.NewListener(socket, &tls.Config{GetConfigForClient: current})

@@ -62,9 +62,9 @@ func (s *Server) CollectCertificates(to *telemetry.Scrape) {
 func (s *Server) Setups() (all []report.ListenerSetup) {
 	for _, name := range s.names() {
 		l := s.listeners[name]
-		setup := report.ListenerSetup{Name: name, Authenticates: len(l.mechanisms) > 0}
+		setup := report.ListenerSetup{Name: name, Authenticates: len(l.mechanisms) > 0, TakesProxyHeaders: len(l.proxies) > 0}
 		if l.tls != nil {
-			setup.CertificateExpiry = l.tls.store.Load().Expiry()
+			setup.Validity = l.tls.store.Load().Validity()
 			setup.Authenticates = setup.Authenticates || l.tls.base.ClientAuth == tls.RequireAndVerifyClientCert
 		}
 		all = append(all, setup)

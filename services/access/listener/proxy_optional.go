@@ -37,12 +37,15 @@ func (p Proxies) contain(address netip.Addr) bool {
 }
 
 // Optional makes an HTTP port take a PROXY header from the proxies, without requiring one. A load balancer that sends the header
-// to clients' ports also sends it in its health checks.
-func (p Proxies) Optional(l net.Listener) net.Listener { return optionalProxyListener{l, p} }
+// to clients' ports also sends it in its health checks. What comes through a proxy never passes for a caller on this host.
+func (p Proxies) Optional(l net.Listener) net.Listener {
+	return optionalProxyListener{Listener: l, proxies: p, hidesLoopback: true}
+}
 
 type optionalProxyListener struct {
 	net.Listener
-	proxies Proxies
+	proxies       Proxies
+	hidesLoopback bool
 }
 
 // Accept implements net.Listener.
@@ -54,7 +57,7 @@ func (l optionalProxyListener) Accept() (net.Conn, error) {
 	if peer, _ := netip.ParseAddrPort(c.RemoteAddr().String()); !l.proxies.contain(peer.Addr().Unmap().WithZone("")) {
 		return c, nil
 	}
-	return &optionalProxyConn{Conn: c, in: bufio.NewReader(c), peer: c.RemoteAddr()}, nil
+	return &optionalProxyConn{Conn: c, in: bufio.NewReader(c), peer: c.RemoteAddr(), hidesLoopback: l.hidesLoopback}, nil
 }
 
 // optionalProxyConn reads the header at its first use, so that a silent peer does not hold up the accept loop.
@@ -64,6 +67,8 @@ type optionalProxyConn struct {
 	in   *bufio.Reader
 	peer net.Addr
 	err  error
+
+	hidesLoopback bool
 }
 
 func (c *optionalProxyConn) readHeader() {
@@ -75,9 +80,8 @@ func (c *optionalProxyConn) readHeader() {
 		return
 	}
 	var client netip.Addr
-	// What comes through a proxy must never pass for a caller on this host.
 	client, c.err = readProxyHeader(c.in)
-	if !client.IsValid() || client.IsLoopback() {
+	if !client.IsValid() || c.hidesLoopback && client.IsLoopback() {
 		client = netip.IPv4Unspecified()
 	}
 	c.peer = net.TCPAddrFromAddrPort(netip.AddrPortFrom(client, 0))

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/access/tlsconfig"
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // Role is what a certificate's holder is. The zero value is a peer without a certificate.
@@ -128,6 +129,9 @@ func (id *Identity) Required() bool { return id != nil && id.Mode == Require }
 
 // Expiry returns when the current certificate expires.
 func (id *Identity) Expiry() time.Time { return id.store.Expiry() }
+
+// Validity describes the current certificate.
+func (id *Identity) Validity() report.Validity { return id.store.Validity() }
 
 // verify checks a chain against the current CAs and returns its role, which must be one of want.
 func (id *Identity) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, want []Role) (Role, error) {

@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -61,6 +62,7 @@ type keys struct {
 	file         []byte
 	certificates []tls.Certificate
 	skipped      []error
+	isRenewal    bool
 }
 
 // trust is a trust store that has loaded; immutable.
@@ -128,10 +130,15 @@ func (s *Store) CertificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, er
 	return s.Certificate(), nil
 }
 
-// Expiry returns when the first of the current keys' certificates expires. There must be a key store.
-func (s *Store) Expiry() time.Time {
-	return slices.MinFunc(s.Certificates(), func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }).Leaf.NotAfter
+// Validity describes the one of the current keys' certificates that expires first. There must be a key store.
+func (s *Store) Validity() report.Validity {
+	current := s.keys.Load()
+	first := slices.MinFunc(current.certificates, func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }).Leaf
+	return report.Validity{CertificateExpiry: first.NotAfter, CertificateStart: first.NotBefore, CertificateRenewed: current.isRenewal}
 }
+
+// Expiry returns the end of Validity.
+func (s *Store) Expiry() time.Time { return s.Validity().CertificateExpiry }
 
 // Roots returns the current trusted certificates; nil without a trust store.
 func (s *Store) Roots() *x509.CertPool { return s.trust.Load().roots }
@@ -185,7 +192,7 @@ func (s *Store) loadKeys() error {
 	if err != nil || bytes.Equal(file, old.file) {
 		return from.wrap(err)
 	}
-	next := &keys{file: file}
+	next := &keys{file: file, isRenewal: old.file != nil}
 	next.certificates, next.skipped, err = decodeKeystore(file, s.settings.KeystorePassword, s.settings.KeyPassword)
 	if err != nil {
 		return from.wrap(err)

@@ -37,6 +37,8 @@ type facts struct {
 	settings  []report.Setting
 	quorum    []kafkaadmin.QuorumMember
 	paths     []report.Path
+	// aclsBehindBalancer has all ACLs, if the load balancer hides the clients' addresses.
+	aclsBehindBalancer []kafkaadmin.ACL
 	// quorumFailure is set if no controller answered.
 	quorumFailure string
 	// unanswered has the probes that timed out, and the processes that a gateway could not ask.

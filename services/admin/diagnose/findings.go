@@ -36,7 +36,7 @@ func judge(f *facts) []Finding {
 		checkFullStore, checkSchemaCollisions,
 		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
-		checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkProduction,
+		checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkCertificates, checkProduction,
 	} {
 		rule(f, c)
 	}

@@ -219,10 +219,13 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)
 		g.disagreements = rows(ctx, g, report.Disagreements, q)
 		g.addresses = rows(ctx, g, report.SharedAddresses, q)
+	}
+	if len(g.services) > 0 {
 		g.processes = rows(ctx, g, report.Processes, q)
 	}
 	if g.Production {
 		g.settings = rows(ctx, g, report.Settings, q)
+		g.gatherACLs(ctx)
 	}
 	if len(g.storageZones()) > 0 {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)
@@ -233,6 +236,14 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.KeepsPoints }) {
 		g.recovery = rows(ctx, g, report.Recovery, q)
 	}
+}
+
+func (g *gatherer) gatherACLs(ctx context.Context) {
+	if !slices.ContainsFunc(g.running(gatewayKind), func(p report.Process) bool { return len(p.HidingListeners()) > 0 }) {
+		return
+	}
+	own := probe(ctx, g, "ACLs", func(ctx context.Context) ([]kafkaadmin.ACL, error) { return g.admin.ACLs(ctx) })
+	g.aclsBehindBalancer = append(own, lists.Map(rows(ctx, g, report.TenantACLs, report.Query{}), kafkaadmin.ReportedACL)...)
 }
 
 func (g *gatherer) gatherFromController(ctx context.Context) {

@@ -34,6 +34,9 @@ func checkDialed(f *facts, c *findings) {
 
 // checkOwnAddresses finds a gateway that advertises itself, beside others that share an address and so have a load balancer.
 func checkOwnAddresses(f *facts, c *findings) {
+	if f.narrowed() {
+		return
+	}
 	seen := map[[2]string]bool{}
 	balancers := map[string]string{}
 	for _, p := range f.running(gatewayKind) {

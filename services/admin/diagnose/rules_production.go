@@ -28,7 +28,7 @@ func checkProduction(f *facts, c *findings) {
 		return
 	}
 	for _, rule := range []func(*facts, *findings){
-		checkReplicaCounts, checkRedundancy, checkZoneSpread, checkListeners, checkAccess, checkCertificates,
+		checkReplicaCounts, checkRedundancy, checkZoneSpread, checkListeners, checkAccess, checkHostACLs,
 		checkHasPoints, checkUnlimitedTenants, checkQuotaScope, checkVersions,
 	} {
 		rule(f, c)
@@ -138,7 +138,7 @@ func checkZoneSpread(f *facts, c *findings) {
 	finding := Finding{
 		Severity: Warning, Check: "few-zones", Summary: "The cluster may not survive the loss of a zone", Runbook: "docs/production/zones.md",
 		Cause: "A service runs in too few zones, or its processes do not say where they are.",
-		Next:  "Spread the processes over three zones, and set broker.rack in each file.",
+		Next:  "Spread the processes over three zones. Give each machine a zone in cluster.yaml, or without that file each process a broker.rack.",
 	}
 	for _, r := range f.neededRedundancy() {
 		running := f.running(r.kind)

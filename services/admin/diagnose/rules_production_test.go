@@ -14,15 +14,15 @@ import (
 // fitForProduction has three processes of each kind. The gateways come first, and then the nodes and the controllers.
 func fitForProduction() *facts {
 	f := &facts{now: time.Unix(1e9, 0), usesTiering: true}
-	nextYear := f.now.AddDate(1, 0, 0)
+	nextYear := report.Validity{CertificateExpiry: f.now.AddDate(1, 0, 0)}
 	for _, kind := range []string{gatewayKind, report.NodeKind, report.ControllerKind, coordinatorKind, tieringKind} {
 		f.services = append(f.services, report.Service{Kind: kind, KeepsPoints: kind == tieringKind})
 		for id := range int32(3) {
 			p := report.Process{Kind: kind, ID: id, Described: true, EnforcesACLs: kind == gatewayKind}
-			p.Setup = report.Setup{Version: "1.0.0", Zone: fmt.Sprint(id), CertificateExpiry: nextYear}
+			p.Setup = report.Setup{Version: "1.0.0", Zone: fmt.Sprint(id), Validity: nextYear}
 			if kind == gatewayKind {
 				p.Listeners = []report.ListenerSetup{
-					{Name: "PUBLIC", Address: "kafka:9092", CertificateExpiry: nextYear, Authenticates: true},
+					{Name: "PUBLIC", Address: "kafka:9092", Validity: nextYear, Authenticates: true},
 					{Name: "LOCAL", Address: "localhost:9093", IsOwn: true, IsLocal: true},
 				}
 			}
@@ -55,7 +55,8 @@ func TestTheChecklist(t *testing.T) {
 		"no TLS":                    {func(f *facts) { f.processes[0].Listeners[0].CertificateExpiry = time.Time{} }, "", "warning open-listener"},
 		"no authorizer":             {func(f *facts) { f.processes[0].EnforcesACLs = false }, "", "warning open-access"},
 		"an anonymous super user":   {func(f *facts) { f.processes[0].TrustsAnonymous = true }, "", "warning open-access"},
-		"an old certificate":        {func(f *facts) { f.processes[3].CertificateExpiry = f.now.AddDate(0, 0, 13) }, "", "warning certificate-expiring"},
+		"an ACL for a hidden host":  {func(f *facts) { f.aclsBehindBalancer = []kafkaadmin.ACL{{Host: "10.0.0.0/8"}} }, "", "warning hidden-clients"},
+		"an ACL for all hosts":      {func(f *facts) { f.aclsBehindBalancer = []kafkaadmin.ACL{{Host: "*"}} }, "", ""},
 		"no recovery points":        {func(f *facts) { f.services[4].KeepsPoints = false }, "", "warning no-recovery-points"},
 		"an unlimited tenant":       {func(f *facts) { f.tenantUsage[0].Limit = 0 }, "", "warning tenant-unlimited"},
 		"an older node":             {func(f *facts) { f.processes[3].Version = "" }, "", "warning mixed-versions"},

@@ -2,20 +2,18 @@ package diagnose
 
 import (
 	"slices"
-	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
-const (
-	securityPage = "docs/production/security.md"
-	// renewalTime is how long before its end a certificate is reported.
-	renewalTime = 14 * 24 * time.Hour
-)
+const securityPage = "docs/production/security.md"
 
 // checkOpenPorts finds the ports that bypass the ACLs. A firewall or a service mesh may guard them, which cannot be seen from here.
 func checkOpenPorts(f *facts, c *findings) {
-	if !f.Production && !slices.ContainsFunc(f.processes, func(p report.Process) bool { return p.EnforcesACLs }) {
+	if f.narrowed() || !f.Production && !slices.ContainsFunc(f.processes, func(p report.Process) bool { return p.EnforcesACLs }) {
 		return
 	}
 	services := Finding{
@@ -73,19 +71,12 @@ func checkAccess(f *facts, c *findings) {
 	}
 }
 
-func checkCertificates(f *facts, c *findings) {
-	check := func(p report.Process, purpose string, expiry time.Time) {
-		if !p.Fenced && !expiry.IsZero() && expiry.Sub(f.now) < renewalTime {
-			c.add(Finding{
-				Severity: Warning, Check: "certificate-expiring", Summary: "with less than 14 days left", Runbook: securityPage,
-				Cause: "New connections fail once it has expired.", Next: "Replace the file. If you have, the process's log says why it keeps the old one.",
-			}, "certificate", "%s, for %s: valid until %s", processText(p), purpose, expiry.UTC().Format(time.RFC3339))
-		}
-	}
-	for _, p := range f.processes {
-		check(p, "other services", p.CertificateExpiry)
-		for _, l := range p.Listeners {
-			check(p, "listener "+plain(l.Name), l.CertificateExpiry)
-		}
+// checkHostACLs finds the rules that were added before the commands refused them, or with other tools.
+func checkHostACLs(f *facts, c *findings) {
+	for _, r := range lists.Filter(f.aclsBehindBalancer, kafkaadmin.ACL.NamesHost) {
+		c.add(Finding{
+			Severity: Warning, Check: "hidden-clients", Summary: "for a host will not hold", Runbook: "docs/production/authentication.md",
+			Cause: "The gateways see only the address of the load balancer.", Next: "To let them see the clients, " + kafkaadmin.ShowClients + ".",
+		}, "ACL", "%s %s from %s", kafkaadmin.Word(r.Permission), tenantname.Principal(r.Principal), plain(r.Host))
 	}
 }

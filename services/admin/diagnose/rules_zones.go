@@ -54,7 +54,7 @@ func checkZoneLayout(f *facts, c *findings, zones []string) {
 			c.add(Finding{
 				Severity: Info, Check: "cross-zone", Runbook: "docs/production/zones.md", Summary: "without a zone",
 				Cause: "The storage nodes are in several zones, but a process without broker.rack neither stays in its zone nor counts what crosses.",
-				Next:  "Set broker.rack on every service, as docs/production/zones.md describes.",
+				Next:  "Give each machine a zone in cluster.yaml, or without that file every service a broker.rack, as docs/production/zones.md describes.",
 			}, "instance", "%s %d", s.Kind, s.ID)
 		}
 	}

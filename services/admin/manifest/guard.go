@@ -110,7 +110,8 @@ func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (a
 		}
 		seen[text] = true
 	}
-	return all
+	added := lists.Pick(set, func(c Change) (kafkaadmin.ACL, bool) { return c.resource.acl, c.Kind == ACL })
+	return append(all, t.Admin.CheckHosts(ctx, added...))
 }
 
 // checkOpening passes over the rules that go together with their topic.

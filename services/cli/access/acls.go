@@ -205,7 +205,8 @@ func aclsAdd(f *pflag.FlagSet) session.Command {
 				rules = append(rules, cross([]kafkaadmin.ACL{r}, operations, setOperation)...)
 			}
 			names := s.Admin.NameCheck(ctx)
-			if err := s.HandleObjections(output.Map(rules, func(r kafkaadmin.ACL) kafkaadmin.Objection { return names.ACL(r, rules...) })...); err != nil {
+			objections := output.Map(rules, func(r kafkaadmin.ACL) kafkaadmin.Objection { return names.ACL(r, rules...) })
+			if err := s.HandleObjections(append(objections, s.Admin.CheckHosts(ctx, rules...))...); err != nil {
 				return err
 			}
 			if s.DryRun {

@@ -63,7 +63,7 @@ func (e explained) Error() string {
 		lines = append(lines[:shown], fmt.Sprintf("and %d more", len(lines)-shown))
 	}
 	if e.next != "" {
-		lines = append(lines, e.next)
+		lines = append(lines, strings.Split(e.next, "\n")...)
 	}
 	return strings.Join(output.Map(lines, browse.Escape), "\n")
 }

@@ -118,11 +118,19 @@ func connectAdvice(err error, protocol string) string {
 		return "The login has succeeded, and the broker has then hung up. The user's tenant may be at its max.connections: its super user " +
 			"can still run 'chancery clients list --by connections'. A listener that is only for tenants also hangs up on other users, " +
 			"and every listener on a user who was removed from a tenant's principals. The gateway's log has the reason."
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, os.ErrDeadlineExceeded),
-		errors.Is(err, kerr.IllegalSaslState), errors.As(err, new(tls.RecordHeaderError)), strings.Contains(err.Error(), "tls alert"):
-		return fmt.Sprintf("Is this a Kafka listener with security.protocol=%s? Pass TLS and authentication settings with "+
-			"--command-config FILE or -X. A listener that is only for tenants also hangs up on other users, and any "+
-			"listener at a limit such as max.connections.", protocol)
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, os.ErrDeadlineExceeded):
+		if errors.As(err, new(afterGreeting)) {
+			return settingsAdvice(protocol)
+		}
+		return "If this is a load balancer, no gateway behind it may be ready: see 'chancery runbook no-gateway'.\n" + settingsAdvice(protocol)
+	case errors.Is(err, kerr.IllegalSaslState), errors.As(err, new(tls.RecordHeaderError)), strings.Contains(err.Error(), "tls alert"):
+		return settingsAdvice(protocol)
 	}
 	return ""
+}
+
+func settingsAdvice(protocol string) string {
+	return fmt.Sprintf("Is this a Kafka listener with security.protocol=%s? Pass TLS and authentication settings with "+
+		"--command-config FILE or -X. A listener that is only for tenants also hangs up on other users, and any "+
+		"listener at a limit such as max.connections.", protocol)
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"fmt"
@@ -39,3 +40,9 @@ func ReadKeyPair(certificateFile, keyFile string) (tls.Certificate, error) {
 	}
 	return tls.X509KeyPair(certificate, key)
 }
+
+// InitHeader begins each file that 'chancery init' writes, in every release.
+const InitHeader = "# Written by chancery init."
+
+// IsFromInit reports whether 'chancery init' has written a file.
+func IsFromInit(file []byte) bool { return bytes.HasPrefix(file, []byte(InitHeader)) }

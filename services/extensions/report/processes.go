@@ -5,6 +5,15 @@ import "time"
 // Processes has a row for each registered process. It needs Describe on the cluster, and is refused to tenants.
 const Processes Kind[Process] = "processes"
 
+// HiddenClients lists the listeners that see the address of a load balancer in place of their clients' own. Anybody may ask, because
+// tenants write ACLs too.
+const HiddenClients Kind[HidingListener] = "hidden-clients"
+
+// HidingListener is a row of HiddenClients.
+type HidingListener struct {
+	Name string `json:"name"`
+}
+
 // The values of Process.Kind that Service.Kind lacks.
 const (
 	NodeKind       = "node"
@@ -46,8 +55,12 @@ type Setup struct {
 	PlaintextAddress string `json:"plaintext_address,omitempty"`
 	// ListenersWithoutACLs are a controller's own, if its file has no authorizer and its release is 1.0.
 	ListenersWithoutACLs []string `json:"listeners_without_acls,omitempty"`
-	// CertificateExpiry is that of its certificate for other services.
-	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
+	// Validity is that of its certificate for other services.
+	Validity
+	// AdminAddress is where others reach its admin port. It is empty if it has none, and up to release 1.0.
+	AdminAddress string `json:"admin_address,omitempty"`
+	// FromInit means that 'chancery init' has written its file. Release 1.0 does not tell.
+	FromInit bool `json:"from_init,omitempty"`
 	// Listeners are a gateway's.
 	Listeners []ListenerSetup `json:"listeners,omitempty"`
 }
@@ -60,8 +73,30 @@ type ListenerSetup struct {
 	IsOwn   bool   `json:"is_own,omitempty"`
 	// IsLocal means that it is bound to a loopback address.
 	IsLocal bool `json:"is_local,omitempty"`
-	// CertificateExpiry is zero without TLS.
-	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
+	// Validity is zero without TLS.
+	Validity
+	// TakesProxyHeaders means that it has proxy.protocol.sources.
+	TakesProxyHeaders bool `json:"takes_proxy_headers,omitempty"`
 	// Authenticates means that each client must log in, or show a certificate.
 	Authenticates bool `json:"authenticates,omitempty"`
+}
+
+// Validity describes a certificate in use.
+type Validity struct {
+	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
+	// CertificateStart is zero up to release 1.0.
+	CertificateStart time.Time `json:"certificate_start,omitzero"`
+	// CertificateRenewed means that it has replaced another one while the process ran.
+	CertificateRenewed bool `json:"certificate_renewed,omitempty"`
+}
+
+// HidingListeners returns those of a gateway that are known to see only their load balancer's address. Other load balancers than that
+// of 'chancery init' may keep the clients' addresses without a PROXY header, which a gateway cannot tell.
+func (s Setup) HidingListeners() (hiding []HidingListener) {
+	for _, l := range s.Listeners {
+		if s.FromInit && !l.IsOwn && !l.TakesProxyHeaders {
+			hiding = append(hiding, HidingListener{l.Name})
+		}
+	}
+	return hiding
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/properties"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -226,6 +227,6 @@ func bracketed(host string) string {
 
 func hostPort(host string, port int) string { return fmt.Sprintf("%s:%d", bracketed(host), port) }
 
-const generatedHeader = "# Written by chancery init. To change it, edit " + ClusterFile + " and run that again.\n"
+const generatedHeader = config.InitHeader + " To change it, edit " + ClusterFile + " and run that again.\n"
 
 func (s Settings) encode() []byte { return []byte(generatedHeader + properties.Encode(s)) }
