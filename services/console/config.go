@@ -37,6 +37,7 @@ type settings struct {
 	readOnly       bool
 	records        string
 	secret         string
+	clusterName    string
 	sessionTimeout time.Duration
 	publicURL      string
 	base           basePath
@@ -58,6 +59,7 @@ func readSettings(node *configdef.Node, deps Deps) (*settings, error) {
 		readOnly: configdef.ConsoleReadOnly.Of(node), records: configdef.ConsoleRecords.Of(node),
 		secret: configdef.ConsoleSessionSecret.Of(node), sessionTimeout: configdef.ConsoleSessionTimeoutMs.Duration(node),
 		publicURL: strings.TrimSuffix(configdef.ConsoleURL.Of(node), "/"), container: deps.Container,
+		clusterName: configdef.ClusterName.Of(node),
 	}
 	var err error
 	s.base, err = parseBase(s.publicURL)

@@ -151,7 +151,10 @@ func deleteUser(r *request) (*page, error) {
 			"anybody manage it again. Ask the operator to name another super user first.", u.Name, r.tenant)
 	}
 	remains := r.admin.FilePassword(r.Context(), u.Name)
-	const consequence = "This deletes the user's SCRAM passwords, and ends the connections, console sessions and tokens that depend on them. Its ACLs and quotas stay."
+	consequence := "This deletes the user's SCRAM passwords, and ends the connections, console sessions and tokens that depend on them. Its ACLs and quotas stay."
+	if principal.User(u.Name) == tenant.PrefixOfPrincipal(r.principal).CutFromPrincipal(r.principal) {
+		consequence = "You are signed in as this user, and will be locked out. " + consequence
+	}
 	p, err := r.confirm(confirmation{"Delete user", u.Name, consequence, "delete", "/users"}, func() (*page, error) {
 		if err := eachCredential(u.Credentials, func(c kafkaadmin.Credential) error { return r.admin.DeleteCredential(r.Context(), c) }); err != nil {
 			return nil, err

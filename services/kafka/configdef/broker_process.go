@@ -10,6 +10,8 @@ var processConfigs = table{
 		Doc: "Rack of this broker."},
 	{Name: "cluster.id", Type: String, DefaultKind: NoDefault, Valid: nonEmpty, Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "Id of the cluster; null = the one found in the data directory or reported by the controllers."},
+	{Name: "cluster.name", Type: String, DefaultKind: NoDefault, Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "What the console calls the cluster, even before a login; by default the host in the browser's address."},
 	{Name: "config.providers", Type: List, Valid: anyList, Importance: Low, Mode: ClusterWide, ReadAtStart: true,
 		Doc: "Names of config provider plugins."},
 	{Name: "node.id", Type: Int, DefaultKind: Required, Valid: atLeast(0), Importance: High, Mode: ReadOnly,

@@ -43,6 +43,7 @@ const (
 	BrokerSessionTimeoutMs                               MillisKey           = "broker.session.timeout.ms"
 	ClientQuotaCallbackClass                             BrokerKey[string]   = "client.quota.callback.class"
 	ClusterID                                            BrokerKey[string]   = "cluster.id"
+	ClusterName                                          BrokerKey[string]   = "cluster.name"
 	ClusterSSLKeystoreLocation                           BrokerKey[string]   = "cluster.ssl.keystore.location"
 	ClusterSSLMode                                       BrokerKey[string]   = "cluster.ssl.mode"
 	ClusterSSLTruststoreLocation                         BrokerKey[string]   = "cluster.ssl.truststore.location"

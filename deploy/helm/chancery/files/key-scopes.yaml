@@ -29,6 +29,7 @@ balancer.stall.timeout.ms: {setting: balancer.stall.timeout.ms, services: [contr
 broker.host.prefixes: {services: [gateway]}
 broker.ports: {services: [gateway]}
 broker.session.timeout.ms: {services: [controllerd]}
+cluster.name: {services: [gateway]}
 compression.gzip.level: {setting: compression.gzip.level, services: [storaged], readBy: [storaged]}
 compression.lz4.level: {setting: compression.lz4.level, services: [storaged], readBy: [storaged]}
 compression.type: {setting: compression.type, services: [storaged], readBy: [storaged]}
