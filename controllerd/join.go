@@ -32,13 +32,16 @@ type candidate struct {
 	unreachable atomic.Pointer[error]
 }
 
+// JoinCommand is in the /readyz of a controller that waits to join, in every release. The command finds it by that.
+const JoinCommand = "chancery controllerd join"
+
 // waiting says what the operator has to do.
 func (c *candidate) waiting(dir string) error {
-	err := errors.New("this controller is not a voter; add it with 'chancery controllerd join --admin HOST:PORT' (its admin.listeners), " +
+	err := errors.New("this controller is not a voter; add it with '" + JoinCommand + " --admin HOST:PORT' (its admin.listeners), " +
 		"or with kafka-metadata-quorum.sh add-controller")
 	if c.lostLog {
 		err = fmt.Errorf("this controller was a voter, but its metadata log in %s is gone; mount the right disk, or replace the voter with "+
-			"'chancery controllerd join --replace --admin HOST:PORT' (its admin.listeners); see docs/runbooks/controller-disk-lost.md", dir)
+			"'%s --replace --admin HOST:PORT' (its admin.listeners); see docs/runbooks/controller-disk-lost.md", dir, JoinCommand)
 	}
 	if cause := c.unreachable.Load(); cause != nil && *cause != nil {
 		return fmt.Errorf("%w; there is no active controller at %s yet", err, strings.Join(c.targets, ","))

@@ -3,8 +3,8 @@ package controllerd
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
-	"net/url"
 	"time"
 
 	"chancery.example/chancery.git/services/access/adminport"
@@ -14,17 +14,19 @@ import (
 const (
 	BackupPath = "/controller/backup"
 	JoinPath   = "/controller/join"
+	// PasswordPath takes the user as a parameter, and the password as the body.
+	PasswordPath = "/controller/password"
 	// RouteTimeout bounds a call, including the time for a new voter to catch up.
 	RouteTimeout = time.Minute
 )
 
 // OfferRoutes adds the controller's routes to the admin port.
 func (s *Server) OfferRoutes(admin *adminport.Server) {
-	route := func(pattern string, call func(context.Context, url.Values) (any, error)) {
-		admin.Handle(pattern, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
+	route := func(pattern string, need adminport.Right, call func(context.Context, *http.Request) (any, error)) {
+		admin.Handle(pattern, need, func(w http.ResponseWriter, r *http.Request) {
 			ctx, cancel := context.WithTimeout(r.Context(), RouteTimeout)
 			defer cancel()
-			result, err := call(ctx, r.URL.Query())
+			result, err := call(ctx, r)
 			if err != nil {
 				http.Error(w, err.Error(), http.StatusConflict)
 				return
@@ -34,8 +36,15 @@ func (s *Server) OfferRoutes(admin *adminport.Server) {
 		})
 	}
 	// A POST from a web page always has an Origin header, which the admin port refuses. A GET need not, and this has credentials.
-	route("POST "+BackupPath, func(ctx context.Context, _ url.Values) (any, error) { return s.Backup(ctx) })
-	route("POST "+JoinPath, func(ctx context.Context, q url.Values) (any, error) {
-		return struct{}{}, s.Join(ctx, q.Get("replace") == "true")
+	route("POST "+BackupPath, adminport.Operate, func(ctx context.Context, _ *http.Request) (any, error) { return s.Backup(ctx) })
+	route("POST "+JoinPath, adminport.Operate, func(ctx context.Context, r *http.Request) (any, error) {
+		return struct{}{}, s.Join(ctx, r.URL.Query().Get("replace") == "true")
+	})
+	route("POST "+PasswordPath, adminport.Administer, func(ctx context.Context, r *http.Request) (any, error) {
+		password, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxPasswordBytes))
+		if err != nil {
+			return nil, err
+		}
+		return struct{}{}, s.setPassword(ctx, r.URL.Query().Get("user"), string(password))
 	})
 }

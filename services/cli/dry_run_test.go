@@ -120,6 +120,7 @@ tiering convert --admin $ADMIN
 tiering unblock --execute --admin $ADMIN
 tiering take-over --admin $ADMIN
 controllerd join --replace --admin $ADMIN
+controllerd set-password admin --admin $ADMIN < type.avsc
 controllerd recover --force-new-cluster --config $PLAYGROUND/controller-1/controllerd.properties # stop the controller first
 controllerd restore --from backup --set node.id=1 --set metadata.log.dir=untouched/metadata
 storaged restore --from inventory --set node.id=1 --set log.dirs=untouched/logs

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -44,19 +45,32 @@ func startOperator(t *testing.T, o testkit.PlaygroundOptions) *operator {
 func (o *operator) adminOf(name string) string { return o.Process(name).Addresses["admin"] }
 func (o *operator) dataOf(name string) string  { return filepath.Join(o.Dir(), name, "data") }
 
-// try runs a command line of the manual as if on the machine of a process.
+// usesAdminPort matches the commands whose port the manual leaves to the context.
+var usesAdminPort = regexp.MustCompile(`^chancery (controllerd (backup|join)|tiering (fsck|status|take-over))\b`)
+
+// try runs a command line of the manual as if on the machine of a process. A playground may have no admin certificate, so the
+// admin port is named.
 func (o *operator) try(on, line string) (string, error) {
 	file := o.Process(on).Service + ".properties"
+	ownFile := filepath.Join(o.Dir(), on, file)
 	adminFlag := o.adminOf(on)
 	clientFlag := o.Bootstrap[0]
+	settings := "bootstrap_servers: " + o.Bootstrap[0]
 	if login := testkit.LoginFor(o.Bootstrap); login != nil {
 		adminFlag += " --keystore " + filepath.Join(o.Dir(), "certs", "admin.pem") + " --truststore " + login.CAFile
 		clientFlag += " --command-config " + filepath.Join(o.Dir(), "clients", "admin.properties")
+		settings += ", command_config: " + filepath.Join(o.Dir(), "clients", "admin.properties")
 	}
-	local := strings.NewReplacer("localhost:9640", adminFlag, "localhost:9643", adminFlag, "localhost:9644", adminFlag,
-		"gateway:9092", clientFlag, file, filepath.Join(o.Dir(), on, file), "/tmp/pg", o.Dir())
+	if usesAdminPort.MatchString(line) && !strings.Contains(line, " --admin ") && !strings.Contains(line, " -b ") {
+		line += " --admin localhost:9644"
+	}
+	contexts := filepath.Join(o.t.TempDir(), "contexts.yaml")
+	testkit.Must(o.t, os.WriteFile(contexts, []byte("{current: prod, contexts: {prod: {"+settings+"}}}"), 0o600))
+	local := strings.NewReplacer("localhost:9640", adminFlag, "localhost:9643", adminFlag, "localhost:9644", adminFlag, "gateway:9092", clientFlag,
+		"sudo -u chancery env -C /var/lib/chancery ", "", "/etc/chancery/"+file, ownFile, file, ownFile, "/tmp/pg", o.Dir())
 	cmd := exec.CommandContext(o.t.Context(), testkit.Binary(o.t), strings.Fields(local.Replace(line))[1:]...)
 	cmd.Dir = o.dir
+	cmd.Env = append(os.Environ(), "CHANCERY_CONFIG="+contexts)
 	out, err := cmd.CombinedOutput()
 	o.t.Logf("%s$ %s\n%.1500s", on, line, out)
 	return string(out), err

@@ -25,6 +25,8 @@ const (
 	Inspect
 	// Operate covers profiles and changes.
 	Operate
+	// Administer covers passwords. It is never for every account of the host, because a cluster without ACLs may still have logins.
+	Administer
 )
 
 type connKey struct{}
@@ -49,7 +51,7 @@ func (a *Server) allows(r *http.Request, need Right) bool {
 	case a.isRebound(r):
 		return false
 	case a.isLocal(r):
-		return need <= Observe || !a.hasACLs() || a.isOwnAccount(r)
+		return need <= Observe || need <= Operate && !a.hasACLs() || a.isOwnAccount(r)
 	case a.config.HideNames:
 		return false
 	}
@@ -99,6 +101,8 @@ func hostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname
 
 func (a *Server) refusal(r *http.Request, need Right) string {
 	switch {
+	case need == Administer && a.isLocal(r) && !a.config.Identity.Required():
+		return "this route is only for root and the service's own account; use sudo, or a client certificate with the role admin"
 	case need > Observe && a.hasACLs() && a.isLocal(r) && !a.config.Identity.Required():
 		return "in a cluster with ACLs, this route is only for root and the service's own account; use sudo, or a client certificate with the role admin"
 	case a.config.Identity == nil && fromLoopback(r) && !a.isOwnName(hostOf(r.Host)):

@@ -74,15 +74,15 @@ func TestWhoOperatesAClusterWithACLs(t *testing.T) {
 		uid     int
 		want    Right
 	}{
-		{"root", true, "", local, 0, Operate},
-		{"the service's account", true, "", local, os.Geteuid(), Operate},
+		{"root", true, "", local, 0, Administer},
+		{"the service's account", true, "", local, os.Geteuid(), Administer},
 		{"another account", true, "", local, other, Observe},
 		{"an unknown account", true, "", local, unknown, Observe},
 		{"another host", true, "", remote, 0, Observe},
 		{"another account, without ACLs", false, "", local, other, Operate},
 		{"another host, without ACLs", false, "", remote, 0, Inspect},
 		{"another account, TLS preferred", true, mtls.Prefer, local, other, Observe},
-		{"root, TLS allowed", true, mtls.Allow, local, 0, Operate},
+		{"root, TLS allowed", true, mtls.Allow, local, 0, Administer},
 		{"root, TLS required", true, mtls.Require, local, 0, Probe},
 	} {
 		config := Config{HasACLs: func() bool { return c.hasACLs }, Logger: slog.New(slog.DiscardHandler)}
@@ -99,7 +99,7 @@ func TestWhoOperatesAClusterWithACLs(t *testing.T) {
 		}
 		r := httptest.NewRequest(http.MethodGet, "http://localhost:9644/", nil)
 		r.RemoteAddr = c.peer
-		for need := Probe; need <= Operate; need++ {
+		for need := Probe; need <= Administer; need++ {
 			if got := a.allows(r, need); got != (need <= c.want) {
 				t.Errorf("%s has the right %d: got %t, want the rights up to %d", c.name, need, got, c.want)
 			}

@@ -15,15 +15,11 @@ import (
 
 // Login returns the SASL mechanism with its credentials, whatever the protocol is.
 func (p Properties) Login() (sasl.Mechanism, error) {
-	var module jaas.Entry
-	if text := p.Get("sasl.jaas.config"); text != "" {
-		var err error
-		module, err = jaas.Parse(strings.TrimSuffix(text, ";") + ";")
-		if err != nil {
-			return nil, fmt.Errorf("sasl.jaas.config: %w", err)
-		}
+	module, err := p.loginModule()
+	if err != nil {
+		return nil, err
 	}
-	user := cmp.Or(p.Get("sasl.username"), module.Options["username"])
+	user := p.User()
 	password := cmp.Or(p.Get("sasl.password"), module.Options["password"])
 	auth := scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(module.Options["tokenauth"], "true")}
 	var mechanism sasl.Mechanism
@@ -45,4 +41,22 @@ func (p Properties) Login() (sasl.Mechanism, error) {
 		return nil, errors.New(`no user or no password: set sasl.username and sasl.password, or both in sasl.jaas.config, whose continued lines must end in \`)
 	}
 	return mechanism, nil
+}
+
+// User returns the name in the settings of a login with a password, or nothing.
+func (p Properties) User() string {
+	module, _ := p.loginModule() // Login reports it.
+	return cmp.Or(p.Get("sasl.username"), module.Options["username"])
+}
+
+func (p Properties) loginModule() (jaas.Entry, error) {
+	text := p.Get("sasl.jaas.config")
+	if text == "" {
+		return jaas.Entry{}, nil
+	}
+	module, err := jaas.Parse(strings.TrimSuffix(text, ";") + ";")
+	if err != nil {
+		return module, fmt.Errorf("sasl.jaas.config: %w", err)
+	}
+	return module, nil
 }

@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"golang.org/x/term"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
@@ -50,12 +47,12 @@ func usersSet(f *pflag.FlagSet) session.Command {
 			if *iterations < 4096 || *iterations > 16384 {
 				return session.Usagef("--iterations %d: expected 4096 to 16384", *iterations)
 			}
-			password, err := readPassword(ctx, s)
+			if isOwnUser(s, args[0]) {
+				s.Say("warning: %s", ownPassword)
+			}
+			password, err := s.ReadPassword(ctx)
 			if err != nil {
 				return err
-			}
-			if err := kafkaadmin.CheckPassword(password); err != nil {
-				return fmt.Errorf("%w on standard input", err)
 			}
 			ctx, cancel := s.Step(ctx)
 			defer cancel()
@@ -77,6 +74,21 @@ func usersSet(f *pflag.FlagSet) session.Command {
 			return s.Done("USER", "set", nil, args[0])
 		},
 	}
+}
+
+const ownPassword = "this command logs in as that user, so its settings will need the new password too; " +
+	"for a folder of 'chancery init', see 'chancery runbook lost-password'"
+
+// errOwnUser covers every way to lock the last administrator out, since any other user that may delete one may create it again.
+var errOwnUser = errors.New("this command logs in as a user that it deletes; unless another user may set passwords, " +
+	"only the operator can let anybody back in: see 'chancery runbook lost-password'")
+
+// isOwnUser takes a name as it was written. A tenant's users log in with their tenant, but name each other without it.
+func isOwnUser(s *session.Session, written string) bool {
+	own := s.Target.User()
+	user := strings.TrimPrefix(written, "User:")
+	owner := tenantname.TenantIn(own)
+	return own != "" && (own == user || owner != "" && own == tenant.LoginName(owner, user))
 }
 
 // noteLogin tells a tenant its user's full name. The operator has had to type that name.
@@ -130,41 +142,22 @@ func warnOfNamesakes(ctx context.Context, s *session.Session, users []string) {
 	}
 }
 
-func readPassword(ctx context.Context, s *session.Session) (string, error) {
-	tty, ok := s.Cmd.InOrStdin().(*os.File)
-	if !ok || !output.IsTerminal(tty) {
-		data, err := s.ReadUpTo(ctx, "-", 2*kafkaadmin.MaxPasswordBytes)
-		return strings.TrimRight(string(data), "\r\n"), err
-	}
-	// In raw mode Ctrl-C is input, so the terminal is always restored.
-	state, err := term.MakeRaw(int(tty.Fd()))
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = term.Restore(int(tty.Fd()), state) }()
-	prompt := term.NewTerminal(struct {
-		io.Reader
-		io.Writer
-	}{session.Interruptible(ctx, tty), s.Cmd.ErrOrStderr()}, "")
-	password, err := prompt.ReadPassword("Password: ")
-	if err != nil {
-		return "", context.Canceled
-	}
-	if again, _ := prompt.ReadPassword("Again: "); again != password {
-		return "", errors.New("the passwords differ")
-	}
-	return password, nil
-}
-
 func usersDelete(f *pflag.FlagSet) session.Command {
 	var only string
 	flags.Choice(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
 	return session.Command{
 		Use: "delete USER...", Short: "Delete the passwords of users",
 		Long:     "With its last password, a user loses its connections and delegation tokens. Its ACLs and quotas stay.",
-		Examples: []string{"users delete alice"}, Destructive: true, Complete: session.UserNames,
+		Examples: []string{"users delete alice"}, Destructive: true, Unbounded: true, Complete: session.UserNames,
 		RequiredRole: kafkaadmin.AccessAdmin,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			if slices.ContainsFunc(args, func(user string) bool { return isOwnUser(s, user) }) {
+				if err := s.AskFirst(ctx, errOwnUser); err != nil {
+					return err
+				}
+			}
+			ctx, cancel := s.Step(ctx)
+			defer cancel()
 			warnOfNamesakes(ctx, s, args)
 			deleted, err := session.ForEach(ctx, session.Found{Names: lists.Distinct(args)}, func(written string) (string, error) {
 				return deletePasswords(ctx, s, written, only)

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
+	"time"
 
 	"chancery.example/chancery.git/services/access/mtls"
 )
@@ -23,22 +25,56 @@ type Client struct {
 	Keystore, Truststore string
 }
 
+func (c Client) identity() (*mtls.Identity, error) {
+	return mtls.Load(mtls.Config{Keystore: c.Keystore, Truststore: c.Truststore, Logger: slog.New(slog.DiscardHandler)})
+}
+
+// Check fails unless the files have a certificate that admin ports take.
+func (c Client) Check() error {
+	id, err := c.identity()
+	if err == nil && id.Role() != mtls.Admin && id.Role() != mtls.Monitor {
+		return fmt.Errorf("%s has the role %s: expected a certificate with the role admin, such as admin.pem", c.Keystore, id.Role())
+	}
+	return err
+}
+
+// ProbeTimeout is how long Probe waits, since a machine that is down may never answer.
+const ProbeTimeout = 5 * time.Second
+
+// Probe gets a path such as /readyz from all addresses at once, and returns the outcome of each.
+func (c Client) Probe(ctx context.Context, addresses []string, path string) []error {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+	errs := make([]error, len(addresses))
+	var asking sync.WaitGroup
+	for i, address := range addresses {
+		asking.Go(func() { errs[i] = c.Ask(ctx, http.MethodGet, address, path, nil, io.Discard) })
+	}
+	asking.Wait()
+	return errs
+}
+
 // Ask calls a route and decodes its response, or copies it if into is an io.Writer.
 func (c Client) Ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
+	return c.Send(ctx, method, address, path, q, nil, into)
+}
+
+// Send is Ask with a body, which unlike a parameter stays out of logs.
+func (c Client) Send(ctx context.Context, method, address, path string, q url.Values, body io.Reader, into any) error {
 	scheme := "http://"
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial}
 	if c.Keystore != "" {
-		id, err := mtls.Load(mtls.Config{Keystore: c.Keystore, Truststore: c.Truststore, Logger: slog.New(slog.DiscardHandler)})
+		id, err := c.identity()
 		if err != nil {
 			return err
 		}
 		// A process that runs everything may hold any service's certificate.
 		scheme = "https://"
-		transport = &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}
+		transport = &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...), DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext}
 	}
 	client := &http.Client{Transport: transport}
 	defer client.CloseIdleConnections()
-	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), nil)
+	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), body)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,8 @@ type Context struct {
 	CommandConfig string     `yaml:"command_config,omitempty"`
 	Properties    Properties `yaml:"properties,omitempty"`
 	// Protected makes destructive commands ask for the context's name.
-	Protected bool `yaml:"protected,omitempty"`
+	Protected bool        `yaml:"protected,omitempty"`
+	Admin     AdminAccess `yaml:"admin,omitempty"`
 }
 
 // Contexts is the user's config file.

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -44,6 +46,7 @@ func contextsList(*pflag.FlagSet) session.Command {
 		BootstrapServers []string `json:"bootstrap_servers"`
 		SecurityProtocol string   `json:"security_protocol"`
 		CommandConfig    string   `json:"command_config"`
+		AdminKeystore    string   `json:"admin_keystore,omitempty"`
 	}
 	return session.Command{
 		Use: "list", Short: "List the contexts, without their secrets", Examples: []string{"contexts list"}, Local: true,
@@ -55,6 +58,7 @@ func contextsList(*pflag.FlagSet) session.Command {
 			items := output.Map(all.Names(), func(name string) listed {
 				c := all.Contexts[name]
 				l := listed{Name: name, Current: name == all.CurrentName(s.Getenv), Protected: c.Protected, CommandConfig: c.CommandConfig}
+				l.AdminKeystore = c.Admin.Keystore
 				p, err := c.Load()
 				if err == nil {
 					l.SecurityProtocol = p.Protocol()
@@ -63,8 +67,8 @@ func contextsList(*pflag.FlagSet) session.Command {
 				s.Warn(err)
 				return l
 			})
-			return session.List(s, "contexts; 'chancery contexts set' adds one", items, nil, "CONTEXT CURRENT PROTECTED SERVERS PROTOCOL | COMMAND-CONFIG", func(l listed) output.Row {
-				return output.Row{l.Name, l.Current, l.Protected, l.BootstrapServers, l.SecurityProtocol, l.CommandConfig}
+			return session.List(s, "contexts; 'chancery contexts set' adds one", items, nil, "CONTEXT CURRENT PROTECTED SERVERS PROTOCOL | COMMAND-CONFIG ADMIN-KEYSTORE", func(l listed) output.Row {
+				return output.Row{l.Name, l.Current, l.Protected, l.BootstrapServers, l.SecurityProtocol, l.CommandConfig, l.AdminKeystore}
 			})
 		},
 	}
@@ -73,23 +77,34 @@ func contextsList(*pflag.FlagSet) session.Command {
 func contextsSet(f *pflag.FlagSet) session.Command {
 	var given connect.Context
 	session.ConnectionFlags(f, &given)
+	f.StringVar(&given.Admin.Dir, "dir", "", "take the address, the login, the admin certificate and the machines from the `FOLDER` of 'chancery init'")
+	f.StringVar(&given.Admin.Keystore, "keystore", "", "PEM `FILE` with the admin certificate and its key, with which commands find the admin ports; '' removes it")
+	f.StringVar(&given.Admin.Truststore, "truststore", "", "PEM `FILE` with the CA of the admin ports")
+	f.StringSliceVar(&given.Admin.Controllers, "controllers", nil, "the controllers' admin ports, `HOST:PORT,...`, for when the cluster is down")
 	unset := f.StringArray("unset", nil, "remove the property `KEY`; repeatable")
 	f.BoolVar(&given.Protected, "protected", false, "ask for the context's name before destructive commands")
 	use := f.Bool("use", false, "make it the current context")
 	return editContexts(session.Command{
 		Use: "set NAME", Short: "Create or change a context",
-		Long: "Contexts are in ~/.config/chancery/config.yaml, which only you can read. A properties file is referred to, not copied.",
+		Long: "Contexts are in ~/.config/chancery/config.yaml, which only you can read. Files are referred to, not copied.",
 		Examples: []string{
-			"contexts set local -b localhost:9092 --use", "contexts set prod -b kafka.example.com:9093 --command-config client.properties --protected",
+			"contexts set prod --dir cluster --protected --use", "contexts set local -b localhost:9092",
+			"contexts set staging -b kafka.example.com:9093 --command-config client.properties --protected",
 		},
 	}, "saved", func(s *session.Session, all *connect.Contexts, name string) error {
 		c := all.Contexts[name]
 		changed := s.Cmd.Flags().Changed
+		if err := setAdminAccess(&c, given.Admin, changed); err != nil {
+			return err
+		}
 		if changed("bootstrap-server") {
 			c.BootstrapServers = given.BootstrapServers
 		}
 		if changed("command-config") {
 			c.CommandConfig = absolute(given.CommandConfig)
+		}
+		if c.Admin.Keystore != "" && !changed("dir") && !changed("keystore") && (changed("bootstrap-server") || changed("command-config")) {
+			s.Say("warning: the context keeps its admin certificate %s; if it is now for another cluster, remove that with --keystore ''", c.Admin.Keystore)
 		}
 		if changed("protected") {
 			c.Protected = given.Protected
@@ -126,6 +141,41 @@ func contextsSet(f *pflag.FlagSet) session.Command {
 		s.Warn(c.RelativePaths(p))
 		return nil
 	})
+}
+
+// setAdminAccess comes before the other flags, which override what a folder has.
+func setAdminAccess(c *connect.Context, given connect.AdminAccess, changed func(flag string) bool) error {
+	switch {
+	case given.Dir != "":
+		if err := c.UseFolder(given.Dir); err != nil {
+			return err
+		}
+	case changed("dir"):
+		return session.Usagef("--dir is empty")
+	}
+	if changed("keystore") {
+		c.Admin.Keystore = absolute(given.Keystore)
+	}
+	if changed("truststore") {
+		c.Admin.Truststore = absolute(given.Truststore)
+	}
+	if changed("controllers") {
+		c.Admin.Controllers = given.Controllers
+	}
+	for _, address := range c.Admin.Controllers {
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			return session.Usagef("--controllers %q: expected HOST:PORT of an admin port", address)
+		}
+	}
+	switch hasCertificate := c.Admin.Keystore != ""; {
+	case !hasCertificate && changed("keystore"):
+		c.Admin = connect.AdminAccess{}
+	case hasCertificate != (c.Admin.Truststore != ""), !hasCertificate && len(c.Admin.Controllers) > 0:
+		return session.Usagef("the admin ports need both --keystore and --truststore")
+	case hasCertificate && (changed("dir") || changed("keystore") || changed("truststore")):
+		return adminclient.Client{Keystore: c.Admin.Keystore, Truststore: c.Admin.Truststore}.Check()
+	}
+	return nil
 }
 
 // absolute makes the path of a file work from any directory, and leaves other text alone.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/controllerd"
@@ -18,12 +19,39 @@ import (
 )
 
 // Controller is the admin port of a running controller.
-type Controller struct{ Address, Keystore, Truststore string }
+type Controller struct {
+	Address, Keystore, Truststore string
+	// kind narrows what an error expects at the address.
+	kind string
+}
 
 func (c Controller) call(ctx context.Context, method, path string, q url.Values, into any) error {
+	return c.send(ctx, method, path, q, nil, into)
+}
+
+func (c Controller) send(ctx context.Context, method, path string, q url.Values, body io.Reader, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*controllerd.RouteTimeout)
 	defer cancel()
-	return adminclient.Client{Of: "a controller", Keystore: c.Keystore, Truststore: c.Truststore}.Ask(ctx, method, c.Address, path, q, into)
+	return adminclient.Client{Of: "a controller" + c.kind, Keystore: c.Keystore, Truststore: c.Truststore}.Send(ctx, method, c.Address, path, q, body, into)
+}
+
+// SetPassword gives a user a password for both SCRAM mechanisms.
+func (c Controller) SetPassword(ctx context.Context, out io.Writer, user, password string) error {
+	c.kind = " of release 1.1 or later"
+	if err := c.send(ctx, http.MethodPost, controllerd.PasswordPath, url.Values{"user": {user}}, strings.NewReader(password), &struct{}{}); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "User %q has the new password.\n", user)
+	return nil
+}
+
+// PreviewPassword only checks that the controller is ready.
+func (c Controller) PreviewPassword(ctx context.Context, out io.Writer, user string) error {
+	if err := c.call(ctx, http.MethodGet, "/readyz", nil, io.Discard); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "The controller at %s would set the password of %q.\n", c.Address, user)
+	return nil
 }
 
 // Backup saves the cluster's metadata to a file, or to out if the path is "-".

@@ -14,10 +14,10 @@ import (
 )
 
 // recoveryCommands returns a service's subcommands for backups and disaster recovery.
-func recoveryCommands(target app.Target) []*cobra.Command {
+func recoveryCommands(target app.Target, env session.Env) []*cobra.Command {
 	switch target {
 	case app.Controllerd:
-		return []*cobra.Command{backupCommand(), joinCommand(), recoverCommand(),
+		return []*cobra.Command{backupCommand(env), joinCommand(env), setPasswordCommand(env), recoverCommand(),
 			offlineCommand("preview-restore --config FILE.properties", "Check the recovery point from which new controllers would restore the cluster",
 				func(ctx context.Context, s recovery.Stopped) error { return s.PreviewRestore(ctx) }),
 			restoreCommand("Prepare an empty controller to start from a backup", "chancery controllerd backup", recovery.Stopped.RestoreController)}
@@ -29,15 +29,6 @@ func recoveryCommands(target app.Target) []*cobra.Command {
 	default:
 		return nil
 	}
-}
-
-// onlineCommand calls the admin port of a controller.
-func onlineCommand(use, short string, run func(*cobra.Command, recovery.Controller) error) *cobra.Command {
-	var controller recovery.Controller
-	c := &cobra.Command{Use: use, Short: short, Args: session.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return session.Failed(run(c, controller)) }}
-	c.Flags().StringVar(&controller.Address, "admin", "127.0.0.1:9644", "admin `HOST:PORT` of the controller (admin.listeners)")
-	adminTLSFlags(c, &controller.Keystore, &controller.Truststore)
-	return c
 }
 
 // offlineCommand works with the settings of a stopped service.
@@ -58,29 +49,6 @@ func offlineCommand(use, short string, run func(context.Context, recovery.Stoppe
 func requiredFile(c *cobra.Command, path *string, name, usage string) {
 	c.Flags().StringVar(path, name, "", usage)
 	_ = c.MarkFlagRequired(name) // It fails only for an unknown flag.
-}
-
-func backupCommand() *cobra.Command {
-	var to string
-	c := onlineCommand("backup --to FILE [--admin HOST:PORT]", "Save the metadata of a running cluster, including its credentials",
-		func(c *cobra.Command, controller recovery.Controller) error {
-			return controller.Backup(c.Context(), c.OutOrStdout(), to)
-		})
-	requiredFile(c, &to, "to", "`FILE` to write, or - for standard output")
-	return c
-}
-
-func joinCommand() *cobra.Command {
-	var replace, dryRun bool
-	c := onlineCommand("join [--replace] [--admin HOST:PORT]", "Make a controller that waits with an empty directory a voter",
-		func(c *cobra.Command, controller recovery.Controller) error {
-			if dryRun {
-				return controller.PreviewJoin(c.Context(), c.OutOrStdout(), replace)
-			}
-			return controller.Join(c.Context(), c.OutOrStdout(), replace)
-		})
-	c.Flags().BoolVar(&replace, "replace", false, "first remove the voter with the same node.id, whose disk is lost")
-	return withDryRun(c, &dryRun)
 }
 
 func recoverCommand() *cobra.Command {

@@ -81,14 +81,14 @@ func serviceCommand(s service, env session.Env) *cobra.Command {
 		},
 	}
 	flags.add(c)
-	c.AddCommand(recoveryCommands(s.target)...)
+	c.AddCommand(recoveryCommands(s.target, env)...)
 	if s.target == app.Gateway {
 		c.Flags().BoolVar(&container, "container", false, "let the console and the schema registry of a listener without TLS listen on all interfaces")
 		c.Args = func(c *cobra.Command, args []string) error { return suggestGateways(args, session.NoArgs(c, args)) }
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return suggestGateways(c.Flags().Args(), err) })
 	}
 	if s.target == app.Tiering {
-		c.AddCommand(tieringStatusCommand(env), tieringCheckCommand(), tieringTakeOverCommand(), tieringUnblockCommand(), tieringConvertCommand())
+		c.AddCommand(tieringStatusCommand(env), tieringCheckCommand(env), tieringTakeOverCommand(env), tieringUnblockCommand(env), tieringConvertCommand(env))
 	}
 	return c
 }

@@ -21,49 +21,78 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
-// askingInstances makes a command ask the admin ports of tiering instances.
-func askingInstances(c *cobra.Command, run func(context.Context, io.Writer, tieringadmin.Instances) error) *cobra.Command {
-	var i tieringadmin.Instances
-	c.Flags().StringSliceVar(&i.Addresses, "admin", []string{"127.0.0.1:9644"}, "admin `HOST:PORT` of each tiering instance (admin.listeners)")
-	adminTLSFlags(c, &i.Keystore, &i.Truststore)
-	c.Flags().BoolVar(&i.JSON, "json", false, "print JSON")
+const (
+	instancesUsage   = "admin `HOST:PORT` of each tiering instance (admin.listeners)"
+	findingInstances = "A context with the admin certificate finds the instances. Otherwise name them with --admin, and make a change\n" +
+		"on their own machines, or with --keystore."
+)
+
+// askingInstances makes a command ask the admin ports of tiering instances. In a protected context, it confirms what changes reports.
+func askingInstances(env session.Env, c *cobra.Command, changes func() bool, run func(context.Context, io.Writer, tieringadmin.Instances) error) *cobra.Command {
+	ports := env.PortCommand(c, session.Tiering, instancesUsage, nil)
+	ports.MayAsk()
+	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.Args = session.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		i.Progress = c.ErrOrStderr()
-		return session.Failed(run(c.Context(), c.OutOrStdout(), i))
+		err := ports.Find(c.Context())
+		if err == nil && changes() {
+			err = ports.Confirm(c.Context())
+		}
+		if err != nil {
+			return session.Failed(err)
+		}
+		return session.Failed(run(c.Context(), c.OutOrStdout(), instancesAt(ports, *asJSON)))
 	}
 	return c
 }
 
-func adminTLSFlags(c *cobra.Command, keystore, truststore *string) {
-	c.Flags().StringVar(keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
-	c.Flags().StringVar(truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
-	c.MarkFlagsRequiredTogether("keystore", "truststore")
+func instancesAt(p *session.PortCommand, asJSON bool) tieringadmin.Instances {
+	return tieringadmin.Instances{Addresses: p.Addresses, Keystore: p.Keystore, Truststore: p.Truststore, JSON: asJSON, Progress: p.Cmd.ErrOrStderr()}
 }
 
 func tieringStatusCommand(env session.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [-b HOST:PORT | --context NAME | --admin HOST:PORT,...] [--json]",
 		Short: "Show each tiered partition's remote segments, backlog and failures",
-		Long: "Show each tiered partition's remote segments, backlog and failures. With -b or --context it covers all tiering instances.\n" +
-			"Only --admin also shows the offsets of unreadable segments, and what a take-over would delete. Without any of these flags it asks\n" +
-			"this machine's admin port, and if no tiering instance answers there, the same cluster as the other commands.",
+		Long: "Show each tiered partition's remote segments, backlog and failures. With -b or a context it covers all tiering instances.\n" +
+			"Only their admin ports, which --admin or a context with the admin certificate leads to, also show the offsets of unreadable segments,\n" +
+			"and what a take-over would delete. Without any of these it asks this machine's admin port, and if no tiering instance answers there,\n" +
+			"the same cluster as the other commands.",
+		Args: session.NoArgs,
 	}
 	cluster := env.ClusterOf(c, "admin", "keystore")
 	format := flags.Format(c.Flags())
-	return askingInstances(c, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
-		of.JSON = of.JSON || *format == "json"
-		askCluster := func() error {
-			return cluster.Run(ctx, func(ctx context.Context, client *kgo.Client, tenants *tenantname.Tenants) error {
-				return tieringadmin.ClusterStatus(ctx, out, client, tenants, of.JSON)
-			})
-		}
-		if cluster.Named() {
+	ports := env.PortCommand(c, session.Tiering, instancesUsage, &cluster)
+	asJSON := c.Flags().Bool("json", false, "print JSON")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return session.Failed(tieringStatus(c, cluster, ports, *asJSON || *format == "json"))
+	}
+	return c
+}
+
+func tieringStatus(c *cobra.Command, cluster session.Cluster, ports *session.PortCommand, asJSON bool) error {
+	ctx := c.Context()
+	askCluster := func() error {
+		return cluster.Run(ctx, func(ctx context.Context, client *kgo.Client, tenants *tenantname.Tenants) error {
+			return tieringadmin.ClusterStatus(ctx, c.OutOrStdout(), client, tenants, asJSON)
+		})
+	}
+	typed := c.Flags().Changed("admin") || c.Flags().Changed("keystore")
+	err := ports.Find(ctx)
+	of := instancesAt(ports, asJSON)
+	switch {
+	case typed && err != nil:
+		return err
+	case typed:
+	case err != nil:
+		return askCluster()
+	case ports.Found:
+		if errors.Join(ports.Probe(ctx, ports.Addresses, "/livez")...) != nil { // A firewall may admit only Kafka's clients.
 			return askCluster()
 		}
-		if c.Flags().Changed("admin") || of.Keystore != "" {
-			return tieringadmin.Status(ctx, out, of)
-		}
+	case cluster.Named():
+		return askCluster()
+	default:
 		if portErr := of.Answer(ctx); portErr != nil {
 			err := askCluster()
 			if err != nil && !cluster.Implied() { // Either of the two defaults may have been meant.
@@ -71,23 +100,22 @@ func tieringStatusCommand(env session.Env) *cobra.Command {
 			}
 			return err
 		}
-		if cluster.Implied() && !of.JSON {
+		if cluster.Implied() && !asJSON {
 			c.PrintErrf("This is the tiering instance at %s. For a whole cluster, add -b or --context.\n", of.Addresses[0])
 		}
-		return tieringadmin.Status(ctx, out, of)
-	})
+	}
+	return tieringadmin.Status(ctx, c.OutOrStdout(), of)
 }
 
-func tieringCheckCommand() *cobra.Command {
+func tieringCheckCommand(env session.Env) *cobra.Command {
 	var dryRun bool
 	var o tieringclient.CheckOptions
-	c := askingInstances(&cobra.Command{
+	c := askingInstances(env, &cobra.Command{
 		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
 			"[--older-than 24h] [--verify] [--topic TOPIC ...] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
-		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it manages, so name all of them.\n" +
-			"Without --repair or --forget-* nothing is changed; with them it has to run on the instances' own machines,\n" +
-			"or with an admin certificate (--keystore).\n\n" +
+		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it manages, so it asks all of them.\n" +
+			"Without --repair or --forget-* nothing is changed.\n" + findingInstances + "\n\n" +
 			"What it finds:\n" +
 			"  orphan      an object that the metadata does not know; --repair adopts it if its partition lacks its offsets,\n" +
 			"              deletes it if its records are deleted or in other segments, and otherwise keeps it\n" +
@@ -106,7 +134,7 @@ func tieringCheckCommand() *cobra.Command {
 			"The relay's objects are only counted: nothing refers to them, and tiering instances delete them after relay.retention.ms.\n" +
 			"Orphans below an earlier rsm.config.prefix are only looked for with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
-	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+	}, func() bool { return !dryRun && (o.Repair || o.ForgetMissing || o.ForgetDamaged || o.ForgetOrphans) }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {
 			o.Repair = false
 			o.ForgetMissing = false
@@ -127,16 +155,16 @@ func tieringCheckCommand() *cobra.Command {
 	return withDryRun(c, &dryRun)
 }
 
-func tieringConvertCommand() *cobra.Command {
+func tieringConvertCommand(env session.Env) *cobra.Command {
 	var dryRun bool
-	c := askingInstances(&cobra.Command{
+	c := askingInstances(env, &cobra.Command{
 		Use:   "convert [--admin HOST:PORT] [--json]",
 		Short: "Move the metadata of old segments into the object store, after an upgrade",
 		Long: "Let an upgraded cluster keep the metadata of old remote segments in the object store, and trim __remote_log_metadata.\n" +
 			"Tiering's memory, its start and recovery points then stop growing with the history. The cluster serves meanwhile.\n" +
 			"It cannot be undone.\n" +
-			"Any one instance can be asked. It has to run on that instance's own machine, or with an admin certificate (--keystore).",
-	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+			"Any one instance can be asked.\n" + findingInstances,
+	}, func() bool { return !dryRun }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {
 			return tieringadmin.PreviewConvert(ctx, out, of)
 		}
@@ -145,16 +173,16 @@ func tieringConvertCommand() *cobra.Command {
 	return withDryRun(c, &dryRun)
 }
 
-func tieringUnblockCommand() *cobra.Command {
+func tieringUnblockCommand(env session.Env) *cobra.Command {
 	var dryRun bool
 	var o tieringadmin.UnblockOptions
-	c := askingInstances(&cobra.Command{
+	c := askingInstances(env, &cobra.Command{
 		Use:   "unblock [--admin HOST:PORT,...] [--discard-recovery-points] [--execute] [--json]",
 		Short: "Let the cluster delete from a full object store",
 		Long: "Let tiering instances delete expired objects although the store has refused their claims since they started.\n" +
 			"With --execute you confirm that this cluster is not a copy of another one's disks. That holds until an instance restarts.\n" +
-			"Name all tiering instances. It has to run on their own machines, or with an admin certificate (--keystore).",
-	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+			findingInstances,
+	}, func() bool { return o.Execute && !dryRun }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		o.Execute = o.Execute && !dryRun
 		return tieringadmin.Unblock(ctx, out, of, o)
 	})
@@ -163,18 +191,17 @@ func tieringUnblockCommand() *cobra.Command {
 	return withDryRun(c, &dryRun)
 }
 
-func tieringTakeOverCommand() *cobra.Command {
+func tieringTakeOverCommand(env session.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "take-over [--admin HOST:PORT,...] [--dry-run] [--json]",
 		Short: "Make a restored cluster the owner of its objects in the store",
 		Long: "Make this cluster the owner of its objects in the store, so that it copies and deletes segments again.\n" +
 			"Any other cluster with the same cluster id stops doing so, and loses the records that this one deletes.\n" +
 			"This cluster's retention applies from then on, also to the former owner's recovery points. --dry-run shows what that deletes.\n" +
-			"Never run it in a drill. Name all tiering instances. It has to run on their own machines,\n" +
-			"or with an admin certificate (--keystore).",
+			"Never run it in a drill.\n" + findingInstances,
 	}
 	var dryRun bool
-	return askingInstances(withDryRun(c, &dryRun), func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+	return askingInstances(env, withDryRun(c, &dryRun), func() bool { return !dryRun }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {
 			return tieringadmin.PreviewTakeOver(ctx, out, of)
 		}

@@ -12,30 +12,34 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-const defaultAdminPort = "127.0.0.1:9644"
-
 // adminPort is what --admin selects for the commands on tenants and throttling. It needs no Kafka login.
 type adminPort struct {
-	adminclient.Client
-	// Addresses is empty if the command uses Kafka's protocol.
-	Addresses []string
-	JSON      bool
+	// Ports has no addresses if the command uses Kafka's protocol.
+	Ports
+	JSON bool
 }
 
 func (p *adminPort) add(c *cobra.Command) {
-	f := c.Flags()
 	p.Of = "a gateway"
-	f.StringSliceVar(&p.Addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol")
-	f.StringVar(&p.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
-	f.StringVar(&p.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
-	f.BoolVar(&p.JSON, "json", false, "print one line of JSON, with the admin port's field names")
-	c.MarkFlagsRequiredTogether("keystore", "truststore")
+	p.AddFlags(c, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol; "+autoPorts+" takes them from the context")
+	c.Flags().BoolVar(&p.JSON, "json", false, "print one line of JSON, with the admin port's field names")
+}
+
+// find puts the gateways that answer first, since most commands ask only one.
+func (p *adminPort) find(ctx context.Context, s *Session) error {
+	auto := p.isAuto()
+	if _, err := s.FindPorts(ctx, &p.Ports, gateways); err != nil || !auto {
+		return err
+	}
+	if i := slices.Index(p.Probe(ctx, p.Addresses, "/readyz"), nil); i > 0 {
+		p.Addresses[0], p.Addresses[i] = p.Addresses[i], p.Addresses[0]
+	}
+	return nil
 }
 
 // choosingPort settles whether a run uses the admin port.
@@ -49,9 +53,10 @@ func choosingPort(run Runner) Runner {
 		named := slices.ContainsFunc(clusterFlags, s.Cmd.Flags().Changed) || s.Target.Context != "" || !slices.Equal(servers, []string{connect.DefaultServer}) ||
 			s.Getenv("CHANCERY_BOOTSTRAP_SERVER") != ""
 		switch {
-		case len(p.Addresses) > 0:
 		case s.Cmd.Flags().Changed("admin"):
-			return Usagef("--admin is empty")
+			if err := p.find(ctx, s); err != nil {
+				return err
+			}
 		case p.Keystore != "":
 			p.Addresses = []string{defaultAdminPort}
 		case !named && onlyAdminPortAnswers(ctx, s):

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
@@ -42,9 +43,13 @@ func (c Cluster) Run(ctx context.Context, run func(context.Context, *kgo.Client,
 	return c.s.run(ctx, spec, nil)
 }
 
-// withoutClusterFlags refuses any of the flags together with one that names a cluster.
+// withoutClusterFlags refuses any of the flags together with one that names a cluster. A context with the admin certificate is for both ways.
 func (s *Session) withoutClusterFlags(flags ...string) error {
-	return errors.Join(output.Map(flags, func(flag string) error { return s.Exclusive(append([]string{flag}, clusterFlags...)...) })...)
+	others := clusterFlags
+	if _, c, _ := s.contextForPorts(); c.Admin.Keystore != "" {
+		others = lists.Filter(others, func(flag string) bool { return flag != "context" })
+	}
+	return errors.Join(output.Map(flags, func(flag string) error { return s.Exclusive(append([]string{flag}, others...)...) })...)
 }
 
 // clusterFlags name the cluster, or the way to it.
@@ -52,9 +57,13 @@ var clusterFlags = []string{"bootstrap-server", "command-config", "property", "c
 
 func (s *Session) addClusterFlags(f *pflag.FlagSet) {
 	ConnectionFlags(f, &s.connection)
-	f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
+	s.addContextFlag(f)
 	flags.Duration(f, &s.Timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
 	markCommon(f, "bootstrap-server", "command-config", "property", "context", "timeout")
+}
+
+func (s *Session) addContextFlag(f *pflag.FlagSet) {
+	f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
 }
 
 // ConnectionFlags declares the flags that say where a cluster is, and how to log in.

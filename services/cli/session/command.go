@@ -103,7 +103,7 @@ func (e Env) Build(define definition) *cobra.Command {
 		spec.Run = notingDryRun(spec)
 	}
 	if spec.Destructive || spec.Risky || spec.AsksItself {
-		f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")
+		s.addConfirmFlag(f)
 	}
 	formats := spec.Formats
 	if formats == nil {
@@ -126,6 +126,10 @@ func (e Env) Build(define definition) *cobra.Command {
 		spec.Adjust(c)
 	}
 	return c
+}
+
+func (s *Session) addConfirmFlag(f *pflag.FlagSet) {
+	f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")
 }
 
 // Noun is a command that only holds others. It also answers to its singular.

@@ -26,10 +26,8 @@ Names of topics, groups, users and hosts are included: look through it before yo
 // Bundle defines 'chancery bundle'.
 func Bundle(f *pflag.FlagSet) session.Command {
 	var o bundle.Options
-	o.AdminClient.Of = "a Chancery process"
-	f.StringSliceVar(&o.AdminPorts, "admin", nil, "add metrics, goroutines and a heap profile from the admin ports `HOST:PORT,...`")
-	f.StringVar(&o.AdminClient.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin ports")
-	f.StringVar(&o.AdminClient.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
+	var ports session.Ports
+	ports.Of = "a Chancery process"
 	flags.Duration(f, &o.ScrapeInterval, "scrape-interval", 5*time.Second, "the time between the two scrapes of metrics")
 	f.StringArrayVar(&o.Configs, "config", nil, "add the settings and disk use of the properties files that match `PATTERN`; repeatable")
 	f.StringArrayVar(&o.Logs, "log", nil, "add the last 8 MiB of the logs that match `PATTERN`, or of standard input for -; repeatable")
@@ -37,7 +35,7 @@ func Bundle(f *pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "bundle [FILE]", Short: "Collect what a bug report needs, without secrets", Long: bundleHelp, Unbounded: true,
 		Examples: []string{
-			"bundle --admin 127.0.0.1:9644 --data ./data",
+			"bundle --context prod", "bundle --admin 127.0.0.1:9644 --data ./data",
 			"journalctl -u 'chancery@*' --since -1h | chancery bundle --config '/etc/chancery/*.properties' --log -",
 		},
 		Run: func(kafka context.Context, s *session.Session, args []string) error {
@@ -47,6 +45,10 @@ func Bundle(f *pflag.FlagSet) session.Command {
 				return err
 			}
 			ctx := s.Cmd.Context() // the session's own ends when no bootstrap server answers
+			_, err = s.FindPorts(ctx, &ports, session.AllServices()...)
+			s.Warn(err) // The rest is still worth having.
+			o.AdminPorts = ports.Addresses
+			o.AdminClient = ports.Client
 			o.Version = s.Version
 			o.Timeout = s.Timeout
 			o.ClientProperties = s.Target.Properties
@@ -76,6 +78,8 @@ func Bundle(f *pflag.FlagSet) session.Command {
 				bundle.Summary
 			}{path, summary}, output.Fields("BUNDLE FILES ERRORS", output.Row{path, len(summary.Files), len(summary.Errors)}))
 		},
-		Adjust: func(c *cobra.Command) { c.MarkFlagsRequiredTogether("keystore", "truststore") },
+		Adjust: func(c *cobra.Command) {
+			ports.AddFlags(c, "add metrics, goroutines and a heap profile from the admin ports `HOST:PORT,...` (default: all, if the context has the admin certificate)")
+		},
 	}
 }

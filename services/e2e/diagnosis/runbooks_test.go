@@ -240,7 +240,7 @@ func TestStoreAwayRunbook(t *testing.T) {
 	b.await(`RemoteSegments:[2-9] .*CopyLagSegments:0 `, reported(b.diagnosed, report.Tiering, report.Query{}))
 	b.awaitHealthy()
 	check := b.commands("Check")
-	check[1] = strings.Replace(check[1], "localhost:9643", b.Process("tiering-1").Addresses["admin"], 1)
+	check[1] += " --admin " + b.Process("tiering-1").Addresses["admin"]
 	b.await(clean+`.*exit 0\n$`, func() string { return b.run(check...) })
 
 	b.Stop("tiering-1")

@@ -16,7 +16,7 @@ func TestManualManagesTenants(t *testing.T) {
 	k := installTools(t)
 	all, l := testkit.StartForTenants(t)
 	settings := filepath.Join(t.TempDir(), "acme.properties")
-	local := strings.NewReplacer("127.0.0.1:9644", all.Admin, "acme.properties", settings)
+	local := strings.NewReplacer("--admin auto", "--admin "+all.Admin, "acme.properties", settings)
 	run := func(line string) result {
 		if !strings.Contains(line, "--command-config") && !strings.Contains(line, "--admin") {
 			line += " -b " + l.Open

@@ -68,7 +68,7 @@ func TestThePagesOnMirroring(t *testing.T) {
 	slots.Parallel(t)
 	source := startOne(t, nil)
 	target := startOne(t, map[string]string{"remote.log.storage.system.enable": "true", "rlmm.config.remote.log.metadata.topic.num.partitions": "1"})
-	addresses := strings.NewReplacer("kafka1:9092", source.address, "localhost:9092", target.address, "gateway:9092", target.address)
+	addresses := strings.NewReplacer("kafka1:9092", source.address, "localhost:9092", target.address)
 	for _, topic := range []string{"orders", "events"} {
 		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a")
