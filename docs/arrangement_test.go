@@ -43,3 +43,26 @@ func TestOrdinaryTasksAreOneLinkFromTheReadme(t *testing.T) {
 		}
 	}
 }
+
+func TestRunbooksNeedOnlyAContext(t *testing.T) {
+	// -b drops the context's login, and a typed admin port is that of another cluster than the reader's.
+	address := regexp.MustCompile(`(?m)^ {4,}chancery .*( -b | --bootstrap-server| --command-config| --keystore| --admin \S+:).*`)
+	for page, text := range pages(t) {
+		if found := address.FindString(text); found != "" && path.Dir(page) == "docs/runbooks" {
+			t.Errorf("%s has %q, want a command that takes the cluster from the context", page, strings.TrimSpace(found))
+		}
+	}
+}
+
+func TestLinksOfInstalledAlertsKeepWorking(t *testing.T) {
+	for page, headings := range map[string][]string{
+		"authentication": {"Replacing certificates"}, "deploy": {"Scale gateways"}, "monitoring": {"The collector"},
+		"operations": {"Compaction", "Health", "Several disks"}, "relay": {"When something fails"}, "security": {"Renewing certificates"},
+	} {
+		for _, heading := range headings {
+			if !strings.Contains(read(t, "docs/production/"+page+".md"), "# "+heading+"\n") {
+				t.Errorf("%s.md lacks the heading %q, to which the alerts of a release link", page, heading)
+			}
+		}
+	}
+}

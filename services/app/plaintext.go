@@ -33,7 +33,7 @@ func checkPlaintext(t Target, n *configdef.Node) error {
 			address := entry[strings.LastIndex(entry, "@")+1:] // A voter has its id in front.
 			if entry != "" && !strings.HasPrefix(entry, "unix:") && !isLoopback(address) {
 				return fmt.Errorf("authorizer.class.name is set, but %s has %s, where anyone could bypass logins and ACLs in plaintext. "+
-					"Set cluster.ssl.keystore.location and cluster.ssl.truststore.location to files from 'chancery certs' (docs/production/security.md), "+
+					"Set cluster.ssl.keystore.location and cluster.ssl.truststore.location to files from 'chancery certs' (docs/production/by-hand.md), "+
 					"or set cluster.ssl.mode=plaintext if a service mesh or a firewall admits only the services", key, entry)
 			}
 		}

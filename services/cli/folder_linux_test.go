@@ -143,6 +143,7 @@ func TestAContextIsEnoughForAClusterFromInit(t *testing.T) {
 
 func (s *site) findsThePorts() {
 	s.want(s.runbook("metadata-backup", "Back up")[0], `^Saved the metadata`)
+	s.want("chancery tiering check --config cluster/127.0.0.11/tiering.properties", `The object store will work`)
 	s.want("chancery tiering status", `^TOPIC`)
 	s.want("chancery bundle all.zip --scrape-interval 1ms >/dev/null; grep -ao 'processes/[^/]*/heap' all.zip | sort -u | wc -l", `(?m)^ *11$`)
 	s.want("chancery tenants list --admin auto --json", `^\[\]\n$`)

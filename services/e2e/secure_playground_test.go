@@ -23,7 +23,7 @@ func TestClientsOnSecurePlayground(t *testing.T) {
 	}
 }
 
-// TestMutualTLSRollout follows docs/production/security.md under load: three rolling restarts, and no record fails or is lost.
+// TestMutualTLSRollout follows docs/production/by-hand.md under load: three rolling restarts, and no record fails or is lost.
 func TestMutualTLSRollout(t *testing.T) {
 	slots.Parallel(t)
 	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" || os.Getenv(testkit.SecureEnv) != "" {

@@ -57,7 +57,7 @@ func BenchmarkPrevious(b *testing.B) {
 		b.Skip("it needs -old")
 	}
 	if len(chosenWorks(b, target{})) == 0 || *turnRounds < 1 {
-		b.Fatalf("-works %q and -rounds %d select nothing; docs/reference/performance.md lists the works", *comparedWork, *turnRounds)
+		b.Fatalf("-works %q and -rounds %d select nothing; docs/reference/testing.md lists the works", *comparedWork, *turnRounds)
 	}
 	clusters := []*compared{startCompared(b, "old", *oldBinary), startCompared(b, "new", testkit.Binary(b))}
 	var rows []row

@@ -20,7 +20,7 @@ func TestExamples(t *testing.T) {
 	run(t, "tar", "-xf", artifact(t, "tar.gz"), "-C", dir, "--strip-components=1")
 	check(t, os.Symlink(testkit.Root(t)+"/deploy", dir+"/deploy"))
 	var processes []*process
-	for _, line := range testkit.ManualCommands(t, "docs/production/deploy.md", "Each service on its own") {
+	for _, line := range testkit.ManualCommands(t, "docs/production/by-hand.md", "Each service on its own") {
 		args := strings.Fields(strings.TrimSuffix(line, "&"))
 		cmd := exec.Command(dir+"/bin/"+args[0], args[1:]...)
 		cmd.Dir = dir

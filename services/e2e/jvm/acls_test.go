@@ -117,7 +117,7 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 	}
 	commands := testkit.ManualCommands(t, "docs/production/security.md", "Managing ACLs")
 	manual := func(i int) result {
-		line := strings.NewReplacer("admin.properties", config("admin")+" -b "+gateway, "'", "").Replace(commands[i])
+		line := strings.ReplaceAll(commands[i], "'", "") + " --command-config " + config("admin") + " -b " + gateway
 		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), strings.Fields(line)[1:]...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)

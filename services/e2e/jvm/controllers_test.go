@@ -27,7 +27,7 @@ func TestManualAddsAController(t *testing.T) {
 	local := strings.NewReplacer("/var/lib/chancery/metadata", dir, "ctl1:9090,ctl2:9090,ctl3:9090", p.Process("controller-1").Addresses["grpc"],
 		"ctl4:9090", testkit.FreeAddress(t), "ctl4:9093", testkit.FreeAddress(t), "ctl4:9099", testkit.FreeAddress(t),
 		" --command-config new.properties", "", "gateway:9092", p.Bootstrap[0]+" --command-config "+withLogin)
-	properties := local.Replace(strings.Join(testkit.ManualCommands(t, "docs/production/operations.md", "A new controller"), "\n"))
+	properties := local.Replace(strings.Join(testkit.ManualCommands(t, "docs/production/by-hand.md", "A new controller"), "\n"))
 	client, err := os.ReadFile(login)
 	if err := errors.Join(err, os.WriteFile(file, []byte(properties), 0o600), os.WriteFile(withLogin, append(client, properties...), 0o600)); err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestManualAddsAController(t *testing.T) {
 		directoryID = regexp.MustCompile(`directory.id=(.*)`).FindStringSubmatch(string(meta))
 		return directoryID != nil
 	})
-	for _, command := range testkit.ManualCommands(t, "docs/production/operations.md", "Controllers and Kafka's scripts") {
+	for _, command := range testkit.ManualCommands(t, "docs/production/by-hand.md", "Controllers and Kafka's scripts") {
 		line := local.Replace(strings.Replace(command, " ID", " "+directoryID[1], 1))
 		if out := k.runLine(t, line); strings.Contains(command, "describe") {
 			out.counts(1, `Follower`)

@@ -570,7 +570,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days."
           description: "Replace its file. No restart is needed."
-          runbook: "docs/production/authentication.md#replacing-certificates"
+          runbook: "docs/runbooks/certificates.md"
       - alert: ChanceryCertificateAboutToExpire
         expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 2 * 86400"
         for: 10m
@@ -579,7 +579,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within two days."
           description: "Replace its file now. After that, new connections fail."
-          runbook: "docs/production/authentication.md#replacing-certificates"
+          runbook: "docs/runbooks/certificates.md"
       - alert: ChanceryCertificateReloadFailing
         expr: "(max by (namespace, job, instance) (chancery_listener_certificate_reload_failed == 1 or chancery_cluster_certificate_reload_failed)) > 0"
         for: 10m
@@ -588,7 +588,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps its previous certificates because the new ones do not load."
           description: "Its `/readyz` names the file and the reason. Fix the file before the process restarts, because it would not start."
-          runbook: "docs/production/authentication.md#replacing-certificates"
+          runbook: "docs/runbooks/certificates.md"
       - alert: ChanceryTelemetryExportFailing
         expr: "(sum by (namespace, job, instance) (rate(chancery_gateway_otlp_failures_total[10m]))) > 0"
         for: 30m
