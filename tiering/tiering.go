@@ -222,5 +222,7 @@ func (s *Server) Ready() error { return errors.Join(s.deps.Metadata.Ready(), s.m
 // StoreUnavailable returns why the object store cannot be used, or nil.
 func (s *Server) StoreUnavailable() error { return s.ownership.StoreUnavailable() }
 
-// RemoteSizes lists the bytes of each partition that count towards its tenant's limit.
-func (s *Server) RemoteSizes(add func(topic string, bytes int64)) { s.status.RemoteSizes(add) }
+// RemoteSizes lists the bytes of each partition that count towards its tenant's limit, and returns the shards that it has covered.
+func (s *Server) RemoteSizes(add func(topic string, bytes int64)) (shards []int32) {
+	return s.status.RemoteSizes(add)
+}

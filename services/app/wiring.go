@@ -354,7 +354,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	p.tiering = t
-	p.usage.Measure(tenant.RemoteBytes, t.RemoteSizes)
+	p.usage.MeasureRemote(t.RemoteSizes)
 	t.Register(p.registrar(localTiering))
 	if p.admin != nil && configdef.RemoteLogStorageSystemEnable.Of(p.node) {
 		t.Offer(p.admin)

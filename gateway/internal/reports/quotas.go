@@ -74,6 +74,9 @@ func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], err
 	if len(out.Rows) == 0 {
 		return out, err
 	}
+	if remote := tenant.RemoteBytes.Key(); slices.ContainsFunc(out.Rows, func(u report.Usage) bool { return u.Key == remote && u.Used < 0 }) {
+		lacking[remote] = cmp.Or(lacking[remote], "tiering has not reported the tenants' remote bytes yet")
+	}
 	out.Missing = slices.Sorted(maps.Values(lacking))
 	out.Rows = keep(out.Rows, func(u *report.Usage) bool {
 		if lacking[u.Key] != "" {

@@ -1242,8 +1242,10 @@ type ReportTenantsRequest struct {
 	KnownVersion int64 `protobuf:"varint,6,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
 	// If set, the levels leave out the tenants that are as in the report with this id.
 	PreviousReportId int64 `protobuf:"varint,7,opt,name=previous_report_id,json=previousReportId,proto3" json:"previous_report_id,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The shards of tiering whose remote bytes are in the levels. Only release 1.0 leaves it unset.
+	RemoteShards  *ShardNumbers `protobuf:"bytes,8,opt,name=remote_shards,json=remoteShards,proto3" json:"remote_shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportTenantsRequest) Reset() {
@@ -1325,6 +1327,57 @@ func (x *ReportTenantsRequest) GetPreviousReportId() int64 {
 	return 0
 }
 
+func (x *ReportTenantsRequest) GetRemoteShards() *ShardNumbers {
+	if x != nil {
+		return x.RemoteShards
+	}
+	return nil
+}
+
+type ShardNumbers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Numbers       []int32                `protobuf:"varint,1,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardNumbers) Reset() {
+	*x = ShardNumbers{}
+	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardNumbers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardNumbers) ProtoMessage() {}
+
+func (x *ShardNumbers) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardNumbers.ProtoReflect.Descriptor instead.
+func (*ShardNumbers) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ShardNumbers) GetNumbers() []int32 {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
 type TenantLevels struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Connections int64                  `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
@@ -1339,7 +1392,7 @@ type TenantLevels struct {
 
 func (x *TenantLevels) Reset() {
 	*x = TenantLevels{}
-	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	mi := &file_controller_v1_controller_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1404,7 @@ func (x *TenantLevels) String() string {
 func (*TenantLevels) ProtoMessage() {}
 
 func (x *TenantLevels) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	mi := &file_controller_v1_controller_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1417,7 @@ func (x *TenantLevels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantLevels.ProtoReflect.Descriptor instead.
 func (*TenantLevels) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{17}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TenantLevels) GetConnections() int64 {
@@ -1416,7 +1469,7 @@ type TrafficBatch struct {
 
 func (x *TrafficBatch) Reset() {
 	*x = TrafficBatch{}
-	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	mi := &file_controller_v1_controller_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1481,7 @@ func (x *TrafficBatch) String() string {
 func (*TrafficBatch) ProtoMessage() {}
 
 func (x *TrafficBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	mi := &file_controller_v1_controller_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1494,7 @@ func (x *TrafficBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficBatch.ProtoReflect.Descriptor instead.
 func (*TrafficBatch) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{18}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TrafficBatch) GetSequence() int64 {
@@ -1481,7 +1534,7 @@ type TenantTraffic struct {
 
 func (x *TenantTraffic) Reset() {
 	*x = TenantTraffic{}
-	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	mi := &file_controller_v1_controller_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1546,7 @@ func (x *TenantTraffic) String() string {
 func (*TenantTraffic) ProtoMessage() {}
 
 func (x *TenantTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	mi := &file_controller_v1_controller_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1559,7 @@ func (x *TenantTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantTraffic.ProtoReflect.Descriptor instead.
 func (*TenantTraffic) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{19}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TenantTraffic) GetName() string {
@@ -1562,14 +1615,16 @@ type ReportTenantsResponse struct {
 	ChangesOnly bool `protobuf:"varint,4,opt,name=changes_only,json=changesOnly,proto3" json:"changes_only,omitempty"`
 	// Names the levels that the controller now has of the process. It is 0 from releases before 0.9, and if the controller lacks the
 	// previous report. A process that has left tenants out then sends all of them, and ignores this response.
-	ReportId      int64 `protobuf:"varint,5,opt,name=report_id,json=reportId,proto3" json:"report_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReportId int64 `protobuf:"varint,5,opt,name=report_id,json=reportId,proto3" json:"report_id,omitempty"`
+	// No report covers some shard of tiering, so the totals of remote bytes may be too low.
+	LacksRemoteShards bool `protobuf:"varint,6,opt,name=lacks_remote_shards,json=lacksRemoteShards,proto3" json:"lacks_remote_shards,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReportTenantsResponse) Reset() {
 	*x = ReportTenantsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1636,7 @@ func (x *ReportTenantsResponse) String() string {
 func (*ReportTenantsResponse) ProtoMessage() {}
 
 func (x *ReportTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1649,7 @@ func (x *ReportTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ReportTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{20}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReportTenantsResponse) GetLearning() bool {
@@ -1632,6 +1687,13 @@ func (x *ReportTenantsResponse) GetReportId() int64 {
 	return 0
 }
 
+func (x *ReportTenantsResponse) GetLacksRemoteShards() bool {
+	if x != nil {
+		return x.LacksRemoteShards
+	}
+	return false
+}
+
 type ReportLinksRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Kind        ServiceKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.controller.v1.ServiceKind" json:"kind,omitempty"`
@@ -1645,7 +1707,7 @@ type ReportLinksRequest struct {
 
 func (x *ReportLinksRequest) Reset() {
 	*x = ReportLinksRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	mi := &file_controller_v1_controller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1719,7 @@ func (x *ReportLinksRequest) String() string {
 func (*ReportLinksRequest) ProtoMessage() {}
 
 func (x *ReportLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	mi := &file_controller_v1_controller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1732,7 @@ func (x *ReportLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLinksRequest.ProtoReflect.Descriptor instead.
 func (*ReportLinksRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReportLinksRequest) GetKind() ServiceKind {
@@ -1713,7 +1775,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_controller_v1_controller_proto_msgTypes[22]
+	mi := &file_controller_v1_controller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1787,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[22]
+	mi := &file_controller_v1_controller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1800,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{22}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Peer) GetKind() ServiceKind {
@@ -1770,7 +1832,7 @@ type ReportLinksResponse struct {
 
 func (x *ReportLinksResponse) Reset() {
 	*x = ReportLinksResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[23]
+	mi := &file_controller_v1_controller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1844,7 @@ func (x *ReportLinksResponse) String() string {
 func (*ReportLinksResponse) ProtoMessage() {}
 
 func (x *ReportLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[23]
+	mi := &file_controller_v1_controller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1857,7 @@ func (x *ReportLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLinksResponse.ProtoReflect.Descriptor instead.
 func (*ReportLinksResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{23}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{24}
 }
 
 type ReportLoadRequest struct {
@@ -1810,7 +1872,7 @@ type ReportLoadRequest struct {
 
 func (x *ReportLoadRequest) Reset() {
 	*x = ReportLoadRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[24]
+	mi := &file_controller_v1_controller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1884,7 @@ func (x *ReportLoadRequest) String() string {
 func (*ReportLoadRequest) ProtoMessage() {}
 
 func (x *ReportLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[24]
+	mi := &file_controller_v1_controller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1897,7 @@ func (x *ReportLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLoadRequest.ProtoReflect.Descriptor instead.
 func (*ReportLoadRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{24}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReportLoadRequest) GetNodeId() int32 {
@@ -1871,7 +1933,7 @@ type DirectoryLoad struct {
 
 func (x *DirectoryLoad) Reset() {
 	*x = DirectoryLoad{}
-	mi := &file_controller_v1_controller_proto_msgTypes[25]
+	mi := &file_controller_v1_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +1945,7 @@ func (x *DirectoryLoad) String() string {
 func (*DirectoryLoad) ProtoMessage() {}
 
 func (x *DirectoryLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[25]
+	mi := &file_controller_v1_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +1958,7 @@ func (x *DirectoryLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryLoad.ProtoReflect.Descriptor instead.
 func (*DirectoryLoad) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{25}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DirectoryLoad) GetId() []byte {
@@ -1937,7 +1999,7 @@ type TopicLoad struct {
 
 func (x *TopicLoad) Reset() {
 	*x = TopicLoad{}
-	mi := &file_controller_v1_controller_proto_msgTypes[26]
+	mi := &file_controller_v1_controller_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2011,7 @@ func (x *TopicLoad) String() string {
 func (*TopicLoad) ProtoMessage() {}
 
 func (x *TopicLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[26]
+	mi := &file_controller_v1_controller_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2024,7 @@ func (x *TopicLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicLoad.ProtoReflect.Descriptor instead.
 func (*TopicLoad) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{26}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TopicLoad) GetTopicId() []byte {
@@ -1998,7 +2060,7 @@ type ReplicaLoad struct {
 
 func (x *ReplicaLoad) Reset() {
 	*x = ReplicaLoad{}
-	mi := &file_controller_v1_controller_proto_msgTypes[27]
+	mi := &file_controller_v1_controller_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2072,7 @@ func (x *ReplicaLoad) String() string {
 func (*ReplicaLoad) ProtoMessage() {}
 
 func (x *ReplicaLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[27]
+	mi := &file_controller_v1_controller_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2085,7 @@ func (x *ReplicaLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLoad.ProtoReflect.Descriptor instead.
 func (*ReplicaLoad) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{27}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReplicaLoad) GetPartition() int32 {
@@ -2085,7 +2147,7 @@ type ReportLoadResponse struct {
 
 func (x *ReportLoadResponse) Reset() {
 	*x = ReportLoadResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[28]
+	mi := &file_controller_v1_controller_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2159,7 @@ func (x *ReportLoadResponse) String() string {
 func (*ReportLoadResponse) ProtoMessage() {}
 
 func (x *ReportLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[28]
+	mi := &file_controller_v1_controller_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2172,7 @@ func (x *ReportLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLoadResponse.ProtoReflect.Descriptor instead.
 func (*ReportLoadResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{28}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportLoadResponse) GetIntervalMs() int64 {
@@ -2134,7 +2196,7 @@ type DeclareSettingsRequest struct {
 
 func (x *DeclareSettingsRequest) Reset() {
 	*x = DeclareSettingsRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[29]
+	mi := &file_controller_v1_controller_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2208,7 @@ func (x *DeclareSettingsRequest) String() string {
 func (*DeclareSettingsRequest) ProtoMessage() {}
 
 func (x *DeclareSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[29]
+	mi := &file_controller_v1_controller_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2221,7 @@ func (x *DeclareSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareSettingsRequest.ProtoReflect.Descriptor instead.
 func (*DeclareSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{29}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeclareSettingsRequest) GetKind() ServiceKind {
@@ -2200,7 +2262,7 @@ type DeclareSettingsResponse struct {
 
 func (x *DeclareSettingsResponse) Reset() {
 	*x = DeclareSettingsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[30]
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2274,7 @@ func (x *DeclareSettingsResponse) String() string {
 func (*DeclareSettingsResponse) ProtoMessage() {}
 
 func (x *DeclareSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[30]
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2287,7 @@ func (x *DeclareSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareSettingsResponse.ProtoReflect.Descriptor instead.
 func (*DeclareSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{30}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeclareSettingsResponse) GetMetadataOffset() int64 {
@@ -2249,7 +2311,7 @@ type CompareClocksRequest struct {
 
 func (x *CompareClocksRequest) Reset() {
 	*x = CompareClocksRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2323,7 @@ func (x *CompareClocksRequest) String() string {
 func (*CompareClocksRequest) ProtoMessage() {}
 
 func (x *CompareClocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2336,7 @@ func (x *CompareClocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareClocksRequest.ProtoReflect.Descriptor instead.
 func (*CompareClocksRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CompareClocksRequest) GetKind() ServiceKind {
@@ -2320,7 +2382,7 @@ type CompareClocksResponse struct {
 
 func (x *CompareClocksResponse) Reset() {
 	*x = CompareClocksResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2394,7 @@ func (x *CompareClocksResponse) String() string {
 func (*CompareClocksResponse) ProtoMessage() {}
 
 func (x *CompareClocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2407,7 @@ func (x *CompareClocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareClocksResponse.ProtoReflect.Descriptor instead.
 func (*CompareClocksResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CompareClocksResponse) GetTimeMs() int64 {
@@ -2384,7 +2446,7 @@ type RaiseEpochsRequest struct {
 
 func (x *RaiseEpochsRequest) Reset() {
 	*x = RaiseEpochsRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2458,7 @@ func (x *RaiseEpochsRequest) String() string {
 func (*RaiseEpochsRequest) ProtoMessage() {}
 
 func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2471,7 @@ func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsRequest.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
 }
 
 type RaiseEpochsResponse struct {
@@ -2420,7 +2482,7 @@ type RaiseEpochsResponse struct {
 
 func (x *RaiseEpochsResponse) Reset() {
 	*x = RaiseEpochsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2494,7 @@ func (x *RaiseEpochsResponse) String() string {
 func (*RaiseEpochsResponse) ProtoMessage() {}
 
 func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2507,7 @@ func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsResponse.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
 }
 
 type BackupRequest struct {
@@ -2458,7 +2520,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[35]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2532,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[35]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2545,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BackupRequest) GetKnownOffset() int64 {
@@ -2504,7 +2566,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[36]
+	mi := &file_controller_v1_controller_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2516,7 +2578,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[36]
+	mi := &file_controller_v1_controller_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2529,7 +2591,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BackupResponse) GetOffset() int64 {
@@ -2559,7 +2621,7 @@ type ReportQuotasRequest struct {
 
 func (x *ReportQuotasRequest) Reset() {
 	*x = ReportQuotasRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[37]
+	mi := &file_controller_v1_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2633,7 @@ func (x *ReportQuotasRequest) String() string {
 func (*ReportQuotasRequest) ProtoMessage() {}
 
 func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[37]
+	mi := &file_controller_v1_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2646,7 @@ func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{37}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReportQuotasRequest) GetGatewayId() int32 {
@@ -2635,7 +2697,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_controller_v1_controller_proto_msgTypes[38]
+	mi := &file_controller_v1_controller_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2709,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[38]
+	mi := &file_controller_v1_controller_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2722,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{38}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *QuotaUsage) GetId() uint64 {
@@ -2759,7 +2821,7 @@ type ReportQuotasResponse struct {
 
 func (x *ReportQuotasResponse) Reset() {
 	*x = ReportQuotasResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[39]
+	mi := &file_controller_v1_controller_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +2833,7 @@ func (x *ReportQuotasResponse) String() string {
 func (*ReportQuotasResponse) ProtoMessage() {}
 
 func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[39]
+	mi := &file_controller_v1_controller_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +2846,7 @@ func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{39}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReportQuotasResponse) GetLearning() bool {
@@ -2818,7 +2880,7 @@ type QuotaGrant struct {
 
 func (x *QuotaGrant) Reset() {
 	*x = QuotaGrant{}
-	mi := &file_controller_v1_controller_proto_msgTypes[40]
+	mi := &file_controller_v1_controller_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2892,7 @@ func (x *QuotaGrant) String() string {
 func (*QuotaGrant) ProtoMessage() {}
 
 func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[40]
+	mi := &file_controller_v1_controller_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2905,7 @@ func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
 func (*QuotaGrant) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{40}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *QuotaGrant) GetId() uint64 {
@@ -2972,7 +3034,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\amembers\x18\x02 \x03(\v2$.chancery.controller.v1.QuorumMemberR\amembers\"I\n" +
 	"\fQuorumMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\xc3\x03\n" +
+	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\x8e\x04\n" +
 	"\x14ReportTenantsRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12 \n" +
@@ -2980,10 +3042,13 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x06levels\x18\x04 \x03(\v28.chancery.controller.v1.ReportTenantsRequest.LevelsEntryR\x06levels\x12:\n" +
 	"\x05batch\x18\x05 \x01(\v2$.chancery.controller.v1.TrafficBatchR\x05batch\x12#\n" +
 	"\rknown_version\x18\x06 \x01(\x03R\fknownVersion\x12,\n" +
-	"\x12previous_report_id\x18\a \x01(\x03R\x10previousReportId\x1a_\n" +
+	"\x12previous_report_id\x18\a \x01(\x03R\x10previousReportId\x12I\n" +
+	"\rremote_shards\x18\b \x01(\v2$.chancery.controller.v1.ShardNumbersR\fremoteShards\x1a_\n" +
 	"\vLevelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
-	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xa0\x01\n" +
+	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"(\n" +
+	"\fShardNumbers\x12\x18\n" +
+	"\anumbers\x18\x01 \x03(\x05R\anumbers\"\xa0\x01\n" +
 	"\fTenantLevels\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x03R\vconnections\x12\x16\n" +
 	"\x06groups\x18\x02 \x01(\x03R\x06groups\x12\x1f\n" +
@@ -3008,13 +3073,14 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	" \x03(\v29.chancery.controller.v1.TenantTraffic.CrossZoneBytesEntryR\x0ecrossZoneBytes\x1aA\n" +
 	"\x13CrossZoneBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc1\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf1\x02\n" +
 	"\x15ReportTenantsResponse\x12\x1a\n" +
 	"\blearning\x18\x01 \x01(\bR\blearning\x12Q\n" +
 	"\x06totals\x18\x02 \x03(\v29.chancery.controller.v1.ReportTenantsResponse.TotalsEntryR\x06totals\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x03R\aversion\x12!\n" +
 	"\fchanges_only\x18\x04 \x01(\bR\vchangesOnly\x12\x1b\n" +
-	"\treport_id\x18\x05 \x01(\x03R\breportId\x1a_\n" +
+	"\treport_id\x18\x05 \x01(\x03R\breportId\x12.\n" +
+	"\x13lacks_remote_shards\x18\x06 \x01(\bR\x11lacksRemoteShards\x1a_\n" +
 	"\vTotalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
 	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xca\x01\n" +
@@ -3150,7 +3216,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -3170,36 +3236,37 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*JoinQuorumResponse)(nil),       // 15: chancery.controller.v1.JoinQuorumResponse
 	(*QuorumMember)(nil),             // 16: chancery.controller.v1.QuorumMember
 	(*ReportTenantsRequest)(nil),     // 17: chancery.controller.v1.ReportTenantsRequest
-	(*TenantLevels)(nil),             // 18: chancery.controller.v1.TenantLevels
-	(*TrafficBatch)(nil),             // 19: chancery.controller.v1.TrafficBatch
-	(*TenantTraffic)(nil),            // 20: chancery.controller.v1.TenantTraffic
-	(*ReportTenantsResponse)(nil),    // 21: chancery.controller.v1.ReportTenantsResponse
-	(*ReportLinksRequest)(nil),       // 22: chancery.controller.v1.ReportLinksRequest
-	(*Peer)(nil),                     // 23: chancery.controller.v1.Peer
-	(*ReportLinksResponse)(nil),      // 24: chancery.controller.v1.ReportLinksResponse
-	(*ReportLoadRequest)(nil),        // 25: chancery.controller.v1.ReportLoadRequest
-	(*DirectoryLoad)(nil),            // 26: chancery.controller.v1.DirectoryLoad
-	(*TopicLoad)(nil),                // 27: chancery.controller.v1.TopicLoad
-	(*ReplicaLoad)(nil),              // 28: chancery.controller.v1.ReplicaLoad
-	(*ReportLoadResponse)(nil),       // 29: chancery.controller.v1.ReportLoadResponse
-	(*DeclareSettingsRequest)(nil),   // 30: chancery.controller.v1.DeclareSettingsRequest
-	(*DeclareSettingsResponse)(nil),  // 31: chancery.controller.v1.DeclareSettingsResponse
-	(*CompareClocksRequest)(nil),     // 32: chancery.controller.v1.CompareClocksRequest
-	(*CompareClocksResponse)(nil),    // 33: chancery.controller.v1.CompareClocksResponse
-	(*RaiseEpochsRequest)(nil),       // 34: chancery.controller.v1.RaiseEpochsRequest
-	(*RaiseEpochsResponse)(nil),      // 35: chancery.controller.v1.RaiseEpochsResponse
-	(*BackupRequest)(nil),            // 36: chancery.controller.v1.BackupRequest
-	(*BackupResponse)(nil),           // 37: chancery.controller.v1.BackupResponse
-	(*ReportQuotasRequest)(nil),      // 38: chancery.controller.v1.ReportQuotasRequest
-	(*QuotaUsage)(nil),               // 39: chancery.controller.v1.QuotaUsage
-	(*ReportQuotasResponse)(nil),     // 40: chancery.controller.v1.ReportQuotasResponse
-	(*QuotaGrant)(nil),               // 41: chancery.controller.v1.QuotaGrant
-	nil,                              // 42: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
-	nil,                              // 43: chancery.controller.v1.TrafficBatch.TrafficEntry
-	nil,                              // 44: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	nil,                              // 45: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	(*v1.Envelope)(nil),              // 46: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 47: chancery.common.v1.EnvelopeReply
+	(*ShardNumbers)(nil),             // 18: chancery.controller.v1.ShardNumbers
+	(*TenantLevels)(nil),             // 19: chancery.controller.v1.TenantLevels
+	(*TrafficBatch)(nil),             // 20: chancery.controller.v1.TrafficBatch
+	(*TenantTraffic)(nil),            // 21: chancery.controller.v1.TenantTraffic
+	(*ReportTenantsResponse)(nil),    // 22: chancery.controller.v1.ReportTenantsResponse
+	(*ReportLinksRequest)(nil),       // 23: chancery.controller.v1.ReportLinksRequest
+	(*Peer)(nil),                     // 24: chancery.controller.v1.Peer
+	(*ReportLinksResponse)(nil),      // 25: chancery.controller.v1.ReportLinksResponse
+	(*ReportLoadRequest)(nil),        // 26: chancery.controller.v1.ReportLoadRequest
+	(*DirectoryLoad)(nil),            // 27: chancery.controller.v1.DirectoryLoad
+	(*TopicLoad)(nil),                // 28: chancery.controller.v1.TopicLoad
+	(*ReplicaLoad)(nil),              // 29: chancery.controller.v1.ReplicaLoad
+	(*ReportLoadResponse)(nil),       // 30: chancery.controller.v1.ReportLoadResponse
+	(*DeclareSettingsRequest)(nil),   // 31: chancery.controller.v1.DeclareSettingsRequest
+	(*DeclareSettingsResponse)(nil),  // 32: chancery.controller.v1.DeclareSettingsResponse
+	(*CompareClocksRequest)(nil),     // 33: chancery.controller.v1.CompareClocksRequest
+	(*CompareClocksResponse)(nil),    // 34: chancery.controller.v1.CompareClocksResponse
+	(*RaiseEpochsRequest)(nil),       // 35: chancery.controller.v1.RaiseEpochsRequest
+	(*RaiseEpochsResponse)(nil),      // 36: chancery.controller.v1.RaiseEpochsResponse
+	(*BackupRequest)(nil),            // 37: chancery.controller.v1.BackupRequest
+	(*BackupResponse)(nil),           // 38: chancery.controller.v1.BackupResponse
+	(*ReportQuotasRequest)(nil),      // 39: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 40: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 41: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 42: chancery.controller.v1.QuotaGrant
+	nil,                              // 43: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	nil,                              // 44: chancery.controller.v1.TrafficBatch.TrafficEntry
+	nil,                              // 45: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	nil,                              // 46: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	(*v1.Envelope)(nil),              // 47: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 48: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -3215,55 +3282,56 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
 	0,  // 12: chancery.controller.v1.ReportTenantsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	42, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
-	19, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
-	43, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
-	44, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	45, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	0,  // 18: chancery.controller.v1.ReportLinksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	23, // 19: chancery.controller.v1.ReportLinksRequest.unreachable:type_name -> chancery.controller.v1.Peer
-	0,  // 20: chancery.controller.v1.Peer.kind:type_name -> chancery.controller.v1.ServiceKind
-	26, // 21: chancery.controller.v1.ReportLoadRequest.directories:type_name -> chancery.controller.v1.DirectoryLoad
-	27, // 22: chancery.controller.v1.ReportLoadRequest.topics:type_name -> chancery.controller.v1.TopicLoad
-	28, // 23: chancery.controller.v1.TopicLoad.replicas:type_name -> chancery.controller.v1.ReplicaLoad
-	0,  // 24: chancery.controller.v1.DeclareSettingsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	0,  // 25: chancery.controller.v1.CompareClocksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	39, // 26: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
-	41, // 27: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
-	18, // 28: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	20, // 29: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
-	18, // 30: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	46, // 31: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
-	2,  // 32: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
-	4,  // 33: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
-	6,  // 34: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
-	14, // 35: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	38, // 36: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
-	34, // 37: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	36, // 38: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
-	17, // 39: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
-	22, // 40: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
-	25, // 41: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
-	30, // 42: chancery.controller.v1.Controller.DeclareSettings:input_type -> chancery.controller.v1.DeclareSettingsRequest
-	32, // 43: chancery.controller.v1.Controller.CompareClocks:input_type -> chancery.controller.v1.CompareClocksRequest
-	47, // 44: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 45: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 46: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 47: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 48: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	40, // 49: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
-	35, // 50: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	37, // 51: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
-	21, // 52: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
-	24, // 53: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
-	29, // 54: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
-	31, // 55: chancery.controller.v1.Controller.DeclareSettings:output_type -> chancery.controller.v1.DeclareSettingsResponse
-	33, // 56: chancery.controller.v1.Controller.CompareClocks:output_type -> chancery.controller.v1.CompareClocksResponse
-	44, // [44:57] is the sub-list for method output_type
-	31, // [31:44] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	43, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	20, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
+	18, // 15: chancery.controller.v1.ReportTenantsRequest.remote_shards:type_name -> chancery.controller.v1.ShardNumbers
+	44, // 16: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
+	45, // 17: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	46, // 18: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	0,  // 19: chancery.controller.v1.ReportLinksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	24, // 20: chancery.controller.v1.ReportLinksRequest.unreachable:type_name -> chancery.controller.v1.Peer
+	0,  // 21: chancery.controller.v1.Peer.kind:type_name -> chancery.controller.v1.ServiceKind
+	27, // 22: chancery.controller.v1.ReportLoadRequest.directories:type_name -> chancery.controller.v1.DirectoryLoad
+	28, // 23: chancery.controller.v1.ReportLoadRequest.topics:type_name -> chancery.controller.v1.TopicLoad
+	29, // 24: chancery.controller.v1.TopicLoad.replicas:type_name -> chancery.controller.v1.ReplicaLoad
+	0,  // 25: chancery.controller.v1.DeclareSettingsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	0,  // 26: chancery.controller.v1.CompareClocksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	40, // 27: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	42, // 28: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	19, // 29: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	21, // 30: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
+	19, // 31: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	47, // 32: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	2,  // 33: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
+	4,  // 34: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
+	6,  // 35: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
+	14, // 36: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
+	39, // 37: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	35, // 38: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	37, // 39: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
+	17, // 40: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
+	23, // 41: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
+	26, // 42: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
+	31, // 43: chancery.controller.v1.Controller.DeclareSettings:input_type -> chancery.controller.v1.DeclareSettingsRequest
+	33, // 44: chancery.controller.v1.Controller.CompareClocks:input_type -> chancery.controller.v1.CompareClocksRequest
+	48, // 45: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 46: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 47: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 48: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 49: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	41, // 50: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	36, // 51: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	38, // 52: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
+	22, // 53: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
+	25, // 54: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
+	30, // 55: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
+	32, // 56: chancery.controller.v1.Controller.DeclareSettings:output_type -> chancery.controller.v1.DeclareSettingsResponse
+	34, // 57: chancery.controller.v1.Controller.CompareClocks:output_type -> chancery.controller.v1.CompareClocksResponse
+	45, // [45:58] is the sub-list for method output_type
+	32, // [32:45] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_controller_v1_controller_proto_init() }
@@ -3279,14 +3347,14 @@ func file_controller_v1_controller_proto_init() {
 		(*FollowMetadataResponse_Batch)(nil),
 		(*FollowMetadataResponse_Heartbeat)(nil),
 	}
-	file_controller_v1_controller_proto_msgTypes[40].OneofWrappers = []any{}
+	file_controller_v1_controller_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

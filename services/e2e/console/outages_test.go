@@ -199,18 +199,29 @@ func (o *outages) openAll() map[string]*response {
 	return pages
 }
 
-func (o *outages) wantTruth(during string, except ...string) {
+func (o *outages) wantTruth(during string) {
 	o.t.Helper()
 	began := time.Now()
 	for path, got := range o.openAll() {
-		if slices.Contains(except, path) {
-			continue
-		}
 		for _, err := range untruths(path, o.healthy[path], got) {
 			o.t.Errorf("while %s: %v", during, err)
 		}
 	}
 	o.t.Logf("while %s, the pages took %s", during, time.Since(began).Round(time.Millisecond))
+}
+
+// awaitRemoteBytes waits until the tenant's remote bytes are known, and wants the first known figure to be true.
+func (o *outages) awaitRemoteBytes() {
+	o.t.Helper()
+	const label = "/tenants: Tenant acme: Remote"
+	var got *response
+	wait.For(o.t, "the tenant's remote bytes", func() bool {
+		got = o.v.get("/tenants")
+		return !unknownPattern.MatchString(figuresOf("/tenants", got.body)[label])
+	})
+	for _, err := range untruths("/tenants", o.healthy["/tenants"], got) {
+		o.t.Errorf("after a restart of tiering: %v", err)
+	}
 }
 
 // awaitHealth waits until every page has all its figures, and the same as the last time.
@@ -277,7 +288,11 @@ func TestEveryFigureIsTrueOrUnknownInAnOutage(t *testing.T) {
 				t.Errorf("got %s, want a link to the manual's part on gateways", got.text)
 			}
 		}},
-		{"controller-1", "/nodes", "unknown which processes run", func() {}},
+		{"controller-1", "/nodes", "unknown which processes run", func() {
+			if got := v.get("/schemas"); got.StatusCode <= http.StatusInternalServerError {
+				t.Errorf("Schemas has got %d, want an outage: %s", got.StatusCode, got.text)
+			}
+		}},
 		{"storage-2", "/nodes", "Node 2 down", func() { v.get("/tenants?name=acme").want(200, "Stored locally ≥") }},
 	} {
 		o.Pause(outage.process)
@@ -301,9 +316,9 @@ func TestEveryFigureIsTrueOrUnknownInAnOutage(t *testing.T) {
 		t.Errorf("recovery status has printed %q, want that the points are unknown", out)
 	}
 	o.Start("tiering-1")
+	o.awaitRemoteBytes()
 	v.await("/tiering", "The object store fails")
-	// Tenants' usage comes from periodic reports, and lacks a restarted instance's segments until its report has reached the gateway.
-	o.wantTruth("the store is away", "/tenants", "/tenants?name=acme")
+	o.wantTruth("the store is away")
 	o.store.Script(nil)
 	o.awaitHealth()
 

@@ -8,6 +8,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -44,6 +45,8 @@ type holding struct {
 	id     int64
 	levels map[string]*controllerv1.TenantLevels
 	at     time.Time
+	// remoteShards is nil for a process of release 1.0.
+	remoteShards *controllerv1.ShardNumbers
 }
 
 // Report takes a process's levels and returns the totals. Once in each bill interval it also returns the levels to bill.
@@ -76,11 +79,12 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 			c.drop(m)
 		}
 	}
-	id := c.take(now, from, req.GetLevels())
+	id := c.take(now, from, req)
 	c.noteTotals()
 
 	resp = c.totalsSince(req.GetKnownVersion(), image.Tenants())
 	resp.ReportId = id
+	resp.LacksRemoteShards = c.lacksRemoteShards(image)
 	resp.Learning = now.Sub(c.began) < learningTime
 	if resp.Learning || now.Sub(c.lowestSince) >= billInterval(image.Tenants()) {
 		if !resp.Learning {
@@ -93,6 +97,27 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	return resp, sustained
 }
 
+// lacksRemoteShards reports whether some shard of tiering is in no report. A process of release 1.0 may have any.
+func (c *Census) lacksRemoteShards(image metadata.Reader) bool {
+	covered := map[int32]bool{}
+	for _, r := range c.reports {
+		if r.remoteShards == nil {
+			return false
+		}
+		for _, number := range r.remoteShards.GetNumbers() {
+			covered[number] = true
+		}
+	}
+	return len(covered) < remoteShardCount(image)
+}
+
+func remoteShardCount(image metadata.Reader) int {
+	if shards := image.TopicByName(internaltopic.RemoteLogMetadata); shards != nil {
+		return len(shards.Partitions)
+	}
+	return 0
+}
+
 func (c *Census) drop(m member) {
 	for prefix, levels := range c.reports[m].levels {
 		c.add(prefix, levels, -1)
@@ -101,7 +126,8 @@ func (c *Census) drop(m member) {
 }
 
 // take replaces what a member holds of some tenants, and returns the report's id.
-func (c *Census) take(now time.Time, from member, changed map[string]*controllerv1.TenantLevels) int64 {
+func (c *Census) take(now time.Time, from member, req *controllerv1.ReportTenantsRequest) int64 {
+	changed := req.GetLevels()
 	held := c.reports[from].levels
 	if held == nil {
 		held = make(map[string]*controllerv1.TenantLevels, len(changed))
@@ -113,7 +139,7 @@ func (c *Census) take(now time.Time, from member, changed map[string]*controller
 		c.add(prefix, levels, 1)
 		held[prefix] = levels
 	}
-	c.reports[from] = holding{id: 1 + rand.Int64N(1<<62), levels: held, at: now}
+	c.reports[from] = holding{id: 1 + rand.Int64N(1<<62), levels: held, at: now, remoteShards: req.GetRemoteShards()}
 	return c.reports[from].id
 }
 

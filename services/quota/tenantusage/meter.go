@@ -54,6 +54,8 @@ type Meter struct {
 	running     sync.WaitGroup
 	// failing is set while the controller does not answer.
 	failing atomic.Bool
+	// hasTotals is set once the controller has answered.
+	hasTotals atomic.Bool
 
 	// mu is taken before a tally's.
 	mu      sync.RWMutex
@@ -69,6 +71,8 @@ type Meter struct {
 	// accounts has one entry for each of listed, in the same order.
 	listed   *tenant.Set
 	accounts []account
+	// remoteShards are those that the last sample of remote bytes has covered.
+	remoteShards []int32
 	// reportID is the controller's name for what the accounts have claimed; 0 if it may lack some of that.
 	reportID int64
 }
@@ -83,6 +87,12 @@ func NewMeter(c Config) *Meter {
 
 // Measure sets the source of a limit's use, which replaces what was added since it was last asked. It must be called before Start.
 func (m *Meter) Measure(l tenant.Limit, sizes Sizes) { m.sizes[l] = sizes }
+
+// MeasureRemote is Measure for remote bytes. Their source returns the shards of tiering that it has covered, so that the controller
+// can tell when a total lacks one.
+func (m *Meter) MeasureRemote(sizes func(add func(topic string, n int64)) (shards []int32)) {
+	m.Measure(tenant.RemoteBytes, func(add func(string, int64)) { m.remoteShards = sizes(add) })
+}
 
 // Of returns a tenant's tally; nil for the empty prefix or a nil Meter.
 func (m *Meter) Of(p tenant.Prefix) *Tally {

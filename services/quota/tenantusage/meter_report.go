@@ -70,15 +70,16 @@ func (m *Meter) exchange(ctx context.Context) error {
 	for i := range m.accounts {
 		a := &m.accounts[i]
 		totals := amountsOf(m.totals[string(a.tenant.Prefix)])
-		a.tally.learn(a.tenant, &totals, &a.claimed, resp.GetLearning(), now)
+		a.tally.learn(a.tenant, &totals, &a.claimed, resp, now)
 	}
+	m.hasTotals.Store(true)
 	return nil
 }
 
 func (m *Meter) request(now time.Time) *controllerv1.ReportTenantsRequest {
 	req := &controllerv1.ReportTenantsRequest{
 		Kind: m.config.Kind, Id: m.config.ID, Incarnation: m.incarnation, Levels: map[string]*controllerv1.TenantLevels{},
-		KnownVersion: m.version, PreviousReportId: m.reportID,
+		KnownVersion: m.version, PreviousReportId: m.reportID, RemoteShards: &controllerv1.ShardNumbers{Numbers: m.remoteShards},
 	}
 	for i := range m.accounts {
 		a := &m.accounts[i]

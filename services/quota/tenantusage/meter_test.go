@@ -19,8 +19,10 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 const acme = "_t4k3x9q-"
@@ -435,4 +437,41 @@ func (w *world) setLoss(loss float64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.loss = loss
+}
+
+func TestRemoteBytesAreUnknownWhileAShardIsInNoReport(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		id := uuid.Random()
+		w.write([]metarecord.Record{
+			&metarecord.TopicRecord{Name: internaltopic.RemoteLogMetadata, TopicID: id},
+			&metarecord.PartitionRecord{TopicID: id}, &metarecord.PartitionRecord{TopicID: id, PartitionID: 1},
+		}, nil)
+		gateway := w.start(1, 0)
+		want := func(when string, bytes int64) {
+			t.Helper()
+			rows, err := gateway.Usage(w.image.Load(), report.Query{})
+			if err != nil || rows[tenant.RemoteBytes].Used != bytes {
+				t.Errorf("%s: got %+v (%v), want %d", when, rows[tenant.RemoteBytes], err, bytes)
+			}
+		}
+		want("before the controller's first answer", -1)
+		var loaded atomic.Int32
+		tiering := NewMeter(Config{ID: 2, Image: w.readImage, Report: w.report, Logger: slog.New(slog.DiscardHandler)})
+		tiering.MeasureRemote(func(add func(string, int64)) (shards []int32) {
+			for number := range loaded.Load() {
+				add(acme+"orders", 10)
+				shards = append(shards, number)
+			}
+			return shards
+		})
+		tiering.Start(t.Context())
+		for _, bytes := range []int64{-1, -1, 20} {
+			pass(2 * learningTime)
+			want(fmt.Sprint("with ", loaded.Load(), " of 2 shards"), bytes)
+			loaded.Store(min(loaded.Load()+1, 2))
+		}
+		tiering.Stop(t.Context())
+		pass(2 * silenceTime)
+		want("after the instance has gone", -1)
+	})
 }

@@ -66,7 +66,11 @@ func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, er
 		tally := m.Of(t.Prefix)
 		inMetadata := image.TenantUsage(t.Prefix)
 		for l := range tenant.LimitCount {
-			used := tally.Used(l) + inMetadata[l]
+			used, isKnown := tally.knownUse(l)
+			used += inMetadata[l]
+			if !isKnown {
+				used = -1
+			}
 			if q.InUse && used == 0 {
 				continue
 			}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -38,6 +39,8 @@ type Tally struct {
 	name string
 	// own is what this process holds, and reported what it has last told the controller. others is what all other processes hold or claim.
 	own, reported, others tenant.Amounts
+	// lacksRemote means that the remote bytes of others leave out a shard of tiering.
+	lacksRemote bool
 	// waiting are the claims for the next report, and sent those in the current one.
 	waiting, sent []*claim
 	// samples are the totals that the rates are measured between, oldest first. There is at least one.
@@ -72,6 +75,16 @@ func (t *Tally) Used(l tenant.Limit) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.used(l)
+}
+
+// knownUse is Used for people, who must not take a part for the whole.
+func (t *Tally) knownUse(l tenant.Limit) (n int64, isKnown bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if l == tenant.RemoteBytes && (t.lacksRemote || !t.meter.hasTotals.Load() && remoteShardCount(t.meter.config.Image()) > 0) {
+		return 0, false
+	}
+	return t.used(l), true
 }
 
 func (t *Tally) used(l tenant.Limit) int64 { return t.own[l] + t.others[l] }
@@ -210,16 +223,17 @@ func (t *Tally) claim(current *tenant.Tenant, now time.Time) tenant.Amounts {
 }
 
 // learn takes the totals that answered a report. Incomplete totals may only raise what is known.
-func (t *Tally) learn(current *tenant.Tenant, totals, claimed *tenant.Amounts, incomplete bool, now time.Time) {
+func (t *Tally) learn(current *tenant.Tenant, totals, claimed *tenant.Amounts, resp *controllerv1.ReportTenantsResponse, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.lacksRemote = resp.GetLacksRemoteShards()
 	limits := &current.Limits
 	if limit := limits[tenant.RemoteBytes]; limit == 0 || t.used(tenant.RemoteBytes) < limit {
 		t.remoteRoomAt = now
 	}
 	for l := range totals {
 		// A controller of an earlier release returns no total of a limit that it does not know.
-		if n := max(totals[l]-claimed[l], 0); !incomplete || n > t.others[l] {
+		if n := max(totals[l]-claimed[l], 0); !resp.GetLearning() || n > t.others[l] {
 			t.others[l] = n
 		}
 	}

@@ -69,6 +69,8 @@ type Scheduler struct {
 	tasks    map[kafka.TopicIDPartition]*task
 	turns    map[string]turn
 	passTime fairqueue.Ledger
+	// listedShards are those whose partitions all have a task. The slice is replaced, and never changed.
+	listedShards []int32
 	// running counts the passes in progress.
 	running int
 }
@@ -179,6 +181,8 @@ type Job struct {
 	HasSuspects bool
 
 	task *task
+	// view is nil if the shard has nothing of the partition.
+	view *remotestate.View
 	// queued is when the pass took its place in the queue.
 	queued time.Time
 	// tenantUsage is how much of the slots' time the topic's tenant has had.
@@ -191,17 +195,23 @@ func (s *Scheduler) FindDue(ctx context.Context) []Job {
 	// lost.
 	owned := s.deps.Shards.Serving()
 	image := s.deps.View.Newest()
-	jobs := s.jobs(ctx, image, owned)
+	jobs, listed := s.jobs(ctx, image, owned)
 	s.deps.OnPartitions(jobs)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetTasks(jobs)
+	s.listedShards = listed
 	for i := range jobs {
 		j := &jobs[i]
 		j.task = s.tasks[j.Partition]
 		if j.task == nil {
 			j.task = &task{}
 			s.tasks[j.Partition] = j.task
+		}
+		j.task.listed = nil
+		if j.view != nil && !j.task.Measured() {
+			j.task.listed = new(keeper.Lag)
+			j.task.listed.CountRemote(j.view)
 		}
 		j.task.Topic = j.Topic
 	}
@@ -247,8 +257,8 @@ func awaited(image *metadata.Image, j Job, now time.Time) bool {
 }
 
 // jobs are all partitions that the owned shards manage: those of tiered topics, and those that have something remote.
-func (s *Scheduler) jobs(ctx context.Context, image *metadata.Image, owned map[int32]metashards.Shard) []Job {
-	var jobs []Job
+// listed are the shards that have answered.
+func (s *Scheduler) jobs(ctx context.Context, image *metadata.Image, owned map[int32]metashards.Shard) (jobs []Job, listed []int32) {
 	seen := map[kafka.TopicIDPartition]bool{}
 	add := func(p kafka.TopicIDPartition, topic string) {
 		number, ok := metashards.NumberOf(image, p)
@@ -266,23 +276,24 @@ func (s *Scheduler) jobs(ctx context.Context, image *metadata.Image, owned map[i
 			add(kafka.TopicIDPartition{TopicID: topic.ID, Partition: int32(i)}, name)
 		}
 	}
-	suspected := map[kafka.TopicIDPartition]bool{}
-	for _, o := range owned {
+	stored := map[kafka.TopicIDPartition]*remotestate.View{}
+	for number, o := range owned {
 		views, err := o.List(ctx)
 		if err != nil {
 			continue // it is ending, or loads again
 		}
+		listed = append(listed, number)
 		for _, v := range views {
 			add(v.Partition, v.Topic)
-			if len(v.Suspects) > 0 {
-				suspected[v.Partition] = true
-			}
+			stored[v.Partition] = v
 		}
 	}
 	for i := range jobs {
-		jobs[i].HasSuspects = suspected[jobs[i].Partition]
+		j := &jobs[i]
+		j.view = stored[j.Partition]
+		j.HasSuspects = j.view != nil && len(j.view.Suspects) > 0
 	}
-	return jobs
+	return jobs, listed
 }
 
 // runPass runs one pass and schedules the next.

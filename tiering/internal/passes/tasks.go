@@ -35,6 +35,8 @@ type task struct {
 	// changed says that the topic, its configs or the leader have changed since the pass in progress began.
 	changed  bool
 	measured time.Time
+	// listed counts what the shard has of the partition, until that is measured. It is nil for nothing.
+	listed *keeper.Lag
 }
 
 // Of returns the progress of a partition; it is zero if this instance does not manage that.
@@ -58,6 +60,21 @@ func (s *Scheduler) All() iter.Seq2[kafka.TopicIDPartition, Progress] {
 			}
 		}
 	}
+}
+
+// Stored visits the counts of each partition's remote segments, and returns the shards whose partitions those are. It does not wait
+// for a first pass, which can be far back in the queue. It holds the mutex, as All does.
+func (s *Scheduler) Stored(visit func(topic string, counted *keeper.Lag)) (shards []int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.tasks {
+		if t.Measured() {
+			visit(t.Topic, &t.Lag)
+		} else if t.listed != nil {
+			visit(t.Topic, t.listed)
+		}
+	}
+	return s.listedShards
 }
 
 // Len returns the number of managed partitions.

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/clusterview"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/openstore"
@@ -146,12 +147,12 @@ func (s *Reporter) storeFailure() string {
 
 // RemoteSizes lists the size of each partition's remote segments, including those that wait for deletion. With recovery points
 // those wait for a day, so they are left out: deleting must free a tenant's room.
-func (s *Reporter) RemoteSizes(add func(topic string, bytes int64)) {
-	for _, t := range s.deps.Passes.All() {
+func (s *Reporter) RemoteSizes(add func(topic string, bytes int64)) (shards []int32) {
+	return s.deps.Passes.Stored(func(topic string, counted *keeper.Lag) {
 		if s.deps.Settings.KeepsPoints() {
-			add(t.Topic, t.Lag.RemoteBytes)
+			add(topic, counted.RemoteBytes)
 		} else {
-			add(t.Topic, t.Lag.SizeBytes)
+			add(topic, counted.SizeBytes)
 		}
-	}
+	})
 }
