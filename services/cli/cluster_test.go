@@ -97,7 +97,8 @@ func TestSettingsWithoutEffect(t *testing.T) {
 func TestPlaygroundWarnsOfSettings(t *testing.T) {
 	t.Parallel()
 	// A file in place of its directory ends the playground before any process starts.
-	got := testkit.NewShell(t, "").Run("echo log.dirs=elsewhere > file && chancery playground --data file --config file --secure --tenants " +
+	got := testkit.NewShell(t, "").Run("printf 'log.dirs=elsewhere\\nconsole.listeners=https://:1\\n' > file && " +
+		"chancery playground --data file --config file --secure --tenants --set console.listener.names=TENANTS " +
 		"--set num.partitions=2 --set remote.log.storage.system.enable=true --set rsm.config.bucket=b")
 	if strings.Count(got, "ignoring a setting") != 2 || !strings.Contains(got, "key=log.dirs") || !strings.Contains(got, "nothing goes to the bucket") {
 		t.Errorf("got %s, want warnings about log.dirs and the bucket, and no others", got)
