@@ -160,8 +160,10 @@ addEventListener("submit", (event) => {
   if (method === "dialog" || event.submitter?.getAttribute("name") === "download") return;
   root.classList.add("loading");
   if (method !== "post") return;
-  if (event.timeStamp - submitted < requestTimeoutMs) event.preventDefault();
-  else submitted = event.timeStamp;
+  if (event.timeStamp - submitted < requestTimeoutMs) return event.preventDefault();
+  submitted = event.timeStamp;
+  // This page may itself be the answer to a form. Back must open its address, or the browser would ask to send that form again.
+  history.replaceState(history.state, "");
 });
 addEventListener("pagehide", () => {
   submitted = -Infinity;

@@ -41,6 +41,8 @@ scenario("reset a group with a preview, and undo it", async (page) => {
   await click(page, "Undo");
   await shows(page, "Lag in records10");
   await page.locator(".legend b", { hasText: /^10$/ }).waitFor();
+  await page.goBack();
+  await page.getByRole("button", { name: "Preview" }).waitFor();
 });
 
 scenario("send a record after correcting a mistake, then follow the topic", async (page) => {
