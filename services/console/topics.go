@@ -16,6 +16,7 @@ import (
 
 func topics(r *request) (*page, error) {
 	hot := loadReport(r, report.HotPartitions, report.Query{})
+	shared := r.loadShared()
 	all, err := r.admin.Topics(r.Context())
 	r.loading.Wait()
 	if err != nil && all == nil {
@@ -51,8 +52,19 @@ func topics(r *request) (*page, error) {
 	}
 	return &page{Template: "topics", Title: "Topics", Data: fields{
 		"Table": t, "Count": len(all), "Largest": most, "Rates": rates, "Hot": hot, "HotIncomplete": lacks(hot), "Missing": missing,
-		"Err": cmp.Or(err, weighErr),
+		"Err": cmp.Or(err, weighErr, shared.Err), "Shared": shared.Value,
 	}}, nil
+}
+
+// loadShared finds the topics that other tenants share with the user's. The reports of traffic leave those out.
+func (r *request) loadShared() *panel[map[string]bool] {
+	if r.tenant == "" {
+		return new(panel[map[string]bool])
+	}
+	return load(r, func(admin *kafkaadmin.Admin) (map[string]bool, error) {
+		names, err := admin.SharedTopics(r.Context())
+		return lists.Index(names, func(name string) (string, bool) { return name, true }), err
+	})
 }
 
 // weigh returns the sizes or record counts of all topics, if the order depends on them. Measuring both takes too long for that.
@@ -103,6 +115,7 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	lag := loadReport(r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
 	p.Data["Blockers"] = r.loadBlockers(t.Name)
 	hot := loadReport(r, report.HotPartitions, q)
+	shared := r.loadShared()
 	p.Data["Retention"] = load(r, func(admin *kafkaadmin.Admin) ([]string, error) {
 		configs, err := admin.Configs(r.Context(), kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: q.Topics[0]})
 		if err != nil {
@@ -117,7 +130,8 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	p.Data["Lag"] = lag
 	p.Data["LagIncomplete"] = lacks(lag)
 	p.Data["UnknownLag"] = unknownLagOf(lag.Value.Rows)
-	p.Data["HotIncomplete"] = lacks(hot)
+	p.Data["IsShared"] = shared.Value[t.Name]
+	p.Data["HotIncomplete"] = lacks(hot) || shared.Err != nil || shared.Value[t.Name]
 	type row struct {
 		kafkaadmin.Partition
 		BytesInPerSecond, Records float64

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -101,4 +102,21 @@ func TestATenantsPageShowsWhatItHasLost(t *testing.T) {
 	adminPort.post("/tenants/beta/create?listeners=OLD&principals=User:alice").want(200)
 	adminPort.post("/tenants/beta/alter?listeners=&principals=").want(200)
 	visit(t, c.url, nil).get("/tenants?name=beta").want(200, "closed=true", "Former principals", "User:alice", "Former listeners", "OLD")
+}
+
+func TestTheTrafficOfASharedTopicIsUnknownToItsReader(t *testing.T) {
+	slots.Parallel(t)
+	page := "http://" + testkit.FreeAddress(t)
+	c := start(t, properties{
+		"listeners": "PLAINTEXT://" + testkit.FreeAddress(t) + ",ACME://" + testkit.FreeAddress(t), "tenant.listener.names": "ACME",
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT", "console.listeners": page, "console.listener.names": "ACME",
+	})
+	testkit.CreateTenant(t, c.Admin, "acme", "listeners=ACME")
+	testkit.CreateTenant(t, c.Admin, "globex")
+	c.Run("topics create @globex/feed @acme/own")
+	c.Run("tenants share @globex/feed --with acme")
+	v := visit(t, page, nil)
+	v.get("/topics").want(200, "feed shared 1 1 – –", "own 1 1 0 B/s 0 B/s")
+	v.get("/topics/feed").want(200, "only that tenant sees its traffic", "!0 B/s")
+	v.get("/topics/own").want(200, "0 B/s", "!only that tenant")
 }
