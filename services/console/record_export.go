@@ -73,11 +73,15 @@ func exportRecords(r *request) (*page, error) {
 		}
 	}
 	const advice = "Narrow the range or the filter, or use chancery consume -o json, which has no limit."
-	progress, err := r.scan(q, func(found *browse.Record) error {
+	// The oldest record is first whatever the page shows, so that an import keeps each partition's order.
+	type line struct{ from, to int }
+	titleBytes := file.Len()
+	lines, progress, err := browse.ScanMerged(r.Context(), r.kafka, r.limited(q), func(found *browse.Record) (line, error) {
+		from := file.Len()
 		if err := write(r.Context(), found); err != nil || file.Len() <= maxExportBytes {
-			return err
+			return line{from, file.Len()}, err
 		}
-		return refuse(http.StatusUnprocessableEntity, "Nothing was exported: the file would be larger than %s. %s", formatBytes(maxExportBytes), advice)
+		return line{}, refuse(http.StatusUnprocessableEntity, "Nothing was exported: the file would be larger than %s. %s", formatBytes(maxExportBytes), advice)
 	})
 	switch {
 	case err != nil:
@@ -90,7 +94,11 @@ func exportRecords(r *request) (*page, error) {
 	case progress.Deleted > 0:
 		return nil, refuse(http.StatusConflict, "Nothing was exported: the range has lost %s to deletion in the meantime. Search again.", plural(progress.Deleted, "offset"))
 	}
-	return &page{fileName: topic + "." + format, file: file.Bytes()}, nil
+	merged := append(make([]byte, 0, file.Len()), file.Bytes()[:titleBytes]...)
+	for _, l := range lines {
+		merged = append(merged, file.Bytes()[l.from:l.to]...)
+	}
+	return &page{fileName: topic + "." + format, file: merged}, nil
 }
 
 // sheet writes records as CSV for a spreadsheet.

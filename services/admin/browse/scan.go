@@ -107,6 +107,8 @@ type scan struct {
 	busy bool
 	// table is nil unless the query has TableBytes.
 	table *keyTable
+	// latestMs has the latest time that each partition has had. It is nil unless the scan is merged.
+	latestMs map[int32]int64
 }
 
 // Scan calls emit for each record that matches, in offset order within each partition. A record shares memory with its whole
@@ -355,6 +357,7 @@ func (s *scan) offer(ctx context.Context, raw *kgo.Record, judge *outcomes) erro
 	if err := s.limit(ctx); err != nil {
 		return err
 	}
+	s.noteTime(raw)
 	r := NewRecord(raw, s.Registry).With(s.Decoders)
 	if s.table != nil && !s.table.supersede(raw) {
 		s.Scanned++
@@ -409,7 +412,8 @@ func (s *scan) stuck(f *kafkaadmin.Fetched, span *Span) error {
 		if f.Err != nil {
 			return f.Err
 		}
-		return fmt.Errorf("partition %q: no records at offset %d for %v, though it ends at %d", f.Name(), span.Next, s.Patience, span.End)
+		return fmt.Errorf("partition %q: no records at offset %d for %v, though it ends at %d: a quota may hold them back, or the "+
+			"object store if they are tiered", f.Name(), span.Next, s.Patience, span.End)
 	}
 	return nil
 }
