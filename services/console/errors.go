@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -59,7 +60,7 @@ func statusOf(err error) int {
 		return r.status
 	}
 	if r, ok := errors.AsType[*browse.RefusalError](err); ok {
-		return r.Status
+		return registryStatus(r)
 	}
 	switch code := codeOf(err); {
 	case err == nil:
@@ -74,6 +75,14 @@ func statusOf(err error) int {
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusUnprocessableEntity
+}
+
+// registryStatus tells an outage from a bug in the console: a registry answers 500 while its topic cannot be read.
+func registryStatus(r *browse.RefusalError) int {
+	if r.Status == http.StatusInternalServerError {
+		return http.StatusServiceUnavailable
+	}
+	return r.Status
 }
 
 // explain words an error for the page.
@@ -91,7 +100,12 @@ func explain(err error) string {
 	return capitalize(clip(err.Error(), 2000))
 }
 
+// capitalize leaves a text that begins with a name, such as orders:0 or retention.ms, as it is.
 func capitalize(text string) string {
+	word, _, _ := strings.Cut(text, " ")
+	if strings.ContainsAny(strings.TrimRight(word, ".:"), "._:=/") {
+		return text
+	}
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + text[size:]
 }

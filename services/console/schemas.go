@@ -24,7 +24,8 @@ func (r *request) builtInRegistry() *browse.Registry {
 	if transport == nil {
 		return nil
 	}
-	registry, _ := browse.NewRegistry(browse.RegistryConfig{URL: "http://this-gateway", Transport: transport, BuiltIn: r.tenant == ""}) // It is valid.
+	config := browse.RegistryConfig{URL: "http://this-gateway", Transport: transport, BuiltIn: r.tenant == "", Impatient: true}
+	registry, _ := browse.NewRegistry(config) // It is valid.
 	return registry
 }
 

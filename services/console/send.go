@@ -91,11 +91,16 @@ func (r *request) newFit(topic *replay.Destination) *replay.Fit {
 
 // checkFit refuses a record that does not fit its topic. If it may still do what was meant, the form offers to send it anyway.
 func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Record, known ...replay.Misfit) error {
+	// Without the right, the record goes on to the gateway, whose refusal is in the audit log.
+	mayWrite := r.topicRights(topic.Topic).Write
+	if _, err := r.admin.Admitted(r.Context(), kafkaadmin.Writing, topic.Topic); err != nil && mayWrite {
+		return err
+	}
 	if trouble := topic.Check(record, r.now); trouble != "" {
 		return badInput("Nothing was sent. The record %s.", topic.Explain(trouble))
 	}
 	anyway := r.PostForm.Has("anyway")
-	if anyway && record.Value != nil || !r.topicRights(topic.Topic).Write {
+	if anyway && record.Value != nil || !mayWrite {
 		return nil
 	}
 	fit := r.newFit(topic)

@@ -221,7 +221,13 @@ func Unmarshal(text string) (value any, err error) {
 	}
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
-	if err := decoder.Decode(&value); err != nil {
+	// The end of a text is no end of a connection, so those errors are not wrapped.
+	switch err := decoder.Decode(&value); {
+	case errors.Is(err, io.EOF):
+		return nil, errors.New("expected JSON, and this is empty")
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return nil, errors.New("expected JSON: it ends before its last bracket or quote")
+	case err != nil:
 		return nil, fmt.Errorf("expected JSON: %w", err)
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {

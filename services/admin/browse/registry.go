@@ -50,6 +50,8 @@ type RegistryConfig struct {
 	Transport http.RoundTripper
 	// BuiltIn means that it is the cluster's own registry, which also leads to those of the tenants.
 	BuiltIn bool
+	// Impatient makes no request wait until the registry's topic is back, as suits a page that can be reloaded.
+	Impatient bool
 }
 
 // Registry decodes and encodes Avro, Protobuf and JSON Schema records. It is safe for concurrent use; nil decodes by look alone.
@@ -106,6 +108,9 @@ func NewRegistry(c RegistryConfig) (*Registry, error) {
 	}
 	client, err := newClient(registryTimeout)
 	patient, _ := newClient(max(registryTimeout, patientTimeout/time.Duration(len(urls)))) // It can fail only like the first.
+	if c.Impatient {
+		patient = client
+	}
 	return &Registry{
 		client: client, patient: patient, host: strings.Join(hosts, ", "), settings: c,
 		schemas: map[schemaID]cachedSchema{}, tenants: map[tenant.Prefix]*Registry{},

@@ -31,7 +31,8 @@ func TestMirrors(t *testing.T) {
 	source := c.mirror()
 	v.get("/mirrors").want(200, "payments old mirroring 2", "Link old", "connected", "payments|<b>", source.Bootstrap)
 	v.get("/mirrors/other").want(404, "not a mirror")
-	v.post("/topics/payments/send", "value", "x").want(422, "POLICY_VIOLATION")
+	v.post("/topics/payments/send", "value", "x").want(422, "read-only mirror of link old")
+	v.post("/topics/payments/send").want(422, "read-only mirror of link old", "!Send anyway")
 
 	pause := v.get("/mirrors/payments").form()
 	stale := v.get("/mirrors/payments").form()

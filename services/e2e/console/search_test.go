@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -54,6 +55,22 @@ func TestSearchAndFollow(t *testing.T) {
 		slices.Reverse(backward)
 		if !slices.Equal(got, places) || !slices.Equal(backward, places) {
 			t.Errorf("got %v, and backward %v; want the order of time", got, backward)
+		}
+	})
+	t.Run("an export is merged like its search", func(t *testing.T) {
+		var unordered []*kgo.Record
+		for i := range 90 {
+			at := began.Add(time.Duration(i+i*i%23) * time.Second)
+			unordered = append(unordered, &kgo.Record{Partition: int32(i % 4), Value: []byte([]string{"hay", "needle", "needle"}[i%3]), Timestamp: at})
+		}
+		c.topic("unordered", 4, unordered...)
+		v := visit(t, c.url, nil)
+		page := v.get("/topics/unordered/records?q=needle").want(200, "60 records found")
+		for _, export := range slices.Concat(page.links("JSON lines"), page.links("CSV")) {
+			found := regexp.MustCompile(`(?m)(?:^unordered,|"partition":)(\d+),(?:"offset":)?(\d+)`).FindAllStringSubmatch(v.get(export).body, -1)
+			if got := lists.Map(found, func(m []string) string { return m[1] + "/" + m[2] }); !slices.Equal(got, page.rows()) {
+				t.Errorf("%s has %v, want the page's %v", export, got, page.rows())
+			}
 		}
 	})
 	t.Run("aborted records and markers are passed over", func(t *testing.T) {
@@ -175,6 +192,11 @@ func TestSentRecordsFitTheirTopic(t *testing.T) {
 	}
 
 	v.post("/topics/users/send", "value", `{"id":7}`, "value-format", "schema").want(200, "Sent")
+	for _, topic := range []string{"users", "orders"} {
+		v.post("/topics/"+topic+"/send", "value", `{"id":7`, "value-format", "schema").want(422, "does not fit", "!may have been made")
+	}
+	v.post("/topics/users/send", "value-format", "schema").want(422, "this is empty")
+	v.get("/topics/users/records/0/9").want(404, "users:0 has no record")
 	const resend = "/topics/users/records/0/0/resend"
 	v.post(resend, "to", "named").want(409, "Nothing was sent", "does not fit the schema named-value", "Send anyway")
 	v.post(resend, "to", "orders").want(409, "does not fit the schema orders-value")
