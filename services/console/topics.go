@@ -131,7 +131,8 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	p.Data["LagIncomplete"] = lacks(lag)
 	p.Data["UnknownLag"] = unknownLagOf(lag.Value.Rows)
 	p.Data["IsShared"] = shared.Value[t.Name]
-	p.Data["HotIncomplete"] = lacks(hot) || shared.Err != nil || shared.Value[t.Name]
+	p.Data["HotIncomplete"] = lacks(hot) || shared.Value[t.Name]
+	p.Data["SharedErr"] = shared.Err
 	type row struct {
 		kafkaadmin.Partition
 		BytesInPerSecond, Records float64
