@@ -33,3 +33,22 @@ func TestOfTwoCopiersTheLaterContactCounts(t *testing.T) {
 		t.Errorf("got %+v, want instance 2, the image's stop and the link's ending", got)
 	}
 }
+
+func TestALevelCopyOfTheLastReleaseIsOutdatedOnceItsSourceIsSilent(t *testing.T) {
+	for _, c := range []struct {
+		linkError string
+		reported  report.Copy
+		want      bool
+	}{
+		{"timed out", report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 25_000}, true},
+		{"no right to read the groups", report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 300}, false},
+		{"no right to read the groups", report.Copy{EndOffset: 1, SourceEnd: 5, LagMs: 25_000}, false},
+		{"", report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 25_000}, false},
+	} {
+		rows := []report.Mirror{{Topic: mirror.Topic{Link: "old", State: mirror.Mirroring}, Copies: make([]report.Copy, 1)}}
+		addProgress(rows, []report.Mirror{{Copies: []report.Copy{c.reported}}}, []report.MirrorLink{{Link: mirror.Link{Name: "old"}, Error: c.linkError}})
+		if got := rows[0].Copies[0].Outdated; got != c.want {
+			t.Errorf("%+v with the link's error %q: got %t, want %t", c.reported, c.linkError, got, c.want)
+		}
+	}
+}
