@@ -188,6 +188,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
 	g.reports.Controller = deps.Controller
 	g.reports.WrongClocks = deps.WrongClocks
+	g.reports.Listeners = g.ListenerSetups
 	if deps.Peers != nil {
 		g.reports.Reaches = deps.Peers.Reaches
 	}

@@ -18,7 +18,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/ports"
 	"chancery.example/chancery.git/services/testkit/s3"
@@ -238,6 +240,22 @@ func (s *site) findsTheControllersWithoutAGateway() {
 	s.awaitProbe("11", 9640, "was a voter")
 	s.want(join, `^The controller is a voter`)
 	s.awaitProbe("11", 9640, "ok")
+}
+
+func TestOneProcessAnnouncesTheEndOfItsCertificate(t *testing.T) {
+	t.Parallel()
+	dir := certs.Dir(t.TempDir())
+	check(t, dir.Issue(certs.Options{Validity: time.Hour}))
+	open := testkit.FreeAddress(t)
+	properties := testkit.CommandProperties()
+	properties["listeners"] = "PLAINTEXT://" + open + ",SSL://" + testkit.FreeAddress(t)
+	properties["ssl.keystore.location"] = dir.Listener()
+	testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	shell := testkit.NewShell(t, open)
+	shell.MustRun("chancery topics create orders")
+	for _, line := range []string{"chancery diagnose", "chancery diagnose --topic orders"} {
+		wantOutput(t, shell, line, `(?s)1 certificate will expire soon.*listener SSL.*Replace the file.*exit status 3`)
+	}
 }
 
 func TestAClosedConnectionSuggestsTheLoadBalancer(t *testing.T) {

@@ -117,6 +117,10 @@ func processes(_ context.Context, r request) (report.Result[report.Process], err
 		if p.Kind == report.NodeKind {
 			rows[i].Drain = drainOf(image, p.ID)
 		}
+		// 'chancery all' declares nothing, but its certificates end too.
+		if !p.Described && p.Kind == metadata.Gateway.String() && p.ID == r.from.GatewayID && r.from.Listeners != nil {
+			rows[i].Listeners = r.from.Listeners()
+		}
 	}
 	return report.Result[report.Process]{Rows: rows}, nil
 }

@@ -42,7 +42,7 @@ func checkOwnAddresses(f *facts, c *findings) {
 	for _, p := range f.running(gatewayKind) {
 		for _, l := range p.Listeners {
 			key := [2]string{l.Name, l.Address}
-			if seen[key] && !l.IsOwn {
+			if seen[key] && !l.IsOwn && p.Described {
 				balancers[l.Name] = l.Address
 			}
 			seen[key] = true

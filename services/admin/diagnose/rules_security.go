@@ -43,7 +43,7 @@ func checkListeners(f *facts, c *findings) {
 	for _, p := range f.running(gatewayKind) {
 		for _, l := range p.Listeners {
 			switch {
-			case l.IsLocal:
+			case l.IsLocal, !p.Described:
 			case !l.Authenticates:
 				c.add(finding, "", "%s: listener %s admits anonymous clients", processText(p), plain(l.Name))
 			case l.CertificateExpiry.IsZero():

@@ -26,7 +26,7 @@ type Process struct {
 	ID     int32  `json:"id"`
 	Fenced bool   `json:"fenced"`
 	// Described is false in `chancery all`, and if the process or the active controller is older than 1.0. Its setup then has at most
-	// the machine, the version and the zone.
+	// the machine, the version and the zone. The gateway that answers adds its own listeners, without IsOwn and IsLocal.
 	Described bool `json:"described"`
 	Setup
 	// Drain is set for a storage node that is leaving, from release 1.1 on.

@@ -40,6 +40,8 @@ type Gatherer struct {
 	Schemas SchemaRegistries
 	// WrongClocks, if set, returns the clocks that disagree with the cluster.
 	WrongClocks func() []report.Disagreement
+	// Listeners, if set, describes the gateway's own.
+	Listeners func() []report.ListenerSetup
 }
 
 // Gather asks all unfenced instances of a service at once, and concatenates their rows.
