@@ -268,12 +268,10 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 
 // forgetTenants has the shards delete what deleted tenants have left. They also look for that periodically.
 func (s *Server) forgetTenants(delta *metadata.Delta, image *metadata.Image) {
-	for r := range delta.Configs() {
-		if r.Type == metadata.ResourcePast && r.Name == metadata.DeletedTenants {
-			s.groups.Tell(&group.NewImage{Image: image, DeletedTenants: true})
-			s.transactions.Tell(&txn.LookForOverdue{At: s.deps.Clock.Now()})
-			s.shareStates.Tell(sharestore.TopicsDeleted{})
-		}
+	if delta.ChangesPast(metadata.DeletedTenants) {
+		s.groups.Tell(&group.NewImage{Image: image, DeletedTenants: true})
+		s.transactions.Tell(&txn.LookForOverdue{At: s.deps.Clock.Now()})
+		s.shareStates.Tell(sharestore.TopicsDeleted{})
 	}
 }
 

@@ -46,7 +46,7 @@ func (w *world) takeOver() (expiring int64) {
 
 func TestOnlyARecordOfItsDeletionDeletesATopic(t *testing.T) {
 	onRecord := &metarecord.ConfigRecord{
-		ResourceType: int8(metadata.ResourcePast), ResourceName: metadata.DeletedTopics, Name: tieredID.String(), Value: new("1"),
+		ResourceType: int8(metadata.ResourcePast), ResourceName: metadata.DeletedTopics.Resource().Name, Name: tieredID.String(), Value: new("1"),
 	}
 	removal := &metarecord.RemoveTopicRecord{TopicID: tieredID}
 	for want, records := range map[string][]metarecord.Record{

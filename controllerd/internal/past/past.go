@@ -3,7 +3,6 @@ package past
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -18,27 +17,39 @@ func Record(p tenant.Prefix, key string, value *string) metarecord.Record {
 	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourcePast), ResourceName: metadata.PastOf(p), Name: key, Value: value}
 }
 
-// List is a resource whose keys are names, and whose values are the times at which they were added.
-type List struct {
-	Kind  metadata.ResourceType
-	Name  string
-	Limit int
-}
-
-// Add returns the records that add names to the list, and drop its oldest beyond the limit.
-func (l List) Add(image *metadata.Image, now time.Time, names ...string) (records []metarecord.Record) {
-	set := func(id string, value *string) {
-		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(l.Kind), ResourceName: l.Name, Name: id, Value: value})
-	}
-	listed := image.Config(l.Kind, l.Name)
-	if excess := min(len(listed)+len(names)-l.Limit, len(listed)); excess > 0 {
-		byAge := func(a, b string) int { return cmp.Or(cmp.Compare(listed[a], listed[b]), cmp.Compare(a, b)) }
-		for _, id := range slices.SortedFunc(maps.Keys(listed), byAge)[:excess] {
-			set(id, nil)
-		}
+// Add returns the records that add names to a list, and drop its oldest beyond metadata.MaxPastNames.
+func Add(image *metadata.Image, l metadata.PastList, now time.Time, names ...string) (records []metarecord.Record) {
+	for _, old := range oldest(image, l, image.PastCount(l)+len(names)-metadata.MaxPastNames) {
+		records = append(records, l.Record(old.name, nil))
 	}
 	for _, name := range names {
-		set(name, new(strconv.FormatInt(now.UnixMilli(), 10)))
+		records = append(records, l.Record(name, new(strconv.FormatInt(now.UnixMilli(), 10))))
 	}
 	return records
+}
+
+type entry struct{ name, timeMs string }
+
+func byAge(a, b entry) int {
+	if a.timeMs != b.timeMs {
+		return cmp.Compare(a.timeMs, b.timeMs)
+	}
+	return cmp.Compare(a.name, b.name)
+}
+
+// oldest returns up to count entries, in one pass. It runs on the controller's loop, where to sort a full list would take 10 ms.
+func oldest(image *metadata.Image, l metadata.PastList, count int) (found []entry) {
+	if count <= 0 {
+		return nil
+	}
+	for name, timeMs := range image.Past(l) {
+		e := entry{name, timeMs}
+		if len(found) == count && byAge(e, found[count-1]) > 0 {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(found, e, byAge)
+		found = slices.Insert(found, at, e)
+		found = found[:min(len(found), count)]
+	}
+	return found
 }

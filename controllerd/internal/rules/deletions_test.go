@@ -96,7 +96,7 @@ func TestADeletedTenantTakesAllItsOwnAndNothingElse(t *testing.T) {
 		t.Errorf("got the records\n%q\nwant\n%q", slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
 	}
 	for topic := range w.m.Image().Topics() {
-		if w.m.Image().Config(metadata.ResourcePast, metadata.DeletedTopics)[topic.ID.String()] != "" {
+		if w.m.Image().PastTime(metadata.DeletedTopics, topic.ID.String()) != "" {
 			t.Errorf("a deletion of %s is on record, want none", topic.Name)
 		}
 	}

@@ -264,7 +264,7 @@ func TestAMirrorTakesNoIDThatTheClusterHasUsed(t *testing.T) {
 			t.Errorf("the mirror of %s has the same id, or does not remember it", used)
 		}
 	}
-	if got := len(w.m.image.Config(metadata.ResourceMirror, mirror.UsedIDsResource)); got != 1 {
+	if got := w.m.image.PastCount(metadata.UsedTopicIDs); got != 1 {
 		t.Errorf("%d ids are listed, want only the mirror's", got)
 	}
 }
@@ -273,13 +273,13 @@ func TestTheListOfUsedIDsIsBounded(t *testing.T) {
 	w := newWorld(t, nil)
 	w.apply(Decision{Records: w.m.retire([]uuid.UUID{sourceID})})
 	w.advance(time.Second)
-	ids := make([]uuid.UUID, maxUsedIDs)
+	ids := make([]uuid.UUID, metadata.MaxPastNames)
 	for i := range ids {
 		ids[i] = uuid.UUID{1, byte(i), byte(i >> 8)}
 	}
 	w.apply(Decision{Records: w.m.retire(ids)})
-	if got := len(w.m.image.Config(metadata.ResourceMirror, mirror.UsedIDsResource)); got != maxUsedIDs || w.m.hasUsedTopicID(sourceID) {
-		t.Errorf("got %d ids, want %d without the oldest", got, maxUsedIDs)
+	if got := w.m.image.PastCount(metadata.UsedTopicIDs); got != metadata.MaxPastNames || w.m.hasUsedTopicID(sourceID) {
+		t.Errorf("got %d ids, want %d without the oldest", got, metadata.MaxPastNames)
 	}
 	if w.m.image.Mirrors() != nil {
 		t.Error("the list makes a cluster without links look like one with them")

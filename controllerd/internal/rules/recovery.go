@@ -27,9 +27,6 @@ import (
 
 // This file has the rules for recovery points: a cluster that begins from one, topics that are filled from one, and purges.
 
-// maxPurges bounds the purges on record. The store has its own marks, so an old one is needed only until it is carried out.
-const maxPurges = 10_000
-
 func recoveryRecord(resource, key string, value *string) metarecord.Record {
 	return &metarecord.ConfigRecord{ResourceType: recovery.ResourceType, ResourceName: resource, Name: key, Value: value}
 }
@@ -152,8 +149,7 @@ func (m *Manager) purge(name string) ([]metarecord.Record, error) {
 		return nil, err
 	}
 	m.logger.Warn("purging deleted topics from the recovery points, as a request asks", "name", name)
-	purges := past.List{Kind: metadata.ResourceRecovery, Name: recovery.PurgesResource, Limit: maxPurges}
-	return purges.Add(m.image, m.now, name), nil
+	return past.Add(m.image, metadata.Purges, m.now, name), nil
 }
 
 func errRestoring(topic string) error {

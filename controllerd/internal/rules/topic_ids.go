@@ -17,11 +17,7 @@ import (
 // The ids that the cluster generates end in a checksum of its cluster id, so it recognizes them without a list. It lists only the
 // others when they are deleted: those of mirrors, of topics that were taken over, and of topics from older releases.
 
-const (
-	idChecksumAt = 12
-	// maxUsedIDs bounds that list. The oldest are forgotten, whose leftovers have had the longest time to be removed.
-	maxUsedIDs = 10_000
-)
+const idChecksumAt = 12
 
 func (m *Manager) newTopicID() uuid.UUID { return m.withChecksum(m.newID()) }
 
@@ -31,7 +27,7 @@ func (m *Manager) withChecksum(id uuid.UUID) uuid.UUID {
 }
 
 func (m *Manager) hasUsedTopicID(id uuid.UUID) bool {
-	_, listed := m.image.Config(metadata.ResourceMirror, mirror.UsedIDsResource)[id.String()]
+	listed := m.image.PastTime(metadata.UsedTopicIDs, id.String()) != ""
 	return listed || id == m.withChecksum(id) || m.image.Topic(id) != nil || m.image.Mirrors().Topic(id) != nil
 }
 
@@ -44,10 +40,9 @@ func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
 			foreign = append(foreign, id)
 		}
 	}
-	used := past.List{Kind: metadata.ResourceMirror, Name: mirror.UsedIDsResource, Limit: maxUsedIDs}
-	deleted := past.List{Kind: metadata.ResourcePast, Name: metadata.DeletedTopics, Limit: metadata.MaxDeletedTopics}
-	return slices.Concat(records, shares.EndAll(m.image, ids),
-		used.Add(m.image, m.now, idStrings(foreign)...), deleted.Add(m.image, m.now, idStrings(ids)...))
+	used := past.Add(m.image, metadata.UsedTopicIDs, m.now, idStrings(foreign)...)
+	deleted := past.Add(m.image, metadata.DeletedTopics, m.now, idStrings(ids)...)
+	return slices.Concat(records, shares.EndAll(m.image, ids), used, deleted)
 }
 
 func idStrings(ids []uuid.UUID) []string {

@@ -234,8 +234,7 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) (records []meta
 			records = append(records, undo)
 		}
 	}
-	deletedTenants := past.List{Kind: metadata.ResourcePast, Name: metadata.DeletedTenants, Limit: metadata.MaxDeletedTenants}
-	listed := deletedTenants.Add(at.Image, at.Now, string(t.Prefix))
+	listed := past.Add(at.Image, metadata.DeletedTenants, at.Now, string(t.Prefix))
 	return slices.Concat(records, at.Retire(deleted), listed, claims), nil
 }
 

@@ -104,8 +104,7 @@ func (at *Rules) revoke(users []string) (records []metarecord.Record) {
 		}
 	}
 	at.Logger.Info("revoking users", "users", len(users), "tokens", len(records))
-	revoked := past.List{Kind: metadata.ResourcePast, Name: metadata.RevokedUsers, Limit: metadata.MaxRevokedUsers}
-	return append(records, revoked.Add(at.Image, at.Now, keys...)...)
+	return append(records, past.Add(at.Image, metadata.RevokedUsers, at.Now, keys...)...)
 }
 
 // handOverKey holds, in the past of a user's tenant, the pairDigest of the credentials that were handed over as one password.

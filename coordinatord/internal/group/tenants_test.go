@@ -63,7 +63,7 @@ func TestOnlyARecordedDeletionTakesATenantsGroups(t *testing.T) {
 	if len(w.m.groups) != 6 {
 		t.Fatalf("got %v, want 6 groups", w.m.groups)
 	}
-	w.tellConfig(metadata.ResourcePast, metadata.DeletedTenants, string(acme), "1")
+	w.tellConfig(metadata.ResourcePast, metadata.DeletedTenants.Resource().Name, string(acme), "1")
 	w.After(3 * time.Second)
 	for _, m := range []*Machine{w.m, w.replay()} {
 		if got := slices.Sorted(maps.Keys(m.groups)); !slices.Equal(got, kept) || m.offsets.Len() != len(kept) {

@@ -30,6 +30,8 @@ type Delta struct {
 	scram   shardMapEditor[ScramID, *metarecord.UserScramCredentialRecord]
 	tokens  shardMapEditor[string, *metarecord.DelegationTokenRecord]
 	quotas  shardMapEditor[QuotaEntity, map[string]float64]
+	// past has an editor for each list that a record has named.
+	past [pastListCount]*shardMapEditor[string, string]
 
 	// The small maps of next are copied on first write.
 	ownsShards, ownsFeatures bool

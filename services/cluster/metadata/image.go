@@ -216,6 +216,9 @@ type Reader interface {
 	Config(t ResourceType, name string) map[string]string
 	// ConfigResources are the names of the resources of a type that have dynamic configs, sorted.
 	ConfigResources(t ResourceType) []string
+	// PastTime returns when a name was added to a list; empty if it is not there. Past returns all, in no order.
+	PastTime(l PastList, name string) string
+	Past(l PastList) iter.Seq2[string, string]
 	// FeatureLevel is the finalized level of a feature, 0 when it is off.
 	FeatureLevel(name string) int16
 	Features() map[string]int16

@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"slices"
 	"strconv"
 	"sync"
 
@@ -12,14 +11,7 @@ import (
 // That an image lacks a topic does not show that the topic was deleted: the metadata may come from an older backup. So the
 // metadata keeps a record of its deletions, and of its last restore.
 
-const (
-	// DeletedTopics is the resource of type ResourcePast that has the id of each deleted topic, with the time of the deletion.
-	DeletedTopics = "deleted-topics"
-	// MaxDeletedTopics is how many of them are remembered.
-	MaxDeletedTopics = 10_000
-
-	lastRestore, restoreEpochKey = "restore", "epoch"
-)
+const lastRestore, restoreEpochKey = "restore", "epoch"
 
 // RestoreEpoch returns the epoch to which the last restore has raised all leader and shard epochs; 0 if none is on record.
 func RestoreEpoch(image Reader) int32 {
@@ -55,11 +47,11 @@ func (d *Deletions) Note(delta *Delta) {
 			d.order = append(d.order, c.Old.ID)
 		}
 	}
-	excess := max(0, len(d.order)-MaxDeletedTopics)
+	excess := max(0, len(d.order)-MaxPastNames)
 	for _, id := range d.order[:excess] {
 		delete(d.seen, id)
 	}
-	d.order = slices.Delete(d.order, 0, excess)
+	d.order = d.order[excess:]
 }
 
 // Has reports whether a topic is known to have been deleted.
@@ -69,5 +61,5 @@ func (d *Deletions) Has(image Reader, id uuid.UUID) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.seen[id] || image.Config(ResourcePast, DeletedTopics)[id.String()] != ""
+	return d.seen[id] || image.PastTime(DeletedTopics, id.String()) != ""
 }

@@ -25,16 +25,9 @@ func WasSuspended(image Reader, name string, now time.Time, period time.Duration
 	return t.Suspension != "" || err == nil && now.Sub(time.UnixMilli(resumedMs)) < period
 }
 
-const (
-	// DeletedTenants is the resource of type ResourcePast that has the prefix of each deleted tenant, with the time of the deletion.
-	DeletedTenants = "deleted-tenants"
-	// MaxDeletedTenants is how many of them are remembered.
-	MaxDeletedTenants = 10_000
-)
-
 // OfDeletedTenant reports whether a stored name belongs to a tenant whose deletion is on record. That the image lacks the tenant is
 // not enough: the metadata may come from an older backup.
 func OfDeletedTenant(image Reader, name string) bool {
 	p := tenant.PrefixOf(name)
-	return p != "" && image.Tenants().Get(p) == nil && image.Config(ResourcePast, DeletedTenants)[string(p)] != ""
+	return p != "" && image.Tenants().Get(p) == nil && image.PastTime(DeletedTenants, string(p)) != ""
 }

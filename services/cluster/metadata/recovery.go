@@ -33,8 +33,8 @@ func ActiveLinks(image Reader) []*mirror.Link {
 // IsPurged reports whether a topic was deleted before a purge of its name or its tenant. A deletion that is not on record is an old one,
 // or happened with the cluster's restore, if the topic is newer than the restored point.
 func IsPurged(image Reader, name string, id uuid.UUID) bool {
-	purges := image.Config(ResourceRecovery, recovery.PurgesResource)
-	purgedMs := max(purges[name], purges[string(tenant.PrefixOf(name))]) // The times have equally many digits.
+	// The times have equally many digits.
+	purgedMs := max(image.PastTime(Purges, name), image.PastTime(Purges, string(tenant.PrefixOf(name))))
 	return purgedMs != "" && image.Topic(id) == nil &&
-		cmp.Or(image.Config(ResourcePast, DeletedTopics)[id.String()], strconv.FormatInt(ClusterRestore(image).SinceMs, 10)) <= purgedMs
+		cmp.Or(image.PastTime(DeletedTopics, id.String()), strconv.FormatInt(ClusterRestore(image).SinceMs, 10)) <= purgedMs
 }

@@ -23,7 +23,7 @@ func (d *Delta) replay(r metarecord.Record) error {
 	case *metarecord.ClearElrRecord:
 		return d.replayClearElr(r)
 	case *metarecord.ConfigRecord:
-		setEntry(&d.configs, ConfigResource{ResourceType(r.ResourceType), r.ResourceName}, r.Name, r.Value)
+		d.replayConfig(r)
 	case *metarecord.FeatureLevelRecord:
 		d.replayFeatureLevel(r)
 	case *metarecord.ProducerIDsRecord:

@@ -120,3 +120,11 @@ func setEntry[K comparable, V any](e *shardMapEditor[K, map[string]V], k K, name
 		e.remove(k)
 	}
 }
+
+// sameEntries compares two maps. It takes constant time if they are one version, or differ in size.
+func sameEntries[K, V comparable](a, b shardMap[K, V]) bool {
+	if a.size != b.size || a.size == 0 || a.shards == b.shards {
+		return a.size == b.size
+	}
+	return slices.EqualFunc(a.shards[:], b.shards[:], maps.Equal)
+}

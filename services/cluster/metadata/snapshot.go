@@ -102,12 +102,16 @@ func (p *Partition) Record(topic uuid.UUID, partition int32) *metarecord.Partiti
 }
 
 func (i *Image) configRecords(emit func(metarecord.Record)) {
-	resources := sortedKeys(i.configs, func(a, b ConfigResource) int {
-		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
-	})
-
+	resources := slices.Clone(pastResources[:])
+	for r := range i.configs.all() {
+		resources = append(resources, r)
+	}
+	slices.SortFunc(resources, func(a, b ConfigResource) int { return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name)) })
 	for _, r := range resources {
 		config := i.Config(r.Type, r.Name)
+		if l := slices.Index(pastResources[:], r); l >= 0 {
+			config = maps.Collect(i.past[l].all())
+		}
 		for _, name := range slices.Sorted(maps.Keys(config)) {
 			value := config[name]
 			record := &metarecord.ConfigRecord{ResourceType: int8(r.Type), ResourceName: r.Name, Name: name, Value: &value}

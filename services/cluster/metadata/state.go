@@ -66,6 +66,7 @@ type Image struct {
 	scram   shardMap[ScramID, *metarecord.UserScramCredentialRecord]
 	tokens  shardMap[string, *metarecord.DelegationTokenRecord]
 	quotas  shardMap[QuotaEntity, map[string]float64]
+	past    [pastListCount]shardMap[string, string]
 	// aclIndex has the same ACLs as acls.
 	aclIndex *acl.Index
 	// tenants are parsed from the configs of ResourceTenant.

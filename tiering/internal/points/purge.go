@@ -13,7 +13,6 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/backup"
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -140,7 +139,7 @@ func (w *Writer) purge(ctx context.Context, after *Point, image *metadata.Image)
 	w.mu.Unlock()
 	var failure error
 	unfinished := map[string]*purge{}
-	for name, askedMs := range image.Config(metadata.ResourceRecovery, recovery.PurgesResource) {
+	for name, askedMs := range image.Past(metadata.Purges) {
 		key := purgeKey(name, askedMs)
 		if purged[key].Done {
 			continue
@@ -259,7 +258,7 @@ func (w *Writer) purgeRows(purged func(Topic) bool) (rows []report.RestorableTop
 			}
 		}
 	}
-	for name, askedMs := range w.Metadata.Image().Config(metadata.ResourceRecovery, recovery.PurgesResource) {
+	for name, askedMs := range w.Metadata.Image().Past(metadata.Purges) {
 		if key := purgeKey(name, askedMs); !w.purged[key].Done {
 			rows = append(rows, report.RestorableTopic{Topic: name, TopicID: uuid.Zero.String(), Failure: w.purges.left[key]})
 		}
