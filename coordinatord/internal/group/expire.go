@@ -12,6 +12,7 @@ import (
 func (m *Machine) expire(now time.Time, out *Effects) {
 	m.alarms.set(&m.expiry, now.Add(m.config.OffsetsRetentionCheckInterval))
 	m.alarms.set(&m.tenantRemoval, now) // A request that was on its way may have created a group since the deletion.
+	m.hashes.Prune(m.image)
 	if m.config.TimeInDoubt != nil && m.config.TimeInDoubt() {
 		return
 	}

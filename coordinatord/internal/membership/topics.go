@@ -2,6 +2,7 @@ package membership
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 	"unicode/utf16"
 
@@ -46,6 +47,11 @@ func (h *Hashes) Of(image metadata.Reader, names []string) int64 {
 		return 0
 	}
 	return int64(xxh3.Hash(b))
+}
+
+// Prune forgets the topics that have gone or changed. Of notices that only while a group names them.
+func (h *Hashes) Prune(image metadata.Reader) {
+	maps.DeleteFunc(h.known, func(name string, k knownHash) bool { return metadata.ReadableTopic(image, name) != k.topic })
 }
 
 // topicHash covers the id, the name, the number of partitions and the racks of their replicas.
