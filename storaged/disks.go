@@ -20,6 +20,8 @@ func (s *Server) collectDisks(to *telemetry.Scrape) {
 			int64(state.Probation.Seconds()), "log_directory", dir)
 		to.FloatGauge("chancery_storage_log_dir_busy_ratio", "Share of the last 20 s in which a log directory had an operation in progress.",
 			d.Watch().BusyRatio(), "log_directory", dir)
+		to.Gauge("chancery_storage_log_dir_writeback_pending_bytes", "Records that write-back has yet to hand to the disk. It grows while that falls behind.",
+			s.replicas.WriteBackBytes(d), "log_directory", dir)
 		collectScrubber(to, s.replicas.Scrubber(d), dir)
 	}
 }

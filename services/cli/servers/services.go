@@ -150,8 +150,9 @@ func run(c *cobra.Command, options app.Options, dir string) error {
 			return err
 		}
 	}
-	heaptuning.KeepHeapFloor()
-	app.FitMemory(target, settings, heaptuning.FollowMemoryLimit(c.Context(), logger))
+	limitBytes := heaptuning.FollowMemoryLimit(c.Context(), logger)
+	heaptuning.KeepHeapFloor(limitBytes)
+	app.FitMemory(target, settings, limitBytes)
 	options.Logger = logger
 	options.LogLevel = level
 	return app.Run(c.Context(), options, func(p *app.Process) {

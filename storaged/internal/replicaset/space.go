@@ -42,6 +42,9 @@ func (s *Set) newWriteBacks() map[*logdir.Dir]*writeback.Queue {
 	return queues
 }
 
+// WriteBackBytes returns what waits for the write-back of a log directory.
+func (s *Set) WriteBackBytes(d *logdir.Dir) int64 { return s.writeBacks[d].PendingBytes() }
+
 func never() bool { return false }
 
 // logDiskOf is diskOf for a replica's log. Its writes wait for space only while the replica is in service: not while it is being

@@ -7,6 +7,7 @@ package writeback
 import (
 	"container/list"
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,9 +20,13 @@ import (
 const (
 	// stepBytes is the least that is handed over, and the alignment of all that is.
 	stepBytes = 256 << 10
-	// windowBytes is the most that the disk gets before it has finished. A burst thus stays in the page cache, and not in the
+	// windowBytes is what the disk gets at first before it has finished. A burst thus stays in the page cache, and not in the
 	// device's queue, where a sync would wait behind it.
 	windowBytes = 2 << 20
+	// A disk that takes a full window within fastWindow gets twice as much, up to windowPerProcessor for each processor. A window takes at
+	// least a millisecond, so the smallest carries 2 GB/s at most, and many processors can append more.
+	fastWindow         = slowWindow / 2
+	windowPerProcessor = 1 << 20
 	// roundInterval lets a busy segment's steps gather for one call.
 	roundInterval = 100 * time.Millisecond
 	// A window that takes slowWindow has noticeably delayed the syncs behind it. They are then owed syncsShare times as long,
@@ -43,6 +48,8 @@ type Queue struct {
 	syncBegan atomic.Bool
 	// owedUntil is when syncs will have had the time that they are owed. Only the running round uses it.
 	owedUntil time.Time
+	// window is the present size of a window, which only the running round uses too.
+	window, maxWindow int64
 
 	// mu is never held during a call of the file system. It also guards each file's growth.
 	mu      sync.Mutex
@@ -60,7 +67,18 @@ type growth struct {
 
 // New returns a queue that works until the context ends. A call that blocks then is left behind.
 func New(ctx context.Context, fs vfs.FS, enabled func() bool) *Queue {
-	return &Queue{ctx: ctx, fs: fs, enabled: enabled}
+	return &Queue{ctx: ctx, fs: fs, enabled: enabled, window: windowBytes, maxWindow: int64(runtime.GOMAXPROCS(0)) * windowPerProcessor}
+}
+
+// PendingBytes returns what waits to be handed to the disk.
+func (q *Queue) PendingBytes() (bytes int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for e := q.waiting.Front(); e != nil; e = e.Next() {
+		g := e.Value.(*growth)
+		bytes += g.to - g.from
+	}
+	return bytes
 }
 
 // add queues the steps that a write has completed.
@@ -107,9 +125,25 @@ func (q *Queue) run() {
 		began := time.Now()
 		q.syncBegan.Store(false)
 		q.write(window)
-		if took := time.Since(began); q.syncBegan.Load() && took >= slowWindow {
+		took := time.Since(began)
+		q.resize(window, took)
+		if q.syncBegan.Load() && took >= slowWindow {
 			q.giveWay(took)
 		}
+	}
+}
+
+// resize keeps a window's time on the disk short of what would delay a sync.
+func (q *Queue) resize(written []vfs.Range, took time.Duration) {
+	var bytes int64
+	for _, r := range written {
+		bytes += r.Length
+	}
+	switch {
+	case took >= slowWindow:
+		q.window = max(q.window/2, windowBytes)
+	case took < fastWindow && bytes == q.window && 2*q.window <= q.maxWindow:
+		q.window *= 2
 	}
 }
 
@@ -122,11 +156,11 @@ func (q *Queue) giveWay(took time.Duration) {
 	}
 }
 
-// nextWindow takes up to windowBytes from the segments whose turn it is. An empty window ends the round.
+// nextWindow takes up to a window from the segments whose turn it is. An empty window ends the round.
 func (q *Queue) nextWindow() (window []vfs.Range) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for room := int64(windowBytes); room > 0 && q.waiting.Len() > 0 && q.enabled(); {
+	for room := q.window; room > 0 && q.waiting.Len() > 0 && q.enabled(); {
 		g := q.waiting.Remove(q.waiting.Front()).(*growth)
 		g.place = nil
 		length := min(g.to-g.from, room)

@@ -48,6 +48,7 @@ func onDisk(t *testing.T, test func(*disk)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &disk{FS: memfs.New(time.Now), t: t}
 		d.queue = New(t.Context(), d, func() bool { return !d.off.Load() })
+		d.queue.maxWindow = windowBytes
 		d.must(d.MkdirAll("/d", 0o755))
 		test(d)
 	})
@@ -115,6 +116,25 @@ func TestASlowPartitionIsLeftToTheKernel(t *testing.T) {
 		for range 120 {
 			d.grow(f, 8000)
 			d.want()
+		}
+	})
+}
+
+func TestAFastDiskGetsLargerWindows(t *testing.T) {
+	onDisk(t, func(d *disk) {
+		d.queue.maxWindow = 2 * windowBytes
+		d.create("/d/a", 49*stepBytes)
+		if got := d.queue.PendingBytes(); got != 48*stepBytes {
+			t.Errorf("got %d pending bytes, want %d", got, 48*stepBytes)
+		}
+		d.want(steps("/d/a", 0, 8), steps("/d/a", 8, 24), steps("/d/a", 24, 40), steps("/d/a", 40, 48))
+		d.mu.Lock()
+		d.writing = func(_ int, since time.Time) bool { return time.Since(since) < slowWindow }
+		d.mu.Unlock()
+		d.create("/d/b", 33*stepBytes)
+		d.want(steps("/d/b", 0, 16), steps("/d/b", 16, 24), steps("/d/b", 24, 32))
+		if got := d.queue.PendingBytes(); got != 0 {
+			t.Errorf("got %d pending bytes at the end, want none", got)
 		}
 	})
 }
