@@ -25,6 +25,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/controllerclient"
 	"chancery.example/chancery.git/services/rpc/coordinatorclient"
 	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/instances"
 	"chancery.example/chancery.git/services/rpc/peerwatch"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
@@ -159,6 +160,7 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 	zone := configdef.BrokerRack.Of(p.node)
 	p.crossZone = crosszone.New(crosszone.Config{Self: self, Zone: zone, Image: p.image, Usage: p.usage})
 	p.metrics.Register(p.crossZone.Collect)
+	rule := flows.RuleOf(p.node)
 	p.nodes = storageclient.New(storageclient.Config{
 		Self:      self,
 		CrossZone: p.crossZone,
@@ -166,17 +168,17 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 		Connect: func(id int32, address string) (storageclient.RemoteNode, error) {
 			return storagerpc.NewClient(address, storagerpc.ClientConfig{
 				Dialer: p.dialer.To(mtls.Storage).Instance(id), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
-				BulkConnections: configdef.GRPCBulkConnections.Of(p.node),
+				Flows: rule,
 			})
 		},
 	})
 	p.coordinators = coordinatorclient.New(instances.Config{Image: p.image, Await: p.follower.Await, Dialer: p.dialer.To(mtls.Coordinator)})
 	p.reports = reportrpc.NewClient(p.dialer)
 	p.tiers = tieringclient.New(tieringclient.Config{
-		Config: instances.Config{Image: p.image, Await: p.follower.Await, Dialer: p.dialer.To(mtls.Tiering)},
+		Config: instances.Config{Image: p.image, Await: p.follower.Await, Dialer: p.dialer.To(mtls.Tiering), Flows: rule},
 		Self:   self, Zone: zone, CrossZone: p.crossZone,
 	})
-	p.relay = tieringclient.NewRelay(instances.Config{Image: p.image, Dialer: p.dialer.To(mtls.Tiering)}, self, zone)
+	p.relay = tieringclient.NewRelay(instances.Config{Image: p.image, Dialer: p.dialer.To(mtls.Tiering), Flows: rule}, self, zone)
 	p.follower.Subscribe(metadata.PublisherFunc(func(_ context.Context, delta *metadata.Delta, image *metadata.Image) {
 		p.crossZone.Update(delta)
 		p.nodes.Update(image)

@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
@@ -46,8 +47,9 @@ type Handler struct {
 
 // New creates a handler. The meter counts the records for consumers in other zones; it may be nil.
 func New(g inbound.Gateway, gatewayID int32, sessions *fetchsession.Cache, tiering tieringclient.Reader, meter *crosszone.Meter) *Handler {
+	tails := &tail.Set{Storage: g.Storage, Flows: flows.RuleOf(g.Node)}
 	return &Handler{
-		Gateway: g, gatewayID: gatewayID, sessions: sessions, tails: &tail.Set{Storage: g.Storage}, tiering: tiering, crossZone: meter,
+		Gateway: g, gatewayID: gatewayID, sessions: sessions, tails: tails, tiering: tiering, crossZone: meter,
 		maxBytes: int32(configdef.FetchMaxBytes.Of(g.Node)), zone: configdef.BrokerRack.Of(g.Node), inZone: configdef.FetchInZoneEnable.Of(g.Node),
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/quota/pacer"
+	"chancery.example/chancery.git/services/rpc/flows"
 )
 
 const (
@@ -85,6 +86,8 @@ type world struct {
 	messages, bytes int
 	// bytesOut is the nodes' count of what consumers have read.
 	bytesOut int
+	// byteTime is how long each byte of records takes on its way.
+	byteTime time.Duration
 }
 
 func inWorld(t *testing.T, nodes int, test func(*testing.T, *world)) {
@@ -182,10 +185,14 @@ func (w *world) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.
 			w.polling[req.Session.ID] = res == nil && err == nil && len(req.Partitions) == 0
 		}
 		changed := w.changed
+		byteTime := w.byteTime
 		hung := w.hung && req.Session != nil
 		w.mu.Unlock()
 		if hung {
 			<-w.ctx.Done()
+		}
+		if res != nil {
+			time.Sleep(time.Duration(flows.Bytes(res)) * byteTime)
 		}
 		if res != nil || err != nil {
 			return res, err

@@ -49,7 +49,7 @@ type Reader struct {
 
 	// The remaining fields belong to the fetch, and need no lock.
 	cursors     map[kafka.TopicIDPartition]*cursor
-	subscribers map[Source]*subscriber
+	subscribers map[sessionKey]*subscriber
 	// stoppedAt is when the fetch ceased to wait for records.
 	began, stoppedAt, sweptAt time.Time
 	round, keptBytes          int64
@@ -62,7 +62,7 @@ func (set *Set) NewReader(ctx context.Context, account *memory.Account) *Reader 
 		account:     account,
 		wake:        make(chan struct{}, 1),
 		cursors:     map[kafka.TopicIDPartition]*cursor{},
-		subscribers: map[Source]*subscriber{},
+		subscribers: map[sessionKey]*subscriber{},
 	}
 	r.expiry = time.AfterFunc(idleTime, r.Close)
 	r.Begin()
@@ -151,8 +151,8 @@ func (r *Reader) drop(c *cursor) {
 	if sub.cursors > 0 {
 		return
 	}
-	if r.subscribers[s.source] == sub {
-		delete(r.subscribers, s.source)
+	if r.subscribers[s.sessionKey] == sub {
+		delete(r.subscribers, s.sessionKey)
 	}
 	r.set.leave(s)
 }
@@ -164,13 +164,16 @@ func (r *Reader) Follow(p *Position, leaderEpoch int32, res *storage.FetchPartit
 	if !ordinary {
 		return
 	}
-	sub := r.subscribers[p.Source]
 	key := p.key()
+	at := r.set.keyOf(p.Source, key)
+	sub := r.subscribers[at]
 	if sub == nil || sub.subscription.ended.Load() {
-		sub = &subscriber{reader: r, subscription: r.set.join(p.Source, r.account)}
-		r.subscribers[p.Source] = sub
+		sub = &subscriber{reader: r, subscription: r.set.join(at, r.account)}
+		r.subscribers[at] = sub
 	}
+	var uncountedBytes int64
 	if c := r.cursors[key]; c != nil && c.subscriber != sub {
+		uncountedBytes = c.takeUncounted(p.Source)
 		r.drop(c)
 	}
 	s := sub.subscription
@@ -180,6 +183,7 @@ func (r *Reader) Follow(p *Position, leaderEpoch int32, res *storage.FetchPartit
 		s.tails[key] = &tail{key: key, epoch: -1}
 	}
 	t := s.tails[key]
+	t.uncountedBytes += uncountedBytes
 	c := r.cursors[key]
 	if c == nil {
 		c = &cursor{subscriber: sub, tail: t}

@@ -3,7 +3,6 @@ package tail
 import (
 	"context"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,8 +12,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/rpc/crosszone"
+	"chancery.example/chancery.git/services/rpc/flows"
 )
 
 const (
@@ -31,67 +29,17 @@ const (
 	entryBytes = 16
 )
 
-// Source is what the readers of one subscription have in common.
-type Source struct {
-	Node      int32
-	Rack      string
-	Isolation int8
-	Tenant    tenant.Prefix
-}
-
-// Set is the subscriptions of a gateway. It is safe for concurrent use.
-type Set struct {
-	// Storage finds the storage node of an id.
-	Storage func(nodeID int32) (storage.Node, error)
-
-	mu            sync.Mutex
-	subscriptions map[Source]*subscription
-	checkers      map[int32]*checker
-}
-
-func (set *Set) join(source Source, reader *memory.Account) *subscription {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	s := set.subscriptions[source]
-	if s == nil || s.ended.Load() {
-		ctx, cancel := context.WithCancel(crosszone.WithReader(context.Background(), source.Tenant))
-		s = &subscription{
-			source: source, account: reader.OpenShared(), cancel: cancel, wake: make(chan struct{}, 1), checker: set.checkerOf(source.Node),
-			tails: map[kafka.TopicIDPartition]*tail{}, session: storage.FetchSession{ID: rand.Uint64() | 1},
-		}
-		s.overdue = time.AfterFunc(math.MaxInt64, s.end)
-		if set.subscriptions == nil {
-			set.subscriptions = map[Source]*subscription{}
-		}
-		set.subscriptions[source] = s
-		go s.run(ctx, set.Storage)
-	}
-	s.subscribers++
-	return s
-}
-
-func (set *Set) leave(s *subscription) {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	s.subscribers--
-	if s.subscribers > 0 {
-		return
-	}
-	if set.subscriptions[s.source] == s {
-		delete(set.subscriptions, s.source)
-	}
-	s.end()
-}
-
 // subscription polls a node in one session. It begins a poll only for a reader that waits, but the poll outlasts that reader's fetch.
 type subscription struct {
-	source  Source
-	checker *checker
-	account *memory.Account
-	cancel  context.CancelFunc
-	wake    chan struct{}
-	overdue *time.Timer
-	ended   atomic.Bool
+	sessionKey
+	group    *group
+	expected flows.Estimate
+	checker  *checker
+	account  *memory.Account
+	cancel   context.CancelFunc
+	wake     chan struct{}
+	overdue  *time.Timer
+	ended    atomic.Bool
 	// subscribers counts its readers; the set's mutex guards it.
 	subscribers int
 
@@ -170,7 +118,12 @@ func (s *subscription) poll(ctx context.Context, nodes func(int32) (storage.Node
 		s.end()
 		return false
 	}
+	s.expected.Note(flows.Bytes(res))
+	due := s.group.sessions.Note(s.flow, res, sentAt, time.Now())
 	s.take(res, sentAt)
+	if due {
+		s.handOver()
+	}
 	return true
 }
 
@@ -184,6 +137,7 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxBytes: s.account.ReserveFetch(pollBytes),
 		Isolation: s.source.Isolation, RackID: s.source.Rack, Session: new(s.session), AtEnd: true, WithholdAboveBytes: maxTailBytes,
+		ExpectedBytes: s.expected.Bytes(),
 	}
 	// A poll that a reader needs as a confirmation must not wait.
 	if len(s.asking) == 0 {
@@ -358,6 +312,17 @@ func (s *subscription) discard(t *tail, epoch int32) {
 	t.last = storage.NoDivergence
 	for _, c := range t.cursors {
 		s.evict(c)
+	}
+}
+
+// handOver discards the tails that belong to another flow. Their readers ask the node once, and then follow them there.
+func (s *subscription) handOver() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.tails {
+		if s.group.sessions.Of(t.key) != s.flow {
+			s.discard(t, t.epoch)
+		}
 	}
 }
 

@@ -30,3 +30,16 @@ func (r *Reader) TakeUnsent(p *Position) int64 {
 	c.tail.uncountedBytes += bytes
 	return bytes
 }
+
+// takeUncounted takes what a tail has yet to settle with its node, for a cursor that goes on in another subscription to a source.
+func (c *cursor) takeUncounted(source Source) (bytes int64) {
+	s := c.subscriber.subscription
+	if s.source != source {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bytes = c.tail.uncountedBytes
+	c.tail.uncountedBytes = 0
+	return bytes
+}

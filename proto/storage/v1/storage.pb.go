@@ -1031,8 +1031,8 @@ type FetchResultFrame struct {
 	Partitions []*FetchPartitionResult `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Confirms a consumer's session. A node that keeps none answers as if the fetch were sessionless.
 	InSession bool `protobuf:"varint,5,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`
-	// How long the node had a consumer's fetch before it began its last read, and whether a cancel had arrived by then. Releases before
-	// 0.7 set neither.
+	// How long the node had a fetch before it began its last read, and for a consumer whether a cancel had arrived by then. A follower
+	// gets neither from release 1.0.
 	WaitedUs    int64 `protobuf:"varint,6,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
 	Interrupted bool  `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	// Those of checked_sessions in which a fetch waits, and whose partitions have not changed since the fetch before it was read. Releases

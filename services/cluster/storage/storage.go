@@ -233,6 +233,8 @@ type FetchRequest struct {
 	Room Room
 	// AtEnd marks a fetch at the logs' ends, which must not queue behind reads of old records. It is not sent.
 	AtEnd bool
+	// ExpectedBytes is what such a fetch will probably bring. It is not sent.
+	ExpectedBytes int
 }
 
 // Room is the memory for the records of a fetch.
@@ -295,7 +297,7 @@ type FetchResult struct {
 	// InSession confirms that the node keeps a consumer's session.
 	InSession bool
 	// Waited and Interrupted tell a consumer how recent the result is at least: the node began to read it so long after the fetch had
-	// come, and after the fetch's context was cancelled. Releases before 0.7 set neither.
+	// come, and after the fetch's context was cancelled. A follower gets only Waited, and from release 1.0 neither.
 	Waited      time.Duration
 	Interrupted bool
 	// UnchangedSessions are those of CheckedSessions in which a fetch waits, and whose partitions have not changed since the fetch before

@@ -93,6 +93,10 @@ func startSite(l *life, name string) *site {
 		o.Coordinators = 2
 		o.Tiering = 2
 	}
+	if l.has(secure) {
+		// As between hosts under load, records are spread over several connections, although a life has few.
+		maps.Copy(o.Properties, map[string]string{"grpc.bulk.threshold.bytes": "1", "grpc.bulk.connections": "3", "fetch.file.passing.enable": "false"})
+	}
 	if l.has(mirrored) {
 		o.Mirroring = 1
 	}

@@ -193,6 +193,7 @@ const (
 	GroupStreamsTopologyDescriptionPluginClass           BrokerKey[string]   = "group.streams.topology.description.plugin.class"
 	GRPCAppendMemoryBytes                                BrokerKey[int64]    = "grpc.append.memory.bytes"
 	GRPCBulkConnections                                  BrokerKey[int]      = "grpc.bulk.connections"
+	GRPCBulkThresholdBytes                               BrokerKey[int]      = "grpc.bulk.threshold.bytes"
 	GRPCListeners                                        BrokerKey[[]string] = "grpc.listeners"
 	GRPCWindowBytes                                      BrokerKey[int]      = "grpc.window.bytes"
 	InitialBrokerRegistrationTimeoutMs                   MillisKey           = "initial.broker.registration.timeout.ms"

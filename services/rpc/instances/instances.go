@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
@@ -25,11 +26,18 @@ type Config struct {
 	// Await waits until the image has reached an offset.
 	Await  func(ctx context.Context, offset int64) error
 	Dialer *transport.Dialer
+	// Flows is for DialSpread.
+	Flows flows.Rule
 }
 
 // Dial creates a channel to one instance.
 func (c *Config) Dial(id int32, address string) (transport.Conn, error) {
 	return c.Dialer.Instance(id).Dial(address)
+}
+
+// DialSpread is Dial for a channel that carries records.
+func (c *Config) DialSpread(id int32, address string) (transport.Conn, error) {
+	return flows.Dial(c.Flows, func() (transport.Conn, error) { return c.Dial(id, address) })
 }
 
 // AwaitNewer waits for metadata newer than the offset, but no longer than the pause: the owner may have refused only

@@ -105,11 +105,7 @@ func (l *appendLane) sendNext(frame *appendFrame) bool {
 	}
 	stream, err := l.open()
 	if err != nil {
-		l.appender.mu.Lock()
-		queued := l.takeQueue()
-		l.appender.mu.Unlock()
-		l.appender.fail(l, queued, errcode.NotLeaderOrFollower, false)
-		return len(queued) > 0
+		return l.appender.failQueued(l)
 	}
 	if stream == nil {
 		return false
@@ -227,17 +223,25 @@ func (s *appendStream) receive() {
 	if s.lane.stream == s {
 		s.lane.stream = nil
 	}
+	answers := s.failLost(lost, err)
+	// A new stream must not bring the node what was queued behind the lost appends, since those may never have arrived.
+	answers = append(answers, a.fail(s.lane, s.lane.takeQueue(), errcode.NotLeaderOrFollower, false)...)
 	a.mu.Unlock()
 	s.sending.Unlock()
-	lifecycle.Wake(s.lane.wake) // Appends may be waiting for this stream's credit.
-	if status.Code(err) == codes.ResourceExhausted && len(lost) > 0 {
+	deliver(answers)
+}
+
+// failLost fails the appends that were in flight when the stream ended. It needs the appender's mutex.
+func (s *appendStream) failLost(lost []*part, cause error) (answers []answer) {
+	a := s.lane.appender
+	if status.Code(cause) == codes.ResourceExhausted && len(lost) > 0 {
 		// Only a batch that has a frame to itself can exceed the node's limit, and then the largest one does.
 		slices.SortFunc(lost, func(a, b *part) int { return b.bytes - a.bytes })
 		if lost[0].bytes > maxFrameBytes {
 			a.logger.Warn("a record batch exceeds the storage node's socket.request.max.bytes; set it as high as on the gateways", "bytes", lost[0].bytes)
-			a.fail(s.lane, lost[:1], errcode.MessageTooLarge, false)
+			answers = a.fail(s.lane, lost[:1], errcode.MessageTooLarge, false)
 			lost = lost[1:]
 		}
 	}
-	a.fail(s.lane, lost, errcode.NotLeaderOrFollower, true)
+	return append(answers, a.fail(s.lane, lost, errcode.NotLeaderOrFollower, true)...)
 }

@@ -2,6 +2,7 @@ package storagerpc
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,13 +10,15 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/rpc/flows"
 )
 
 // appender spreads appends over lanes while preserving per-partition order; the package comment says how. Its mutex guards all
 // its state and that of the lanes; nothing blocks while holding it, and callbacks run outside of it.
 type appender struct {
 	logger *slog.Logger
-	// lanes[0] is the small one; the others are for bulk.
+	rule   flows.Rule
+	// lanes[0] is the shared one; the others are for bulk.
 	lanes []*appendLane
 	// receivers are the receiving goroutines of all streams.
 	receivers sync.WaitGroup
@@ -23,16 +26,12 @@ type appender struct {
 	mu     sync.Mutex
 	closed bool
 	// pins has the partitions with unanswered appends.
-	pins map[kafka.TopicIDPartition]*pin
-}
-
-// pin ties a partition to a lane while it has unanswered appends there. Invariant: all of the partition's queued and in-flight
-// appends are on this lane; those in held are on none.
-type pin struct {
-	lane       *appendLane
-	unanswered int
-	// held lists later appends, in order, that move to a bulk lane once the earlier ones are answered.
-	held []*part
+	pins  map[kafka.TopicIDPartition]*pin
+	homes *flows.Homes
+	// bytes is the size of all unanswered appends, and smallBytes that of the small ones, on whatever lane.
+	bytes, smallBytes int
+	// routes is the buffer of route.
+	routes []*appendLane
 }
 
 // part is the portion of an append that goes to one lane, usually all of it.
@@ -40,6 +39,8 @@ type part struct {
 	req      *storage.AppendRequest
 	bytes    int
 	deadline time.Time
+	// small means that the whole append has at most bulkBytes.
+	small bool
 	// done receives the result of a whole append; split is set instead when this is only a part of one.
 	done  func(*storage.AppendResult)
 	split *splitAppend
@@ -60,8 +61,8 @@ type answer struct {
 	result *storage.AppendResult
 }
 
-func newAppender(lanes []*appendLane, logger *slog.Logger) *appender {
-	a := &appender{logger: logger, lanes: lanes, pins: map[kafka.TopicIDPartition]*pin{}}
+func newAppender(rule flows.Rule, lanes []*appendLane, logger *slog.Logger) *appender {
+	a := &appender{logger: logger, rule: rule, lanes: lanes, pins: map[kafka.TopicIDPartition]*pin{}, homes: flows.NewHomes(len(lanes) - 1)}
 	for _, lane := range lanes {
 		lane.start(a)
 	}
@@ -71,7 +72,8 @@ func newAppender(lanes []*appendLane, logger *slog.Logger) *appender {
 // submit takes ownership of an append.
 func (a *appender) submit(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	bytes := recordBytes(req)
-	deadline := time.Now().Add(time.Duration(max(0, req.TimeoutMs))*time.Millisecond + answerGrace)
+	now := time.Now()
+	deadline := now.Add(time.Duration(max(0, req.TimeoutMs))*time.Millisecond + answerGrace)
 	a.mu.Lock()
 	if a.closed {
 		a.mu.Unlock()
@@ -79,88 +81,51 @@ func (a *appender) submit(req *storage.AppendRequest, done func(*storage.AppendR
 		done(failed(req, errcode.NotLeaderOrFollower, false))
 		return
 	}
-	whole := &part{req: req, bytes: bytes, deadline: deadline, done: done}
-	if lane, together := a.commonLane(req, bytes); together && bytes <= maxWholeBytes {
-		a.send(lane, whole)
+	whole := &part{req: req, bytes: bytes, deadline: deadline, small: bytes <= bulkBytes, done: done}
+	routes := a.route(whole, now)
+	a.count(whole, 1)
+	if lane := a.commonLane(routes); lane != nil && bytes <= maxWholeBytes {
+		lane.enqueue(whole)
 	} else {
-		a.sendSplit(whole)
+		a.sendSplit(whole, routes)
 	}
 	a.mu.Unlock()
 }
 
-// commonLane finds the lane for all partitions of an append, if there is one.
-func (a *appender) commonLane(req *storage.AppendRequest, bytes int) (lane *appendLane, together bool) {
-	for i := range req.Partitions {
-		p := a.pins[keyOf(&req.Partitions[i])]
-		if p == nil {
-			continue
-		}
-		if a.mustHold(p, bytes) || lane != nil && lane != p.lane {
-			return nil, false
-		}
-		lane = p.lane
+// count adds a part to the unanswered bytes, or with -1 takes it off.
+func (a *appender) count(p *part, sign int) {
+	a.bytes += sign * p.bytes
+	if p.small {
+		a.smallBytes += sign * p.bytes
 	}
-	if lane == nil {
-		lane = a.freeLane(bytes)
-	}
-	return lane, true
 }
 
-// mustHold reports whether an append for a pinned partition has to wait for the partition to move: it is bulk and the partition
-// is on the small lane, or others are already waiting.
-func (a *appender) mustHold(p *pin, bytes int) bool {
-	return len(p.held) > 0 || bytes > bulkBytes && p.lane == a.lanes[0]
-}
-
-// freeLane chooses a lane for unpinned partitions: for bulk, the one with the fewest bytes on it.
-func (a *appender) freeLane(bytes int) *appendLane {
-	if bytes <= bulkBytes {
+// commonLane returns the lane of all partitions of an append; nil if there is none.
+func (a *appender) commonLane(routes []*appendLane) *appendLane {
+	if len(routes) == 0 {
 		return a.lanes[0]
 	}
-	best := a.lanes[1]
-	for _, lane := range a.lanes[2:] {
-		if lane.bytes < best.bytes {
-			best = lane
-		}
+	if slices.ContainsFunc(routes, func(lane *appendLane) bool { return lane != routes[0] }) {
+		return nil
 	}
-	return best
-}
-
-// send pins the partitions of a part to a lane and queues it there.
-func (a *appender) send(lane *appendLane, p *part) {
-	for i := range p.req.Partitions {
-		key := keyOf(&p.req.Partitions[i])
-		if pinned := a.pins[key]; pinned != nil {
-			pinned.unanswered++
-			continue
-		}
-		a.pins[key] = &pin{lane: lane, unanswered: 1}
-	}
-	lane.enqueue(p)
+	return routes[0]
 }
 
 // sendSplit splits an append and sends each partition on its lane.
-func (a *appender) sendSplit(whole *part) {
+func (a *appender) sendSplit(whole *part, routes []*appendLane) {
 	req := whole.req
 	split := &splitAppend{
 		result: &storage.AppendResult{Partitions: make([]storage.PartitionAppendResult, len(req.Partitions))},
 		done:   whole.done,
 	}
-	free := a.freeLane(whole.bytes)
 	indexes := map[*appendLane][]int{}
-	for i := range req.Partitions {
-		key := keyOf(&req.Partitions[i])
-		p := a.pins[key]
-		switch {
-		case p == nil:
-			a.pins[key] = &pin{lane: free, unanswered: 1}
-			indexes[free] = append(indexes[free], i)
-		case a.mustHold(p, whole.bytes):
-			p.held = append(p.held, split.part(whole, []int{i}))
-		default:
-			p.unanswered++
-			indexes[p.lane] = append(indexes[p.lane], i)
+	for i, lane := range routes {
+		if lane != nil {
+			indexes[lane] = append(indexes[lane], i)
+			continue
 		}
+		p := a.pins[keyOf(&req.Partitions[i])]
+		p.held = append(p.held, split.part(whole, []int{i}))
 	}
 	for lane, list := range indexes {
 		for len(list) > 0 {
@@ -191,15 +156,21 @@ func (s *splitAppend) part(whole *part, indexes []int) *part {
 		req.Partitions[j] = whole.req.Partitions[i]
 	}
 	s.waiting++
-	return &part{req: &req, bytes: recordBytes(&req), deadline: whole.deadline, split: s, indexes: indexes}
+	return &part{req: &req, bytes: recordBytes(&req), deadline: whole.deadline, small: whole.small, split: s, indexes: indexes}
 }
 
-// finish marks a part as answered, unpins its partitions, and returns the result for its sender, if it is complete.
-func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResult) (answer, bool) {
+// finish marks a part of a lane as answered, unpins its partitions, and returns the result for its sender, if it is complete.
+func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResult, now time.Time) (answer, bool) {
 	lane.bytes -= p.bytes
 	for i := range p.req.Partitions {
-		a.unpin(keyOf(&p.req.Partitions[i]))
+		a.unpin(keyOf(&p.req.Partitions[i]), now)
 	}
+	return a.settle(p, result)
+}
+
+// settle returns the result for the sender of a part, if it is complete.
+func (a *appender) settle(p *part, result *storage.AppendResult) (answer, bool) {
+	a.count(p, -1)
 	if p.split == nil {
 		return answer{done: p.done, result: result}, true
 	}
@@ -210,29 +181,10 @@ func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResul
 	return answer{done: p.split.done, result: p.split.result}, p.split.waiting == 0
 }
 
-// unpin records an answer for a partition. With the last one the appends that were held move to a bulk lane.
-func (a *appender) unpin(key kafka.TopicIDPartition) {
-	p := a.pins[key]
-	p.unanswered--
-	if p.unanswered > 0 {
-		return
-	}
-	if len(p.held) == 0 {
-		delete(a.pins, key)
-		return
-	}
-	held := p.held
-	p.held = nil
-	p.lane = a.freeLane(bulkBytes + 1)
-	p.unanswered = len(held)
-	for _, h := range held {
-		p.lane.enqueue(h)
-	}
-}
-
 // answered handles the node's results from a lane.
 func (a *appender) answered(s *appendStream, frame *appendResultFrame) {
 	answers := make([]answer, 0, 64)
+	now := time.Now()
 	a.mu.Lock()
 	if s.lacksCredit() {
 		lifecycle.Wake(s.lane.wake)
@@ -247,7 +199,7 @@ func (a *appender) answered(s *appendStream, frame *appendResultFrame) {
 		if len(r.result.Partitions) != len(p.req.Partitions) {
 			r.result = failed(p.req, errcode.UnknownServerError, true)
 		}
-		if done, ok := a.finish(s.lane, p, r.result); ok {
+		if done, ok := a.finish(s.lane, p, r.result, now); ok {
 			answers = append(answers, done)
 		}
 	}
@@ -255,18 +207,46 @@ func (a *appender) answered(s *appendStream, frame *appendResultFrame) {
 	deliver(answers)
 }
 
-// fail fails parts that the node will never answer.
-func (a *appender) fail(lane *appendLane, parts []*part, code errcode.Code, outcomeUnknown bool) {
-	answers := make([]answer, 0, len(parts))
-	a.mu.Lock()
+// fail fails parts of a lane that the node will never answer, and returns the results to deliver. It needs the mutex.
+//
+// What is held behind them fails too, as unsent. It would otherwise go to another lane, and overtake the sender's next attempt.
+func (a *appender) fail(lane *appendLane, parts []*part, code errcode.Code, outcomeUnknown bool) (answers []answer) {
+	now := time.Now()
 	for _, p := range parts {
+		held := a.takeHeld(p)
 		releaseRecords(p.req)
-		if done, ok := a.finish(lane, p, failed(p.req, code, outcomeUnknown)); ok {
+		if done, ok := a.finish(lane, p, failed(p.req, code, outcomeUnknown), now); ok {
 			answers = append(answers, done)
 		}
+		for _, h := range held {
+			releaseRecords(h.req)
+			if done, ok := a.settle(h, failed(h.req, errcode.NotLeaderOrFollower, false)); ok {
+				answers = append(answers, done)
+			}
+		}
 	}
+	return answers
+}
+
+// takeHeld ends the moves of a part's partitions, and returns what they held.
+func (a *appender) takeHeld(p *part) (held []*part) {
+	for i := range p.req.Partitions {
+		pinned := a.pins[keyOf(&p.req.Partitions[i])]
+		held = append(held, pinned.held...)
+		pinned.next = nil
+		pinned.held = nil
+	}
+	return held
+}
+
+// failQueued fails all that a lane has not sent, and reports whether there was anything.
+func (a *appender) failQueued(lane *appendLane) bool {
+	a.mu.Lock()
+	queued := lane.takeQueue()
+	answers := a.fail(lane, queued, errcode.NotLeaderOrFollower, false)
 	a.mu.Unlock()
 	deliver(answers)
+	return len(queued) > 0
 }
 
 func deliver(answers []answer) {
@@ -287,13 +267,13 @@ func (a *appender) expire(now time.Time) {
 				overdue = overdue || now.After(p.deadline)
 			}
 		}
-		stale := lane.takeStale(now)
+		answers := a.fail(lane, lane.takeStale(now), errcode.RequestTimedOut, false)
 		a.mu.Unlock()
 		if overdue {
 			a.logger.Warn("storage node timed out; resetting the stream")
 			stream.cancel()
 		}
-		a.fail(lane, stale, errcode.RequestTimedOut, false)
+		deliver(answers)
 	}
 }
 
@@ -306,19 +286,8 @@ func (a *appender) close() {
 		<-lane.ended
 	}
 	a.receivers.Wait()
-	for {
-		// Answers move held appends to other lanes, so drain the queues until they stay empty.
-		idle := true
-		for _, lane := range a.lanes {
-			a.mu.Lock()
-			queued := lane.takeQueue()
-			a.mu.Unlock()
-			idle = idle && len(queued) == 0
-			a.fail(lane, queued, errcode.NotLeaderOrFollower, false)
-		}
-		if idle {
-			return
-		}
+	for _, lane := range a.lanes {
+		a.failQueued(lane)
 	}
 }
 

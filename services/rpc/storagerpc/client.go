@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
@@ -41,8 +41,7 @@ type ClientConfig struct {
 	Dialer Dialer
 	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
 	Identity *mtls.Identity
-	// BulkConnections is how many connections carry requests above 64 KiB; 0 follows the cores.
-	BulkConnections int
+	Flows    flows.Rule
 	// Descriptors limits the segment files that a node on the same host passes; nil means no limit.
 	Descriptors *fdbudget.Budget
 	Logger      *slog.Logger
@@ -50,16 +49,20 @@ type ClientConfig struct {
 
 // Client is a storage node in another process.
 type Client struct {
-	config  ClientConfig
+	config ClientConfig
+	// conns has the shared connection and those for bulk, and then as many for the logs' ends.
 	conns   []transport.Conn
 	control storagev1.StorageClient
 	// small is for small, frequent calls, which share a stream.
-	small   storagev1.StorageClient
-	appends *appender
-	// fetches has the small lane, the bulk lanes, and the lane for the logs' ends.
-	fetches  []*fetchLane
-	nextBulk atomic.Uint32
-	address  string
+	small storagev1.StorageClient
+	// segments spreads the calls that read whole segments.
+	segments *flows.Channel
+	appends  *appender
+	// fetches has a lane for each connection. The loads are those of its two halves.
+	fetches             []*fetchLane
+	bulkLoads, endLoads *flows.Loads
+	ends                flows.Meter
+	address             string
 	// files is the channel for open files; nil when there is none, as with a node on another machine.
 	files atomic.Pointer[fileChannel]
 
@@ -72,32 +75,30 @@ var _ storage.Node = (*Client)(nil)
 
 // NewClient creates a client of the node at an address; it connects when it is first needed.
 func NewClient(address string, config ClientConfig) (*Client, error) {
-	if config.BulkConnections == 0 {
-		// One goroutine copies and encrypts all that a connection sends.
-		config.BulkConnections = min(max(runtime.GOMAXPROCS(0)/4, 2), 8)
+	dial := func() (transport.Conn, error) { return config.Dialer.DialData(address) }
+	first, err := dial()
+	if err != nil {
+		return nil, err
 	}
+	bulk := config.Flows.Count()
 	ctx, stop := context.WithCancel(context.Background())
-	c := &Client{config: config, address: address, stop: stop, stopped: make(chan struct{})}
-	var lanes []*appendLane
-	for range 2 + config.BulkConnections {
-		conn, err := config.Dialer.DialData(address)
-		if err != nil {
-			stop()
-			return nil, errors.Join(err, c.closeConns())
-		}
-		if len(c.conns) == 0 {
-			shared := transport.Multiplexed(conn)
-			c.conns = append(c.conns, shared)
-			c.control = storagev1.NewStorageClient(conn)
-			c.small = storagev1.NewStorageClient(shared)
-		} else {
-			c.conns = append(c.conns, conn)
-		}
-		rpc := storagev1.NewStorageClient(conn)
-		lanes = append(lanes, newAppendLane(ctx, rpc))
-		c.fetches = append(c.fetches, newFetchLane(ctx, rpc, c.channel))
+	c := &Client{
+		config: config, address: address, stop: stop, stopped: make(chan struct{}),
+		bulkLoads: flows.NewLoads(config.Flows), endLoads: flows.NewLoads(config.Flows), ends: flows.Meter{Rule: config.Flows},
 	}
-	c.appends = newAppender(lanes[:len(lanes)-1], config.Logger.With("node", address))
+	c.conns = append([]transport.Conn{transport.Multiplexed(first)}, transport.Lazy(1+2*bulk, dial)...)
+	c.control = storagev1.NewStorageClient(first)
+	c.small = storagev1.NewStorageClient(c.conns[0])
+	c.segments = flows.NewChannel(config.Flows, first, c.conns[1:1+bulk])
+	var lanes []*appendLane
+	for i, conn := range c.conns {
+		rpc := storagev1.NewStorageClient(conn)
+		c.fetches = append(c.fetches, newFetchLane(ctx, rpc, c.channel))
+		if i <= bulk {
+			lanes = append(lanes, newAppendLane(ctx, rpc))
+		}
+	}
+	c.appends = newAppender(config.Flows, lanes, config.Logger.With("node", address))
 	go c.watch(ctx)
 	return c, nil
 }
@@ -147,11 +148,13 @@ func (c *Client) closeConns() error {
 	return errors.Join(errs...)
 }
 
-// watch expires requests that the node has left unanswered for too long.
+// watch expires requests that the node has left unanswered for too long, and reviews where the appends go.
 func (c *Client) watch(ctx context.Context) {
 	defer close(c.stopped)
 	for lifecycle.Sleep(ctx, watchInterval) == nil {
-		c.appends.expire(time.Now())
+		now := time.Now()
+		c.appends.expire(now)
+		c.appends.review(now)
 	}
 }
 
@@ -163,13 +166,33 @@ func (c *Client) Append(req *storage.AppendRequest, done func(*storage.AppendRes
 
 // Fetch reads from the node.
 func (c *Client) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
-	lane := c.fetches[0]
-	if req.AtEnd {
-		lane = c.fetches[len(c.fetches)-1]
-	} else if req.MaxBytes > bulkBytes {
-		lane = c.fetches[1+c.nextBulk.Add(1)%uint32(c.config.BulkConnections)]
+	switch {
+	case req.AtEnd:
+		return c.fetchAtEnd(ctx, req)
+	case req.MaxBytes <= bulkBytes:
+		return c.fetches[0].fetch(ctx, req)
 	}
-	return lane.fetch(ctx, req)
+	// A limit says little about what will come, so all fetches of a chunk or more count alike.
+	bytes := min(int(req.MaxBytes), chunkBytes)
+	lane := c.bulkLoads.BeginBulk(bytes)
+	defer c.bulkLoads.End(lane, bytes)
+	return c.fetches[lane].fetch(ctx, req)
+}
+
+// fetchAtEnd uses the second half of the connections, so that a new record never queues behind a backlog.
+func (c *Client) fetchAtEnd(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
+	bytes := 0
+	if c.ends.Spreads() {
+		bytes = req.ExpectedBytes
+	}
+	lane := c.endLoads.Begin(bytes)
+	defer c.endLoads.End(lane, bytes)
+	sentAt := time.Now()
+	res, err := c.fetches[len(c.fetches)/2+lane].fetch(ctx, req)
+	if err == nil {
+		c.ends.Note(res, sentAt, time.Now())
+	}
+	return res, err
 }
 
 // ListOffsets implements storage.Node.
@@ -209,7 +232,7 @@ func (c *Client) DescribeSegment(ctx context.Context, req *storagev1.DescribeSeg
 
 // ReadSegment implements storage.Node.
 func (c *Client) ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error) {
-	return c.control.ReadSegment(ctx, req)
+	return storagev1.NewStorageClient(c.segments).ReadSegment(ctx, req, flows.Carrying(int(req.GetLength())))
 }
 
 // HoldLogs implements storage.Node.
@@ -219,7 +242,12 @@ func (c *Client) HoldLogs(ctx context.Context, req *storagev1.HoldLogsRequest) (
 
 // ReadHeld implements storage.Node.
 func (c *Client) ReadHeld(ctx context.Context, req *storagev1.ReadHeldRequest) (*storagev1.ReadHeldResponse, error) {
-	return c.control.ReadHeld(ctx, req)
+	resp := &storagev1.ReadHeldResponse{}
+	reading := flows.Reading(int(req.GetMaxBytes()), func() int { return len(resp.GetRecords()) })
+	if err := c.segments.Invoke(ctx, storagev1.Storage_ReadHeld_FullMethodName, req, resp, reading); err != nil {
+		return nil, err
+	}
+	return resp, nil
 }
 
 // ReadIntact implements storage.Node.

@@ -7,9 +7,9 @@
 //
 // # Connections
 //
-// A Client has one connection for small requests and the lookups, and a few for bulk (requests above 64 KiB). Each has one
-// Append stream and one Fetch stream, opened when first needed. Small requests can queue behind bulk ones only
-// in the node itself. One more connection carries only the fetches at the logs' ends.
+// A Client has one shared connection for small requests and the lookups, and a few for bulk. Each has one Append stream and one
+// Fetch stream, opened when first needed. Requests above 64 KiB never take the shared one, and package flows has the rule for the
+// rest. A second such group of connections carries only the fetches at the logs' ends.
 //
 // A client reads its streams at once, but a node may stop reading appends. So it gives each Append stream credit, out of one bound.
 //
@@ -18,13 +18,13 @@
 // Appends that name the same partition reach the node in the order of the calls. On one stream order is preserved, so it is
 // enough that a partition is never on two streams at once. Each partition with unanswered appends is pinned to the stream they
 // are on, and later ones follow them. When none is left unanswered the next append may go anywhere, since an answer means that
-// the node has processed the append. When a bulk append arrives for a partition that is pinned to the small stream, it and
-// those behind it wait until the small ones are answered, and then move to a bulk stream together; so a busy producer does not
-// stay on the small stream forever. An append of several partitions is split where they are pinned to different streams.
+// the node has processed the append. When an append belongs on another stream than its partition's, it and those behind it
+// wait until the earlier ones are answered, and then move together (append_routes.go). An append of several partitions is split
+// where they are on different streams. The node takes no part in this, so it holds with a node of any release.
 //
-// When a stream breaks, its pending appends are reported with OutcomeUnknown; the node may still apply them after what is sent
-// next on another stream, as Kafka's brokers may after a lost connection. Idempotent producers are protected from that by their
-// sequence numbers.
+// When a stream breaks, its appends in flight are reported with OutcomeUnknown, and all that wait behind them fail as unsent. The node
+// may still apply the former after what is sent next, as Kafka's brokers may after a lost connection. Idempotent producers are
+// protected from that by their sequence numbers.
 //
 // # Files
 //

@@ -9,10 +9,11 @@ import (
 )
 
 func TestLoansAreBoundedAndComeBack(t *testing.T) {
-	for _, size := range []int{70, 600 << 10, maxLoanBytes} {
-		l := &lender{Pool: transport.NewDebugPool()}
+	const limitBytes = 16 << 20
+	for _, size := range []int{70, 600 << 10, limitBytes / 4} {
+		l := &lender{Pool: transport.NewDebugPool(), limitBytes: limitBytes}
 		var parts mem.BufferSlice
-		for range maxLentBytes / transport.BufferBytes(size) {
+		for range limitBytes / transport.BufferBytes(size) {
 			loan, _ := l.Lend(size)
 			parts = append(parts, loan.Slice(0, 61))
 			loan.Free()
@@ -23,6 +24,14 @@ func TestLoansAreBoundedAndComeBack(t *testing.T) {
 		parts.Free()
 		if l.lentBytes.Load() != 0 || l.Outstanding() != 0 {
 			t.Errorf("loans of %d bytes: %d bytes in %d buffers have not come back", size, l.lentBytes.Load(), l.Outstanding())
+		}
+	}
+}
+
+func TestLoansFollowTheMachine(t *testing.T) {
+	for _, c := range []struct{ processors, appendMiB, wantMiB int64 }{{1, 256, 16}, {2, 256, 16}, {16, 256, 128}, {16, 64, 32}, {16, 16, 16}, {64, 2048, 512}} {
+		if got := lendableBytes(int(c.processors), c.appendMiB*mib); got != c.wantMiB*mib {
+			t.Errorf("%d processors and %d MiB for appends: got %d MiB, want %d", c.processors, c.appendMiB, got/mib, c.wantMiB)
 		}
 	}
 }

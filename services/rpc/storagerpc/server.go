@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -67,7 +68,7 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 		appendBytes: appendBytes,
 		Node:        node,
 		pool:        config.Pool,
-		checked:     &lender{Pool: config.Pool},
+		checked:     &lender{Pool: config.Pool, limitBytes: lendableBytes(runtime.GOMAXPROCS(0), appendBytes)},
 		budget:      ratelimit.NewBudget(appendBytes),
 		logger:      config.Logger,
 		fetches:     workers.New(idleFetchWorkers),

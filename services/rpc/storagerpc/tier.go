@@ -12,6 +12,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
@@ -119,7 +120,8 @@ func (r *TierRead) bytes(field protowire.Number, b []byte) error {
 // ReadTier reads from the tiering instance at the other end of a connection.
 func ReadTier(ctx context.Context, conn transport.Conn, req *tieringv1.ReadRequest) (*TierRead, error) {
 	out := &TierRead{}
-	if err := conn.Invoke(ctx, tieringv1.Tiering_Read_FullMethodName, req, out); err != nil {
+	reading := flows.Reading(int(req.GetMaxBytes()), func() int { return out.Records.Len() })
+	if err := conn.Invoke(ctx, tieringv1.Tiering_Read_FullMethodName, req, out, reading); err != nil {
 		out.Records.Release() // they may have arrived before the error
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/services/testkit/proxy"
@@ -203,4 +204,32 @@ func TestAppendStreamsShareOneBound(t *testing.T) {
 		(<-node.taken).accept()
 	}
 	f.expectNoLeaks(t)
+}
+
+func TestWhatIsQueuedBehindLostAppendsIsNotSent(t *testing.T) {
+	const size = 512 << 10
+	node := newHeldNode()
+	f := serveWith(t, "127.0.0.1:0", node, transport.Options{}, mib)
+	topic := uuid.Random()
+	first := f.appendTo(topic, size, 0) // Its answer brings the credit, which the next ones use up.
+	(<-node.taken).accept()
+	<-first
+	var last chan *storage.AppendResult
+	for range 12 {
+		last = f.appendTo(topic, size, 0)
+	}
+	arrived := <-node.taken
+	appends := f.client.appends
+	appends.mu.Lock()
+	appends.lanes[1].stream.cancel()
+	appends.mu.Unlock()
+	select {
+	case res := <-last:
+		if p := res.Partitions[0]; p.Error != errcode.NotLeaderOrFollower || p.OutcomeUnknown {
+			t.Errorf("got %+v, want NotLeaderOrFollower and OutcomeUnknown false", p)
+		}
+	case <-wait.Context(t).Done():
+		t.Error("the last append still waits for the node, want it to fail with those before it")
+	}
+	arrived.accept()
 }

@@ -46,7 +46,7 @@ type Client struct {
 
 // New creates a client; it connects when it is first needed.
 func New(c Config) *Client {
-	return &Client{config: c, Set: instances.New(metadata.Tiering, c.Dial)}
+	return &Client{config: c, Set: instances.New(metadata.Tiering, c.DialSpread)}
 }
 
 // Read reads batches, within the context's deadline. It sets the request's metadata offset. It waits while no owner is

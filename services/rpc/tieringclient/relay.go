@@ -7,10 +7,13 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/instances"
 	"chancery.example/chancery.git/services/rpc/storagerpc"
 	"chancery.example/chancery.git/services/rpc/transport"
@@ -32,7 +35,7 @@ type Relay struct {
 
 // NewRelay creates the client of a member in a zone; it connects when it is first needed.
 func NewRelay(c instances.Config, self metadata.Member, zone string) *Relay {
-	return &Relay{config: c, Set: instances.New(metadata.Tiering, c.Dial), self: self, zone: zone}
+	return &Relay{config: c, Set: instances.New(metadata.Tiering, c.DialSpread), self: self, zone: zone}
 }
 
 // holder returns the instance that keeps an object for a zone. All callers must agree on it, so their own paths do not count.
@@ -60,7 +63,7 @@ func (r *Relay) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tierin
 		return nil, ErrNoRelay
 	}
 	resp := &tieringv1.RelayUploadResponse{}
-	return resp, r.call(ctx, image, id, tieringv1.Relay_Upload_FullMethodName, req, resp)
+	return resp, r.call(ctx, image, id, tieringv1.Relay_Upload_FullMethodName, req, resp, flows.Carrying(req.Payload.Len()))
 }
 
 // Load makes a zone load an object.
@@ -75,20 +78,17 @@ func (r *Relay) Load(ctx context.Context, zone string, object storage.RelayObjec
 
 // Resolve returns the checked bytes of all references, from the caller's zone, or none. The caller frees them.
 func (r *Relay) Resolve(ctx context.Context, references []*storage.Reference) ([]storage.Buffers, error) {
-	byObject := map[storage.RelayObject][]int{}
-	for i, reference := range references {
-		byObject[reference.Object] = append(byObject[reference.Object], i)
-	}
+	pieces := piecesOf(references)
 	out := make([]storage.Buffers, len(references))
-	errs := make(chan error, len(byObject))
+	errs := make(chan error, len(pieces))
 	var calls sync.WaitGroup
-	for object, indexes := range byObject {
+	for _, indexes := range pieces {
 		calls.Go(func() {
 			wanted := make([]*storage.Reference, len(indexes))
 			for j, i := range indexes {
 				wanted[j] = references[i]
 			}
-			parts, err := r.resolveIn(ctx, object, wanted)
+			parts, err := r.resolveIn(ctx, wanted[0].Object, wanted)
 			if err != nil {
 				errs <- err
 			}
@@ -107,6 +107,26 @@ func (r *Relay) Resolve(ctx context.Context, references []*storage.Reference) ([
 	return nil, <-errs
 }
 
+// pieceBytes ends a call to resolve, because a call uses only one connection.
+const pieceBytes = 512 << 10
+
+// piecesOf returns the indexes of the references for each call. Those of a call are in one object.
+func piecesOf(references []*storage.Reference) (pieces [][]int) {
+	type piece struct{ index, bytes int }
+	last := map[storage.RelayObject]*piece{}
+	for i, reference := range references {
+		p := last[reference.Object]
+		if p == nil || p.bytes >= pieceBytes {
+			p = &piece{index: len(pieces)}
+			last[reference.Object] = p
+			pieces = append(pieces, nil)
+		}
+		pieces[p.index] = append(pieces[p.index], i)
+		p.bytes += int(reference.Length)
+	}
+	return pieces
+}
+
 func (r *Relay) resolveIn(ctx context.Context, object storage.RelayObject, references []*storage.Reference) ([]storage.Buffers, error) {
 	image := r.config.Image()
 	id, ok := holder(image, r.zone, object)
@@ -114,21 +134,23 @@ func (r *Relay) resolveIn(ctx context.Context, object storage.RelayObject, refer
 		return nil, ErrNoRelay
 	}
 	req := &tieringv1.RelayResolveRequest{Object: object.Append(nil)}
+	bytes := 0
 	for _, reference := range references {
+		bytes += int(reference.Length)
 		req.Ranges = append(req.Ranges, &tieringv1.RelayRange{Position: reference.Position, Length: reference.Length})
 	}
 	resp := &storagerpc.RelayBytes{}
-	if err := r.call(ctx, image, id, tieringv1.Relay_Resolve_FullMethodName, req, resp); err != nil {
+	if err := r.call(ctx, image, id, tieringv1.Relay_Resolve_FullMethodName, req, resp, flows.Carrying(bytes)); err != nil {
 		resp.Payload.Free() // It may have arrived before the error.
 		return nil, err
 	}
 	return resp.Split(references)
 }
 
-func (r *Relay) call(ctx context.Context, image metadata.Reader, id int32, method string, req, resp any) error {
+func (r *Relay) call(ctx context.Context, image metadata.Reader, id int32, method string, req, resp any, options ...grpc.CallOption) error {
 	conn, err := r.Channel(image, id)
 	if err == nil {
-		err = conn.Invoke(ctx, method, req, resp)
+		err = conn.Invoke(ctx, method, req, resp, options...)
 	}
 	if err == nil {
 		r.silent.Succeeded(id)

@@ -3,6 +3,7 @@ package tieringclient
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -128,4 +129,14 @@ func TestInstancesThatHangAreLeftAlone(t *testing.T) {
 			t.Errorf("after the pause: %v", err)
 		}
 	})
+}
+
+func TestALargeResolveTakesSeveralCalls(t *testing.T) {
+	var references []*storage.Reference
+	for _, object := range []uint64{1, 2, 1, 1} {
+		references = append(references, &storage.Reference{Object: storage.RelayObject{Random: object}, Length: pieceBytes / 2})
+	}
+	if got, want := fmt.Sprint(piecesOf(references)), "[[0 2] [1] [3]]"; got != want {
+		t.Errorf("got the calls %s, want %s", got, want)
+	}
 }

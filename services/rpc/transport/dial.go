@@ -55,7 +55,7 @@ type Options struct {
 	// MaxRequestBytes is the largest client request, which a message must be able to carry; 0 means Kafka's default of
 	// socket.request.max.bytes.
 	MaxRequestBytes int
-	// WindowBytes is what a stream of a server or of DialData may have on its way here; 0 means 1 MiB.
+	// WindowBytes is what a stream may have on its way here; 0 means 1 MiB.
 	WindowBytes int32
 	// Descriptors limits the connections that servers accept; nil means no limit.
 	Descriptors *fdbudget.Budget
@@ -118,7 +118,7 @@ func (d *Dialer) Dial(address string) (Conn, error) {
 		return nil, err
 	}
 	marking := callMarks{dialer: d, watched: true}
-	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(marking, defaultWindowBytes), grpc.WithStatsHandler(sentWatcher{}))...)
+	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(marking), grpc.WithStatsHandler(sentWatcher{}))...)
 }
 
 // DialData is Dial for record batches: it does not track calls, which would cost allocations for each message, so Unsent is
@@ -127,17 +127,17 @@ func (d *Dialer) DialData(address string) (*grpc.ClientConn, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
 	}
-	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{dialer: d}, d.options.WindowBytes)...)
+	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{dialer: d})...)
 }
 
-func (d *Dialer) dialOptions(marks callMarks, windowBytes int32) []grpc.DialOption {
+func (d *Dialer) dialOptions(marks callMarks) []grpc.DialOption {
 	o := d.options
 	maxBytes := o.maxMessageBytes()
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(d.credentials()),
 		grpc.WithContextDialer(dialNet),
-		grpc.WithInitialWindowSize(windowBytes),
-		grpc.WithInitialConnWindowSize(2 * windowBytes),
+		grpc.WithInitialWindowSize(o.WindowBytes),
+		grpc.WithInitialConnWindowSize(2 * o.WindowBytes),
 		grpc.WithReadBufferSize(readBufferBytes),
 		grpc.WithWriteBufferSize(writeBufferBytes),
 		grpc.WithDisableRetry(),

@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/storaged/internal/catchup"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -43,6 +44,8 @@ type Config struct {
 	MetadataOffset func() int64
 	// Fetchers is the number of concurrent fetches per leader (num.replica.fetchers).
 	Fetchers int
+	// Flows says when each of them is divided into several sessions.
+	Flows flows.Rule
 	// MaxWait, MinBytes, ResponseMaxBytes and PartitionMaxBytes are replica.fetch.wait.max.ms and so on.
 	MaxWait           time.Duration
 	MinBytes          int
@@ -90,6 +93,8 @@ type Set struct {
 type workerID struct {
 	leader int32
 	index  int
+	// flow is 0 except for the further workers of a busy fetcher; see spreading.go.
+	flow int
 	// adding marks the workers of replicas that the balancer adds. In-sync replicas would otherwise wait for their large fetches.
 	adding bool
 	// reserved marks the workers that fetch only for one tenant; see tenants.go.
@@ -124,11 +129,7 @@ func (s *Set) startLocked(r *replica.Replica, from partition.FetchFrom) {
 		id.reserved = true
 		id.tenant = owner
 	}
-	w := s.workers[id]
-	if w == nil {
-		w = newWorker(s, id)
-		s.workers[id] = w
-	}
+	w := s.workerOfLocked(id, r.Key())
 	w.add(r, from.LeaderEpoch)
 	s.placed[r.Key()] = w
 }

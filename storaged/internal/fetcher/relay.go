@@ -36,7 +36,7 @@ type parked struct {
 
 // takesReferences reports whether the next fetch should accept references.
 func (w *worker) takesReferences() bool {
-	return w.config.Resolver.Saves(w.leader) && w.parking.bytes.Load() < maxParkedResponses*int64(w.config.ResponseMaxBytes) &&
+	return w.config.Resolver.Saves(w.leader) && w.parking.bytes.Load() < maxParkedResponses*int64(w.responseMaxBytes()) &&
 		!w.parking.failures.Paused(struct{}{}, time.Now())
 }
 

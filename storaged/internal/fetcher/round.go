@@ -37,6 +37,9 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	w.lastFailure.Store(nil)
 	w.session.Epoch++
 	defer res.Release()
+	if due := w.measure(res, began); due {
+		defer w.set.handOver(w)
+	}
 	r := round{worker: w, writes: newWrites()}
 	parts := w.match(res)
 	w.behind = isBacklog(res)

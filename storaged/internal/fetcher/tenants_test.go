@@ -3,6 +3,8 @@ package fetcher
 import (
 	"testing"
 	"time"
+
+	"chancery.example/chancery.git/services/rpc/flows"
 )
 
 func TestNothingRemainsOfAnOldBacklog(t *testing.T) {
@@ -11,7 +13,7 @@ func TestNothingRemainsOfAnOldBacklog(t *testing.T) {
 	busy := workerID{leader: 1, reserved: true, tenant: "_t1aaaaa-"}
 	gone := workerID{leader: 1, reserved: true}
 	for _, id := range []workerID{busy, gone, {leader: 1}} {
-		s.workers[id] = newWorker(s, id)
+		s.workers[id] = newWorker(s, id, flows.NewSessions(flows.Rule{}))
 	}
 	now := time.Now()
 	s.backlogAt[tenantAt{busy.tenant, 1}] = now

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -26,6 +27,8 @@ type worker struct {
 	set    *Set
 	config *Config
 	workerID
+	sessions *flows.Sessions
+	expected flows.Estimate
 
 	// mu guards the partitions. Only non-blocking replica methods may be called while it is held.
 	mu    sync.Mutex
@@ -76,9 +79,9 @@ type part struct {
 	lastFailure errcode.Code
 }
 
-func newWorker(s *Set, id workerID) *worker {
+func newWorker(s *Set, id workerID, sessions *flows.Sessions) *worker {
 	return &worker{
-		set: s, config: &s.config, workerID: id, parts: map[kafka.TopicIDPartition]*part{},
+		set: s, config: &s.config, workerID: id, sessions: sessions, parts: map[kafka.TopicIDPartition]*part{},
 		session: storage.FetchSession{ID: newSessionID()},
 	}
 }
@@ -165,10 +168,11 @@ func (w *worker) build(interrupt context.CancelFunc) (req *storage.FetchRequest,
 	session.Forgotten = forgotten
 	req = &storage.FetchRequest{
 		ReplicaID: c.Self, ReplicaEpoch: c.Epoch(),
-		MaxWaitMs: int32(min(c.MaxWait, wait).Milliseconds()), MinBytes: int32(c.MinBytes), MaxBytes: int32(c.ResponseMaxBytes),
+		MaxWaitMs: int32(min(c.MaxWait, wait).Milliseconds()), MinBytes: int32(c.MinBytes), MaxBytes: int32(w.responseMaxBytes()),
 		MetadataOffset:  c.MetadataOffset(),
 		Session:         &session,
 		AtEnd:           !w.behind && !w.adding,
+		ExpectedBytes:   w.expected.Bytes(),
 		TakesReferences: w.takesReferences(),
 		Partitions:      make([]storage.FetchPartition, len(told)),
 	}

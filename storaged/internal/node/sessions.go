@@ -258,6 +258,7 @@ func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at tim
 	over := maxWait <= 0
 	var timer *time.Timer
 	for {
+		c.result.Waited = time.Since(at)
 		c.round()
 		if c.enough || over || c.bytes > 0 && c.bytes >= int(req.MinBytes) {
 			x.node.countFetch(req, c.result)

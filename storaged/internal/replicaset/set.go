@@ -31,6 +31,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/flows"
 	"chancery.example/chancery.git/services/rpc/transactionclient"
 	"chancery.example/chancery.git/storaged/internal/batcher"
 	"chancery.example/chancery.git/storaged/internal/catchup"
@@ -203,6 +204,7 @@ func New(o Options) *Set {
 		// A follower's role comes out of the newest image, so that is what its leader has to know.
 		MetadataOffset:    func() int64 { return s.Newest().Offset() },
 		Fetchers:          configdef.NumReplicaFetchers.Of(o.Static),
+		Flows:             flows.RuleOf(o.Static),
 		MaxWait:           configdef.ReplicaFetchWaitMaxMs.Duration(o.Static),
 		MinBytes:          configdef.ReplicaFetchMinBytes.Of(o.Static),
 		ResponseMaxBytes:  configdef.ReplicaFetchResponseMaxBytes.Of(o.Static),

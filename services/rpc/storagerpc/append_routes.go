@@ -1,0 +1,131 @@
+package storagerpc
+
+import (
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/rpc/flows"
+)
+
+const (
+	// returnAfter is how long a partition's appends must have been small before it leaves a bulk lane. A producer of mixed sizes would
+	// otherwise wait for a move before each.
+	returnAfter = 100 * time.Millisecond
+	// stalledAfter is how long a partition may go without an answer before it ceases to move. It probably waits for a follower then, and
+	// the node can take its records, which would otherwise stay in the sender's memory.
+	stalledAfter = time.Second
+)
+
+// pin ties a partition to a lane while it has unanswered appends there. Invariant: all of the partition's queued and in-flight
+// appends are on this lane; those in held are on none.
+type pin struct {
+	lane       *appendLane
+	unanswered int
+	// next is set while the partition moves. held lists its later appends, in order, which go there once the earlier ones are answered.
+	next *appendLane
+	held []*part
+	// bulkAt is when an append last belonged on a bulk lane, and heardAt when the pin began or last had an answer.
+	bulkAt, heardAt time.Time
+}
+
+// route pins each partition of an append, and returns its lane, or nil if it must be held. The list is valid until the next call.
+func (a *appender) route(whole *part, now time.Time) []*appendLane {
+	a.routes = a.routes[:0]
+	for i := range whole.req.Partitions {
+		key := keyOf(&whole.req.Partitions[i])
+		p := a.pins[key]
+		if p == nil {
+			p = &pin{heardAt: now}
+			a.pins[key] = p
+		}
+		wanted := a.wantedLane(key, p, whole, whole.req.Partitions[i].Records.Len(), now)
+		a.routes = append(a.routes, a.follow(p, wanted, whole.small, now))
+	}
+	return a.routes
+}
+
+// wantedLane applies the rule of package flows to a partition that has so many bytes in an append.
+func (a *appender) wantedLane(key kafka.TopicIDPartition, p *pin, whole *part, bytes int, now time.Time) *appendLane {
+	shared := a.lanes[0]
+	if whole.small && !a.rule.Busy(a.smallBytes) {
+		return shared
+	}
+	home := a.lanes[1+a.homes.Of(key)]
+	floods := p.unanswered*bytes > bulkBytes
+	if !floods && a.rule.Stays(whole.bytes, shared.bytes, home.bytes) {
+		return shared
+	}
+	if !a.rule.Busy(a.bytes) {
+		return home
+	}
+	return a.lanes[1+a.homes.Add(key, bytes, now)]
+}
+
+// follow returns the lane on which an append keeps its partition's order, or nil if the partition moves first.
+func (a *appender) follow(p *pin, wanted *appendLane, small bool, now time.Time) *appendLane {
+	shared := a.lanes[0]
+	if wanted != shared {
+		p.bulkAt = now
+	}
+	switch {
+	case p.lane == nil:
+		p.lane = wanted
+	case p.next != nil:
+		if wanted != shared {
+			p.next = wanted
+		}
+	case wanted == p.lane:
+	case !small && p.lane == shared:
+		p.next = wanted
+	case wanted == shared && now.Sub(p.bulkAt) < returnAfter, p.stalled(now):
+	default:
+		p.next = wanted
+	}
+	if p.next != nil {
+		return nil
+	}
+	p.unanswered++
+	return p.lane
+}
+
+func (p *pin) stalled(now time.Time) bool { return now.Sub(p.heardAt) >= stalledAfter }
+
+// release sends the held appends on a lane, which must be the pin's own unless it has none unanswered.
+func (p *pin) release(lane *appendLane) {
+	p.lane = lane
+	p.unanswered += len(p.held)
+	for _, h := range p.held {
+		lane.enqueue(h)
+	}
+	p.next = nil
+	p.held = nil
+}
+
+// unpin records an answer for a partition. With the last one the partition moves, or is free.
+func (a *appender) unpin(key kafka.TopicIDPartition, now time.Time) {
+	p := a.pins[key]
+	p.heardAt = now
+	p.unanswered--
+	switch {
+	case p.unanswered > 0:
+	case p.next != nil:
+		p.release(p.next)
+	default:
+		delete(a.pins, key)
+	}
+}
+
+// review runs each second. It evens out the lanes, and gives up the moves that have stalled, unless that put bulk on the shared lane.
+func (a *appender) review(now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.homes.Forget(now.Add(-flows.Linger))
+	a.homes.Deal()
+	isBulk := func(h *part) bool { return !h.small }
+	for _, p := range a.pins {
+		if p.next != nil && p.stalled(now) && (p.lane != a.lanes[0] || !slices.ContainsFunc(p.held, isBulk)) {
+			p.release(p.lane)
+		}
+	}
+}
