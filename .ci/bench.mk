@@ -17,6 +17,12 @@ bench-previous: $(if $(filter $(BINARY),$(NEW) $(OLD)),build) $(filter $(TOOLS)/
 	$(STATIC) CHANCERY_BINARY=$(abspath $(NEW)) go test -run '^$$' -bench 'Previous$$' -benchtime 1x ./services/e2e/bench \
 		-args -old $(abspath $(OLD)) -works '$(WORKS)' $(BENCH)
 
+bench-flows: build $(TOOLS)/chancery-$(BENCH_RELEASE) ## how this tree and the last release use the connections between the services, and the CPU of bulk produce; needs Linux
+	$(STATIC) CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench 'Flows$$' -benchtime 1x ./services/e2e/bench \
+		-args -old $(abspath $(OLD)) -works '$(WORKS)' $(BENCH)
+	$(if $(WORKS),,$(STATIC) go run ./services/e2e/bench --headline --binary $(BINARY) --release $(OLD) \
+		--only production,production@release,production-floor --work '^produce acks=all, 64 KiB' --rounds 3 --time 2s --warm-up 1s)
+
 bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
 
@@ -30,4 +36,4 @@ BYSTANDERS ?= Bystanders|FairShares|Floods
 bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide group and greedy tenants cost others, beside Apache Kafka; needs Linux, a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench '$(BYSTANDERS)' -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
 
-.PHONY: bench bench-previous bench-works bench-backfill bench-zones bench-bystanders
+.PHONY: bench bench-previous bench-flows bench-works bench-backfill bench-zones bench-bystanders

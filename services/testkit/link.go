@@ -18,6 +18,8 @@ type Bandwidth struct {
 	mu             sync.Mutex
 	bytesPerSecond int
 	busyUntil      time.Time
+	// eachBytesPerSecond and bytes are used only in a Link.
+	eachBytesPerSecond, bytes atomic.Int64
 }
 
 // Limit sets the rate; 0 removes the limit.
@@ -26,6 +28,12 @@ func (b *Bandwidth) Limit(bytesPerSecond int) {
 	defer b.mu.Unlock()
 	b.bytesPerSecond = bytesPerSecond
 }
+
+// LimitEach sets the rate of each connection of a Link, as clouds limit each TCP flow; 0 removes the limit.
+func (b *Bandwidth) LimitEach(bytesPerSecond int) { b.eachBytesPerSecond.Store(int64(bytesPerSecond)) }
+
+// Bytes returns how many have passed in a Link.
+func (b *Bandwidth) Bytes() int64 { return b.bytes.Load() }
 
 // Pass returns once some more bytes have passed.
 func (b *Bandwidth) Pass(size int) {
@@ -55,17 +63,21 @@ type Link struct {
 	In, Out Bandwidth
 
 	oneWayNanos atomic.Int64
+	connections atomic.Int64
 	closed      chan struct{}
 }
 
 // SetRoundTrip delays each direction by half of a round trip, also on open connections.
 func (l *Link) SetRoundTrip(d time.Duration) { l.oneWayNanos.Store(int64(d / 2)) }
 
+// Connections returns how many are open.
+func (l *Link) Connections() int64 { return l.connections.Load() }
+
 // StartLink forwards connections to a target until the test ends.
 func StartLink(t testing.TB, target string) *Link {
 	t.Helper()
 	l := &Link{closed: make(chan struct{})}
-	route := proxy.Route{Address: target, Requests: l.direction(&l.In), Responses: l.direction(&l.Out)}
+	route := proxy.Route{Address: target, Requests: l.requests, Responses: l.responses}
 	l.Address = proxy.Start(t, FreeAddress(t), func(net.Conn) proxy.Route { return route }).Address
 	t.Cleanup(func() { close(l.closed) })
 	return l
@@ -82,8 +94,14 @@ func (l *Link) await(delay time.Duration) {
 	}
 }
 
-func (l *Link) direction(bandwidth *Bandwidth) proxy.Filter {
-	return func(to io.Writer, from io.Reader) (int64, error) { return l.forward(to, from, bandwidth) }
+func (l *Link) requests(to io.Writer, from io.Reader) (int64, error) {
+	l.connections.Add(1)
+	defer l.connections.Add(-1)
+	return l.forward(to, from, &l.In)
+}
+
+func (l *Link) responses(to io.Writer, from io.Reader) (int64, error) {
+	return l.forward(to, from, &l.Out)
 }
 
 // forward copies one direction. Delayed pieces travel at the same time, so that distance does not limit the rate.
@@ -107,6 +125,7 @@ func (l *Link) forward(to io.Writer, from io.Reader, bandwidth *Bandwidth) (read
 		}
 	}()
 	buffer := make([]byte, pieceBytes)
+	var own Bandwidth
 	for {
 		n, err := from.Read(buffer)
 		if errors.Is(err, io.EOF) {
@@ -116,7 +135,10 @@ func (l *Link) forward(to io.Writer, from io.Reader, bandwidth *Bandwidth) (read
 			return read, err
 		}
 		read += int64(n)
+		own.Limit(int(bandwidth.eachBytesPerSecond.Load()))
+		l.await(own.reserve(n))
 		l.await(bandwidth.reserve(n))
+		bandwidth.bytes.Add(int64(n))
 		if delay := time.Duration(l.oneWayNanos.Load()); delay > 0 {
 			travelling.Add(1)
 			pieces <- piece{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
