@@ -135,6 +135,10 @@ long: s3-server ## the client and fault tests with more records and rounds, at f
 test-overload: build ## what diagnose says of each saturated resource; needs Linux, root, strace and the machine to itself
 	$(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),overload -v -parallel 1 -timeout 20m -run '^TestOverload' ./services/e2e/diagnosis
 
+NAMES ?= 60
+test-churn: build ## NAMES tenants and their applications come and go, and nothing may grow without a bound; needs Linux
+	$(STATIC) $(CLUSTER_TEST) -timeout 40m ./services/e2e/churn -args -names $(NAMES)
+
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from SEEDS seeds that begin at the commit's or at SEED
 	CHANCERY_SIM_SEED=$(or $(SEED),$(COMMIT_SEED)) CHANCERY_SIM_SEEDS=$(SEEDS) \
@@ -207,5 +211,5 @@ test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and f
 ci-tools: $(TOOLS)/garage $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(CONVERSION_BINARIES) ## what the later steps of .ci/run download and build
 
 .PHONY: test-cluster test-e2e race-heavy test-simulator stress lifetime lifetime-new mutants race-build race-faults test-minio test-scaling
-.PHONY: test-garage test-stores test-links long test-overload sim faults rehearsal rehearsal-packages test-jvm test-jvm-short test-snippets test-serializers test-browser
+.PHONY: test-garage test-stores test-links long test-overload test-churn sim faults rehearsal rehearsal-packages test-jvm test-jvm-short test-snippets test-serializers test-browser
 .PHONY: pictures test-upgrade test-conversion test-older-upgrades test-promises test-recovery ci-tools
