@@ -21,7 +21,7 @@ bench-flows: build $(TOOLS)/chancery-$(BENCH_RELEASE) ## how this tree and the l
 	$(STATIC) CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench 'Flows$$' -benchtime 1x ./services/e2e/bench \
 		-args -old $(abspath $(OLD)) -works '$(WORKS)' $(BENCH)
 	$(if $(WORKS),,$(STATIC) go run ./services/e2e/bench --headline --binary $(BINARY) --release $(OLD) \
-		--only production,production@release,production-floor --work '^produce acks=all, 64 KiB' --rounds 3 --time 2s --warm-up 1s)
+		--only production,production@release,production-floor --work '^produce acks=all, 64 KiB' --rounds 9 --time 3s --warm-up 1s)
 
 bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
