@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 45m
-  build-tags: [netgo, osusergo, browser, links, deploy, jvm, install, recovery, promtool, overload, python, snippets]
+  build-tags: [netgo, osusergo, browser, links, machines, deploy, jvm, install, recovery, promtool, overload, python, snippets]
 
 issues:
   max-issues-per-linter: 0

@@ -255,8 +255,8 @@ func (g *Gateway) askGateways(ctx context.Context) map[int32]report.Gateway {
 func (g *Gateway) Offer(admin *adminport.Server) {
 	reports.Routes{From: g.reports, Quotas: g.quotas, ChangeTenant: g.handlers.ChangeOwnResource}.Offer(admin)
 	admin.Handle(reports.LagRoute, adminport.Observe, reports.ServeLag(g.reports))
-	admin.Handle("POST /connections/spread", adminport.Operate, func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, "closing %d connections within %s\n", g.server.Spread(), server.SpreadTime)
+	admin.Handle("POST "+report.SpreadPath, adminport.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, "closing %d connections within %s\n", g.server.Spread(), report.SpreadTime)
 	})
 	admin.Handle("GET /console", adminport.Probe, redirectTo("console", "console.listeners", g.ConsoleURLs))
 	admin.Handle("GET /schema-registry", adminport.Probe, redirectTo("schema registry", "schema.registry.listeners", g.RegistryURLs))

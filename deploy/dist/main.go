@@ -59,14 +59,15 @@ func main() {
 	out := flag.String("out", "../../dist", "output directory")
 	epoch := flag.Int64("epoch", 0, "Unix time of the sources")
 	archs := flag.String("archs", "amd64 arm64", "architectures, separated by spaces")
+	only := flag.String("only", "", "write only the files with this extension, such as deb")
 	flag.Parse()
-	if err := run(release{source: *source, time: time.Unix(*epoch, 0).UTC()}, strings.Fields(*archs), *out); err != nil {
+	if err := run(release{source: *source, time: time.Unix(*epoch, 0).UTC()}, strings.Fields(*archs), *only, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "dist:", err)
 		os.Exit(1) //nolint:forbidigo // This is main.
 	}
 }
 
-func run(r release, archs []string, out string) (err error) {
+func run(r release, archs []string, only, out string) (err error) {
 	if len(archs) == 0 || slices.ContainsFunc(archs, func(a string) bool { return a != "amd64" && a != "arm64" }) {
 		return fmt.Errorf("architectures %q: expected amd64, arm64 or both", archs)
 	}
@@ -109,6 +110,9 @@ func run(r release, archs []string, out string) (err error) {
 			"dev.oci.tar": b.developmentImage, "dev.cdx.json": b.developmentSBOM,
 		}
 		for _, extension := range slices.Sorted(maps.Keys(formats)) {
+			if only != "" && extension != only {
+				continue
+			}
 			name := b.name() + "." + extension
 			data, err := formats[extension]()
 			if err != nil {

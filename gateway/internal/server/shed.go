@@ -24,9 +24,6 @@ const (
 	timePerClose = time.Second
 )
 
-// SpreadTime is long enough that a client has replaced one connection before it loses the next.
-const SpreadTime = 10 * time.Second
-
 // handOverTimes are the longest that the steps of HandOver take.
 type handOverTimes struct{ notice, closes, refresh, lastCloses time.Duration }
 
@@ -35,9 +32,9 @@ func planHandOver(limit time.Duration) handOverTimes {
 	const parts = 120
 	return handOverTimes{
 		notice:     min(refreshLimit, limit/parts*21),
-		closes:     min(SpreadTime, limit/parts*33),
+		closes:     min(report.SpreadTime, limit/parts*33),
 		refresh:    min(refreshTime, limit/parts*6),
-		lastCloses: min(SpreadTime, limit/parts*20),
+		lastCloses: min(report.SpreadTime, limit/parts*20),
 	}
 }
 
@@ -84,11 +81,11 @@ func serveWhile(ctx context.Context, d time.Duration, needed func() bool) bool {
 	return true
 }
 
-// Spread has the clients that other gateways can serve reconnect within SpreadTime, which takes some of them to gateways that have
+// Spread has the clients that other gateways can serve reconnect within report.SpreadTime, which takes some of them to gateways that have
 // joined since they connected. It returns the number of connections.
 func (s *Server) Spread() int {
 	conns := s.movable(s.connections()...)
-	s.closeInTurn(conns, SpreadTime, func(c *conn) { c.retireWithin(agePatience) })
+	s.closeInTurn(conns, report.SpreadTime, func(c *conn) { c.retireWithin(agePatience) })
 	return len(conns)
 }
 

@@ -39,7 +39,7 @@ func TestTheClosesOfEachClientAreFarApart(t *testing.T) {
 func TestAHandOverFitsEveryTimeLimit(t *testing.T) {
 	for _, limit := range []time.Duration{time.Second, 10 * time.Second, 30 * time.Second, time.Hour} {
 		got := planHandOver(limit)
-		if sum := got.notice + got.closes + got.refresh + got.lastCloses; sum > limit*2/3 || got.closes < min(limit/4, SpreadTime) {
+		if sum := got.notice + got.closes + got.refresh + got.lastCloses; sum > limit*2/3 || got.closes < min(limit/4, report.SpreadTime) {
 			t.Errorf("%v: got %+v, want two thirds at most, and a quarter for the closes", limit, got)
 		}
 	}

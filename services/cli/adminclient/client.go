@@ -23,7 +23,12 @@ type Client struct {
 	Of string
 	// Keystore and Truststore are PEM files. With them the client uses TLS.
 	Keystore, Truststore string
+	// Dial replaces the direct connection of a client with TLS.
+	Dial Dialer
 }
+
+// Dialer connects to an address.
+type Dialer func(ctx context.Context, network, address string) (net.Conn, error)
 
 func (c Client) identity() (*mtls.Identity, error) {
 	return mtls.Load(mtls.Config{Keystore: c.Keystore, Truststore: c.Truststore, Logger: slog.New(slog.DiscardHandler)})
@@ -70,7 +75,10 @@ func (c Client) Send(ctx context.Context, method, address, path string, q url.Va
 		}
 		// A process that runs everything may hold any service's certificate.
 		scheme = "https://"
-		transport = &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...), DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext}
+		transport = &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...), DialContext: c.Dial}
+		if c.Dial == nil {
+			transport.DialContext = (&net.Dialer{Timeout: dialTimeout}).DialContext
+		}
 	}
 	client := &http.Client{Transport: transport}
 	defer client.CloseIdleConnections()

@@ -1,8 +1,8 @@
 package clusterdir
 
 import (
-	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -42,6 +42,9 @@ func check(p *plan.Plan, checkFile CheckFile, warnings io.Writer) error {
 			}
 		}
 	}
+	if err := checkOwnCertificates(p, scratch, warnings); err != nil {
+		return errors.New(scratchPlace.ReplaceAllString(err.Error(), ""))
+	}
 	for _, key := range p.OwnKeys {
 		switch v := best[key]; {
 		case v.Outcome != configcheck.Applied:
@@ -58,7 +61,7 @@ func stage(p *plan.Plan, scratch string) error {
 	for file, data := range p.Generated {
 		name := filepath.Join(scratch, file)
 		if p.Processes[file] != "" {
-			data = bytes.ReplaceAll(data, []byte(plan.InstallDir), []byte(filepath.Dir(name)+"/"))
+			data = plan.Relocate(data, filepath.Dir(name))
 		}
 		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			return err

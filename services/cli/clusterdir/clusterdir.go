@@ -34,35 +34,60 @@ type Options struct {
 // Run brings a folder up to date. It writes nothing unless each process would accept its file.
 func Run(o Options) error {
 	if !o.DryRun {
-		unlock, err := lock(o.Dir)
+		unlock, err := Lock(o.Dir)
 		if err != nil {
 			return err
 		}
 		defer unlock()
 	}
-	folder := plan.Files{}
-	if err := read(o.Dir, "", folder); err != nil {
-		return err
-	}
-	p, err := plan.Make(o.Request, folder, time.Now(), randomKeys())
+	folder, err := Read(o.Dir)
 	if err != nil {
 		return err
 	}
-	if err := check(p, o.CheckFile, o.Warnings); err != nil {
+	p, err := Prepare(o, folder)
+	if err != nil {
 		return err
 	}
 	if !o.DryRun {
-		if err := apply(o.Dir, p.Writes...); err != nil {
+		if err := Store(o, p); err != nil {
 			return err
-		}
-		if err := makePrivate(o.Dir, p.Private); err != nil {
-			fmt.Fprintf(o.Warnings, "warning: others can read the secrets, also on the machines that you copy them to: %v\n", err)
 		}
 	}
 	if _, err := io.WriteString(o.Out, p.Report); err != nil || o.DryRun {
 		return err
 	}
-	return apply(o.Dir, p.Commit)
+	return Apply(o.Dir, p.Commit)
+}
+
+// Read returns a folder's files.
+func Read(dir string) (plan.Files, error) {
+	folder := plan.Files{}
+	return folder, read(dir, "", folder)
+}
+
+// Draft plans a run without checking its files.
+func Draft(r plan.Request, folder plan.Files) (*plan.Plan, error) {
+	return plan.Make(r, folder, time.Now(), randomKeys())
+}
+
+// Prepare plans a run, and checks the files that it would write.
+func Prepare(o Options, folder plan.Files) (*plan.Plan, error) {
+	p, err := Draft(o.Request, folder)
+	if err != nil {
+		return nil, err
+	}
+	return p, check(p, o.CheckFile, o.Warnings)
+}
+
+// Store makes a plan's writes, but not its commit.
+func Store(o Options, p *plan.Plan) error {
+	if err := Apply(o.Dir, p.Writes...); err != nil {
+		return err
+	}
+	if err := makePrivate(o.Dir, p.Private); err != nil {
+		fmt.Fprintf(o.Warnings, "warning: others can read the secrets, also on the machines that you copy them to: %v\n", err)
+	}
+	return nil
 }
 
 func randomKeys() plan.KeySource {
@@ -71,8 +96,8 @@ func randomKeys() plan.KeySource {
 
 func newSecret() ([]byte, error) { return []byte(rand.Text() + rand.Text() + "\n"), nil }
 
-// lock creates the folder if needed. Unlocking removes it again if the run has left it empty.
-func lock(dir string) (unlock func(), err error) {
+// Lock creates the folder if needed. Unlocking removes it again if the run has left it empty.
+func Lock(dir string) (unlock func(), err error) {
 	_, absent := os.Stat(dir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -83,7 +108,7 @@ func lock(dir string) (unlock func(), err error) {
 	}
 	// Any other error is that of a file system without locks.
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
-		return nil, errors.Join(fmt.Errorf("another 'chancery init' is writing %s; wait for it", dir), f.Close())
+		return nil, errors.Join(fmt.Errorf("another 'chancery init' or 'chancery deploy' is using %s; wait for it", dir), f.Close())
 	}
 	return func() {
 		if absent != nil {
@@ -122,7 +147,8 @@ func read(root, dir string, into plan.Files) error {
 	return nil
 }
 
-func apply(root string, writes ...plan.Write) error {
+// Apply makes writes in order, each atomically.
+func Apply(root string, writes ...plan.Write) error {
 	for _, w := range writes {
 		var err error
 		if w.Remove {

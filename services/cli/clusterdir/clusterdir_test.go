@@ -331,7 +331,7 @@ func TestRunOnDisk(t *testing.T) {
 	}))
 	must(t, Run(o))
 	folder{T: t}.want(out.String(), "Nothing differs")
-	unlock, err := lock(o.Dir)
+	unlock, err := Lock(o.Dir)
 	must(t, err)
 	defer unlock()
 	if err := Run(o); err == nil {

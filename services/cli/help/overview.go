@@ -22,7 +22,7 @@ var tasks = []struct {
 	{"Manage tenants and access", []string{"tenants", "quotas", "policies", "users", "acls", "tokens"}},
 	{"Keep history and recover", []string{"tiering check", "tiering status", "tiering fsck", "recovery", "links", "mirrors"}},
 	{"Scale and troubleshoot", []string{"diagnose", "runbook", "gateways", "nodes", "balancer", "clients", "perf", "bundle"}},
-	{"Run a cluster", []string{"all", "playground", "init", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring", "certs", "health"}},
+	{"Run a cluster", []string{"all", "playground", "init", "deploy", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring", "certs", "health"}},
 	{"Other commands", nil},
 }
 

@@ -21,6 +21,7 @@ import (
 // Controller is the admin port of a running controller.
 type Controller struct {
 	Address, Keystore, Truststore string
+	Dial                          adminclient.Dialer
 	// kind narrows what an error expects at the address.
 	kind string
 }
@@ -32,7 +33,7 @@ func (c Controller) call(ctx context.Context, method, path string, q url.Values,
 func (c Controller) send(ctx context.Context, method, path string, q url.Values, body io.Reader, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*controllerd.RouteTimeout)
 	defer cancel()
-	return adminclient.Client{Of: "a controller" + c.kind, Keystore: c.Keystore, Truststore: c.Truststore}.Send(ctx, method, c.Address, path, q, body, into)
+	return adminclient.Client{Of: "a controller" + c.kind, Keystore: c.Keystore, Truststore: c.Truststore, Dial: c.Dial}.Send(ctx, method, c.Address, path, q, body, into)
 }
 
 // SetPassword gives a user a password for both SCRAM mechanisms.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/cli/clusterdir"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
@@ -28,14 +29,14 @@ func InitCommand() *cobra.Command {
   admin.properties  your own client settings
   secrets/          the keys to back up
 
-To change the cluster, edit cluster.yaml and run the command again with only --dir. It keeps ids, keys and passwords,
-and shows what changes and what must restart.`,
+'chancery deploy' takes those steps for you, and makes every later change. Without it, edit cluster.yaml and run this
+command again with only --dir. It keeps ids, keys and passwords, and shows what changes and what must restart.`,
 		Example: `  chancery init --machines 10.0.0.1,10.0.0.2,10.0.0.3 --address kafka.example.com --dir cluster
   chancery init --dir cluster --renew`,
 		Args: session.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if o.Dir == "" {
-				return errors.New("--dir is empty: expected a folder for the cluster's files")
+				return errEmptyDir
 			}
 			o.Cluster, err = first.cluster()
 			if err != nil {
@@ -47,7 +48,6 @@ and shows what changes and what must restart.`,
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.Dir, "dir", "cluster", "`DIR` with the cluster's files")
 	f.StringSliceVar(&first.machines, "machines", nil, "new cluster: three or more `HOSTS`, as they reach each other")
 	f.StringVar(&first.address, "address", "", "new cluster: the load balancer's `HOST`, which clients dial")
 	f.StringSliceVar(&first.zones, "zones", nil, "new cluster: `ZONES`, which the machines take in turn")
@@ -55,14 +55,22 @@ and shows what changes and what must restart.`,
 	f.StringVar(&first.region, "region", "", "new cluster: the bucket's `REGION`")
 	f.StringVar(&first.endpoint, "endpoint", "", "new cluster: `URL` of the object store, unless it is Amazon S3")
 	f.StringArrayVar(&first.sets, "set", nil, "new cluster: a setting as `key=value`; repeatable")
-	f.BoolVar(&o.Renew, "renew", false, "renew all certificates, and not only those with less than 90 days left")
 	f.StringSliceVar(&o.Drained, "drained", nil, "`HOSTS` whose storage nodes you have drained, so that they may be removed")
-	f.StringSliceVar(&o.Moved, "moved", nil, "`HOSTS` that have no data left in the directories which their settings drop")
 	f.BoolVar(&o.ChangeControllers, "change-controllers", false, "add or remove one controller, and print how to change the voters")
-	f.BoolVar(&o.SameBucket, "same-bucket", false, "the changed endpoint leads to the same bucket")
-	f.BoolVar(&o.UnusedBucket, "unused-bucket", false, "the cluster has never written to the former bucket, so it may change")
+	addFolderFlags(f, &o.Request)
 	return withDryRun(c, &o.DryRun)
 }
+
+// addFolderFlags adds what init and deploy have in common.
+func addFolderFlags(f *pflag.FlagSet, r *plan.Request) {
+	f.StringVar(&r.Dir, "dir", "cluster", "`DIR` with the cluster's files")
+	f.BoolVar(&r.Renew, "renew", false, "renew all certificates, and not only those with less than 90 days left")
+	f.StringSliceVar(&r.Moved, "moved", nil, "`HOSTS` that have no data left in the directories which their settings drop")
+	f.BoolVar(&r.SameBucket, "same-bucket", false, "the changed endpoint leads to the same bucket")
+	f.BoolVar(&r.UnusedBucket, "unused-bucket", false, "the cluster has never written to the former bucket, so it may change")
+}
+
+var errEmptyDir = errors.New("--dir is empty: expected a folder for the cluster's files")
 
 // newClusterFlags give the first contents of cluster.yaml.
 type newClusterFlags struct {

@@ -26,6 +26,8 @@ const (
 	FormerClaims
 	// UnsupportedClients is to report the clients whose requests are too old.
 	UnsupportedClients
+	// NewKeys is to accept the keys that this release has added.
+	NewKeys
 )
 
 // need says who must have a feature, and its first release.
@@ -41,6 +43,7 @@ func (f Feature) need() need {
 		Membership:         {release{1, 0}, configdef.AllServices, "run beside this release"},
 		FormerClaims:       {release{1, 1}, configdef.Gateway, "keep out those whom a tenant no longer admits"},
 		UnsupportedClients: {release{1, 1}, configdef.Gateway, "report unsupported clients"},
+		NewKeys:            {release{1, 1}, configdef.AllServices, "read this release's keys"},
 	}[f]
 }
 
@@ -61,14 +64,51 @@ const BeforeSetups = "0.9 or earlier"
 // IsMissingIn reports whether a version is known to lack the feature. An empty one is unknown. Any other without a number is that
 // of a development build, which has every feature.
 func (f Feature) IsMissingIn(version string) bool {
-	parts := numbered.FindStringSubmatch(version)
-	if parts == nil {
+	r, isNumbered := releaseOf(version)
+	if !isNumbered {
 		return unnumbered.MatchString(version)
 	}
-	major, _ := strconv.Atoi(parts[1]) // Nine digits fit.
-	minor, _ := strconv.Atoi(parts[2])
-	since := f.need().since
-	return cmp.Or(cmp.Compare(major, since.major), cmp.Compare(minor, since.minor)) < 0
+	return r.compare(f.need().since) < 0
+}
+
+func releaseOf(version string) (r release, isNumbered bool) {
+	parts := numbered.FindStringSubmatch(version)
+	if parts == nil {
+		return r, false
+	}
+	r.major, _ = strconv.Atoi(parts[1]) // Nine digits fit.
+	r.minor, _ = strconv.Atoi(parts[2])
+	return r, true
+}
+
+func (r release) compare(other release) int {
+	return cmp.Or(cmp.Compare(r.major, other.major), cmp.Compare(r.minor, other.minor))
+}
+
+// ReleaseOf returns the release of a version, such as 1.1 for 1.1.2; empty if it has no number.
+func ReleaseOf(version string) string {
+	if r, isNumbered := releaseOf(version); isNumbered {
+		return r.String()
+	}
+	return ""
+}
+
+// CompareReleases orders the releases of two versions. It returns 0 if one of them has no number.
+func CompareReleases(a, b string) int {
+	first, firstIsNumbered := releaseOf(a)
+	second, secondIsNumbered := releaseOf(b)
+	if !firstIsNumbered || !secondIsNumbered {
+		return 0
+	}
+	return first.compare(second)
+}
+
+// newKeys are the keys of files that the last release refuses.
+const newKeys = "cluster.name grpc.bulk.threshold.bytes"
+
+// LacksKey reports whether a process of some version is known to refuse a key that this release has.
+func LacksKey(version, key string) bool {
+	return configdef.Matches(newKeys, key) && NewKeys.IsMissingIn(version)
 }
 
 // CheckMember returns the refusal of a process whose version is too old for this release's cluster. An unknown one passes.

@@ -81,6 +81,16 @@ func Read(path string, sets []string) (*Settings, error) {
 	return s, s.Resolve(slices.Sorted(maps.Keys(s.values))...)
 }
 
+// Lines returns the keys of a properties file with their values as they are written.
+func Lines(data []byte) (map[string]string, error) {
+	properties, err := parse(data)
+	values := map[string]string{}
+	for _, p := range properties {
+		values[p.key] = p.value
+	}
+	return values, err
+}
+
 // applyUnits turns sizes and times such as 7d into numbers.
 func (s *Settings) applyUnits() error {
 	var errs []error

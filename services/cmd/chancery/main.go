@@ -98,7 +98,7 @@ Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a proble
 		root.AddCommand(cli.Commands(env)...)
 	}
 	root.AddCommand(serve...)
-	root.AddCommand(servers.InitCommand(), servers.CertsCommand(), help.ManCommand(), versionCommand())
+	root.AddCommand(servers.InitCommand(), servers.DeployCommand(version), servers.CertsCommand(), help.ManCommand(), versionCommand())
 	help.GroupByTask(root)
 	return root
 }

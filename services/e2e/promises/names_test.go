@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -37,11 +38,36 @@ func TestNoReleasedNameVanishes(t *testing.T) {
 	}
 }
 
+// deploy withholds such keys during an upgrade, and refuses a rollback with them.
+func TestNewKeysAreListed(t *testing.T) {
+	root := testkit.Root(t)
+	keysOf := func(binary, source string) []string {
+		ofStore := lists.Map(storeKeys(t, binary), func(key string) string { return "rsm.config." + key })
+		return append(acceptedKeys(t, source), ofStore...)
+	}
+	const list = "services/cluster/clustersettings/releases.go"
+	_, listed, _ := strings.Cut(read(t, root, list), `const newKeys = "`)
+	listed, _, _ = strings.Cut(listed, `"`)
+	last, found := lists.Find(releases(t), func(r release) bool { return r.isLast(t) })
+	if !found {
+		t.Skip("COMPARED_RELEASES lacks the last release")
+	}
+	released := keysOf(last.binary, last.unpack(t))
+	added := lists.Filter(keysOf(testkit.Binary(t), root), func(key string) bool { return !slices.Contains(released, key) })
+	if want := strings.Join(added, " "); listed != want {
+		t.Errorf("newKeys in %s is %q, want %q", list, listed, want)
+	}
+}
+
+func acceptedKeys(t *testing.T, source string) []string {
+	return strings.Fields(generated(t, source, "deploy/helm/chancery/files/config-keys.txt"))
+}
+
 // namesOf takes keys and metrics from the files that make docs generates, which the tests in docs keep equal to the code.
 func namesOf(t *testing.T, binary, source string) map[string][]string {
 	return map[string][]string{
 		"commands and flags":         commandsAndFlags(t, binary),
-		"accepted config keys":       strings.Fields(generated(t, source, "deploy/helm/chancery/files/config-keys.txt")),
+		"accepted config keys":       acceptedKeys(t, source),
 		"config keys with an effect": effectiveKeys(generated(t, source, "docs/reference/configuration.md")),
 		"keys of the object store":   storeKeys(t, binary),
 		"metrics and labels":         metricsAndLabels(generated(t, source, "docs/reference/metrics.md")),

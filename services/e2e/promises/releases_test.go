@@ -32,6 +32,10 @@ func releases(t *testing.T) (all []release) {
 	return all
 }
 
+func (r release) isLast(t *testing.T) bool {
+	return regexp.MustCompile(`(?m)^LAST_RELEASE +:= ` + r.revision).MatchString(read(t, testkit.Root(t), "Makefile"))
+}
+
 // unpack returns a directory with the release's source.
 func (r release) unpack(t *testing.T) string {
 	dir := t.TempDir()

@@ -24,6 +24,7 @@ const (
 	healthy    = `(?i)no problems`
 )
 
+// The operator follows the steps that init prints. Package machines has the same cluster with deploy.
 func TestTheManualsClusterOnSeveralMachines(t *testing.T) {
 	slots.Parallel(t)
 	s := newSite(t)
@@ -41,7 +42,6 @@ func TestTheManualsClusterOnSeveralMachines(t *testing.T) {
 
 	change("Change the cluster", `/^machines:/a\  - {host: 10.0.0.4, zone: a, services: [storaged, gateway]}`, 0)
 	s.await("chancery nodes list", `(?m)(^[1-4] +live .*`+balancerHost+`:930[1-4]\b.*\n){4}`)
-	s.run(testkit.ManualCommands(t, "docs/tasks/gateways.md", "3. Add a gateway")[1] + " --fail")
 
 	change("Renew the certificates", "", 0)
 	for number := 1; number <= 4; number++ {
@@ -70,18 +70,17 @@ func TestTheManualsClusterOnSeveralMachines(t *testing.T) {
 
 func (s *site) setUp() {
 	step := func(heading string) []string { return testkit.ManualCommands(s.t, deployPage, heading) }
-	s.run(strings.Join([]string{
+	report := s.run(strings.Join([]string{
 		step("1. Write the files")[0] + " --endpoint " + storeURL, "rsm.config.access.key=" + storeKey, "rsm.config.secret.key=" + storeKey,
 		"shutdown.delay.ms=4000", // two of HAProxy's health checks
 		"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6", "rlmm.config.remote.log.metadata.topic.num.partitions=6",
 	}, " --set "))
-	s.run(step("2. Copy them")...)
+	s.follow(report, 0)
 	if open := s.outside("find 10.0.0.[123]/etc/chancery -type f -perm /077 ! -name mirroring.properties"); open != "" {
 		s.t.Errorf("others can read %s, want only the owner to", open)
 	}
-	s.run(step("3. Start the services")...)
-	verify := step("4. Verify the cluster")
-	wants := []string{"", "", `(.+\n){16}`, healthy, "", "hello"}
+	verify := step("3. Verify the cluster")
+	wants := []string{"", `(.+\n){16}`, healthy, "", "hello"}
 	if len(verify) != len(wants) {
 		s.t.Fatalf("the manual has %d commands to verify with, want %d", len(verify), len(wants))
 	}

@@ -19,6 +19,13 @@ const (
 	GatewayNames Kind[Names] = "gateway-names"
 )
 
+// A gateway closes the connections that others can take within SpreadTime after a POST to SpreadPath on its admin port.
+const (
+	SpreadPath = "/connections/spread"
+	// SpreadTime is long enough that a client has replaced one connection before it loses the next.
+	SpreadTime = 10 * time.Second
+)
+
 // The states of a Gateway.
 const (
 	GatewayRunning = "running"

@@ -15,15 +15,18 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // Cluster is what the operator writes into ClusterFile.
 type Cluster struct {
 	// Address is the load balancer's host.
-	Address  string    `yaml:"address" json:"address"`
-	Machines []Machine `yaml:"machines" json:"machines"`
-	Settings Settings  `yaml:"settings" json:"settings"`
+	Address string `yaml:"address" json:"address"`
+	// Balancers are the hosts that run HAProxy with the folder's file. Nil stands for Address, unless somebody else manages that.
+	Balancers *[]string `yaml:"balancers,omitempty" json:"balancers,omitempty"`
+	Machines  []Machine `yaml:"machines" json:"machines"`
+	Settings  Settings  `yaml:"settings" json:"settings"`
 }
 
 // Machine is a host that runs at most one process of each service.
@@ -90,7 +93,7 @@ func (c Cluster) placeControllers() {
 	}
 }
 
-const clusterFileHeader = `# Edit this file, and run 'chancery init --dir DIR' again. 'chancery runbook init' explains it.
+const clusterFileHeader = `# Edit this file, and run 'chancery deploy --dir DIR'. 'chancery runbook jobs' explains it.
 # The services are controllerd, storaged, coordinatord, gateway, tiering and mirroring.
 # A machine can have settings of its own, such as log.dirs.
 `
@@ -122,6 +125,10 @@ func (c Cluster) isRestored() bool { return c.Settings["recovery.restore.nodes"]
 
 func (m Machine) runs(service string) bool { return slices.Contains(m.Services, service) }
 
+func (c Cluster) hosts() []string {
+	return lists.Map(c.Machines, func(m Machine) string { return m.Host })
+}
+
 func (c Cluster) hostsOf(service string) (hosts []string) {
 	for _, m := range c.Machines {
 		if m.runs(service) {
@@ -134,6 +141,11 @@ func (c Cluster) hostsOf(service string) (hosts []string) {
 func (c Cluster) validate() error {
 	if err := checkHost(c.Address); err != nil {
 		return fmt.Errorf("address %q: %w", c.Address, err)
+	}
+	for _, host := range c.balancers() {
+		if err := checkHost(host); err != nil {
+			return fmt.Errorf("balancer %q: %w", host, err)
+		}
 	}
 	for i, m := range c.Machines {
 		if err := m.validate(c.Machines[:i]); err != nil {
@@ -170,7 +182,7 @@ func (m Machine) validate(earlier []Machine) error {
 	}
 	sameName := func(name string) bool { return canonicalHost(name) == canonicalHost(m.Host) }
 	switch {
-	case slices.ContainsFunc([]string{ClusterFile, secretsDir, filesDir, haproxyFile, clientFile}, sameName):
+	case slices.ContainsFunc([]string{ClusterFile, secretsDir, filesDir, haproxyFile, ClientFile}, sameName):
 		return errors.New("the folder needs that name itself; use the machine's full name or its IP address")
 	case slices.ContainsFunc(earlier, func(other Machine) bool { return sameName(other.Host) }):
 		return errors.New("it is listed twice")

@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/access/mtls/certs"
@@ -46,8 +48,8 @@ func (p *planner) generate() error {
 			return err
 		}
 	}
-	p.generated[haproxyFile] = p.next.haproxy()
-	p.generated[clientFile] = p.clientSettings().encode()
+	p.generated[haproxyFile] = p.next.haproxy(nil)
+	p.generated[ClientFile] = p.clientSettings().encode()
 	for path, data := range p.generated {
 		p.next.Sums[path] = sum(data)
 	}
@@ -79,6 +81,27 @@ func (p *planner) addProcess(process process, settings Settings) error {
 	return p.addKeyStore(dir+keyStoreOf(process.name), certs.ForRole(mtls.Role(process.name), []string{process.Host}))
 }
 
+// Relocate returns a properties file whose paths lead into another directory than InstallDir, so that it can be tried there.
+func Relocate(properties []byte, dir string) []byte {
+	return bytes.ReplaceAll(properties, []byte(InstallDir), []byte(dir+"/"))
+}
+
+// Listener is what the clients of one of the gateways' listeners expect of its certificate.
+type Listener struct {
+	Name, Address string
+	// IsOperators means that ClientFile is for this listener.
+	IsOperators bool
+}
+
+// Listeners returns those of every gateway.
+func (p *Plan) Listeners() []Listener {
+	address := p.planner.next.Cluster.Address
+	return []Listener{{operators.name, address, true}, {tenants.name, address, false}}
+}
+
+// IsGeneratedKeyStore reports whether a path ends as that of the certificate which the folder issues for listeners.
+func IsGeneratedKeyStore(path string) bool { return strings.HasSuffix(path, "/"+listenerKeyStore) }
+
 // clientSettings have the CA itself and no path, so that the file works wherever it is copied.
 func (p *planner) clientSettings() Settings {
 	s := Settings{
@@ -89,7 +112,7 @@ func (p *planner) clientSettings() Settings {
 	}
 	trusted := p.next.TrustStore
 	if p.next.Cluster.Settings[listenerKeyStoreKey] != "" {
-		trusted = string(p.folder[filesDir+"/ca.pem"])
+		trusted = string(p.folder[ownCAFile])
 	}
 	if trusted != "" {
 		s["ssl.truststore.type"] = "PEM"

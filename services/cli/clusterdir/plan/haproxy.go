@@ -6,7 +6,11 @@ import (
 	"strings"
 )
 
-const haproxyDefaults = `defaults
+const haproxyDefaults = `global
+  user haproxy
+  group haproxy
+
+defaults
   mode tcp
   balance leastconn
   option redispatch 1
@@ -21,7 +25,8 @@ const haproxyDefaults = `defaults
 `
 
 // haproxy returns the load balancer's file. A server without a port gets each connection on the port that the client has dialed.
-func (s *state) haproxy() []byte {
+// The gateways on the hosts in pending get the line that they had before a change of the PROXY protocol.
+func (s *state) haproxy(pending []string) []byte {
 	bind := bracketed(ifLoopback(s.Cluster.Address))
 	if bind == "" && s.Cluster.usesIPv6() {
 		bind = "[::]" // Linux accepts IPv4 there too. A host without IPv6 could not bind it.
@@ -30,19 +35,28 @@ func (s *state) haproxy() []byte {
 	https := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%d", bind, l.consolePort, bind, l.registryPort) })
 	text := fmt.Appendf([]byte(generatedHeader), haproxyDefaults, gatewayAdminPort)
 	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n", kafka)
-	gateways := slices.DeleteFunc(s.Cluster.processes(), func(p process) bool { return p.name != gateway })
-	for _, p := range gateways {
-		options := ""
-		if s.Settings[p.file()][proxySourcesKey] != "" {
-			options = " send-proxy-v2"
-		}
-		text = fmt.Appendf(text, "  server %s %s%s\n", p.Host, bracketed(p.Host), options)
+	for _, host := range s.Cluster.hostsOf(gateway) {
+		text = append(text, serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host))...)
 	}
-	text = fmt.Appendf(text, "\nlisten consoles-and-registries\n  bind %s\n", https)
-	for _, p := range gateways {
-		text = fmt.Appendf(text, "  server %s %s\n", p.Host, bracketed(p.Host))
+	text = fmt.Appendf(text, "%s  bind %s\n", consolesSection, https)
+	for _, host := range s.Cluster.hostsOf(gateway) {
+		text = append(text, serverLine(host, false)...)
 	}
 	return text
+}
+
+const consolesSection = "\nlisten consoles-and-registries\n"
+
+func serverLine(host string, sendsHeader bool) string {
+	line := "  server " + host + " " + bracketed(host)
+	if sendsHeader {
+		line += " send-proxy-v2"
+	}
+	return line + "\n"
+}
+
+func (s *state) usesProxyProtocol(host string) bool {
+	return s.Settings[Process{Host: host, Service: gateway}.File()][proxySourcesKey] != ""
 }
 
 func (c Cluster) usesIPv6() bool {

@@ -14,9 +14,11 @@ import (
 )
 
 const (
+	// CAFile has the CAs that the machines trust, and AdminKeyStore the certificate for their admin ports.
+	CAFile        = secretsDir + "/ca.pem"
+	AdminKeyStore = secretsDir + "/admin.pem"
+
 	caKeyFile       = secretsDir + "/ca-key.pem"
-	caFile          = secretsDir + "/ca.pem"
-	adminKeyStore   = secretsDir + "/admin.pem"
 	passwordFile    = secretsDir + "/admin.password"
 	consoleKeyFile  = secretsDir + "/console.key"
 	recoveryKeyName = "recovery.key"
@@ -99,17 +101,17 @@ func (p *planner) loadAuthority() error {
 		return fmt.Errorf("%s is damaged, so restore it from your backup: %w", caKeyFile, err)
 	}
 	own := certs.TrustStore(&p.keys.ca)
-	trusted, err := p.key(caFile, !p.last.isNew(), func() ([]byte, error) { return own, nil })
+	trusted, err := p.key(CAFile, !p.last.isNew(), func() ([]byte, error) { return own, nil })
 	if err != nil {
 		return err
 	}
 	p.next.TrustStore = trusted + "\n"
 	if strings.Contains(trusted, "PRIVATE KEY") {
-		return fmt.Errorf("%s has a private key, but goes to every machine: expected only certificates", caFile)
+		return fmt.Errorf("%s has a private key, but goes to every machine: expected only certificates", CAFile)
 	}
-	wasTrusted := p.last.isNew() || strings.Contains(p.last.TrustStore, string(own))
+	wasTrusted := p.last.isNew() || p.last.Adopted || strings.Contains(p.last.TrustStore, string(own))
 	if !wasTrusted || !strings.Contains(p.next.TrustStore, string(own)) {
-		return fmt.Errorf("the machines would not trust the CA in %s: restore it and %s, or change the CA in steps (%s#change-the-ca)", caKeyFile, caFile, initPage)
+		return fmt.Errorf("the machines would not trust the CA in %s: restore it and %s, or change the CA in steps (%s#change-the-ca)", caKeyFile, CAFile, initPage)
 	}
 	return nil
 }
@@ -117,7 +119,8 @@ func (p *planner) loadAuthority() error {
 // addKeyStore keeps the key store at a path while it fits the template, and otherwise issues one.
 func (p *planner) addKeyStore(path string, template *x509.Certificate) error {
 	existing, err := tls.X509KeyPair(p.folder[path], p.folder[path])
-	if err == nil && !p.Renew && p.stillServes(existing.Leaf, template) {
+	// An adopted cluster's clients do not trust the folder's CA until the operator says so by renewing.
+	if err == nil && !p.Renew && (p.last.Adopted || p.stillServes(existing.Leaf, template)) {
 		p.generated[path] = p.folder[path]
 		if existing.Leaf.NotAfter.Before(p.expiry) {
 			p.expiry = existing.Leaf.NotAfter
@@ -139,7 +142,7 @@ func (p *planner) addKeyStore(path string, template *x509.Certificate) error {
 func (p *planner) leaveCA(store tls.Certificate) error {
 	former := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: store.Certificate[len(store.Certificate)-1]}))
 	if strings.Contains(p.last.TrustStore, former) && !strings.Contains(p.next.TrustStore, former) {
-		return fmt.Errorf("the machines still have certificates of the former CA: keep that in %s for this run (%s#change-the-ca)", caFile, initPage)
+		return fmt.Errorf("the machines still have certificates of the former CA: keep that in %s for this run (%s#change-the-ca)", CAFile, initPage)
 	}
 	p.changesCA = true
 	return nil

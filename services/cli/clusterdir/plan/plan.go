@@ -1,6 +1,7 @@
-// Package plan decides what `chancery init` writes, refuses and tells the operator.
+// Package plan decides what `chancery init` writes, and the steps that bring it to the machines. `chancery init` prints those, and
+// `chancery deploy` takes them.
 //
-// It is pure: the folder's contents, the time and the source of new keys come in, and a list of writes goes out.
+// It is pure: the folder's contents, the machines' state, the time and the source of new keys come in, and writes and steps go out.
 package plan
 
 import (
@@ -16,10 +17,15 @@ const (
 	// InstallDir is where a machine has the contents of its folder.
 	InstallDir = "/etc/chancery/"
 
+	// ClientFile has the super user's client settings.
+	ClientFile = "admin.properties"
+	// BackupDir gets the metadata before a change of version.
+	BackupDir = secretsDir + "/backups"
+
 	haproxyFile = "haproxy.cfg"
-	clientFile  = "admin.properties"
 	// filesDir has the operator's own files, to which settings refer.
 	filesDir   = "files"
+	ownCAFile  = filesDir + "/ca.pem"
 	secretsDir = "secrets"
 	stateFile  = secretsDir + "/state.json"
 )
@@ -38,6 +44,8 @@ type Request struct {
 	// Cluster is nil unless flags describe one.
 	Cluster *Cluster
 	Renew   bool
+	// Deploys means that the command drains nodes and changes voters itself.
+	Deploys bool
 	// With these the operator vouches for what files cannot show.
 	Drained, Moved                              []string
 	ChangeControllers, SameBucket, UnusedBucket bool
@@ -65,6 +73,8 @@ type Plan struct {
 	// Report is for the operator. Later runs repeat it until Commit is written.
 	Report string
 	Commit Write
+
+	planner *planner
 }
 
 // planner is one run.
@@ -96,13 +106,13 @@ func Make(r Request, folder Files, now time.Time, source KeySource) (*Plan, erro
 			return nil, err
 		}
 	}
-	plan := &Plan{Generated: p.generated, Processes: map[string]string{}, Writes: p.writes(), Report: p.report(), Commit: p.next.write()}
-	own := []Settings{p.next.Cluster.Settings}
+	plan := &Plan{Generated: p.generated, Processes: map[string]string{}, OwnKeys: p.ownKeys(), Writes: p.writes(), Commit: p.next.write(), planner: p}
+	if !r.Deploys {
+		plan.Report = p.report()
+	}
 	for _, process := range p.next.Cluster.processes() {
 		plan.Processes[process.file()] = process.name
-		own = append(own, process.Settings)
 	}
-	plan.OwnKeys = sortedKeys(own...)
 	plan.Private = append(sortedKeys(p.generated), ClusterFile, caKeyFile, passwordFile, consoleKeyFile)
 	if p.next.Cluster.hasBucket() {
 		plan.Private = append(plan.Private, recoveryKeyFile)
@@ -110,11 +120,21 @@ func Make(r Request, folder Files, now time.Time, source KeySource) (*Plan, erro
 	return plan, nil
 }
 
+func (p *planner) ownKeys() []string {
+	own := []Settings{p.next.Cluster.Settings}
+	for _, m := range p.next.Cluster.Machines {
+		own = append(own, m.Settings)
+	}
+	return sortedKeys(own...)
+}
+
 func (p *planner) readCluster() error {
 	text, found := p.folder[ClusterFile]
 	switch {
 	case !found && !p.last.isNew():
 		return errors.New(ClusterFile + " is missing: restore it from your backup")
+	case !found && p.Deploys:
+		return fmt.Errorf("%s has no %s: expected the folder of 'chancery init' in --dir", p.Dir, ClusterFile)
 	case !found && p.Cluster == nil:
 		return fmt.Errorf("%s has no %s: expected --machines and --address for a new cluster, or another --dir", p.Dir, ClusterFile)
 	case p.Cluster != nil:
@@ -134,7 +154,8 @@ func (p *planner) readCluster() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", ClusterFile, err)
 	}
-	p.next = p.last.successor(c)
+	p.next = p.last.successor(c, !p.Deploys)
+	p.next.Adopted = p.last.Adopted && !p.Renew
 	return nil
 }
 

@@ -69,7 +69,7 @@ type process struct {
 	Machine
 }
 
-func (p process) file() string { return p.Host + "/" + p.name + ".properties" }
+func (p process) file() string { return Process{Host: p.Host, Service: p.name}.File() }
 
 func (c Cluster) processes() (all []process) {
 	for _, s := range services {
@@ -171,7 +171,7 @@ func (s *state) wiringOf(p process) Settings {
 		own["grpc.listeners"] = hostPort(ifIP(p.Host), p.grpcPort)
 		own["advertised.grpc.listeners"] = hostPort(p.Host, p.grpcPort)
 	}
-	if p.name == controllerd && slices.Contains(s.FirstVoters, s.voter(p)) {
+	if p.name == controllerd && slices.Contains(s.FirstVoters, s.voter(s.member(p))) {
 		own["controller.quorum.voters"] = strings.Join(s.FirstVoters, ",")
 		return own
 	}
@@ -226,6 +226,9 @@ func bracketed(host string) string {
 }
 
 func hostPort(host string, port int) string { return fmt.Sprintf("%s:%d", bracketed(host), port) }
+
+// IsGenerated reports whether a file is one of a folder, and not the package's or the operator's own.
+func IsGenerated(data []byte) bool { return strings.HasPrefix(string(data), config.InitHeader) }
 
 const generatedHeader = config.InitHeader + " To change it, edit " + ClusterFile + " and run that again.\n"
 

@@ -59,19 +59,19 @@ func (p *planner) refuseOtherControllers() error {
 	before := p.last.Cluster.hostsOf(controllerd)
 	after := p.next.Cluster.hostsOf(controllerd)
 	changed := slices.Concat(without(before, after), without(after, before))
-	if len(changed) == 0 || (len(changed) == 1 && p.ChangeControllers) {
+	if p.Deploys || len(changed) == 0 || (len(changed) == 1 && p.ChangeControllers) {
 		return nil
 	}
-	return fmt.Errorf("files alone cannot change the controllers %v: add or remove one at a time, by the steps in %s#replace-a-controller", changed, initPage)
+	return fmt.Errorf("files alone cannot change the controllers %v: use 'chancery deploy', or add or remove one at a time, by the steps in %s#replace-a-controller", changed, initPage)
 }
 
 func (p *planner) refuseLostData() error {
 	var errs []error
-	for _, process := range p.last.Cluster.processes() {
-		file := process.file()
+	for _, process := range p.last.members() {
+		file := process.File()
 		host := process.Host
-		if process.name == storaged && !p.next.runs(process) && !slices.Contains(p.Drained, host) {
-			errs = append(errs, fmt.Errorf("the storage node on %s may have replicas: run 'chancery nodes drain %d --execute' "+
+		if process.IsNode() && !p.Deploys && !p.next.runs(process) && !slices.Contains(p.Drained, host) {
+			errs = append(errs, fmt.Errorf("the storage node on %s may have replicas: use 'chancery deploy', or run 'chancery nodes drain %d --execute' "+
 				"(docs/tasks/balancing.md#remove-a-node), and then add --drained %[1]s", host, p.last.IDs[file]))
 		}
 		if !p.next.runs(process) || slices.Contains(p.Moved, host) {
@@ -80,7 +80,7 @@ func (p *planner) refuseLostData() error {
 		for _, key := range dataDirKeys {
 			for _, dir := range without(configdef.SplitList(p.last.Settings[file][key]), configdef.SplitList(p.next.Settings[file][key])) {
 				errs = append(errs, fmt.Errorf("%s on %s would start without the data in %s: stop it and move that data, or empty the directory "+
-					"(docs/production/operations.md#several-disks), and then add --moved %[2]s", process.name, host, dir))
+					"(docs/production/operations.md#several-disks), and then add --moved %[2]s", process.Service, host, dir))
 			}
 		}
 	}

@@ -8,27 +8,36 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/shell"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 func (p *planner) report() string {
-	changes := p.changes()
+	changes := summarize(sortedKeys(p.last.Sums, p.next.Sums), p.changesOf)
+	deploy := fmt.Sprintf("'chancery deploy --dir %s'", p.shown(""))
 	var parts []string
+	notes := p.settingNotes(p.last.contents)
 	switch {
 	case p.last.isNew():
 		parts = []string{
-			fmt.Sprintf("The folder %s has the files of a new cluster. To change them, edit %s and run 'chancery init --dir %[1]s'.", p.shown(""), p.shown(ClusterFile)),
-			numbered(p.firstSteps()),
+			fmt.Sprintf("The folder %s has the files of a new cluster. To change them, edit %s.\n%s brings them to the machines. By hand, the steps are these:",
+				p.shown(""), p.shown(ClusterFile), deploy),
+			p.instructions(),
 		}
+		notes = []string{p.consoleNote()}
 	case len(changes) == 0:
-		parts = []string{"Nothing differs from the last run."}
+		parts = []string{"Nothing differs from the last run. " + deploy + " shows what the machines still lack."}
 	default:
-		parts = []string{"Changes since the last run:\n  " + strings.Join(changes, "\n  "), numbered(p.laterSteps())}
+		parts = []string{
+			"Changes since the last run:\n  " + strings.Join(changes, "\n  "),
+			"If the steps of an earlier run are not done, they are still needed before these. " + deploy + " shows all that the machines lack.",
+			p.instructions(),
+		}
 	}
-	parts = append(parts, strings.Join(slices.Concat(p.settingNotes(), p.loginNotes(), p.zoneNotes(), p.directoryNotes(), p.addressNotes(), p.keyNotes()), "\n"))
-	return strings.Join(without(parts, []string{""}), "\n\n") + "\n"
+	notes = slices.Concat(notes, p.loginNotes(), p.zoneNotes(), p.directoryNotes(), p.addressNotes(), p.protocolNotes(), p.keyNotes())
+	return strings.Join(without(append(parts, strings.Join(notes, "\n")), []string{""}), "\n\n") + "\n"
 }
 
 // shown returns a path of the folder as the operator would type it.
@@ -36,16 +45,16 @@ func (p *planner) shown(name string) string { return shell.Word(path.Join(p.Dir,
 
 func (p *planner) differs(path string) bool { return p.last.Sums[path] != p.next.Sums[path] }
 
-// changes has a line for each change, with all machines that it applies to.
-func (p *planner) changes() (lines []string) {
+// summarize has a line for each change, with all machines that it applies to.
+func summarize(files []string, changesOf func(file, name string) []string) (lines []string) {
 	places := map[string][]string{}
-	for _, file := range sortedKeys(p.last.Sums, p.next.Sums) {
+	for _, file := range files {
 		place, name, inFolder := strings.Cut(file, "/")
 		if !inFolder || place == secretsDir {
 			place = ""
 			name = file
 		}
-		for _, change := range p.changesOf(file, name) {
+		for _, change := range changesOf(file, name) {
 			places[change] = append(places[change], place)
 		}
 	}
@@ -58,19 +67,26 @@ func (p *planner) changes() (lines []string) {
 	return lines
 }
 
-func (p *planner) changesOf(file, name string) (changes []string) {
-	before := p.last.Settings[file]
-	after := p.next.Settings[file]
+func (p *planner) changesOf(file, name string) []string {
 	switch {
-	case !p.differs(file) && !p.folder.has(file):
+	case p.differs(file):
+		return differences(p.last.contents, p.next.contents, file, name)
+	case !p.folder.has(file):
 		return []string{"restore " + name}
-	case !p.differs(file):
-		return nil
-	case p.last.Sums[file] == "":
+	}
+	return nil
+}
+
+// differences describes the change of one file.
+func differences(from, to contents, file, name string) (changes []string) {
+	before := from.Settings[file]
+	after := to.Settings[file]
+	switch {
+	case from.Sums[file] == "", before == nil && after != nil:
 		return []string{"add " + name}
-	case p.next.Sums[file] == "":
+	case to.Sums[file] == "":
 		return []string{"remove " + name}
-	case after == nil:
+	case maps.Equal(before, after):
 		return []string{"replace " + name}
 	}
 	for _, key := range sortedKeys(before, after) {
@@ -98,12 +114,13 @@ func isSecret(key string) bool {
 }
 
 // settingNotes say where the cluster will not simply follow the files, and where it will delete.
-func (p *planner) settingNotes() (notes []string) {
-	if p.last.isNew() {
+func (p *planner) settingNotes(from contents) (notes []string) {
+	if len(from.Settings) == 0 {
 		return nil
 	}
-	before := p.last.clusterWide()
-	after := p.next.clusterWide()
+	// Each process's file has all cluster-wide lines.
+	before := clusterWide(from.Settings[sortedKeys(from.Settings)[0]])
+	after := clusterWide(p.next.Settings[p.next.members()[0].File()])
 	for _, s := range configdef.ClusterSettings() {
 		from := s.LineOf(before)
 		to := s.LineOf(after)
@@ -120,10 +137,9 @@ func (p *planner) settingNotes() (notes []string) {
 	return notes
 }
 
-// clusterWide returns any process's settings, since each has all cluster-wide lines.
-func (s *state) clusterWide() *configdef.Node {
+func clusterWide(settings Settings) *configdef.Node {
 	plain := Settings{}
-	for key, value := range s.Settings[s.Cluster.processes()[0].file()] {
+	for key, value := range settings {
 		plain[key], _ = units.Plain(key, value) // The check of the files refuses a wrong value.
 	}
 	return configdef.NewNode(plain)
@@ -135,14 +151,14 @@ func (p *planner) loginNotes() (notes []string) {
 	for _, key := range sortedKeys(needed) {
 		value, isSet := p.next.Cluster.Settings[key]
 		if isSet && !slices.Contains(configdef.SplitList(strings.ReplaceAll(value, ";", ",")), needed[key]) {
-			notes = append(notes, fmt.Sprintf("Warning: %s lacks %s, which %s needs. Add it, unless you have another way in.", key, needed[key], clientFile))
+			notes = append(notes, fmt.Sprintf("Warning: %s lacks %s, which %s needs. Add it, unless you have another way in.", key, needed[key], ClientFile))
 		}
 	}
 	return notes
 }
 
 func (p *planner) zoneNotes() []string {
-	controllers := controllersAmong(p.next.Cluster.processes())
+	controllers := lists.Filter(p.next.Cluster.Machines, func(m Machine) bool { return m.runs(controllerd) })
 	inZone := map[string]int{}
 	for _, c := range controllers {
 		inZone[c.Zone]++
@@ -177,17 +193,23 @@ func (p *planner) addressNotes() (notes []string) {
 	if slices.Contains(after.hostsOf(gateway), after.Address) {
 		notes = append(notes, fmt.Sprintf("Warning: the gateway on %s has the ports that a load balancer there would need, and all clients depend on it.", after.Address))
 	}
-	if p.last.isNew() {
-		return append(notes, fmt.Sprintf("The console will be at https://%s, for the user %s with the password in %s.",
-			hostPort(after.Address, operators.consolePort), superUser, p.shown(passwordFile)))
-	}
-	if before.Address != after.Address {
+	if !p.last.isNew() && before.Address != after.Address {
 		notes = append(notes, fmt.Sprintf("Keep %s working until no client has it in bootstrap.servers.", before.Address))
 	}
-	if (before.Settings[proxySourcesKey] == "") != (after.Settings[proxySourcesKey] == "") {
-		notes = append(notes, "Warning: a gateway is unreachable while it and HAProxy disagree on "+proxySourcesKey+". To avoid an outage, change one machine's settings at a time.")
-	}
 	return notes
+}
+
+func (p *planner) consoleNote() string {
+	address := hostPort(p.next.Cluster.Address, operators.consolePort)
+	return fmt.Sprintf("The console will be at https://%s, for the user %s with the password in %s.", address, superUser, p.shown(passwordFile))
+}
+
+func (p *planner) protocolNotes() []string {
+	if p.last.isNew() || (p.last.Cluster.Settings[proxySourcesKey] == "") == (p.next.Cluster.Settings[proxySourcesKey] == "") {
+		return nil
+	}
+	return []string{"Warning: a gateway is unreachable while it and HAProxy disagree on " + proxySourcesKey +
+		". To avoid an outage, use 'chancery deploy', or change one machine's settings at a time."}
 }
 
 func (p *planner) keyNotes() (notes []string) {
@@ -198,7 +220,10 @@ func (p *planner) keyNotes() (notes []string) {
 		}
 	}
 	if p.changesCA {
-		notes = append(notes, "Warning: before you copy the folders, every client must trust the new CA in "+caFile+". The tenants' files have only the former one.")
+		notes = append(notes, "Warning: before you copy the folders, every client must trust the new CA in "+CAFile+". The tenants' files have only the former one.")
+	}
+	if p.next.Adopted {
+		notes = append(notes, "The machines keep the lost folder's certificates. Let every client trust "+CAFile+", and then renew them with --renew.")
 	}
 	if end := p.keys.ca.Leaf.NotAfter; end.Before(p.expiry) {
 		return append(notes, fmt.Sprintf("Warning: the CA, and with it every certificate, is valid only until %s. Change it (%s#change-the-ca).", end.Format(time.DateOnly), initPage))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 const stateFormat = 1
@@ -15,9 +17,12 @@ const stateFormat = 1
 type state struct {
 	Format  int     `json:"format"`
 	Cluster Cluster `json:"cluster"`
-	// IDs and Settings are by the path of a process's file.
-	IDs      map[string]int      `json:"ids"`
-	Settings map[string]Settings `json:"settings"`
+	// IDs are by the path of a process's file.
+	IDs map[string]int `json:"ids"`
+	// contents are those of the generated files.
+	contents
+	// Leaving are the processes that have left the cluster's file, until `chancery deploy` has seen them removed.
+	Leaving []Process `json:"leaving,omitempty"`
 	// LastIDs are by service. The id of a removed process is never given again.
 	LastIDs map[string]int `json:"last_ids"`
 	// FirstVoters have formed the quorum. Later controllers join it.
@@ -28,8 +33,10 @@ type state struct {
 	TrustStore string `json:"trust_store"`
 	// RecoveryKeySum identifies the key that encrypts recovery points.
 	RecoveryKeySum string `json:"recovery_key_sum,omitempty"`
-	// Sums are the checksums of the generated files.
-	Sums map[string]string `json:"sums"`
+	// ChangingCA means that `chancery deploy` has begun to change a CA, and has not reached every process.
+	ChangingCA bool `json:"changing_ca,omitempty"`
+	// Adopted means that the machines' certificates are from a lost folder's CA.
+	Adopted bool `json:"adopted,omitempty"`
 	// Unfinished are the checksums of what interrupted runs may have written since.
 	Unfinished map[string][]string `json:"unfinished,omitempty"`
 }
@@ -38,7 +45,7 @@ func readState(folder Files) (*state, error) {
 	s := &state{Format: stateFormat}
 	text, found := folder[stateFile]
 	if !found {
-		if folder.has(adminKeyStore) || folder.has(clientFile) {
+		if folder.has(AdminKeyStore) || folder.has(ClientFile) {
 			return nil, fmt.Errorf("%s is missing, which has the nodes' ids: restore %s/ from your backup, or use an empty folder for a new cluster",
 				stateFile, secretsDir)
 		}
@@ -55,38 +62,66 @@ func readState(folder Files) (*state, error) {
 
 func (s *state) isNew() bool { return len(s.Cluster.Machines) == 0 }
 
-// successor gives a cluster's processes their ids.
-func (s *state) successor(c Cluster) *state {
+// successor gives a cluster's processes their ids, and remembers those that it lacks. With emptied, the operator removes those.
+func (s *state) successor(c Cluster, emptied bool) *state {
 	next := &state{
-		Format: stateFormat, Cluster: c, FirstVoters: s.FirstVoters, Addresses: slices.Clone(s.Addresses),
-		IDs: map[string]int{}, LastIDs: map[string]int{}, Settings: map[string]Settings{}, Sums: map[string]string{},
+		Format: stateFormat, Cluster: c, FirstVoters: s.FirstVoters, Addresses: slices.Clone(s.Addresses), ChangingCA: s.ChangingCA,
+		IDs: map[string]int{}, LastIDs: map[string]int{}, contents: contents{Settings: map[string]Settings{}, Sums: map[string]string{}},
 	}
 	maps.Copy(next.LastIDs, s.LastIDs)
 	if !slices.Contains(next.Addresses, c.Address) {
 		next.Addresses = append(next.Addresses, c.Address)
 	}
-	for _, p := range c.processes() {
-		if p.name != controllerd && p.name != storaged {
+	for _, p := range next.members() {
+		if !keepsData(p.Service) {
 			continue
 		}
-		id, known := s.IDs[p.file()]
+		id, known := s.idOf(p)
 		if !known {
-			next.LastIDs[p.name]++
-			id = next.LastIDs[p.name]
+			next.LastIDs[p.Service]++
+			id = next.LastIDs[p.Service]
 		}
-		next.IDs[p.file()] = id
-		if s.isNew() && p.name == controllerd {
+		p.ID = id
+		next.IDs[p.File()] = id
+		if s.isNew() && p.IsController() {
 			next.FirstVoters = append(next.FirstVoters, next.voter(p))
 		}
 	}
+	former := slices.Clone(s.Leaving)
+	for _, p := range s.members() {
+		p.Emptied = emptied
+		former = append(former, p)
+	}
+	next.Leaving = slices.DeleteFunc(former, func(p Process) bool { return slices.Contains(c.hostsOf(p.Service), p.Host) })
 	return next
 }
 
-func (s *state) voter(p process) string {
-	return fmt.Sprintf("%d@%s", s.IDs[p.file()], hostPort(p.Host, quorumPort))
+// idOf gives a process its id back if it returns before its removal is complete, since it may still have its data.
+func (s *state) idOf(p Process) (id int, known bool) {
+	returning, found := lists.Find(s.Leaving, func(l Process) bool { return l.File() == p.File() && !l.Emptied })
+	if found {
+		return returning.ID, true
+	}
+	id, known = s.IDs[p.File()]
+	return id, known
 }
 
-func (s *state) runs(p process) bool { return s.Settings[p.file()] != nil }
+func keepsData(service string) bool {
+	return service == controllerd || service == storaged || service == wholeCluster
+}
+
+// members are the processes of the cluster's file, in the order of a rolling restart.
+func (s *state) members() []Process { return lists.Map(s.Cluster.processes(), s.member) }
+
+func (s *state) member(p process) Process {
+	return Process{Host: p.Host, Service: p.name, ID: s.IDs[p.file()], Dirs: dataDirs(p.name, s.Settings[p.file()])}
+}
+
+func (s *state) voter(p Process) string {
+	return fmt.Sprintf("%d@%s", p.ID, hostPort(p.Host, quorumPort))
+}
+
+func (s *state) runs(p Process) bool { return s.Settings[p.File()] != nil }
 
 // generatedPaths are those of all files that any run may have left.
 func (s *state) generatedPaths() []string {

@@ -1,142 +1,375 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"chancery.example/chancery.git/services/base/lists"
 )
 
-// step is something that remains for the operator. One without commands is left out.
-type step struct {
-	what     string
-	commands []string
+// Kind is what a step does.
+type Kind int
+
+// The kinds of steps. Each can be repeated without harm, also after it was interrupted.
+const (
+	// Check lets the binary that will run judge the files, and changes nothing.
+	Check Kind = iota
+	Backup
+	Copy
+	Install
+	// Start starts processes together, or restarts them if they serve nobody.
+	Start
+	// Enable makes running processes start at a boot.
+	Enable
+	// Await waits for processes that somebody else has started.
+	Await
+	// Join starts a controller with an empty directory, and makes it a voter.
+	Join
+	RemoveVoter
+	Restart
+	// Switch restarts a gateway, and changes its line in HAProxy while it is stopped.
+	Switch
+	Reload
+	// Spread moves the connections away from HAProxy's former processes, which check no gateway's health.
+	Spread
+	Drain
+	Undrain
+	// Remove stops a process for good, and renames its data and its files aside.
+	Remove
+	Unregister
+	Elect
+	Verify
+)
+
+// Step is one thing that remains to be done.
+type Step struct {
+	Kind      Kind
+	Processes []Process
+	// Hosts are the machines of Check, Copy and Install, and the load balancers of Switch, Reload and Spread.
+	Hosts []string
+	// Files are those of Check and Copy.
+	Files Files
+	// NewDirs are the data directories that Copy gives to the service's user, by host.
+	NewDirs map[string][]string
+	// Config is HAProxy's file. Spreads means that its former processes may have clients, so that a Spread follows.
+	Config  string
+	Spreads bool
+	// Replaces means that Join first removes the voter with the same id. Resets means that it first renames the data aside.
+	Replaces, Resets bool
 }
 
-func numbered(steps []step) string {
-	var texts []string
-	for _, s := range steps {
-		if len(s.commands) > 0 {
-			texts = append(texts, fmt.Sprintf("%d. %s:\n     %s", len(texts)+1, s.what, strings.Join(s.commands, "\n     ")))
+func (s Step) String() string {
+	hosts := strings.Join(s.Hosts, ", ")
+	text := [...]string{
+		Check: "Check the files on %[2]s", Backup: "Back up the metadata%.0[1]s", Copy: "Copy the changed files to %[2]s",
+		Install: "Install the package on %[2]s", Start: "Start %[1]s", Enable: "Enable %[1]s", Await: "Wait for %[1]s",
+		Join: "Make %[1]s a voter", RemoveVoter: "Remove %[1]s from the voters", Restart: "Restart %[1]s",
+		Switch: "Restart %[1]s, and change its line in HAProxy", Reload: "Reload HAProxy on %[2]s",
+		Spread: "Let the clients reconnect, one gateway after another%.0[1]s", Drain: "Drain %[1]s", Undrain: "End the drain of %[1]s",
+		Remove: "Stop %[1]s for good, and keep what it has under another name", Unregister: "Unregister %[1]s",
+		Elect: "Give the storage nodes their leaders back%.0[1]s", Verify: "Wait until all processes are ready and in sync%.0[1]s",
+	}[s.Kind]
+	return fmt.Sprintf(text, describe(s.Processes), hosts)
+}
+
+// describe names processes by service, as in "storaged and gateway on a, b; tiering on a".
+func describe(processes []Process) string {
+	var places []string
+	names := map[string][]string{}
+	for _, s := range services {
+		hosts := strings.Join(lists.Pick(processes, func(p Process) (string, bool) { return p.Host, p.Service == s.name }), ", ")
+		if hosts == "" {
+			continue
+		}
+		if names[hosts] == nil {
+			places = append(places, hosts)
+		}
+		names[hosts] = append(names[hosts], s.name)
+	}
+	return strings.Join(lists.Map(places, func(hosts string) string { return strings.Join(names[hosts], " and ") + " on " + hosts }), "; ")
+}
+
+// rollout compares a site with the state that is wanted.
+type rollout struct {
+	*planner
+	Wishes
+	site *Site
+	// wanted are the processes of ClusterFile on machines that answer. leaving are the removed ones on machines that answer or are gone.
+	wanted, leaving []Process
+	// first and final are what the machines get before and after the restarts. They differ in the keys that a running release lacks.
+	first, final fileSet
+}
+
+// fileSet is the generated files as one release can read them.
+type fileSet struct {
+	contents
+	data Files
+}
+
+// steps is the one order of all changes. The rules behind it:
+//   - What is down starts first, and dead machines are replaced, because each restart needs the redundancy.
+//   - A process is removed last, when its replacement serves and nobody has its address any more.
+//   - A first tiering instance starts after the restarts, because it needs controllers that know of the bucket.
+func (r *rollout) steps() []Step {
+	dead := lists.Filter(r.leaving, func(p Process) bool { return r.unit(p).State == Down })
+	live := lists.Filter(r.leaving, func(p Process) bool { return r.unit(p).State != Down })
+	restarts := r.restarts(r.isStale)
+	steps := slices.Concat(
+		r.preparations(),
+		r.starts(),
+		each(RemoveVoter, lists.Filter(dead, r.mayVote)),
+		r.joins(),
+		r.reload(r.pendingSwitches()),
+		together(Undrain, lists.Filter(r.wanted, r.isDrainedByMistake)),
+		together(Drain, lists.Filter(dead, r.mayHaveReplicas)),
+		restarts,
+		together(Start, lists.Filter(r.wanted, r.startsLate)),
+		r.newKeys(),
+		together(Drain, lists.Filter(live, r.mayHaveReplicas)),
+		each(RemoveVoter, lists.Filter(live, r.mayVote)),
+		each(Remove, lists.Filter(r.leaving, r.hasRemains)),
+		each(Unregister, lists.Filter(r.leaving, r.mayHaveReplicas)),
+	)
+	return slices.Concat(steps, r.conclusions(steps))
+}
+
+func together(kind Kind, processes []Process) []Step {
+	if len(processes) == 0 {
+		return nil
+	}
+	return []Step{{Kind: kind, Processes: processes}}
+}
+
+func each(kind Kind, processes []Process) []Step {
+	return lists.Map(processes, func(p Process) Step { return Step{Kind: kind, Processes: []Process{p}} })
+}
+
+func hostsOf(processes []Process) []string {
+	return lists.Distinct(lists.Map(processes, func(p Process) string { return p.Host }))
+}
+
+func (r *rollout) unit(p Process) Unit { return r.site.Units[p.File()] }
+
+// preparations restart nothing. The files come before the package, so that a process that crashes meanwhile finds keys that it knows.
+func (r *rollout) preparations() (steps []Step) {
+	installing := lists.Filter(hostsOf(r.wanted), r.needsPackage)
+	copying := r.copy(r.site.contents, r.first)
+	later := r.copy(r.first.contents, r.final)
+	outdated := hostsOf(lists.Filter(r.wanted, func(p Process) bool { return r.unit(p).Replaced }))
+	if hosts := lists.Distinct(slices.Concat(installing, copying.Hosts, later.Hosts, outdated)); len(hosts) > 0 {
+		steps = append(steps, Step{Kind: Check, Hosts: hosts, Files: r.final.data})
+	}
+	if ready := r.readyControllers(); len(r.otherVersions()) > 0 && len(ready) > 0 {
+		steps = append(steps, Step{Kind: Backup, Processes: ready})
+	}
+	// Only the package creates the user who owns the files, and its own files would land beside ours.
+	bare := lists.Filter(installing, func(host string) bool { return r.site.Binaries[host].Version == "" })
+	for _, s := range []Step{{Kind: Install, Hosts: bare}, copying, {Kind: Install, Hosts: without(installing, bare)}} {
+		if len(s.Hosts) > 0 {
+			steps = append(steps, s)
 		}
 	}
-	return strings.Join(texts, "\n")
+	return steps
 }
 
-func (p *planner) firstSteps() []step {
-	return []step{p.copyStep(), p.balancerStep(), p.startControllersStep(), p.startStep(), p.verifyStep()}
+func (r *rollout) needsPackage(host string) bool {
+	return r.Package != nil && r.site.Binaries[host].Sum != r.Package.Sum
 }
 
-// laterSteps restart before they start, since a first tiering instance needs controllers that know of the bucket. They stop a
-// process only when its replacement gets clients.
-func (p *planner) laterSteps() []step {
-	return []step{p.copyStep(), p.startControllersStep(), p.votersStep(), p.restartStep(), p.startStep(), p.balancerStep(), p.stopStep(), p.verifyStep()}
+func (r *rollout) readyControllers() []Process {
+	return lists.Filter(slices.Concat(r.wanted, r.leaving), func(p Process) bool { return p.IsController() && r.unit(p).Health == Ready })
 }
 
-func ssh(host, command string) string { return "ssh root@" + host + " " + command }
-
-func awaitPage(p process, page string) string {
-	return "until curl -fs " + hostPort(p.Host, p.adminPort) + page + "; do sleep 1; done"
-}
-
-// copyStep uses tar, because cp and scp would leave secrets with the mode of the packaged files, which everybody can read.
-func (p *planner) copyStep() step {
-	s := step{what: "Copy each folder to its machine, which must have the package installed"}
-	files := sortedKeys(p.generated)
-	for _, m := range p.next.Cluster.Machines {
-		if slices.ContainsFunc(files, func(file string) bool { return strings.HasPrefix(file, m.Host+"/") && p.differs(file) }) {
-			pack := "tar -C " + p.shown(m.Host) + " --owner=chancery --group=chancery -cf - ."
-			s.commands = append(s.commands, pack+" | "+ssh(m.Host, "tar -C "+InstallDir+" -xf -"))
+func (r *rollout) copy(from contents, to fileSet) Step {
+	s := Step{Kind: Copy, Files: Files{}, NewDirs: map[string][]string{}}
+	hosts := hostsOf(r.wanted)
+	for _, file := range sortedKeys(to.data) {
+		if host, _, _ := strings.Cut(file, "/"); slices.Contains(hosts, host) && from.Sums[file] != to.Sums[file] {
+			s.Files[file] = to.data[file]
+			s.Hosts = append(s.Hosts, host)
 		}
+	}
+	s.Hosts = slices.Compact(s.Hosts)
+	for _, p := range r.wanted {
+		// A directory that was given once is left alone: if root owns it now, its disk is not mounted.
+		added := without(p.Dirs, dataDirs(p.Service, from.Settings[p.File()]))
+		s.NewDirs[p.Host] = append(s.NewDirs[p.Host], lists.Filter(added, func(dir string) bool { return !strings.HasPrefix(dir, workingDir+"/") })...)
 	}
 	return s
 }
 
-func (p *planner) balancerStep() step {
-	if !p.differs(haproxyFile) {
-		return step{}
-	}
-	install := "'cat > /etc/haproxy/haproxy.cfg && systemctl reload-or-restart haproxy' < " + p.shown(haproxyFile)
-	return step{"Replace HAProxy's file, or give your own load balancer the same ports and gateways", []string{ssh(p.next.Cluster.Address, install)}}
-}
-
-func (p *planner) added() []process {
-	return slices.DeleteFunc(p.next.Cluster.processes(), p.last.runs)
-}
-func (p *planner) removed() []process {
-	return slices.DeleteFunc(p.last.Cluster.processes(), p.next.runs)
-}
-
-func isController(p process) bool { return p.name == controllerd }
-
-func controllersAmong(all []process) []process {
-	return slices.DeleteFunc(all, func(p process) bool { return !isController(p) })
-}
-
-// systemctl returns a command for each machine.
-func systemctl(verb string, processes []process) (commands []string) {
-	units := map[string]string{}
-	for _, p := range processes {
-		units[p.Host] += " chancery@" + p.name
-	}
-	for _, host := range sortedKeys(units) {
-		commands = append(commands, ssh(host, "systemctl "+verb+units[host]))
-	}
-	return commands
-}
-
-func (p *planner) startControllersStep() step {
-	return step{"Start the new controllers", systemctl("enable --now", controllersAmong(p.added()))}
-}
-
-func (p *planner) startStep() step {
-	verb := "enable --now"
-	if p.next.Cluster.isRestored() { // The first machine is ready only when the last one's storage node has its records.
-		verb += " --no-block"
-	}
-	return step{"Start the new services", systemctl(verb, slices.DeleteFunc(p.added(), isController))}
-}
-
-func (p *planner) stopStep() step {
-	return step{"Stop the removed services, and then delete their files and data", systemctl("disable --now", p.removed())}
-}
-
-func (p *planner) votersStep() step {
-	s := step{what: "Change the voters"}
-	for _, c := range controllersAmong(p.added()) {
-		s.commands = append(s.commands, ssh(c.Host, "'"+awaitPage(c, "/livez")+"'"))
-		s.commands = append(s.commands, fmt.Sprintf("chancery controllerd join --admin %s --keystore %s --truststore %s",
-			hostPort(c.Host, c.adminPort), p.shown(adminKeyStore), p.shown(caFile)))
-	}
-	for _, c := range controllersAmong(p.removed()) {
-		s.commands = append(s.commands, fmt.Sprintf("chancery nodes remove-controller %d --execute --command-config %s", p.last.IDs[c.file()], p.shown(clientFile)))
-	}
-	return s
-}
-
-func (p *planner) restartStep() step {
-	s := step{what: "Restart these one at a time. Each command returns when the next may begin"}
-	for _, process := range p.next.Cluster.processes() {
-		if p.mustRestart(process) {
-			restart := fmt.Sprintf("'systemctl restart chancery@%s && %s'", process.name, awaitPage(process, "/readyz/replicas"))
-			s.commands = append(s.commands, ssh(process.Host, restart))
-		}
-	}
-	return s
-}
-
-// mustRestart leaves out key stores and recovery keys, which running processes reload.
-func (p *planner) mustRestart(process process) bool {
-	settings := maps.Clone(p.next.Settings[process.file()])
+// readAtStart leaves out key stores and recovery keys, which running processes reload.
+func (r *rollout) readAtStart(p Process) []string {
+	settings := maps.Clone(r.next.Settings[p.File()])
 	delete(settings, listenerKeyStoreKey)
-	readAtStart := append(settings.ownFiles(), process.name+".properties", trustStore)
-	return p.last.runs(process) && slices.ContainsFunc(readAtStart, func(name string) bool { return p.differs(process.Host + "/" + name) })
+	names := append(settings.ownFiles(), p.Service+".properties", trustStore)
+	return lists.Map(names, func(name string) string { return p.Host + "/" + name })
 }
 
-func (p *planner) verifyStep() step {
-	what := "Check the cluster"
-	if c := p.next.Cluster; !c.hasBucket() || c.Machines[0].Zone == "" {
-		what += ". This warns until it has both zones and a bucket"
+// isStale reports whether a process runs with another binary or other files than the machine has after the preparations. A file from
+// the second in which the process began counts as newer, so whoever copies files lets that second pass.
+func (r *rollout) isStale(p Process) bool {
+	unit := r.unit(p)
+	isNewer := func(file string) bool {
+		return r.site.Sums[file] != r.first.Sums[file] || !r.site.Written[file].Before(unit.Since)
 	}
-	return step{what, []string{"chancery diagnose --production --command-config " + p.shown(clientFile)}}
+	return unit.State != Down && (r.RestartAll || unit.Replaced || r.needsPackage(p.Host) || slices.ContainsFunc(r.readAtStart(p), isNewer))
+}
+
+// hasRun reports whether the cluster has ever had a quorum. A storage node writes to its directories only then.
+func (r *rollout) hasRun() bool {
+	return slices.ContainsFunc(slices.Concat(r.wanted, r.leaving), func(p Process) bool { return p.IsNode() && r.hasData(p) })
+}
+
+func (r *rollout) hasData(p Process) bool { return len(r.site.Data[p.File()]) > 0 }
+
+// mustJoin reports whether a controller lacks its place in an existing quorum.
+func (r *rollout) mustJoin(p Process) bool {
+	if !p.IsController() {
+		return false
+	}
+	unit := r.unit(p)
+	isFounder := !r.hasRun() && slices.Contains(r.next.FirstVoters, r.next.voter(p))
+	return unit.Health == Candidate || unit.Health == FormerVoter || r.wasRemoved(p) || !r.hasData(p) && !isFounder
+}
+
+// wasRemoved reports whether a controller has data from a quorum that has let it go. It would exit at once.
+func (r *rollout) wasRemoved(p Process) bool {
+	return r.unit(p).State == Down && r.hasData(p) && !r.mayVote(p)
+}
+
+// startsLate is for a first tiering instance.
+func (r *rollout) startsLate(p Process) bool {
+	isStaleController := func(c Process) bool { return c.IsController() && r.isStale(c) }
+	return p.Service == tiering && r.needsStart(p) && slices.ContainsFunc(r.wanted, isStaleController)
+}
+
+// needsStart is true for what is down, and for what must restart and serves nobody. Controllers without a quorum restart together,
+// because none of them can become ready alone.
+func (r *rollout) needsStart(p Process) bool {
+	unit := r.unit(p)
+	servesNobody := unit.State == Starting || p.IsController() && len(r.readyControllers()) == 0
+	return !r.mustJoin(p) && (unit.State == Down || r.isStale(p) && servesNobody)
+}
+
+func (r *rollout) starts() []Step {
+	starting := lists.Filter(r.wanted, func(p Process) bool { return r.needsStart(p) && !r.startsLate(p) })
+	running := lists.Filter(r.wanted, func(p Process) bool { return !r.needsStart(p) && !r.mustJoin(p) })
+	// Waiting comes before any restart, so a change that has kept one process from becoming ready reaches no second one.
+	unready := lists.Filter(running, func(p Process) bool { return r.unit(p).Health != Ready && !r.isStale(p) && !r.AcceptOutage })
+	var lines []Step
+	if slices.ContainsFunc(starting, r.hasWrongLine) {
+		lines = r.reload(r.pendingSwitches())
+	}
+	return slices.Concat(
+		together(Enable, lists.Filter(running, func(p Process) bool { return !r.unit(p).Enabled })),
+		together(Start, lists.Filter(starting, Process.IsController)),
+		lines,
+		together(Start, slices.DeleteFunc(starting, Process.IsController)),
+		together(Await, unready),
+	)
+}
+
+func (r *rollout) joins() []Step {
+	return lists.Map(lists.Filter(r.wanted, r.mustJoin), func(p Process) Step {
+		return Step{Kind: Join, Processes: []Process{p}, Replaces: slices.Contains(r.Gone, p.Host), Resets: r.wasRemoved(p)}
+	})
+}
+
+// restarts keeps the order of services. The active controller comes last, so that it changes once.
+func (r *rollout) restarts(mustRestart func(Process) bool) (steps []Step) {
+	processes := lists.Filter(r.wanted, func(p Process) bool { return mustRestart(p) && !r.needsStart(p) && !r.mustJoin(p) })
+	if i := slices.IndexFunc(processes, r.isActiveController); i >= 0 {
+		last := len(lists.Filter(processes, Process.IsController)) - 1
+		processes[i], processes[last] = processes[last], processes[i]
+	}
+	pending := r.pendingSwitches()
+	for _, p := range processes {
+		step := Step{Kind: Restart, Processes: []Process{p}}
+		if p.IsGateway() && slices.Contains(pending, p.Host) {
+			pending = without(pending, []string{p.Host})
+			step = Step{Kind: Switch, Processes: step.Processes, Hosts: r.ownBalancers(), Config: string(r.next.haproxy(pending)), Spreads: true}
+		}
+		steps = append(steps, step)
+	}
+	return steps
+}
+
+func (r *rollout) isActiveController(p Process) bool {
+	return p.IsController() && r.site.Cluster != nil && r.site.Cluster.Voters[p.ID].Leads
+}
+
+// newKeys follow once every process knows them.
+func (r *rollout) newKeys() []Step {
+	copying := r.copy(r.first.contents, r.final)
+	if len(copying.Hosts) == 0 {
+		return nil
+	}
+	return append([]Step{copying}, each(Restart, lists.Filter(r.wanted, func(p Process) bool { return copying.Files.has(p.File()) }))...)
+}
+
+// mayVote and the next are true unless the cluster says otherwise.
+func (r *rollout) mayVote(p Process) bool {
+	return p.IsController() && (r.site.Cluster == nil || r.isKnown(p))
+}
+
+func (r *rollout) mayHaveReplicas(p Process) bool {
+	return p.IsNode() && (r.site.Cluster == nil || r.isKnown(p))
+}
+
+// member returns what the cluster says of a controller or a storage node.
+func (r *rollout) member(p Process) (m Member, isKnown bool) {
+	switch {
+	case r.site.Cluster == nil:
+	case p.IsController():
+		m, isKnown = r.site.Cluster.Voters[p.ID]
+	case p.IsNode():
+		m, isKnown = r.site.Cluster.Nodes[p.ID]
+	}
+	return m, isKnown
+}
+
+func (r *rollout) isKnown(p Process) bool {
+	_, isKnown := r.member(p)
+	return isKnown
+}
+
+// isDrainedByMistake is for a node that is back in ClusterFile before its removal was complete.
+func (r *rollout) isDrainedByMistake(p Process) bool {
+	m, _ := r.member(p)
+	return m.DrainedByDeploy
+}
+
+func (r *rollout) hasRemains(p Process) bool {
+	unit := r.unit(p)
+	return !r.isGone(p.Host) && (unit.Enabled || unit.State != Down || r.hasData(p) || r.site.Sums[p.Host+"/"+keyStoreOf(p.Service)] != "")
+}
+
+func (r *rollout) conclusions(steps []Step) (more []Step) {
+	has := func(test func(Step) bool) bool { return slices.ContainsFunc(steps, test) }
+	if has(func(s Step) bool { return s.Spreads }) {
+		more = append(more, Step{Kind: Spread, Hosts: r.ownBalancers(), Processes: lists.Filter(r.wanted, Process.IsGateway)})
+	}
+	isCatchingUp := slices.ContainsFunc(r.wanted, r.isOutOfSync)
+	if len(steps) > 0 || isCatchingUp {
+		more = append(more, Step{Kind: Verify, Processes: r.wanted})
+	}
+	movesLeaders := func(s Step) bool {
+		return (s.Kind == Restart || s.Kind == Start) && slices.ContainsFunc(s.Processes, Process.IsNode)
+	}
+	if r.hasRun() && (isCatchingUp || has(movesLeaders)) {
+		more = append(more, Step{Kind: Elect})
+	}
+	return more
+}
+
+func (r *rollout) isOutOfSync(p Process) bool {
+	id := int32(p.ID) //nolint:gosec // Ids count machines.
+	lacks := func(partition Partition) bool {
+		return slices.Contains(partition.Replicas, id) && !slices.Contains(partition.ISR, id)
+	}
+	return p.IsNode() && slices.ContainsFunc(cmp.Or(r.site.Cluster, &Facts{}).Partitions, lacks)
 }

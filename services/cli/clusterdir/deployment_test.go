@@ -1,0 +1,231 @@
+package clusterdir
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+)
+
+var upgrade = plan.Wishes{Package: packageOf(thisVersion)}
+
+// jobs are those of the manual. The folder has controllers on m1, m3 and m4, and the other services on all four machines.
+var jobs = []struct {
+	name, version string
+	prepare       func(*machines)
+	wishes        plan.Wishes
+	// steps are the beginnings of some lines, in their order.
+	steps    string
+	restarts int
+}{
+	{
+		"a setting", thisVersion, func(m *machines) { m.edit("30d", "40d") }, plan.Wishes{},
+		"Check|Copy|Restart controllerd on m3|Restart controllerd on m1|Restart storaged|Restart gateway", 19,
+	},
+	{
+		"a machine more", thisVersion, func(m *machines) { m.edit("machines:\n", addMachine) }, upgrade,
+		"Check|Install the package on m5|Copy|Start storaged and gateway on m5|Reload|Let the clients", 0,
+	},
+	{
+		"a machine less", thisVersion, func(m *machines) { m.edit(machineWithoutController, "") }, plan.Wishes{},
+		"Reload|Drain storaged on m2|Stop storaged on m2|Stop gateway on m2|Unregister storaged on m2|Let the clients", 0,
+	},
+	{
+		"a moved controller", thisVersion, func(m *machines) {
+			m.edit(`\[storaged`, "[controllerd, storaged")
+			m.edit(`(m4\n.*\n.*\[)controllerd, `, "$1")
+		}, plan.Wishes{},
+		"Make controllerd on m2 a voter|Restart gateway on m4|Remove controllerd on m4 from|Stop controllerd on m4", 16,
+	},
+	{
+		"a dead machine, at another address", thisVersion, func(m *machines) {
+			m.die("m3")
+			m.edit("m3", "m5")
+		}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m3"}},
+		"Start storaged.* on m5|Remove controllerd on m3 from|Make controllerd on m5|Reload|Drain storaged on m3|Restart|Unregister storaged on m3", 12,
+	},
+	{
+		"a dead machine, at its address", thisVersion, func(m *machines) {
+			m.die("m3")
+			clear(m.site.Unreachable)
+		}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m3"}},
+		"Install the package on m3|Start storaged.* on m3|Make controllerd on m3", 0,
+	},
+	{
+		"the PROXY protocol", thisVersion, func(m *machines) { m.edit("$", "  proxy.protocol.sources: 10.0.0.9\n") }, plan.Wishes{},
+		"Copy|Restart gateway on m1, and change its line|Restart gateway on m4, and change its line|Let the clients", 4,
+	},
+	{
+		"an upgrade with a new key", lastVersion, func(m *machines) { m.edit("$", "  cluster.name: staging\n") }, upgrade,
+		"Check|Back up|Install|Restart controllerd|Restart gateway on m4|Copy|Restart gateway on m1", 23,
+	},
+	{"a rollback", thisVersion, func(*machines) {}, plan.Wishes{Package: packageOf(lastVersion)}, "Check|Back up|Install|Restart", 19},
+}
+
+func TestJobsGoOnAfterEachStepNoRace(t *testing.T) {
+	fresh := newFolder(t)
+	for _, job := range jobs {
+		t.Run(job.name, func(t *testing.T) {
+			for taken, all := 0, 1; taken < all; taken++ {
+				m := runningMachines(folder{t, maps.Clone(fresh.files), fresh.now}, job.version)
+				job.prepare(m)
+				first := m.begin(plan.Request{}, job.wishes).Steps
+				all = len(first)
+				steps := m.take(first[:taken], job.wishes) + m.deploy(plan.Request{}, job.wishes)
+				m.want(steps, "(?ms)^"+strings.ReplaceAll(job.steps, "|", ".*^"))
+				if got := strings.Count(steps, "Restart "); got != job.restarts {
+					t.Errorf("interrupted after %d steps: got %d restarts, want %d:\n%s", taken, got, job.restarts, steps)
+				}
+				m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^$")
+				if t.Failed() {
+					return
+				}
+			}
+		})
+	}
+}
+
+func TestARenewalRestartsNothingAndNeedsNotEveryMachine(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.site.Unreachable["m3"] = "timed out"
+	d := m.begin(plan.Request{Renew: true}, plan.Wishes{})
+	m.want(m.take(d.Steps, plan.Wishes{}), "^Check.*\nCopy the changed files to m1, m2, m4\nWait until.*\n$")
+	m.want(errors.Join(d.Incomplete, errors.New("")).Error(), "m3 is left as it is")
+	m.write(d.Finish)
+	clear(m.site.Unreachable)
+	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^Check.*\nCopy the changed files to m3\nWait until.*\n$")
+}
+
+func TestARemovedMachineIsRememberedUntilItAnswers(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.site.Unreachable["m2"] = "timed out"
+	m.edit(machineWithoutController, "")
+	if steps := m.deploy(plan.Request{}, plan.Wishes{}); regexp.MustCompile("Drain|Stop|Unregister").MatchString(steps) {
+		t.Errorf("got %s, want nothing for a machine that is only unreachable", steps)
+	}
+	clear(m.site.Unreachable)
+	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "(?s)Drain storaged on m2.*Stop storaged on m2.*Unregister")
+}
+
+func TestRefusedDeployments(t *testing.T) {
+	fresh := newFolder(t)
+	for _, c := range []struct {
+		says      string
+		prepare   func(*machines)
+		wishes    plan.Wishes
+		allowedBy *plan.Wishes
+	}{
+		{"m1 belongs to another cluster", func(m *machines) { m.files = newFolder(t).files }, plan.Wishes{}, nil},
+		{"m2 belongs to another cluster.*theirs", func(m *machines) { m.site.Data["m2/storaged.properties"][0].ClusterID = "theirs" }, plan.Wishes{}, nil},
+		{"has the data of node 9", func(m *machines) { m.site.Data["m2/storaged.properties"][0].NodeID = "9" }, plan.Wishes{}, nil},
+		{"not installed on m5", func(m *machines) { m.edit("machines:\n", addMachine) }, plan.Wishes{}, &upgrade},
+		{"m2 has chancery 1.0.0 installed", func(m *machines) { m.site.Binaries["m2"] = *packageOf(lastVersion) }, plan.Wishes{}, &upgrade},
+		{"cannot write the files of 1.2.0", func(*machines) {}, plan.Wishes{Package: packageOf("1.2.0")}, nil},
+		{"skip-releases", func(*machines) {}, plan.Wishes{Package: packageOf("0.9.0")}, nil},
+		{"sets cluster.name", func(m *machines) { m.edit("$", "  cluster.name: x\n") }, plan.Wishes{Package: packageOf(lastVersion)}, nil},
+		{"acme is closed", func(m *machines) { m.site.Cluster.Newer = []string{"acme is closed"} }, plan.Wishes{Package: packageOf(lastVersion)}, nil},
+		{"deletes data.*--shorten-retention", func(m *machines) {
+			m.edit("30d", "1d")
+			m.run(plan.Request{}) // init does not stand in for the confirmation.
+		}, plan.Wishes{}, &plan.Wishes{ShortenRetention: true}},
+		{"too few replicas.*fragile:0", func(m *machines) {
+			m.site.Cluster.Partitions = []plan.Partition{{Name: "fragile:0", Replicas: []int32{2}, ISR: []int32{2}, MinISR: 2}}
+		}, plan.Wishes{RestartAll: true}, &plan.Wishes{RestartAll: true, AcceptOutage: true}},
+		{"one machine at a time", func(m *machines) {
+			m.site.Balancers[balancer] = plan.Balancer{Config: "frontend shop\n", Running: true}
+			m.edit("$", "  proxy.protocol.sources: 10.0.0.9\n")
+		}, plan.Wishes{}, &plan.Wishes{AcceptOutage: true}},
+		{"m3 has lost its data.*--gone m3", func(m *machines) {
+			m.die("m3")
+			clear(m.site.Unreachable)
+		}, upgrade, &plan.Wishes{Package: upgrade.Package, Gone: []string{"m3"}}},
+		{"m3 is gone, and no new machine answers", func(m *machines) { m.die("m3") }, plan.Wishes{Gone: []string{"m3"}}, nil},
+		{"m2 is not gone", func(m *machines) {
+			m.site.Unreachable["m2"] = "timed out"
+			m.edit(machineWithoutController, "")
+		}, plan.Wishes{Gone: []string{"m2"}}, nil},
+		{"no controller has", func(m *machines) {
+			maps.DeleteFunc(m.site.Data, func(file string, _ []plan.Directory) bool { return strings.Contains(file, "controllerd") })
+		}, plan.Wishes{Gone: []string{"m1", "m3", "m4"}}, nil},
+	} {
+		t.Run(c.says, func(t *testing.T) {
+			m := runningMachines(folder{t, maps.Clone(fresh.files), fresh.now}, thisVersion)
+			c.prepare(m)
+			_, d, err := m.preview(plan.Request{}, c.wishes)
+			if err == nil {
+				err = d.Unconfirmed
+			}
+			if err == nil {
+				t.Fatalf("got the steps %v, want a refusal", d.Steps)
+			}
+			m.want(err.Error(), c.says)
+			if c.allowedBy != nil {
+				m.deploy(plan.Request{}, *c.allowedBy)
+			}
+		})
+	}
+}
+
+func TestSomebodyElsesLoadBalancerIsLeftAlone(t *testing.T) {
+	m := bareMachines(newFolder(t))
+	theirs := plan.Balancer{Config: "frontend shop\n", Running: true}
+	m.site.Balancers[balancer] = theirs
+	d := m.begin(plan.Request{}, upgrade)
+	m.take(d.Steps, upgrade)
+	if got := m.site.Balancers[balancer]; got != theirs {
+		t.Errorf("got %+v, want %+v", got, theirs)
+	}
+	m.want(strings.Join(d.Notes, "\n"), "(?s)left alone.*9097.* to m1, m2, m3, m4")
+}
+
+func TestWhatAStopCosts(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	d := m.begin(plan.Request{}, plan.Wishes{})
+	for _, c := range []struct {
+		service, unready string
+		isr              []int32
+		says             string
+	}{
+		{"controllerd", "", nil, "^$"},
+		{"controllerd", "m3", nil, "only 1 of 3 controllers"},
+		{"controllerd", "m1 m3", nil, "^$"}, // It serves nobody itself.
+		{"gateway", "m2 m3", nil, "^$"},
+		{"gateway", "m2 m3 m4", nil, "no other gateway"},
+		{"storaged", "", []int32{1, 2, 3}, "^$"},
+		{"storaged", "", []int32{1, 2}, "too few replicas.*orders:0"},
+		{"storaged", "", []int32{2, 3}, "^$"},
+	} {
+		now := plan.Present{Ready: map[string]bool{}, Cluster: m.site.Cluster}
+		now.Cluster.Partitions = []plan.Partition{{Name: "orders:0", Replicas: []int32{1, 2, 3}, ISR: c.isr, MinISR: 2}}
+		peers := d.Peers(c.service)
+		for _, p := range peers {
+			now.Ready[p.File()] = !strings.Contains(c.unready, p.Host)
+		}
+		present, least := d.Outages(peers[0], now)
+		m.want(present.Text, c.says)
+		if least.Size != 0 {
+			t.Errorf("%+v: got the lasting outage %q, want none", c, least.Text)
+		}
+	}
+}
+
+func TestALostFolderIsRebuiltFromTheMachines(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.edit("machines:\n", addMachine) // The ids no longer follow the file's order.
+	m.deploy(plan.Request{}, upgrade)
+	lost := m.files
+	m.files = plan.Files{plan.ClusterFile: lost[plan.ClusterFile]}
+	draft, err := m.plan(plan.Request{Deploys: true})
+	must(t, err)
+	adopted, err := plan.Adopt(draft, m.site)
+	must(t, err)
+	maps.Copy(m.files, adopted)
+	d := m.begin(plan.Request{}, plan.Wishes{})
+	m.want(strings.Join(d.Changes, "\n"), "^replace certs/ca.pem [^\n]*$")
+	for _, name := range []string{"secrets/recovery.key", "secrets/admin.password", "secrets/console.key", "m5/storaged.properties"} {
+		m.want(string(m.files[name]), "^"+regexp.QuoteMeta(string(lost[name]))+"$")
+	}
+}

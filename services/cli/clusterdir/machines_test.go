@@ -1,0 +1,199 @@
+package clusterdir
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/config"
+)
+
+const (
+	lastVersion = "1.0.0"
+	thisVersion = "1.1.0"
+	balancer    = "kafka.test"
+)
+
+// machines play the steps of a deployment, and fail on one that would do harm.
+type machines struct {
+	folder
+	site *plan.Site
+	// holding has the storage nodes that have replicas.
+	holding map[int]bool
+	clock   time.Time
+}
+
+func packageOf(version string) *plan.Binary { return &plan.Binary{Version: version, Sum: version} }
+
+// bareMachines have a folder, and nothing installed but HAProxy.
+func bareMachines(f folder) *machines {
+	m := &machines{folder: f, site: plan.NewSite(), holding: map[int]bool{}, clock: f.now}
+	m.site.Balancers[balancer] = plan.Balancer{Config: "global\n", Running: true}
+	m.site.Cluster = &plan.Facts{Nodes: map[int]plan.Member{}, Voters: map[int]plan.Member{}}
+	return m
+}
+
+func runningMachines(f folder, version string) *machines {
+	m := bareMachines(f)
+	m.deploy(plan.Request{}, plan.Wishes{Package: packageOf(version)})
+	return m
+}
+
+func (m *machines) preview(r plan.Request, w plan.Wishes) (*plan.Plan, *plan.Deployment, error) {
+	m.Helper()
+	r.Deploys = true
+	w.Version = thisVersion
+	p, err := m.plan(r)
+	must(m.T, err)
+	d, err := p.Deploy(m.site, w)
+	return p, d, err
+}
+
+// begin returns a deployment whose steps may be taken.
+func (m *machines) begin(r plan.Request, w plan.Wishes) *plan.Deployment {
+	m.Helper()
+	p, d, err := m.preview(r, w)
+	must(m.T, err)
+	must(m.T, d.Unconfirmed)
+	m.write(append(p.Writes, d.Begin)...)
+	return d
+}
+
+// deploy returns the steps that it has taken, a line each.
+func (m *machines) deploy(r plan.Request, w plan.Wishes) string {
+	m.Helper()
+	d := m.begin(r, w)
+	taken := m.take(d.Steps, w)
+	m.write(d.Finish)
+	return taken
+}
+
+func (m *machines) take(steps []plan.Step, w plan.Wishes) string {
+	m.Helper()
+	var taken strings.Builder
+	for _, s := range steps {
+		taken.WriteString(s.String() + "\n")
+		m.clock = m.clock.Add(time.Second)
+		for _, host := range s.Hosts {
+			m.changeHost(s, host, w)
+		}
+		for _, p := range s.Processes {
+			m.changeProcess(s.Kind, p)
+		}
+		if s.Kind == plan.Copy {
+			m.checkKeys(s)
+		}
+	}
+	return taken.String()
+}
+
+func (m *machines) changeHost(s plan.Step, host string, w plan.Wishes) {
+	switch s.Kind {
+	case plan.Copy:
+		for file, data := range s.Files {
+			m.site.AddFile(file, data, m.clock, true)
+			if plan.IsGenerated(data) {
+				var err error
+				m.site.Settings[file], err = config.Lines(data)
+				must(m.T, err)
+			}
+		}
+	case plan.Install:
+		m.site.Binaries[host] = *w.Package
+		for _, p := range plan.Units(host) {
+			if unit, exists := m.site.Units[p.File()]; exists {
+				unit.Replaced = true
+				m.site.Units[p.File()] = unit
+			}
+		}
+	case plan.Reload, plan.Switch:
+		m.site.Balancers[host] = plan.Balancer{Config: s.Config, Running: true, Unfinished: s.Spreads}
+	case plan.Spread:
+		m.site.Balancers[host] = plan.Balancer{Config: m.site.Balancers[host].Config, Running: true}
+	default:
+	}
+}
+
+func (m *machines) changeProcess(kind plan.Kind, p plan.Process) {
+	cluster := m.site.Cluster
+	switch kind {
+	case plan.Start, plan.Restart, plan.Switch, plan.Join:
+		m.start(p)
+	case plan.Drain:
+		delete(m.holding, p.ID)
+	case plan.RemoveVoter:
+		delete(cluster.Voters, p.ID)
+	case plan.Remove, plan.Unregister:
+		if _, votes := cluster.Voters[p.ID]; p.IsController() && votes || p.IsNode() && m.holding[p.ID] {
+			m.Fatalf("%s is removed while the cluster needs it", p)
+		}
+		m.wipe(p)
+		if kind == plan.Unregister {
+			delete(cluster.Nodes, p.ID)
+		}
+	default:
+	}
+}
+
+func (m *machines) start(p plan.Process) {
+	m.site.Units[p.File()] = plan.Unit{Enabled: true, State: plan.Running, Health: plan.Ready, Since: m.clock, Version: m.site.Binaries[p.Host].Version}
+	for _, dir := range p.Dirs {
+		m.site.Data[p.File()] = []plan.Directory{{Path: dir, ClusterID: "ours", NodeID: strconv.Itoa(p.ID)}}
+	}
+	switch {
+	case p.IsController():
+		m.site.Cluster.Voters[p.ID] = plan.Member{Live: true, Leads: p.ID == 1}
+	case p.IsNode():
+		m.site.Cluster.Nodes[p.ID] = plan.Member{Live: true}
+		m.holding[p.ID] = true
+	}
+}
+
+// wipe leaves the cluster's memory of a process.
+func (m *machines) wipe(p plan.Process) {
+	delete(m.site.Units, p.File())
+	delete(m.site.Data, p.File())
+	for _, name := range p.OwnFiles() {
+		delete(m.site.Sums, p.Host+"/"+name)
+		delete(m.site.Settings, p.Host+"/"+name)
+	}
+}
+
+// die takes a machine's disks with it. It does not answer until the test says so.
+func (m *machines) die(host string) {
+	for _, p := range plan.Units(host) {
+		id, _ := strconv.Atoi(m.site.Settings[p.File()]["node.id"])
+		switch {
+		case id > 0 && p.IsController():
+			m.site.Cluster.Voters[id] = plan.Member{}
+		case id > 0 && p.IsNode():
+			m.site.Cluster.Nodes[id] = plan.Member{}
+		}
+		m.wipe(p)
+	}
+	delete(m.site.Binaries, host)
+	maps.DeleteFunc(m.site.Sums, func(file, _ string) bool { return strings.HasPrefix(file, host+"/") })
+	m.site.Unreachable[host] = "no route to host"
+}
+
+// checkKeys wants that no file has a key while a process runs, or could come back after a crash, that refuses it.
+func (m *machines) checkKeys(after plan.Step) {
+	var versions []string
+	for file, unit := range m.site.Units {
+		host, _, _ := strings.Cut(file, "/")
+		versions = append(versions, unit.Version, m.site.Binaries[host].Version)
+	}
+	versions = lists.Distinct(versions)
+	for file := range after.Files {
+		for key := range m.site.Settings[file] {
+			if slices.ContainsFunc(versions, func(version string) bool { return clustersettings.LacksKey(version, key) }) {
+				m.Fatalf("%s: %s gets %s, which one of %v lacks", after, file, key, versions)
+			}
+		}
+	}
+}

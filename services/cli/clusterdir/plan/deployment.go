@@ -1,0 +1,268 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+)
+
+// Wishes are the flags of `chancery deploy` that concern the machines.
+type Wishes struct {
+	// Version is that of the command.
+	Version string
+	// Package is the binary in the package to install, if there is one.
+	Package    *Binary
+	RestartAll bool
+	// Gone are the hosts whose machines the operator has given up.
+	Gone []string
+	// ShortenRetention and AcceptOutage are the operator's confirmations.
+	ShortenRetention, AcceptOutage bool
+}
+
+// Deployment is what remains to make the machines match the folder.
+type Deployment struct {
+	// Changes compares the folder with the machines.
+	Changes []string
+	// From is a version that runs, if it is not To.
+	From, To string
+	Steps    []Step
+	Notes    []string
+	// Unconfirmed says why the steps must not begin; nil if they may.
+	Unconfirmed error
+	// Incomplete says what the steps leave undone; nil if they do everything.
+	Incomplete error
+	// Begin is written before the first step, and Finish after the last.
+	Begin, Finish Write
+
+	rollout *rollout
+}
+
+// Deploy plans the steps for a site, or refuses it.
+func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
+	r := p.planner.newRollout(site, w)
+	if err := errors.Join(r.refuseMachines(), r.refuseVersions()); err != nil {
+		return nil, err
+	}
+	d := &Deployment{Changes: r.changes(), To: r.target(), Steps: r.steps(), Incomplete: r.incomplete(), rollout: r}
+	if others := r.otherVersions(); len(others) > 0 {
+		d.From = others[0]
+	}
+	d.Notes = r.notes(d.Steps)
+	d.Unconfirmed = errors.Join(r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmKeyChange())
+	d.Begin, d.Finish = r.commits(d.Incomplete == nil)
+	return d, nil
+}
+
+func (p *planner) newRollout(site *Site, w Wishes) *rollout {
+	r := &rollout{planner: p, Wishes: w, site: site}
+	r.wanted = lists.Filter(p.next.members(), func(process Process) bool { return r.answers(process.Host) })
+	r.leaving = lists.Filter(p.next.Leaving, func(process Process) bool { return r.answers(process.Host) || r.isGone(process.Host) })
+	r.leaving = append(r.leaving, lists.Filter(r.strangers(), func(process Process) bool { return !keepsData(process.Service) })...)
+	r.first = p.filesFor(append(r.otherVersions(), r.lingeringVersions()...))
+	r.final = p.filesFor(r.lingeringVersions())
+	return r
+}
+
+func (r *rollout) answers(host string) bool { return r.site.Unreachable[host] == "" }
+
+// isGone needs the operator's word. A machine that is named and turns out to be ours is removed like any other.
+func (r *rollout) isGone(host string) bool {
+	return slices.Contains(r.Gone, host) && (!r.answers(host) || r.foreignness(host) != "")
+}
+
+// strangers are the units on our machines that the folder has never had, or has forgotten.
+func (r *rollout) strangers() []Process {
+	known := lists.Map(slices.Concat(r.wanted, r.next.Leaving), Process.File)
+	return lists.Filter(lists.Flat(hostsOf(r.wanted), Units), func(p Process) bool {
+		unit := r.unit(p)
+		return (unit.Enabled || unit.State != Down) && !slices.Contains(known, p.File())
+	})
+}
+
+// target is the version that all processes have in the end.
+func (r *rollout) target() string {
+	if r.Package != nil {
+		return r.Package.Version
+	}
+	for _, p := range r.wanted {
+		if version := r.site.Binaries[p.Host].Version; version != "" {
+			return version
+		}
+	}
+	return ""
+}
+
+// otherVersions are those beside the target that run now, or that would run after a crash.
+func (r *rollout) otherVersions() []string {
+	var versions []string
+	for _, p := range slices.Concat(r.wanted, r.leaving) {
+		versions = append(versions, r.unit(p).Version)
+		if r.unit(p).Enabled && slices.Contains(hostsOf(r.wanted), p.Host) {
+			versions = append(versions, r.site.Binaries[p.Host].Version)
+		}
+	}
+	return without(lists.Distinct(versions), []string{"", r.target()})
+}
+
+// lingeringVersions may still run after the steps. Only the cluster knows those of machines that do not answer.
+func (r *rollout) lingeringVersions() []string {
+	versions := []string{r.target()}
+	if len(r.unanswered()) > 0 {
+		versions = append(versions, r.otherVersions()...)
+		if r.site.Cluster != nil {
+			versions = append(versions, r.site.Cluster.Versions...)
+		}
+	}
+	return versions
+}
+
+// filesFor leaves out the keys that one of some versions would refuse.
+func (p *planner) filesFor(versions []string) fileSet {
+	set := fileSet{contents{Settings: maps.Clone(p.next.Settings), Sums: maps.Clone(p.next.Sums)}, maps.Clone(p.generated)}
+	for file, all := range p.next.Settings {
+		known := maps.Clone(all)
+		maps.DeleteFunc(known, func(key, _ string) bool {
+			return slices.ContainsFunc(versions, func(version string) bool { return clustersettings.LacksKey(version, key) })
+		})
+		set.Settings[file] = known
+		set.data[file] = known.encode()
+		set.Sums[file] = sum(set.data[file])
+	}
+	return set
+}
+
+// unanswered are the hosts that may still run something of ours, and cannot be reached.
+func (r *rollout) unanswered() []string {
+	return lists.Filter(hostsOf(slices.Concat(r.next.members(), r.next.Leaving)), func(host string) bool { return !r.answers(host) && !r.isGone(host) })
+}
+
+func (r *rollout) incomplete() error {
+	var errs []error
+	for _, host := range r.unanswered() {
+		errs = append(errs, fmt.Errorf("%s is left as it is, because it cannot be reached: %s\n  Run the command again when it answers. "+
+			"If the machine is lost for good, replace it in %s or remove it there, and add --gone %[1]s", host, r.site.Unreachable[host], ClusterFile))
+	}
+	if named := r.next.Cluster.Balancers; named != nil {
+		for _, host := range without(*named, r.ownBalancers()) {
+			errs = append(errs, fmt.Errorf("the load balancer %s is left as it is, because %s", host, r.whyNotOwn(host)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (r *rollout) whyNotOwn(host string) string {
+	switch {
+	case !r.answers(host):
+		return "it cannot be reached: " + r.site.Unreachable[host]
+	case r.site.Balancers[host].Config == "":
+		return "HAProxy is not installed there"
+	}
+	return "its HAProxy has somebody else's file"
+}
+
+func (r *rollout) changes() []string {
+	hosts := hostsOf(r.wanted)
+	files := lists.Filter(sortedKeys(r.final.Sums), func(file string) bool {
+		host, _, _ := strings.Cut(file, "/")
+		return slices.Contains(hosts, host)
+	})
+	lines := summarize(files, func(file, name string) []string {
+		if r.site.Sums[file] == r.final.Sums[file] {
+			return nil
+		}
+		return differences(r.site.contents, r.final.contents, file, name)
+	})
+	if installing := lists.Filter(hosts, r.needsPackage); len(installing) > 0 {
+		lines = append(lines, fmt.Sprintf("install chancery %s (%s)", r.target(), strings.Join(installing, ", ")))
+	}
+	if len(r.leaving) > 0 {
+		lines = append(lines, "remove "+describe(r.leaving))
+	}
+	return lines
+}
+
+func (r *rollout) notes(steps []Step) (notes []string) {
+	for _, host := range without(r.Gone, hostsOf(slices.Concat(r.next.members(), r.next.Leaving))) {
+		notes = append(notes, fmt.Sprintf("Warning: --gone %s has no effect, because the folder has no such machine, or has finished its removal.", host))
+	}
+	if r.site.Cluster == nil && r.hasRun() {
+		notes = append(notes, "Warning: the cluster does not answer: "+r.site.Silence)
+	}
+	if len(r.otherVersions()) > 0 && len(r.readyControllers()) == 0 && r.hasRun() {
+		notes = append(notes, "Warning: no controller is ready, so the metadata cannot be backed up first.")
+	}
+	if withheld := r.keysMissingIn(r.final); len(withheld) > 0 && len(r.unanswered()) > 0 {
+		notes = append(notes, fmt.Sprintf("No file gets %s before all processes have a release that knows it.", strings.Join(withheld, " or ")))
+	}
+	if !r.hasRun() {
+		notes = append(notes, r.consoleNote())
+	}
+	return slices.Concat(notes, r.balancerNotes(steps), r.settingNotes(r.site.contents), r.loginNotes(), r.zoneNotes(), r.addressNotes(), r.keyNotes())
+}
+
+// keysMissingIn returns the keys that a set of files leaves out.
+func (r *rollout) keysMissingIn(set fileSet) []string {
+	var keys []string
+	for file, all := range r.next.Settings {
+		keys = append(keys, without(sortedKeys(all), sortedKeys(set.Settings[file]))...)
+	}
+	return lists.Distinct(keys)
+}
+
+// balancerNotes say what a load balancer needs that the command leaves alone.
+func (r *rollout) balancerNotes(steps []Step) []string {
+	c := r.next.Cluster
+	changesGateways := slices.ContainsFunc(steps, func(s Step) bool {
+		return (s.Kind == Start || s.Kind == Remove) && slices.ContainsFunc(s.Processes, Process.IsGateway)
+	})
+	if len(r.ownBalancers()) > 0 || c.Balancers != nil && !changesGateways && len(r.protocolChanges()) == 0 && !r.differs(haproxyFile) {
+		return nil
+	}
+	ports := eachListener(func(l listener) string {
+		return fmt.Sprintf("%d,%s,%d,%d", l.port, l.brokerPorts, l.consolePort, l.registryPort)
+	})
+	needs := fmt.Sprintf("It must forward the TCP ports %s to %s, and check /readyz on their port %d.", ports, strings.Join(c.hostsOf(gateway), ", "), gatewayAdminPort)
+	if hosts := lists.Filter(c.hostsOf(gateway), r.next.usesProxyProtocol); len(hosts) > 0 {
+		needs += fmt.Sprintf(" On Kafka's ports, it must send a PROXY header to %s.", strings.Join(hosts, ", "))
+	}
+	if c.Balancers != nil {
+		return []string{"The load balancer is left alone. " + needs}
+	}
+	return []string{
+		fmt.Sprintf("The load balancer %s is left alone, because %s", c.Address, r.whyNotOwn(c.Address)), "  " + needs,
+		fmt.Sprintf("  If somebody else manages it, write 'balancers: []' into %s. To let this command replace HAProxy's file, write 'balancers: [%s]'.", ClusterFile, c.Address),
+	}
+}
+
+// commits keep the state true whenever the run ends. Ids are stored before any machine gets one, and a removed process is forgotten
+// only after its last step.
+func (r *rollout) commits(isComplete bool) (begin, finish Write) {
+	during := *r.next
+	during.ChangingCA = r.last.ChangingCA || r.changesTrust()
+	after := during
+	after.ChangingCA = during.ChangingCA && !isComplete
+	removed := lists.Map(r.leaving, Process.File)
+	after.Leaving = lists.Filter(r.next.Leaving, func(p Process) bool { return !slices.Contains(removed, p.File()) })
+	return during.write(), after.write()
+}
+
+// Login is how the command reaches the cluster as its super user.
+type Login struct {
+	Settings Settings
+	// Trusted has every CA whose certificates a gateway may have during a change, and Names every address that those may be for.
+	Trusted []byte
+	Names   []string
+}
+
+// Login returns what the folder has for that.
+func (p *Plan) Login() Login {
+	return Login{
+		Settings: p.planner.clientSettings(), Names: p.planner.next.Addresses,
+		Trusted: []byte(p.planner.next.TrustStore + string(p.planner.folder[ownCAFile])),
+	}
+}

@@ -1,0 +1,131 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
+)
+
+// Outage is what clients lose while a process is stopped.
+type Outage struct {
+	// Size is 0 for nothing. Sizes of one process's outages can be compared.
+	Size int
+	Text string
+}
+
+// Present is the state of the cluster just before a process is stopped.
+type Present struct {
+	// Ready has the processes of that service whose admin ports say so, by their files.
+	Ready map[string]bool
+	// Cluster is nil if no gateway has answered, and Silence is the reason.
+	Cluster *Facts
+	Silence string
+}
+
+// Peers returns the processes of a service on the machines that answer.
+func (d *Deployment) Peers(service string) []Process {
+	r := d.rollout
+	return lists.Filter(slices.Concat(r.wanted, r.leaving), func(p Process) bool { return p.Service == service && !r.isGone(p.Host) })
+}
+
+// Outages returns what it costs to stop a process now, and what it would cost once everything has recovered that can.
+func (d *Deployment) Outages(p Process, now Present) (present, least Outage) {
+	r := d.rollout
+	isReady := func(other Process) bool { return now.Ready[other.File()] }
+	canRecover := func(other Process) bool { return isReady(other) || r.isWanted(other) }
+	if p.IsNode() && now.Cluster == nil {
+		return Outage{1, "it is unknown whether partitions need " + p.String() + ", because the cluster does not answer: " + now.Silence}, Outage{}
+	}
+	if !p.IsNode() && !isReady(p) { // It serves nobody.
+		return Outage{}, Outage{}
+	}
+	return r.outage(p, now.Cluster, isReady, false), r.outage(p, now.Cluster, canRecover, true)
+}
+
+func (r *rollout) isWanted(p Process) bool {
+	return slices.ContainsFunc(r.wanted, func(other Process) bool { return other.File() == p.File() })
+}
+
+// outage assumes that the processes serve for which a test holds. With catchUp, the replicas of such nodes count as in sync.
+func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, catchUp bool) Outage {
+	all := slices.Concat(r.next.members(), r.next.Leaving)
+	peers := lists.Filter(all, func(other Process) bool { return other.Service == p.Service && other.Host != p.Host })
+	switch p.Service {
+	case storaged:
+		recovering := lists.Pick(peers, func(n Process) (int, bool) { return n.ID, catchUp && serves(n) })
+		return partitionOutage(p, facts.Partitions, recovering)
+	case controllerd:
+		voters := len(r.next.Cluster.hostsOf(controllerd))
+		if facts != nil {
+			voters = len(facts.Voters)
+		}
+		votes := func(c Process) bool {
+			return serves(c) || !r.answers(c.Host) && facts != nil && facts.Voters[c.ID].Live
+		}
+		if left := len(lists.Filter(peers, votes)); 2*left <= voters {
+			return Outage{1, fmt.Sprintf("without %s, only %d of %d controllers are ready, which is no quorum", p, left, voters)}
+		}
+	case gateway, coordinatord:
+		if !slices.ContainsFunc(peers, serves) {
+			return Outage{1, fmt.Sprintf("clients wait while %s is stopped, because no other %s is ready", p, p.Service)}
+		}
+	}
+	return Outage{}
+}
+
+// partitionOutage counts the partitions that could not commit without a node.
+func partitionOutage(node Process, partitions []Partition, recovering []int) Outage {
+	var names []string
+	for _, partition := range partitions {
+		isNode := func(id int32) bool { return int(id) == node.ID }
+		remains := func(id int32) bool {
+			return !isNode(id) && (slices.Contains(partition.ISR, id) || slices.Contains(recovering, int(id)))
+		}
+		needed := max(1, min(partition.MinISR, len(partition.Replicas)))
+		if slices.ContainsFunc(partition.ISR, isNode) && len(lists.Filter(partition.Replicas, remains)) < needed {
+			names = append(names, partition.Name)
+		}
+	}
+	if len(names) == 0 {
+		return Outage{}
+	}
+	return Outage{len(names), fmt.Sprintf("without %s, too few replicas are in sync for %s, such as %s", node, phrase.Count(len(names), "partition"), names[0])}
+}
+
+// protocolChanges are the hosts of running gateways that begin or cease to expect a PROXY header.
+func (r *rollout) protocolChanges() []string {
+	return hostsOf(lists.Filter(r.wanted, func(p Process) bool {
+		return p.IsGateway() && r.unit(p).State == Running && (r.site.Settings[p.File()][proxySourcesKey] != "") != r.next.usesProxyProtocol(p.Host)
+	}))
+}
+
+// confirmOutages asks before the first step for what no waiting would avoid, even if all machines answered. The rest is judged at each
+// step, so that a machine that is down does not keep new certificates from the others.
+func (r *rollout) confirmOutages(steps []Step) error {
+	if r.AcceptOutage {
+		return nil
+	}
+	var reasons []string
+	for _, s := range lists.Filter(steps, func(s Step) bool { return s.Kind == Restart || s.Kind == Switch }) {
+		if p := s.Processes[0]; !p.IsController() && (!p.IsNode() || r.site.Cluster != nil) {
+			reasons = append(reasons, r.outage(p, r.site.Cluster, func(Process) bool { return true }, true).Text)
+		}
+	}
+	managesAll := len(r.ownBalancers()) > 0 && len(r.ownBalancers()) == len(r.next.Cluster.balancers())
+	if !managesAll && len(r.protocolChanges()) > 1 {
+		reasons = append(reasons, "gateways serve nobody until the load balancer agrees with them on "+proxySourcesKey+
+			", and this command does not manage it; set the key for one machine at a time")
+	}
+	if r.rollsBack() && r.site.Cluster == nil {
+		reasons = append(reasons, "it is unknown whether features are in use that "+r.target()+" lacks, because the cluster does not answer")
+	}
+	reasons = without(lists.Distinct(reasons), []string{""})
+	if len(reasons) == 0 {
+		return nil
+	}
+	return errors.New("the steps would interrupt clients:\n  " + strings.Join(reasons, "\n  ") + "\nTo take them all the same, add --accept-outage")
+}

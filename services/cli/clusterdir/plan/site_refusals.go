@@ -1,0 +1,202 @@
+package plan
+
+import (
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// refuseMachines keeps the steps from a machine or from data that are not what the folder takes them for.
+func (r *rollout) refuseMachines() error {
+	var errs []error
+	for _, host := range hostsOf(slices.Concat(r.wanted, r.leaving)) {
+		if why := r.foreignness(host); why != "" && (!r.isGone(host) || slices.Contains(hostsOf(r.wanted), host)) {
+			errs = append(errs, fmt.Errorf("%s belongs to another cluster, because %s: correct %s or --dir; if that cluster's folder is lost, "+
+				"see docs/runbooks/lost-folder.md", host, why, ClusterFile))
+		}
+	}
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	if !r.hasRun() && len(r.unanswered()) > 0 || len(r.wanted) == 0 {
+		return fmt.Errorf("nothing was changed, because no machine that answers has a cluster, and a first start needs all of them:\n%s", r.reasons(r.unanswered()))
+	}
+	for _, p := range lists.Filter(r.strangers(), func(p Process) bool { return keepsData(p.Service) }) {
+		errs = append(errs, fmt.Errorf("%s has the unit %s, which the folder does not know: use the newest copy of the folder, "+
+			"or stop and disable that unit", p.Host, p.Unit()))
+	}
+	for _, host := range lists.Filter(r.next.Cluster.hosts(), r.isGone) {
+		errs = append(errs, fmt.Errorf("%s is gone, and no new machine answers there: %s\n  Start one at that address, or replace it in %s",
+			host, r.site.Unreachable[host], ClusterFile))
+	}
+	return errors.Join(slices.Concat(errs, lists.Map(r.wanted, r.refuseData), lists.Map(r.leaving, r.refuseLiving), []error{r.refuseNewQuorum()})...)
+}
+
+func (r *rollout) reasons(hosts []string) string {
+	return strings.Join(lists.Map(hosts, func(host string) string { return "  " + host + ": " + r.site.Unreachable[host] }), "\n")
+}
+
+// foreignness says why a machine is another cluster's; empty if it is ours or unused.
+func (r *rollout) foreignness(host string) string {
+	own := r.clusterID()
+	dirs := r.dataOn(host)
+	for _, dir := range dirs {
+		if own != "" && dir.ClusterID != "" && dir.ClusterID != own {
+			return fmt.Sprintf("%s has the cluster id %s, and this cluster has %s", dir.Path, dir.ClusterID, own)
+		}
+	}
+	inUse := func(p Process) bool { return r.unit(p).Enabled || r.unit(p).State != Down }
+	switch p, isInUse := lists.Find(Units(host), inUse); {
+	case r.trustsUs(host):
+		return ""
+	case isInUse:
+		return "it runs " + p.Unit() + " without this folder's CA"
+	case len(dirs) > 0 && own == "": // Data with our id is a disk that has outlived its machine.
+		return "it has data in " + dirs[0].Path + ", but not this folder's CA"
+	}
+	return ""
+}
+
+func (r *rollout) dataOn(host string) []Directory {
+	return lists.Flat(Units(host), func(p Process) []Directory { return r.site.Data[p.File()] })
+}
+
+// trustsUs reports whether a machine has one of the CAs that the folder has or has just had.
+func (r *rollout) trustsUs(host string) bool {
+	ours := certificatesIn(r.next.TrustStore + r.last.TrustStore)
+	return slices.ContainsFunc(certificatesIn(string(r.site.Files[host+"/"+trustStore])), func(ca string) bool { return slices.Contains(ours, ca) })
+}
+
+func certificatesIn(text string) (all []string) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		all = append(all, string(block.Bytes))
+	}
+	return all
+}
+
+// clusterID is the one that most directories on our machines have; empty if none has any.
+func (r *rollout) clusterID() (id string) {
+	counts := map[string]int{}
+	for _, dir := range lists.Flat(lists.Filter(hostsOf(r.wanted), r.trustsUs), r.dataOn) {
+		counts[dir.ClusterID]++
+		if dir.ClusterID != "" && (id == "" || counts[dir.ClusterID] > counts[id]) {
+			id = dir.ClusterID
+		}
+	}
+	return id
+}
+
+func (r *rollout) refuseData(p Process) error {
+	for _, dir := range r.site.Data[p.File()] {
+		if dir.NodeID != "" && dir.NodeID != strconv.Itoa(p.ID) {
+			return fmt.Errorf("%s is node %d in the folder, but %s has the data of node %s: a machine cannot change its name, so put the former one "+
+				"back into %s, or use the newest copy of the folder; if that node was removed, move its data away", p, p.ID, dir.Path, dir.NodeID, ClusterFile)
+		}
+	}
+	m, isKnown := r.member(p)
+	switch unit := r.unit(p); {
+	case m.Live && unit.State == Down && !r.hasData(p):
+		return fmt.Errorf("%s is to get the id %d, which a running process has: use the newest copy of the folder; "+
+			"if that machine has only just died, run the command again", p, p.ID)
+	case slices.Contains(r.Gone, p.Host):
+		return nil
+	case isKnown && !r.hasData(p) && unit.State == Down, unit.Health == FormerVoter, unit.Health == Candidate && isKnown:
+		return fmt.Errorf("%s has lost its data in %s: mount its disk; if the machine or the disk is a new one, add --gone %s", p, strings.Join(p.Dirs, " and "), p.Host)
+	}
+	return nil
+}
+
+func (r *rollout) refuseLiving(p Process) error {
+	if m, _ := r.member(p); m.Live && r.isGone(p.Host) {
+		return fmt.Errorf("%s is not gone, because the cluster hears from its %s: switch the machine off, or make it answer ssh", p.Host, p.Service)
+	}
+	return nil
+}
+
+// refuseNewQuorum keeps empty controllers from founding a second cluster beside the data of the first.
+func (r *rollout) refuseNewQuorum() error {
+	mayHaveLog := func(p Process) bool {
+		return p.IsController() && (r.hasData(p) || !r.answers(p.Host) && !r.isGone(p.Host))
+	}
+	if !r.hasRun() || slices.ContainsFunc(slices.Concat(r.next.members(), r.next.Leaving), mayHaveLog) {
+		return nil
+	}
+	return errors.New("the storage nodes have data, but no controller has: mount the controllers' disks, or restore the metadata " +
+		"(docs/runbooks/metadata-backup.md#restore)")
+}
+
+func (r *rollout) refuseVersions() error {
+	target := r.target()
+	for _, host := range hostsOf(r.wanted) {
+		switch installed := r.site.Binaries[host].Version; {
+		case r.Package != nil:
+		case installed == "":
+			return fmt.Errorf("chancery is not installed on %s: add --package FILE", host)
+		case installed != target:
+			return fmt.Errorf("%s has chancery %s installed, and another machine has %s: add --package with the one that all are to have", host, installed, target)
+		}
+	}
+	for _, version := range append(r.otherVersions(), target) {
+		if clustersettings.CompareReleases(version, r.Version) > 0 {
+			return fmt.Errorf("this command has the version %s, and cannot write the files of %s: use the command of that release", r.Version, version)
+		}
+		if err := clustersettings.CheckMember("a machine or the package", version); err != nil {
+			return errors.New(err.Error() + " (docs/production/upgrade.md#skip-releases)")
+		}
+	}
+	lacking := lists.Filter(r.ownKeys(), func(key string) bool { return clustersettings.LacksKey(target, key) })
+	uses := lists.Map(lacking, func(key string) string { return fmt.Sprintf("%s sets %s: remove that line", ClusterFile, key) })
+	if r.rollsBack() && r.site.Cluster != nil {
+		uses = append(uses, r.site.Cluster.Newer...)
+	}
+	if len(uses) > 0 {
+		return fmt.Errorf("chancery %s lacks features that are in use:\n  %s", target, strings.Join(uses, "\n  "))
+	}
+	return nil
+}
+
+func (r *rollout) rollsBack() bool {
+	return slices.ContainsFunc(r.otherVersions(), func(version string) bool { return clustersettings.CompareReleases(version, r.target()) > 0 })
+}
+
+// confirmRetention compares with the machines' files, so no run of init, and no refused run, stands in for the confirmation.
+func (r *rollout) confirmRetention() error {
+	if r.ShortenRetention || !r.hasRun() {
+		return nil
+	}
+	var lines []string
+	after := clusterWide(r.final.Settings[r.wanted[0].File()])
+	for _, p := range lists.Filter(r.wanted, func(p Process) bool { return r.site.Settings[p.File()] != nil }) {
+		before := clusterWide(r.site.Settings[p.File()])
+		for _, s := range configdef.ClusterSettings() {
+			if to := s.LineOf(after); to != "" && s.Weakens(s.LineOf(before), to) {
+				lines = append(lines, string(to))
+			}
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s deletes data that is kept now: if you want that, add --shorten-retention", strings.Join(lists.Distinct(lines), " and "))
+}
+
+// changesTrust reports whether the run changes a CA, after which the next step of that change must wait for all machines.
+func (p *planner) changesTrust() bool {
+	return p.changesCA || !p.last.isNew() && p.last.TrustStore != p.next.TrustStore
+}
+
+func (r *rollout) confirmKeyChange() error {
+	dropsCA := len(without(certificatesIn(r.last.TrustStore), certificatesIn(r.next.TrustStore))) > 0
+	if !r.last.ChangingCA || r.AcceptOutage || !r.changesCA && !dropsCA {
+		return nil
+	}
+	return fmt.Errorf("the last change of a CA has not reached every process, so the next one would cut some off: undo this edit, and finish that "+
+		"run first (%s#change-the-ca); or add --accept-outage", initPage)
+}

@@ -1,0 +1,62 @@
+package deploy
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/extensions/report"
+)
+
+// reload takes one load balancer at a time, so that a file which one refuses reaches no other.
+func (r *run) reload(ctx context.Context, s plan.Step) error {
+	afterwards := "done"
+	if s.Spreads {
+		afterwards = "spread"
+	}
+	for _, host := range s.Hosts {
+		config, err := compress([]byte(s.Config))
+		if err != nil {
+			return err
+		}
+		if err := r.change(ctx, host, "reload", config, spreadMark, afterwards); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// switchProtocol changes the line while the gateway is stopped, because it serves nobody while the two disagree.
+func (r *run) switchProtocol(ctx context.Context, s plan.Step) error {
+	p := s.Processes[0]
+	if err := r.awaitSpare(ctx, p); err != nil {
+		return err
+	}
+	r.cluster.disconnect()
+	if err := r.change(ctx, p.Host, "systemctl", nil, "stop", p.Unit()); err != nil {
+		return err
+	}
+	if err := r.reload(ctx, s); err != nil {
+		return err
+	}
+	return r.startAndSync(ctx, p)
+}
+
+// spread lets one gateway finish before the next begins, so that no client loses all its connections at once.
+func (r *run) spread(ctx context.Context, s plan.Step) error {
+	r.cluster.disconnect()
+	for _, p := range s.Processes {
+		err := r.insist(ctx, func(ctx context.Context) error {
+			return r.adminPorts("a gateway").Ask(ctx, http.MethodPost, p.AdminAddress(), report.SpreadPath, nil, io.Discard)
+		})
+		if err != nil {
+			return err
+		}
+		if err := lifecycle.Sleep(ctx, report.SpreadTime); err != nil {
+			return err
+		}
+	}
+	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "unmark", nil, spreadMark) })
+}

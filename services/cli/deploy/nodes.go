@@ -1,0 +1,157 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
+	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/extensions/balance"
+)
+
+// refusal is the cluster's answer to a change that no waiting would allow.
+type refusal struct{ error }
+
+// drain asks for the moves at each look at which they are not under way, so it does not matter which run has begun them.
+func (r *run) drain(ctx context.Context, s plan.Step) error {
+	return r.await(ctx, func(ctx context.Context) (left remaining, _ error) {
+		err := r.cluster.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) (err error) {
+			left, err = advanceDrain(ctx, admin, lists.Map(s.Processes, idOf))
+			return err
+		})
+		if _, isFinal := errors.AsType[refusal](err); err != nil && !isFinal {
+			return unknown(err), nil
+		}
+		return left, err
+	})
+}
+
+// replicaWeight makes each moved replica progress, also while the others grow.
+const replicaWeight = 1 << 40
+
+func advanceDrain(ctx context.Context, admin *kafkaadmin.Admin, ids []int32) (remaining, error) {
+	all, err := admin.Nodes(ctx)
+	if err != nil {
+		return remaining{}, err
+	}
+	nodes := lists.Filter(all, func(n kafkaadmin.Node) bool { return slices.Contains(ids, n.ID) })
+	change := balance.Change{By: drainMark, Drain: lists.Map(nodes, func(n kafkaadmin.Node) int32 { return n.ID })}
+	replicas := lists.Sum(nodes, func(n kafkaadmin.Node) int64 { return int64(n.Replicas) })
+	status, err := admin.Balancer(ctx, nil, 1)
+	if err != nil {
+		return remaining{}, err
+	}
+	left := remaining{replicas * replicaWeight, phrase.Count(replicas, "replica") + " left"}
+	if status.Mode == balance.Off {
+		return left, moveWithoutBalancer(ctx, admin, change)
+	}
+	// Even an empty node needs the mark, or it could get a new replica before it stops.
+	isUnmarked := func(n balance.NodeBalance) bool {
+		return slices.Contains(change.Drain, n.ID) && n.State != balance.NodeLeaving
+	}
+	if slices.ContainsFunc(status.Nodes, isUnmarked) {
+		return remaining{left.amount + replicaWeight, left.text}, markAsLeaving(ctx, admin, change)
+	}
+	if replicas > 0 {
+		left.amount += status.BytesToCopy()
+		left.text += ", " + phrase.Size(status.BytesToCopy()) + " to copy" + hindrance(&status)
+	}
+	return left, nil
+}
+
+func hindrance(status *balance.Status) string {
+	if status.Paused {
+		return "; the balancer is paused, so run 'chancery balancer resume'"
+	}
+	if o, found := lists.Find(status.Obstacles, func(o balance.Obstacle) bool { return o.Lack != balance.Waiting }); found {
+		return "; " + o.Text
+	}
+	return ""
+}
+
+func markAsLeaving(ctx context.Context, admin *kafkaadmin.Admin, change balance.Change) error {
+	preview, err := admin.Balancer(ctx, &balance.Preview{Change: change}, 1)
+	if err != nil {
+		return err
+	}
+	if preview.Refusal != "" {
+		return refusal{fmt.Errorf("%s\nAdd a storage node, or begin the drain yourself with 'chancery nodes drain' and the flags that it needs", preview.Refusal)}
+	}
+	_, err = admin.ChangeBalancer(ctx, change)
+	return err
+}
+
+func moveWithoutBalancer(ctx context.Context, admin *kafkaadmin.Admin, change balance.Change) error {
+	running, err := admin.Reassignments(ctx)
+	if err != nil || len(running) > 0 || len(change.Drain) == 0 {
+		return err
+	}
+	moves, _, err := admin.PlanChange(ctx, change)
+	if err != nil || len(moves) == 0 {
+		return err
+	}
+	return admin.Reassign(ctx, moves)
+}
+
+func (r *run) undrain(ctx context.Context, s plan.Step) error {
+	return r.request(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		_, err := admin.ChangeBalancer(ctx, balance.Change{By: drainMark, Undrain: lists.Map(s.Processes, idOf)})
+		return err
+	})
+}
+
+func (r *run) unregister(ctx context.Context, s plan.Step) error {
+	id := idOf(s.Processes[0])
+	return r.request(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		nodes, err := admin.Nodes(ctx)
+		switch node, found := lists.Find(nodes, func(n kafkaadmin.Node) bool { return n.ID == id }); {
+		case err != nil || !found:
+			return err
+		case node.Replicas > 0:
+			return fmt.Errorf("node %d has got %s since its drain", id, phrase.Count(node.Replicas, "replica"))
+		case !node.Fenced:
+			return fmt.Errorf("node %d is still live", id)
+		}
+		return admin.Unregister(ctx, id)
+	})
+}
+
+// elect only hastens what the controller does in time, so its failure is no failure of the run.
+func (r *run) elect(ctx context.Context, _ plan.Step) error {
+	err := r.cluster.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		_, err := admin.ElectLeaders(ctx, false)
+		return err
+	})
+	if err != nil {
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		fmt.Fprintf(r.Warnings, "      warning: some leaders stay where they are for now: %s\n", first)
+	}
+	return ctx.Err()
+}
+
+// offlineDirs names the log directories that their nodes run without. Such a node is ready, so no step notices.
+func (r *run) offlineDirs(ctx context.Context) error {
+	var dirs []kafkaadmin.LogDir
+	_ = r.cluster.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) (err error) { // The notes say if the cluster does not answer.
+		dirs, err = admin.LogDirs(ctx)
+		return err
+	})
+	var errs []error
+	for _, dir := range lists.Filter(dirs, func(dir kafkaadmin.LogDir) bool { return dir.Error != "" }) {
+		if p, found := lists.Find(r.plan.Survey().Processes, func(p plan.Process) bool { return p.IsNode() && idOf(p) == dir.Node }); found {
+			errs = append(errs, fmt.Errorf("%s runs without its directory %s, and 'journalctl -u %s' there says why: repair that and restart it, "+
+				"or remove the directory from log.dirs", p, dir.Path, p.Unit()))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// request insists on requests to the cluster.
+func (r *run) request(ctx context.Context, requests func(context.Context, *kafkaadmin.Admin) error) error {
+	return r.insist(ctx, func(ctx context.Context) error { return r.cluster.do(ctx, requests) })
+}

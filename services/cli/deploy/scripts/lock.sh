@@ -1,0 +1,9 @@
+# lock RUN holds this machine for a run, until standard input ends or is silent for a minute.
+if [ "$(cat $run 2>/dev/null)" = "$1" ]; then say shared; exit; fi
+exec 9>>$run
+flock -w 5 9 || fail "another 'chancery deploy' is changing this machine: $(cat $run)"
+printf '%s\n' "$1" >$run
+# The last step of an interrupted run may still be going on.
+flock -w 600 $step true || fail "a step of an earlier 'chancery deploy' has not ended; 'fuser $step' shows its process"
+say locked
+while timeout 60 sh -c 'read -r line' 9>&-; do :; done

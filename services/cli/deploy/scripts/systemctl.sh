@@ -1,0 +1,2 @@
+# systemctl ARGUMENT... is that command, as a step.
+quietly systemctl "$@"

@@ -1,0 +1,2 @@
+# unmark MARK notes that the connections are spread.
+rm -f "$1"

@@ -1,0 +1,118 @@
+package deploy
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+)
+
+// take carries a step out, and returns when the next may begin.
+func (r *run) take(ctx context.Context, s plan.Step) error {
+	return [...]func(context.Context, plan.Step) error{
+		plan.Check: r.check, plan.Backup: r.backup, plan.Copy: r.copy, plan.Install: r.install,
+		plan.Start: r.start, plan.Enable: r.enable, plan.Await: r.awaitOthers, plan.Restart: r.restart, plan.Remove: r.remove, plan.Verify: r.verify,
+		plan.Join: r.join, plan.RemoveVoter: r.removeVoter,
+		plan.Switch: r.switchProtocol, plan.Reload: r.reload, plan.Spread: r.spread,
+		plan.Drain: r.drain, plan.Undrain: r.undrain, plan.Unregister: r.unregister, plan.Elect: r.elect,
+	}[s.Kind](ctx, s)
+}
+
+// change runs one script on a machine, and drops its answer.
+func (r *run) change(ctx context.Context, host, script string, input io.Reader, args ...string) error {
+	_, err := r.ssh.change(ctx, host, []string{script}, input, args...)
+	return err
+}
+
+// check also uploads the package, whose binary is the judge.
+func (r *run) check(ctx context.Context, s plan.Step) error {
+	return forEach(s.Hosts, func(host string) error {
+		judge := "chancery"
+		if r.pkg != nil {
+			judge = workDir + "/chancery"
+			if _, err := r.ssh.change(ctx, host, []string{"unpack", "upload"}, r.pkg.reader(), r.pkg.format, r.Package.Sum); err != nil {
+				return err
+			}
+		}
+		files := filesOf(host, s.Files)
+		args := []string{judge}
+		for name, data := range files {
+			if service := r.plan.Processes[host+"/"+name]; service != "" {
+				files[name] = plan.Relocate(data, workDir+"/check")
+				args = append(args, service)
+			}
+		}
+		archive, err := pack(files)
+		if err != nil {
+			return err
+		}
+		return r.change(ctx, host, "check", archive, args...)
+	})
+}
+
+func (r *run) copy(ctx context.Context, s plan.Step) error {
+	return forEach(s.Hosts, func(host string) error {
+		archive, err := pack(filesOf(host, s.Files))
+		if err != nil {
+			return err
+		}
+		return r.change(ctx, host, "copy", archive, s.NewDirs[host]...)
+	})
+}
+
+func (r *run) install(ctx context.Context, s plan.Step) error {
+	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "install", nil, r.pkg.format, r.Package.Sum) })
+}
+
+// filesOf returns a machine's files by their names there.
+func filesOf(host string, all plan.Files) plan.Files {
+	files := plan.Files{}
+	for path, data := range all {
+		if name, isThere := strings.CutPrefix(path, host+"/"); isThere {
+			files[name] = data
+		}
+	}
+	return files
+}
+
+// compress is for the end mark, by which a script tells its whole input from that of a run that was killed.
+func compress(data []byte) (io.Reader, error) {
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, err := w.Write(data)
+	return &out, errors.Join(err, w.Close())
+}
+
+func pack(files plan.Files) (io.Reader, error) {
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(files[name]))}); err != nil {
+			return nil, fmt.Errorf("pack %s: %w", name, err)
+		}
+		if _, err := w.Write(files[name]); err != nil {
+			return nil, err
+		}
+	}
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	return compress(archive.Bytes())
+}
+
+// onEachMachine runs a script with the units of each machine as its last arguments.
+func (r *run) onEachMachine(ctx context.Context, processes []plan.Process, script string, args ...string) error {
+	byHost := lists.Group(processes, func(p plan.Process) string { return p.Host })
+	return forEach(slices.Sorted(maps.Keys(byHost)), func(host string) error {
+		return r.change(ctx, host, script, nil, slices.Concat(args, lists.Map(byHost[host], plan.Process.Unit))...)
+	})
+}
