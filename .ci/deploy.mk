@@ -35,7 +35,23 @@ $(TOOLS)/deploy/crds: $(call version,deploy,$(DEPLOY_PACKAGES) $(CRD_MODULES))
 		grep -E '(deploy/crds|example/prometheus-operator-crd)/.*_(certificates|issuers|servicemonitors|prometheusrules)\.yaml$$')
 	$(INSTALLED)
 
+# $(call deb,SOURCE,FILE,FLAGS) packs a tree for this machine, with that tree's own program.
+deb = out=$$(mktemp -d) && $(STATIC) go -C $(1)/deploy/dist run . -archs $$(go env GOARCH) $(3) -epoch 1 -out $$out && mv $$out/*.deb $(2) && rm -r $$out
+$(TOOLS)/%.deb:
+	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && $(call deb,$$old,$@)
+
+MACHINES_TOOLS = $(addprefix $(TOOLS)/,kafka serializers minio-$(MINIO_VERSION) $(LAST_RELEASE).deb)
+test-machines: build $(MACHINES_TOOLS) ## a cluster's life with chancery deploy, on machines with systemd, sshd and HAProxy; takes SHORT=1 and SEED; needs Debian, root and micromamba
+	@PATH="$$PATH:/usr/sbin" .ci/install systemd-nspawn:systemd-container sshd:openssh-server ssh:openssh-client haproxy:haproxy sudo:sudo ip:iproute2 java:default-jdk-headless
+	@$(call deb,$(CURDIR),$(CURDIR)/bin/chancery.deb,-only deb)
+	PATH="$$PATH:/usr/sbin" $(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),machines -v -timeout $(OPEN_TIMEOUT) $(if $(filter 1,$(SHORT)),-short) \
+		-exec 'unshare --net --mount --pid --mount-proc --kill-child' ./services/e2e/machines \
+		-args -tools $(TOOLS) -package $(CURDIR)/bin/chancery.deb -last-package $(TOOLS)/$(LAST_RELEASE).deb $(if $(SEED),-seed $(SEED))
+
+test-machines-short: ## CI's part of test-machines
+	@$(MAKE) --no-print-directory test-machines SHORT=1 CI_STEPS=test-machines
+
 test-alerts: ## every alert rule, a rolling restart, and the recording rules; needs Prometheus and its promtool
 	$(STATIC) $(GO_TEST) -count=1 -tags $(PURE_GO),promtool ./deploy/monitoring
 
-.PHONY: dist test-deploy test-chart test-kubelet guest-packages test-alerts
+.PHONY: test-machines test-machines-short dist test-deploy test-chart test-kubelet guest-packages test-alerts

@@ -208,7 +208,7 @@ test-promises: $(TOOLS)/buf-$(BUF_VERSION) build $(COMPARED_BINARIES) ## the con
 test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
 	$(QUEUED_TEST) -tags $(PURE_GO),recovery -run '^TestRecover' ./services/e2e
 
-ci-tools: $(TOOLS)/garage $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(CONVERSION_BINARIES) ## what the later steps of .ci/run download and build
+ci-tools: $(TOOLS)/garage $(TOOLS)/browser $(TOOLS)/serializers $(TOOLS)/helm $(TOOLS)/minio-$(MINIO_VERSION) $(COMPARED_BINARIES) $(CONVERSION_BINARIES) $(TOOLS)/$(LAST_RELEASE).deb $(TOOLS)/kafka ## what the later steps of .ci/run download and build
 
 .PHONY: test-cluster test-e2e race-heavy test-simulator stress lifetime lifetime-new mutants race-build race-faults test-minio test-scaling
 .PHONY: test-garage test-stores test-links long test-overload test-churn sim faults rehearsal rehearsal-packages test-jvm test-jvm-short test-snippets test-serializers test-browser
