@@ -106,7 +106,7 @@ func TestConfigKeysExist(t *testing.T) {
 			known = append(known, "rsm.config."+s)
 		}
 	})
-	fileName := regexp.MustCompile(`\.(go|md|sh|pem|properties|json|yaml|proto|log|txt|jks|p12)$`)
+	fileName := regexp.MustCompile(`\.(go|md|sh|pem|properties|json|yaml|proto|log|txt|jks|p12|deb)$`)
 	eachMention(t, "(?m)(?:`|^ {4,}|--set |--config )([a-z]+(?:\\.[a-z0-9_*-]+)+)[`=]", func(page, key string) {
 		if !fileName.MatchString(key) && configdef.Lookup(configdef.BrokerResource, key) == nil && !matchesAny(key, known) {
 			t.Errorf("%s names the key %s, which the code does not know", page, key)

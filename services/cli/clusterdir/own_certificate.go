@@ -36,9 +36,10 @@ func checkOwnCertificates(p *plan.Plan, scratch string, warnings io.Writer) erro
 		if err != nil {
 			return err
 		}
+		values := settings.Map()
 		for _, l := range p.Listeners() {
 			own := tlsconfig.SettingsOf(func(key string) string {
-				return cmp.Or(settings.Map()["listener.name."+strings.ToLower(l.Name)+"."+key], settings.Map()[key])
+				return cmp.Or(values["listener.name."+strings.ToLower(l.Name)+"."+key], values[key])
 			})
 			if plan.IsGeneratedKeyStore(own.KeystoreLocation) {
 				continue

@@ -35,7 +35,8 @@ type life struct {
 }
 
 func TestAClustersLife(t *testing.T) {
-	chosen := cmp.Or(*seed, rand.Uint64())
+	drawn := rand.Uint64()
+	chosen := cmp.Or(*seed, drawn)
 	t.Logf("SEED=%d", chosen)
 	l := &life{site: newSite(t), random: rand.New(rand.NewPCG(chosen, 0))}
 	for _, host := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3", balancerHost} {
