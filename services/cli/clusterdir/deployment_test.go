@@ -2,6 +2,7 @@ package clusterdir
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"strings"
@@ -11,6 +12,11 @@ import (
 )
 
 var upgrade = plan.Wishes{Package: packageOf(thisVersion)}
+
+func moveController(m *machines) {
+	m.edit(`\[storaged`, "[controllerd, storaged")
+	m.edit(`(m4\n.*\n.*\[)controllerd, `, "$1")
+}
 
 // jobs are those of the manual. The folder has controllers on m1, m3 and m4, and the other services on all four machines.
 var jobs = []struct {
@@ -34,10 +40,7 @@ var jobs = []struct {
 		"Reload|Drain storaged on m2|Stop storaged on m2|Stop gateway on m2|Unregister storaged on m2|Let the clients", 0,
 	},
 	{
-		"a moved controller", thisVersion, func(m *machines) {
-			m.edit(`\[storaged`, "[controllerd, storaged")
-			m.edit(`(m4\n.*\n.*\[)controllerd, `, "$1")
-		}, plan.Wishes{},
+		"a moved controller", thisVersion, moveController, plan.Wishes{},
 		"Make controllerd on m2 a voter|Restart gateway on m4|Remove controllerd on m4 from|Stop controllerd on m4", 16,
 	},
 	{
@@ -147,6 +150,32 @@ func TestRefusedDeployments(t *testing.T) {
 			m.site.Unreachable["m2"] = "timed out"
 			m.edit(machineWithoutController, "")
 		}, plan.Wishes{Gone: []string{"m2"}}, nil},
+		{"m9 is new in cluster.yaml, and cannot be reached", func(m *machines) {
+			m.edit("m3", "m9")
+			m.site.Unreachable["m9"] = "no route to host"
+		}, plan.Wishes{}, nil},
+		{"controllerd on m4 would be removed while controllerd on m2 cannot be reached", func(m *machines) {
+			moveController(m)
+			m.site.Unreachable["m2"] = "timed out"
+		}, plan.Wishes{}, &plan.Wishes{AcceptOutage: true}},
+		{"refuses the password.*secrets/admin.password", func(m *machines) {
+			m.site.Cluster = nil
+			m.site.RefusesLogin = true
+		}, plan.Wishes{RestartAll: true}, nil},
+		{"(?s)running storaged with the id 5.*newest copy", func(m *machines) {
+			m.deployFromCopy(upgrade, func() { m.edit("machines:\n", addMachine) })
+		}, plan.Wishes{}, nil},
+		{"(?s)storaged on m1 would start without the data in /mnt/b.*newest copy", func(m *machines) {
+			m.deployFromCopy(plan.Wishes{}, func() { m.edit("$", "  log.dirs: data/storaged,/mnt/b\n") })
+		}, plan.Wishes{}, nil},
+		{"(?s)bucket cannot change, because segments has.*newest copy", func(m *machines) {
+			m.edit("bucket: segments", "bucket: mistyped")
+			m.run(plan.Request{UnusedBucket: true})
+		}, plan.Wishes{}, nil},
+		{"(?s)recovery.key lacks the key.*newest copy", func(m *machines) {
+			const file = "secrets/recovery.key"
+			m.deployFromCopy(plan.Wishes{}, func() { m.files[file] = append([]byte(strings.Repeat("k", 40)+"\n"), m.files[file]...) })
+		}, plan.Wishes{}, nil},
 		{"no controller has", func(m *machines) {
 			maps.DeleteFunc(m.site.Data, func(file string, _ []plan.Directory) bool { return strings.Contains(file, "controllerd") })
 		}, plan.Wishes{Gone: []string{"m1", "m3", "m4"}}, nil},
@@ -179,6 +208,23 @@ func TestSomebodyElsesLoadBalancerIsLeftAlone(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, theirs)
 	}
 	m.want(strings.Join(d.Notes, "\n"), "(?s)left alone.*9097.* to m1, m2, m3, m4")
+}
+
+func TestOurOwnLoadBalancerIsMissedIfItDoesNotAnswer(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.edit("machines:\n", addMachine)
+	m.want(strings.Join(m.begin(plan.Request{}, upgrade).Changes, "\n"), `replace haproxy.cfg \(kafka.test\)`)
+	clear(m.site.Balancers)
+	m.site.Unreachable[balancer] = "timed out"
+	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).Incomplete), "load balancer kafka.test is left as it is.*timed out")
+	m.edit("machines:\n", "balancers: []\nmachines:\n")
+	must(t, m.begin(plan.Request{}, upgrade).Incomplete)
+}
+
+func TestASilentClusterIsNotTakenForOneInSync(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.site.Cluster = nil
+	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^Wait until all processes are ready and in sync\n$")
 }
 
 func TestWhatAStopCosts(t *testing.T) {

@@ -73,6 +73,15 @@ func (m *machines) deploy(r plan.Request, w plan.Wishes) string {
 	return taken
 }
 
+// deployFromCopy makes a change with another copy of the folder, which leaves this one stale.
+func (m *machines) deployFromCopy(w plan.Wishes, change func()) {
+	m.Helper()
+	stale := maps.Clone(m.files)
+	change()
+	m.deploy(plan.Request{}, w)
+	m.files = stale
+}
+
 func (m *machines) take(steps []plan.Step, w plan.Wishes) string {
 	m.Helper()
 	var taken strings.Builder

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/config"
@@ -47,6 +49,7 @@ func (r *run) observe(ctx context.Context) (*plan.Site, error) {
 	site.Cluster, err = r.cluster.facts(ctx, r.targetOf(site))
 	if err != nil {
 		site.Silence = err.Error()
+		site.RefusesLogin = errors.Is(err, kerr.SaslAuthenticationFailed)
 	}
 	return site, ctx.Err()
 }

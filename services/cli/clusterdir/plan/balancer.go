@@ -28,6 +28,13 @@ func (r *rollout) isOwn(host string) bool {
 
 func (r *rollout) ownBalancers() []string { return lists.Filter(r.next.Cluster.balancers(), r.isOwn) }
 
+// missedBalancers are ours to change, and cannot be changed. One that has never answered may be a cloud's, which has no ssh.
+func (r *rollout) missedBalancers() []string {
+	return lists.Filter(without(r.next.Cluster.balancers(), r.ownBalancers()), func(host string) bool {
+		return r.next.Cluster.Balancers != nil || !r.answers(host) && slices.Contains(r.last.Managed, host)
+	})
+}
+
 // hasWrongLine reports whether HAProxy and a gateway's file disagree on the PROXY protocol. Such a gateway serves nobody.
 func (r *rollout) hasWrongLine(p Process) bool {
 	wrong := serverLine(p.Host, !r.next.usesProxyProtocol(p.Host))

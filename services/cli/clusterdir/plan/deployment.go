@@ -53,7 +53,7 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 		d.From = others[0]
 	}
 	d.Notes = r.notes(d.Steps)
-	d.Unconfirmed = errors.Join(r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmKeyChange())
+	d.Unconfirmed = errors.Join(r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange())
 	d.Begin, d.Finish = r.commits(d.Incomplete == nil)
 	return d, nil
 }
@@ -147,10 +147,9 @@ func (r *rollout) incomplete() error {
 		errs = append(errs, fmt.Errorf("%s is left as it is, because it cannot be reached: %s\n  Run the command again when it answers. "+
 			"If the machine is lost for good, replace it in %s or remove it there, and add --gone %[1]s", host, r.site.Unreachable[host], ClusterFile))
 	}
-	if named := r.next.Cluster.Balancers; named != nil {
-		for _, host := range without(*named, r.ownBalancers()) {
-			errs = append(errs, fmt.Errorf("the load balancer %s is left as it is, because %s", host, r.whyNotOwn(host)))
-		}
+	for _, host := range r.missedBalancers() {
+		errs = append(errs, fmt.Errorf("the load balancer %s is left as it is, because %s\n  If somebody else manages it, write 'balancers: []' into %s",
+			host, r.whyNotOwn(host), ClusterFile))
 	}
 	return errors.Join(errs...)
 }
@@ -180,6 +179,10 @@ func (r *rollout) changes() []string {
 	if installing := lists.Filter(hosts, r.needsPackage); len(installing) > 0 {
 		lines = append(lines, fmt.Sprintf("install chancery %s (%s)", r.target(), strings.Join(installing, ", ")))
 	}
+	config := string(r.next.haproxy(nil))
+	if outdated := lists.Filter(r.ownBalancers(), func(host string) bool { return r.site.Balancers[host].Config != config }); len(outdated) > 0 {
+		lines = append(lines, fmt.Sprintf("replace %s (%s)", haproxyFile, strings.Join(outdated, ", ")))
+	}
 	if len(r.leaving) > 0 {
 		lines = append(lines, "remove "+describe(r.leaving))
 	}
@@ -190,7 +193,10 @@ func (r *rollout) notes(steps []Step) (notes []string) {
 	for _, host := range without(r.Gone, hostsOf(slices.Concat(r.next.members(), r.next.Leaving))) {
 		notes = append(notes, fmt.Sprintf("Warning: --gone %s has no effect, because the folder has no such machine, or has finished its removal.", host))
 	}
-	if r.site.Cluster == nil && r.hasRun() {
+	switch {
+	case r.site.RefusesLogin:
+		notes = append(notes, "Warning: "+wrongPassword)
+	case r.site.Cluster == nil && r.hasRun():
 		notes = append(notes, "Warning: the cluster does not answer: "+r.site.Silence)
 	}
 	if len(r.otherVersions()) > 0 && len(r.readyControllers()) == 0 && r.hasRun() {
@@ -230,7 +236,7 @@ func (r *rollout) balancerNotes(steps []Step) []string {
 	if hosts := lists.Filter(c.hostsOf(gateway), r.next.usesProxyProtocol); len(hosts) > 0 {
 		needs += fmt.Sprintf(" On Kafka's ports, it must send a PROXY header to %s.", strings.Join(hosts, ", "))
 	}
-	if c.Balancers != nil {
+	if c.Balancers != nil || len(r.missedBalancers()) > 0 {
 		return []string{"The load balancer is left alone. " + needs}
 	}
 	return []string{
@@ -244,6 +250,7 @@ func (r *rollout) balancerNotes(steps []Step) []string {
 func (r *rollout) commits(isComplete bool) (begin, finish Write) {
 	during := *r.next
 	during.ChangingCA = r.last.ChangingCA || r.changesTrust()
+	during.Managed = slices.Concat(r.ownBalancers(), r.missedBalancers())
 	after := during
 	after.ChangingCA = during.ChangingCA && !isComplete
 	removed := lists.Map(r.leaving, Process.File)

@@ -115,6 +115,7 @@ func (r *rollout) confirmOutages(steps []Step) error {
 			reasons = append(reasons, r.outage(p, r.site.Cluster, func(Process) bool { return true }, true).Text)
 		}
 	}
+	reasons = append(reasons, lists.Map(r.leaving, r.missingSuccessor)...)
 	managesAll := len(r.ownBalancers()) > 0 && len(r.ownBalancers()) == len(r.next.Cluster.balancers())
 	if !managesAll && len(r.protocolChanges()) > 1 {
 		reasons = append(reasons, "gateways serve nobody until the load balancer agrees with them on "+proxySourcesKey+
@@ -128,4 +129,16 @@ func (r *rollout) confirmOutages(steps []Step) error {
 		return nil
 	}
 	return errors.New("the steps would interrupt clients:\n  " + strings.Join(reasons, "\n  ") + "\nTo take them all the same, add --accept-outage")
+}
+
+// missingSuccessor names a process that may have to take over from a leaving one, and cannot be reached; empty if there is none.
+func (r *rollout) missingSuccessor(p Process) string {
+	successor, found := lists.Find(r.next.members(), func(other Process) bool {
+		m, _ := r.member(other)
+		return other.Service == p.Service && !r.answers(other.Host) && !m.Live
+	})
+	if !found || r.unit(p).State == Down {
+		return ""
+	}
+	return fmt.Sprintf("%s would be removed while %s cannot be reached", p, successor)
 }

@@ -16,7 +16,7 @@ func (p *planner) refuse() error {
 	if err := p.refuseEdits(); err != nil || p.last.isNew() {
 		return err
 	}
-	if err := errors.Join(p.refuseOtherBucket(), p.refuseOtherControllers(), p.refuseLostData()); err != nil {
+	if err := errors.Join(p.refuseOtherBucket(p.last.Cluster.Settings, p.next.Cluster.Settings), p.refuseOtherControllers(), p.refuseLostData()); err != nil {
 		return fmt.Errorf("%w\nFor a cluster that has never started, copy %s into an empty folder instead", err, ClusterFile)
 	}
 	return nil
@@ -40,11 +40,9 @@ func (p *planner) refuseEdits() error {
 	return errors.Join(errs...)
 }
 
-func (p *planner) refuseOtherBucket() error {
-	before := p.last.Cluster.Settings
-	after := p.next.Cluster.Settings
+func (p *planner) refuseOtherBucket(before, after Settings) error {
 	switch {
-	case !p.last.Cluster.hasBucket(), p.UnusedBucket:
+	case before[BucketKey] == "", p.UnusedBucket:
 	case before[BucketKey] != after[BucketKey]:
 		return fmt.Errorf("the bucket cannot change, because %s has the remote segments and the recovery points; "+
 			"to leave it, restore a new cluster from a copy (docs/runbooks/restore-cluster.md#restore-from-a-copy); "+
@@ -74,14 +72,20 @@ func (p *planner) refuseLostData() error {
 			errs = append(errs, fmt.Errorf("the storage node on %s may have replicas: use 'chancery deploy', or run 'chancery nodes drain %d --execute' "+
 				"(docs/tasks/balancing.md#remove-a-node), and then add --drained %[1]s", host, p.last.IDs[file]))
 		}
-		if !p.next.runs(process) || slices.Contains(p.Moved, host) {
-			continue
-		}
-		for _, key := range dataDirKeys {
-			for _, dir := range without(configdef.SplitList(p.last.Settings[file][key]), configdef.SplitList(p.next.Settings[file][key])) {
-				errs = append(errs, fmt.Errorf("%s on %s would start without the data in %s: stop it and move that data, or empty the directory "+
-					"(docs/production/operations.md#several-disks), and then add --moved %[2]s", process.Service, host, dir))
-			}
+		errs = append(errs, p.refuseDroppedDirs(process, p.last.Settings[file]))
+	}
+	return errors.Join(errs...)
+}
+
+func (p *planner) refuseDroppedDirs(process Process, before Settings) error {
+	if !p.next.runs(process) || slices.Contains(p.Moved, process.Host) {
+		return nil
+	}
+	var errs []error
+	for _, key := range dataDirKeys {
+		for _, dir := range without(configdef.SplitList(before[key]), configdef.SplitList(p.next.Settings[process.File()][key])) {
+			errs = append(errs, fmt.Errorf("%s would start without the data in %s: stop it and move that data, or empty the directory "+
+				"(docs/production/operations.md#several-disks), and then add --moved %s", process, dir, process.Host))
 		}
 	}
 	return errors.Join(errs...)

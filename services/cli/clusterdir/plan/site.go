@@ -27,6 +27,8 @@ type Site struct {
 	// Cluster is nil if no gateway has answered, and Silence is the reason.
 	Cluster *Facts
 	Silence string
+	// RefusesLogin means that the reason is the folder's password.
+	RefusesLogin bool
 }
 
 // contents are the checksums of files, and the settings of those that have any.

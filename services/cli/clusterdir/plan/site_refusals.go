@@ -28,6 +28,10 @@ func (r *rollout) refuseMachines() error {
 	if !r.hasRun() && len(r.unanswered()) > 0 || len(r.wanted) == 0 {
 		return fmt.Errorf("nothing was changed, because no machine that answers has a cluster, and a first start needs all of them:\n%s", r.reasons(r.unanswered()))
 	}
+	// A mistyped host must not enter the folder, which would remember it until it is named as gone.
+	for _, host := range without(r.unanswered(), append(r.last.Cluster.hosts(), hostsOf(r.next.Leaving)...)) {
+		errs = append(errs, fmt.Errorf("%s is new in %s, and cannot be reached: %s\n  Correct its name, or start it", host, ClusterFile, r.site.Unreachable[host]))
+	}
 	for _, p := range lists.Filter(r.strangers(), func(p Process) bool { return keepsData(p.Service) }) {
 		errs = append(errs, fmt.Errorf("%s has the unit %s, which the folder does not know: use the newest copy of the folder, "+
 			"or stop and disable that unit", p.Host, p.Unit()))
@@ -36,7 +40,8 @@ func (r *rollout) refuseMachines() error {
 		errs = append(errs, fmt.Errorf("%s is gone, and no new machine answers there: %s\n  Start one at that address, or replace it in %s",
 			host, r.site.Unreachable[host], ClusterFile))
 	}
-	return errors.Join(slices.Concat(errs, lists.Map(r.wanted, r.refuseData), lists.Map(r.leaving, r.refuseLiving), []error{r.refuseNewQuorum()})...)
+	errs = append(errs, r.refuseNewQuorum(), r.refuseStaleFolder())
+	return errors.Join(slices.Concat(errs, lists.Map(r.wanted, r.refuseData), lists.Map(r.leaving, r.refuseLiving))...)
 }
 
 func (r *rollout) reasons(hosts []string) string {
@@ -186,6 +191,20 @@ func (r *rollout) confirmRetention() error {
 	}
 	return fmt.Errorf("%s deletes data that is kept now: if you want that, add --shorten-retention", strings.Join(lists.Distinct(lines), " and "))
 }
+
+// confirmLogin ends a run before its first step if a later one would have to ask the cluster.
+func (r *rollout) confirmLogin(steps []Step) error {
+	asks := func(s Step) bool {
+		return s.Kind == Drain || s.Kind == RemoveVoter || s.Kind == Restart && s.Processes[0].IsNode() && !r.AcceptOutage
+	}
+	if !r.site.RefusesLogin || !slices.ContainsFunc(steps, asks) {
+		return nil
+	}
+	return errors.New(wrongPassword)
+}
+
+const wrongPassword = "the cluster refuses the password of " + superUser + ": write the present one into " + passwordFile +
+	", or see docs/runbooks/lost-password.md"
 
 // changesTrust reports whether the run changes a CA, after which the next step of that change must wait for all machines.
 func (p *planner) changesTrust() bool {

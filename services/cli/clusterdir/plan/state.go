@@ -35,6 +35,8 @@ type state struct {
 	RecoveryKeySum string `json:"recovery_key_sum,omitempty"`
 	// ChangingCA means that `chancery deploy` has begun to change a CA, and has not reached every process.
 	ChangingCA bool `json:"changing_ca,omitempty"`
+	// Managed are the load balancers that `chancery deploy` has found to be its own.
+	Managed []string `json:"managed,omitempty"`
 	// Adopted means that the machines' certificates are from a lost folder's CA.
 	Adopted bool `json:"adopted,omitempty"`
 	// Unfinished are the checksums of what interrupted runs may have written since.
@@ -65,7 +67,7 @@ func (s *state) isNew() bool { return len(s.Cluster.Machines) == 0 }
 // successor gives a cluster's processes their ids, and remembers those that it lacks. With emptied, the operator removes those.
 func (s *state) successor(c Cluster, emptied bool) *state {
 	next := &state{
-		Format: stateFormat, Cluster: c, FirstVoters: s.FirstVoters, Addresses: slices.Clone(s.Addresses), ChangingCA: s.ChangingCA,
+		Format: stateFormat, Cluster: c, FirstVoters: s.FirstVoters, Addresses: slices.Clone(s.Addresses), ChangingCA: s.ChangingCA, Managed: s.Managed,
 		IDs: map[string]int{}, LastIDs: map[string]int{}, contents: contents{Settings: map[string]Settings{}, Sums: map[string]string{}},
 	}
 	maps.Copy(next.LastIDs, s.LastIDs)

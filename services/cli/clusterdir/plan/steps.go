@@ -354,7 +354,8 @@ func (r *rollout) conclusions(steps []Step) (more []Step) {
 		more = append(more, Step{Kind: Spread, Hosts: r.ownBalancers(), Processes: lists.Filter(r.wanted, Process.IsGateway)})
 	}
 	isCatchingUp := slices.ContainsFunc(r.wanted, r.isOutOfSync)
-	if len(steps) > 0 || isCatchingUp {
+	mayCatchUp := r.Deploys && r.site.Cluster == nil // Then only the admin ports can tell.
+	if len(steps) > 0 || isCatchingUp || mayCatchUp {
 		more = append(more, Step{Kind: Verify, Processes: r.wanted})
 	}
 	movesLeaders := func(s Step) bool {

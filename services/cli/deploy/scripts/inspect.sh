@@ -3,8 +3,9 @@ need "$1"
 package=$(mktemp)
 trap 'rm -f "$package"' EXIT
 cat >"$package"
+# The names are at the start, and the pipes of unpack hide a failure, so the whole file is read first.
 case $1 in
-deb) names=$(dpkg-deb --show --showformat '${Package} ${Version}' "$package") ;;
-rpm) names=$(rpm -qp --qf '%{NAME} %{VERSION}' "$package") ;;
-esac
+deb) dpkg-deb --fsys-tarfile "$package" >/dev/null 2>&1 && names=$(dpkg-deb --show --showformat '${Package} ${Version}' "$package") ;;
+rpm) rpm --checksig --nosignature "$package" >/dev/null 2>&1 && names=$(rpm -qp --qf '%{NAME} %{VERSION}' "$package") ;;
+esac || fail "the file is damaged or incomplete: copy it again, and compare it with SHA256SUMS"
 say "$names" "$(unpack "$1" "$package" | checksum)"
