@@ -50,7 +50,7 @@ type ClientConfig struct {
 // Client is a storage node in another process.
 type Client struct {
 	config ClientConfig
-	// conns has the shared connection and those for bulk, and then as many for the logs' ends.
+	// conns has the shared connection and those for old records, then as many for the logs' ends, and then those for bulk appends.
 	conns   []transport.Conn
 	control storagev1.StorageClient
 	// small is for small, frequent calls, which share a stream.
@@ -58,7 +58,7 @@ type Client struct {
 	// segments spreads the calls that read whole segments.
 	segments *flows.Channel
 	appends  *appender
-	// fetches has a lane for each connection. The loads are those of its two halves.
+	// fetches has a lane for each connection of the first two groups. The loads are those of its two halves.
 	fetches             []*fetchLane
 	bulkLoads, endLoads *flows.Loads
 	ends                flows.Meter
@@ -86,17 +86,18 @@ func NewClient(address string, config ClientConfig) (*Client, error) {
 		config: config, address: address, stop: stop, stopped: make(chan struct{}),
 		bulkLoads: flows.NewLoads(config.Flows), endLoads: flows.NewLoads(config.Flows), ends: flows.Meter{Rule: config.Flows},
 	}
-	c.conns = append([]transport.Conn{transport.Multiplexed(first)}, transport.Lazy(1+2*bulk, dial)...)
+	c.conns = append([]transport.Conn{transport.Multiplexed(first)}, transport.Lazy(1+3*bulk, dial)...)
 	c.control = storagev1.NewStorageClient(first)
 	c.small = storagev1.NewStorageClient(c.conns[0])
 	c.segments = flows.NewChannel(config.Flows, first, c.conns[1:1+bulk])
-	var lanes []*appendLane
-	for i, conn := range c.conns {
-		rpc := storagev1.NewStorageClient(conn)
-		c.fetches = append(c.fetches, newFetchLane(ctx, rpc, c.channel))
-		if i <= bulk {
-			lanes = append(lanes, newAppendLane(ctx, rpc))
-		}
+	fetching := 2 * (1 + bulk)
+	for _, conn := range c.conns[:fetching] {
+		c.fetches = append(c.fetches, newFetchLane(ctx, storagev1.NewStorageClient(conn), c.channel))
+	}
+	// Bulk appends have connections of their own, where no answer queues behind a backlog.
+	lanes := []*appendLane{newAppendLane(ctx, c.small)}
+	for _, conn := range c.conns[fetching:] {
+		lanes = append(lanes, newAppendLane(ctx, storagev1.NewStorageClient(conn)))
 	}
 	c.appends = newAppender(config.Flows, lanes, config.Logger.With("node", address))
 	go c.watch(ctx)
@@ -179,7 +180,7 @@ func (c *Client) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage
 	return c.fetches[lane].fetch(ctx, req)
 }
 
-// fetchAtEnd uses the second half of the connections, so that a new record never queues behind a backlog.
+// fetchAtEnd uses the second half of the lanes, so that a new record never queues behind a backlog.
 func (c *Client) fetchAtEnd(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
 	bytes := 0
 	if c.ends.Spreads() {

@@ -7,9 +7,9 @@
 //
 // # Connections
 //
-// A Client has one shared connection for small requests and the lookups, and a few for bulk. Each has one Append stream and one
-// Fetch stream, opened when first needed. Requests above 64 KiB never take the shared one, and package flows has the rule for the
-// rest. A second such group of connections carries only the fetches at the logs' ends.
+// A Client has one shared connection for small requests and the lookups, a few for bulk appends, and as many for reads of old records.
+// Requests above 64 KiB never take the shared one, and package flows has the rule for the rest. The fetches at the logs' ends have their
+// own shared and bulk connections. A connection has at most one Append stream and one Fetch stream, opened when first needed.
 //
 // A client reads its streams at once, but a node may stop reading appends. So it gives each Append stream credit, out of one bound.
 //

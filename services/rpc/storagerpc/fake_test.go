@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -112,12 +113,12 @@ func serveWith(t testing.TB, address string, node storage.Node, options transpor
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, conn := range f.client.conns {
-		rpc := storagev1.NewStorageClient(withoutReplay{conn})
-		f.client.fetches[i].rpc = rpc
-		if i < len(f.client.appends.lanes) {
-			f.client.appends.lanes[i].rpc = rpc
-		}
+	for i, lane := range f.client.fetches {
+		lane.rpc = storagev1.NewStorageClient(withoutReplay{f.client.conns[i]})
+	}
+	appending := slices.Concat(f.client.conns[:1], f.client.conns[len(f.client.fetches):])
+	for i, lane := range f.client.appends.lanes {
+		lane.rpc = storagev1.NewStorageClient(withoutReplay{appending[i]})
 	}
 	t.Cleanup(func() {
 		_ = f.client.Close()

@@ -154,11 +154,13 @@ func TestOneRoundTripCarriesAFetch(t *testing.T) {
 	}
 }
 
-// The backlog's connections stand still with full windows, so a fetch that queued on one of them would never be answered.
-func TestANewRecordPassesABacklog(t *testing.T) {
+// serveBacklog returns a client whose connections for old records stand still with full windows, so a request that queued on one of them
+// would never be answered.
+func serveBacklog(t *testing.T, node *fakeNode) *fixture {
+	t.Helper()
 	var readers sync.WaitGroup
 	t.Cleanup(readers.Wait)
-	f, link := serveFar(t, fullNode())
+	f, link := serveFar(t, node)
 	for range 16 {
 		readers.Go(func() {
 			res, _ := f.client.Fetch(t.Context(), fullFetch(1, 50*mib, 17*mib))
@@ -166,6 +168,28 @@ func TestANewRecordPassesABacklog(t *testing.T) {
 		})
 	}
 	awaitBytes(t, &link.toClient, 32*mib)
+	return f
+}
+
+func TestSpreadAppendsPassABacklog(t *testing.T) {
+	const count = 32
+	var arrived atomic.Int64
+	node := fullNode()
+	// Without answers the appends reach the threshold, and are spread.
+	node.onAppend = func(req *storage.AppendRequest, _ func(*storage.AppendResult)) {
+		arrived.Add(int64(recordBytes(req)))
+		releaseRecords(req)
+	}
+	f := serveBacklog(t, node)
+	topic := uuid.Random()
+	for p := range int32(count) {
+		f.appendTo(topic, 16*kib, p)
+	}
+	awaitBytes(t, &arrived, count*16*kib)
+}
+
+func TestANewRecordPassesABacklog(t *testing.T) {
+	f := serveBacklog(t, fullNode())
 	req := fullFetch(1, 8*mib, 100)
 	req.AtEnd = true
 	res, err := f.client.Fetch(t.Context(), req)
