@@ -137,6 +137,10 @@ func read(root, dir string, into plan.Files) error {
 		case err != nil:
 		case info.IsDir() && strings.Count(name, "/") < maxDepth:
 			err = read(root, name, into)
+		case name == plan.PasswordFile: // The operator writes it, perhaps with a Windows editor.
+			var text string
+			text, err = config.ReadText(filepath.Join(root, name))
+			into[name] = []byte(text)
 		case info.Mode().IsRegular() && info.Size() <= config.MaxFileBytes:
 			into[name], err = os.ReadFile(filepath.Join(root, name))
 		}

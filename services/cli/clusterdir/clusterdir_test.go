@@ -338,3 +338,21 @@ func TestRunOnDisk(t *testing.T) {
 		t.Error("got no error, want one while another run writes")
 	}
 }
+
+func TestAPasswordFromAWindowsEditor(t *testing.T) {
+	dir := t.TempDir()
+	for _, text := range []string{"\ufeffpw", "\xff\xfep\x00w\x00"} {
+		must(t, Apply(dir, plan.Write{Path: plan.PasswordFile, Data: []byte(text)}))
+		files, err := Read(dir)
+		must(t, err)
+		if got := string(files[plan.PasswordFile]); got != "pw" {
+			t.Errorf("%q: got %q, want pw", text, got)
+		}
+	}
+}
+
+func TestASecretThatYAMLMisreadsIsNotShown(t *testing.T) {
+	f := newFolder(t)
+	f.edit("hush", "*hush")
+	f.wantRefusal(`^cluster.yaml: a value begins with \*: put it in quotes$`)
+}

@@ -227,6 +227,14 @@ func TestASilentClusterIsNotTakenForOneInSync(t *testing.T) {
 	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^Wait until all processes are ready and in sync\n$")
 }
 
+func TestADrainIsJudgedAtOnceUnlessANodeIsToCome(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.edit(machineWithoutController, "")
+	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).Foreseeable), `^\[storaged on m2\]$`)
+	m.edit("machines:\n", addMachine)
+	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).Foreseeable), `^\[\]$`)
+}
+
 func TestWhatAStopCosts(t *testing.T) {
 	m := runningMachines(newFolder(t), thisVersion)
 	d := m.begin(plan.Request{}, plan.Wishes{})

@@ -51,10 +51,7 @@ func advanceDrain(ctx context.Context, admin *kafkaadmin.Admin, ids []int32) (re
 		return left, moveWithoutBalancer(ctx, admin, change)
 	}
 	// Even an empty node needs the mark, or it could get a new replica before it stops.
-	isUnmarked := func(n balance.NodeBalance) bool {
-		return slices.Contains(change.Drain, n.ID) && n.State != balance.NodeLeaving
-	}
-	if slices.ContainsFunc(status.Nodes, isUnmarked) {
+	if lacksMark(&status, change) {
 		return remaining{left.amount + replicaWeight, left.text}, markAsLeaving(ctx, admin, change)
 	}
 	if replicas > 0 {
@@ -75,15 +72,45 @@ func hindrance(status *balance.Status) string {
 }
 
 func markAsLeaving(ctx context.Context, admin *kafkaadmin.Admin, change balance.Change) error {
-	preview, err := admin.Balancer(ctx, &balance.Preview{Change: change}, 1)
-	if err != nil {
+	if err := tryDrain(ctx, admin, change); err != nil {
 		return err
 	}
-	if preview.Refusal != "" {
-		return refusal{fmt.Errorf("%s\nAdd a storage node, or begin the drain yourself with 'chancery nodes drain' and the flags that it needs", preview.Refusal)}
-	}
-	_, err = admin.ChangeBalancer(ctx, change)
+	_, err := admin.ChangeBalancer(ctx, change)
 	return err
+}
+
+// tryDrain changes nothing.
+func tryDrain(ctx context.Context, admin *kafkaadmin.Admin, change balance.Change) error {
+	preview, err := admin.Balancer(ctx, &balance.Preview{Change: change}, 1)
+	if err != nil || preview.Refusal == "" {
+		return err
+	}
+	return refusal{fmt.Errorf("%s\nAdd a storage node, or begin the drain yourself with 'chancery nodes drain' and the flags that it needs", preview.Refusal)}
+}
+
+// foreseeDrain returns the refusal that the drain of some nodes would meet, so that a run does not end halfway. The step finds any other failure.
+func (r *run) foreseeDrain(ctx context.Context, nodes []plan.Process) error {
+	if len(nodes) == 0 {
+		return nil
+	}
+	err := r.cluster.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		status, err := admin.Balancer(ctx, nil, 1)
+		change := balance.Change{By: drainMark, Drain: lists.Map(nodes, idOf)}
+		if err != nil || status.Mode == balance.Off || !lacksMark(&status, change) {
+			return err
+		}
+		return tryDrain(ctx, admin, change)
+	})
+	if _, isFinal := errors.AsType[refusal](err); isFinal {
+		return fmt.Errorf("the cluster refuses the drain: %w", err)
+	}
+	return nil
+}
+
+func lacksMark(status *balance.Status, change balance.Change) bool {
+	return slices.ContainsFunc(status.Nodes, func(n balance.NodeBalance) bool {
+		return slices.Contains(change.Drain, n.ID) && n.State != balance.NodeLeaving
+	})
 }
 
 func moveWithoutBalancer(ctx context.Context, admin *kafkaadmin.Admin, change balance.Change) error {

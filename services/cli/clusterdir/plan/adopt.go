@@ -104,7 +104,7 @@ func secretsOf(p Process, site *Site) Files {
 	switch p.Service {
 	case controllerd:
 		if match := bootstrapPassword.FindSubmatch(site.Files[p.Host+"/"+usersFile]); match != nil {
-			files[passwordFile] = append(slices.Clone(match[1]), '\n')
+			files[PasswordFile] = append(slices.Clone(match[1]), '\n')
 		}
 		if key := site.Files[p.Host+"/"+recoveryKeyName]; key != nil {
 			files[recoveryKeyFile] = key

@@ -109,7 +109,12 @@ func (c Cluster) encode() ([]byte, error) {
 func parseCluster(text []byte) (c Cluster, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
-	if err := decoder.Decode(&c); err != nil {
+	switch err := decoder.Decode(&c); {
+	case errors.Is(err, io.EOF):
+		return c, errors.New("it is empty: restore it from your backup")
+	case err != nil && strings.Contains(err.Error(), "unknown anchor"): // The error has the value, which may be a secret.
+		return c, errors.New("a value begins with *: put it in quotes")
+	case err != nil:
 		return c, fmt.Errorf("%w\nexpected address, machines (each with host, zone, services and settings), and settings as 'key: value'; "+
 			"write a setting's list as one text with commas", err)
 	}

@@ -32,6 +32,8 @@ type Deployment struct {
 	From, To string
 	Steps    []Step
 	Notes    []string
+	// Foreseeable are the storage nodes to be drained, if the cluster can judge that before the first step.
+	Foreseeable []Process
 	// Unconfirmed says why the steps must not begin; nil if they may.
 	Unconfirmed error
 	// Incomplete says what the steps leave undone; nil if they do everything.
@@ -52,6 +54,7 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	if others := r.otherVersions(); len(others) > 0 {
 		d.From = others[0]
 	}
+	d.Foreseeable = r.foreseeableDrain()
 	d.Notes = r.notes(d.Steps)
 	d.Unconfirmed = errors.Join(r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange())
 	d.Begin, d.Finish = r.commits(d.Incomplete == nil)
@@ -73,6 +76,18 @@ func (r *rollout) answers(host string) bool { return r.site.Unreachable[host] ==
 // isGone needs the operator's word. A machine that is named and turns out to be ours is removed like any other.
 func (r *rollout) isGone(host string) bool {
 	return slices.Contains(r.Gone, host) && (!r.answers(host) || r.foreignness(host) != "")
+}
+
+// foreseeableDrain is empty while a node is still to come, which may take the replicas. A dead node's drain must hold nothing up.
+func (r *rollout) foreseeableDrain() []Process {
+	isLive := func(p Process) bool {
+		m, _ := r.member(p)
+		return m.Live
+	}
+	if slices.ContainsFunc(r.next.members(), func(p Process) bool { return p.IsNode() && !isLive(p) }) {
+		return nil
+	}
+	return lists.Filter(r.leaving, func(p Process) bool { return p.IsNode() && isLive(p) })
 }
 
 // strangers are the units on our machines that the folder has never had, or has forgotten.

@@ -17,9 +17,10 @@ const (
 	// CAFile has the CAs that the machines trust, and AdminKeyStore the certificate for their admin ports.
 	CAFile        = secretsDir + "/ca.pem"
 	AdminKeyStore = secretsDir + "/admin.pem"
+	// PasswordFile has the super user's password.
+	PasswordFile = secretsDir + "/admin.password"
 
 	caKeyFile       = secretsDir + "/ca-key.pem"
-	passwordFile    = secretsDir + "/admin.password"
 	consoleKeyFile  = secretsDir + "/console.key"
 	recoveryKeyName = "recovery.key"
 	recoveryKeyFile = secretsDir + "/" + recoveryKeyName
@@ -60,12 +61,12 @@ func (p *planner) loadKeys() (err error) {
 	if err := p.loadAuthority(); err != nil {
 		return err
 	}
-	p.keys.password, err = p.key(passwordFile, !p.last.isNew(), p.source.Secret)
+	p.keys.password, err = p.key(PasswordFile, !p.last.isNew(), p.source.Secret)
 	if err != nil {
 		return err
 	}
 	if !plainPassword.MatchString(p.keys.password) {
-		return fmt.Errorf("%s: expected a password without blanks, commas, double quotes, backslashes and square brackets", passwordFile)
+		return fmt.Errorf("%s: expected a password without blanks, commas, double quotes, backslashes and square brackets", PasswordFile)
 	}
 	p.keys.console, err = p.key(consoleKeyFile, !p.last.isNew(), p.source.Secret)
 	if err != nil || !p.next.Cluster.hasBucket() {

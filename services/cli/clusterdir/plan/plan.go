@@ -113,7 +113,7 @@ func Make(r Request, folder Files, now time.Time, source KeySource) (*Plan, erro
 	for _, process := range p.next.Cluster.processes() {
 		plan.Processes[process.file()] = process.name
 	}
-	plan.Private = append(sortedKeys(p.generated), ClusterFile, caKeyFile, passwordFile, consoleKeyFile)
+	plan.Private = append(sortedKeys(p.generated), ClusterFile, caKeyFile, PasswordFile, consoleKeyFile)
 	if p.next.Cluster.hasBucket() {
 		plan.Private = append(plan.Private, recoveryKeyFile)
 	}

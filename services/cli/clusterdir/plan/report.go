@@ -201,7 +201,7 @@ func (p *planner) addressNotes() (notes []string) {
 
 func (p *planner) consoleNote() string {
 	address := hostPort(p.next.Cluster.Address, operators.consolePort)
-	return fmt.Sprintf("The console will be at https://%s, for the user %s with the password in %s.", address, superUser, p.shown(passwordFile))
+	return fmt.Sprintf("The console will be at https://%s, for the user %s with the password in %s.", address, superUser, p.shown(PasswordFile))
 }
 
 func (p *planner) protocolNotes() []string {

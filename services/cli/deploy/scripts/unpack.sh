@@ -7,6 +7,9 @@ unpack() {
 }
 # need FORMAT fails on a machine that has another kind of packages.
 need() {
-	[ "$1" = deb ] && tool=dpkg || tool=rpm
-	command -v $tool >/dev/null || fail "this machine has no $tool, so it cannot install a .$1 file"
+	case $1 in
+	deb) command -v dpkg ;;
+	# Debian has the command too, which would overwrite what dpkg has installed.
+	rpm) rpm --query rpm ;;
+	esac >/dev/null 2>&1 || fail "this machine does not get its software from .$1 files: expected the other kind of package"
 }
