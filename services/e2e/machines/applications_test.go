@@ -24,7 +24,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// outputs are the topics to which a program of each family copies the topic input. Nothing restarts those programs.
+// outputs are the topics to which a program of each family copies the topic input. The test never restarts those programs.
 var outputs = []string{"by-java", "by-librdkafka", "by-franz-go"}
 
 // applications write numbered records, copy them in transactions, and read the copies.
@@ -79,6 +79,7 @@ func (s *site) startApplications() *applications {
 		s.background("java", fmt.Sprintf("exec java -Xmx256m -XX:TieredStopAtLevel=1 -cp '%s/kafka/*' %s/Copier.java java.properties %s", *tools, testdata, outputs[0])),
 		s.background("librdkafka", fmt.Sprintf("exec %s/serializers/bin/python %s/copier.py librdkafka.json %s", *tools, testdata, outputs[1])),
 	}
+	s.Cleanup(func() { s.Logf("librdkafka has hung %d times", strings.Count(s.read("librdkafka.log"), "hangs")) })
 	a.awaitExact()
 	return a
 }
