@@ -60,7 +60,7 @@ const (
 	inSyncPage = "/readyz/replicas"
 )
 
-// probe returns a process's health, and its own words unless it is ready.
+// probe returns a process's health, and its own words.
 func (c *cluster) probe(ctx context.Context, p plan.Process, page string) (plan.Health, string) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.AdminAddress()+page, http.NoBody)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *cluster) probe(ctx context.Context, p plan.Process, page string) (plan.
 	// A waiting controller names the command that it needs, in every release.
 	switch {
 	case response.StatusCode == http.StatusOK:
-		return plan.Ready, ""
+		return plan.Ready, text
 	case strings.Contains(text, "controllerd join --replace"):
 		return plan.FormerVoter, text
 	case strings.Contains(text, "controllerd join"):

@@ -176,7 +176,7 @@ func (r *run) execute(ctx context.Context, adopted plan.Files) error {
 
 // undone says why the machines differ from the folder beyond what steps can change.
 func (r *run) undone(ctx context.Context) error {
-	return errors.Join(r.steps.Incomplete, r.offlineDirs(ctx))
+	return errors.Join(r.steps.Incomplete, r.offlineDirs(ctx), r.storeFailures(ctx))
 }
 
 // store completes the folder before any machine changes, so that it has every id and key that a machine may get.

@@ -36,6 +36,9 @@ func (r *run) verify(ctx context.Context, s plan.Step) error {
 
 func (r *run) restart(ctx context.Context, s plan.Step) error {
 	p := s.Processes[0]
+	if err := r.guardStore(ctx, p); err != nil {
+		return err
+	}
 	if err := r.awaitSpare(ctx, p); err != nil {
 		return err
 	}
@@ -50,10 +53,16 @@ func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
 	if err := r.change(ctx, p.Host, "start", nil, p.Unit()); err != nil {
 		return err
 	}
-	if err := r.awaitProcesses(ctx, []plan.Process{p}, true, r.isInSync); err != nil || !p.IsGateway() {
+	if err := r.awaitProcesses(ctx, []plan.Process{p}, true, r.isInSync); err != nil {
 		return err
 	}
-	return lifecycle.Sleep(ctx, balancerCheckTime)
+	switch {
+	case p.IsGateway():
+		return lifecycle.Sleep(ctx, balancerCheckTime)
+	case p.Service == plan.Tiering:
+		return lifecycle.Sleep(ctx, storeCheckTime)
+	}
+	return nil
 }
 
 func (r *run) remove(ctx context.Context, s plan.Step) error {

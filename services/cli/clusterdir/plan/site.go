@@ -209,6 +209,9 @@ func Units(host string) []Process {
 	return all
 }
 
+// Tiering is the service that uses the bucket.
+const Tiering = tiering
+
 // wholeCluster is the service of `chancery all`.
 const wholeCluster = "all"
 
