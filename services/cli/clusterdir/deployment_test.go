@@ -251,6 +251,7 @@ func TestWhatAStopCosts(t *testing.T) {
 		{"storaged", "", []int32{1, 2, 3}, "^$"},
 		{"storaged", "", []int32{1, 2}, "too few replicas.*orders:0"},
 		{"storaged", "", []int32{2, 3}, "^$"},
+		{"storaged", "m2", []int32{1, 2, 3}, "too few replicas.*orders:0"}, // It has only just died.
 	} {
 		now := plan.Present{Ready: map[string]bool{}, Cluster: m.site.Cluster}
 		now.Cluster.Partitions = []plan.Partition{{Name: "orders:0", Replicas: []int32{1, 2, 3}, ISR: c.isr, MinISR: 2}}

@@ -59,6 +59,9 @@ func Run(ctx context.Context, o Options) error {
 	r.cluster = newCluster(r.ssh, r.plan)
 	defer r.cluster.close()
 	site, err := r.observe(ctx)
+	if ctx.Err() != nil {
+		return errors.New("interrupted before the first step, so nothing was changed")
+	}
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (r *run) observe(ctx context.Context) (*plan.Site, error) {
 		site.Silence = err.Error()
 		site.RefusesLogin = errors.Is(err, kerr.SaslAuthenticationFailed)
 	}
-	return site, ctx.Err()
+	return site, nil
 }
 
 // targetOf returns the oldest version that may run after the steps.

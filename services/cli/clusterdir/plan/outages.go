@@ -57,7 +57,9 @@ func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, cat
 	switch p.Service {
 	case storaged:
 		recovering := lists.Pick(peers, func(n Process) (int, bool) { return n.ID, catchUp && serves(n) })
-		return partitionOutage(p, facts.Partitions, recovering)
+		// A node that has just died stays in the ISRs until the controller notices.
+		failed := lists.Pick(peers, func(n Process) (int, bool) { return n.ID, serves(p) && r.answers(n.Host) && !serves(n) })
+		return partitionOutage(p, facts.Partitions, recovering, failed)
 	case controllerd:
 		voters := len(r.next.Cluster.hostsOf(controllerd))
 		if facts != nil {
@@ -78,12 +80,13 @@ func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, cat
 }
 
 // partitionOutage counts the partitions that could not commit without a node.
-func partitionOutage(node Process, partitions []Partition, recovering []int) Outage {
+func partitionOutage(node Process, partitions []Partition, recovering, failed []int) Outage {
 	var names []string
 	for _, partition := range partitions {
 		isNode := func(id int32) bool { return int(id) == node.ID }
 		remains := func(id int32) bool {
-			return !isNode(id) && (slices.Contains(partition.ISR, id) || slices.Contains(recovering, int(id)))
+			isInSync := slices.Contains(partition.ISR, id) && !slices.Contains(failed, int(id))
+			return !isNode(id) && (isInSync || slices.Contains(recovering, int(id)))
 		}
 		needed := max(1, min(partition.MinISR, len(partition.Replicas)))
 		if slices.ContainsFunc(partition.ISR, isNode) && len(lists.Filter(partition.Replicas, remains)) < needed {
