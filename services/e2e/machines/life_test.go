@@ -278,7 +278,9 @@ func (l *life) removeAndAddGateway() {
 	l.edit("0,/coordinatord, tiering/s//coordinatord, gateway, tiering/")
 	l.job("Add or remove a gateway")
 	l.await("chancery gateways list", fmt.Sprintf(gateways, 3))
-	l.await(l.on(balancerHost, "pgrep -c haproxy"), "^2\n") // No former process has a client.
+	// A gateway spares a connection until its first request, so HAProxy's former processes may keep some that are silent.
+	ofFormer := "ss -HtnpiO state established dst " + operatorIP + ` | grep haproxy | grep -v "pid=$(pgrep -n haproxy),"`
+	l.await(l.on(balancerHost, ofFormer), `^(.* lastrcv:\d{5,} .*\n)*$`)
 }
 
 func (l *life) moveController() {
