@@ -316,7 +316,7 @@ func (l *life) switchProtocol() {
 
 func (l *life) rollBack() {
 	back := l.manual(upgradePage, "Roll back")[0]
-	l.run("chancery tenants create acme principals=User:alice,User:bob", "chancery tenants alter acme principals=User:bob")
+	l.run("chancery tenants create acme 'principals=User:alice;User:bob'", "chancery tenants alter acme principals=User:bob")
 	l.refused(back, "sets cluster.name", "acme keeps out User:alice")
 	l.edit("/cluster.name/d")
 	l.run("chancery tenants release acme principals=User:alice")
