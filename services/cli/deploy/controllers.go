@@ -95,4 +95,4 @@ func (r *run) removeVoter(ctx context.Context, s plan.Step) error {
 	})
 }
 
-func idOf(p plan.Process) int32 { return int32(p.ID) } //nolint:gosec // Ids count machines.
+func idOf(p plan.Process) int32 { return int32(p.ID) }

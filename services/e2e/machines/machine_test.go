@@ -49,7 +49,7 @@ systemctl --quiet --root=. enable ssh.service
 `
 
 // addMachine boots a new machine, whose host key the operator accepts.
-func (s *site) addMachine(host string) *machine {
+func (s *site) addMachine(host string) {
 	s.made++
 	m := &machine{name: fmt.Sprint("m", s.made), ip: strings.Replace(host, balancerHost, balancerIP, 1), host: host}
 	s.machines[host] = m
@@ -63,7 +63,6 @@ func (s *site) addMachine(host string) *machine {
 		in+"link set lo up", in+"link set eth0 address 02:00:00:00:00:"+fmt.Sprintf("%02s", m.ip[len("10.0.0."):]), in+"address add "+m.ip+"/24 dev eth0", in+"link set eth0 up")
 	s.run("ssh-keygen -q -f known_hosts -R "+host+" 2>/dev/null || :", fmt.Sprintf("echo %s $(cat %s/root/etc/ssh/ssh_host_ed25519_key.pub) >>known_hosts", host, m.name))
 	s.boot(m)
-	return m
 }
 
 func (s *site) boot(m *machine) {

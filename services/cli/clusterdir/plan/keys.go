@@ -15,7 +15,8 @@ import (
 
 const (
 	// CAFile has the CAs that the machines trust, and AdminKeyStore the certificate for their admin ports.
-	CAFile        = secretsDir + "/ca.pem"
+	CAFile = secretsDir + "/ca.pem"
+	// AdminKeyStore has the certificate for the admin ports.
 	AdminKeyStore = secretsDir + "/admin.pem"
 	// PasswordFile has the super user's password.
 	PasswordFile = secretsDir + "/admin.password"

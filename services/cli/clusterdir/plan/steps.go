@@ -368,7 +368,7 @@ func (r *rollout) conclusions(steps []Step) (more []Step) {
 }
 
 func (r *rollout) isOutOfSync(p Process) bool {
-	id := int32(p.ID) //nolint:gosec // Ids count machines.
+	id := int32(p.ID)
 	lacks := func(partition Partition) bool {
 		return slices.Contains(partition.Replicas, id) && !slices.Contains(partition.ISR, id)
 	}
