@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// CAFile has the CAs that the machines trust, and AdminKeyStore the certificate for their admin ports.
+	// CAFile has the CAs that the machines trust.
 	CAFile = secretsDir + "/ca.pem"
 	// AdminKeyStore has the certificate for the admin ports.
 	AdminKeyStore = secretsDir + "/admin.pem"
