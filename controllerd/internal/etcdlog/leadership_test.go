@@ -1,6 +1,9 @@
 package etcdlog
 
 import (
+	"cmp"
+	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -64,6 +67,25 @@ func TestHandOverGoesRound(t *testing.T) {
 		}
 		return len(led) == len(members)
 	})
+}
+
+func TestALeavingLeaderPassesOverASilentVoter(t *testing.T) {
+	members, _ := startThree(t)
+	leader := members[leaderOf(t, members)]
+	all, err := leader.members(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	own := slices.IndexFunc(all, func(e member) bool { return e.ID == uint64(leader.etcd.Server.MemberID()) })
+	others := slices.DeleteFunc(slices.Clone(members), func(m *Member) bool { return m == leader })
+	slices.SortFunc(others, func(a, b *Member) int { return cmp.Compare(a.etcd.Server.MemberID(), b.etcd.Server.MemberID()) })
+	closeMember(t, others[0])
+	ctx, cancel := context.WithCancel(t.Context())
+	var removing sync.WaitGroup
+	defer removing.Wait()
+	defer cancel()
+	removing.Go(func() { _ = leader.RemoveVoter(ctx, all[own].who.ID, all[own].who.DirectoryID) }) // It would leave no quorum.
+	awaitLeader(t, others[1], true)
 }
 
 func TestExternalHandOver(t *testing.T) {

@@ -227,24 +227,24 @@ func (m *Member) RemoveVoter(ctx context.Context, id int32, directoryID uuid.UUI
 		return err
 	}
 	at := -1
-	successor := uint64(0)
+	hasOthers := false
 	for i, e := range all {
 		switch {
 		case !e.known || e.IsLearner:
 		case e.who.ID == id && e.who.DirectoryID == directoryID:
 			at = i
-		case successor == 0 || e.ID == uint64(m.etcd.Server.Leader()):
-			successor = e.ID
+		default:
+			hasOthers = true
 		}
 	}
 	switch {
 	case at < 0:
 		return metalog.ErrNoVoter
-	case successor == 0:
+	case !hasOthers:
 		return fmt.Errorf("%w: controller %d is the only voter", metalog.ErrStaticVoters, id)
 	}
 	if gone := all[at].ID; gone == uint64(m.etcd.Server.Leader()) && gone == uint64(m.etcd.Server.MemberID()) {
-		if err := m.etcd.Server.MoveLeader(ctx, gone, successor); err != nil {
+		if err := m.HandOver(ctx); err != nil {
 			m.logger.Warn("cannot transfer leadership before leaving the quorum", "error", err)
 		}
 	}
