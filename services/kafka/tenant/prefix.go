@@ -36,6 +36,9 @@ func PrefixOf(name string) Prefix {
 	return Prefix(name[:PrefixLength])
 }
 
+// Clone is for a prefix that is kept. One from PrefixOf would keep the whole name alive.
+func (p Prefix) Clone() Prefix { return Prefix(strings.Clone(string(p))) }
+
 // IsPrefix reports whether a name is a tenant's prefix and nothing else.
 func IsPrefix(name string) bool { return len(name) == PrefixLength && PrefixOf(name) != "" }
 

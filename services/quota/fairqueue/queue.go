@@ -223,7 +223,7 @@ func (q *Queue) shareOf(who tenant.Prefix) *share {
 	s := q.shares[who]
 	if s == nil {
 		s = &share{flows: map[*group]*flow{}}
-		q.shares[who] = s
+		q.shares[who.Clone()] = s
 	}
 	return s
 }

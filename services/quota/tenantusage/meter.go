@@ -108,6 +108,7 @@ func (m *Meter) Of(p tenant.Prefix) *Tally {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tallies[p] == nil {
+		p = p.Clone()
 		now := time.Now()
 		m.tallies[p] = &Tally{meter: m, prefix: p, existedAt: now, samples: []trafficSample{{at: now}}}
 		m.tallies[p].observe(m.config.Image().Tenants().Get(p), now)
