@@ -41,6 +41,8 @@ var fixed = []string{
 	"google.golang.org/grpc/internal/transport.(*http2Client).createHeaderFields",
 	// Go keeps records of waits and of deferred calls for each processor. They count for the function that first needed them.
 	module + "storaged/internal/node.(*session).collect",
+	// A channel and a stream to each peer, made when first needed. Any that leaked would show among the goroutines.
+	module + "services/rpc/transport.(*Dialer).Dial", module + "services/rpc/storagerpc.(*fetchLane).open",
 	// The last report of each node.
 	module + "proto/controller/v1._Controller_ReportLoad_Handler",
 }
