@@ -50,7 +50,7 @@ func TestAClustersLife(t *testing.T) {
 		{"the first start", l.startWithTheLastRelease, true},
 		{"an upgrade", l.upgrade, true},
 		{"mistakes", l.makeMistakes, true},
-		{"a dead machine, at another address", l.replaceElsewhere, true},
+		{"a dead machine, at another address", l.replaceElsewhere, false},
 		{"a setting", l.changeSettings, false},
 		{"a machine more and less", l.addAndRemoveMachine, false},
 		{"a gateway less and more", l.removeAndAddGateway, false},
@@ -230,9 +230,7 @@ func (l *life) replaceElsewhere() {
 	l.refused(l.manual(jobsPage, "Renew the certificates")[0], "Copy the changed files to 10.0.0.1, 10.0.0.3", "10.0.0.2 is left as it is", "!Restart|Drain")
 	l.run("cmp cluster/10.0.0.1/certs/storaged.pem " + l.etc("10.0.0.1") + "/certs/storaged.pem")
 	l.want(l.run("find "+l.etc("10.0.0.1")+"/replaced"), "certs/storaged.pem")
-	if !testing.Short() {
-		l.refused(execute+" --restart", "no quorum.*--accept-outage")
-	}
+	l.refused(execute+" --restart", "no quorum.*--accept-outage")
 	l.addMachine("10.0.0.5")
 	l.edit("s/host: 10.0.0.2/host: 10.0.0.5/")
 	l.want(l.run(preview+" --package chancery.deb"), "10.0.0.2 is left as it is", "!Drain|Remove")
