@@ -76,7 +76,8 @@ func (s *site) setUp() {
 		"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6", "rlmm.config.remote.log.metadata.topic.num.partitions=6",
 	}, " --set "))
 	s.follow(report, 0)
-	if open := s.outside("find 10.0.0.[123]/etc/chancery -type f -perm /077 ! -name mirroring.properties"); open != "" {
+	// The first backups are the package's own examples.
+	if open := s.outside("find 10.0.0.[123]/etc/chancery -type f -perm /077 ! -name mirroring.properties ! -name '*.properties.~1~'"); open != "" {
 		s.t.Errorf("others can read %s, want only the owner to", open)
 	}
 	verify := step("3. Verify the cluster")
