@@ -99,7 +99,7 @@ func (c *cluster) healthOf(ctx context.Context, processes []plan.Process) map[st
 	return all
 }
 
-// do runs requests as the super user. After a failure the next call chooses its gateway anew.
+// do runs requests as the super user. After a failure the next call chooses its gateway again.
 func (c *cluster) do(ctx context.Context, requests func(context.Context, *kafkaadmin.Admin) error) error {
 	if c.client == nil {
 		if err := c.connect(ctx); err != nil {

@@ -48,7 +48,7 @@ type Queue struct {
 	syncBegan atomic.Bool
 	// owedUntil is when syncs will have had the time that they are owed. Only the running round uses it.
 	owedUntil time.Time
-	// window is the present size of a window, which only the running round uses too.
+	// window is the current size of a window, which only the running round uses too.
 	window, maxWindow int64
 
 	// mu is never held during a call of the file system. It also guards each file's growth.

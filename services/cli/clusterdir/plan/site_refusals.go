@@ -203,7 +203,7 @@ func (r *rollout) confirmLogin(steps []Step) error {
 	return errors.New(wrongPassword)
 }
 
-const wrongPassword = "the cluster refuses the password of " + superUser + ": write the present one into " + PasswordFile +
+const wrongPassword = "the cluster refuses the password of " + superUser + ": write the current one into " + PasswordFile +
 	", or see docs/runbooks/lost-password.md"
 
 // changesTrust reports whether the run changes a CA, after which the next step of that change must wait for all machines.

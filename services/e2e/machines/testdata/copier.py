@@ -22,14 +22,14 @@ def insist(call, *arguments):
                 raise
 
 
-def start_anew():
+def restart():
     print("send_offsets_to_transaction hangs", flush=True)
     os.execv(sys.executable, [sys.executable, *sys.argv])
 
 
 def send_offsets():
     """The library can hang here after the group's coordinator has left Metadata, as with Kafka: github.com/confluentinc/librdkafka/issues/5511."""
-    watchdog = threading.Timer(40, start_anew)
+    watchdog = threading.Timer(40, restart)
     watchdog.start()
     try:
         insist(producer.send_offsets_to_transaction, consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
