@@ -147,7 +147,7 @@ func (l *life) startWithTheLastRelease() {
 	l.edit("/^#/d") // Later edits must not match the comments.
 	l.refused(execute, "not installed on 10.0.0.1: add --package")
 	commands := l.manual(deployPage, "2. Deploy them")
-	const everything = "find cluster m*/usr m*/etc m*/root/var/lib -printf '%p %C@\n' | grep -v /var/lib/systemd | grep -v /var/lib/sudo | sort"
+	const everything = "find cluster m*/usr m*/etc m*/rootfs/var/lib -printf '%p %C@\n' | grep -v /var/lib/systemd | grep -v /var/lib/sudo | sort"
 	before := l.run(everything)
 	l.want(l.run(commands[0]), "Install the package on 10.0.0.1, 10.0.0.2, 10.0.0.3", "Reload HAProxy", "preview")
 	if after := l.run(everything); after != before {
@@ -162,7 +162,7 @@ func (l *life) startWithTheLastRelease() {
 		l.await(line, wants[i])
 	}
 	l.want(l.run(l.on(balancerHost, "ps -o user= -C haproxy")), "haproxy")
-	l.want(l.run("find m*/root/etc/chancery/* -perm /077 -print -o -prune"), `!storaged|gateway|certs|replaced|\.key|scram`)
+	l.want(l.run("find m*/rootfs/etc/chancery/* -perm /077 -print -o -prune"), `!storaged|gateway|certs|replaced|\.key|scram`)
 	l.applications = l.startApplications()
 }
 
@@ -211,7 +211,7 @@ func (l *life) makeMistakes() {
 	testkit.Must(l, failing.cmd.Process.Signal(syscall.SIGCONT))
 	<-failing.done
 	l.want(l.read(failing.log), `storaged on 10.0.0.1 runs without its directory /home/it's \$\(touch pwned\) a disk`, "!"+allMatch)
-	l.want(l.run("find m*/root -maxdepth 2 -name pwned"), "^$")
+	l.want(l.run("find m*/rootfs -maxdepth 2 -name pwned"), "^$")
 	undo()
 	l.refused(execute, "--moved 10.0.0.1")
 	l.run(execute + " --moved 10.0.0.1")
@@ -264,7 +264,7 @@ func (l *life) addAndRemoveMachine() {
 	l.edit("/10.0.0.4/d")
 	l.want(l.job("Remove a machine"), "!Restart")
 	l.want(l.run(l.on("10.0.0.4", "ls /mnt/*; pgrep -l chancery; ls /etc/systemd/system/*.wants")), "meta.properties", "!chancery")
-	l.want(l.run("ls "+l.machines["10.0.0.4"].name+"/root/mnt"), `^disk.removed-\w+\n$`)
+	l.want(l.run("ls "+l.machines["10.0.0.4"].name+"/rootfs/mnt"), `^disk.removed-\w+\n$`)
 	l.await("chancery nodes list", `^NODE .*\n([134] +live .*\n){3}$`)
 }
 

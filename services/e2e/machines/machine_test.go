@@ -24,8 +24,8 @@ type machine struct {
 
 // prepareRoot runs in the operator's directory, with the machine's name as $0.
 const prepareRoot = `
-mkdir -p $0/root $0/usr $0/usr-work $0/etc $0/etc-work
-cd $0/root
+mkdir -p $0/rootfs $0/usr $0/usr-work $0/etc $0/etc-work
+cd $0/rootfs
 mkdir -p usr etc root/.ssh home/engineer/.ssh var/lib/dpkg var/lib/haproxy/dev var/log/journal var/tmp
 mount -t overlay overlay -o lowerdir=/usr,upperdir=$PWD/../usr,workdir=$PWD/../usr-work usr
 mount -t overlay overlay -o lowerdir=/etc,upperdir=$PWD/../etc,workdir=$PWD/../etc-work etc
@@ -54,14 +54,14 @@ func (s *site) addMachine(host string) {
 	m := &machine{name: fmt.Sprint("m", s.made), ip: strings.Replace(host, balancerHost, balancerIP, 1), host: host}
 	s.machines[host] = m
 	s.run("sh -ec " + shell.Word(prepareRoot) + " " + m.name)
-	s.Cleanup(func() { s.run(fmt.Sprintf("umount -l %[1]s/root/usr %[1]s/root/etc", m.name)) })
+	s.Cleanup(func() { s.run(fmt.Sprintf("umount -l %[1]s/rootfs/usr %[1]s/rootfs/etc", m.name)) })
 	if host == balancerHost { // as its package leaves it
-		s.run("systemctl --quiet --root=" + m.name + "/root enable haproxy.service")
+		s.run("systemctl --quiet --root=" + m.name + "/rootfs enable haproxy.service")
 	}
 	in := "ip -n " + m.name + " "
 	s.run("ip netns add "+m.name, fmt.Sprintf("ip link add %[1]s type veth peer name eth0 netns %[1]s", m.name), "ip link set "+m.name+" master site up",
 		in+"link set lo up", in+"link set eth0 address 02:00:00:00:00:"+fmt.Sprintf("%02s", m.ip[len("10.0.0."):]), in+"address add "+m.ip+"/24 dev eth0", in+"link set eth0 up")
-	s.run("ssh-keygen -q -f known_hosts -R "+host+" 2>/dev/null || :", fmt.Sprintf("echo %s $(cat %s/root/etc/ssh/ssh_host_ed25519_key.pub) >>known_hosts", host, m.name))
+	s.run("ssh-keygen -q -f known_hosts -R "+host+" 2>/dev/null || :", fmt.Sprintf("echo %s $(cat %s/rootfs/etc/ssh/ssh_host_ed25519_key.pub) >>known_hosts", host, m.name))
 	s.boot(m)
 }
 
@@ -77,7 +77,7 @@ func (s *site) boot(m *machine) {
 		}
 	})
 	m.process = s.background(m.name, enter.String()+"SYSTEMD_NSPAWN_LOCK=0 SYSTEMD_SECCOMP=0 exec systemd-nspawn --quiet --boot --register=no --keep-unit --console=passive "+
-		fmt.Sprintf("--resolv-conf=off --timezone=off --link-journal=no --machine=%[1]s --directory=%[1]s/root --network-namespace-path=/run/netns/%[1]s", m.name))
+		fmt.Sprintf("--resolv-conf=off --timezone=off --link-journal=no --machine=%[1]s --directory=%[1]s/rootfs --network-namespace-path=/run/netns/%[1]s", m.name))
 	s.Cleanup(func() { s.cutPower(m) })
 	s.await(fmt.Sprintf("ssh -o ConnectTimeout=2 %s true || { cat %s.log; false; }", m.host, m.name), "")
 }
@@ -133,4 +133,4 @@ func (s *site) on(host, command string) string {
 }
 
 // etc is where the operator's shell finds a machine's settings.
-func (s *site) etc(host string) string { return s.machines[host].name + "/root/etc/chancery" }
+func (s *site) etc(host string) string { return s.machines[host].name + "/rootfs/etc/chancery" }
