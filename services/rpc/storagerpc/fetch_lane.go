@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -27,7 +28,7 @@ type fetchLane struct {
 	rpc storagev1.StorageClient
 	// channel returns the channel for files, if there is one; each new stream tries to open it again.
 	channel func(renew bool) *fileChannel
-	// cancelGrace is how long a cancelled fetch waits for the node's partial result.
+	// cancelGrace is how long a cancelled fetch waits for the next frame of the node's partial result.
 	cancelGrace time.Duration
 	// receivers are the receiving goroutines of all streams.
 	receivers sync.WaitGroup
@@ -69,6 +70,8 @@ type fetchCall struct {
 	dropped bool
 	err     error
 	done    chan struct{}
+	// frames counts those that have come.
+	frames atomic.Int64
 }
 
 func newFetchLane(ctx context.Context, rpc storagev1.StorageClient, channel func(renew bool) *fileChannel) *fetchLane {
@@ -143,13 +146,24 @@ func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req 
 	if err := s.send(&fetchFrame{id: id, cancel: true}); err != nil {
 		return errcode.NetworkException.Wrap(errors.Join(ctx.Err(), err))
 	}
-	grace := time.NewTimer(s.lane.cancelGrace)
+	return s.waitAfterCancel(ctx, call)
+}
+
+// waitAfterCancel waits for as long as the answer keeps coming. Its bytes fill the connection whether or not they are taken, and a
+// caller that loses them loses its session, and asks for them again.
+func (s *fetchStream) waitAfterCancel(ctx context.Context, call *fetchCall) error {
+	grace := time.NewTicker(s.lane.cancelGrace)
 	defer grace.Stop()
-	select {
-	case <-call.done:
-		return nil
-	case <-grace.C:
-		return errcode.NetworkException.Wrap(ctx.Err())
+	for {
+		frames := call.frames.Load()
+		select {
+		case <-call.done:
+			return nil
+		case <-grace.C:
+		}
+		if call.frames.Load() == frames {
+			return errcode.NetworkException.Wrap(ctx.Err())
+		}
 	}
 }
 
@@ -264,6 +278,7 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	if call == nil {
 		return
 	}
+	call.frames.Add(1)
 	bytes := 0
 	for i := range frame.partitions {
 		bytes += frame.partitions[i].Records.Buffers.Len()
