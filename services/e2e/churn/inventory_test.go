@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/pprof/profile"
+
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -73,21 +75,34 @@ const goroutinesValue, liveObjectsValue = 0, 2
 
 // addProfile counts each sample for the innermost functions of this module in its stack.
 func (all inventory) addProfile(t *testing.T, title, url string, value int) {
-	for _, s := range readProfile(t, get(t, url)) {
-		if s.values[value] == 0 {
+	parsed, err := profile.ParseData(get(t, url))
+	testkit.Must(t, err)
+	for _, s := range parsed.Sample {
+		if s.Value[value] == 0 {
 			continue
 		}
+		functions := functionsOf(s)
 		var stack []string
-		for _, function := range s.stack {
+		for _, function := range functions {
 			if own, ok := strings.CutPrefix(function, module); ok {
 				stack = append(stack, own)
 			}
 		}
-		mayStay := value == liveObjectsValue && (hasAny(stack, bounded) || hasAny(s.stack, fixed))
+		mayStay := value == liveObjectsValue && (hasAny(stack, bounded) || hasAny(functions, fixed))
 		if len(stack) > 0 && !mayStay {
-			all[title+strings.Join(stack[:min(len(stack), 3)], " < ")] += int(s.values[value])
+			all[title+strings.Join(stack[:min(len(stack), 3)], " < ")] += int(s.Value[value])
 		}
 	}
+}
+
+// functionsOf returns the functions of a sample's stack, from the innermost.
+func functionsOf(s *profile.Sample) (names []string) {
+	for _, location := range s.Location {
+		for _, line := range location.Line {
+			names = append(names, line.Function.Name)
+		}
+	}
+	return names
 }
 
 func hasAny(stack, prefixes []string) bool {
