@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // maxBrokerPorts bounds a range, each of whose ports is a socket.
@@ -179,20 +180,26 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 			registered = append(registered, &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port), SecurityProtocol: l.Protocol.String()})
 		}
 	}
-	for _, c := range capabilities() {
+	for _, c := range capabilities(g.pool()) {
 		registered = append(registered, &controllerv1.Endpoint{Name: string(c)})
 	}
 	return registered
 }
 
 // capabilities are what a gateway of this release announces.
-func capabilities() []metadata.Capability {
-	return []metadata.Capability{
+func capabilities(pool nodepool.Name) []metadata.Capability {
+	all := []metadata.Capability{
 		metadata.SharesTopics,
 		metadata.SuspendsTenants,
 		metadata.RevokesUsers,
 	}
+	if pool != nodepool.Default {
+		all = append(all, metadata.InPool(pool))
+	}
+	return all
 }
+
+func (g *Gateway) pool() nodepool.Name { return nodepool.Of(configdef.NodePool.Of(g.settings.node)) }
 
 // Addresses are the addresses at which clients reach this gateway, by listener name, once it is started.
 func (g *Gateway) Addresses() map[string]string {

@@ -76,10 +76,10 @@ func TestALookupFailsOnlyForAnAddressThatHasGone(t *testing.T) {
 			wantCode(t, "FindCoordinator", got.ErrorCode, want)
 		}
 	}
-	c.Apply(metadata.ListenerAddressRecord("PLAINTEXT", "gw2:9092", new(int64)), metadata.ListenerAddressRecord("OTHER", "gw2:9093", new(int64(5))))
+	c.Apply(metadata.ListenerAddressRecord(metadata.Client{Listener: "PLAINTEXT"}, "gw2:9092", new(int64)), metadata.ListenerAddressRecord(metadata.Client{Listener: "OTHER"}, "gw2:9093", new(int64(5))))
 	looksUp(librdkafka, group, errcode.None)
 	for _, offset := range []int64{10, 20} {
-		c.Apply(metadata.ListenerAddressRecord("PLAINTEXT", "gw2:9092", &offset))
+		c.Apply(metadata.ListenerAddressRecord(metadata.Client{Listener: "PLAINTEXT"}, "gw2:9092", &offset))
 		looksUp(java, group, errcode.None)
 		looksUp(librdkafka, group, errcode.CoordinatorNotAvailable)
 		looksUp(librdkafka, transaction, errcode.CoordinatorNotAvailable)

@@ -15,7 +15,7 @@ func (g *Gateway) tenantListeners(context.Context, report.Query) (out report.Res
 		}
 		out.Rows = append(out.Rows, report.Listener{
 			Name: l.Name(), Address: addresses[l.Name()], Protocol: l.Protocol().String(), Mechanisms: l.Mechanisms(),
-			NeedsCertificate: l.NeedsCertificate(), Chain: l.Chain(),
+			NeedsCertificate: l.NeedsCertificate(), Chain: l.Chain(), Pool: g.pool(),
 		})
 	}
 	return out

@@ -13,11 +13,13 @@ import (
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/vfs"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
@@ -76,6 +78,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.KnowsMirrors)
 	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HeedsNotices)
 	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.SharesTopics)
+	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.InPool(s.pool()))
 	if d.Relay != nil {
 		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.Relays)
 		s.resolver = &resolver.Resolver{
@@ -145,12 +148,15 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
+func (s *Server) pool() nodepool.Name { return nodepool.Of(configdef.NodePool.Of(s.static)) }
+
 func (s *Server) membership() registration.Config {
 	return registration.Config{
 		NodeID:      s.config.NodeID,
 		ClusterID:   s.clusterID,
 		Incarnation: heartbeat.Incarnation(uuid.Random(), s.dirs.LockID()),
 		Endpoints:   s.config.Endpoints,
+		MayRegister: func() error { return clustersettings.MayRegisterIn(s.deps.Metadata.Image(), s.pool()) },
 		Rack:        s.config.Rack,
 		LogDirs: func() []uuid.UUID {
 			var ids []uuid.UUID

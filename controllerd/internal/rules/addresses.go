@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -20,6 +21,8 @@ type addressing struct {
 	membersChanged bool
 	// forgetAt is when the addresses that have gone are removed; zero if there are none.
 	forgetAt time.Time
+	// lastMove is the newest metadata.MovedAt that forgetAt allows for.
+	lastMove int64
 }
 
 // AddressesAreDue reports whether DecideAddresses may have work.
@@ -100,44 +103,63 @@ func (m *Manager) noteAddresses() (records []metarecord.Record) {
 	if forget {
 		m.addressing.forgetAt = time.Time{}
 	}
-	byListener := servedAddresses(m.image)
-	for _, listener := range slices.Sorted(maps.Keys(byListener)) {
-		served := byListener[listener]
-		stored := metadata.ListenerAddresses(m.image, listener)
+	byClient := servedAddresses(m.image)
+	inOrder := func(a, b metadata.Client) int {
+		return cmp.Or(cmp.Compare(a.Listener, b.Listener), cmp.Compare(a.Pool, b.Pool))
+	}
+	for _, client := range slices.SortedFunc(maps.Keys(byClient), inOrder) {
+		served := byClient[client]
+		stored := metadata.ListenerAddresses(m.image, client)
 		for _, address := range slices.Sorted(maps.Keys(served)) {
 			if goneAt, known := stored[address]; !known || goneAt != 0 {
-				records = append(records, metadata.ListenerAddressRecord(listener, address, new(int64)))
+				records = append(records, metadata.ListenerAddressRecord(client, address, new(int64)))
 			}
 		}
 		for _, address := range slices.Sorted(maps.Keys(stored)) {
 			switch {
 			case served[address]:
 			case stored[address] == 0:
-				records = append(records, metadata.ListenerAddressRecord(listener, address, new(m.next)))
+				records = append(records, metadata.ListenerAddressRecord(client, address, new(m.next)))
 				m.addressing.forgetAt = m.now.Add(goneAddressTime)
 			case forget:
-				records = append(records, metadata.ListenerAddressRecord(listener, address, nil))
+				records = append(records, metadata.ListenerAddressRecord(client, address, nil))
 			case m.addressing.forgetAt.IsZero(): // An earlier controller has noted it.
 				m.addressing.forgetAt = m.now.Add(goneAddressTime)
 			}
 		}
 	}
+	return append(records, m.forgetMoves(forget)...)
+}
+
+// forgetMoves keeps a tenant's change of its gateway.pool on record for as long as an address that has gone.
+func (m *Manager) forgetMoves(forget bool) (records []metarecord.Record) {
+	known := m.addressing.lastMove
+	for _, prefix := range metadata.MovedTenants(m.image) {
+		switch at := metadata.MovedAt(m.image, prefix); {
+		case at > known:
+			m.addressing.lastMove = max(m.addressing.lastMove, at)
+			m.addressing.forgetAt = m.now.Add(goneAddressTime)
+		case forget:
+			records = append(records, metadata.MovedRecord(prefix, nil))
+		}
+	}
 	return records
 }
 
-// servedAddresses returns the addresses to which clients are sent, by listener. The first port stands for a range, and the prefix
+// servedAddresses returns the addresses to which each kind of client is sent. The first port stands for a range, and the prefix
 // for the host names.
-func servedAddresses(image metadata.Reader) map[string]map[string]bool {
-	served := map[string]map[string]bool{}
+func servedAddresses(image metadata.Reader) map[metadata.Client]map[string]bool {
+	served := map[metadata.Client]map[string]bool{}
 	for _, gateway := range image.Services(metadata.Gateway) {
 		if !gateway.TakesClients() {
 			continue
 		}
 		for _, name := range gateway.ListenerNames() {
-			if served[name] == nil {
-				served[name] = map[string]bool{}
+			client := metadata.Client{Listener: name, Pool: gateway.Pool}
+			if served[client] == nil {
+				served[client] = map[string]bool{}
 			}
-			add := func(host string, port int32) { served[name][fmt.Sprint(host, ":", port)] = true }
+			add := func(host string, port int32) { served[client][fmt.Sprint(host, ":", port)] = true }
 			l, _ := gateway.Listener(name)
 			add(l.Host, l.Port)
 			add(string(l.HostPrefix)+l.Host, l.Port)

@@ -66,7 +66,7 @@ func TestOnlyAnAddressWithoutAGatewayHasGone(t *testing.T) {
 	want := func(when string, addresses ...string) {
 		t.Helper()
 		w.decideAddresses()
-		stored := metadata.ListenerAddresses(w.m.Image(), "L")
+		stored := metadata.ListenerAddresses(w.m.Image(), metadata.Client{Listener: "L"})
 		maps.DeleteFunc(stored, func(_ string, goneAt int64) bool { return goneAt == 0 })
 		if got := slices.Sorted(maps.Keys(stored)); !slices.Equal(got, addresses) {
 			t.Fatalf("%s: %v have gone, want %v", when, got, addresses)

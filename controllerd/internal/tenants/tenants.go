@@ -122,7 +122,7 @@ func (at *Rules) configureTenant(name string, changes map[string]string) (record
 		}
 		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
 		delete(configs, key)
-		if value := changes[key]; value != "" && (key != tenant.SuspendedKey || value != tenant.NotSuspended) {
+		if value := changes[key]; !tenant.Removes(key, value) {
 			configs[key] = value
 			record.Value = &value
 		}

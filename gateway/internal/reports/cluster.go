@@ -114,6 +114,7 @@ func registered(image metadata.Reader, kind metadata.ServiceKind) (rows []report
 		row := report.Service{Kind: kind.String(), ID: s.ID, Host: s.Host, Version: s.Version, Fenced: s.Fenced, KeepsPoints: s.Supports(metadata.KeepsPoints)}
 		row.Avoided = image.Reachability().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
 		row.Stopping = s.Stopping()
+		row.Pool = s.Pool
 		if s.Rack != nil {
 			row.Rack = *s.Rack
 		}

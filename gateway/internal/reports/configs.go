@@ -114,6 +114,7 @@ func processes(_ context.Context, r request) (report.Result[report.Process], err
 	image := r.from.Image()
 	rows := clustersettings.Read(image).Processes()
 	for i, p := range rows {
+		rows[i].Pool = poolOf(image, &p)
 		if p.Kind == report.NodeKind {
 			rows[i].Drain = drainOf(image, p.ID)
 		}

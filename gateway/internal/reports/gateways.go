@@ -47,7 +47,7 @@ func gateways(ctx context.Context, r request) (report.Result[report.Gateway], er
 	names := report.NamesOf(all)
 	for _, s := range all {
 		out.Rows = append(out.Rows, report.Gateway{
-			ID: s.ID, Name: names.Of(s.ID), Host: s.Host, Zone: s.Rack, Version: s.Version, Address: s.Address,
+			ID: s.ID, Name: names.Of(s.ID), Host: s.Host, Zone: s.Rack, Version: s.Version, Address: s.Address, Pool: s.Pool,
 			State: stateOf(s, parts.Missing), GatewayLoad: answers[s.ID].GatewayLoad, History: answers[s.ID].History,
 		})
 	}

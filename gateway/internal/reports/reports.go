@@ -52,6 +52,7 @@ func table() []row {
 		serve(report.Contents, contents),
 		serve(report.Services, services, operator),
 		serve(report.Gateways, gateways, operator),
+		serve(report.Pools, pools, operator),
 		serve(report.GatewayNames, gatewayNames),
 		serve(report.Saturations, saturations),
 		serve(report.Reachability, reachability, operator),

@@ -19,7 +19,7 @@ func (d *Departures) MustForget(img metadata.Reader, listener, software string, 
 		return false
 	}
 	var newest int64
-	for _, goneAt := range metadata.ListenerAddresses(img, listener) {
+	for _, goneAt := range metadata.ListenerAddresses(img, metadata.Client{Listener: listener}) {
 		newest = max(newest, goneAt)
 	}
 	if newest <= d.told[kind] {

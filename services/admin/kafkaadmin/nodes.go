@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -34,6 +35,8 @@ type Node struct {
 	Fenced  bool   `json:"fenced"`
 	// Drain is set by Processes.AddDrains.
 	Drain report.Drain `json:"drain,omitempty"`
+	// Pool is set by Processes.AddDrains too. It is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// The counts cover the topics that the user may see.
 	Leaders   int `json:"leaders"`
 	Replicas  int `json:"replicas"`

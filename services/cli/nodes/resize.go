@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // resizeMark tells the marks of this command from those that an operator has set, which it leaves alone.
@@ -23,18 +24,19 @@ func nodesResize(f *pflag.FlagSet) session.Command {
 	// drains is set once the cluster has said that there are nodes to drain.
 	var drains bool
 	nextHost := f.String("next-host", "", "succeed without the cluster's answer if this `NAME`, that of node COUNT, does not exist")
+	pool := poolFlag(f, "drain only nodes of the pool `NAME`")
 	spec := moveCommand(f, session.Command{
 		Use: "resize COUNT", Short: "Drain the nodes whose ids are COUNT or higher, after a preview",
 		Long: "This is for nodes that are numbered from 0, as in the Helm chart, whose Job runs it. Nodes below COUNT that an earlier\n" +
-			"resize has marked as leaving stay.",
-		Examples:     []string{"nodes resize 3 --execute"},
+			"resize has marked as leaving stay. It leaves the nodes of other pools alone. COUNT may be 0 for a pool that is removed.",
+		Examples:     []string{"nodes resize 3 --execute", "nodes resize 23 --pool gold --execute"},
 		RequiredRole: kafkaadmin.Operator, Unchecked: manifest.UncheckedInMoves,
 	}, func(ctx context.Context, s *session.Session, args []string) (movePlan, error) {
 		n, err := strconv.ParseInt(args[0], 10, 32)
-		if err != nil || n < 1 {
+		if err != nil || n < 0 || n == 0 && *pool == nodepool.Default {
 			return movePlan{}, session.Usagef("%q is not a number of nodes: expected a whole number from 1", args[0])
 		}
-		change, err := resizeChange(ctx, s, int32(n))
+		change, err := resizeChange(ctx, s, *pool, int32(n))
 		drains = len(change.Drain) > 0
 		if err != nil || len(change.Drain)+len(change.Undrain) == 0 {
 			return movePlan{}, err
@@ -56,18 +58,24 @@ func nodesResize(f *pflag.FlagSet) session.Command {
 	return spec
 }
 
-func resizeChange(ctx context.Context, s *session.Session, count int32) (balance.Change, error) {
+func resizeChange(ctx context.Context, s *session.Session, pool nodepool.Name, count int32) (balance.Change, error) {
 	change := balance.Change{By: resizeMark}
 	cluster, err := s.Admin.Cluster(ctx)
 	if err != nil {
 		return change, err
 	}
-	change.Drain = lists.Pick(cluster.Nodes, func(n kafkaadmin.Node) (int32, bool) { return n.ID, n.ID >= count })
+	pools, err := s.Admin.Pools(ctx)
+	if err != nil {
+		return change, err
+	}
+	change.Drain = lists.Pick(cluster.Nodes, func(n kafkaadmin.Node) (int32, bool) { return n.ID, n.ID >= count && pools.OfNode(n.ID) == pool })
 	status, err := s.Admin.Balancer(ctx, nil, 1)
 	if lacksBalancer(&status, err) {
 		return change, nil
 	}
-	marked := func(n balance.NodeBalance) (int32, bool) { return n.ID, n.ID < count && n.LeavingBy == resizeMark }
+	marked := func(n balance.NodeBalance) (int32, bool) {
+		return n.ID, n.ID < count && n.Pool == pool && n.LeavingBy == resizeMark
+	}
 	change.Undrain = lists.Pick(status.Nodes, marked)
 	return change, err
 }

@@ -28,6 +28,8 @@ const (
 	UnsupportedClients
 	// NewKeys is to accept the keys that this release has added.
 	NewKeys
+	// Pools is to keep replicas and clients in their pools.
+	Pools
 )
 
 // need says who must have a feature, and its first release.
@@ -44,6 +46,7 @@ func (f Feature) need() need {
 		FormerClaims:       {release{1, 1}, configdef.Gateway, "keep out those whom a tenant no longer admits"},
 		UnsupportedClients: {release{1, 1}, configdef.Gateway, "report unsupported clients"},
 		NewKeys:            {release{1, 1}, configdef.AllServices, "read this release's keys"},
+		Pools:              {release{1, 1}, configdef.AllServices, "keep tenants in their pools"},
 	}[f]
 }
 
@@ -104,7 +107,7 @@ func CompareReleases(a, b string) int {
 }
 
 // newKeys are the keys of files that the last release refuses.
-const newKeys = "cluster.name grpc.bulk.threshold.bytes"
+const newKeys = "cluster.name grpc.bulk.threshold.bytes node.pool internal.topics.pool"
 
 // LacksKey reports whether a process of some version is known to refuse a key that this release has.
 func LacksKey(version, key string) bool {
@@ -173,8 +176,9 @@ func DeclaredVersion(image metadata.Reader, m metadata.Member, incarnation uuid.
 }
 
 // Require refuses a change unless all processes have a feature. The refusal names each of the others, and what to do about it.
-func Require(image metadata.Reader, f Feature) error {
-	lacking := Read(image).Lacking(f)
+func Require(image metadata.Reader, f Feature) error { return f.refusal(Read(image).Lacking(f)) }
+
+func (f Feature) refusal(lacking []Lack) error {
 	if len(lacking) == 0 {
 		return nil
 	}

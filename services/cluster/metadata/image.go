@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -121,6 +122,8 @@ type Broker struct {
 	Directories          []uuid.UUID
 	CordonedDirectories  []uuid.UUID
 	SupportedFeatures    map[string]VersionRange
+	// Pool is read from the endpoints.
+	Pool nodepool.Name
 }
 
 // VersionRange is the levels of a feature that a member supports.
@@ -141,6 +144,8 @@ type Service struct {
 	Version       string
 	// Host is the name of a gateway's host or pod; empty if it, or the controller that registered it, is older than release 0.8.
 	Host string
+	// Pool is a gateway's. It is read from the endpoints.
+	Pool nodepool.Name
 }
 
 // Endpoint finds an endpoint by name.

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // The kinds of members that do not register as services.
@@ -160,11 +162,11 @@ func parseReachability(image *Image) Reachability {
 	return paths
 }
 
-// HasStandIn reports whether each listener of a gateway is also offered by another one that passes a test.
+// HasStandIn reports whether each listener of a gateway is also offered by another one of its pool that passes a test.
 func HasStandIn(image Reader, gateway *Service, serves func(*Service) bool) bool {
 	return !slices.ContainsFunc(gateway.ClientEndpoints(), func(e Endpoint) bool {
 		return !slices.ContainsFunc(image.Services(Gateway), func(other *Service) bool {
-			return other.isFor(Client{Listener: e.Name}) && other.ID != gateway.ID && serves(other)
+			return other.isFor(Client{Listener: e.Name, Pool: gateway.Pool}) && other.ID != gateway.ID && serves(other)
 		})
 	})
 }
@@ -174,5 +176,9 @@ func IsReplaced(image Reader, gatewayID int32) bool {
 	if gateway := image.Service(Gateway, gatewayID); gateway != nil {
 		return gateway.Fenced && HasStandIn(image, gateway, (*Service).TakesClients)
 	}
-	return slices.ContainsFunc(image.Services(Gateway), (*Service).TakesClients)
+	// Its pool has gone with its registration, so it may be any that has clients.
+	isServed := func(pool nodepool.Name) bool {
+		return slices.ContainsFunc(image.Services(Gateway), func(g *Service) bool { return g.Pool == pool && g.TakesClients() })
+	}
+	return isServed(nodepool.Default) && !slices.ContainsFunc(image.Tenants().All(), func(t *tenant.Tenant) bool { return !isServed(t.Pools.Gateway) })
 }

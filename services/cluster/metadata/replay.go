@@ -66,7 +66,7 @@ func (d *Delta) replayMember(r metarecord.Record) error {
 		at, found := searchService(d.next.services, ServiceID{ServiceKind(r.Kind), r.ID})
 		d.next.services = withElement(d.next.services, at, found, &Service{
 			Kind: ServiceKind(r.Kind), ID: r.ID, Epoch: r.Epoch, IncarnationID: r.IncarnationID,
-			Endpoints: endpoints(r.EndPoints), Rack: r.Rack, Fenced: r.Fenced, Version: r.Version, Host: r.Host,
+			Endpoints: endpoints(r.EndPoints), Rack: r.Rack, Fenced: r.Fenced, Version: r.Version, Host: r.Host, Pool: poolIn(r.EndPoints),
 		})
 	case *metarecord.ServiceChangeRecord:
 		return d.replayServiceChange(r)
@@ -100,7 +100,7 @@ func features(fs []metarecord.Feature) map[string]VersionRange {
 func (d *Delta) replayRegisterBroker(r *metarecord.RegisterBrokerRecord) {
 	b := &Broker{
 		ID: r.BrokerID, Epoch: r.BrokerEpoch, IncarnationID: r.IncarnationID, Endpoints: endpoints(r.EndPoints),
-		Rack: r.Rack, Fenced: r.Fenced, InControlledShutdown: r.InControlledShutdown,
+		Rack: r.Rack, Pool: poolIn(r.EndPoints), Fenced: r.Fenced, InControlledShutdown: r.InControlledShutdown,
 		Directories: sortedIDs(r.LogDirs), CordonedDirectories: r.CordonedLogDirs, SupportedFeatures: features(r.Features),
 	}
 	at, found := searchBroker(d.next.brokers, b.ID)

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Change is what an operator asks of the balancer. Its parts take effect together or not at all, and repeating it is harmless.
@@ -39,6 +41,16 @@ type Preview struct {
 	Change
 	// AddNodes has the rack of each imagined node. These get the next ids, and the mean disk of the others.
 	AddNodes []string `json:"add_nodes,omitempty"`
+	// AddToPool is the pool of the imagined nodes.
+	AddToPool nodepool.Name `json:"add_to_pool,omitempty"`
+	// Assign imagines that topics belong to another pool.
+	Assign *Assignment `json:"assign,omitempty"`
+}
+
+// Assignment gives a pool to the topics of a tenant, or with the empty prefix to the internal topics.
+type Assignment struct {
+	Tenant tenant.Prefix `json:"tenant,omitempty"`
+	Pool   nodepool.Name `json:"pool"`
 }
 
 const (

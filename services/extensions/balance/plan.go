@@ -5,6 +5,7 @@ package balance
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -15,6 +16,7 @@ type Goal string
 const (
 	Rebuild  Goal = "rebuild"
 	Drain    Goal = "drain"
+	Pool     Goal = "pool"
 	Replicas Goal = "replicas"
 	Racks    Goal = "racks"
 	Disk     Goal = "disk"
@@ -23,7 +25,7 @@ const (
 )
 
 // Goals lists the goals by priority.
-func Goals() []Goal { return []Goal{Rebuild, Drain, Replicas, Racks, Disk, Leaders, Even} }
+func Goals() []Goal { return []Goal{Rebuild, Drain, Pool, Replicas, Racks, Disk, Leaders, Even} }
 
 // Urgency decides how far a move may be slowed down for the sake of producers.
 type Urgency string
@@ -120,6 +122,8 @@ const (
 type Obstacle struct {
 	Goal Goal `json:"goal"`
 	Lack Lack `json:"lack"`
+	// Pool is that in which the goal cannot be reached. It is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// Text says what is missing and what would help.
 	Text string `json:"text"`
 	// Partitions counts those affected, if it is about partitions. Examples names the first few, as "orders-3".
@@ -154,6 +158,8 @@ type NodeBalance struct {
 	ID    int32     `json:"id"`
 	Rack  string    `json:"rack,omitempty"`
 	State NodeState `json:"state"`
+	// Pool is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// LeavingBy is the Change.By that marked it as leaving.
 	LeavingBy string `json:"leaving_by,omitempty"`
 	// Down is also set for a leaving node. Imagined nodes exist only in a preview.
@@ -176,6 +182,17 @@ type Plan struct {
 	Obstacles []Obstacle `json:"obstacles"`
 	// ShortOfRacks counts the partitions that use fewer racks than they could.
 	ShortOfRacks int `json:"short_of_racks"`
+	// Assigned is set in the preview of an Assignment.
+	Assigned *Assigned `json:"assigned,omitempty"`
+}
+
+// Assigned is what an Assignment would bring.
+type Assigned struct {
+	// Replicas counts those that are to move into the pool, and Bytes is what their moves copy.
+	Replicas int   `json:"replicas"`
+	Bytes    int64 `json:"bytes"`
+	// Warnings say in what the topics would be worse off there, and what keeps them from moving.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Settled returns the replicas that a partition has once its reassignment has ended. The result may be replicas itself.

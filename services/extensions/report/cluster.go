@@ -1,5 +1,7 @@
 package report
 
+import "chancery.example/chancery.git/services/kafka/nodepool"
+
 // The reports about the cluster itself need Describe on it, and are refused to tenants.
 const (
 	// SlowReplicas lists the followers that acks=all has waited for in the last minute, the longest total wait first.
@@ -49,6 +51,8 @@ type Service struct {
 	Address string `json:"address,omitempty"`
 	// Host is the name of a gateway's host or pod.
 	Host string `json:"host,omitempty"`
+	// Pool is a gateway's. It is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// KeepsPoints is set for a tiering instance with recovery.points.enable.
 	KeepsPoints bool `json:"keeps_points,omitempty"`
 }

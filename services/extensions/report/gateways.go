@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 const (
@@ -48,6 +50,8 @@ type Gateway struct {
 	State   string `json:"state"`
 	// Address is the first one that it advertises.
 	Address string `json:"address"`
+	// Pool is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// GatewayLoad covers the last one or two SampleIntervals. It is nil if the gateway has not answered, or is older than release 0.8.
 	*GatewayLoad
 	// ListenerConnections divides Connections by listener. Only gateways tell each other, from release 1.1 on.

@@ -1,6 +1,10 @@
 package report
 
-import "time"
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/nodepool"
+)
 
 // Processes has a row for each registered process. It needs Describe on the cluster, and is refused to tenants.
 const Processes Kind[Process] = "processes"
@@ -31,6 +35,8 @@ type Process struct {
 	Setup
 	// Drain is set for a storage node that is leaving, from release 1.1 on.
 	Drain Drain `json:"drain,omitempty"`
+	// Pool is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// These two are for gateways.
 	EnforcesACLs    bool `json:"enforces_acls,omitempty"`
 	TrustsAnonymous bool `json:"trusts_anonymous,omitempty"`

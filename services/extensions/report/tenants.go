@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -29,6 +30,8 @@ type Listener struct {
 	Protocol         string   `json:"protocol"`
 	Mechanisms       []string `json:"mechanisms,omitempty"`
 	NeedsCertificate bool     `json:"needs_certificate,omitempty"`
+	// Pool is the gateway's. It is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// Chain has the listener's certificate and its issuers in DER. It ends with the root, if the gateway has that.
 	Chain [][]byte `json:"chain,omitempty"`
 }

@@ -73,6 +73,8 @@ var scopeTable = []scopeRow{
 	comparedAmong(Controllerd, 0, `broker.session.timeout.ms`),
 	comparedAmong(Storaged, 0, `log.cleaner.enable record.validation replica.lag.time.max.ms replica.selector.class`),
 	ownTo(Gateway, `cluster.name`),
+	ownTo(Gateway|Storaged, `node.pool`),
+	ownTo(Controllerd, `internal.topics.pool`),
 	ownTo(AllServices, `node.id broker.id broker.rack broker.heartbeat.interval.ms cluster.* config.providers* controller.quorum.bootstrap.servers
 		admin.listeners authorizer.audit proxy.protocol.sources grpc.* advertised.grpc.listeners socket.request.max.bytes log.level log.format
 		shutdown.timeout.ms`),

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // Validator checks a parsed value of a config beyond its type.
@@ -69,6 +70,13 @@ func oneOfFold(values ...string) Validator {
 		}
 		return nil
 	}
+}
+
+func poolName(d *Def, v Value) error {
+	if _, err := nodepool.Parse(v.Text); err != nil {
+		return invalid(d.Name, d.show(v), err.Error())
+	}
+	return nil
 }
 
 func nonEmpty(d *Def, v Value) error {

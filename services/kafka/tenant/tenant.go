@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/principal"
 )
 
@@ -34,6 +35,8 @@ type Tenant struct {
 	Tiering TieringDefaults
 	// Retention has the default retention of new topics, as configs of a topic.
 	Retention map[string]string
+	// Pools are the default ones unless the operator has assigned others.
+	Pools Pools
 	// configured are the limits that the operator has set.
 	configured [LimitCount]bool
 }
@@ -121,7 +124,7 @@ func Keys() []string {
 	}
 	slices.Sort(limits)
 	return append([]string{"listeners", "server.names", "principals", ClosedKey, SuperUsersKey, ProducersRegisterKey, SuspendedKey,
-		RetentionMsKey, RetentionBytesKey, TieredKey, LocalRetentionMsKey, LocalRetentionBytesKey}, limits...)
+		StoragePoolKey, GatewayPoolKey, RetentionMsKey, RetentionBytesKey, TieredKey, LocalRetentionMsKey, LocalRetentionBytesKey}, limits...)
 }
 
 // CheckKeys rejects changes to keys that an operator may not set.
@@ -184,6 +187,10 @@ func (t *Tenant) set(key, value string) (err error) {
 		t.SuperUsers, err = list(value, ";", isUserOrGroup, "principals without a tenant's prefix, such as User:admin;Group:ops")
 	case SuspendedKey:
 		t.Suspension, err = parseSuspension(value)
+	case StoragePoolKey:
+		t.Pools.Storage, err = nodepool.Parse(value)
+	case GatewayPoolKey:
+		t.Pools.Gateway, err = nodepool.Parse(value)
 	case ProducersRegisterKey:
 		if value != "true" && value != "false" {
 			return errors.New("expected true or false")

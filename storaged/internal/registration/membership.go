@@ -43,6 +43,8 @@ type Config struct {
 	ClusterID   func() string
 	Incarnation uuid.UUID
 	Endpoints   []metadata.Endpoint
+	// MayRegister, if set, says why the node must not ask the controller yet.
+	MayRegister func() error
 	// Rack is empty for none.
 	Rack string
 	// LogDirs and OfflineDirs are the directories that work and those that have failed; Cordoned those that take no new
@@ -203,6 +205,7 @@ func (m *Member) run(ctx context.Context) {
 
 // register continues until the controller has given an epoch; false when there is no point any more.
 func (m *Member) register(ctx context.Context) bool {
+	logged := ""
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		epoch, err := m.tryRegister(ctx)
 		switch {
@@ -223,6 +226,11 @@ func (m *Member) register(ctx context.Context) bool {
 				err = metadata.IDInUse("storage node", m.config.NodeID, m.config.Holder())
 			}
 			m.update(func() { m.refusal = err })
+			needsOperator := errcode.Of(err) == errcode.PolicyViolation
+			if needsOperator && err.Error() != logged {
+				m.config.Logger.Warn("cannot register with the controller yet", "error", err)
+				logged = err.Error()
+			}
 		}
 		m.mu.Lock()
 		leaving := m.leaving
@@ -239,6 +247,11 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 	cluster := m.config.ClusterID()
 	if cluster == "" {
 		return -1, errors.New("the cluster's id is not known yet")
+	}
+	if m.config.MayRegister != nil {
+		if err := m.config.MayRegister(); err != nil {
+			return -1, err
+		}
 	}
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = registrationVersion
@@ -267,7 +280,7 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 	if err != nil {
 		return -1, err
 	}
-	return r.BrokerEpoch, errcode.Code(r.ErrorCode).Err()
+	return r.BrokerEpoch, heartbeat.Refusal(r)
 }
 
 // sorted are directory ids in the order that the controller expects.
