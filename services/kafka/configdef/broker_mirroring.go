@@ -7,7 +7,7 @@ var mirroringConfigs = table{
 	{Name: "mirroring.credentials.dir", Type: String, Default: "", Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "Directory of a mirroring instance with the client properties of links, as NAME.properties. A file is read for each new connection."},
 	{Name: "mirroring.memory.bytes", Type: Long, Default: "268435456", Valid: atLeast(16 << 20), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "Memory of a mirroring instance for records between their fetch and their append, divided evenly among its links."},
+		Doc: "Memory of a mirroring instance for records between their fetch and their append, which goes to the links that have a backlog."},
 	{Name: "mirroring.offsets.max.wait.ms", Type: Long, Default: "60000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long group offsets wait for a partition that is behind. It is then left out, unless both it and the group use transactions."},
 	{Name: "mirroring.promotion.abort.ms", Type: Long, Default: "1500", Valid: atLeast(-1), Importance: Low, Mode: ReadOnly, Own: true,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,10 +35,12 @@ type broker struct {
 	unexamined   []claim
 	partitions   map[*partition]struct{}
 	session      session
+	turns        turns
 	closed       bool
 
-	fetching bool
-	sentAt   time.Time
+	// fetchingBytes is the limit of the fetch in flight; 0 if there is none.
+	fetchingBytes int64
+	sentAt        time.Time
 	// count is the number of fetches that were answered. The one numbered lastRoomy had room for more.
 	count, lastRoomy int64
 	// answeredAt is when the source last told the ends of all partitions in the session.
@@ -64,7 +67,9 @@ func (l *link) broker(id int32, address string) (*broker, error) {
 		l.jobs.Go(fetches.Close)
 		return nil, err
 	}
-	l.brokers[id] = &broker{id: id, address: address, fetches: fetches, questions: questions, partitions: map[*partition]struct{}{}, session: newSession()}
+	l.brokers[id] = &broker{
+		id: id, address: address, fetches: fetches, questions: questions, partitions: map[*partition]struct{}{}, session: newSession(), turns: newTurns(),
+	}
 	return l.brokers[id], nil
 }
 
@@ -72,7 +77,7 @@ func (l *link) closeBroker(b *broker) {
 	for p := range b.partitions {
 		l.setBroker(p, nil)
 		if p.retryAt.IsZero() {
-			p.retryAt = l.now // It then asks for a leader.
+			l.pauseUntil(p, l.now) // It then asks for a leader.
 		}
 	}
 	for _, c := range b.unexamined {
@@ -91,7 +96,11 @@ func (l *link) setBroker(p *partition, b *broker) {
 	if old := p.broker; old != nil && old != b {
 		p.confirm()
 		delete(old.partitions, p)
+		old.turns.leave(p)
 		old.touch(p)
+	}
+	if b != nil && p.broker != b {
+		b.turns.join(p)
 	}
 	p.broker, p.inSession = b, p.inSession && p.broker == b
 	if b != nil {
@@ -109,7 +118,7 @@ func (b *broker) touch(p *partition) {
 
 // fetchBytes is the size of one fetch. A quarter of the link's memory is for fetches in flight.
 func (l *link) fetchBytes(b *broker) int32 {
-	n := l.memoryBytes / 4 / int64(max(len(l.brokers), len(l.leaders), 1))
+	n := l.memoryBytes / 4 / l.width()
 	if l.bytesPerSec > 0 {
 		// Brokers take turns, so that the sizes of their fetches divide the rate.
 		all := 1
@@ -128,7 +137,7 @@ func (l *link) mayFetch() bool {
 		return false
 	}
 	for _, leader := range l.leaders {
-		if leader.pinnedBytes < l.leaderBytes() {
+		if leader.pinnedBytes < l.ceiling(&leader.room) {
 			return true
 		}
 	}
@@ -136,7 +145,7 @@ func (l *link) mayFetch() bool {
 }
 
 func (l *link) fetch(b *broker) {
-	if b.fetching || len(b.session.touched)+len(b.session.reads) == 0 || !l.mayFetch() {
+	if b.fetchingBytes > 0 || len(b.session.touched)+len(b.session.reads) == 0 || !l.mayFetch() {
 		return
 	}
 	wanted := func(p *partition) bool {
@@ -152,7 +161,8 @@ func (l *link) fetch(b *broker) {
 		return p.isFetched()
 	}
 	maxBytes := l.fetchBytes(b)
-	partitionBytes := min(max(maxBytes/int32(max(len(b.partitions), 1)), minPartitionBytes), maxPartitionBytes, maxBytes)
+	l.deal(b, maxBytes)
+	partitionBytes := func(p *partition) int32 { return b.turns.partitionBytes(p, maxBytes) }
 	req := b.session.request(l.routing.byName, partitionBytes, wanted, func(p *partition) {
 		p.movedAt = l.now
 		p.movedAfter = b.count
@@ -170,14 +180,14 @@ func (l *link) fetch(b *broker) {
 	if req.SessionEpoch == 0 && b.count == 0 {
 		req.MaxWaitMillis = 0 // The ends are wanted at once.
 	}
-	b.fetching = true
+	b.fetchingBytes = int64(maxBytes)
 	b.sentAt = l.now
 	byName := l.routing.byName
 	// There is no deadline, because a throttle may take any time. The client gives up a connection that is silent.
 	l.jobs.Go(func() {
 		resp, err := source.Fetch(l.ctx, b.fetches, req, byName)
 		l.post(func() {
-			b.fetching = false
+			b.fetchingBytes = 0
 			if !b.closed {
 				l.fetched(b, req, resp, err)
 			}
@@ -208,26 +218,13 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 	}
 	b.session.answered(resp.SessionID)
 	b.count++
-	from := &response{}
-	for i := range resp.Topics {
-		for j := range resp.Topics[i].Partitions {
-			from.bytes += int64(len(resp.Topics[i].Partitions[j].RecordBatches))
-		}
-	}
-	l.rate.Take(l.now, from.bytes)
-	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		for j := range t.Partitions {
-			if r, ok := b.session.reads[sourceKey{t.TopicID, t.Topic, t.Partitions[j].Partition}]; ok && r.broker == b {
-				l.takeAnswer(r, &t.Partitions[j], from)
-			}
-		}
-	}
+	bytes := l.takeAnswers(b, resp)
+	l.rate.Take(l.now, bytes)
 	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 {
 		return
 	}
 	b.answeredAt = l.now
-	if from.bytes < int64(req.MaxBytes)/2 {
+	if bytes < int64(req.MaxBytes)/2 {
 		b.lastRoomy = b.count
 	}
 	// A partition that was listed and is not in the answer is as the broker last described it.
@@ -239,11 +236,50 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 			}
 			if r := b.session.reads[key]; r.broker == b && r.isCurrent() && r.isFetched() && r.sourceEnd >= 0 && r.offset == r.next {
 				r.inSession = true
-				l.take(r.partition, source.Chunk{Start: r.sourceStart, End: r.sourceEnd}, from)
+				l.take(r.partition, source.Chunk{Start: r.sourceStart, End: r.sourceEnd}, &response{})
 				l.advance(r.partition)
 			}
 		}
 	}
+}
+
+// takeAnswers returns the bytes of a response's records. A tenant that has at most half of them gets copies, or a few of its records
+// that wait would keep all in memory, at its expense.
+func (l *link) takeAnswers(b *broker, resp *kmsg.FetchResponse) int64 {
+	type answer struct {
+		read
+		*kmsg.FetchResponseTopicPartition
+	}
+	var answers []answer
+	whole := &response{}
+	bytesOf := map[*lane]int64{}
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		for j := range t.Partitions {
+			bytes := int64(len(t.Partitions[j].RecordBatches))
+			whole.bytes += bytes
+			if r, ok := b.session.reads[sourceKey{t.TopicID, t.Topic, t.Partitions[j].Partition}]; ok && r.broker == b {
+				answers = append(answers, answer{r, &t.Partitions[j]})
+				bytesOf[r.lane] += bytes
+			}
+		}
+	}
+	for _, a := range answers {
+		if a.broker != b {
+			continue // The source has named it twice.
+		}
+		bytes := int64(len(a.RecordBatches))
+		from := whole
+		if bytes == 0 || bytesOf[a.lane] <= whole.bytes/2 {
+			a.RecordBatches = slices.Clone(a.RecordBatches)
+			from = &response{bytes: bytes}
+		}
+		if bytes > 0 {
+			b.turns.served(a.partition, bytes)
+		}
+		l.takeAnswer(a.read, a.FetchResponseTopicPartition, from)
+	}
+	return whole.bytes
 }
 
 // takeAnswer applies what a fetch says about one partition.
@@ -254,6 +290,7 @@ func (l *link) takeAnswer(r read, answer *kmsg.FetchResponseTopicPartition, from
 	if code == errcode.None && !diverges {
 		p.confirm()
 		p.observe(l.now, answer.HighWatermark)
+		l.watch(p)
 	}
 	if !r.isCurrent() || r.offset != p.next || !p.isFetched() {
 		// A session tells a new log start only once, unless records come with it. So what is dropped here must be told again.
@@ -289,7 +326,7 @@ func (l *link) watchEnds(b *broker) {
 		return
 	}
 	b.endsAt = l.now
-	if b.fetching && l.now.Sub(b.sentAt) >= endsInterval {
+	if b.fetchingBytes > 0 && l.now.Sub(b.sentAt) >= endsInterval {
 		l.reroute(b) // A broker that hangs tells nobody of its successors.
 	}
 	if b.askingEnds {
@@ -330,6 +367,8 @@ func (l *link) watchEnds(b *broker) {
 						l.routing.want(p.topic)
 					default:
 						p.observe(l.now, answer.Offset)
+						b.touch(p)
+						l.watch(p)
 					}
 				}
 			}

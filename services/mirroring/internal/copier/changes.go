@@ -94,7 +94,7 @@ func (l *link) sendChanges() {
 				if failure != nil {
 					l.fail(c.partition, fmt.Errorf("the change %s: %w", c.action, failure))
 				} else {
-					c.retryAt = l.now.Add(time.Second) // The image ends this pause.
+					l.pauseUntil(c.partition, l.now.Add(time.Second)) // The image ends this pause.
 				}
 			}
 		}

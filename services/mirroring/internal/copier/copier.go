@@ -32,6 +32,7 @@ type connection interface {
 type Copier struct {
 	cluster *local.Cluster
 	codecs  *recordbatch.Codecs
+	memory  *memory
 	// open connects to the broker at an address, or without one to any.
 	open func(link *mirror.Link, address string) (connection, error)
 
@@ -48,6 +49,7 @@ type Copier struct {
 func New(cluster *local.Cluster) *Copier {
 	c := &Copier{cluster: cluster, codecs: recordbatch.NewCodecs(), images: make(chan *metadata.Image, 1), links: map[string]*link{}}
 	c.open = c.dial
+	c.memory = &memory{totalBytes: configdef.MirroringMemoryBytes.Of(cluster.Node), loans: map[*link]loan{}}
 	c.audits = make(chan struct{}, maxAudits)
 	cluster.Metadata.Subscribe(metadata.PublisherFunc(func(_ context.Context, _ *metadata.Delta, image *metadata.Image) {
 		select {

@@ -49,7 +49,7 @@ func (l *link) suspectRecreation(p *partition) {
 	}
 	if l.routing.byName && p.isFetched() && !p.isEmpty() && l.now.Sub(seen) > unwatchedTime {
 		p.doubt = unproven
-		p.retryAt = l.now
+		l.pauseUntil(p, l.now)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -29,21 +30,11 @@ const (
 
 // leader is a local node that leads some of the link's partitions.
 type leader struct {
-	id         int32
-	partitions int
-	// pinnedBytes is the size of the responses of which a part still waits for this leader. A part keeps the whole in memory.
-	pinnedBytes int64
-	// line has the partitions that wait for room, in the order in which they get it.
-	line []claim
+	id int32
+	room
 
 	undescribed []claim
 	describing  bool
-}
-
-// response is the memory of one fetch.
-type response struct {
-	bytes int64
-	pins  map[*leader]int
 }
 
 // piece is what one fetch has brought for one partition.
@@ -54,48 +45,31 @@ type piece struct {
 	end         int64
 	timestampMs int64
 	from        *response
-	to          *leader
+	to          *share
 }
 
-func (p piece) pin() {
-	if p.from.pins == nil {
-		p.from.pins = map[*leader]int{}
-	}
-	p.from.pins[p.to]++
-	if p.from.pins[p.to] == 1 {
-		p.to.pinnedBytes += p.from.bytes
-	}
-}
-
-func (p piece) unpin() {
-	p.from.pins[p.to]--
-	if p.from.pins[p.to] == 0 {
-		p.to.pinnedBytes -= p.from.bytes
-	}
-}
-
-// leaderBytes is the memory of each leader. One that is slow cannot take that of the others. Each may go beyond it by one fetch.
-func (l *link) leaderBytes() int64 { return l.memoryBytes / 2 / int64(max(len(l.leaders), 1)) }
+func (p piece) unpin() { p.from.unpin(p.to) }
 
 func (l *link) setLeader(p *partition, id int32) {
 	if p.leader != nil && p.leader.id == id {
 		return
 	}
 	if old := p.leader; old != nil {
-		old.partitions--
-		if old.partitions == 0 {
+		old.leave(p.topic.tenant)
+		if len(old.shares) == 0 {
 			delete(l.leaders, old.id)
 		}
 	}
 	p.leader = nil
+	p.share = nil
 	if id == metadata.NoLeader {
 		return
 	}
 	if l.leaders[id] == nil {
-		l.leaders[id] = &leader{id: id}
+		l.leaders[id] = &leader{id: id, room: room{shares: map[tenant.Prefix]*share{}}}
 	}
 	p.leader = l.leaders[id]
-	p.leader.partitions++
+	p.share = p.leader.join(p.topic.tenant)
 }
 
 // describe asks a leader for the positions that are not known.
@@ -160,7 +134,8 @@ func (l *link) described(p *partition, log *storagev1.MirrorLog) {
 // take queues what the source has sent from a partition's position on.
 func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 	p.provenAt = l.now
-	if len(chunk.Batches) > 0 && p.leader.pinnedBytes >= l.leaderBytes() && from.pins[p.leader] == 0 {
+	if len(chunk.Batches) > 0 && from.pins[p.share] == 0 && !l.fits(p.share, from.bytes) {
+		p.neededBytes = from.bytes
 		p.lastFetchBytes = len(chunk.Batches)
 		p.waitForRoom() // It is fetched again.
 		return
@@ -200,28 +175,13 @@ func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 	p.converted = p.converted + got.converted
 	p.topic.restamped = p.topic.restamped + got.restamped
 	p.topic.converted = p.topic.converted + got.converted
-	queued := piece{runs: got.runs, bytes: got.bytes, end: got.tail, timestampMs: got.timestampMs, from: from, to: p.leader}
-	queued.pin()
+	queued := piece{runs: got.runs, bytes: got.bytes, end: got.tail, timestampMs: got.timestampMs, from: from, to: p.share}
+	from.pin(p.share)
 	p.queuedBytes += got.bytes
 	p.queue = append(p.queue, queued)
-	if p.leader.pinnedBytes >= l.leaderBytes()/2 {
+	if l.spareBytes(p.share) <= 0 {
+		p.neededBytes = 0
 		p.waitForRoom()
-	}
-}
-
-func (p *partition) waitForRoom() {
-	p.waitsForRoom = true
-	p.leader.line = append(p.leader.line, claim{p, p.generation})
-}
-
-// admit lets as many partitions fetch again as are likely to fit.
-func (l *link) admit(to *leader) {
-	for room := l.leaderBytes()/2 - to.pinnedBytes; room > 0 && len(to.line) > 0; to.line = to.line[1:] {
-		if c := to.line[0]; c.isCurrent() {
-			c.waitsForRoom = false
-			room -= int64(c.lastFetchBytes)
-			l.advance(c.partition)
-		}
 	}
 }
 

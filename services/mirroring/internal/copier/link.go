@@ -3,6 +3,7 @@ package copier
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -43,6 +43,11 @@ type link struct {
 	image    *metadata.Image
 	settings *mirror.Link
 	topics   map[uuid.UUID]*topic
+	// instances are the image's.
+	instances source.Instances
+	// watched has the partitions for which time matters: those that pause, are behind or are unproven. A tick looks at no others.
+	watched map[*partition]struct{}
+	demand  demand
 	// memoryBytes and bytesPerSec are this instance's parts for the link. A rate of 0 is no limit.
 	memoryBytes, bytesPerSec int64
 	rate                     ratelimit.Bucket
@@ -58,7 +63,7 @@ type link struct {
 func newLink(ctx context.Context, c *Copier, settings *mirror.Link) *link {
 	l := &link{
 		Copier: c, woken: make(chan struct{}, 1), logger: c.cluster.Logger.With("link", settings.Name), settings: settings,
-		topics: map[uuid.UUID]*topic{}, brokers: map[int32]*broker{}, leaders: map[int32]*leader{},
+		topics: map[uuid.UUID]*topic{}, brokers: map[int32]*broker{}, leaders: map[int32]*leader{}, watched: map[*partition]struct{}{},
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.rateTimer = time.AfterFunc(time.Hour, l.wake)
@@ -85,6 +90,8 @@ func (l *link) start(work func(ctx context.Context) (then func())) {
 }
 
 func (l *link) run() {
+	l.memory.count(l, 1)
+	defer l.memory.count(l, -1)
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
@@ -122,9 +129,10 @@ func (l *link) step(ticked bool) {
 		l.tick()
 	}
 	l.route()
+	l.claimMemory(ticked)
 	for _, leader := range l.leaders {
 		l.describe(leader)
-		l.admit(leader)
+		l.admit(&leader.room)
 	}
 	for _, b := range l.brokers {
 		l.fetch(b)
@@ -132,26 +140,41 @@ func (l *link) step(ticked bool) {
 	l.sendChanges()
 }
 
+// watch is called after a change of what the ticks look for.
+func (l *link) watch(p *partition) {
+	behind := p.next < p.sourceEnd
+	if behind && (p.isReady() || p.waitsForRoom) {
+		l.demand.behindAt = l.now
+	}
+	if behind && p.copies || !p.retryAt.IsZero() || !p.suspectAt.IsZero() {
+		l.watched[p] = struct{}{}
+	} else {
+		delete(l.watched, p)
+	}
+}
+
+// pauseUntil has a partition advanced at a time, and not fetched before.
+func (l *link) pauseUntil(p *partition, at time.Time) {
+	p.retryAt = at
+	l.watch(p)
+}
+
 func (l *link) tick() {
-	for _, t := range l.topics {
-		l.checkRoom(t)
-		for _, p := range t.partitions {
-			if p == nil {
-				continue
-			}
-			if !p.retryAt.IsZero() && !l.now.Before(p.retryAt) {
-				p.retryAt = time.Time{}
-				l.advance(p)
-			}
-			if p.next < p.sourceEnd && p.inSession && l.now.Sub(p.movedAt) >= tickInterval {
-				p.broker.starvedAt = l.now
-			}
-			if p.next < p.sourceEnd && l.isStalled(p) {
-				p.doubt = unanswered
-				l.advance(p)
-			}
-			l.startAudit(p)
+	l.checkRoom()
+	for p := range l.watched {
+		if !p.retryAt.IsZero() && !l.now.Before(p.retryAt) {
+			p.retryAt = time.Time{}
+			l.advance(p)
 		}
+		if p.next < p.sourceEnd && p.inSession && l.now.Sub(p.movedAt) >= tickInterval {
+			p.broker.starvedAt = l.now
+		}
+		if p.next < p.sourceEnd && l.isStalled(p) {
+			p.doubt = unanswered
+			l.advance(p)
+		}
+		l.startAudit(p)
+		l.watch(p)
 	}
 	for _, b := range l.brokers {
 		l.watchEnds(b)
@@ -165,6 +188,9 @@ func (l *link) follow(image *metadata.Image) {
 	if !sameSource(settings, l.settings) {
 		l.disconnect()
 	}
+	instances := source.Live(image)
+	sameCluster := l.image != nil && metadata.SameDefaults(l.image, image) && slices.Equal(instances, l.instances)
+	l.instances = instances
 	l.image = image
 	l.settings = settings
 	for id, t := range l.topics {
@@ -175,26 +201,20 @@ func (l *link) follow(image *metadata.Image) {
 			delete(l.topics, id)
 		}
 	}
-	instances := source.Live(image)
 	copied := int64(0)
 	owned := int64(0)
 	for id, state := range image.Mirrors().Topics() {
 		if !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
 			continue
 		}
-		t := l.followTopic(image.Topic(id), state)
-		for number := range int32(len(t.partitions)) {
-			mine := instances.PartitionOwner(id, number) == l.cluster.ID
-			if state.Copies(number) {
-				copied++
-			}
-			if state.Copies(number) && mine {
-				owned++
-			}
-			l.followPartition(t, number, mine)
+		t := l.topics[id]
+		if !sameCluster || t == nil || !t.isAsIn(image) {
+			t = l.followTopic(image.Topic(id), state)
+			l.followPartitions(t)
 		}
+		copied += t.copied
+		owned += t.owned
 	}
-	l.memoryBytes = configdef.MirroringMemoryBytes.Of(l.cluster.Node) / int64(len(image.Mirrors().Links()))
 	l.bytesPerSec = 0
 	if settings.BytesPerSec > 0 && owned > 0 {
 		l.bytesPerSec = max(1, int64(float64(settings.BytesPerSec)*float64(owned)/float64(copied)))
@@ -209,7 +229,7 @@ func (l *link) limitRate() {
 		rate = float64(l.bytesPerSec)
 	}
 	if slowed := l.cluster.Usage.Of(l.settings.Prefix).NearlyFullRate(); slowed > 0 {
-		rate = min(rate, float64(slowed)/float64(max(1, len(source.Live(l.image)))))
+		rate = min(rate, float64(slowed)/float64(max(1, len(l.instances))))
 	}
 	l.rate.Burst = tickInterval
 	l.rate.SetRate(l.now, rate)

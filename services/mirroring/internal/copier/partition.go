@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -9,8 +10,10 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
+	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
 // forever is longer than any mirror runs.
@@ -20,6 +23,9 @@ const forever = 100 * 365 * 24 * time.Hour
 type topic struct {
 	here  *metadata.Topic
 	state *mirror.Topic
+	// configs are its own, and tenant is the prefix of its name.
+	configs map[string]string
+	tenant  tenant.Prefix
 	// sourceName and sourceID are what it is fetched by. The id is zero until the source has told one.
 	sourceName string
 	sourceID   uuid.UUID
@@ -36,6 +42,8 @@ type topic struct {
 	roomCheckedAt time.Time
 	// partitions has nil for those of other instances.
 	partitions []*partition
+	// copied counts the partitions that any instance copies, and owned those of this one.
+	copied, owned int64
 
 	bytes, restamped, converted, skipped, errors int64
 	loggedAt                                     time.Time
@@ -58,6 +66,7 @@ type partition struct {
 	described, busy bool
 	position
 	leader      *leader
+	share       *share
 	queue       []piece
 	queuedBytes int
 	appending   bool
@@ -65,6 +74,8 @@ type partition struct {
 	waitsForRoom bool
 	// lastFetchBytes is how much the last fetch brought.
 	lastFetchBytes int
+	// neededBytes is the memory that its records have lacked, if that is why it is in the line.
+	neededBytes int64
 
 	// broker is the source's leader, or nil; routeEpoch is its epoch in the metadata, and fenceEpoch that for requests.
 	broker                 *broker
@@ -93,6 +104,7 @@ type partition struct {
 	err      error
 	failures int
 	retryAt  time.Time
+	seat
 	progress
 	audit
 }
@@ -111,14 +123,21 @@ type position struct {
 
 func (p *position) isEmpty() bool { return p.start >= p.tail }
 
+// isAsIn reports whether an image has nothing new about the topic. Images share what has not changed.
+func (t *topic) isAsIn(image *metadata.Image) bool {
+	id := t.here.ID
+	return t.here == image.Topic(id) && t.state == image.Mirrors().Topic(id) && maps.Equal(t.configs, image.Config(metadata.ResourceTopic, t.here.Name))
+}
+
 func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	t := l.topics[here.ID]
 	if t == nil {
-		t = &topic{sourceName: l.settings.Prefix.Cut(here.Name)}
+		t = &topic{sourceName: l.settings.Prefix.Cut(here.Name), tenant: tenant.PrefixOf(here.Name)}
 		l.topics[here.ID] = t
 	}
 	t.here = here
 	t.state = state
+	t.configs = l.image.Config(metadata.ResourceTopic, here.Name)
 	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
 	t.followsStart = state.FollowsStart(configs.Resource)
@@ -135,6 +154,21 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 		t.tombstoneLife = time.Duration(min(ms, forever.Milliseconds())) * time.Millisecond
 	}
 	return t
+}
+
+func (l *link) followPartitions(t *topic) {
+	t.copied = 0
+	t.owned = 0
+	for number := range int32(len(t.partitions)) {
+		mine := l.instances.PartitionOwner(t.here.ID, number) == l.cluster.ID
+		if t.state.Copies(number) {
+			t.copied++
+		}
+		if t.state.Copies(number) && mine {
+			t.owned++
+		}
+		l.followPartition(t, number, mine)
+	}
 }
 
 func (l *link) followPartition(t *topic, number int32, mine bool) {
@@ -186,6 +220,7 @@ func (l *link) release(p *partition) {
 		l.reset(p)
 		l.setBroker(p, nil)
 		l.setLeader(p, metadata.NoLeader)
+		delete(l.watched, p)
 	}
 }
 
@@ -211,7 +246,7 @@ func (l *link) fail(p *partition, err error) {
 	p.topic.errors++
 	p.lookAway(l.now)
 	p.err = err
-	p.retryAt = l.now.Add(backoff.Jitter(retryBackoff.Delay(p.failures + 1)))
+	l.pauseUntil(p, l.now.Add(backoff.Jitter(retryBackoff.Delay(p.failures+1))))
 	// The first failures are those of any leader change.
 	p.failures++
 	if p.failures == 7 && p.topic.logsFailure(l.now) {
@@ -232,6 +267,7 @@ func (t *topic) logsFailure(now time.Time) bool {
 // advance starts whatever a partition needs next. It is called after each change of its state.
 func (l *link) advance(p *partition) {
 	p.broker.touch(p)
+	l.watch(p)
 	if p.described && p.copies && !p.appending {
 		l.append(p)
 	}
@@ -258,7 +294,10 @@ func (l *link) advance(p *partition) {
 }
 
 // isFetched reports whether a partition belongs in its broker's fetch session.
-func (p *partition) isFetched() bool {
+func (p *partition) isFetched() bool { return p.isReady() && !p.waitsForTurn() }
+
+// isReady reports whether nothing but its turn may keep a partition from being fetched.
+func (p *partition) isReady() bool {
 	return p.copies && p.described && !p.busy && p.doubt == none && p.stop == nil && p.retryAt.IsZero() && !p.waitsForRoom &&
 		p.queuedBytes < maxAppendBytes && len(p.queue) < maxQueuedFetches && p.topic.noRoom == nil && !p.needsReview()
 }
@@ -271,11 +310,18 @@ type claim struct {
 
 func (c claim) isCurrent() bool { return c.generation == c.of }
 
-// checkRoom holds a topic back while its tenant is at a storage limit.
-func (l *link) checkRoom(t *topic) {
-	tally := l.cluster.Usage.Of(l.settings.Prefix)
+// checkRoom holds the topics back while the tenant into which the link leads is at a storage limit.
+func (l *link) checkRoom() {
+	if tally := l.cluster.Usage.Of(l.settings.Prefix); tally != nil {
+		for _, t := range l.topics {
+			l.checkRoomOf(t, tally)
+		}
+	}
+}
+
+func (l *link) checkRoomOf(t *topic, tally *tenantusage.Tally) {
 	// A refusal is counted, so a topic without lag does not ask.
-	if tally == nil || l.now.Sub(t.roomCheckedAt) < time.Second ||
+	if l.now.Sub(t.roomCheckedAt) < time.Second ||
 		t.noRoom == nil && !slices.ContainsFunc(t.partitions, func(p *partition) bool { return p != nil && p.copies && p.end < p.sourceEnd }) {
 		return
 	}

@@ -39,7 +39,7 @@ func newSession() session {
 
 // request returns the next request without its limits, or nil if there is nothing to read. Wanted says which partitions belong in
 // the session, and joined is called for each that enters it.
-func (s *session) request(byName bool, partitionBytes int32, wanted func(*partition) bool, joined func(*partition)) *kmsg.FetchRequest {
+func (s *session) request(byName bool, partitionBytes func(*partition) int32, wanted func(*partition) bool, joined func(*partition)) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	forgotten := map[sourceKey]read{}
 	changed := map[sourceKey]read{}
@@ -89,7 +89,7 @@ func (s *session) request(byName bool, partitionBytes int32, wanted func(*partit
 		entry := kmsg.NewFetchRequestTopicPartition()
 		entry.Partition = key.number
 		entry.FetchOffset = r.offset
-		entry.PartitionMaxBytes = partitionBytes
+		entry.PartitionMaxBytes = partitionBytes(r.partition)
 		entry.CurrentLeaderEpoch = r.fenceEpoch
 		entry.LastFetchedEpoch = r.fetchEpoch
 		req.Topics[index[of]].Partitions = append(req.Topics[index[of]].Partitions, entry)

@@ -50,6 +50,9 @@ type world struct {
 	// appendTime is how long a node takes for an append.
 	appendTime [2]time.Duration
 
+	// tenants, if set, divides the partitions among one topic for each of them.
+	tenants *fakeTenants
+
 	link       mirror.Link
 	state      mirror.Topic
 	configs    map[string]string
@@ -102,7 +105,11 @@ func (w *world) startInstance(id int32) {
 		if err != nil {
 			id = -1
 		}
-		return &fakeBroker{w, int32(id), make(chan struct{})}, nil
+		b := &fakeBroker{w, int32(id), make(chan struct{})}
+		if w.tenants != nil {
+			return tenantsBroker{b}, nil
+		}
+		return b, nil
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
@@ -156,13 +163,16 @@ func (w *world) edit(f func()) {
 			return &metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: name, Name: key, Value: &text}
 		}
 		id := uuid.UUID{9}
-		records := []metarecord.Record{
-			&metarecord.TopicRecord{Name: topicName, TopicID: id}, config(metadata.ResourceMirror, mirror.LinkPrefix+"l", mirror.ValueKey, w.link),
-			config(metadata.ResourceMirror, mirror.TopicResource(id), mirror.ValueKey, w.state),
-		}
-		for n, epoch := range w.epochs {
-			replicas := []int32{int32(n % 2)}
-			records = append(records, &metarecord.PartitionRecord{TopicID: id, PartitionID: int32(n), Replicas: replicas, ISR: replicas, Leader: replicas[0], LeaderEpoch: epoch})
+		records := []metarecord.Record{config(metadata.ResourceMirror, mirror.LinkPrefix+"l", mirror.ValueKey, w.link)}
+		for _, t := range w.topics() {
+			records = append(records, &metarecord.TopicRecord{Name: t.name, TopicID: t.id},
+				config(metadata.ResourceMirror, mirror.TopicResource(t.id), mirror.ValueKey, t.state))
+			for n := range t.partitions {
+				replicas := []int32{(t.first + n) % 2}
+				records = append(records, &metarecord.PartitionRecord{
+					TopicID: t.id, PartitionID: n, Replicas: replicas, ISR: replicas, Leader: replicas[0], LeaderEpoch: w.epochs[t.first+n],
+				})
+			}
 		}
 		for n, p := range w.state.Partitions {
 			records = append(records, config(metadata.ResourceMirror, mirror.TopicResource(id), mirror.PartitionKey(n), p))
@@ -248,10 +258,12 @@ type fakeNode struct {
 
 func (n fakeNode) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	var delay time.Duration
-	n.w.do(func() { delay = n.w.appendTime[n.id] })
+	p := req.Partitions[0]
+	p.Partition = n.w.tenants.flat(p.TopicID, p.Partition)
+	n.w.do(func() { delay = max(n.w.appendTime[n.id], n.w.tenants.appendTime(p.TopicID)) })
 	time.AfterFunc(delay, func() {
 		var result storage.PartitionAppendResult
-		n.w.do(func() { result.Error = n.append(&req.Partitions[0]) })
+		n.w.do(func() { result.Error = n.append(&p) })
 		done(&storage.AppendResult{Partitions: []storage.PartitionAppendResult{result}})
 	})
 }
@@ -302,7 +314,7 @@ func (n fakeNode) DescribeMirror(_ context.Context, req *storagev1.DescribeMirro
 	resp = new(storagev1.DescribeMirrorResponse)
 	n.w.do(func() {
 		for _, p := range req.GetPartitions() {
-			l := n.w.logs[p.GetPartition()]
+			l := n.w.logs[n.w.tenants.flat(uuid.UUID(p.GetTopicId()), p.GetPartition())]
 			log := &storagev1.MirrorLog{StartOffset: l.start, EndOffset: l.end, HighWatermark: l.end, LastEpoch: l.lastEpoch()}
 			for _, batch := range l.batches {
 				if h := recordbatch.Header(batch); len(log.Epochs) == 0 || log.Epochs[len(log.Epochs)-1].GetEpoch() != h.LeaderEpoch() {
