@@ -60,6 +60,16 @@ func (all resources) addLink(l mirror.Link) {
 	}
 }
 
+// newLinks returns the links that a plan creates. It deletes others only afterwards.
+func newLinks(planned []Change) (links []mirror.Link) {
+	for _, c := range planned {
+		if c.Kind == Link && c.Action == Create {
+			links = append(links, *c.resource.link)
+		}
+	}
+	return links
+}
+
 // leaveMirrors takes the topics that declared links have made out of live, also once they are promoted, and says why for each.
 func (t Target) leaveMirrors(ctx context.Context, m *Manifest, live resources) (left []string, err error) {
 	if len(m.manages[Topic]) == 0 || len(m.declared.of(Link)) == 0 {

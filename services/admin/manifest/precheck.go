@@ -28,6 +28,7 @@ func (t Target) Precheck(ctx context.Context, changes []Change) kafkaadmin.Prech
 	}
 	f.Add(t.precheckTenants(ctx, planned))
 	f.Add(t.precheckGrowth(ctx, planned))
+	f.Add(t.Admin.PrecheckNewLinks(ctx, newLinks(planned)))
 	f.Add(t.precheckDeletions(ctx, planned))
 	f.Add(kafkaadmin.Precheck{Unchecked: uncheckable(planned)})
 	return f
