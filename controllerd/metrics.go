@@ -66,7 +66,7 @@ func collectCluster(to *telemetry.Scrape, image *metadata.Image) {
 		for _, p := range t.Partitions {
 			partitions++
 			offline += telemetry.OneIf(p.Leader == metadata.NoLeader)
-			imbalanced += telemetry.OneIf(len(p.Replicas) > 0 && p.Leader != p.Replicas[0])
+			imbalanced += telemetry.OneIf(metadata.LacksPreferredLeader(image, p))
 		}
 	}
 	to.Gauge("chancery_controller_fenced_broker_count", "Storage nodes that are fenced.", fenced)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"chancery.example/chancery.git/services/base/fdbudget"
 	"chancery.example/chancery.git/services/base/telemetry"
@@ -76,6 +77,8 @@ type Deps struct {
 	ReportLoad activity.LoadReporter
 	// Nodes returns other storage nodes by id.
 	Nodes func(id int32) (storage.Node, error)
+	// RoundTrip returns the time of the quickest recent probe of another storage node, or 0; nil knows none.
+	RoundTrip func(id int32) time.Duration
 	// Coordinators are where transactions are verified; nil where nobody writes any.
 	Coordinators Coordinators
 	Metrics      *telemetry.Metrics

@@ -98,7 +98,10 @@ func New(c Config, d Deps) (*Server, error) {
 			Tiering: d.Tiering, Controller: d.Controller, Nodes: d.Nodes,
 		},
 	})
-	s.activity = activity.New(c.NodeID, s.replicas)
+	if d.RoundTrip == nil {
+		d.RoundTrip = func(int32) time.Duration { return 0 }
+	}
+	s.activity = activity.New(c.NodeID, s.replicas, d.RoundTrip)
 	s.backlogs = backlog.New(s.replicas, d.Tiering)
 	if d.ReportLoad != nil {
 		s.activity.ReportLoads(d.ReportLoad)

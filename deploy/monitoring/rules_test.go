@@ -130,6 +130,8 @@ func scenarios() []scenario {
 		{"standby with old metadata", "", series{"c2 controller_offline_partitions_count": "1"}, 0},
 		{"small ISR", "WritesRefused", series{"s2 storage_under_min_isr_partitions": "0 1x9"}, 2},
 		{"node away", "NodeFenced UnderReplicated", series{"c1 controller_fenced_broker_count": "1", "s1 storage_under_replicated_partitions": "9"}, 0},
+		{"slow node", "NodeSlow", series{`s1 storage_follower_slow follower="3"`: "1", `s2 storage_follower_slow follower="3"`: "1"}, 7},
+		{"one leader's word", "", series{`s3 storage_follower_slow follower="1"`: "1", `s2 storage_follower_slow follower="1"`: "0"}, 0},
 		{"unclean election", "UncleanElection", series{"c1 controller_unclean_leader_elections_total": "0 0 1x9"}, 2},
 		{"truncated by a leader", "RecordsLost", series{`s2 storage_truncations_below_high_watermark_total cause="leader"`: "0x14 1x9"}, 0},
 		{"truncated before the first scrape", "DiskLostRecords", series{`s2 storage_truncations_below_high_watermark_total cause="disk"`: "_ _ 1x9"}, 3},

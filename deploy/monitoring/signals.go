@@ -212,6 +212,14 @@ func replication() []signal {
 				action:   "`chancery diagnose` names them, and says whether they are catching up.",
 				runbooks: []string{"runbooks/lagging-replica.md"},
 			}}},
+		{title: "Share of its leaders that find a node slow", unit: "percentunit", legend: "follower",
+			query: "avg by (CLUSTER, follower) (chancery_storage_follower_slow)",
+			alerts: []alert{{
+				name: "NodeSlow", severity: warning, pending: "5m", when: "> 0.5",
+				summary:  "Writes wait for node {follower}, which is much slower than the others.",
+				action:   "`chancery diagnose` shows how long. Stop or drain the node; more nodes will not help.",
+				runbooks: []string{"runbooks/slow-node.md"},
+			}}},
 		{title: "ISR shrinks in 10 minutes", unit: "short", legend: "instance",
 			query: "sum by (CLUSTER, instance) (increase(chancery_storage_isr_shrinks_total[10m]))",
 			alerts: []alert{{

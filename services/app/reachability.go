@@ -2,6 +2,7 @@ package app
 
 import (
 	"slices"
+	"time"
 
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/base/lifecycle"
@@ -38,6 +39,13 @@ func buildPeerWatch(p *parts) (lifecycle.Service, error) {
 	p.peers.Register(registrars(p.registrars))
 	p.showReachability(p.peers)
 	return p.peers, nil
+}
+
+func (p *parts) roundTripToNode(id int32) time.Duration {
+	if p.peers == nil {
+		return 0
+	}
+	return p.peers.RoundTrip(metadata.StorageNode(id))
 }
 
 func (p *parts) lostController() (int32, bool) {

@@ -262,6 +262,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Controller:   p.controllers,
 		ReportLoad:   p.controllers.ReportLoad,
 		Nodes:        p.nodes.Node,
+		RoundTrip:    p.roundTripToNode,
 		Coordinators: p.coordinators,
 		Metrics:      p.metrics,
 		Descriptors:  p.fds,

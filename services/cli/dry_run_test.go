@@ -64,6 +64,8 @@ nodes reassign t=1 --throttle 1MiB --save untouched/moves --execute
 nodes relocate t --node 1 --to $PLAYGROUND/storage-1/data-2 --execute
 nodes drain 2 --execute # no node is left
 nodes undrain 2
+nodes demote 2
+nodes undemote 2
 nodes resize 2 --execute # no node is left
 nodes balance t --execute
 nodes reassignments --cancel --clear-throttle

@@ -58,6 +58,8 @@ type Node struct {
 	// Draining nodes are emptied. DrainingBy is the Change.By of whoever asked for that.
 	Draining   bool
 	DrainingBy string
+	// Demoted nodes are made no partition's preferred leader. They keep the places that they have, for the time after.
+	Demoted bool
 	// Filling nodes are new or have returned, and have yet to get their share.
 	Filling bool
 	Dirs    []Dir

@@ -169,6 +169,8 @@ func (n *node) state() balance.NodeState {
 		return balance.NodeCordoned
 	case n.Filling:
 		return balance.NodeFilling
+	case n.Demoted:
+		return balance.NodeDemoted
 	}
 	return balance.NodeActive
 }

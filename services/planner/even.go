@@ -139,7 +139,7 @@ func (e *evening) resume(p *part) bool {
 		}
 		to[i] = n
 	}
-	if racksOf(to) < racksOf(p.at) || !to[0].open && to[0] != p.at[0] {
+	if racksOf(to) < racksOf(p.at) || (!to[0].open || to[0].Demoted && p.isOn(to[0])) && to[0] != p.at[0] {
 		return false
 	}
 	e.change(p, to, p.IntendedFor)
@@ -179,7 +179,7 @@ func (e *evening) mayStep(m Measure, p *part, from, to *node) bool {
 	// Nothing can come back from a filling node, so the cooldown is not needed on the way there.
 	rested := !p.resting || to.Filling && !from.Filling
 	if m.ofLeaders() {
-		return p.at[0] == from && p.isOn(to) && (p.why != MeasureCount || rested)
+		return p.at[0] == from && p.isOn(to) && !to.Demoted && (p.why != MeasureCount || rested)
 	}
 	if p.planned || !p.isOn(from) || p.isOn(to) || !keepsRacks(p.at, from, to) {
 		return false

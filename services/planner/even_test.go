@@ -63,6 +63,17 @@ func TestANewNodeSharesOnlyWithItsRack(t *testing.T) {
 	}
 }
 
+func TestADemotedNodeIsGivenNoLeaders(t *testing.T) {
+	c := clusterOf("", "", "")
+	c.assign("t", slices.Repeat([][]int32{{1, 2, 3}}, 12)...)
+	c.node(2).Demoted = true
+	c.Asked = true
+	moves := Decide(c, settings(balance.Full), Options{}).Moves
+	if len(moves) == 0 || slices.ContainsFunc(moves, func(m balance.Move) bool { return m.To[0] != 3 }) {
+		t.Errorf("got %+v, want leaders to go to node 3 alone", moves)
+	}
+}
+
 func TestHotLeadersAreSpreadWithoutCopying(t *testing.T) {
 	forSeeds(t, 30, func(t *testing.T, random *rand.Rand) {
 		c := clusterOf("a", "b", "c")

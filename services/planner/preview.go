@@ -92,6 +92,9 @@ func (c *Cluster) with(p balance.Preview) (*Cluster, error) {
 	if err := after.markNodes(&p.Change); err != nil {
 		return nil, err
 	}
+	if err := after.demote(&p.Change); err != nil {
+		return nil, err
+	}
 	if err := after.imagine(p.AddNodes); err != nil {
 		return nil, err
 	}
@@ -123,6 +126,17 @@ func (c *Cluster) markNodes(change *balance.Change) error {
 			n.DrainingBy = ""
 			n.Filling = true
 		}
+	}
+	return nil
+}
+
+func (c *Cluster) demote(change *balance.Change) error {
+	for _, id := range slices.Concat(change.Demote, change.Undemote) {
+		i := c.indexOf(id)
+		if i < 0 {
+			return errcode.BrokerIdNotRegistered.Errorf("there is no node %d", id)
+		}
+		c.Nodes[i].Demoted = slices.Contains(change.Demote, id)
 	}
 	return nil
 }

@@ -155,6 +155,7 @@ func (p *part) successor(list []*node) (best *node) {
 			continue
 		}
 		if best == nil || cmp.Or(
+			preferTrue(!n.Demoted, !best.Demoted),
 			preferTrue(n.ID == p.Leader, best.ID == p.Leader),
 			preferTrue(!slices.Contains(p.WithoutHistory, n.ID), !slices.Contains(p.WithoutHistory, best.ID)),
 			cmp.Compare(p.topic.countOn(TopicLeaders, n), p.topic.countOn(TopicLeaders, best)),

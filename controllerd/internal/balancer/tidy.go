@@ -53,7 +53,7 @@ func (r *round) obsolete(d *planner.Decision) (keys []rules.StateKey) {
 		switch n := r.planned(int32(id)); prefix + "." {
 		case balance.AskedKey + ".":
 			done = atRest
-		case balance.LeavingPrefix:
+		case balance.LeavingPrefix, balance.DemotedPrefix:
 			done = n == nil
 		case balance.FillingPrefix:
 			done = n == nil || filled && !n.Down && !n.Cordoned

@@ -48,6 +48,11 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
+	demotions, err := m.demotionRecords(c)
+	if err != nil {
+		return Decision{}, err
+	}
+	records = append(records, demotions...)
 	for _, node := range c.Drain {
 		by, isDraining := metadata.LeavingBy(m.image, node)
 		if c.Overrides(by, isDraining) && (m.image.Broker(node) != nil || m.balancing.held[node].Replicas > 0) {

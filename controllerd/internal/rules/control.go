@@ -79,11 +79,13 @@ type Manager struct {
 	// epoch is the controller epoch in which the records will be written.
 	epoch int32
 
-	sessions   *sessions.Table
-	unopened   unopened
-	outages    map[kafka.TopicIDPartition]outage
-	balancing  balancing
-	handOvers  handOvers
+	sessions  *sessions.Table
+	unopened  unopened
+	outages   map[kafka.TopicIDPartition]outage
+	balancing balancing
+	handOvers handOvers
+	// demoted has the nodes that are demoted, or have yet to get their leaderships back. After a failover the periodic balancing does that.
+	demoted    map[int32]bool
 	notices    notices
 	removals   removals
 	membership membership
@@ -136,6 +138,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.outages = map[kafka.TopicIDPartition]outage{}
 	m.electionsWait = true
 	m.handOvers = handOvers{}
+	m.demoted = map[int32]bool{}
 	m.unopened = unopened{}
 	m.minISRChanged = image.Offset()
 	m.notices = resumeNotices(image, now)

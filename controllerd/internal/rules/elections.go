@@ -95,7 +95,7 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 	p := t.Partitions[partition]
 	isNeeded := leaderless(p) // An unclean election never replaces a leader.
 	if kind == electPreferred {
-		isNeeded = lacksPreferredLeader(p)
+		isNeeded = isNeeded || metadata.LacksPreferredLeader(m.image, p)
 	}
 	if !isNeeded {
 		return nil, errcode.ElectionNotNeeded.Err()
@@ -114,14 +114,13 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 	return nil, errcode.EligibleLeadersNotAvailable.Err()
 }
 
-func lacksPreferredLeader(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] }
-
 // BalanceLeaders moves leaders back to the preferred replicas; more reports whether there are more to move.
 func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 	if !configdef.AutoLeaderRebalanceEnable.Of(m.node()) {
 		return Decision{}, false
 	}
 	all := m.newChanges(noEvent())
+	lacksPreferredLeader := func(p *metadata.Partition) bool { return metadata.LacksPreferredLeader(m.image, p) }
 	m.partitionsWhere(lacksPreferredLeader, func(t *metadata.Topic, partition int32) {
 		begun := len(all.records) + len(m.notices) // Most of these elections begin with a notice, and have no record yet.
 		if begun >= maxElections {

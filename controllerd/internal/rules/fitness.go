@@ -25,6 +25,11 @@ type handOver struct {
 // unfitToLead reports whether a node's replica of a partition should lead only if no other can. Each reason must outlast a trouble
 // that comes and goes, because leaderships return as soon as none holds.
 func (m *Manager) unfitToLead(k kafka.TopicIDPartition, p *metadata.Partition, node int32) bool {
+	return m.isInTrouble(k, p, node) || metadata.IsDemoted(m.image, node)
+}
+
+// isInTrouble has the reasons for which a replica cannot do a leader's work. A demoted node can.
+func (m *Manager) isInTrouble(k kafka.TopicIDPartition, p *metadata.Partition, node int32) bool {
 	return m.isFull(p, node) || m.hasDiskTrouble(k, p, node) || m.isHardToReach(k, p, node)
 }
 
@@ -33,14 +38,22 @@ func (c *change) isFitLeader(node int32) bool {
 	return c.isValidLeader(node) && !c.m.unfitToLead(c.key(), c.was, node)
 }
 
-// indexOfFittest returns the index of the first fit leader among some nodes, or -1. One that has skipped the history comes last,
-// because it would send lagging consumers to the object store.
+// isWorkingLeader is isFitLeader, but also true for a demoted node.
+func (c *change) isWorkingLeader(node int32) bool {
+	return c.isValidLeader(node) && !c.m.isInTrouble(c.key(), c.was, node)
+}
+
+// indexOfFittest returns the index of the first working leader among some nodes, or -1. One that has skipped the history comes later,
+// because it would send lagging consumers to the object store, and a demoted one last.
 func (c *change) indexOfFittest(nodes []int32) int {
 	skipped := c.m.balancing.withoutHistory[c.key()]
 	if i := slices.IndexFunc(nodes, func(node int32) bool { return !slices.Contains(skipped, node) && c.isFitLeader(node) }); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(nodes, c.isFitLeader)
+	if i := slices.IndexFunc(nodes, c.isFitLeader); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(nodes, c.isWorkingLeader)
 }
 
 // activeChange starts a change in which every node that is in service can lead.
@@ -113,7 +126,7 @@ func appendRecord(records []metarecord.Record, r metarecord.Record) []metarecord
 // moveForFitness returns the first set of moves that a node's heartbeat calls for. The others would be computed from partitions
 // that are then out of date, and are left to its next heartbeats.
 func (m *Manager) moveForFitness(node int32) []metarecord.Record {
-	for _, move := range []func(int32) []metarecord.Record{m.leaveHungDirs, m.leaveFullDirs, m.leaveDamagedLogs, m.takeBack} {
+	for _, move := range []func(int32) []metarecord.Record{m.leaveHungDirs, m.leaveFullDirs, m.leaveDamagedLogs, m.takeBack, m.followDemotion} {
 		if records := move(node); len(records) > 0 {
 			return records
 		}

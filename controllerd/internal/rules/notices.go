@@ -84,7 +84,7 @@ func (n *notice) holds(p *metadata.Partition) bool { return p != nil && p.Leader
 
 // needsNotice reports whether the leader may be replaced only after a notice. One that is in trouble is replaced at once.
 func (c *change) needsNotice() bool {
-	return !c.noticeServed && !leaderless(c.was) && c.isFitLeader(c.was.Leader)
+	return !c.noticeServed && !leaderless(c.was) && c.isWorkingLeader(c.was.Leader)
 }
 
 // giveNotice leaves the change of leader to advanceNotices.

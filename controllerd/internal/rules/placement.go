@@ -24,6 +24,7 @@ func PlannerNode(image *metadata.Image, id int32) planner.Node {
 			Cordoned:     !hasUncordonedDirectory(b),
 		}
 	}
+	n.Demoted = metadata.IsDemoted(image, id)
 	n.DrainingBy, n.Draining = metadata.LeavingBy(image, id)
 	return n
 }

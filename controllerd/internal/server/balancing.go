@@ -278,10 +278,10 @@ func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *
 	}); err != nil {
 		return nil, err
 	}
-	if invalid == nil && asked.Preview != nil && len(asked.Preview.Replicas) > 0 {
-		// The planner knows no policies. They also bind the moves that a client plans itself while the balancer is off.
+	if invalid == nil && asked.Preview != nil && len(asked.Preview.Replicas)+len(asked.Preview.Demote) > 0 {
+		// The planner knows no releases and no policies. Those also bind the moves that a client plans itself while the balancer is off.
 		_, invalid = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
-			_, err := m.ChangeBalancer(&balance.Change{Replicas: asked.Preview.Replicas})
+			_, err := m.ChangeBalancer(&balance.Change{Replicas: asked.Preview.Replicas, Demote: asked.Preview.Demote})
 			return rules.Decision{}, err
 		})
 	}

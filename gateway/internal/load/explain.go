@@ -92,13 +92,19 @@ func (f *Facts) causeAtNode(d Delay) *report.Saturation {
 	name := nodeName(d.Node)
 	node, evidence := f.node(d.Node)
 	slowOnNode := d.Kind == NodeReads || d.Slow.Leader+d.Slow.Followers >= noticeableSeconds
+	slowNode, isBehindSlowNode := f.slowNodeBehind(d)
 	switch {
 	case node.BusyRatio >= report.SaturatedRatio:
 		return saturation(report.StorageCPU, name, evidence...)
 	case node.DiskBusyRatio >= report.SaturatedRatio && slowOnNode:
 		// This precedes the followers, because with flush.messages their stage includes the leader's own sync.
 		return saturation(report.StorageDisk, name, evidence...)
-	case d.Slow.Followers > max(d.Slow.Leader, d.Slow.link()):
+	case isBehindSlowNode:
+		_, evidence = f.node(slowNode)
+		return saturation(report.SlowNode, nodeName(slowNode), evidence...)
+	case f.isDueToDistance(d) && d.Slow.Leader < noticeableSeconds:
+		return nil
+	case d.awaitsFollowers():
 		return saturation(report.Followers, name, f.followerEvidence(node)...)
 	case d.Slow.Leader > d.Slow.link() && node.DiskBusyRatio >= 0.5:
 		return saturation(report.StorageDisk, name, evidence...)

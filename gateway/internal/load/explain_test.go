@@ -18,3 +18,31 @@ func TestACrowdedHostIsNamedAsTheCause(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitsForOneNodeAreNoOverload(t *testing.T) {
+	delays := []Delay{
+		{Kind: Appends, Node: 1, Slow: Stages{Total: 0.3, Followers: 0.29}},
+		{Kind: Appends, Node: 2, Slow: Stages{Total: 0.3, Followers: 0.29}},
+		{Kind: Appends, Node: 3, Slow: Stages{Total: 0.3}},
+	}
+	for want, wait := range map[string]report.AckWait{
+		"slow-node node 3; ": {RoundTripMs: 1, SlowSeconds: 30},
+		"":                   {RoundTripMs: 150},
+		"followers node 1; followers node 2; storage-link node 3; ": {RoundTripMs: 1},
+	} {
+		facts := Facts{Delays: delays}
+		for _, leader := range []int32{1, 2} {
+			wait.Leader = leader
+			wait.Follower = 3
+			wait.Appends = 100
+			facts.Nodes = append(facts.Nodes, report.InstanceLoad{ID: leader, AckWaits: []report.AckWait{wait}})
+		}
+		got := ""
+		for _, c := range Explain(facts) {
+			got += string(c.Resource) + " " + c.Instance + "; "
+		}
+		if got != want {
+			t.Errorf("%+v: got %q, want %q", wait, got, want)
+		}
+	}
+}

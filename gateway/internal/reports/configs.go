@@ -117,6 +117,7 @@ func processes(_ context.Context, r request) (report.Result[report.Process], err
 		rows[i].Pool = poolOf(image, &p)
 		if p.Kind == report.NodeKind {
 			rows[i].Drain = drainOf(image, p.ID)
+			rows[i].Demoted = metadata.IsDemoted(image, p.ID)
 		}
 		// 'chancery all' declares nothing, but its certificates end too.
 		if !p.Described && p.Kind == metadata.Gateway.String() && p.ID == r.from.GatewayID && r.from.Listeners != nil {

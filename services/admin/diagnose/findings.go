@@ -33,7 +33,7 @@ func judge(f *facts) []Finding {
 		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages, checkStrays,
 		checkOffline, checkTierWaits, checkLeftBehind, checkLostPartitions, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkRecovery, checkThrottles, checkHotPartitions, checkVoters, checkDialed, checkUnanswered,
-		checkFullStore, checkSchemaCollisions,
+		checkFullStore, checkDemoted, checkSchemaCollisions,
 		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
 		checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkCertificates, checkProduction,

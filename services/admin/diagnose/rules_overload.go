@@ -58,6 +58,9 @@ func resourceText(s report.Saturation) string {
 
 // DescribeSaturation names a saturated resource and its heaviest tenant.
 func DescribeSaturation(s report.Saturation) string {
+	if s.Resource == report.SlowNode {
+		return slowNodeCause(cmp.Or(plain(s.Instance), "a storage node"))
+	}
 	text := "Clients are waiting for " + resourceText(s) + ", which is saturated."
 	switch {
 	case s.HeaviestTenant == "":
@@ -80,6 +83,10 @@ func checkOverload(f *facts, c *findings) {
 		finding := Finding{
 			Severity: Warning, Check: "overload", Summary: r.summary, Runbook: "overload",
 			Cause: DescribeSaturation(s), Next: r.next, Commands: []string{"chancery " + r.command},
+		}
+		if s.Resource == report.SlowNode {
+			addSlowNode(f, c, s)
+			continue
 		}
 		if s.Seconds < lastingOverload.Seconds() || f.narrowed() { // It may have nothing to do with a named topic or group.
 			finding.Severity = Info

@@ -17,8 +17,6 @@ import (
 const (
 	// silentSeconds without a fetch mean that a follower is not merely slow.
 	silentSeconds = 15
-	// A follower holds up producers if enough appends wait this long on average, or one waits for pendingAckMs.
-	slowAckMs, slowAckAppends, pendingAckMs = 500, 100, 3000
 	// An older truncation is only information, since nothing that an operator does would clear it.
 	recentTruncationSeconds = 3600
 )
@@ -204,19 +202,4 @@ func progressText(l *report.ReplicaLag) string {
 		text += fmt.Sprintf(", never in sync at the last minute's rates (%.1f/s copied, %.1f/s produced)", l.CopiedPerSecond, l.ProducedPerSecond)
 	}
 	return text
-}
-
-func checkAckWaits(f *facts, c *findings) {
-	for _, w := range f.ackWaits {
-		finding := Finding{
-			Severity: Warning, Check: "slow-replica", Summary: "Producers with acks=all are delayed", Runbook: "lagging-replica",
-			Cause: fmt.Sprintf("Node %d is in the ISR, but slow to replicate.", w.Follower),
-			Next:  "Check its disk, CPU and network.", Commands: []string{"chancery nodes slow-replicas"},
-		}
-		if w.PendingMs >= pendingAckMs {
-			c.add(finding, "", "an append on node %d has been waiting for it for %s", w.Leader, durationText(w.PendingMs/1000))
-		} else if w.MeanWaitMs >= slowAckMs && w.Appends >= slowAckAppends {
-			c.add(finding, "", "%d appends on node %d waited %s for it on average", w.Appends, w.Leader, durationText(w.MeanWaitMs/1000))
-		}
-	}
 }

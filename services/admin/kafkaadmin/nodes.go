@@ -33,8 +33,9 @@ type Node struct {
 	Address string `json:"address"`
 	Rack    string `json:"rack"`
 	Fenced  bool   `json:"fenced"`
-	// Drain is set by Processes.AddDrains.
-	Drain report.Drain `json:"drain,omitempty"`
+	// Drain and Demoted are set by Processes.AddDrains.
+	Drain   report.Drain `json:"drain,omitempty"`
+	Demoted bool         `json:"demoted,omitempty"`
 	// Pool is set by Processes.AddDrains too. It is left out for the default one.
 	Pool nodepool.Name `json:"pool,omitempty"`
 	// The counts cover the topics that the user may see.

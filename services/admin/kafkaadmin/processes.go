@@ -2,6 +2,7 @@ package kafkaadmin
 
 import (
 	"context"
+	"slices"
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -26,11 +27,18 @@ func (ps Processes) Setup(kind string, id int32) report.Setup {
 	return report.Setup{}
 }
 
-// AddDrains marks the nodes that are leaving.
+// AddDrains marks the nodes that are leaving, or demoted.
 func (ps Processes) AddDrains(nodes []Node) {
 	drains := lists.Index(lists.Filter(ps, func(p report.Process) bool { return p.Kind == report.NodeKind }),
 		func(p report.Process) (int32, report.Drain) { return p.ID, p.Drain })
+	demoted := ps.Demoted()
 	for i := range nodes {
 		nodes[i].Drain = drains[nodes[i].ID]
+		nodes[i].Demoted = slices.Contains(demoted, nodes[i].ID)
 	}
+}
+
+// Demoted returns the nodes that lead only where no other can.
+func (ps Processes) Demoted() []int32 {
+	return lists.Pick(ps, func(p report.Process) (int32, bool) { return p.ID, p.Demoted })
 }

@@ -11,7 +11,8 @@ import (
 func Command(e session.Env) *cobra.Command {
 	c := e.Noun("nodes", "Show nodes and their disks, and move replicas and leaders",
 		nodesList, nodesServices, nodesProcesses, nodesReachability, nodesQuorum, nodesLogDirs, nodesSlowReplicas, nodesReassign, nodesRelocate,
-		nodesDrain, nodesUndrain, nodesResize, nodesBalance, nodesReassignments, nodesElectLeaders, nodesUnregister, nodesRemoveController)
+		nodesDrain, nodesUndrain, nodesDemote, nodesUndemote,
+		nodesResize, nodesBalance, nodesReassignments, nodesElectLeaders, nodesUnregister, nodesRemoveController)
 	c.Aliases = append(c.Aliases, "brokers")
 	c.SuggestFor = []string{"cluster"}
 	return c

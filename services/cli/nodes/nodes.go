@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -44,13 +45,17 @@ func nodesList(*pflag.FlagSet) session.Command {
 
 // nodeState has no spaces, so that the columns can be split at them.
 func nodeState(n kafkaadmin.Node) string {
-	switch {
-	case n.Drain == "":
-		return liveness(n.Fenced)
-	case n.Fenced:
-		return liveness(n.Fenced) + "," + string(n.Drain)
+	var states []string
+	if n.Fenced || n.Drain == "" {
+		states = append(states, liveness(n.Fenced))
 	}
-	return string(n.Drain)
+	if n.Drain != "" {
+		states = append(states, string(n.Drain))
+	}
+	if n.Demoted {
+		states = append(states, "demoted")
+	}
+	return strings.Join(states, ",")
 }
 
 func noteDrained(s *session.Session, nodes []kafkaadmin.Node) {

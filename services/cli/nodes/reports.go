@@ -79,8 +79,8 @@ func nodesSlowReplicas(f *pflag.FlagSet) session.Command {
 						r.ProducedPerSecond, r.CopiedPerSecond, r.Throttled, output.Age(r.LastFetchSeconds), r.Failure,
 					}
 				}),
-				output.TableOf(waits, "FOLLOWER LEADER LAST-TO-CONFIRM MEAN-WAIT-MS PENDING-MS", func(w report.AckWait) output.Row {
-					return output.Row{w.Follower, w.Leader, w.Appends, w.MeanWaitMs, w.PendingMs}
+				output.TableOf(waits, "FOLLOWER LEADER LAST-TO-CONFIRM MEAN-WAIT-MS PENDING-MS | ROUND-TRIP-MS SLOW-FOR", func(w report.AckWait) output.Row {
+					return output.Row{w.Follower, w.Leader, w.Appends, w.MeanWaitMs, w.PendingMs, w.RoundTripMs, output.Age(w.SlowSeconds)}
 				}))
 		},
 	}

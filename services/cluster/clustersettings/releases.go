@@ -26,6 +26,8 @@ const (
 	FormerClaims
 	// UnsupportedClients is to report the clients whose requests are too old.
 	UnsupportedClients
+	// Demotion is to keep leaderships off a demoted node.
+	Demotion
 	// NewKeys is to accept the keys that this release has added.
 	NewKeys
 	// Pools is to keep replicas and clients in their pools.
@@ -45,6 +47,7 @@ func (f Feature) need() need {
 		Membership:         {release{1, 0}, configdef.AllServices, "run beside this release"},
 		FormerClaims:       {release{1, 1}, configdef.Gateway, "keep out those whom a tenant no longer admits"},
 		UnsupportedClients: {release{1, 1}, configdef.Gateway, "report unsupported clients"},
+		Demotion:           {release{1, 1}, configdef.Controllerd | configdef.Gateway, "demote a node"},
 		NewKeys:            {release{1, 1}, configdef.AllServices, "read this release's keys"},
 		Pools:              {release{1, 1}, configdef.AllServices, "keep tenants in their pools"},
 	}[f]

@@ -56,3 +56,14 @@ func LeavingBy(image Reader, node int32) (by string, leaving bool) {
 	by, leaving = image.Config(ResourceBalancer, balance.ClusterResource)[balance.NodeKey(balance.LeavingPrefix, node)]
 	return by, leaving
 }
+
+// IsDemoted reports whether an operator wants a node to lead only where no other can.
+func IsDemoted(image Reader, node int32) bool {
+	_, demoted := image.Config(ResourceBalancer, balance.ClusterResource)[balance.NodeKey(balance.DemotedPrefix, node)]
+	return demoted
+}
+
+// LacksPreferredLeader reports whether a partition's first replica should lead, but does not.
+func LacksPreferredLeader(image Reader, p *Partition) bool {
+	return len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && !IsDemoted(image, p.Replicas[0])
+}

@@ -21,6 +21,9 @@ type Change struct {
 	// By is stored with the marks of Drain. If it is set, Drain takes over no existing mark, Undrain clears only marks with the same
 	// value, and both skip nodes that do not exist.
 	By string `json:"by,omitempty"`
+	// Demote lets nodes lead only where no other can, and Undemote takes that back.
+	Demote   []int32 `json:"demote,omitempty"`
+	Undemote []int32 `json:"undemote,omitempty"`
 	// AllowFewerRacks accepts a drain that costs partitions a rack.
 	AllowFewerRacks bool `json:"allow_fewer_racks,omitempty"`
 	// Replicas sets the replication factors of topics; 0 withdraws one that has not been reached.
@@ -86,15 +89,21 @@ func ParseChange(req *kmsg.IncrementalAlterConfigsRequest) (c Change, _ error) {
 
 // Check refuses a change that no cluster could carry out.
 func (c *Change) Check() error {
+	nodes := len(c.Drain) + len(c.Undrain) + len(c.Demote) + len(c.Undemote)
 	switch {
 	case len(c.By) > maxByBytes:
 		return errcode.InvalidRequest.Errorf("the name of who drains has %d bytes; the limit is %d", len(c.By), maxByBytes)
-	case len(c.Drain)+len(c.Undrain) > maxNodesPerAsk:
-		return errcode.InvalidRequest.Errorf("the request names %d nodes; the limit is %d", len(c.Drain)+len(c.Undrain), maxNodesPerAsk)
+	case nodes > maxNodesPerAsk:
+		return errcode.InvalidRequest.Errorf("the request names %d nodes; the limit is %d", nodes, maxNodesPerAsk)
 	}
 	for _, id := range c.Drain {
 		if slices.Contains(c.Undrain, id) {
 			return errcode.InvalidRequest.Errorf("node %d cannot be drained and undrained at once", id)
+		}
+	}
+	for _, id := range c.Demote {
+		if slices.Contains(c.Undemote, id) {
+			return errcode.InvalidRequest.Errorf("node %d cannot be demoted and undemoted at once", id)
 		}
 	}
 	for topic, n := range c.Replicas {

@@ -150,6 +150,7 @@ const (
 	NodeDown     NodeState = "down"
 	NodeCordoned NodeState = "cordoned"
 	NodeFilling  NodeState = "filling"
+	NodeDemoted  NodeState = "demoted"
 	NodeActive   NodeState = "active"
 )
 

@@ -31,6 +31,7 @@ const (
 	// LeavingPrefix has Change.By as its value.
 	LeavingPrefix = "leaving."
 	FillingPrefix = "filling."
+	DemotedPrefix = "demoted."
 )
 
 // The keys of a topic's resource.

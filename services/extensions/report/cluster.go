@@ -22,6 +22,10 @@ type AckWait struct {
 	MeanWaitMs float64 `json:"mean_wait_ms"`
 	// PendingMs is how long the oldest append that still needs the follower has waited.
 	PendingMs float64 `json:"pending_ms"`
+	// RoundTripMs is the quickest exchange with the follower, or 0 if unknown.
+	RoundTripMs float64 `json:"round_trip_ms,omitempty"`
+	// SlowSeconds is for how long the follower has been much slower than its distance explains, and than another; see SlowNodes.
+	SlowSeconds float64 `json:"slow_seconds,omitempty"`
 }
 
 // FullDisk is a log directory that refuses produce for lack of space.

@@ -37,6 +37,8 @@ type Process struct {
 	Drain Drain `json:"drain,omitempty"`
 	// Pool is left out for the default one.
 	Pool nodepool.Name `json:"pool,omitempty"`
+	// Demoted is set for a storage node that is to lead only where no other can.
+	Demoted bool `json:"demoted,omitempty"`
 	// These two are for gateways.
 	EnforcesACLs    bool `json:"enforces_acls,omitempty"`
 	TrustsAnonymous bool `json:"trusts_anonymous,omitempty"`

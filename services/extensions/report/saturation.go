@@ -27,6 +27,8 @@ const (
 	Followers     Resource = "followers"
 	TieringCPU    Resource = "tiering-cpu"
 	RemoteReads   Resource = "object-store"
+	// SlowNode is no shortage, but a node that SlowNodes names.
+	SlowNode Resource = "slow-node"
 )
 
 // Saturation is a resource that clients wait for.
@@ -64,4 +66,6 @@ type InstanceLoad struct {
 	DiskBusyRatio float64 `json:"disk_busy_ratio,omitempty"`
 	// SlowestFollower is the one for which the node's appends have waited longest.
 	SlowestFollower *int32 `json:"slowest_follower,omitempty"`
+	// AckWaits lack PendingMs. Release 1.0 sends none.
+	AckWaits []AckWait `json:"ack_waits,omitempty"`
 }

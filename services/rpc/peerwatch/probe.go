@@ -22,6 +22,7 @@ type peer struct {
 	// unanswered counts the probes that were sent since then.
 	unanswered int
 	replaced   bool
+	roundTrips roundTrips
 }
 
 func (p *peer) unreachable() bool { return p.unanswered > maxUnanswered }
@@ -83,7 +84,9 @@ func (w *Watcher) probe(ctx context.Context, r registration, conn transport.Conn
 			return
 		}
 	}
+	began := time.Now()
 	resp, err := reportv1.NewProbesClient(conn).Probe(ctx, req)
+	took := time.Since(began)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.peers[r]
@@ -99,6 +102,7 @@ func (w *Watcher) probe(ctx context.Context, r registration, conn transport.Conn
 	if p.unreachable() {
 		w.wake()
 	}
+	p.roundTrips.add(took)
 	p.unanswered = 0
 	p.replaced = resp.GetReplaced()
 }

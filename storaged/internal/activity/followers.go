@@ -21,18 +21,6 @@ const (
 	normalLagSeconds = 1
 )
 
-type waitTotals struct{ appends, microseconds int64 }
-
-func (m *Monitor) waitTotals() map[int32]waitTotals {
-	out := map[int32]waitTotals{}
-	for key, value := range m.replicas.Env().Metrics.AckWaits.Range {
-		follower, _ := key.(int32)
-		waits, _ := value.(*replica.AckWaits)
-		out[follower] = waitTotals{waits.Appends.Load(), waits.Microseconds.Load()}
-	}
-	return out
-}
-
 // stragglers asks only the leaders whose view shows that they have any.
 func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, missing []string) {
 	of = slices.DeleteFunc(of, func(r *replica.Replica) bool {
@@ -105,15 +93,7 @@ func (m *Monitor) ownLag(of []*replica.Replica, now time.Time) (rows []report.Re
 }
 
 func (m *Monitor) slowReplicas(context.Context, report.Query) (out report.Result[report.AckWait]) {
-	rows := map[int32]*report.AckWait{}
-	m.mu.Lock()
-	before := m.waits[m.windowStart()%len(m.waits)]
-	m.mu.Unlock()
-	for follower, total := range m.waitTotals() {
-		if n := total.appends - before[follower].appends; n > 0 {
-			rows[follower] = &report.AckWait{Appends: n, MeanWaitMs: float64((total.microseconds-before[follower].microseconds)/n) / 1000}
-		}
-	}
+	rows := m.ackWaits()
 	var stragglers []replica.Straggler
 	stragglers, out.Missing = m.stragglers(m.replicas.All())
 	for _, s := range stragglers {

@@ -14,12 +14,10 @@ func (m *Monitor) InstanceLoad() report.InstanceLoad {
 			row.DiskBusyRatio = busy
 		}
 	}
-	m.mu.Lock()
-	before := m.waits[m.windowStart()%len(m.waits)]
-	m.mu.Unlock()
-	var longest int64
-	for follower, total := range m.waitTotals() {
-		if waited := total.microseconds - before[follower].microseconds; waited > longest {
+	var longest float64
+	for follower, wait := range m.ackWaits() {
+		row.AckWaits = append(row.AckWaits, *wait)
+		if waited := float64(wait.Appends) * wait.MeanWaitMs; waited > longest {
 			longest = waited
 			row.SlowestFollower = &follower
 		}

@@ -25,6 +25,8 @@ func (m *Monitor) Collect(to *telemetry.Scrape) {
 	for _, w := range m.slowReplicas(context.Background(), report.Query{}).Rows {
 		to.FloatGauge("chancery_storage_follower_ack_pending_seconds", "Age of the oldest append that is waiting for a follower.",
 			w.PendingMs/1000, "follower", strconv.Itoa(int(w.Follower)))
+		to.Gauge("chancery_storage_follower_slow", "1 while a follower is much slower than another, and than its distance explains.",
+			telemetry.OneIf(w.SlowSeconds > 0), "follower", strconv.Itoa(int(w.Follower)))
 	}
 	to.Gauge("chancery_storage_stalled_replicas", "Replicas outside the ISR that have made no progress for a minute.", m.StalledReplicas())
 	to.Gauge("chancery_storage_recovering_leaders", "Leaders that wait for the remote tier after an unclean election, and serve nothing.",

@@ -26,6 +26,8 @@ const (
 type Monitor struct {
 	id       int32
 	replicas *replicaset.Set
+	// roundTrip returns the time of the quickest recent probe of a node, or 0.
+	roundTrip func(node int32) time.Duration
 
 	mu sync.Mutex
 	// samples counts the samples taken, and indexes the rings. Sample 0 is the start.
@@ -34,7 +36,9 @@ type Monitor struct {
 	recent    map[*replica.Replica]*[windowSlots]counts
 	history   map[string]*[historySlots]rates
 	// waits holds the followers' totals at each of the last samples.
-	waits    [windowSlots + 1]map[int32]waitTotals
+	waits [windowSlots + 1]map[int32]waitTotals
+	// slowFor says for how long each follower has been slow without a break.
+	slowFor  map[int32]time.Duration
 	blocked  map[*replica.Replica]blockage
 	progress map[followerOf]progress
 	// unreported has the samples since the load report of reportedAt. It is nil if the node sends none.
@@ -46,8 +50,9 @@ type Monitor struct {
 }
 
 // New creates the monitor of a replica set that has not started yet.
-func New(id int32, replicas *replicaset.Set) *Monitor {
+func New(id int32, replicas *replicaset.Set, roundTrip func(node int32) time.Duration) *Monitor {
 	m := &Monitor{id: id, replicas: replicas, recent: map[*replica.Replica]*[windowSlots]counts{}, history: map[string]*[historySlots]rates{}}
+	m.roundTrip = roundTrip
 	m.exported = map[*replica.Replica]counts{}
 	m.sampledAt[0] = time.Now()
 	replicas.Schedule(tick, func() { m.sample(time.Now()) })
@@ -82,7 +87,7 @@ func (m *Monitor) sample(now time.Time) {
 	}
 	m.samples++
 	m.sampledAt[m.samples%len(m.sampledAt)] = now
-	m.waits[m.samples%len(m.waits)] = m.waitTotals()
+	m.sampleWaits()
 	all := m.replicas.All()
 	m.sampleTraffic(all, now.Sub(last))
 	clear(m.exported)

@@ -41,7 +41,11 @@ func (r *Replica) noteRefusal(code errcode.Code, err error) {
 }
 
 // AckWaits counts the appends with acks=all that one follower was the last to confirm, and how long they waited.
-type AckWaits struct{ Appends, Microseconds atomic.Int64 }
+type AckWaits struct {
+	Appends, Microseconds atomic.Int64
+	// Quickest is the shortest wait in nanoseconds since its reader has set it to 0. Of two racing ones either may stay.
+	Quickest atomic.Int64
+}
 
 // chargeWaits attributes the appends that a follower's fetch is about to release.
 func (r *Replica) chargeWaits(now time.Time, follower int32) {
@@ -60,6 +64,10 @@ func (r *Replica) chargeWaits(now time.Time, follower int32) {
 	waits, _ := entry.(*AckWaits)
 	waits.Appends.Add(int64(len(released)))
 	waits.Microseconds.Add(waited.Microseconds())
+	newest := int64(now.Sub(released[len(released)-1].since))
+	if quickest := waits.Quickest.Load(); quickest == 0 || newest < quickest {
+		waits.Quickest.Store(newest)
+	}
 }
 
 // Straggler is a follower that lacks records or is outside the ISR.

@@ -199,6 +199,15 @@ groups:
           summary: "Replicas are out of sync."
           description: "`chancery diagnose` names them, and says whether they are catching up."
           runbook: "docs/runbooks/lagging-replica.md"
+      - alert: ChanceryNodeSlow
+        expr: "(avg by (namespace, job, follower) (chancery_storage_follower_slow)) > 0.5"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Writes wait for node {{ $labels.follower }}, which is much slower than the others."
+          description: "`chancery diagnose` shows how long. Stop or drain the node; more nodes will not help."
+          runbook: "docs/runbooks/slow-node.md"
       - alert: ChanceryISRFlapping
         expr: "(sum by (namespace, job, instance) (increase(chancery_storage_isr_shrinks_total[10m]))) > 0"
         for: 30m

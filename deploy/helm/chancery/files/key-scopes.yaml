@@ -143,6 +143,7 @@ group.streams.num.standby.replicas: {setting: group.streams.num.standby.replicas
 group.streams.rack.aware.assignment.tags: {setting: group.streams.rack.aware.assignment.tags, services: [coordinatord], readBy: [coordinatord]}
 group.streams.session.timeout.ms: {setting: group.streams.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
 group.streams.task.offset.interval.ms: {setting: group.streams.task.offset.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+internal.topics.pool: {services: [controllerd]}
 java.security.auth.login.config: {services: [gateway, controllerd]}
 leader.imbalance.check.interval.seconds: {services: [controllerd]}
 leader.replication.throttled.rate: {services: [storaged]}
@@ -223,6 +224,7 @@ mirroring.promotion.abort.ms: {services: [mirroring]}
 mirroring.promotion.quiet.ms: {services: [mirroring]}
 mirroring.promotion.watch.ms: {services: [mirroring]}
 mirroring.sync.interval.ms: {services: [mirroring]}
+node.pool: {services: [gateway, storaged]}
 node.ports: {services: [gateway]}
 num.partitions: {setting: num.partitions, services: [controllerd], readBy: [controllerd]}
 num.recovery.threads.per.data.dir: {services: [storaged]}
