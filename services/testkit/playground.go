@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/testkit/ports"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -49,10 +50,18 @@ type PlaygroundOptions struct {
 	Tenants bool
 	// AddedGateways is for how many added gateways ports are kept free.
 	AddedGateways int
+	// Pools are added, in this order, once the default pool is ready. Their processes get the next numbers.
+	Pools []Pool
 	// Binary is the program that the services run; empty means the one under test.
 	Binary string
 	// KeepLogsIn is a directory that gets the processes' logs if the test fails. Without it their tails are printed.
 	KeepLogsIn string
+}
+
+// Pool is the shape of a further pool.
+type Pool struct {
+	Name              nodepool.Name
+	Storage, Gateways int
 }
 
 // Process is the status of one process of a playground.
@@ -63,7 +72,7 @@ type Playground struct {
 	t   testing.TB
 	cmd *exec.Cmd
 	dir string
-	// Bootstrap is the Kafka address of each gateway.
+	// Bootstrap is the Kafka address of each gateway of the default pool.
 	Bootstrap []string
 }
 
@@ -80,6 +89,9 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 		shape.Overrides = map[string]string{"node.ports": ""}
 	}
 	spare := maxAddedNodes*playground.PortsPerAddedNode + o.AddedGateways*shape.PortsPerGateway()
+	for _, pool := range o.Pools {
+		spare += pool.Storage*playground.PortsPerAddedNode + pool.Gateways*shape.PortsPerGateway()
+	}
 	p := &Playground{t: t, dir: t.TempDir()}
 	args := []string{"playground",
 		"--storage", strconv.Itoa(shape.Storage), "--gateways", strconv.Itoa(shape.Gateways), "--controllers", strconv.Itoa(shape.Controllers),
@@ -118,7 +130,23 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	if shape.Secure {
 		p.publishLogin()
 	}
+	for _, pool := range o.Pools {
+		p.addPool(pool)
+	}
 	return p
+}
+
+func (p *Playground) addPool(pool Pool) {
+	p.t.Helper()
+	place := playground.Place{Pool: pool.Name}
+	for range pool.Storage {
+		_, err := playground.AddStorage(p.t.Context(), p.dir, place)
+		Must(p.t, err)
+	}
+	for range pool.Gateways {
+		_, err := playground.AddGateway(p.t.Context(), p.dir, place, io.Discard)
+		Must(p.t, err)
+	}
 }
 
 func (p *Playground) end() {
@@ -191,7 +219,7 @@ func (p *Playground) ZoneBootstrap(zone string) []string {
 // AddStorage starts another storage node and waits until it is ready. Without a zone it goes where the fewest nodes are.
 func (p *Playground) AddStorage(zone string) Process {
 	p.t.Helper()
-	added, err := playground.AddStorage(p.t.Context(), p.dir, zone)
+	added, err := playground.AddStorage(p.t.Context(), p.dir, playground.Place{Zone: zone})
 	Must(p.t, err)
 	return added
 }

@@ -43,10 +43,10 @@ func (s *supervisor) controlHandler(secret string) http.Handler {
 	handle("GET /status", func(*http.Request, url.Values) (any, error) { return s.processes(), nil })
 	handle("POST /restart", func(r *http.Request, q url.Values) (any, error) { return nil, s.restart(r.Context(), q) })
 	handle("POST /add", func(r *http.Request, q url.Values) (any, error) {
-		return s.add(r.Context(), serviceStorage, q.Get("zone"))
+		return s.add(r.Context(), serviceStorage, q)
 	})
 	handle("POST /add-gateway", func(r *http.Request, q url.Values) (any, error) {
-		return s.add(r.Context(), serviceGateway, q.Get("zone"))
+		return s.add(r.Context(), serviceGateway, q)
 	})
 	handle("POST /remove", func(_ *http.Request, q url.Values) (any, error) { return nil, s.remove(q.Get("name")) })
 	handle("POST /{command}", func(r *http.Request, q url.Values) (any, error) {

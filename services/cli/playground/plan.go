@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // The playground sets these keys by itself.
@@ -116,6 +118,7 @@ type processPlan struct {
 	service    string
 	id         int
 	zone       string
+	pool       nodepool.Name
 	dir        string
 	addresses  map[string]string
 	properties map[string]string
@@ -218,6 +221,7 @@ func plan(c Config, r resized) []processPlan {
 			continue
 		}
 		p := l.one(serviceStorage, "storage", added.ID, 0, added.Zone)
+		p.pool = added.Pool
 		l.serve(p)
 		storage = appendNew(storage, p)
 	}
@@ -236,6 +240,7 @@ func plan(c Config, r resized) []processPlan {
 
 func (l *layout) addedGateway(added addedProcess, storage []processPlan) processPlan {
 	p := l.one(serviceGateway, "gateway", added.ID, 0, added.Zone)
+	p.pool = added.Pool
 	l.listen([]processPlan{p}, addressKafka, "listeners", "PLAINTEXT://")
 	l.listen([]processPlan{p}, addressAdmin, "admin.listeners", "")
 	l.addListeners(p, storage)
@@ -245,8 +250,10 @@ func (l *layout) addedGateway(added addedProcess, storage []processPlan) process
 }
 
 // appendNew leaves out an added process that has become part of the shape, because the playground was started with a higher number.
+// It stays in its pool.
 func appendNew(plans []processPlan, added processPlan) []processPlan {
-	if slices.ContainsFunc(plans, func(p processPlan) bool { return p.id == added.id }) {
+	if i := slices.IndexFunc(plans, func(p processPlan) bool { return p.id == added.id }); i >= 0 {
+		plans[i].pool = added.pool
 		return plans
 	}
 	return append(plans, added)
@@ -290,6 +297,9 @@ func (p *processPlan) addListener(name, protocol, address string) {
 // completeProperties lays a process's own properties between the user's.
 func completeProperties(c Config, p *processPlan, common map[string]string) {
 	maps.Copy(p.properties, secureProperties(c, p))
+	if p.pool != nodepool.Default {
+		p.properties["node.pool"] = p.pool.String()
+	}
 	addZoneListener(c, p)
 	addTenantListener(c, p)
 	addBrokerPorts(c, p)

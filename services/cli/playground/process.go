@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"sync"
 	"syscall"
+
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // State is the state of a playground process.
@@ -29,6 +31,8 @@ type Process struct {
 	Service string `json:"service"`
 	// Zone is the process's broker.rack, if the playground has zones.
 	Zone string `json:"zone,omitempty"`
+	// Pool is left out for the default one.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// PID is 0 while the process is not running.
 	PID int `json:"pid"`
 	// Addresses are where the process listens, by purpose: kafka, kafka-zone, kafka-tenants, grpc, quorum, admin.
@@ -65,7 +69,7 @@ func (s *supervisor) newChild(p processPlan) (*child, error) {
 func (c *child) info() Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := Process{Name: c.plan.name, Service: c.plan.service, Zone: c.plan.zone, Addresses: c.plan.addresses, State: c.state}
+	p := Process{Name: c.plan.name, Service: c.plan.service, Zone: c.plan.zone, Pool: c.plan.pool, Addresses: c.plan.addresses, State: c.state}
 	if c.runsLocked() {
 		p.PID = c.cmd.Process.Pid
 	}

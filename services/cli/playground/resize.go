@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // resizedFile keeps the storage nodes and gateways that were added and removed, so that the playground's next start has the same ones.
@@ -35,9 +37,19 @@ type resized struct {
 }
 
 type addedProcess struct {
-	ID      int    `json:"id"`
-	Zone    string `json:"zone"`
-	Gateway bool   `json:"gateway,omitempty"`
+	ID int `json:"id"`
+	Place
+	Gateway bool `json:"gateway,omitempty"`
+}
+
+// Place is where an added process goes. Without a zone, that is the one in which its pool has the fewest of its kind.
+type Place struct {
+	Zone string        `json:"zone"`
+	Pool nodepool.Name `json:"pool,omitempty"`
+}
+
+func (p Place) query() string {
+	return url.Values{"zone": {p.Zone}, "pool": {p.Pool.String()}}.Encode()
 }
 
 // nextID never returns an id twice, because the cluster may still know the process that had it.
@@ -62,24 +74,24 @@ func readResized(dir string) (resized, error) {
 	return r, err
 }
 
-// AddStorage starts another storage node, and returns it once it is ready. Without a zone it goes where the fewest nodes are.
-func AddStorage(ctx context.Context, dir, zone string) (added Process, err error) {
-	err = ask(ctx, dir, http.MethodPost, "add?zone="+url.QueryEscape(zone), &added)
+// AddStorage starts another storage node, and returns it once it is ready.
+func AddStorage(ctx context.Context, dir string, place Place) (added Process, err error) {
+	err = ask(ctx, dir, http.MethodPost, "add?"+place.query(), &added)
 	return added, err
 }
 
-// AddGateway starts another gateway, and returns it once it is ready. Without a zone it goes where the fewest gateways are.
-// The other gateways then have their clients reconnect; out gets a warning for each that cannot.
-func AddGateway(ctx context.Context, dir, zone string, out io.Writer) (added Process, err error) {
+// AddGateway starts another gateway, and returns it once it is ready.
+// The other gateways of its pool then have their clients reconnect; out gets a warning for each that cannot.
+func AddGateway(ctx context.Context, dir string, place Place, out io.Writer) (added Process, err error) {
 	others, err := Status(ctx, dir)
 	if err != nil {
 		return added, err
 	}
-	if err := ask(ctx, dir, http.MethodPost, "add-gateway?zone="+url.QueryEscape(zone), &added); err != nil {
+	if err := ask(ctx, dir, http.MethodPost, "add-gateway?"+place.query(), &added); err != nil {
 		return added, err
 	}
 	for _, p := range others {
-		if p.Service != serviceGateway || p.State != Running {
+		if p.Service != serviceGateway || p.State != Running || p.Pool != place.Pool {
 			continue
 		}
 		if err := spreadClients(ctx, dir, p); err != nil {
@@ -117,8 +129,12 @@ func Remove(ctx context.Context, dir, name, binary string, out io.Writer) error 
 }
 
 // add is the supervisor's side of AddStorage and AddGateway.
-func (s *supervisor) add(ctx context.Context, service, zone string) (Process, error) {
-	c, err := s.startAdded(service, zone)
+func (s *supervisor) add(ctx context.Context, service string, query url.Values) (Process, error) {
+	pool, err := nodepool.Parse(cmp.Or(query.Get("pool"), nodepool.DefaultText))
+	if err != nil {
+		return Process{}, fmt.Errorf("--pool %s: %w", query.Get("pool"), err)
+	}
+	c, err := s.startAdded(service, Place{query.Get("zone"), pool})
 	if err != nil {
 		return Process{}, err
 	}
@@ -129,17 +145,17 @@ func (s *supervisor) add(ctx context.Context, service, zone string) (Process, er
 	return c.info(), err
 }
 
-func (s *supervisor) startAdded(service, zone string) (*child, error) {
+func (s *supervisor) startAdded(service string, place Place) (*child, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ending {
 		return nil, errors.New("the playground is stopping")
 	}
-	zone, err := s.zoneForLocked(service, zone)
+	zone, err := s.zoneForLocked(service, place)
 	if err != nil {
 		return nil, err
 	}
-	added := addedProcess{Zone: zone, Gateway: service == serviceGateway}
+	added := addedProcess{Place: Place{zone, place.Pool}, Gateway: service == serviceGateway}
 	added.ID = s.resized.nextID(s.config, added.Gateway)
 	grown := s.resized
 	grown.Added = append(slices.Clone(grown.Added), added)
@@ -157,7 +173,8 @@ func (s *supervisor) startAdded(service, zone string) (*child, error) {
 	return c, c.start()
 }
 
-func (s *supervisor) zoneForLocked(service, asked string) (string, error) {
+func (s *supervisor) zoneForLocked(service string, place Place) (string, error) {
+	asked := place.Zone
 	if s.config.Zones == 0 {
 		if asked != "" {
 			return "", fmt.Errorf("--zone %s: this playground has no zones; start one with --zones 3", asked)
@@ -166,7 +183,7 @@ func (s *supervisor) zoneForLocked(service, asked string) (string, error) {
 	}
 	nodes := map[string]int{}
 	for _, c := range s.children {
-		if c.plan.service == service {
+		if c.plan.service == service && c.plan.pool == place.Pool {
 			nodes[c.plan.zone]++
 		}
 	}
@@ -193,7 +210,8 @@ func (s *supervisor) remove(name string) error {
 		return fmt.Errorf("%s is neither a storage node nor a gateway", name)
 	}
 	takesOver := func(other *child) bool { return other != c && other.info().State == Running }
-	if isGateway && !slices.ContainsFunc(s.gateways(), takesOver) {
+	// Another pool may lose its last gateway, since that is how it ends.
+	if isGateway && c.plan.pool == nodepool.Default && !slices.ContainsFunc(s.gateways(nodepool.Default), takesOver) {
 		return fmt.Errorf("no other gateway runs that could take the clients of %s; first run 'chancery playground add gateway'", name)
 	}
 	if err := c.endSoon(); err != nil {

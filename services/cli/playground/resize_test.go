@@ -41,11 +41,11 @@ func TestStorageNodesComeAndGo(t *testing.T) {
 	c.BasePort = freeRun(t, c.Ports()+3*PortsPerAddedNode)
 	r := start(t, c)
 	for _, zone := range []string{"", "b"} {
-		if _, err := AddStorage(t.Context(), c.Dir, zone); err != nil {
+		if _, err := AddStorage(t.Context(), c.Dir, Place{Zone: zone}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := AddStorage(t.Context(), c.Dir, "x"); err == nil || !strings.Contains(err.Error(), "a, b, c") {
+	if _, err := AddStorage(t.Context(), c.Dir, Place{Zone: "x"}); err == nil || !strings.Contains(err.Error(), "a, b, c") {
 		t.Errorf("an unknown zone: got %v, want an error that lists the zones", err)
 	}
 
@@ -64,7 +64,7 @@ func TestStorageNodesComeAndGo(t *testing.T) {
 			t.Errorf("the directory of %s is left", name)
 		}
 	}
-	if _, err := AddStorage(t.Context(), c.Dir, ""); err != nil {
+	if _, err := AddStorage(t.Context(), c.Dir, Place{}); err != nil {
 		t.Fatal(err)
 	}
 	const want = "storage-1 a running, storage-3 c running, storage-5 b running"
@@ -106,7 +106,7 @@ func TestProcessesKeepTheirPortsWhileGatewaysComeAndGo(t *testing.T) {
 		}
 	}
 	add := func(gateway bool) {
-		r.Added = append(r.Added, addedProcess{ID: r.nextID(c, gateway), Zone: "a", Gateway: gateway})
+		r.Added = append(r.Added, addedProcess{ID: r.nextID(c, gateway), Place: Place{Zone: "a"}, Gateway: gateway})
 	}
 	check("gateway-1:auto gateway-2:")
 	add(true)
@@ -129,5 +129,37 @@ func TestOnlyOneGatewayGetsAFrontEndsPort(t *testing.T) {
 				t.Errorf("%s=%s: %d gateways have it, want the first %d", key, value, len(got), want)
 			}
 		}
+	}
+}
+
+func TestAddedProcessesStayInTheirPool(t *testing.T) {
+	c := smallCluster(t.TempDir(), 0)
+	c.Zones = 3
+	c.BasePort = freeRun(t, c.Ports()+PortsPerAddedNode+c.PortsPerGateway())
+	r := start(t, c)
+	if _, err := AddStorage(t.Context(), c.Dir, Place{Pool: "Gold"}); err == nil || !strings.Contains(err.Error(), "--pool Gold") {
+		t.Errorf("a wrong name: got %v, want a refusal", err)
+	}
+	node, err := AddStorage(t.Context(), c.Dir, Place{Pool: "gold"})
+	if err != nil || node.Pool != "gold" || node.Zone != "a" {
+		t.Fatalf("got %+v and %v, want the first node of gold, in zone a", node, err)
+	}
+	gateway, err := AddGateway(t.Context(), c.Dir, Place{Pool: "gold"}, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if state, _ := readState(c.Dir); len(state.Bootstrap) != c.Gateways {
+		t.Errorf("got the bootstrap addresses %v, want only those of the default pool", state.Bootstrap)
+	}
+	r.down(t)
+
+	c.Storage++ // The added node becomes part of the shape.
+	added, err := readResized(c.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := lists.Pick(plan(c, added), func(p processPlan) (string, bool) { return p.name, p.properties["node.pool"] == "gold" })
+	if want := node.Name + " " + gateway.Name; strings.Join(got, " ") != want {
+		t.Errorf("at the next start gold has %v, want %s", got, want)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // controlling makes a command act on the playground that runs in the directory of --data.
@@ -68,7 +69,7 @@ func downCommand() *cobra.Command {
 
 func addCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "add [storage|gateway] [--zone ZONE] --data DIR",
+		Use:   "add [storage|gateway] [--zone ZONE] [--pool NAME] --data DIR",
 		Short: "Add a storage node or a gateway",
 		Long: "Start another storage node, or a gateway, on the ports that follow the playground's range. It is part of the playground at later\n" +
 			"starts too. After a new gateway is ready, running clients reconnect and spread over all gateways. Give each its own client.id,\n" +
@@ -83,18 +84,24 @@ func addCommand() *cobra.Command {
 		},
 	}
 	zone := c.Flags().String("zone", "", "put it into this `ZONE`, instead of the one with the fewest of its kind")
+	pool := c.Flags().String("pool", nodepool.DefaultText, "put it into the pool `NAME`, which serves only the tenants that are assigned to it")
 	return changing(c, func(ctx context.Context, dir string, args []string) (err error) {
 		var added playground.Process
 		var next string
+		place := playground.Place{Zone: *zone, Pool: nodepool.Of(*pool)}
 		if slices.Contains(args, "gateway") {
-			added, err = playground.AddGateway(ctx, dir, *zone, c.ErrOrStderr())
+			added, err = playground.AddGateway(ctx, dir, place, c.ErrOrStderr())
 			next = "It listens on " + added.Addresses["kafka"] + ", and 'chancery gateways list' shows how the clients spread."
 		} else {
-			added, err = playground.AddStorage(ctx, dir, *zone)
+			added, err = playground.AddStorage(ctx, dir, place)
 			next = "'chancery balancer status' shows how it is filled."
 		}
 		if err != nil {
 			return err
+		}
+		if added.Pool != nodepool.Default {
+			added.Name += " of the pool " + added.Pool.String()
+			next = "'chancery pools list' shows the pool, and 'chancery tenants alter' gives it tenants."
 		}
 		if added.Zone != "" {
 			added.Name += " in zone " + added.Zone
@@ -168,6 +175,9 @@ func printStatus(ctx context.Context, w io.Writer, dir string, asJSON bool) erro
 		}
 		if p.Zone != "" {
 			addresses = slices.Insert(addresses, 0, "zone="+p.Zone)
+		}
+		if p.Pool != nodepool.Default {
+			addresses = slices.Insert(addresses, 0, "pool="+p.Pool.String())
 		}
 		pid := "-"
 		if p.PID != 0 {
