@@ -37,7 +37,7 @@ func checkOwnCertificates(p *plan.Plan, scratch string, warnings io.Writer) erro
 			return err
 		}
 		values := settings.Map()
-		for _, l := range p.Listeners() {
+		for _, l := range p.Listeners(path.Dir(file)) {
 			own := tlsconfig.SettingsOf(func(key string) string {
 				return cmp.Or(values["listener.name."+strings.ToLower(l.Name)+"."+key], values[key])
 			})

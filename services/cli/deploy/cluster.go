@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -40,7 +42,10 @@ func newCluster(ssh *remote, p *plan.Plan) *cluster {
 	return &cluster{ssh: ssh, login: p.Login(), probes: &http.Client{Transport: &http.Transport{DialContext: ssh.dial}, Timeout: requestTimeout}}
 }
 
-func (c *cluster) reachThrough(gateways []plan.Process) { c.gateways = gateways }
+// reachThrough prefers the gateways of the default pool, because the others send the operator's connections away.
+func (c *cluster) reachThrough(gateways []plan.Process) {
+	c.gateways = slices.SortedStableFunc(slices.Values(gateways), func(a, b plan.Process) int { return cmp.Compare(a.Pool, b.Pool) })
+}
 
 func (c *cluster) close() {
 	c.probes.CloseIdleConnections()

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -33,7 +34,11 @@ func (c *cluster) facts(ctx context.Context, target string) (*plan.Facts, error)
 			return err
 		}
 		f.Versions = lists.Map(processes.Rows, func(p report.Process) string { return p.Version })
-		f.Newer, err = c.newerFeatures(ctx, target)
+		f.Pools, err = admin.Pools(ctx)
+		if err != nil {
+			return err
+		}
+		f.Newer, err = c.newerFeatures(ctx, target, processes.Rows)
 		return err
 	})
 	if err != nil {
@@ -86,7 +91,15 @@ func readPartitions(ctx context.Context, admin *kafkaadmin.Admin, f *plan.Facts)
 }
 
 // newerFeatures describes what the cluster uses, and a version lacks. A feature that a rollback must not drop gets its check here.
-func (c *cluster) newerFeatures(ctx context.Context, version string) (uses []string, _ error) {
+func (c *cluster) newerFeatures(ctx context.Context, version string, processes []report.Process) (uses []string, _ error) {
+	for _, p := range processes {
+		if p.Demoted && clustersettings.Demotion.IsMissingIn(version) {
+			uses = append(uses, fmt.Sprintf("node %d is demoted: run 'chancery nodes undemote %[1]d'", p.ID))
+		}
+		if p.Pool != nodepool.Default && clustersettings.Pools.IsMissingIn(version) {
+			uses = append(uses, fmt.Sprintf("%s %d is in the pool %s: remove it, and wait until 'chancery pools list' shows only default", p.Kind, p.ID, p.Pool))
+		}
+	}
 	if !clustersettings.FormerClaims.IsMissingIn(version) {
 		return nil, nil
 	}

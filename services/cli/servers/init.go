@@ -25,7 +25,7 @@ func InitCommand() *cobra.Command {
 
   cluster.yaml      the machines, their services and the settings
   MACHINE/          what goes into /etc/chancery on that machine
-  haproxy.cfg       for the load balancer
+  haproxy.cfg       for the load balancer; haproxy-POOL.cfg is for that of a pool
   admin.properties  your own client settings
   secrets/          the keys to back up
 

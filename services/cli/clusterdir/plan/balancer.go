@@ -1,37 +1,90 @@
 package plan
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
-// balancers are the hosts that may run the folder's HAProxy.
-func (c Cluster) balancers() []string {
-	if c.Balancers == nil {
-		return []string{c.Address}
+// entrance is how clients reach the gateways of one pool.
+type entrance struct {
+	pool nodepool.Name
+	Pool
+}
+
+// entrances are those of the pools that have gateways, the default one first.
+func (c Cluster) entrances() []entrance {
+	all := lists.Map(append([]nodepool.Name{nodepool.Default}, c.poolNames()...), c.entranceOf)
+	return lists.Filter(all, func(e entrance) bool { return e.pool == nodepool.Default || e.Address != "" })
+}
+
+func (c Cluster) entranceOf(pool nodepool.Name) entrance {
+	if pool == nodepool.Default {
+		return entrance{pool, Pool{c.Address, c.Balancers}}
 	}
-	return *c.Balancers
+	return entrance{pool, c.Pools[pool]}
+}
+
+// balancers are the hosts that may run the folder's HAProxy.
+func (e entrance) balancers() []string {
+	if e.Balancers == nil {
+		return []string{e.Address}
+	}
+	return *e.Balancers
+}
+
+var anyHAProxyFile = regexp.MustCompile(`^haproxy(-.*)?\.cfg$`)
+
+// file is the name of HAProxy's in the folder.
+func (e entrance) file() string {
+	if e.pool == nodepool.Default {
+		return "haproxy.cfg"
+	}
+	return "haproxy-" + e.pool.String() + ".cfg"
+}
+
+// section names the part of ClusterFile that describes it.
+func (e entrance) section() string {
+	if e.pool == nodepool.Default {
+		return ClusterFile
+	}
+	return "the pool " + e.pool.String() + " in " + ClusterFile
+}
+
+func (e entrance) validate() error {
+	if err := checkHost(e.Address); err != nil {
+		return fmt.Errorf("address %q: %w", e.Address, err)
+	}
+	for _, host := range e.balancers() {
+		if err := checkHost(host); err != nil {
+			return fmt.Errorf("balancer %q: %w", host, err)
+		}
+	}
+	return nil
 }
 
 // servingSection begins a part of HAProxy's file that somebody relies on.
 var servingSection = regexp.MustCompile(`(?m)^\s*(listen|frontend)\s`)
 
 // isOwn reports whether a load balancer's file is ours, or serves nobody yet. The operator may also have named its host.
-func (r *rollout) isOwn(host string) bool {
+func (r *rollout) isOwn(e entrance, host string) bool {
 	config := r.site.Balancers[host].Config
 	isFree := IsGenerated([]byte(config)) || !servingSection.MatchString(config)
-	return config != "" && (isFree || r.next.Cluster.Balancers != nil)
+	return config != "" && (isFree || e.Balancers != nil)
 }
 
-func (r *rollout) ownBalancers() []string { return lists.Filter(r.next.Cluster.balancers(), r.isOwn) }
+func (r *rollout) ownBalancers(e entrance) []string {
+	return lists.Filter(e.balancers(), func(host string) bool { return r.isOwn(e, host) })
+}
 
 // missedBalancers are ours to change, and cannot be changed. One that has never answered may be a cloud's, which has no ssh.
-func (r *rollout) missedBalancers() []string {
-	return lists.Filter(without(r.next.Cluster.balancers(), r.ownBalancers()), func(host string) bool {
-		return r.next.Cluster.Balancers != nil || !r.answers(host) && slices.Contains(r.last.Managed, host)
+func (r *rollout) missedBalancers(e entrance) []string {
+	return lists.Filter(without(e.balancers(), r.ownBalancers(e)), func(host string) bool {
+		return e.Balancers != nil || !r.answers(host) && slices.Contains(r.last.Managed, host)
 	})
 }
 
@@ -42,7 +95,7 @@ func (r *rollout) hasWrongLine(p Process) bool {
 		kafka, _, _ := strings.Cut(r.site.Balancers[host].Config, consolesSection)
 		return strings.Contains(kafka, wrong)
 	}
-	return p.IsGateway() && slices.ContainsFunc(r.ownBalancers(), hasIt)
+	return p.IsGateway() && slices.ContainsFunc(r.ownBalancers(r.next.Cluster.entranceOf(p.Pool)), hasIt)
 }
 
 // pendingSwitches are the hosts of gateways that keep their former line until they restart.
@@ -50,9 +103,11 @@ func (r *rollout) pendingSwitches() []string {
 	return hostsOf(lists.Filter(r.wanted, func(p Process) bool { return r.hasWrongLine(p) && r.isStale(p) && !r.needsStart(p) }))
 }
 
-func (r *rollout) reload(pending []string) []Step {
-	config := string(r.next.haproxy(pending))
-	hosts := lists.Filter(r.ownBalancers(), func(host string) bool {
+func (r *rollout) reloads() []Step { return lists.Flat(r.next.Cluster.entrances(), r.reload) }
+
+func (r *rollout) reload(e entrance) []Step {
+	config := string(r.next.haproxy(e, r.pendingSwitches()))
+	hosts := lists.Filter(r.ownBalancers(e), func(host string) bool {
 		b := r.site.Balancers[host]
 		return b.Config != config || b.Unfinished || !b.Running
 	})
@@ -63,5 +118,5 @@ func (r *rollout) reload(pending []string) []Step {
 		b := r.site.Balancers[host]
 		return b.Running && servingSection.MatchString(b.Config)
 	}
-	return []Step{{Kind: Reload, Hosts: hosts, Config: config, Spreads: slices.ContainsFunc(hosts, hasClients)}}
+	return []Step{{Kind: Reload, Pool: e.pool, Hosts: hosts, Config: config, Spreads: slices.ContainsFunc(hosts, hasClients)}}
 }

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // Cluster is what the operator writes into ClusterFile.
@@ -25,16 +26,19 @@ type Cluster struct {
 	Address string `yaml:"address" json:"address"`
 	// Balancers are the hosts that run HAProxy with the folder's file. Nil stands for Address, unless somebody else manages that.
 	Balancers *[]string `yaml:"balancers,omitempty" json:"balancers,omitempty"`
-	Machines  []Machine `yaml:"machines" json:"machines"`
-	Settings  Settings  `yaml:"settings" json:"settings"`
+	// Pools are those beside the default one.
+	Pools    map[nodepool.Name]Pool `yaml:"pools,omitempty" json:"pools,omitempty"`
+	Machines []Machine              `yaml:"machines" json:"machines"`
+	Settings Settings               `yaml:"settings" json:"settings"`
 }
 
 // Machine is a host that runs at most one process of each service.
 type Machine struct {
-	Host     string   `yaml:"host" json:"host"`
-	Zone     string   `yaml:"zone,omitempty" json:"zone,omitempty"`
-	Services []string `yaml:"services,flow" json:"services"`
-	Settings Settings `yaml:"settings,omitempty" json:"settings,omitempty"`
+	Host     string        `yaml:"host" json:"host"`
+	Zone     string        `yaml:"zone,omitempty" json:"zone,omitempty"`
+	Pool     nodepool.Name `yaml:"pool,omitempty" json:"pool,omitempty"`
+	Services []string      `yaml:"services,flow" json:"services"`
+	Settings Settings      `yaml:"settings,omitempty" json:"settings,omitempty"`
 }
 
 // Settings are the keys and values of a properties file.
@@ -115,8 +119,8 @@ func parseCluster(text []byte) (c Cluster, err error) {
 	case err != nil && strings.Contains(err.Error(), "unknown anchor"): // The error has the value, which may be a secret.
 		return c, errors.New("a value begins with *: put it in quotes")
 	case err != nil:
-		return c, fmt.Errorf("%w\nexpected address, machines (each with host, zone, services and settings), and settings as 'key: value'; "+
-			"write a setting's list as one text with commas", err)
+		return c, fmt.Errorf("%w\nexpected address, pools (each with address), machines (each with host, zone, pool, services and settings), "+
+			"and settings as 'key: value'; write a setting's list as one text with commas", err)
 	}
 	if err := decoder.Decode(new(any)); !errors.Is(err, io.EOF) {
 		return c, errors.New("there is a second document: remove the line ---")
@@ -144,28 +148,30 @@ func (c Cluster) hostsOf(service string) (hosts []string) {
 }
 
 func (c Cluster) validate() error {
-	if err := checkHost(c.Address); err != nil {
-		return fmt.Errorf("address %q: %w", c.Address, err)
-	}
-	for _, host := range c.balancers() {
-		if err := checkHost(host); err != nil {
-			return fmt.Errorf("balancer %q: %w", host, err)
-		}
+	if err := c.entrances()[0].validate(); err != nil {
+		return err
 	}
 	for i, m := range c.Machines {
 		if err := m.validate(c.Machines[:i]); err != nil {
 			return fmt.Errorf("machine %q: %w", m.Host, err)
 		}
 	}
+	if err := c.validatePools(); err != nil {
+		return err
+	}
 	for _, s := range services {
-		if n := len(c.hostsOf(s.name)); n < s.least {
-			return fmt.Errorf("%s runs on %d of the machines: expected at least %d", s.name, n, s.least)
+		where := ""
+		if len(c.Pools) > 0 && hasPools(s.name) {
+			where = " without a pool"
+		}
+		if n := len(c.hostsIn(nodepool.Default, s.name)); n < s.least {
+			return fmt.Errorf("%s runs on %d of the machines%s: expected at least %d", s.name, n, where, s.least)
 		}
 	}
 	for _, key := range []string{"default.replication.factor", "min.insync.replicas"} {
 		replicas, _ := strconv.Atoi(c.Settings[key]) // The check of the files refuses what is no number.
-		if replicas > len(c.hostsOf(storaged)) {
-			return fmt.Errorf("%s is %d, but there are only %d storage nodes", key, replicas, len(c.hostsOf(storaged)))
+		if nodes := len(c.hostsIn(nodepool.Default, storaged)); replicas > nodes {
+			return fmt.Errorf("%s is %d, but there are only %d storage nodes", key, replicas, nodes)
 		}
 	}
 	switch hasTiering := len(c.hostsOf(tiering)) > 0; {
@@ -187,7 +193,7 @@ func (m Machine) validate(earlier []Machine) error {
 	}
 	sameName := func(name string) bool { return canonicalHost(name) == canonicalHost(m.Host) }
 	switch {
-	case slices.ContainsFunc([]string{ClusterFile, secretsDir, filesDir, haproxyFile, ClientFile}, sameName):
+	case slices.ContainsFunc([]string{ClusterFile, secretsDir, filesDir, ClientFile}, sameName), anyHAProxyFile.MatchString(canonicalHost(m.Host)):
 		return errors.New("the folder needs that name itself; use the machine's full name or its IP address")
 	case slices.ContainsFunc(earlier, func(other Machine) bool { return sameName(other.Host) }):
 		return errors.New("it is listed twice")

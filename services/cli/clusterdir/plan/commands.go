@@ -55,7 +55,7 @@ func (p *planner) byHand(s Step) instruction {
 		restart := fmt.Sprintf("'systemctl restart %s && %s'", process.Unit(), awaitPage(process, "/readyz/replicas"))
 		return instruction{"Restart these one at a time. Each command returns when the next may begin", []string{ssh(process.Host, restart)}}
 	case Reload:
-		install := "'cat > /etc/haproxy/haproxy.cfg && systemctl reload-or-restart haproxy' < " + p.shown(haproxyFile)
+		install := "'cat > /etc/haproxy/haproxy.cfg && systemctl reload-or-restart haproxy' < " + p.shown(p.next.Cluster.entranceOf(s.Pool).file())
 		commands := lists.Map(s.Hosts, func(host string) string { return ssh(host, install) })
 		return instruction{"Replace HAProxy's file, or give your own load balancer the same ports and gateways", commands}
 	case Spread:

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // Wishes are the flags of `chancery deploy` that concern the machines.
@@ -47,7 +48,7 @@ type Deployment struct {
 // Deploy plans the steps for a site, or refuses it.
 func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	r := p.planner.newRollout(site, w)
-	if err := errors.Join(r.refuseMachines(), r.refuseVersions()); err != nil {
+	if err := errors.Join(r.refuseMachines(), r.refuseVersions(), r.refuseEarlyPools(), r.refuseAbandonedPools()); err != nil {
 		return nil, err
 	}
 	d := &Deployment{Changes: r.changes(), To: r.target(), Steps: r.steps(), Incomplete: r.incomplete(), rollout: r}
@@ -78,16 +79,15 @@ func (r *rollout) isGone(host string) bool {
 	return slices.Contains(r.Gone, host) && (!r.answers(host) || r.foreignness(host) != "")
 }
 
-// foreseeableDrain is empty while a node is still to come, which may take the replicas. A dead node's drain must hold nothing up.
+// foreseeableDrain leaves out a pool while one of its nodes is still to come, which may take the replicas.
+// A dead node's drain must hold nothing up.
 func (r *rollout) foreseeableDrain() []Process {
 	isLive := func(p Process) bool {
 		m, _ := r.member(p)
 		return m.Live
 	}
-	if slices.ContainsFunc(r.next.members(), func(p Process) bool { return p.IsNode() && !isLive(p) }) {
-		return nil
-	}
-	return lists.Filter(r.leaving, func(p Process) bool { return p.IsNode() && isLive(p) })
+	growing := lists.Pick(r.next.members(), func(p Process) (nodepool.Name, bool) { return p.Pool, p.IsNode() && !isLive(p) })
+	return lists.Filter(r.leaving, func(p Process) bool { return p.IsNode() && isLive(p) && !slices.Contains(growing, p.Pool) })
 }
 
 // strangers are the units on our machines that the folder has never had, or has forgotten.
@@ -162,9 +162,11 @@ func (r *rollout) incomplete() error {
 		errs = append(errs, fmt.Errorf("%s is left as it is, because it cannot be reached: %s\n  Run the command again when it answers. "+
 			"If the machine is lost for good, replace it in %s or remove it there, and add --gone %[1]s", host, r.site.Unreachable[host], ClusterFile))
 	}
-	for _, host := range r.missedBalancers() {
-		errs = append(errs, fmt.Errorf("the load balancer %s is left as it is, because %s\n  If somebody else manages it, write 'balancers: []' into %s",
-			host, r.whyNotOwn(host), ClusterFile))
+	for _, e := range r.next.Cluster.entrances() {
+		for _, host := range r.missedBalancers(e) {
+			errs = append(errs, fmt.Errorf("the load balancer %s is left as it is, because %s\n  If somebody else manages it, write 'balancers: []' into %s",
+				host, r.whyNotOwn(host), e.section()))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -194,9 +196,11 @@ func (r *rollout) changes() []string {
 	if installing := lists.Filter(hosts, r.needsPackage); len(installing) > 0 {
 		lines = append(lines, fmt.Sprintf("install chancery %s (%s)", r.target(), strings.Join(installing, ", ")))
 	}
-	config := string(r.next.haproxy(nil))
-	if outdated := lists.Filter(r.ownBalancers(), func(host string) bool { return r.site.Balancers[host].Config != config }); len(outdated) > 0 {
-		lines = append(lines, fmt.Sprintf("replace %s (%s)", haproxyFile, strings.Join(outdated, ", ")))
+	for _, e := range r.next.Cluster.entrances() {
+		config := string(r.next.haproxy(e, nil))
+		if outdated := lists.Filter(r.ownBalancers(e), func(host string) bool { return r.site.Balancers[host].Config != config }); len(outdated) > 0 {
+			lines = append(lines, fmt.Sprintf("replace %s (%s)", e.file(), strings.Join(outdated, ", ")))
+		}
 	}
 	if len(r.leaving) > 0 {
 		lines = append(lines, "remove "+describe(r.leaving))
@@ -223,7 +227,10 @@ func (r *rollout) notes(steps []Step) (notes []string) {
 	if !r.hasRun() {
 		notes = append(notes, r.consoleNote())
 	}
-	return slices.Concat(notes, r.balancerNotes(steps), r.settingNotes(r.site.contents), r.loginNotes(), r.zoneNotes(), r.addressNotes(), r.keyNotes())
+	for _, e := range r.next.Cluster.entrances() {
+		notes = append(notes, r.balancerNotes(e, steps)...)
+	}
+	return slices.Concat(notes, r.poolNotes(), r.settingNotes(r.site.contents), r.loginNotes(), r.zoneNotes(), r.addressNotes(), r.keyNotes())
 }
 
 // keysMissingIn returns the keys that a set of files leaves out.
@@ -236,27 +243,27 @@ func (r *rollout) keysMissingIn(set fileSet) []string {
 }
 
 // balancerNotes say what a load balancer needs that the command leaves alone.
-func (r *rollout) balancerNotes(steps []Step) []string {
-	c := r.next.Cluster
+func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
+	gateways := r.next.Cluster.hostsIn(e.pool, gateway)
 	changesGateways := slices.ContainsFunc(steps, func(s Step) bool {
-		return (s.Kind == Start || s.Kind == Remove) && slices.ContainsFunc(s.Processes, Process.IsGateway)
+		return (s.Kind == Start || s.Kind == Remove) && slices.ContainsFunc(s.Processes, func(p Process) bool { return p.IsGateway() && p.Pool == e.pool })
 	})
-	if len(r.ownBalancers()) > 0 || c.Balancers != nil && !changesGateways && len(r.protocolChanges()) == 0 && !r.differs(haproxyFile) {
+	if len(r.ownBalancers(e)) > 0 || e.Balancers != nil && !changesGateways && len(r.protocolChanges(e)) == 0 && !r.differs(e.file()) {
 		return nil
 	}
 	ports := eachListener(func(l listener) string {
 		return fmt.Sprintf("%d,%s,%d,%d", l.port, l.brokerPorts, l.consolePort, l.registryPort)
 	})
-	needs := fmt.Sprintf("It must forward the TCP ports %s to %s, and check /readyz on their port %d.", ports, strings.Join(c.hostsOf(gateway), ", "), gatewayAdminPort)
-	if hosts := lists.Filter(c.hostsOf(gateway), r.next.usesProxyProtocol); len(hosts) > 0 {
+	needs := fmt.Sprintf("It must forward the TCP ports %s to %s, and check /readyz on their port %d.", ports, strings.Join(gateways, ", "), gatewayAdminPort)
+	if hosts := lists.Filter(gateways, r.next.usesProxyProtocol); len(hosts) > 0 {
 		needs += fmt.Sprintf(" On Kafka's ports, it must send a PROXY header to %s.", strings.Join(hosts, ", "))
 	}
-	if c.Balancers != nil || len(r.missedBalancers()) > 0 {
-		return []string{"The load balancer is left alone. " + needs}
+	if e.Balancers != nil || len(r.missedBalancers(e)) > 0 {
+		return []string{"The load balancer" + ofPool(e.pool) + " is left alone. " + needs}
 	}
 	return []string{
-		fmt.Sprintf("The load balancer %s is left alone, because %s", c.Address, r.whyNotOwn(c.Address)), "  " + needs,
-		fmt.Sprintf("  If somebody else manages it, write 'balancers: []' into %s. To let this command replace HAProxy's file, write 'balancers: [%s]'.", ClusterFile, c.Address),
+		fmt.Sprintf("The load balancer %s is left alone, because %s", e.Address, r.whyNotOwn(e.Address)), "  " + needs,
+		fmt.Sprintf("  If somebody else manages it, write 'balancers: []' into %s. To let this command replace HAProxy's file, write 'balancers: [%s]'.", e.section(), e.Address),
 	}
 }
 
@@ -265,7 +272,8 @@ func (r *rollout) balancerNotes(steps []Step) []string {
 func (r *rollout) commits(isComplete bool) (begin, finish Write) {
 	during := *r.next
 	during.ChangingCA = r.last.ChangingCA || r.changesTrust()
-	during.Managed = slices.Concat(r.ownBalancers(), r.missedBalancers())
+	entrances := r.next.Cluster.entrances()
+	during.Managed = slices.Concat(lists.Flat(entrances, r.ownBalancers), lists.Flat(entrances, r.missedBalancers))
 	after := during
 	after.ChangingCA = during.ChangingCA && !isComplete
 	removed := lists.Map(r.leaving, Process.File)

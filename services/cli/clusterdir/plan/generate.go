@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/access/mtls/certs"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 const (
@@ -48,7 +49,9 @@ func (p *planner) generate() error {
 			return err
 		}
 	}
-	p.generated[haproxyFile] = p.next.haproxy(nil)
+	for _, e := range c.entrances() {
+		p.generated[e.file()] = p.next.haproxy(e, nil)
+	}
 	p.generated[ClientFile] = p.clientSettings().encode()
 	for path, data := range p.generated {
 		p.next.Sums[path] = sum(data)
@@ -93,9 +96,11 @@ type Listener struct {
 	IsOperators bool
 }
 
-// Listeners returns those of every gateway.
-func (p *Plan) Listeners() []Listener {
-	address := p.planner.next.Cluster.Address
+// Listeners returns those of the gateway on a host.
+func (p *Plan) Listeners(host string) []Listener {
+	c := p.planner.next.Cluster
+	machine, _ := lists.Find(c.Machines, func(m Machine) bool { return m.Host == host })
+	address := c.entranceOf(machine.Pool).Address
 	return []Listener{{operators.name, address, true}, {tenants.name, address, false}}
 }
 

@@ -24,22 +24,22 @@ defaults
   default-server init-addr libc,none
 `
 
-// haproxy returns the load balancer's file. A server without a port gets each connection on the port that the client has dialed.
+// haproxy returns the file of a pool's load balancer. A server without a port gets each connection on the port that the client has dialed.
 // The gateways on the hosts in pending get the line that they had before a change of the PROXY protocol.
-func (s *state) haproxy(pending []string) []byte {
-	bind := bracketed(ifLoopback(s.Cluster.Address))
-	if bind == "" && s.Cluster.usesIPv6() {
+func (s *state) haproxy(e entrance, pending []string) []byte {
+	bind := bracketed(ifLoopback(e.Address))
+	if bind == "" && s.Cluster.usesIPv6(e) {
 		bind = "[::]" // Linux accepts IPv4 there too. A host without IPv6 could not bind it.
 	}
 	kafka := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%s", bind, l.port, bind, l.brokerPorts) })
 	https := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%d", bind, l.consolePort, bind, l.registryPort) })
 	text := fmt.Appendf([]byte(generatedHeader), haproxyDefaults, gatewayAdminPort)
 	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n", kafka)
-	for _, host := range s.Cluster.hostsOf(gateway) {
+	for _, host := range s.Cluster.hostsIn(e.pool, gateway) {
 		text = append(text, serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host))...)
 	}
 	text = fmt.Appendf(text, "%s  bind %s\n", consolesSection, https)
-	for _, host := range s.Cluster.hostsOf(gateway) {
+	for _, host := range s.Cluster.hostsIn(e.pool, gateway) {
 		text = append(text, serverLine(host, false)...)
 	}
 	return text
@@ -59,8 +59,9 @@ func (s *state) usesProxyProtocol(host string) bool {
 	return s.Settings[Process{Host: host, Service: gateway}.File()][proxySourcesKey] != ""
 }
 
-func (c Cluster) usesIPv6() bool {
-	return strings.Contains(c.Address, ":") || slices.ContainsFunc(c.Machines, func(m Machine) bool { return strings.Contains(m.Host, ":") })
+func (c Cluster) usesIPv6(e entrance) bool {
+	hasIPv6 := func(m Machine) bool { return m.Pool == e.pool && strings.Contains(m.Host, ":") }
+	return strings.Contains(e.Address, ":") || slices.ContainsFunc(c.Machines, hasIPv6)
 }
 
 const proxySourcesKey = "proxy.protocol.sources"

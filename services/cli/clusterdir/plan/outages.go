@@ -53,7 +53,10 @@ func (r *rollout) isWanted(p Process) bool {
 // outage assumes that the processes serve for which a test holds. With catchUp, the replicas of such nodes count as in sync.
 func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, catchUp bool) Outage {
 	all := slices.Concat(r.next.members(), r.next.Leaving)
-	peers := lists.Filter(all, func(other Process) bool { return other.Service == p.Service && other.Host != p.Host })
+	peers := lists.Filter(all, func(other Process) bool {
+		// While a tenant moves, its partitions have replicas in two pools.
+		return other.Service == p.Service && other.Host != p.Host && (other.Pool == p.Pool || p.IsNode())
+	})
 	switch p.Service {
 	case storaged:
 		recovering := lists.Pick(peers, func(n Process) (int, bool) { return n.ID, catchUp && serves(n) })
@@ -73,7 +76,7 @@ func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, cat
 		}
 	case gateway, coordinatord:
 		if !slices.ContainsFunc(peers, serves) {
-			return Outage{1, fmt.Sprintf("clients wait while %s is stopped, because no other %s is ready", p, p.Service)}
+			return Outage{1, fmt.Sprintf("clients wait while %s is stopped, because no other %s%s is ready", p, p.Service, ofPool(p.Pool))}
 		}
 	}
 	return Outage{}
@@ -99,10 +102,11 @@ func partitionOutage(node Process, partitions []Partition, recovering, failed []
 	return Outage{len(names), fmt.Sprintf("without %s, too few replicas are in sync for %s, such as %s", node, phrase.Count(len(names), "partition"), names[0])}
 }
 
-// protocolChanges are the hosts of running gateways that begin or cease to expect a PROXY header.
-func (r *rollout) protocolChanges() []string {
+// protocolChanges are the hosts of a pool's running gateways that begin or cease to expect a PROXY header.
+func (r *rollout) protocolChanges(e entrance) []string {
 	return hostsOf(lists.Filter(r.wanted, func(p Process) bool {
-		return p.IsGateway() && r.unit(p).State == Running && (r.site.Settings[p.File()][proxySourcesKey] != "") != r.next.usesProxyProtocol(p.Host)
+		runs := p.IsGateway() && p.Pool == e.pool && r.unit(p).State == Running
+		return runs && (r.site.Settings[p.File()][proxySourcesKey] != "") != r.next.usesProxyProtocol(p.Host)
 	}))
 }
 
@@ -119,10 +123,17 @@ func (r *rollout) confirmOutages(steps []Step) error {
 		}
 	}
 	reasons = append(reasons, lists.Map(r.leaving, r.missingSuccessor)...)
-	managesAll := len(r.ownBalancers()) > 0 && len(r.ownBalancers()) == len(r.next.Cluster.balancers())
-	if !managesAll && len(r.protocolChanges()) > 1 {
-		reasons = append(reasons, "gateways serve nobody until the load balancer agrees with them on "+proxySourcesKey+
-			", and this command does not manage it; set the key for one machine at a time")
+	for _, e := range r.next.Cluster.entrances() {
+		managesAll := len(r.ownBalancers(e)) > 0 && len(r.ownBalancers(e)) == len(e.balancers())
+		if !managesAll && len(r.protocolChanges(e)) > 1 {
+			reasons = append(reasons, "gateways serve nobody until the load balancer agrees with them on "+proxySourcesKey+
+				", and this command does not manage it; set the key for one machine at a time")
+		}
+	}
+	for _, p := range lists.Filter(r.leaving, Process.IsGateway) {
+		if r.site.Cluster == nil && r.losesAll(p.Pool, gateway) {
+			reasons = append(reasons, fmt.Sprintf("it is unknown whether tenants need the gateways%s, because the cluster does not answer", ofPool(p.Pool)))
+		}
 	}
 	if r.rollsBack() && r.site.Cluster == nil {
 		reasons = append(reasons, "it is unknown whether features are in use that "+r.target()+" lacks, because the cluster does not answer")
@@ -138,7 +149,7 @@ func (r *rollout) confirmOutages(steps []Step) error {
 func (r *rollout) missingSuccessor(p Process) string {
 	successor, found := lists.Find(r.next.members(), func(other Process) bool {
 		m, _ := r.member(other)
-		return other.Service == p.Service && !r.answers(other.Host) && !m.Live
+		return other.Service == p.Service && other.Pool == p.Pool && !r.answers(other.Host) && !m.Live
 	})
 	if !found || r.unit(p).State == Down {
 		return ""

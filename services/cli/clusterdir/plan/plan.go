@@ -22,7 +22,6 @@ const (
 	// BackupDir gets the metadata before a change of version.
 	BackupDir = secretsDir + "/backups"
 
-	haproxyFile = "haproxy.cfg"
 	// filesDir has the operator's own files, to which settings refer.
 	filesDir   = "files"
 	ownCAFile  = filesDir + "/ca.pem"

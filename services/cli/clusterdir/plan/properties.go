@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/base/properties"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 const (
@@ -58,7 +59,7 @@ var (
 func eachListener(text func(listener) string) string { return text(operators) + "," + text(tenants) }
 
 // derivedKeys are those that the operator cannot set. Any other setting replaces the line that init would write.
-const derivedKeys = `node.id broker.id broker.rack controller.quorum.voters controller.quorum.listener controller.quorum.bootstrap.servers
+const derivedKeys = `node.id node.pool broker.id broker.rack controller.quorum.voters controller.quorum.listener controller.quorum.bootstrap.servers
 	grpc.listeners advertised.grpc.listeners admin.listeners cluster.ssl.* listeners advertised.listeners listener.security.protocol.map
 	broker.ports tenant.listener.names console.listener* schema.registry.listener* console.session.secret authorizer.class.name
 	scram.bootstrap.users.file recovery.points.key.file remote.log.storage.system.enable remote.log.storage.manager.impl.prefix rsm.config.dir.path`
@@ -165,8 +166,11 @@ func (s *state) wiringOf(p process) Settings {
 	if id, ok := s.IDs[p.file()]; ok {
 		own["node.id"] = fmt.Sprint(id)
 	}
+	if pool := p.poolOf(p.name); pool != nodepool.Default {
+		own[poolKey] = pool.String()
+	}
 	if p.name == gateway {
-		maps.Copy(own, listenersOf(ifIP(p.Host), s.Cluster.Address))
+		maps.Copy(own, listenersOf(ifIP(p.Host), s.Cluster.entranceOf(p.Pool).Address))
 	} else {
 		own["grpc.listeners"] = hostPort(ifIP(p.Host), p.grpcPort)
 		own["advertised.grpc.listeners"] = hostPort(p.Host, p.grpcPort)

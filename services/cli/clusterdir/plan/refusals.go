@@ -72,7 +72,7 @@ func (p *planner) refuseLostData() error {
 			errs = append(errs, fmt.Errorf("the storage node on %s may have replicas: use 'chancery deploy', or run 'chancery nodes drain %d --execute' "+
 				"(docs/tasks/balancing.md#remove-a-node), and then add --drained %[1]s", host, p.last.IDs[file]))
 		}
-		errs = append(errs, p.refuseDroppedDirs(process, p.last.Settings[file]))
+		errs = append(errs, p.refuseDroppedDirs(process, p.last.Settings[file]), p.refuseOtherPool(process, p.last.Settings[file]))
 	}
 	return errors.Join(errs...)
 }

@@ -36,7 +36,7 @@ func (p *planner) report() string {
 			p.instructions(),
 		}
 	}
-	notes = slices.Concat(notes, p.loginNotes(), p.zoneNotes(), p.directoryNotes(), p.addressNotes(), p.protocolNotes(), p.keyNotes())
+	notes = slices.Concat(notes, p.poolNotes(), p.loginNotes(), p.zoneNotes(), p.directoryNotes(), p.addressNotes(), p.protocolNotes(), p.keyNotes())
 	return strings.Join(without(append(parts, strings.Join(notes, "\n")), []string{""}), "\n\n") + "\n"
 }
 
@@ -188,13 +188,14 @@ func (p *planner) directoryNotes() []string {
 }
 
 func (p *planner) addressNotes() (notes []string) {
-	before := p.last.Cluster
-	after := p.next.Cluster
-	if slices.Contains(after.hostsOf(gateway), after.Address) {
-		notes = append(notes, fmt.Sprintf("Warning: the gateway on %s has the ports that a load balancer there would need, and all clients depend on it.", after.Address))
-	}
-	if !p.last.isNew() && before.Address != after.Address {
-		notes = append(notes, fmt.Sprintf("Keep %s working until no client has it in bootstrap.servers.", before.Address))
+	for _, e := range p.next.Cluster.entrances() {
+		if slices.Contains(p.next.Cluster.hostsOf(gateway), e.Address) {
+			notes = append(notes, fmt.Sprintf("Warning: the gateway on %s has the ports that a load balancer there would need, and all clients%s depend on it.",
+				e.Address, ofPool(e.pool)))
+		}
+		if before := p.last.Cluster.entranceOf(e.pool).Address; before != "" && before != e.Address {
+			notes = append(notes, fmt.Sprintf("Keep %s working until no client has it in bootstrap.servers.", before))
+		}
 	}
 	return notes
 }

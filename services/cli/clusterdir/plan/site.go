@@ -6,7 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // Site is what the machines have. `chancery deploy` looks, and `chancery init` assumes that the steps of its last run were taken.
@@ -110,6 +113,7 @@ type Balancer struct {
 type Facts struct {
 	Nodes, Voters map[int]Member
 	Partitions    []Partition
+	Pools         []report.Pool
 	// Versions are those of all processes that the controller knows, also of those that are down.
 	Versions []string
 	// Newer describes each use of a feature that the release to be installed lacks.
@@ -134,6 +138,8 @@ type Partition struct {
 type Process struct {
 	Host    string `json:"host"`
 	Service string `json:"service"`
+	// Pool is for storage nodes and gateways.
+	Pool nodepool.Name `json:"pool,omitempty"`
 	// ID and Dirs are for controllers and storage nodes.
 	ID   int      `json:"id,omitempty"`
 	Dirs []string `json:"dirs,omitempty"`
@@ -218,7 +224,8 @@ const wholeCluster = "all"
 // Survey returns what Deploy must know of the machines.
 func (p *Plan) Survey() Survey {
 	next := p.planner.next
-	s := Survey{Hosts: map[string][]string{}, Processes: slices.Concat(next.members(), next.Leaving), Balancers: next.Cluster.balancers()}
+	s := Survey{Hosts: map[string][]string{}, Processes: slices.Concat(next.members(), next.Leaving)}
+	s.Balancers = lists.Flat(next.Cluster.entrances(), entrance.balancers)
 	for _, process := range s.Processes {
 		s.Hosts[process.Host] = append(s.Hosts[process.Host], append(process.OwnFiles(), trustStore)...)
 	}
@@ -243,8 +250,11 @@ func (s *state) assumedSite(next *state) *Site {
 			site.Data[p.File()] = append(site.Data[p.File()], Directory{Path: dir})
 		}
 	}
-	for _, host := range next.Cluster.balancers() {
-		site.Balancers[host] = Balancer{Running: !s.isNew(), Unfinished: s.Sums[haproxyFile] != next.Sums[haproxyFile], Config: string(next.haproxy(nil))}
+	for _, e := range next.Cluster.entrances() {
+		before := s.Sums[e.file()]
+		for _, host := range e.balancers() {
+			site.Balancers[host] = Balancer{Running: before != "", Unfinished: before != next.Sums[e.file()], Config: string(next.haproxy(e, nil))}
+		}
 	}
 	return site
 }

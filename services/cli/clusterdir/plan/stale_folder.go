@@ -16,6 +16,7 @@ func (r *rollout) refuseStaleFolder() error {
 	for _, p := range lists.Filter(r.wanted, func(p Process) bool { return r.trustsUs(p.Host) }) {
 		before := r.site.Settings[p.File()]
 		errs = append(errs, r.refuseDroppedDirs(p, before), r.refuseOtherBucket(before, r.next.Settings[p.File()]), r.refuseDroppedKey(p))
+		errs = append(errs, r.refuseOtherPool(p, before))
 	}
 	if c := r.site.Cluster; c != nil {
 		errs = append(errs, r.refuseUnknown(storaged, c.Nodes), r.refuseUnknown(controllerd, c.Voters))

@@ -71,8 +71,10 @@ func (s *state) successor(c Cluster, emptied bool) *state {
 		IDs: map[string]int{}, LastIDs: map[string]int{}, contents: contents{Settings: map[string]Settings{}, Sums: map[string]string{}},
 	}
 	maps.Copy(next.LastIDs, s.LastIDs)
-	if !slices.Contains(next.Addresses, c.Address) {
-		next.Addresses = append(next.Addresses, c.Address)
+	for _, e := range c.entrances() {
+		if !slices.Contains(next.Addresses, e.Address) {
+			next.Addresses = append(next.Addresses, e.Address)
+		}
 	}
 	for _, p := range next.members() {
 		if !keepsData(p.Service) {
@@ -116,7 +118,7 @@ func keepsData(service string) bool {
 func (s *state) members() []Process { return lists.Map(s.Cluster.processes(), s.member) }
 
 func (s *state) member(p process) Process {
-	return Process{Host: p.Host, Service: p.name, ID: s.IDs[p.file()], Dirs: dataDirs(p.name, s.Settings[p.file()])}
+	return Process{Host: p.Host, Service: p.name, Pool: p.poolOf(p.name), ID: s.IDs[p.file()], Dirs: dataDirs(p.name, s.Settings[p.file()])}
 }
 
 func (s *state) voter(p Process) string {

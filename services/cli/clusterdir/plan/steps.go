@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // Kind is what a step does.
@@ -50,6 +51,8 @@ type Step struct {
 	Processes []Process
 	// Hosts are the machines of Check, Copy and Install, and the load balancers of Switch, Reload and Spread.
 	Hosts []string
+	// Pool is that of those load balancers.
+	Pool nodepool.Name
 	// Files are those of Check and Copy.
 	Files Files
 	// NewDirs are the data directories that Copy gives to the service's user, by host.
@@ -122,7 +125,7 @@ func (r *rollout) steps() []Step {
 		r.starts(),
 		each(RemoveVoter, lists.Filter(dead, r.mayVote)),
 		r.joins(),
-		r.reload(r.pendingSwitches()),
+		r.reloads(),
 		together(Undrain, lists.Filter(r.wanted, r.isDrainedByMistake)),
 		together(Drain, lists.Filter(dead, r.mayHaveReplicas)),
 		restarts,
@@ -262,7 +265,7 @@ func (r *rollout) starts() []Step {
 	unready := lists.Filter(running, func(p Process) bool { return r.unit(p).Health != Ready && !r.isStale(p) && !r.AcceptOutage })
 	var lines []Step
 	if slices.ContainsFunc(starting, r.hasWrongLine) {
-		lines = r.reload(r.pendingSwitches())
+		lines = r.reloads()
 	}
 	return slices.Concat(
 		together(Enable, lists.Filter(running, func(p Process) bool { return !r.unit(p).Enabled })),
@@ -291,7 +294,8 @@ func (r *rollout) restarts(mustRestart func(Process) bool) (steps []Step) {
 		step := Step{Kind: Restart, Processes: []Process{p}}
 		if p.IsGateway() && slices.Contains(pending, p.Host) {
 			pending = without(pending, []string{p.Host})
-			step = Step{Kind: Switch, Processes: step.Processes, Hosts: r.ownBalancers(), Config: string(r.next.haproxy(pending)), Spreads: true}
+			e := r.next.Cluster.entranceOf(p.Pool)
+			step = Step{Kind: Switch, Processes: step.Processes, Pool: p.Pool, Hosts: r.ownBalancers(e), Config: string(r.next.haproxy(e, pending)), Spreads: true}
 		}
 		steps = append(steps, step)
 	}
@@ -350,8 +354,11 @@ func (r *rollout) hasRemains(p Process) bool {
 
 func (r *rollout) conclusions(steps []Step) (more []Step) {
 	has := func(test func(Step) bool) bool { return slices.ContainsFunc(steps, test) }
-	if has(func(s Step) bool { return s.Spreads }) {
-		more = append(more, Step{Kind: Spread, Hosts: r.ownBalancers(), Processes: lists.Filter(r.wanted, Process.IsGateway)})
+	for _, e := range r.next.Cluster.entrances() {
+		if has(func(s Step) bool { return s.Spreads && s.Pool == e.pool }) {
+			gateways := lists.Filter(r.wanted, func(p Process) bool { return p.IsGateway() && p.Pool == e.pool })
+			more = append(more, Step{Kind: Spread, Pool: e.pool, Hosts: r.ownBalancers(e), Processes: gateways})
+		}
 	}
 	isCatchingUp := slices.ContainsFunc(r.wanted, r.isOutOfSync)
 	mayCatchUp := r.Deploys && r.site.Cluster == nil // Then only the admin ports can tell.
