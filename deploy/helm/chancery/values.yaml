@@ -224,6 +224,11 @@ gateway:
     requests: {cpu: "1", memory: 1Gi}
   config: {}
 
+# Storage nodes and gateways that serve only the tenants assigned to them. A pool has the sections that it names, and inherits what it
+# leaves out from those above. firstId is the id of its first storage node, and never changes.
+# Such as {gold: {storage: {replicas: 3, firstId: 20}, gateway: {replicas: 2}}}.
+pools: {}
+
 tiering:
   enabled: false
   replicas: 2

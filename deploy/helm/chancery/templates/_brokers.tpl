@@ -21,12 +21,22 @@ Services use the same numbers. Nothing here follows storage.replicas, so the gat
 {{- end }}
 
 {{/*
-For how many storage nodes the Services have ports. A node's id is its pod's index, so its port is that far into each range.
+The ids of the storage nodes for which the Services have ports, as a sorted JSON list. Each pool's Services have all, because any node
+may stand for a coordinator. A node's id is its pod's index, so its port is that far into each range.
 Nodes that this upgrade removes keep theirs until the next: clients still know them, and a Service does not even refuse a port that it lacks.
 */}}
 {{- define "chancery.publishedNodes" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "chancery.name" .) "-storage") -}}
-{{ add .Values.storage.replicas (include "chancery.brokerPorts" . | fromJson).spare | max (dig "spec" "replicas" 0 $live) }}
+{{- $spare := (include "chancery.brokerPorts" . | fromJson).spare }}{{ $ids := list }}{{ $highest := 0 -}}
+{{- range include "chancery.servicesOf" (list $ "storage") | fromJsonArray -}}
+  {{- $ids = concat $ids (untilStep (int .firstId) (add .firstId .replicas $spare | int) 1) -}}
+{{- end -}}
+{{- range include "chancery.liveStorage" . | fromJson -}}
+  {{- $ids = concat $ids (untilStep (int .firstId) (add .firstId .replicas | int) 1) -}}
+{{- end -}}
+{{- range $ids }}{{ $highest = max $highest . }}{{ end -}}
+{{- $sorted := list -}}
+{{- range until (add1 $highest | int) }}{{ if has . $ids }}{{ $sorted = append $sorted . }}{{ end }}{{ end -}}
+{{ toJson $sorted }}
 {{- end }}
 
 {{/* A Service's ports for the storage nodes, as YAML list items. Takes the root context, and whether it is the external Service. */}}
@@ -34,7 +44,7 @@ Nodes that this upgrade removes keep theirs until the next: clients still know t
 {{- $ := first . }}{{ $external := last . }}
 {{- range $range := include "chancery.brokerRanges" $ | fromJsonArray }}
   {{- if eq $external (not (empty .external)) }}
-    {{- range $id := until (include "chancery.publishedNodes" $ | int) }}
+    {{- range $id := include "chancery.publishedNodes" $ | fromJsonArray }}
       {{- $port := add $range.first $id }}
     - {name: {{ if $range.tenants }}tenants{{ else }}kafka{{ end }}-{{ $id }}, port: {{ $port }}, targetPort: {{ $port }}{{ if not $external }}, appProtocol: tcp{{ end }}}
     {{- end }}
@@ -57,25 +67,25 @@ Nodes that this upgrade removes keep theirs until the next: clients still know t
 {{- end -}}
 {{- end }}
 
-{{/* Refuses broker ports and hosts that could not work. Renders nothing. */}}
+{{/* Refuses broker ports and hosts that could not work. Takes the context of a gateway. Renders nothing. */}}
 {{- define "chancery.checkBrokers" -}}
 {{- $v := .Values }}{{ $external := $v.gateway.external }}
-{{- $gateway := (include "chancery.services" . | fromJson).gateway }}
+{{- $gateway := get (include "chancery.services" . | fromJson) (list "gateway" .Pool | compact | join "-") }}
 {{- $ports := include "chancery.brokerPorts" . | fromJson }}
 {{- $ranges := include "chancery.brokerRanges" . | fromJsonArray }}
-{{- $nodes := include "chancery.publishedNodes" . | int }}
+{{- $nodes := include "chancery.publishedNodes" . | fromJsonArray | last | add1 }}
 {{- $hasHosts := and $external.enabled $external.brokerHosts }}
 {{- if and $hasHosts (not $v.tls.enabled) }}
-  {{- fail "gateway.external.brokerHosts requires tls.enabled, because only TLS tells a gateway which name a client has dialed" }}
+  {{- fail (print $.Where "gateway.external.brokerHosts requires tls.enabled, because only TLS tells a gateway which name a client has dialed") }}
 {{- end }}
 {{- if and $hasHosts (regexMatch "^[0-9.]+$|:" (toString $external.host)) }}
-  {{- fail "gateway.external.brokerHosts requires a DNS name in gateway.external.host, not an IP address" }}
+  {{- fail (print $.Where "gateway.external.brokerHosts requires a DNS name in gateway.external.host, not an IP address") }}
 {{- end }}
 {{- if and $ranges (or (hasKey ($v.gateway.config | default dict) "broker.ports") (hasKey ($v.config | default dict) "broker.ports")) }}
-  {{- fail "broker.ports in config would replace the ranges that the Services forward; choose them with gateway.brokerPorts.first" }}
+  {{- fail (print $.Where "broker.ports in config would replace the ranges that the Services forward; choose them with gateway.brokerPorts.first") }}
 {{- end }}
 {{- if and $ranges (gt $nodes (int $ports.maxNodes)) }}
-  {{- fail (printf "storage.replicas and gateway.brokerPorts.spare need %d ports, but gateway.brokerPorts.maxNodes is %d; raise it first, in an upgrade of its own" $nodes (int $ports.maxNodes)) }}
+  {{- fail (print $.Where (printf "storage.replicas, the pools' firstId and gateway.brokerPorts.spare need %d ports, but gateway.brokerPorts.maxNodes is %d; raise it first, in an upgrade of its own" $nodes (int $ports.maxNodes))) }}
 {{- end }}
 
 {{- range $range := $ranges }}
@@ -87,18 +97,18 @@ Nodes that this upgrade removes keep theirs until the next: clients still know t
   {{- end }}
   {{- range $name, $port := $taken }}
     {{- if and (ge (int $port) (int $range.first)) (le (int $port) (int $range.last)) }}
-      {{- fail (printf "%s contains port %d (%s); choose another" $what (int $port) $name) }}
+      {{- fail (print $.Where (printf "%s contains port %d (%s); choose another" $what (int $port) $name)) }}
     {{- end }}
   {{- end }}
   {{- range $ranges }}
     {{- if and (ne .name $range.name) (le .first $range.last) (ge .last $range.first) }}
-      {{- fail (printf "%s overlaps %d-%d of first.%s; move one, or lower maxNodes" $what (int .first) (int .last) .key) }}
+      {{- fail (print $.Where (printf "%s overlaps %d-%d of first.%s; move one, or lower maxNodes" $what (int .first) (int .last) .key)) }}
     {{- end }}
   {{- end }}
 {{- end }}
 
 {{- $outside := (include "chancery.externalPorts" . | fromJson).all | int }}
 {{- if and (eq (include "chancery.loadBalancer" .) "amazon") (gt $outside 50) }}
-  {{- fail (printf "gateway.brokerPorts would give the external Service %d ports, and Amazon's load balancer carries 50; set gateway.external.brokerHosts" $outside) }}
+  {{- fail (print $.Where (printf "gateway.brokerPorts would give the external Service %d ports, and Amazon's load balancer carries 50; set gateway.external.brokerHosts" $outside)) }}
 {{- end }}
 {{- end }}

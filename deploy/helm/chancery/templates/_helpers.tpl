@@ -8,7 +8,7 @@
 
 {{/* The host that clients inside Kubernetes connect to. */}}
 {{- define "chancery.host" -}}
-{{ include "chancery.name" . }}.{{ include "chancery.domain" . }}
+{{ include "chancery.name" . }}{{ with .Pool }}-pool-{{ . }}{{ end }}.{{ include "chancery.domain" . }}
 {{- end }}
 
 {{- define "chancery.selector" -}}
@@ -27,32 +27,49 @@ metadata:
   labels: {{ toJson $labels }}
 {{- end }}
 
-{{/* The enabled services by name, as JSON: each one's values over the defaults in "pods", and what follows from its name. */}}
+{{/*
+The enabled services by name, as JSON: each one's values over the defaults in "pods", and what follows from its kind. The name is the
+kind, such as storage, and in a further pool storage-gold.
+*/}}
 {{- define "chancery.services" -}}
+{{- $ := .Root | default . -}}
 {{- $commands := dict "controller" "controllerd" "storage" "storaged" "coordinator" "coordinatord" "gateway" "gateway" -}}
-{{- if .Values.tiering.enabled }}{{ $_ := set $commands "tiering" "tiering" }}{{ end -}}
+{{- if $.Values.tiering.enabled }}{{ $_ := set $commands "tiering" "tiering" }}{{ end -}}
 {{- /* The section is missing after --reuse-values from a chart without it. */ -}}
-{{- if (.Values.mirroring).enabled }}{{ $_ := set $commands "mirroring" "mirroring" }}{{ end -}}
+{{- if ($.Values.mirroring).enabled }}{{ $_ := set $commands "mirroring" "mirroring" }}{{ end -}}
+{{- $all := list -}}
+{{- range $kind, $_ := $commands -}}
+  {{- $values := get $.Values $kind -}}
+  {{- $all = append $all (dict "name" $kind "kind" $kind "pool" "" "section" $kind "ownConfig" $values.config "values" $values) -}}
+{{- end -}}
+{{- range $pool, $sections := include "chancery.pools" $ | fromJson -}}
+  {{- range $kind, $values := $sections -}}
+    {{- $s := dict "name" (print $kind "-" $pool) "kind" $kind "pool" $pool "section" (printf "pools.%s.%s" $pool $kind) "values" $values -}}
+    {{- $all = append $all (set $s "ownConfig" (index $.Values.pools $pool $kind).config) -}}
+  {{- end -}}
+{{- end -}}
 {{- $services := dict -}}
-{{- range $name, $command := $commands -}}
-  {{- $s := dict "name" $name "command" $command "fullName" (printf "%s-%s" (include "chancery.name" $) $name) -}}
-  {{- range list $.Values.pods (get $.Values $name) -}}
+{{- range $all -}}
+  {{- $s := omit . "values" }}{{ $name := .name }}{{ $kind := .kind -}}
+  {{- $_ := set $s "command" (get $commands $kind) }}{{ $_ := set $s "fullName" (printf "%s-%s" (include "chancery.name" $) $name) -}}
+  {{- range list $.Values.pods .values -}}
     {{- range $key, $value := . }}{{ $_ := set $s $key $value }}{{ end -}}
   {{- end -}}
-  {{- if and (eq $name "controller") (($.Values.recovery).restore).enabled -}}
+  {{- if and (eq $kind "controller") (($.Values.recovery).restore).enabled -}}
     {{- range $key := list "env" "envFrom" "egress" "volumes" "volumeMounts" -}}
       {{- $tierings := get $.Values.tiering $key | default list -}}
       {{- $_ := set $s $key (concat (get $s $key | default list) $tierings | uniq) -}}
     {{- end -}}
   {{- end -}}
   {{- $_ := set $s "selector" (set (include "chancery.selector" $ | fromYaml) "app.kubernetes.io/component" $name) -}}
-  {{- $ports := eq $name "gateway" | ternary (dict "kafka" 9092 "external" 9094 "console" 9680) (dict "grpc" 9090) -}}
-  {{- if eq $name "controller" }}{{ $_ := set $ports "quorum" 9093 }}{{ end -}}
-  {{- if and (eq $name "gateway") (include "chancery.registryScheme" $) -}}
+  {{- $ports := eq $kind "gateway" | ternary (dict "kafka" 9092 "external" 9094 "console" 9680) (dict "grpc" 9090) -}}
+  {{- if eq $kind "controller" }}{{ $_ := set $ports "quorum" 9093 }}{{ end -}}
+  {{- if and (eq $kind "gateway") (include "chancery.registryScheme" $) -}}
     {{- $_ := merge $ports (dict "schemas" 9681 "ext-schemas" 9682) -}}
   {{- end -}}
-  {{- if and (eq $name "gateway") ($.Values.tenants).enabled -}}
-    {{- range include "chancery.listeners" $ | fromYamlArray -}}
+  {{- if and (eq $kind "gateway") ($.Values.tenants).enabled -}}
+    {{- $own := dict }}{{ include "chancery.contextOf" (list $own $ $s) -}}
+    {{- range include "chancery.listeners" $own | fromYamlArray -}}
       {{- $_ := set $ports .portName .port -}}
       {{- if include "chancery.registryScheme" $ }}{{ $_ := set $ports .registry.portName .registry.port }}{{ end -}}
     {{- end -}}
@@ -104,6 +121,11 @@ on the server side and the autoscaler has taken the field over. Takes the root c
 {{/* The tag of the services without an imageTag. Only the image of "make dist" is known to have its version as a tag. */}}
 {{- define "chancery.imageTag" -}}
 {{ .Values.image.tag | default (ternary .Chart.AppVersion "latest" (eq .Values.image.repository "localhost/chancery")) }}
+{{- end }}
+
+{{/* Not empty if a service's image is known to be of release 1.0 or earlier. Takes the root context and the service. */}}
+{{- define "chancery.hasOldImage" -}}
+{{ if regexMatch "^v?(0\\.[0-9]+|1\\.0)([^0-9]|$)" ((last .).imageTag | default (first .).Values.image.tag | toString) }}true{{ end }}
 {{- end }}
 
 {{/* Not empty if clients are sent to a gateway in their own zone. The value is missing after --reuse-values from a chart without it. */}}

@@ -18,7 +18,7 @@
 {{- range include "chancery.brokerRanges" . | fromJsonArray }}
   {{- if .external }}{{ $perNode = add1 $perNode }}{{ end }}
 {{- end -}}
-{{ dict "all" (include "chancery.publishedNodes" . | mul $perNode | add $fixed) "perNode" $perNode | toJson }}
+{{ dict "all" (include "chancery.publishedNodes" . | fromJsonArray | len | mul $perNode | add $fixed) "perNode" $perNode | toJson }}
 {{- end }}
 
 {{/*

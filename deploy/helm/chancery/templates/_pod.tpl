@@ -1,7 +1,7 @@
 {{/* A service's pod template. Takes the root context and the service. */}}
 {{- define "chancery.pod" -}}
 {{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
-{{- $seals := and ($v.recovery).enabled (eq $s.name "controller") }}
+{{- $seals := and ($v.recovery).enabled (eq $s.kind "controller") }}
 {{- $settings := include "chancery.settings" . | fromJson -}}
 metadata:
   labels: {{ merge (dict) $s.selector $s.labels | toJson }}
@@ -192,12 +192,12 @@ A reference such as ${env:DELAY} counts as an hour, since only the pod knows its
 
 {{/* The keys of Secrets that a service may read. */}}
 {{- define "chancery.secrets" -}}
-{{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
+{{- $s := last . }}{{ $ := dict }}{{ include "chancery.contextOf" (list $ (first .) $s) }}{{ $v := $.Values }}
 {{- $own := include "chancery.certificate" (list $ $s.command) | fromJson -}}
 - secret:
     name: {{ $own.secret }}
     items: [{key: {{ $own.keystore }}, path: service.pem}, {key: {{ $own.ca }}, path: ca.pem}]
-{{- if eq $s.name "gateway" }}
+{{- if eq $s.kind "gateway" }}
 {{- $listener := include "chancery.certificate" (list $ "listener") | fromJson }}
 - secret:
     name: {{ $listener.secret }}
@@ -209,11 +209,11 @@ A reference such as ${env:DELAY} counts as an hour, since only the pod knows its
     items: [{key: {{ $external.keystore }}, path: external.pem}]
 {{- end }}
 {{- end }}
-{{- if and $v.auth.enabled (eq $s.name "gateway") $v.console.enabled }}
+{{- if and $v.auth.enabled (eq $s.kind "gateway") $v.console.enabled }}
 - secret:
     name: {{ $v.auth.existingSecret }}
     items: [{key: console-secret, path: console-secret}]
-{{- else if and $v.auth.enabled (eq $s.name "controller") }}
+{{- else if and $v.auth.enabled (eq $s.kind "controller") }}
 - secret:
     name: {{ $v.auth.existingSecret }}
     items: [{key: scram-users, path: scram-users}]

@@ -9,7 +9,7 @@ owner's section, since the longest in any process's file applies.
 {{- $ := first . }}{{ $s := last . }}
 {{- $settings := include "chancery.ownSettings" . | fromJson }}
 {{- range $owner := include "chancery.services" $ | fromJson }}
-  {{- if and $owner.config (ne $owner.name $s.name) }}
+  {{- if and $owner.config (not $owner.pool) (ne $owner.kind $s.kind) }}
     {{- $shared := include "chancery.sharedSettings" (list $ $owner $s) | fromJson }}
     {{- if not $shared.obstacle }}
       {{- range $key, $value := $shared.settings }}{{ $_ := set $settings $key $value }}{{ end }}
@@ -35,7 +35,7 @@ Takes the root context, the owner and the other service.
   {{- $scope := get $scopes $key | default dict }}
   {{- if and $scope.setting (has $owner.command $scope.services) (not (include "chancery.guardsOwnPorts" $key)) }}
     {{- $differs := ne (get $theirs $key) (get $ours $key) }}
-    {{- if and $differs (hasKey ($s.config | default dict) $key) }}{{ $obstacle = printf "%s.config has its own %s" $s.name $key }}{{ end }}
+    {{- if and $differs (hasKey ($s.config | default dict) $key) }}{{ $obstacle = printf "%s.config has its own %s" $s.section $key }}{{ end }}
     {{- if hasKey $owner.config $key }}
       {{- $_ := set $shared $key (get $theirs $key) }}
       {{- if and $differs (or (has $s.command $scope.readBy) (has $scope.setting $named)) }}{{ $disagrees = true }}{{ end }}
@@ -43,7 +43,7 @@ Takes the root context, the owner and the other service.
     {{- end }}
   {{- end }}
 {{- end }}
-{{- $pair := printf "%s to %s" $owner.name $s.name }}
+{{- $pair := printf "%s to %s" $owner.kind $s.kind }}
 {{- if has $pair (list "storage to tiering" "tiering to storage") }}
   {{- $keys := keys $owner.config ($s.config | default dict) | join " " }}
   {{- if and (contains "log.remote.copy.lag." $keys) (regexMatch "log\\.(local\\.)?retention\\." $keys) }}
@@ -93,7 +93,7 @@ Takes the root context, the owner and the other service.
 {{- $sections := dict "controllerd" "controller" "storaged" "storage" "coordinatord" "coordinator" }}
 {{- $services := include "chancery.services" . | fromJson }}
 {{- range $s := $services }}
-  {{- range $key, $value := $s.config }}
+  {{- range $key, $value := $s.ownConfig }}
     {{- /* A listener's keys belong where the listeners do. */}}
     {{- $scope := get $scopes (hasPrefix "listener.name." $key | ternary "listeners" $key) }}
     {{- range $patterns }}
@@ -110,19 +110,19 @@ Takes the root context, the owner and the other service.
       {{- if not $isRepeated }}
         {{- $where := prepend $places "config" | join " or " }}
         {{- if $scope.isRetention }}
-{{ $key }} in {{ $s.name }}.config: It applies to the whole cluster if it is the longest, and otherwise nowhere. Move it to {{ $where }}.
+{{ $key }} in {{ $s.section }}.config: It applies to the whole cluster if it is the longest, and otherwise nowhere. Move it to {{ $where }}.
         {{- else if and (eq $s.name "gateway") (eq $key "num.partitions") }}
-{{ $key }} in {{ $s.name }}.config: It counts only for automatically created topics, and not at all if {{ $where }} has the key.
+{{ $key }} in {{ $s.section }}.config: It counts only for automatically created topics, and not at all if {{ $where }} has the key.
         {{- else }}
-{{ $key }} in {{ $s.name }}.config: It counts {{ if $scope.setting }}for the cluster {{ end }}only in {{ $where }}.
+{{ $key }} in {{ $s.section }}.config: It counts {{ if $scope.setting }}for the cluster {{ end }}only in {{ $where }}.
         {{- end }}
       {{- end }}
     {{- end }}
   {{- end }}
-  {{- range $other := $s.config | empty | ternary (dict) (omit $services $s.name) }}
+  {{- range $other := or $s.pool (empty $s.config) | empty | ternary (omit $services $s.name) (dict) }}
     {{- $shared := include "chancery.sharedSettings" (list $ $s $other) | fromJson }}
-    {{- with $shared.obstacle }}
-{{ keys $shared.settings | sortAlpha | join ", " }} in {{ $s.name }}.config: Not given to {{ $other.name }}, because {{ . }}.
+    {{- with and (not $other.pool) $shared.obstacle }}
+{{ keys $shared.settings | sortAlpha | join ", " }} in {{ $s.section }}.config: Not given to {{ $other.name }}, because {{ . }}.
   {{ include "chancery.withheldEffect" (list $ $other $shared.settings) }} Use config for one value everywhere.
     {{- end }}
   {{- end }}

@@ -1,6 +1,6 @@
 {{/* The chart's own settings for a service, as YAML. Takes the root context and the service. */}}
 {{- define "chancery.defaults" -}}
-{{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
+{{- $s := last . }}{{ $ := dict }}{{ include "chancery.contextOf" (list $ (first .) $s) }}{{ $v := $.Values }}
 {{- $ip := eq $v.network.ipFamily "IPv6" | ternary "[${env:POD_IP}]" "${env:POD_IP}" }}
 {{- $bind := $v.network.bindToPodIP | ternary $ip "" }}
 {{- $controller := printf "%s-controller" (include "chancery.name" $) }}
@@ -27,6 +27,9 @@ offsets.topic.replication.factor: {{ $replicas }}
 {{- if $s.disks }}
 node.id: ${env:POD_INDEX}
 {{- end }}
+{{- with $s.pool }}
+node.pool: {{ quote . }}
+{{- end }}
 {{- if $v.zones.enabled }}
 broker.rack: ${env:ZONE}
 {{- end }}
@@ -37,12 +40,12 @@ cluster.ssl.truststore.location: /etc/chancery/secrets/ca.pem
 {{- if $v.auth.enabled }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: {{ join ";" $v.auth.superUsers | quote }}
-{{- else if eq $s.name "gateway" }}
+{{- else if eq $s.kind "gateway" }}
   {{- /* A missing line would leave the cluster's authorizer on. */}}
 authorizer.class.name: ""
 {{- end }}
 
-{{- if eq $s.name "controller" }}
+{{- if eq $s.kind "controller" }}
 controller.quorum.voters: {{ join "," $voters }}
 controller.quorum.listener: "{{ $bind }}:9093"
 grpc.listeners: "{{ $bind }}:9090"
@@ -56,26 +59,28 @@ controller.quorum.bootstrap.servers: {{ join "," $servers }}
 {{- end }}
 
 {{- /* These register their address, so no DNS cache delays a restarted pod. */}}
-{{- if has $s.name (list "storage" "coordinator" "tiering" "mirroring") }}
+{{- if has $s.kind (list "storage" "coordinator" "tiering" "mirroring") }}
 grpc.listeners: "{{ $bind }}:9090"
 advertised.grpc.listeners: "{{ $ip }}:9090"
 {{- end }}
 
 {{- /* A subdirectory, because a volume's root may contain lost+found. */}}
-{{- if eq $s.name "storage" }}
+{{- if eq $s.kind "storage" }}
 log.dirs: {{ range $i, $disk := $s.disks }}{{ if $i }},{{ end }}/var/lib/chancery/{{ $disk }}/data{{ end }}
 {{- end }}
 
-{{- if eq $s.name "tiering" }}
+{{- if eq $s.kind "tiering" }}
 remote.log.storage.manager.class.name: s3
 {{- end }}
-{{- if and ($v.recovery).enabled (has $s.name (list "controller" "tiering")) }}
+{{- if and ($v.recovery).enabled (has $s.kind (list "controller" "tiering")) }}
 recovery.points.enable: true
 {{- end }}
-{{- if and ($v.recovery).enabled (eq $s.name "controller") }}
+{{- if and ($v.recovery).enabled (eq $s.kind "controller") }}
 recovery.points.key.file: /etc/chancery/recovery/keys
   {{- if ($v.recovery.restore).enabled }}
-recovery.restore.nodes: {{ $v.storage.replicas }}
+    {{- $nodes := 0 }}
+    {{- range include "chancery.servicesOf" (list $ "storage") | fromJsonArray }}{{ $nodes = add $nodes .replicas }}{{ end }}
+recovery.restore.nodes: {{ $nodes }}
 recovery.restore.at: {{ quote $v.recovery.restore.at }}
 remote.log.storage.manager.class.name: {{ get $v.tiering.config "remote.log.storage.manager.class.name" | default "s3" }}
     {{- range $key, $value := $v.tiering.config }}
@@ -93,7 +98,7 @@ rsm.config.cache.disk.path: /var/lib/chancery/cache
 rsm.config.cache.disk.bytes: {{ mul $s.cacheGiB 1073741824 }}
 {{- end }}
 
-{{- if eq $s.name "gateway" }}
+{{- if eq $s.kind "gateway" }}
   {{- $protocol := $v.auth.enabled | ternary "SASL_SSL" ($v.tls.enabled | ternary "SSL" "PLAINTEXT") }}
 connection.max.age.ms: 600000
 shutdown.delay.ms: 30000

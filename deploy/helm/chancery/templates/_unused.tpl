@@ -3,7 +3,7 @@
 {{- $v := .Values }}
 {{- $reasons := .Files.Get "files/unused-keys.yaml" | fromYaml }}
 {{- $configs := dict "config" $v.config }}
-{{- range include "chancery.services" . | fromJson }}{{ $_ := set $configs (print .name ".config") .config }}{{ end }}
+{{- range include "chancery.services" . | fromJson }}{{ $_ := set $configs (print .section ".config") .ownConfig }}{{ end }}
 {{- range $section, $config := $configs }}
   {{- range $key, $_ := $config }}
     {{- with get $reasons $key }}

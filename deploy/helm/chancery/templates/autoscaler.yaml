@@ -1,11 +1,13 @@
-{{- with .Values.gateway.autoscaling }}
-{{- if .enabled -}}
+{{- range $s := include "chancery.servicesOf" (list $ "gateway") | fromJsonArray }}
+{{- with $s.autoscaling }}
+{{- if .enabled }}
+---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
-{{ include "chancery.metadata" (list $ "gateway") }}
+{{ include "chancery.metadata" (list $ $s.name) }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ include "chancery.name" $ }}-gateway}
-  minReplicas: {{ $.Values.gateway.replicas }}
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $s.fullName }}}
+  minReplicas: {{ $s.replicas }}
   maxReplicas: {{ .maxReplicas }}
   metrics:
     - type: Resource
@@ -18,5 +20,6 @@ spec:
       stabilizationWindowSeconds: {{ .scaleDownSeconds }}
       policies:
         - {type: Pods, value: 1, periodSeconds: {{ .scaleDownSeconds }}}
+{{- end }}
 {{- end }}
 {{- end }}

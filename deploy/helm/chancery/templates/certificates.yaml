@@ -25,8 +25,15 @@ spec:
   ca: {secretName: {{ $name }}-ca}
 {{- $roles := list "listener" "admin" "monitor" }}
 {{- range include "chancery.services" . | fromJson }}{{ $roles = append $roles .command }}{{ end }}
-{{- if include "chancery.hasExternalCertificate" . }}{{ $roles = append $roles "external" }}{{ end }}
-{{- range $role := $roles }}
+{{- /* The gateways of all pools share their certificates. */}}
+{{- $hosts := list }}{{ $externalNames := list }}
+{{- range include "chancery.servicesOf" (list $ "gateway") | fromJsonArray }}
+  {{- $own := dict }}{{ include "chancery.contextOf" (list $own $ .) }}
+  {{- $hosts = append $hosts (include "chancery.host" $own) }}
+  {{- if .external.enabled }}{{ $externalNames = concat $externalNames (include "chancery.externalNames" $own | fromJsonArray) }}{{ end }}
+  {{- if include "chancery.hasExternalCertificate" $own }}{{ $roles = append $roles "external" }}{{ end }}
+{{- end }}
+{{- range $role := uniq $roles }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -38,17 +45,18 @@ spec:
   {{- if eq $role "listener" }}
   commonName: {{ $name }}
   dnsNames:
-    - {{ $name }}
-    - {{ $name }}.{{ $.Release.Namespace }}.svc
-    - {{ include "chancery.host" $ }}
-    {{- if $.Values.gateway.external.enabled }}
-    {{- include "chancery.externalNames" $ | fromJsonArray | toYaml | nindent 4 }}
+    {{- range $hosts }}
+    {{- $service := splitList "." . | first }}
+    - {{ $service }}
+    - {{ $service }}.{{ $.Release.Namespace }}.svc
+    - {{ . }}
     {{- end }}
+    {{- with $externalNames }}{{ toYaml . | nindent 4 }}{{ end }}
   usages: [digital signature, server auth]
   issuerRef: {{ $.Values.tls.listenerIssuerRef | default (dict "name" (print $name "-ca")) | toJson }}
   {{- else if eq $role "external" }}
   {{- /* A public issuer refuses names inside the cluster. */}}
-  dnsNames: {{ include "chancery.externalNames" $ }}
+  dnsNames: {{ toJson $externalNames }}
   usages: [digital signature, server auth]
   issuerRef: {{ toJson $.Values.tls.externalIssuerRef }}
   {{- else }}

@@ -9,11 +9,11 @@
 
 {{- $known := printf "^(%s)$" (.Files.Lines "files/config-keys.txt" | rest | compact | join "|" | replace "." "\\." | replace "*" "\\S+") }}
 {{- range $s := $services }}
-  {{- range $key, $value := merge (dict) $s.config $v.config }}
+  {{- range $key, $value := merge (dict) ($s.ownConfig | default dict) $v.config }}
     {{- if not (regexMatch $known $key) }}
       {{- $advice := "the chart's files/config-keys.txt lists the valid ones" }}
       {{- with include "chancery.nearestKey" (list $ $key) }}{{ $advice = printf "did you mean %s?" . }}{{ end }}
-      {{- fail (printf "%sconfig: unknown key %s; %s" (hasKey $v.config $key | ternary "" (print $s.name ".")) $key $advice) }}
+      {{- fail (printf "%sconfig: unknown key %s; %s" (hasKey $v.config $key | ternary "" (print $s.section ".")) $key $advice) }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -26,7 +26,7 @@
   {{- $settings := include "chancery.settings" (list $ $s) | fromJson }}
   {{- $hasCertificate := get $settings "cluster.ssl.keystore.location" }}
   {{- $isAsked := eq (get $settings "cluster.ssl.mode") "plaintext" }}
-  {{- $isOld := regexMatch "^v?(0\\.[0-9]+|1\\.0)([^0-9]|$)" ($s.imageTag | default $v.image.tag | toString) }}
+  {{- $isOld := include "chancery.hasOldImage" (list $ $s) }}
   {{- if and $isAsked $hasCertificate }}
     {{- fail "cluster.ssl.mode: plaintext would leave the services' certificates unused; remove it, or turn tls.enabled off" }}
   {{- else if and $isAsked $isOld }}
@@ -49,8 +49,6 @@
     {{- fail "tenants.enabled requires auth.enabled" }}
   {{- else if and .list (not .enabled) }}
     {{- fail "tenants.list requires tenants.enabled" }}
-  {{- else if and .enabled $v.gateway.external.enabled (has (int $v.gateway.external.port) (list 9095 9683)) }}
-    {{- fail "gateway.external.port is one that the tenants have on that Service; choose another" }}
   {{- end }}
   {{- $names := list }}
   {{- range .list }}
@@ -58,19 +56,25 @@
     {{- $names = append $names .name }}
   {{- end }}
 {{- end }}
-{{- with $v.gateway.external }}
-  {{- if and .enabled (not .host) }}
-    {{- fail "gateway.external.enabled requires gateway.external.host, the DNS name of the load balancer" }}
-  {{- else if and .enabled (not $v.auth.enabled) (not .allowAnonymous) }}
-    {{- fail "gateway.external would give all permissions to anyone who reaches it; set auth.enabled or gateway.external.allowAnonymous" }}
-  {{- else if and .enabled (eq (int .port) 9681) (include "chancery.registryScheme" $) }}
-    {{- fail "gateway.external.port is 9681, which the schema registry has on that Service; choose another" }}
+{{- include "chancery.checkPools" . }}
+{{- range $gateway := include "chancery.servicesOf" (list $ "gateway") | fromJsonArray }}
+  {{- $own := dict }}{{ include "chancery.contextOf" (list $own $ $gateway) }}{{ $ := $own }}
+  {{- with $.Values.gateway.external }}
+    {{- if and .enabled (not .host) }}
+      {{- fail (print $.Where "gateway.external.enabled requires gateway.external.host, the DNS name of the load balancer") }}
+    {{- else if and .enabled (not $v.auth.enabled) (not .allowAnonymous) }}
+      {{- fail (print $.Where "gateway.external would give all permissions to anyone who reaches it; set auth.enabled or gateway.external.allowAnonymous") }}
+    {{- else if and .enabled (eq (int .port) 9681) (include "chancery.registryScheme" $) }}
+      {{- fail (print $.Where "gateway.external.port is 9681, which the schema registry has on that Service; choose another") }}
+    {{- else if and .enabled ($v.tenants).enabled (has (int .port) (list 9095 9683)) }}
+      {{- fail (print $.Where "gateway.external.port is one that the tenants have on that Service; choose another") }}
+    {{- end }}
   {{- end }}
-{{- end }}
-{{- include "chancery.checkBrokers" . }}
-{{- with $v.gateway }}
-  {{- if and .autoscaling.enabled (or (not ((.resources).requests).cpu) (gt (int .replicas) (int .autoscaling.maxReplicas))) }}
-    {{- fail "gateway.autoscaling requires gateway.resources.requests.cpu, and maxReplicas of at least gateway.replicas" }}
+  {{- include "chancery.checkBrokers" $ }}
+  {{- with $.Values.gateway }}
+    {{- if and .autoscaling.enabled (or (not ((.resources).requests).cpu) (gt (int .replicas) (int .autoscaling.maxReplicas))) }}
+      {{- fail (print $.Where "gateway.autoscaling requires gateway.resources.requests.cpu, and maxReplicas of at least gateway.replicas") }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- with $services.tiering }}

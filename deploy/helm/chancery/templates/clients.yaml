@@ -1,7 +1,10 @@
-{{- $gateway := (include "chancery.services" . | fromJson).gateway -}}
+{{- range $gateway := include "chancery.servicesOf" (list $ "gateway") | fromJsonArray }}
+{{- $own := dict }}{{ include "chancery.contextOf" (list $own $ $gateway) }}
+{{- with $ := $own }}
+---
 apiVersion: v1
 kind: Service
-{{ include "chancery.metadata" (list $ "") }}
+{{ include "chancery.metadata" (list $ (and .Pool (print "pool-" .Pool))) }}
 {{- $version := .Capabilities.KubeVersion.Version }}
 {{- $local := include "chancery.keepsClientsInZone" . }}
 {{- if and $local (semverCompare "<1.31-0" $version) }}
@@ -32,7 +35,7 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-{{ include "chancery.metadata" (list $ "external") }}
+{{ include "chancery.metadata" (list $ (list "external" $.Pool | compact | join "-")) }}
   annotations: {{ toJson .annotations }}
 spec:
   {{- if ne (toString .serviceType) "ClusterIP" }}
@@ -57,6 +60,8 @@ spec:
     {{- end }}
     {{- end }}
     {{- include "chancery.brokerServicePorts" (list $ true) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.console.ingress }}

@@ -7,10 +7,11 @@
   {{- $monitors = append $monitors (dict "namespaceSelector" (dict "matchLabels" $namespace)) }}
 {{- end }}
 {{- range $s := include "chancery.services" . | fromJson }}
+{{- $own := dict }}{{ include "chancery.contextOf" (list $own $ $s) }}{{ $ := $own }}
 {{- $peersByPort := dict "9644" $monitors }}
 {{- $listenersByPort := dict }}
 {{- $siblings := list (dict "podSelector" (dict "matchLabels" $s.selector)) }}
-{{- if eq $s.name "gateway" }}
+{{- if eq $s.kind "gateway" }}
   {{- /* Gateways check their advertised addresses, and run the commands of kubectl exec. */}}
   {{- $resize := list (dict "podSelector" (dict "matchLabels" (include "chancery.jobSelector" (list $ "resize") | fromYaml))) }}
   {{- $clients := concat $siblings $resize ($policy.clients | default list) }}
@@ -36,7 +37,7 @@
 {{- else }}
   {{- $_ := set $peersByPort "9090" $release }}
 {{- end }}
-{{- if eq $s.name "controller" }}
+{{- if eq $s.kind "controller" }}
   {{- $_ := set $peersByPort "9093" $siblings }}
 {{- end }}
 ---
@@ -58,11 +59,11 @@ spec:
   egress:
     - ports: [{port: 9090}, {port: 9093}]
       to: {{ toJson $release }}
-    {{- if eq $s.name "gateway" }}
+    {{- if eq $s.kind "gateway" }}
     - ports: [{port: 9092}, {port: 9094}{{ if $s.ports.schemas }}, {port: 9681}{{ end }}{{ if $s.ports.tenants }}, {port: 9095}, {port: 9096}{{ end }}
       {{- include "chancery.brokerPolicyPorts" (concat (list $) (values $listenersByPort)) }}]
       to: {{ toJson $siblings }}
-    {{- else if eq $s.name "mirroring" }}
+    {{- else if eq $s.kind "mirroring" }}
     - ports: [{port: 9092}{{ include "chancery.brokerPolicyPorts" (list $ "INTERNAL") }}]
       to: {{ toJson $release }}
     {{- end }}

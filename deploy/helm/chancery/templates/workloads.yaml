@@ -15,6 +15,9 @@ spec:
   template: {{- include "chancery.pod" (list $ $s) | nindent 4 }}
   {{- if $s.disks }}
   serviceName: {{ $s.fullName }}
+  {{- with $s.firstId }}
+  ordinals: {start: {{ . }}}
+  {{- end }}
   {{- /* OrderedReady would wait for the first pod, which waits for the others. updateguard.yaml keeps updates safe. */}}
   podManagementPolicy: Parallel
   volumeClaimTemplates:
