@@ -84,8 +84,8 @@ type Manager struct {
 	outages   map[kafka.TopicIDPartition]outage
 	balancing balancing
 	handOvers handOvers
-	// demoted has the nodes that are demoted, or have yet to get their leaderships back. After a failover the periodic balancing does that.
-	demoted    map[int32]bool
+	// undemoted has the nodes that have yet to get their leaderships back. After a failover the periodic balancing does that.
+	undemoted  map[int32]bool
 	notices    notices
 	removals   removals
 	membership membership
@@ -138,7 +138,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.outages = map[kafka.TopicIDPartition]outage{}
 	m.electionsWait = true
 	m.handOvers = handOvers{}
-	m.demoted = map[int32]bool{}
+	m.undemoted = map[int32]bool{}
 	m.unopened = unopened{}
 	m.minISRChanged = image.Offset()
 	m.notices = resumeNotices(image, now)

@@ -22,6 +22,9 @@ func (m *Manager) demotionRecords(c *balance.Change) (records []metarecord.Recor
 		records = append(records, nodeRecord(balance.DemotedPrefix, node, new("")))
 	}
 	for _, node := range c.Undemote {
+		if metadata.IsDemoted(m.image, node) {
+			m.undemoted[node] = true // It has no effect while the mark is there.
+		}
 		records = append(records, nodeRecord(balance.DemotedPrefix, node, nil))
 	}
 	return records, nil
@@ -31,9 +34,8 @@ func (m *Manager) demotionRecords(c *balance.Change) (records []metarecord.Recor
 func (m *Manager) followDemotion(node int32) []metarecord.Record {
 	switch {
 	case metadata.IsDemoted(m.image, node):
-		m.demoted[node] = true
 		return m.leaveDemotedNode(node)
-	case m.demoted[node] && m.isActive(node):
+	case m.undemoted[node] && m.isActive(node):
 		return m.returnToUndemotedNode(node)
 	}
 	return nil
@@ -55,14 +57,14 @@ func (m *Manager) leaveDemotedNode(node int32) (records []metarecord.Record) {
 // returnToUndemotedNode gives a node the partitions that prefer it. It is called until the node leads all of them, except those for
 // which it is in trouble.
 func (m *Manager) returnToUndemotedNode(node int32) (records []metarecord.Record) {
-	delete(m.demoted, node)
+	delete(m.undemoted, node)
 	isOwed := func(p *metadata.Partition) bool { return p.Replicas[0] == node && p.Leader != node && !leaderless(p) }
 	m.partitionsWhere(isOwed, func(t *metadata.Topic, partition int32) {
 		c := m.activeChange(t, partition)
 		if m.isInTrouble(c.key(), c.was, node) {
 			return
 		}
-		m.demoted[node] = true
+		m.undemoted[node] = true
 		if slices.Contains(c.isr, node) && len(records)+len(m.notices) < maxElections {
 			c.election = electPreferred
 			records = appendRecord(records, c.decide())

@@ -57,9 +57,18 @@ func TestADemotedNodeGetsNoLeadershipUntilThatIsUndone(t *testing.T) {
 	w.finishHandovers()
 	w.wantPartition("t", 0, 1, []int32{1, 3}, nil)
 	w.beat(1, nil)
-	if len(w.m.demoted) > 0 {
-		t.Errorf("got %v, want nothing more to be owed", w.m.demoted)
+	if len(w.m.undemoted) > 0 {
+		t.Errorf("got %v, want nothing more to be owed", w.m.undemoted)
 	}
+}
+
+func TestLeadershipsReturnBeforeTheControllerHasSeenTheNodeDemoted(t *testing.T) {
+	w := worldWithDemotedNode(t)
+	clear(w.m.undemoted) // So it is after a failover.
+	w.mustChangeBalancer(balance.Change{Undemote: []int32{1}})
+	w.beat(1, nil)
+	w.finishHandovers()
+	w.wantPartition("t", 0, 1, []int32{1, 2, 3}, nil)
 }
 
 func TestADemotedNodeLeadsWhereNoOtherCan(t *testing.T) {
