@@ -94,14 +94,16 @@ func (f *Facts) causeAtNode(d Delay) *report.Saturation {
 	slowOnNode := d.Kind == NodeReads || d.Slow.Leader+d.Slow.Followers >= noticeableSeconds
 	slowNode, isBehindSlowNode := f.slowNodeBehind(d)
 	switch {
+	case isBehindSlowNode && slowNode != d.Node: // However busy the leader is, the time goes to its follower.
+		_, evidence = f.node(slowNode)
+		return saturation(report.SlowNode, nodeName(slowNode), evidence...)
 	case node.BusyRatio >= report.SaturatedRatio:
 		return saturation(report.StorageCPU, name, evidence...)
 	case node.DiskBusyRatio >= report.SaturatedRatio && slowOnNode:
 		// This precedes the followers, because with flush.messages their stage includes the leader's own sync.
 		return saturation(report.StorageDisk, name, evidence...)
 	case isBehindSlowNode:
-		_, evidence = f.node(slowNode)
-		return saturation(report.SlowNode, nodeName(slowNode), evidence...)
+		return saturation(report.SlowNode, name, evidence...)
 	case f.isDueToDistance(d) && d.Slow.Leader < noticeableSeconds:
 		return nil
 	case d.awaitsFollowers():

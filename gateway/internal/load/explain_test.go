@@ -46,3 +46,14 @@ func TestWaitsForOneNodeAreNoOverload(t *testing.T) {
 		}
 	}
 }
+
+func TestABusyLeaderIsNotBlamedForItsSlowFollower(t *testing.T) {
+	waits := []report.AckWait{{Leader: 1, Follower: 3, Appends: 100, SlowSeconds: 30}}
+	causes := Explain(Facts{
+		Delays: []Delay{{Kind: Appends, Node: 1, Slow: Stages{Total: 0.3, Followers: 0.29}}},
+		Nodes:  []report.InstanceLoad{{ID: 1, CPU: report.CPU{BusyRatio: 1}, AckWaits: waits}},
+	})
+	if len(causes) != 1 || causes[0].Instance != "node 3" {
+		t.Errorf("got %+v, want only node 3", causes)
+	}
+}

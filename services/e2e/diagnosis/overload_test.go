@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -148,7 +149,7 @@ func TestOverloadOfADisk(t *testing.T) {
 	}
 }
 
-func TestOverloadOfFollowers(t *testing.T) {
+func TestOverloadIsToldFromASlowNode(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{Storage: 2})
 	s.heavy.CreateTopic("load", 1, 2)
 	topics, err := s.heavy.AdminClient.ListTopics(t.Context(), "load")
@@ -156,7 +157,33 @@ func TestOverloadOfFollowers(t *testing.T) {
 	replicas := topics["load"].Partitions[0].Replicas
 	s.slowDownWrites(replicas[1])
 	s.heavy.keepProducing(8, 100<<10)
-	s.expect(fmt.Sprint("the replication from node ", replicas[0]), fmt.Sprint("longest for node ", replicas[1]), "Add storage nodes")
+	cause := fmt.Sprint("waiting for node ", replicas[1], ", which is much slower")
+	s.await(cause, s.output("chancery quotas status"))
+	text := s.output("chancery diagnose")()
+	if !regexp.MustCompile(`(?s)\[slow-node\].*`+cause+`.*round trip.*Stop or drain`).MatchString(text) || strings.Contains(text, "[overload]") {
+		t.Errorf("got:\n%s\nwant the follower to be named, and no overload", text)
+	}
+}
+
+func TestOverloadIsToldFromDistance(t *testing.T) {
+	s := startShared(t, testkit.PlaygroundOptions{Storage: 2})
+	for _, node := range []string{"storage-1", "storage-2"} {
+		link := testkit.StartLink(t, s.Process(node).Addresses["grpc"])
+		link.SetRoundTrip(250 * time.Millisecond)
+		s.RestartWith(node, "advertised.grpc.listeners="+link.Address)
+	}
+	s.heavy.CreateTopic("load", 1, 2)
+	client := s.heavy.NewClient()
+	// Each write takes two round trips or more, so these outlast the time after which a delay is reported.
+	for range 100 {
+		s.Must(client.ProduceSync(t.Context(), &kgo.Record{Topic: "load"}).FirstErr())
+	}
+	s.heavy.keepProducing(1, 1)
+	if text := s.output("chancery nodes slow-replicas -o wide; chancery diagnose")(); regexp.MustCompile(`\[(overload|slow-\w+)\]`).MatchString(text) {
+		t.Errorf("got:\n%s\nwant no fault", text)
+	} else {
+		t.Log(text)
+	}
 }
 
 func TestOverloadOfTheObjectStore(t *testing.T) {
