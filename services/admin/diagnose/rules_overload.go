@@ -41,6 +41,9 @@ func remedyFor(resource report.Resource) remedy {
 	case report.Followers:
 		return remedy{"Followers cannot keep up", "the replication from %s", node,
 			"Add storage nodes, or give the followers faster disks and networks. More gateways will not help.", "nodes slow-replicas"}
+	case report.SlowNode:
+		return remedy{"One node delays the others", "%s", node,
+			"Stop or drain it, and check its host's CPU, memory, disks and network. More nodes will not help.", "nodes slow-replicas"}
 	case report.TieringCPU:
 		return remedy{"Tiering instances are short of CPU", "the CPU of %s", "a tiering instance",
 			"Add tiering instances, or give them more CPU. More gateways will not help.", "topics hot"}
@@ -59,7 +62,7 @@ func resourceText(s report.Saturation) string {
 // DescribeSaturation names a saturated resource and its heaviest tenant.
 func DescribeSaturation(s report.Saturation) string {
 	if s.Resource == report.SlowNode {
-		return slowNodeCause(cmp.Or(plain(s.Instance), "a storage node"))
+		return slowNodeCause(resourceText(s))
 	}
 	text := "Clients are waiting for " + resourceText(s) + ", which is saturated."
 	switch {

@@ -16,10 +16,10 @@ func slowNodeCause(node string) string {
 
 // slowNodeFinding takes a name such as "node 3".
 func slowNodeFinding(node string) Finding {
+	r := remedyFor(report.SlowNode)
 	return Finding{
-		Severity: Warning, Check: "slow-node", Summary: "One node delays the others", Runbook: "slow-node", Cause: slowNodeCause(node),
-		Next:     "Stop or drain it, and check its host's CPU, memory, disks and network. More nodes will not help.",
-		Commands: []string{"chancery nodes slow-replicas"},
+		Severity: Warning, Check: "slow-node", Summary: r.summary, Runbook: "slow-node",
+		Cause: slowNodeCause(node), Next: r.next, Commands: []string{"chancery " + r.command},
 	}
 }
 
@@ -49,7 +49,7 @@ func checkAckWaits(f *facts, c *findings) {
 // addSlowNode adds what the gateways have measured to the finding of checkAckWaits. A tenant has only this, without the node's name.
 func addSlowNode(f *facts, c *findings, s report.Saturation) {
 	if s.Instance == "" {
-		finding := slowNodeFinding("a storage node")
+		finding := slowNodeFinding(resourceText(s))
 		finding.Next = "Tell the operator of the cluster."
 		finding.Commands = nil
 		c.add(finding, "", "your clients have been waiting for %s", durationText(s.Seconds))

@@ -211,7 +211,7 @@ func (s *supervisor) remove(name string) error {
 	}
 	takesOver := func(other *child) bool { return other != c && other.info().State == Running }
 	// Another pool may lose its last gateway, since that is how it ends.
-	if isGateway && c.plan.pool == nodepool.Default && !slices.ContainsFunc(s.gateways(nodepool.Default), takesOver) {
+	if isGateway && c.plan.pool == nodepool.Default && !slices.ContainsFunc(s.defaultGateways(), takesOver) {
 		return fmt.Errorf("no other gateway runs that could take the clients of %s; first run 'chancery playground add gateway'", name)
 	}
 	if err := c.endSoon(); err != nil {

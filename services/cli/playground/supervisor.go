@@ -122,7 +122,7 @@ func newSupervisor(c Config, logger *slog.Logger) (*supervisor, error) {
 		}
 		s.children = append(s.children, child)
 	}
-	if len(s.gateways(nodepool.Default)) == 0 {
+	if len(s.defaultGateways()) == 0 {
 		return nil, fmt.Errorf("--gateways %d: those gateways were removed from %s; start it with the number that it had", c.Gateways, c.Dir)
 	}
 	return s, nil
@@ -135,13 +135,13 @@ func (s *supervisor) all() []*child {
 	return s.children
 }
 
-func (s *supervisor) gateways(pool nodepool.Name) []*child {
-	return slices.DeleteFunc(slices.Clone(s.all()), func(c *child) bool { return c.plan.service != serviceGateway || c.plan.pool != pool })
+func (s *supervisor) defaultGateways() []*child {
+	return slices.DeleteFunc(slices.Clone(s.all()), func(c *child) bool { return c.plan.service != serviceGateway || c.plan.pool != nodepool.Default })
 }
 
 // addresses returns one kind of address of each gateway of the default pool. Those lead a tenant to its own.
 func (s *supervisor) addresses(key string) (all []string) {
-	for _, c := range s.gateways(nodepool.Default) {
+	for _, c := range s.defaultGateways() {
 		all = append(all, c.plan.addresses[key])
 	}
 	return all
@@ -191,7 +191,7 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 // frontEndLine says where the first gateway serves the console or the schema registry; it is empty if that has none. The gateway
 // chooses the port, and a route of its admin port leads there.
 func (s *supervisor) frontEndLine(ctx context.Context, what, route string) string {
-	if got, _ := s.gateways(nodepool.Default)[0].get(ctx, route); got.status == http.StatusFound {
+	if got, _ := s.defaultGateways()[0].get(ctx, route); got.status == http.StatusFound {
 		return "The " + what + " is at " + got.location + "\n"
 	}
 	return ""

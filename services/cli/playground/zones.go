@@ -3,8 +3,6 @@ package playground
 import (
 	"fmt"
 	"strings"
-
-	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // maxZones is the number of letters that zones are named with.
@@ -45,7 +43,7 @@ func (s *supervisor) zoneLines() string {
 	var lines strings.Builder
 	for i := range s.config.Zones {
 		var addresses []string
-		for _, c := range s.gateways(nodepool.Default) {
+		for _, c := range s.defaultGateways() {
 			if address, ok := c.plan.addresses[AddressKafkaZone]; ok && c.plan.zone == Zone(i) {
 				addresses = append(addresses, address)
 			}
