@@ -119,6 +119,9 @@ func (s *Server) admitGroup(ctx context.Context, number int32, command group.Com
 		return func() {}, nil
 	}
 	id := group.MayCreate(command)
+	if group.IsMirrored(command) && s.image.Load().Mirrors().Tenant(tenant.PrefixOf(id)).IsCopied() {
+		return func() {}, nil // The tenant's source has admitted it.
+	}
 	err := s.tenantGroups.admit(ctx, id, func() error {
 		_, err := s.groups.Do(ctx, number, &group.DescribeGroups{})
 		return err

@@ -46,6 +46,7 @@ func (m *Manager) Handle(req kmsg.Request, caller Caller) (Decision, bool) {
 		meter:  m.meterOf(req, caller),
 	}
 	d, known := m.decide(req, caller, from)
+	d = m.limitToServed(req, d)
 	d = m.limitWrites(req, d)
 	d.Mutations = from.meter.Finish(d.Reply)
 	return d, known

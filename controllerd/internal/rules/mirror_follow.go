@@ -58,26 +58,40 @@ func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.R
 	return m.updateMirror(q, m.editMirror(t), c)
 }
 
+// linkOfChange returns the link that a change names or tries.
+func (m *mirrorRules) linkOfChange(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
+	if q.triesLink(c) {
+		return c.Link, nil
+	}
+	if slices.Contains(q.links[c.LinkName], mirror.DeleteLink) {
+		return nil, errcode.InvalidRequest.Errorf("The same request deletes link %s.", c.LinkName)
+	}
+	return m.mirrorLink(c.LinkName)
+}
+
+func checkSourceID(c *mirror.Change) error {
+	if _, err := uuid.Parse(c.SourceID); err != nil && c.SourceID != "" {
+		return errcode.InvalidRequest.Errorf("%.40q is not a topic id.", c.SourceID)
+	}
+	return nil
+}
+
 // linkOfTopic returns the link of a change that makes a topic a mirror, if the topic can be one of that link's.
 func (m *mirrorRules) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
-	link, err := m.mirrorLink(c.LinkName)
-	if q.triesLink(c) {
-		link = c.Link
-		err = nil
-	}
-	if err != nil {
+	link, err := m.linkOfChange(q, c)
+	if err := cmp.Or(err, checkSourceID(c)); err != nil {
 		return nil, err
 	}
-	if _, err := uuid.Parse(c.SourceID); err != nil && c.SourceID != "" {
-		return nil, errcode.InvalidRequest.Errorf("%.40q is not a topic id.", c.SourceID)
-	}
+	whole := link.TenantOf(c.Topic)
+	q.granted.ExpectsTenants = whole != "" && q.triesLink(c) && m.image.Tenants().Get(whole) == nil
 	switch name := link.Prefix.Cut(c.Topic); {
-	case slices.Contains(q.links[link.Name], mirror.DeleteLink):
-		return nil, errcode.InvalidRequest.Errorf("The same request deletes link %s.", link.Name)
+	case q.granted.ExpectsTenants || m.image.Mirrors().Tenant(whole).IsCopiedBy(link.Name):
+	case whole != "":
+		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' belongs to a tenant that link %s does not copy.", name, link.Name)
 	case !link.Prefix.Owns(c.Topic):
 		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is outside tenant %s, into which link %s leads.", c.Topic, link.Tenant, link.Name)
 	case tenant.PrefixOf(name) != "": // A link from the cluster to itself would otherwise mirror its own mirrors without end.
-		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is named like a tenant's. Mirror it with a link that logs in to that tenant.", name)
+		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is named like a tenant's. Copy the whole tenant, with --tenants.", name)
 	case internaltopic.IsReserved(name):
 		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be mirrored.", name)
 	}
@@ -91,13 +105,20 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 	if err := checkListedPartitions(c, int(c.PartitionCount)); err != nil {
 		return nil, err
 	}
+	if err := checkServedHere(m.image, c.Topic); err != nil && link.TenantOf(c.Topic) == "" {
+		return nil, err
+	}
 	// The source's configs come first. If the link's tiering does not go with compaction, the topic must stay compacted.
 	valid := func(configs map[string]string) error { return m.node().CheckTopic(configs, nil) }
 	followed := withAccepted(nil, c.Configs, valid)
 	configs := withAccepted(followed, link.Configs, valid)
 	state := &mirror.Topic{
 		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
-		BeganMs: m.now.UnixMilli(), Partitions: map[int32]mirror.Partition{},
+		BeganMs: m.now.UnixMilli(), WithTenant: link.TenantOf(c.Topic) != "", Partitions: map[int32]mirror.Partition{},
+	}
+	if whole := m.image.Mirrors().Tenant(link.TenantOf(c.Topic)); whole.Is(mirror.Promoting) {
+		state.State = mirror.Promoting
+		state.Hold = whole.Hold
 	}
 	fitting := m.mirrorReplicas(c, configs)
 	replicas := cmp.Or(int(link.ReplicationFactor), fitting)

@@ -7,10 +7,13 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/access/naming"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -58,6 +61,11 @@ func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
 		}
 		link.Prefix = t.Prefix
 	}
+	if link.CopiesTenants() && (old == nil || !old.CopiesTenants()) {
+		if err := clustersettings.Require(m.image, clustersettings.TenantLinks); err != nil {
+			return err
+		}
+	}
 	if nodes := len(m.image.Brokers()); int(link.ReplicationFactor) > nodes {
 		return errcode.InvalidReplicationFactor.Errorf("The link asks for %d replicas, but the cluster has %d storage node(s).", link.ReplicationFactor, nodes)
 	}
@@ -92,20 +100,36 @@ func (m *mirrorRules) alterLink(link mirror.Link) ([]metarecord.Record, error) {
 	if err := m.completeLink(&link, old); err != nil {
 		return nil, err
 	}
-	// Excluding a topic that was deleted here, and selecting it again, is the way to mirror it once more.
+	if copied := m.copiedTenants(link.Name); len(copied) > 0 && !link.CopiesTenants() {
+		return nil, errcode.PolicyViolation.Errorf("Link %s copies %d tenant(s), such as %s, and needs its --tenants for as long.", link.Name, len(copied), copied[0])
+	}
+	// Excluding a topic or a tenant that was deleted here, and selecting it again, is the way to mirror it once more.
 	records := m.storeLink(&link)
 	ledger := mirror.CreatedResource(link.Name)
 	selects := selector(&link)
 	for _, key := range slices.Sorted(maps.Keys(m.image.Config(metadata.ResourceMirror, ledger))) {
-		if topic, deleted := strings.CutPrefix(key, mirror.DeletedPrefix); deleted && !selects(topic) {
+		topic, isDeleted := strings.CutPrefix(key, mirror.DeletedPrefix)
+		name, isTenant := mirror.ParseDeletedTenantKey(key)
+		if isTenant && !link.Tenants.Selects(name) || !isTenant && isDeleted && !selects(topic) {
 			records = append(records, mirrorRecord(ledger, key, nil))
 		}
 	}
 	return records, nil
 }
 
+// copiedTenants returns the names of the tenants that follow a link, in order.
+func (m *mirrorRules) copiedTenants(link string) []string {
+	return lists.Pick(m.image.Tenants().All(), func(t *tenant.Tenant) (string, bool) {
+		return t.Name, m.image.Mirrors().Tenant(t.Prefix).IsCopiedBy(link)
+	})
+}
+
 // deleteLink leaves the ACLs and quotas that the link has created, since the promoted topics' clients need them.
 func (m *mirrorRules) deleteLink(name string) ([]metarecord.Record, error) {
+	if copied := m.copiedTenants(name); len(copied) > 0 {
+		return nil, errcode.PolicyViolation.Errorf("Link %s copies %d tenant(s), such as %s. Promote them or fail over; or exclude them "+
+			"from the link and delete them.", name, len(copied), copied[0])
+	}
 	var mirrors []string
 	var gone []uuid.UUID
 	for id, state := range m.image.Mirrors().Topics() {
@@ -172,6 +196,9 @@ func (m *mirrorRules) checkNotMirroredAgain(t *metadata.Topic) error {
 			return nil
 		}
 	}
+	if m.image.Mirrors().Tenant(tenant.PrefixOf(t.Name)).IsCopiedBy(state.Link) {
+		return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again, with its tenant. Delete it at the source first.", state.Link, t.Name)
+	}
 	return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again. Exclude the topic from the link first.",
 		state.Link, t.Name)
 }
@@ -194,6 +221,9 @@ func (m *mirrorRules) wasDeletedHere(link *mirror.Link, c *mirror.Change) bool {
 
 func (m *mirrorRules) linkSelects(name, topic string) bool {
 	link := m.image.Mirrors().Link(name)
+	if link != nil && link.TenantOf(topic) != "" {
+		return m.image.Mirrors().Tenant(link.TenantOf(topic)).IsCopiedBy(name)
+	}
 	return link != nil && link.Prefix.Owns(topic) && selector(link)(link.Prefix.Cut(topic))
 }
 

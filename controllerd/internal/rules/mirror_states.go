@@ -114,8 +114,8 @@ func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]m
 	if c.Restore != nil {
 		return nil, nil // The restore has ended, and the topic has its earlier state again.
 	}
-	if slices.Contains([]mirror.Action{mirror.Promote, mirror.FailOver, mirror.Reverse}, c.Action) && metadata.RestoreStage(m.image).IsPending() {
-		return nil, errcode.PolicyViolation.Errorf("No link runs until the restore of this cluster is confirmed with 'chancery recovery confirm'.")
+	if err := cmp.Or(m.checkConfirmed(c.Action), e.checkApart(c.Action)); err != nil {
+		return nil, err
 	}
 	if recreate {
 		return e.recreate(q)
@@ -140,7 +140,11 @@ func (e *mirrorEdit) apply(q *mirrorRequest, c *mirror.Change) error {
 		e.unfence()
 		return nil
 	case mirror.Reverse:
-		return e.reverse(q, c)
+		link, err := e.m.linkOfTopic(q, c)
+		if err != nil {
+			return err
+		}
+		return e.reverse(link, c)
 	case mirror.ConfirmCut:
 		e.confirmCuts(c)
 		return nil
@@ -400,9 +404,8 @@ func (e *mirrorEdit) unfence() {
 	}
 }
 
-func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
-	link, err := e.m.linkOfTopic(q, c)
-	switch {
+func (e *mirrorEdit) reverse(link *mirror.Link, c *mirror.Change) error {
+	switch err := checkSourceID(c); {
 	case err != nil:
 		return err
 	case e.state.IsMirror() && e.state.Link == link.Name:
@@ -436,6 +439,7 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 	e.state.BeganMs = e.state.SinceMs
 	e.state.Link = link.Name
 	e.state.SourceID = c.SourceID
+	e.state.WithTenant = link.TenantOf(e.topic.Name) != ""
 	e.state.Fence = false
 	e.state.Failover = false
 	return nil

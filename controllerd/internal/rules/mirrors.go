@@ -3,18 +3,23 @@ package rules
 import (
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/controllerd/internal/tenants"
+	"chancery.example/chancery.git/services/access/tenantcopy"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
@@ -50,6 +55,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	checkPolicies(from request, name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
 	checkConfigChange(from request, topic *metadata.Topic, before, after map[string]string, marks configdef.DefaultMarks) error
 	checkDeletable(*metadata.Topic) error
+	tenants() *tenants.Rules
 }
 
 func (m *Manager) mirrors() *mirrorRules {
@@ -67,28 +73,56 @@ type mirrorRequest struct {
 	topics   map[string]int
 	links    map[string][]mirror.Action
 	newLinks int
+	// tenants counts the changes about each whole tenant, and outcomes has the answers to those that follow.
+	tenants  map[tenant.Prefix]int
+	outcomes map[tenant.Prefix]mirror.TenantOutcome
+	// localCopies returns those tenants, as far as they exist. It reads them once.
+	localCopies func() tenantcopy.Copies
 	// validateOnly is that of the request.
 	validateOnly bool
 }
 
+func (m *mirrorRules) newRequest(validateOnly bool) *mirrorRequest {
+	q := &mirrorRequest{
+		granted: m.newGrants(), planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
+		tenants: map[tenant.Prefix]int{}, outcomes: map[tenant.Prefix]mirror.TenantOutcome{}, validateOnly: validateOnly,
+	}
+	q.localCopies = sync.OnceValue(func() tenantcopy.Copies {
+		return tenantcopy.Read(m.image, lists.Filter(m.image.Tenants().All(), func(t *tenant.Tenant) bool { return q.tenants[t.Prefix] > 0 }))
+	})
+	return q
+}
+
+func (q *mirrorRequest) localCopy(p tenant.Prefix) *mirror.TenantCopy { return q.localCopies()[p] }
+
+// repeats reports whether another change of the request is about the same link, topic or tenant.
+func (q *mirrorRequest) repeats(c *mirror.Change) bool {
+	switch {
+	case c.Tenant != "":
+		return q.tenants[c.Tenant] > 1
+	case c.NamesTopic():
+		return q.topics[c.Topic] > 1 || q.tenants[tenant.PrefixOf(c.Topic)] > 0
+	}
+	return len(q.links[c.LinkName]) > 1
+}
+
 // triesLink reports whether a change asks what a link would do that is not stored.
 func (q *mirrorRequest) triesLink(c *mirror.Change) bool {
-	return q.validateOnly && c.Action == mirror.Follow && c.Link != nil
+	return q.validateOnly && (c.Action == mirror.Follow || c.Action == mirror.FollowTenant) && c.Link != nil
 }
 
 // changeMirrors decides on a mirror.Request.
 func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decision {
-	q := &mirrorRequest{
-		granted: m.newGrants(), planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
-		validateOnly: req.ValidateOnly,
-	}
+	q := m.newRequest(req.ValidateOnly)
 	changes := make([]mirror.Change, len(req.Resources))
 	errs := make([]error, len(req.Resources))
 	for i := range req.Resources {
 		changes[i], errs[i] = mirror.ParseChange(&req.Resources[i])
 		switch c := &changes[i]; {
 		case errs[i] != nil:
-		case c.Action.NamesTopic():
+		case c.Tenant != "":
+			q.tenants[c.Tenant]++
+		case c.NamesTopic():
 			q.topics[c.Topic]++
 		default:
 			q.links[c.LinkName] = append(q.links[c.LinkName], c.Action)
@@ -107,12 +141,14 @@ func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) De
 			records, err = m.mirrorRecords(q, c)
 		}
 		if err == nil && len(records) > 0 && !req.ValidateOnly {
-			m.logger.Info("changing a link or a mirror", "action", c.Action, "link", c.LinkName, "topic", c.Topic)
+			m.logger.Info("changing a link or a mirror", "action", c.Action, "link", c.LinkName, "topic", c.Topic, "tenant_prefix", string(c.Tenant))
 			d.Records = append(d.Records, records...)
 		}
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
-		if err == nil && q.triesLink(c) && m.image.TopicByName(c.Topic) == nil {
+		if err == nil && c.Action == mirror.FollowTenant {
+			out.ErrorMessage = new(q.outcomes[c.Tenant].Message())
+		} else if err == nil && q.triesLink(c) && m.image.TopicByName(c.Topic) == nil {
 			out.ErrorMessage = new(outcomeOf(records))
 		}
 		resp.Resources = append(resp.Resources, out)
@@ -124,14 +160,11 @@ func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) De
 }
 
 func (m *mirrorRules) mirrorRecords(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
-	if c.Action.NamesTopic() && q.topics[c.Topic] > 1 || !c.Action.NamesTopic() && len(q.links[c.LinkName]) > 1 {
-		return nil, errcode.InvalidRequest.Errorf("Each link and each topic must appear at most once.")
+	if q.repeats(c) {
+		return nil, errcode.InvalidRequest.Errorf("Each link, each tenant and each topic must appear at most once.")
 	}
-	for _, p := range c.Partitions {
-		if p.SourceEpoch > maxForeignEpoch-mirror.EpochLead {
-			return nil, errcode.InvalidRequest.Errorf("Partition %d has the leader epoch %d at the source; the highest that can be mirrored is %d.",
-				p.Number, p.SourceEpoch, maxForeignEpoch-mirror.EpochLead)
-		}
+	if err := checkSourceEpochs(c); err != nil {
+		return nil, err
 	}
 	switch c.Action {
 	case mirror.CreateLink:
@@ -148,9 +181,32 @@ func (m *mirrorRules) mirrorRecords(q *mirrorRequest, c *mirror.Change) ([]metar
 		return m.follow(q, c)
 	case mirror.RestoreTopic, mirror.Recover:
 		return m.restoreTopic(q, c)
+	case mirror.FollowTenant:
+		return m.followTenant(q, c)
 	default:
-		return m.changeMirrorTopic(q, c)
 	}
+	if c.Tenant != "" {
+		return m.changeTenant(q, c)
+	}
+	return m.changeMirrorTopic(q, c)
+}
+
+func checkSourceEpochs(c *mirror.Change) error {
+	for _, p := range c.Partitions {
+		if p.SourceEpoch > maxForeignEpoch-mirror.EpochLead {
+			return errcode.InvalidRequest.Errorf("Partition %d has the leader epoch %d at the source; the highest that can be mirrored is %d.",
+				p.Number, p.SourceEpoch, maxForeignEpoch-mirror.EpochLead)
+		}
+	}
+	return nil
+}
+
+// checkConfirmed refuses what needs a running link, in a restored cluster whose links wait.
+func (m *mirrorRules) checkConfirmed(action mirror.Action) error {
+	if slices.Contains([]mirror.Action{mirror.Promote, mirror.FailOver, mirror.Reverse}, action) && metadata.RestoreStage(m.image).IsPending() {
+		return errcode.PolicyViolation.Errorf("No link runs until the restore of this cluster is confirmed with 'chancery recovery confirm'.")
+	}
+	return nil
 }
 
 func mirrorRecord(resource, key string, value *string) metarecord.Record {

@@ -19,6 +19,9 @@ func (m *Manager) checkPolicies(from request, name string, before *topicpolicy.T
 		return nil // The schema registry works only with the settings that it asks for.
 	}
 	for _, scope := range topicpolicy.Scopes(name) {
+		if from.isOwn && m.image.Mirrors().Tenant(scope).IsCopied() {
+			continue // The source may hold what is older than the tenant's rules.
+		}
 		for _, rule := range m.policies.Of(m.image, scope) {
 			if isWaived(rule, scope, from) {
 				continue

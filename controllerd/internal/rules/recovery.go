@@ -177,6 +177,8 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 		err = errcode.InvalidTopicException.Errorf("An internal topic comes back only with its whole cluster.")
 	case c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest:
 		err = errcode.InvalidPartitions.Errorf("A restored topic can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)
+	case m.image.Mirrors().Tenant(tenant.PrefixOf(c.Topic)).IsElsewhere():
+		err = checkServedHere(m.image, c.Topic)
 	default:
 		_, records, err = m.createTopic(ownRequest(), topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) { return id, nil })
 	}

@@ -36,6 +36,9 @@ func Change(image *metadata.Image, name string, action tenant.Action, asked map[
 	if reader == nil {
 		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100s", name)
 	}
+	if state := image.Mirrors().Tenant(reader.Prefix); state.IsCopied() || state.IsElsewhere() && action == tenant.Share {
+		return nil, errcode.PolicyViolation.Errorf("%v; change its shares there", metadata.CheckServedHere(image, reader.Prefix))
+	}
 	written := asked[tenant.SharedTopicKey]
 	as := asked[tenant.SharedAsKey]
 	stored, err := tenantname.ForOperator(image.Tenants()).Resolve(tenantname.Topic, written)

@@ -28,6 +28,8 @@ type Grants struct {
 	image   *metadata.Image
 	refused Refused
 	granted map[tenant.Prefix]*tenant.Amounts
+	// ExpectsTenants admits the topics of tenants that do not exist, for the dry run of a link that would create them.
+	ExpectsTenants bool
 }
 
 // NewGrants begins a request that is decided on an image.
@@ -36,10 +38,10 @@ func NewGrants(image *metadata.Image, refused Refused) *Grants {
 }
 
 // Grant checks that an entry's tenant has room for it, and adds it to the request's grants. Only what grows is checked, so a
-// tenant above a limit can change and delete what it has.
+// tenant above a limit can change and delete what it has. A tenant that a link copies has room for all that its source holds.
 func (g *Grants) Grant(c metadata.Charge) error {
 	t := g.image.Tenants().Get(c.Tenant)
-	if t == nil {
+	if t == nil || g.image.Mirrors().Tenant(t.Prefix).IsCopied() {
 		return nil
 	}
 	if g.granted[t.Prefix] == nil {
@@ -71,7 +73,7 @@ func nounOf(l tenant.Limit) string {
 // GrantTopic is Grant for a new topic.
 func (g *Grants) GrantTopic(name string, partitions int, configs map[string]string) error {
 	c := metadata.TopicCharge(name, partitions)
-	if tenants := g.image.Tenants(); c.Tenant != "" && tenants != nil && tenants.Get(c.Tenant) == nil {
+	if tenants := g.image.Tenants(); c.Tenant != "" && tenants != nil && tenants.Get(c.Tenant) == nil && !g.ExpectsTenants {
 		return errcode.InvalidTopicException.Errorf("Topic '%s' begins like the topics of a tenant, but no tenant has that prefix.", name)
 	}
 	configured := metadata.ConfigCharge(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: name}, configs)

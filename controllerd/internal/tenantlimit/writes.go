@@ -37,7 +37,7 @@ func (w *Writes) Charge(image *metadata.Image, now time.Time, records []metareco
 	}
 	for p, bytes := range written {
 		t := image.Tenants().Get(p)
-		if t == nil || t.Limits[tenant.MetadataBytes] == 0 || bytes <= smallWriteBytes {
+		if t == nil || t.Limits[tenant.MetadataBytes] == 0 || bytes <= smallWriteBytes || image.Mirrors().Tenant(p).IsCopied() {
 			continue
 		}
 		limit := t.Limits[tenant.MetadataBytes]

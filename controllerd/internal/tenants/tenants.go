@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -108,10 +109,15 @@ func (at *Rules) newPrefix() tenant.Prefix {
 	}
 }
 
-func (at *Rules) configureTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
+// configureTenant takes changes as people write them.
+func (at *Rules) configureTenant(name string, changes map[string]string) ([]metarecord.Record, error) {
 	if err := naming.ResolveTenant(at.Image, name, changes); err != nil {
 		return nil, err
 	}
+	return at.storeTenant(name, changes)
+}
+
+func (at *Rules) storeTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
 	closed, isClosing := changes[tenant.ClosedKey]
 	configs := map[string]string{}
 	maps.Copy(configs, at.Image.Config(metadata.ResourceTenant, name))
@@ -205,7 +211,7 @@ func cutHostPrefix(image metadata.Reader, name string) (node int32, host string,
 }
 
 // deleteTenant removes all that the metadata has of a tenant. Coordinators then delete its groups and transactional ids.
-func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) (records []metarecord.Record, _ error) {
+func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) ([]metarecord.Record, error) {
 	switch topics := at.Image.TenantUsage(t.Prefix)[tenant.Topics]; {
 	case topics > 0 && !withTopics:
 		return nil, errcode.PolicyViolation.Errorf("tenant %s has %d topic(s); delete them first, or use --delete-topics", t.Name, topics)
@@ -216,6 +222,10 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) (records []meta
 		if link.Prefix == t.Prefix {
 			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
 		}
+	}
+	records, err := at.checkEndable(t)
+	if err != nil {
+		return nil, err
 	}
 	claims, err := at.changeClaims(t, nil)
 	if err != nil {
@@ -254,7 +264,8 @@ func Removal(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Record, own
 		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics || kind == metadata.ResourceShares
 		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name ||
 			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix) ||
-			kind == metadata.ResourcePast && r.ResourceName == metadata.PastOf(t.Prefix)
+			kind == metadata.ResourcePast && r.ResourceName == metadata.PastOf(t.Prefix) ||
+			kind == metadata.ResourceMirror && r.ResourceName == mirror.TenantResource(t.Prefix)
 		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
 	case *metarecord.AccessControlEntryRecord:
 		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix

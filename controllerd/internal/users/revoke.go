@@ -108,7 +108,7 @@ func (at *Rules) revoke(users []string) (records []metarecord.Record) {
 }
 
 // handOverKey holds, in the past of a user's tenant, the pairDigest of the credentials that were handed over as one password.
-func handOverKey(user string) string { return "handed-over/" + metadata.UserKey(user) }
+func handOverKey(user string) string { return metadata.HandOverPrefix + metadata.UserKey(user) }
 
 // pairDigest changes with either credential, also if a controller of an older release has replaced it.
 func pairDigest(a, b *scram.Credential) string {

@@ -81,11 +81,12 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 		records[i] = like
 		records[i].key = o.Key
 		records[i].offset = value
-		if err := m.checkOffset(&records[i], &grown); err != nil {
-			codes[i] = errcode.Of(err)
-			continue
+		if !c.Mirrored || !m.isCopied(c.Group) {
+			codes[i] = errcode.Of(m.checkOffset(&records[i], &grown))
 		}
-		out.Append(&records[i])
+		if codes[i] == errcode.None {
+			out.Append(&records[i])
+		}
 	}
 	return CommitReply{Codes: codes}
 }

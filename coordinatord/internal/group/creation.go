@@ -33,6 +33,17 @@ func MayCreate(command Command) string {
 	return id
 }
 
+// IsMirrored reports whether a command is the mirroring service's.
+func IsMirrored(command Command) bool {
+	switch c := command.(type) {
+	case *CommitOffsets:
+		return c.Mirrored
+	case *AlterShareOffsets:
+		return c.Mirrored
+	}
+	return false
+}
+
 func (m *Machine) announce(id string, exists bool) {
 	if m.config.OnGroup != nil {
 		m.config.OnGroup(id, exists)

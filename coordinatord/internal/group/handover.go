@@ -34,7 +34,7 @@ func (m *Machine) sincePromotion(now time.Time, group string, state *mirror.Topi
 func (m *Machine) sinceLastPromotion(now time.Time, group string) time.Duration {
 	since := cutoverGrace
 	for key := range m.offsets.AllNewest(group) {
-		since = min(since, m.sincePromotion(now, group, m.mirrorOf(key.Topic)))
+		since = min(since, m.sincePromotion(now, group, m.mirrorOf(group, key.Topic)))
 	}
 	return since
 }
@@ -65,7 +65,7 @@ func (m *Machine) isOvertaken(c *CommitOffsets, o *OffsetToCommit) bool {
 		return false
 	}
 	s := m.groups[c.Group]
-	state := m.mirrorOf(o.Key.Topic)
+	state := m.mirrorOf(c.Group, o.Key.Topic)
 	old := m.offsets.Newest(c.Group, o.Key)
 	return s != nil && s.arriving && state != nil && state.State == mirror.Promoting && old != nil && old.Offset.Offset > o.Offset
 }

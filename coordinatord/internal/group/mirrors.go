@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,10 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // This file has what groups do when a mirror ends. They are decided here, with the membership, so that no member can join between
@@ -25,6 +28,10 @@ type linkMatcher struct {
 
 // follows reports whether a link, which may be nil, copies a group's offsets.
 func (m *Machine) follows(link *mirror.Link, group string) bool {
+	if link != nil && link.TenantOf(group) != "" {
+		state := m.image.Mirrors().Tenant(link.TenantOf(group))
+		return state != nil && state.Link == link.Name
+	}
 	if link == nil || link.Prefix != tenant.PrefixOf(group) {
 		return false
 	}
@@ -39,14 +46,37 @@ func (m *Machine) follows(link *mirror.Link, group string) bool {
 	return selected
 }
 
-func (m *Machine) mirrorOf(topic string) *mirror.Topic {
+// mirrorOf returns the state of a topic that a group names.
+func (m *Machine) mirrorOf(group, topic string) *mirror.Topic {
 	if m.image.Mirrors() == nil {
 		return nil
 	}
-	if t := m.image.TopicByName(topic); t != nil {
-		return m.image.Mirrors().Topic(t.ID)
+	if t := metadata.ReadableTopic(m.image, topic); t != nil {
+		return m.mirrorByID(group, t.ID)
 	}
 	return nil
+}
+
+// mirrorByID returns the state of a topic as a group sees it. Its offsets in a shared topic change clusters with its own tenant, and
+// not with the owner. Only a cut and a seal concern all readers, whose offsets are then checked against the log.
+func (m *Machine) mirrorByID(group string, id uuid.UUID) *mirror.Topic {
+	state := m.image.Mirrors().Topic(id)
+	reader := tenant.PrefixOf(group)
+	whole := m.image.Mirrors().Tenant(reader)
+	isSealed := state != nil && state.State == mirror.Sealed
+	if m.image.SharedWith(reader).Topic(id) == nil || isSealed && !whole.Is(mirror.Promoting) {
+		return state
+	}
+	seen := cmp.Or(whole, &mirror.Tenant{}).AsTopic()
+	if state != nil {
+		seen.Partitions = state.Partitions
+	}
+	return seen
+}
+
+// isCopied reports whether a group's tenant follows a source, which has admitted its groups.
+func (m *Machine) isCopied(group string) bool {
+	return m.image.Mirrors().Tenant(tenant.PrefixOf(group)).IsCopied()
 }
 
 // mayBeFollowed is false for a group with members here, which a link leaves alone, and in a cluster without links.
@@ -73,25 +103,28 @@ type interest struct {
 // mustWait reports whether a group would start from stale offsets. The topics in which it has offsets count too: once it has a
 // member, none of them can be brought up to date.
 func (m *Machine) mustWait(group string, i interest) bool {
-	if slices.ContainsFunc(i.topics, func(topic string) bool { return m.awaitsOffsets(group, m.mirrorOf(topic)) }) {
+	if m.image.Mirrors().Tenant(tenant.PrefixOf(group)).Is(mirror.Promoting) {
+		return true
+	}
+	if slices.ContainsFunc(i.topics, func(topic string) bool { return m.awaitsOffsets(group, m.mirrorOf(group, topic)) }) {
 		return true
 	}
 	if i.pattern {
-		for _, state := range m.image.Mirrors().Topics() {
-			if m.awaitsOffsets(group, state) {
+		for id, state := range m.image.Mirrors().Topics() {
+			if t := m.image.Topic(id); t != nil && state.HoldsClients() && tenant.PrefixOf(group).Owns(t.Name) && m.awaitsOffsets(group, state) {
 				return true
 			}
 		}
 	}
 	if g, ok := m.find(group).(*shareGroup); ok {
 		for id := range g.Partitions {
-			if m.awaitsOffsets(group, m.image.Mirrors().Topic(id)) {
+			if m.awaitsOffsets(group, m.mirrorByID(group, id)) {
 				return true
 			}
 		}
 	}
 	for key := range m.offsets.AllNewest(group) {
-		if m.awaitsOffsets(group, m.mirrorOf(key.Topic)) {
+		if m.awaitsOffsets(group, m.mirrorOf(group, key.Topic)) {
 			return true
 		}
 	}
@@ -118,7 +151,7 @@ func (m *Machine) holdsFetch(c *FetchOffsets) bool {
 	if c.All {
 		return m.mustWait(c.Group, interest{})
 	}
-	return slices.ContainsFunc(c.Partitions, func(p PartitionToFetch) bool { return m.awaitsOffsets(c.Group, m.mirrorOf(p.Key.Topic)) })
+	return slices.ContainsFunc(c.Partitions, func(p PartitionToFetch) bool { return m.awaitsOffsets(c.Group, m.mirrorOf(c.Group, p.Key.Topic)) })
 }
 
 // checkCutover makes the heartbeat of a modern group wait for a promotion. Afterwards it tells a member of the source's group to
@@ -168,7 +201,7 @@ func pendingCut(state *mirror.Topic, partition int32) *int64 {
 // may have died with the old primary, and the group would skip the records that replace the dropped ones.
 func (m *Machine) movesBackToCuts(c *CommitOffsets) bool {
 	return !isShareGroup(m.find(c.Group)) && !slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
-		cut := pendingCut(m.mirrorOf(o.Key.Topic), o.Key.Partition)
+		cut := pendingCut(m.mirrorOf(c.Group, o.Key.Topic), o.Key.Partition)
 		old := m.offsets.Newest(c.Group, o.Key)
 		return cut == nil || old == nil || o.Offset != *cut || old.Offset.Offset < *cut
 	})
@@ -200,7 +233,7 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 	carriesOn := c.Generation >= 0 && !isShareGroup(m.find(c.Group))
 	waits := false
 	for _, o := range c.Offsets {
-		state := m.mirrorOf(o.Key.Topic)
+		state := m.mirrorOf(c.Group, o.Key.Topic)
 		old := m.offsets.Newest(c.Group, o.Key)
 		awaited := m.awaitsOffsets(c.Group, state)
 		waits = waits || awaited
@@ -219,11 +252,12 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 // checkMirroredOffset refuses the mirroring service's offset after the mirror has ended, and a client's that would move in a
 // fenced topic: the other cluster's promotion waits until they stand still. Nobody commits into records that are being dropped.
 func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *OffsetToCommit) errcode.Code {
-	state := m.mirrorOf(o.Key.Topic)
+	state := m.mirrorOf(c.Group, o.Key.Topic)
 	switch cut := pendingCut(state, o.Key.Partition); {
 	case state == nil:
 	case cut != nil && o.Offset > *cut:
 		return errcode.CoordinatorLoadInProgress
+	case c.Mirrored && cut != nil:
 	case c.Mirrored && !state.IsReadOnly():
 		return errcode.PolicyViolation
 	case state.StandsStill(now):
@@ -237,15 +271,15 @@ func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *Offset
 // holdsTransactional has no grace for a fenced topic. An offset that the other cluster missed would repeat a committed transaction.
 func (m *Machine) holdsTransactional(c *CommitOffsets) bool {
 	return slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
-		state := m.mirrorOf(o.Key.Topic)
+		state := m.mirrorOf(c.Group, o.Key.Topic)
 		return state != nil && state.State == mirror.Fenced || m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state)
 	})
 }
 
 func (m *Machine) checkMirroredShareOffsets(c *AlterShareOffsets) error {
 	for _, e := range c.Entries {
-		switch state := m.image.Mirrors().Topic(e.TopicID); {
-		case c.Mirrored && state != nil && !state.IsReadOnly():
+		switch state := m.mirrorByID(c.Group, e.TopicID); {
+		case c.Mirrored && state != nil && !state.IsReadOnly() && pendingCut(state, e.Partition) == nil:
 			return errcode.PolicyViolation.Errorf("The mirror of the topic with the id %s has ended.", e.TopicID)
 		case !c.Mirrored && m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state):
 			return errAwaitsOffsets(c.Group)

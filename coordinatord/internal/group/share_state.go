@@ -112,7 +112,7 @@ func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) (*ShareOp
 			intent.BeginInitializing(topic, partitions)
 		}
 	}
-	if err := c.m.checkSharePartitions(g.ID, intent.Count()-g.Partitions.Count()); err != nil {
+	if err := c.m.checkSharePartitions(g.ID, intent.Count()-g.Partitions.Count()); err != nil && !(g.isEmpty() && c.m.isCopied(g.ID)) {
 		return nil, err
 	}
 	for i := range entries {

@@ -41,6 +41,8 @@ func (f *fetching) routePartition(img metadata.Reader, i int) {
 		f.skipUnknown(i, errcode.TopicAuthorizationFailed)
 	case partition == nil:
 		f.skipUnknown(i, errcode.UnknownTopicOrPartition)
+	case f.r.IsWithheld(f.image, topic.ID):
+		f.skipUnknown(i, errcode.OffsetNotAvailable)
 	default:
 		at.topic = topic
 		read.KnownAs = topic.Name

@@ -70,7 +70,7 @@ func (c *topicCreation) end(names []string) {
 
 // createUnknown auto-creates the unknown topics of a Metadata response. As in Kafka, the response does not wait.
 func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.MetadataResponse) {
-	if h.checkSuspension(r, kmsg.CreateTopics) != nil {
+	if h.checkNewTopics(r) != nil {
 		return
 	}
 	var names []string

@@ -78,6 +78,9 @@ func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 	if c.Restore != nil {
 		return errcode.ClusterAuthorizationFailed.Errorf("Only tiering instances may end a restore.")
 	}
+	if c.Tenant != "" && c.Action.Scope() != mirror.OfInstance {
+		return h.viewer(r).MayChangeTenants()
+	}
 	switch c.Action.Scope() {
 	case mirror.OfLink:
 		return h.viewer(r).MayChangeLink(c.Link)

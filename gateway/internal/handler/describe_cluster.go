@@ -76,6 +76,7 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 
 func (h *Handlers) viewer(r *Request) reports.Viewer {
 	v := reports.Viewer{Principal: r.Conn.Principal, Tenant: r.Conn.Tenant, Access: r.Access, Anybody: h.authorizer() == nil && !isLoopback(r)}
+	v.Keys = storedKeys{h, r}
 	if h.RegistryURL != nil {
 		v.RegistryURL = h.RegistryURL(r.Conn)
 	}

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -75,7 +76,7 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 	if refusal != nil || err != nil {
 		return refusal, err
 	}
-	if reason := h.checkSuspension(r, kmsg.Key(r.Key)); reason != nil {
+	if reason := cmp.Or(h.checkSuspension(r, kmsg.Key(r.Key)), h.checkServedHere(r, kmsg.Key(r.Key))); reason != nil {
 		return h.refuseWhole(r, reason)
 	}
 	if a.managesTokens && !r.Conn.TokenRequests {

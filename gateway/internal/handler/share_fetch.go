@@ -217,7 +217,7 @@ func (f *shareFetching) routePartitions() {
 			p.Leader = leader
 		}
 		f.results[i] = (shareResult{key: p.TopicIDPartition, code: code, report: p.Report})
-		if code != errcode.None {
+		if code != errcode.None || f.r.IsWithheld(f.image, p.TopicID) {
 			continue
 		}
 		at := slices.IndexFunc(f.nodes, func(n shareNode) bool { return n.id == leader })

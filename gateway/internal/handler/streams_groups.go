@@ -51,7 +51,7 @@ func (h *Handlers) createStreamsTopics(ctx context.Context, r *Request, create *
 	if err := q.ReadFrom(create.GetBody()); err != nil {
 		return fmt.Sprintf("; Creation failed: %v.", err)
 	}
-	if err := h.checkSuspension(r, kmsg.CreateTopics); err != nil {
+	if err := h.checkNewTopics(r); err != nil {
 		return fmt.Sprintf("; Creation failed: %s.", errcode.Text(err))
 	}
 	var denied []string

@@ -37,6 +37,8 @@ type Conn struct {
 	Listener string
 	// ForTenants means that the listener serves only tenants. Unlike the tenant, that is known before the login.
 	ForTenants bool
+	// Encrypted means that the client has connected with TLS.
+	Encrypted bool
 	// ServerName is the name that the client has asked for with TLS, if any.
 	ServerName string
 	// Host is the client's address as Kafka shows it: "/127.0.0.1".

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -28,6 +29,12 @@ func (g *Gateway) AsReader(ctx context.Context, r *Request) context.Context {
 		return ctx
 	}
 	return crosszone.WithReader(ctx, r.Conn.Tenant)
+}
+
+// IsWithheld reports whether a topic is shared with a client's tenant, which is fenced. Its owner goes on writing, and the client
+// would read what it can no longer commit, and read that again in the cluster that takes over.
+func (r *Request) IsWithheld(img metadata.Reader, id uuid.UUID) bool {
+	return img.Mirrors().Tenant(r.Conn.Tenant).Is(mirror.Fenced) && img.SharedWith(r.Conn.Tenant).Topic(id) != nil
 }
 
 // ShareEndedSince reports whether a topic was shared with a client's tenant in an image, and no longer is.

@@ -48,6 +48,9 @@ func (x *exchange) decide() (resp rules.Response, at position) {
 		if err := image.Tenants().Named(x.tenant).CheckWrite(); err != nil {
 			x.ReadOnly = err.Error()
 		}
+		if err := metadata.CheckServedHere(image, x.log.prefix); err != nil {
+			x.ReadOnly = err.Error()
+		}
 		x.Breaks = breaks(image, r)
 		if x.log.prefix != "" {
 			x.Spread = rand.Int64N

@@ -7,18 +7,42 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
 // withoutLogin takes out the users who have a password. Instances get no credentials with the metadata, so they list every user.
 func withoutLogin(image metadata.Reader, link *mirror.Link, users []string) []string {
 	return slices.DeleteFunc(users, func(user string) bool { return image.HasScramUser(link.Prefix.Add(user)) })
+}
+
+// compareUsers names the users of a link that one side lacks.
+func compareUsers(image metadata.Reader, row *report.MirrorLink) {
+	if row.SourceUsers != nil {
+		matcher, _ := row.ACLs.Compile() // The controller has checked it.
+		isOfLink := func(user string) bool {
+			selected, _ := matcher.Selects(context.Background(), principal.User(user))
+			return selected || row.Prefix != ""
+		}
+		there := lists.Index(*row.SourceUsers, func(user string) (string, bool) { return user, true })
+		for id := range image.ScramCredentials() {
+			if user := row.Prefix.Cut(id.User); tenant.PrefixOf(id.User) == row.Prefix && !there[user] && isOfLink(user) {
+				row.UsersOnlyHere = append(row.UsersOnlyHere, user)
+			}
+		}
+		row.UsersOnlyHere = lists.Distinct(row.UsersOnlyHere)
+		row.UsersWithoutLogin = lists.Distinct(append(row.UsersWithoutLogin, lists.Filter(*row.SourceUsers, isOfLink)...))
+		row.SourceUsers = nil
+	}
+	row.UsersWithoutLogin = withoutLogin(image, &row.Link, row.UsersWithoutLogin)
 }
 
 // tryLink has one instance connect to the source of a proposed link.
@@ -57,7 +81,7 @@ func linkCheck(ctx context.Context, r request) (report.Result[report.Round], err
 		row := &out.Rows[i]
 		link := r.query.ProposedLink
 		row.UsersWithoutLogin = withoutLogin(r.from.Image(), link, row.UsersWithoutLogin)
-		if len(link.ACLs.Include) > 0 && configdef.AuthorizerClassName.Of(metadata.Configs(r.from.Image(), r.from.Node)) == "" {
+		if (len(link.ACLs.Include) > 0 || link.CopiesTenants()) && configdef.AuthorizerClassName.Of(metadata.Configs(r.from.Image(), r.from.Node)) == "" {
 			const why = "this cluster has no authorizer.class.name, so it would not enforce them"
 			row.Skipped = append(row.Skipped, report.Skipped{Kind: report.SkippedFeature, Name: "ACLs", Reason: why})
 		}
@@ -86,6 +110,10 @@ func linkRounds(ctx context.Context, r request) (report.Result[report.Round], er
 			}
 		}
 		r.hide(&row.Error)
+		if !r.isOperator() {
+			row.Tenants = nil
+			row.Shared = nil
+		}
 		row.Topics = keep(row.Topics, func(t *report.SourceTopic) bool {
 			r.hide(&t.Skipped)
 			t.Topic = link.Prefix.Add(t.Topic)
@@ -101,7 +129,10 @@ func revocations(_ context.Context, r request) (report.Result[report.Revoked], e
 	image := r.from.Image()
 	tookOver := map[string]bool{}
 	oldest := map[string]*mirror.Topic{}
-	for _, state := range image.Mirrors().Topics() {
+	for id, state := range image.Mirrors().Topics() {
+		if t := image.Topic(id); t != nil && tenant.PrefixOf(t.Name) != r.Tenant {
+			continue // A tenant that is copied whole changes sides by itself.
+		}
 		tookOver[state.Link] = tookOver[state.Link] || !state.IsReadOnly()
 		if first := oldest[state.Link]; state.IsReadOnly() && !state.SourceIsDeleted() && (first == nil || state.BeganMs < first.BeganMs) {
 			oldest[state.Link] = &mirror.Topic{Link: state.Link, State: state.State, BeganMs: state.BeganMs}

@@ -53,13 +53,16 @@ func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLin
 			}
 		}
 		row.Link = *link
-		row.UsersWithoutLogin = withoutLogin(image, link, row.UsersWithoutLogin)
+		compareUsers(image, &row)
 		out.Rows = append(out.Rows, row)
 	}
 	return out, nil
 }
 
 func mirrors(ctx context.Context, r request) (report.Result[report.Mirror], error) {
+	if t := r.from.Image().Tenants().Named(r.query.TenantName); t != nil && r.Tenant == "" {
+		r.query.Tenant = t.Prefix
+	}
 	out := report.Result[report.Mirror]{Rows: mirrorsInImage(r)}
 	if slices.ContainsFunc(out.Rows, func(m report.Mirror) bool { return r.from.Image().Mirrors().Link(m.Link) != nil }) {
 		var copies report.Result[report.Mirror]
@@ -208,7 +211,7 @@ func checkCompared(r request, right acl.Operation) error {
 		return errcode.InvalidRequest.Errorf("Topic '%s' is not a mirror.", r.Tenant.Cut(name))
 	case l == nil:
 		return errcode.ResourceNotFound.Errorf("There is no link %.100q.", link)
-	case l.Prefix != tenant.PrefixOf(name): // The name may have been given to a link into another tenant since.
+	case l.Prefix != tenant.PrefixOf(name) && l.TenantOf(name) == "": // The name may have been given to a link into another tenant since.
 		return errcode.InvalidRequest.Errorf("Link %s does not lead to topic '%s'.", link, r.Tenant.Cut(name))
 	}
 	return nil

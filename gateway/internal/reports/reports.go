@@ -78,6 +78,8 @@ func table() []row {
 		serve(report.LinkRounds, linkRounds),
 		serve(report.Revocations, revocations, describer),
 		serve(report.FilePasswords, filePasswords, describer),
+		serve(report.TenantCopies, tenantCopies),
+		serve(report.MirroredTenants, mirroredTenants, operator),
 		serve(report.Mirrors, mirrors),
 		serve(report.MirrorComparisons, mirrorComparisons),
 		serve(report.MirrorChecks, mirrorChecks),

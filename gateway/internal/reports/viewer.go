@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Viewer is the client that asks. The zero value sees everything.
+// Viewer is the client that asks. The zero value sees everything but stored keys.
 type Viewer struct {
 	Principal string
 	Tenant    tenant.Prefix
@@ -18,6 +18,8 @@ type Viewer struct {
 	Anybody bool
 	// RegistryURL is empty if the gateway serves the client no schema registry.
 	RegistryURL string
+	// Keys is nil for a client that gets none.
+	Keys Keys
 }
 
 // stored translates a query to stored names, and confines it to the tenant.
@@ -64,9 +66,26 @@ func (v Viewer) MayChangeLink(link *mirror.Link) error {
 	if v.Tenant != "" || v.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
 		return errcode.ClusterAuthorizationFailed.Errorf("Changing a link needs Alter permission on the cluster, and is not for tenants.")
 	}
+	if link != nil && link.CopiesTenants() {
+		if err := v.MayChangeTenants(); err != nil {
+			return err
+		}
+	}
 	// Anybody could otherwise have the stored password sent to an address of their own.
 	if link != nil && link.Credentials != "" && v.Anybody {
 		return errcode.ClusterAuthorizationFailed.Errorf("The cluster has no authorizer, so a link with credentials needs a loopback " +
+			"connection: run the command on a gateway's host.")
+	}
+	return nil
+}
+
+// MayChangeTenants decides whether the client may have links create tenants, and may move those.
+func (v Viewer) MayChangeTenants() error {
+	switch {
+	case v.Tenant != "" || v.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) || v.Access.Denies(acl.AlterConfigs, acl.Cluster, acl.ClusterName):
+		return errcode.ClusterAuthorizationFailed.Errorf("Copying, moving or fencing a tenant needs Alter and AlterConfigs permission on the cluster.")
+	case v.Anybody:
+		return errcode.ClusterAuthorizationFailed.Errorf("The cluster has no authorizer, so copying, moving or fencing a tenant needs a loopback " +
 			"connection: run the command on a gateway's host.")
 	}
 	return nil

@@ -13,6 +13,7 @@ func (c *conn) identify() {
 	c.info.Tenant = c.client.Tenant
 	c.info.TenantHost = c.client.TenantHost
 	c.info.Groups = c.client.Groups
+	c.info.Encrypted = c.client.IsEncrypted()
 	c.info.ServerName = c.client.ServerName()
 	if peer, ok := c.client.Socket.RemoteAddr().(*net.TCPAddr); ok && peer.IP.Equal(c.client.Address.AsSlice()) {
 		c.info.SourcePort = uint16(peer.Port)

@@ -74,6 +74,15 @@ func (a *Access) decide(x action) acl.Decision {
 	return a.image.ACLIndex().Authorize(&a.subject, x.op, x.resource, x.name)
 }
 
+// AnybodyMay reports whether the client has some rights on the cluster without a login, or would have them under any other name.
+func (a *Access) AnybodyMay(operations ...acl.Operation) bool {
+	stranger := acl.NewSubject(principal.User("\x00"), a.client.Host, a.z.allowIfNoACL)
+	isDenied := func(op acl.Operation) bool {
+		return !a.image.ACLIndex().Authorize(&stranger, op, acl.Cluster, acl.ClusterName).Allowed
+	}
+	return a.client.Principal == principal.Anonymous || a.z.trustsAll || !slices.ContainsFunc(operations, isDenied)
+}
+
 // may checks without auditing: leaving a name out of a list is not a denial.
 func (a *Access) may(op acl.Operation, resource acl.ResourceType, name string) bool {
 	return a.decide(action{op, resource, name}).Allowed

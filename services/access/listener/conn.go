@@ -71,6 +71,9 @@ func (c *Conn) Linger() {
 	_, _ = io.Copy(io.Discard, c.Socket)
 }
 
+// IsEncrypted reports whether the connection has TLS.
+func (c *Conn) IsEncrypted() bool { return c.tls != nil }
+
 // WriteAll writes pieces to Stream with few system calls. It may modify the slice. Calls must not overlap.
 func (c *Conn) WriteAll(pieces [][]byte) (err error) {
 	switch {

@@ -24,7 +24,7 @@ func NewLink(name string) mirror.Link {
 func linkExpressions(l *mirror.Link) map[string]*[]string {
 	return map[string]*[]string{
 		"topics": &l.Topics.Include, "exclude-topics": &l.Topics.Exclude, "groups": &l.Groups.Include, "exclude-groups": &l.Groups.Exclude,
-		"acls": &l.ACLs.Include, "quotas": &l.Quotas.Include,
+		"acls": &l.ACLs.Include, "quotas": &l.Quotas.Include, "tenants": &l.Tenants.Include, "exclude-tenants": &l.Tenants.Exclude,
 	}
 }
 

@@ -202,7 +202,13 @@ func (a *Admin) PlanReverse(ctx context.Context, topic, link string) (RepairPlan
 	return planReverse(topic, link, comparisons)
 }
 
+// ErrNotAtSource is in the error for a topic that the new primary lacks.
+var ErrNotAtSource = errors.New("the source has no such topic, so this may be the last copy")
+
 func planReverse(topic, link string, comparisons []report.Comparison) (RepairPlan, error) {
+	if comparisons[0].Absent {
+		return RepairPlan{}, fmt.Errorf("topic %q cannot be replicated from the source of link %q: %w; name the others", topic, link, ErrNotAtSource)
+	}
 	plan := RepairPlan{Change: mirror.Change{Action: mirror.Reverse, Topic: topic, LinkName: link, SourceID: comparisons[0].SourceID}}
 	plan.SourceRetention = comparisons[0].SourceRetention
 	onlyHere := slices.ContainsFunc(comparisons, func(c report.Comparison) bool { return c.OnlyHere })

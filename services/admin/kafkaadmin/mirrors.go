@@ -121,17 +121,41 @@ func (m *Mirror) Status() string {
 
 // Mirrors returns the topics of a link, or of all for "", and a sentence for each mirroring instance that did not answer.
 func (a *Admin) Mirrors(ctx context.Context, link string, topics ...string) (mirrors []Mirror, missing []string, err error) {
-	result, err := report.Mirrors.Get(ctx, a.client, report.Query{Link: link, Topics: topics})
+	return a.MirrorsOf(ctx, report.Query{Link: link, Topics: topics})
+}
+
+// MirrorsOf is Mirrors for any query.
+func (a *Admin) MirrorsOf(ctx context.Context, q report.Query) (mirrors []Mirror, missing []string, err error) {
+	result, err := report.Mirrors.Get(ctx, a.client, q)
 	mirrors = lists.Map(result.Rows, SummarizeMirror)
 	slices.SortFunc(mirrors, func(a, b Mirror) int { return cmp.Compare(a.Name, b.Name) })
 	return mirrors, result.Missing, err
 }
 
-// ChangeMirrors asks for changes of topics, and returns the topics whose change was accepted. The error is about the others.
+// partitionsAtOnce keeps the changes of whole tenants in one request below the controller's limit.
+const partitionsAtOnce = 20_000
+
+// ChangeMirrors asks for changes of topics and tenants, and returns those whose change was accepted. The error is about the others.
+// A tenant is named by the pattern for its topics.
 func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ...mirror.Change) (accepted []string, err error) {
-	if len(changes) == 0 {
-		return nil, nil
+	first := 0
+	size := 0
+	for i, c := range changes {
+		for _, part := range c.Topics {
+			size += 1 + len(part.Partitions)
+		}
+		if size >= partitionsAtOnce || i == len(changes)-1 {
+			more, moreErr := a.changeMirrors(ctx, validateOnly, changes[first:i+1])
+			accepted = append(accepted, more...)
+			err = errors.Join(err, moreErr)
+			first = i + 1
+			size = 0
+		}
 	}
+	return accepted, err
+}
+
+func (a *Admin) changeMirrors(ctx context.Context, validateOnly bool, changes []mirror.Change) (accepted []string, err error) {
 	req := mirror.Request(validateOnly, changes...)
 	gateway, err := a.oneGateway(ctx) // The client would split the request, and lose its order.
 	if err != nil {
@@ -143,9 +167,13 @@ func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ..
 	}
 	errs, err := mirror.Refusals(req, resp)
 	for i, refusal := range errs {
-		errs[i] = about("topic", changes[i].Topic, refusal)
+		name := cmp.Or(changes[i].Topic, changes[i].Tenant.Add("*"))
+		errs[i] = about("topic", name, refusal)
+		if changes[i].Tenant != "" {
+			errs[i] = refusal // It names the tenant.
+		}
 		if refusal == nil {
-			accepted = append(accepted, changes[i].Topic)
+			accepted = append(accepted, name)
 		}
 	}
 	return accepted, errors.Join(append(errs, err)...)

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // settleTime is how long an obstacle must last to count. A topic that was just created has no leaders or configs at first.
@@ -30,9 +31,16 @@ func leftOutOf(topics []report.SourceTopic) []report.SourceTopic {
 	return lists.Filter(topics, func(t report.SourceTopic) bool { return t.Skipped != "" })
 }
 
-func leftOutSentence(link string, topics []report.SourceTopic) string {
+// leftOutSentence is empty if nothing is left out.
+func leftOutSentence(link string, tenants []report.SelectedTenant, topics []report.SourceTopic) string {
 	const text = "link %q selects %s that it does not mirror, such as %q: %s"
-	return fmt.Sprintf(text, link, phrase.Count(len(topics), "topic"), topics[0].Topic, topics[0].Skipped)
+	switch {
+	case len(tenants) > 0:
+		return fmt.Sprintf(text, link, phrase.Count(len(tenants), "tenant"), tenants[0].Name, tenants[0].Skipped)
+	case len(topics) > 0:
+		return fmt.Sprintf(text, link, phrase.Count(len(topics), "topic"), topics[0].Topic, topics[0].Skipped)
+	}
+	return ""
 }
 
 // await returns the mirrors once nothing more is to come.
@@ -77,25 +85,28 @@ func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool)
 		}
 	}
 	switch {
-	case len(own) == 0 && len(c.scope.topics) > 0 && c.scope.link == "": // The names are those of other links.
+	case len(own) == 0 && (len(c.scope.topics) > 0 || c.scope.tenant != "") && c.scope.link == "": // The names are those of other links.
 		return "", false
 	case !fresh && r.Error != "" && !runs && len(own) > 0: // After a migration or a failover, the source is expected to go.
 		return "", false
 	case !fresh:
 		return fmt.Sprintf("link %q has not read its source's topics: %s", r.Link, cmp.Or(r.Error, "there is no answer yet")), r.Error != ""
 	}
-	selected := session.Matching(c.scope.tenants, r.Topics, c.scope.topics, func(t report.SourceTopic) string { return t.Topic })
+	selected := lists.Filter(r.Topics, func(t report.SourceTopic) bool { return c.scope.prefix.Owns(t.Topic) })
+	selected = session.Matching(c.scope.shown, selected, c.scope.topics, func(t report.SourceTopic) string { return t.Topic })
 	for _, t := range selected {
 		if m, mirrored := own[t.Topic]; t.Skipped == "" && (!mirrored || m.IsMirror() && len(m.Copies) < int(t.Partitions)) {
 			return fmt.Sprintf("topic %q has partitions that are not here yet", t.Topic), false
 		}
 	}
-	// A pattern stands for mirrors, and so is the way to do without the topics that cannot become one.
+	// A pattern stands for mirrors, and so is the way to do without the topics that cannot become one. A whole tenant needs all of its own.
+	isCopied := lists.Index(r.Tenants, func(t report.SelectedTenant) (tenant.Prefix, bool) { return t.Prefix, t.Skipped == "" })
 	leftOut := slices.DeleteFunc(leftOutOf(selected), func(t report.SourceTopic) bool {
-		return len(c.scope.topics) > 0 && own[t.Topic].Name == ""
+		isOfWhole := c.scope.isWhole() && isCopied[tenant.PrefixOf(t.Topic)]
+		return len(c.scope.topics) > 0 && own[t.Topic].Name == "" && !isOfWhole
 	})
-	if len(leftOut) > 0 {
-		return leftOutSentence(r.Link, leftOut), true
-	}
-	return "", false
+	tenants := lists.Filter(r.Tenants, func(t report.SelectedTenant) bool {
+		return t.Skipped != "" && len(c.scope.topics) == 0 && cmp.Or(c.scope.tenant, t.Name) == t.Name
+	})
+	return leftOutSentence(r.Link, tenants, leftOut), true
 }

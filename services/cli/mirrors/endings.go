@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // ending is a promotion or a failover.
@@ -33,20 +34,26 @@ func (n *ending) flags(f *pflag.FlagSet) {
 
 // run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
 // are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
-func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
+func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change,
+	ofTenant mirror.Change,
+) ([]kafkaadmin.Mirror, error) {
+	tenants := changesOf(n.copied(), ofTenant)
 	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
 	if !s.Execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) { // No client waits for it.
 		s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 			return s.Admin.RetentionCost(ctx, output.Map(open, mirrorName)), nil
 		})
 	}
-	if _, err := changeMirrors(ctx, s, true, open, change); err != nil || !s.Execute {
+	if _, err := changeMirrors(ctx, s, true, open, change, tenants); err != nil || !s.Execute {
 		return mirrors, err
 	}
-	if _, err := changeMirrors(ctx, s, false, open, change); err != nil {
+	if _, err := changeMirrors(ctx, s, false, open, change, tenants); err != nil {
 		return nil, err
 	}
-	n.topics = output.Map(mirrors, mirrorName)
+	if err := n.awaitTenants(ctx, s, n.copied()); err != nil {
+		return nil, err
+	}
+	n.only = lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, true })
 	began := time.Now()
 	said := map[string]bool{}
 	return n.await(ctx, s, func(now []kafkaadmin.Mirror) (pending string, _ error) {
@@ -80,7 +87,8 @@ const slowEnding = 10 * time.Second
 func (n *ending) findMirrors(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
 	mirrors, err := n.find(ctx, s)
 	mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Fenced && !slices.Contains(n.topics, m.Name) })
-	if err == nil && len(mirrors) == 0 {
+	n.whole = slices.DeleteFunc(n.whole, func(t report.MirroredTenant) bool { return t.Is(mirror.Fenced) })
+	if err == nil && len(mirrors)+len(n.whole) == 0 {
 		err = errors.New("these topics are fenced, and no mirrors: run this command on the cluster that mirrors them")
 	}
 	return mirrors, err
@@ -98,8 +106,12 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 		Long: "Producers and the replicated groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
 			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
 			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
-			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + session.PatternHelp,
-		Examples:  []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
+			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. A tenant that a link\n" +
+			"copies is promoted as a whole, and is fenced as a whole at the source. " + session.PatternHelp,
+		Examples: []string{
+			"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute",
+			"mirrors promote --link east --tenant acme --execute",
+		},
 		Unchecked: "whether the source lets the link fence its topics, which a read-only tenant does not",
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			scope := n.mirrorScope
@@ -119,12 +131,13 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
 			}
 			warnOfExpired(ctx, s, mirrors)
+			n.warnOfLinks(ctx, s, mirrors)
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
 				change.Fence = *fence
 				change.Hold = n.hold
 				return change
-			})
+			}, mirror.Change{Action: mirror.Promote, Hold: n.hold})
 			if err != nil {
 				return err
 			}
@@ -132,8 +145,8 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 				gap = leftBehind(ctx, s, scope)
 			}
 			defer s.PreviewNote(s.Execute)
-			defer noteTrouble(s, mirrors)
-			return errors.Join(gap, s.Print(mirrors, mirrorTable(mirrors)))
+			defer n.noteTrouble(s, mirrors)
+			return errors.Join(gap, s.Print(mirrors, n.tables(mirrors)...))
 		},
 	})
 }
@@ -154,9 +167,14 @@ func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kaf
 	}
 	mirrors, err = n.findMirrors(ctx, s)
 	begun := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.HoldsClients() })
-	open := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() })
+	open := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) ||
+		slices.ContainsFunc(n.whole, func(t report.MirroredTenant) bool { return t.Is(mirror.Mirroring) })
 	if covered.gap != nil && s.Execute && open && !begun {
-		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or name '*' to promote the others", covered.gap)
+		others := "name '*' to promote the others"
+		if len(n.whole) > 0 {
+			others = "promote the other tenants with --tenant"
+		}
+		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or %s", covered.gap, others)
 	}
 	return mirrors, covered.gap, err
 }
@@ -212,20 +230,24 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 		Use: "failover [TOPIC...]", Short: "Make mirrors writable without their source, after a preview", Destructive: true, Previews: true,
 		Long: "What is not copied yet stays behind, and open transactions are aborted. NOT-COPIED counts the offsets up to the source's last\n" +
 			"known end; it may have taken more before it failed. Run it again to see the result once more. " + session.PatternHelp,
-		Examples: []string{"mirrors failover --link primary", "mirrors failover --link primary --execute"},
+		Examples: []string{"mirrors failover --link primary", "mirrors failover --link primary --execute", "mirrors failover --tenant acme --execute"},
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			mirrors, err := n.findMirrors(ctx, s)
 			if err != nil {
 				return err
 			}
 			n.warnLeftOut(ctx, s, mirrors)
-			warnOfStaleCopies(ctx, s, mirrors)
+			warnOfStaleCopies(s, mirrors)
+			warnOfStaleGroups(s, n.prefix, n.warnOfLinks(ctx, s, mirrors))
+			if copied := n.copied(); len(copied) > 0 {
+				s.Note("The link fences %s at the source as soon as that answers, also if it still serves them.", phrase.Count(len(copied), "tenant"))
+			}
 			warnOfExpired(ctx, s, mirrors)
 			var lagSeconds float64
 			for _, m := range mirrors {
 				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
 			}
-			mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover)
+			mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover, mirror.Change{Action: mirror.FailOver})
 			if err != nil {
 				return err
 			}
@@ -269,10 +291,8 @@ func warnOfExpired(ctx context.Context, s *session.Session, mirrors []kafkaadmin
 }
 
 // warnOfStaleCopies names what a failover would open in an older state than the lag suggests.
-func warnOfStaleCopies(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) {
-	running := map[string]bool{}
+func warnOfStaleCopies(s *session.Session, mirrors []kafkaadmin.Mirror) {
 	for _, m := range mirrors {
-		running[m.Link] = running[m.Link] || m.IsMirror()
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil }); i >= 0 {
 			s.Say("warning: topic %q is no longer replicated from its source (%s)", tenantname.Name(m.Name), m.Copies[i].Stop.Reason)
 		}
@@ -283,12 +303,34 @@ func warnOfStaleCopies(ctx context.Context, s *session.Session, mirrors []kafkaa
 			s.Say("warning: the keys of topic %q are not compared yet, and it may have some that the source has deleted", tenantname.Name(m.Name))
 		}
 	}
-	ctx, cancel := s.Step(ctx)
+}
+
+// warnOfLinks names who and what would be left behind. It returns the links that still copy something of the scope.
+func (n *ending) warnOfLinks(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) []report.MirrorLink {
+	running := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return t.Link, true })
+	moving := map[string]bool{}
+	apart := map[string]bool{}
+	for _, m := range mirrors {
+		moving[m.Name] = m.IsMirror()
+		running[m.Link] = running[m.Link] || m.IsMirror()
+		apart[m.Link] = apart[m.Link] || m.IsMirror() && !m.WithTenant
+	}
+	step, cancel := s.Step(ctx)
 	defer cancel()
-	links, _, _ := s.Admin.Links(ctx) // Tenants may not see links, and a failover must not depend on the answer.
+	links, _, _ := s.Admin.Links(step) // Tenants may not see links, and a failover must not depend on the answer.
+	links = slices.DeleteFunc(links, func(l report.MirrorLink) bool { return !running[l.Name] })
+	n.warnOfLeftBehind(s, links, apart)
+	if slices.ContainsFunc(links, func(l report.MirrorLink) bool { return l.CopiesTenants() }) {
+		n.warnOfReaders(ctx, s, moving)
+	}
+	return links
+}
+
+func warnOfStaleGroups(s *session.Session, of tenant.Prefix, links []report.MirrorLink) {
 	for _, l := range links {
+		l.StaleGroups = slices.DeleteFunc(l.StaleGroups, func(g report.StaleGroup) bool { return !of.Owns(l.Prefix.Add(g.Group)) })
 		switch {
-		case !running[l.Name] || len(l.Groups.Include) == 0:
+		case len(l.Groups.Include) == 0 && !l.CopiesTenants():
 		case len(l.StaleGroups) > 0:
 			names := output.Map(l.StaleGroups, func(g report.StaleGroup) string { return fmt.Sprintf("%q (%s)", g.Group, staleness(g)) })
 			s.Say("warning: the offsets of %s are older than the source's: %s", phrase.Count(len(names), "group"), tenantname.Join[tenantname.Name](names, ", "))

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/shell"
 	"chancery.example/chancery.git/services/base/units"
@@ -23,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func linkNames(ctx context.Context, s *session.Session, _ []string) []string {
@@ -44,8 +46,8 @@ func linksList(*pflag.FlagSet) session.Command {
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			links, missing, err := s.Admin.Links(ctx)
 			s.WarnMissing(missing)
-			return session.List(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT | CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) output.Row {
-				return output.Row{l.Name, l.Status(), l.Source, l.Topics, l.Tenant, l.Credentials, ageOf(l.ContactMs), l.Error}
+			return session.List(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT | TENANTS CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) output.Row {
+				return output.Row{l.Name, l.Status(), l.Source, l.Topics, l.Tenant, l.Tenants, l.Credentials, ageOf(l.ContactMs), l.Error}
 			})
 		},
 	}
@@ -66,28 +68,36 @@ func linksDescribe(*pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
+			tenants, err := s.Admin.MirroredTenants(ctx, l.Name, "")
+			if err != nil {
+				return err
+			}
 			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
 			rate := ""
 			if l.BytesPerSec > 0 {
 				rate = output.PerSecond(float64(l.BytesPerSec))
 			}
 			configs := output.Map(slices.Sorted(maps.Keys(l.Configs)), func(key string) string { return key + "=" + units.Readable(key, l.Configs[key]) })
-			summary := output.Fields("LINK STATUS ERROR SOURCE SOURCE-CLUSTER CREDENTIALS TENANT TOPICS GROUPS ACLS QUOTAS CONFIGS RATE LAST-CONTACT "+
-				"GROUPS-REPLICATED OFFSETS-AGE USERS-WITHOUT-LOGIN", output.Row{
-				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Topics, l.Groups,
-				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
+			summary := output.Fields("LINK STATUS ERROR SOURCE SOURCE-CLUSTER CREDENTIALS TENANT TENANTS TOPICS GROUPS ACLS QUOTAS CONFIGS RATE LAST-CONTACT "+
+				"GROUPS-REPLICATED OFFSETS-AGE USERS-WITHOUT-LOGIN USERS-ONLY-HERE", output.Row{
+				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Tenants, l.Topics, l.Groups,
+				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin, l.UsersOnlyHere,
 			})
 			stale := output.TableOf(l.StaleGroups, "STALE-GROUP BEHIND", func(g report.StaleGroup) output.Row { return output.Row{tenantname.Name(g.Group), staleness(g)} })
 			return s.Print(struct {
 				report.MirrorLink
-				Mirrors []kafkaadmin.Mirror `json:"mirrors"`
-			}{l, mirrors}, summary, mirrorTable(mirrors), skippedTable(l.Skipped), stale)
+				Mirrors []kafkaadmin.Mirror     `json:"mirrors"`
+				Tenants []report.MirroredTenant `json:"mirrored_tenants,omitempty"`
+			}{l, mirrors, tenants}, summary, tenantTable(tenants), mirrorTable(mirrors), skippedTable(l.Skipped), stale)
 		},
 	}
 }
 
 func skippedTable(skipped []report.Skipped) output.Table {
 	return output.TableOf(skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) output.Row {
+		if k.Kind == report.SkippedOfTenant { // It has the tenant's name already.
+			return output.Row{k.Kind, k.Name, tenantname.Message(k.Reason)}
+		}
 		return output.Row{k.Kind, tenantname.Name(k.Name), tenantname.Message(k.Reason)}
 	})
 }
@@ -123,6 +133,8 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	}
 	setting("source", "", "`HOST:PORT,...` of the other cluster")
 	setting("credentials", "", "connect with the client properties in `NAME`.properties, in mirroring.credentials.dir")
+	setting("tenants", "", "copy the whole tenants that a `REGEXP` matches, from a Chancery"+repeatable)
+	setting("exclude-tenants", "", "except those that a `REGEXP` matches"+repeatable)
 	setting("topics", "", "mirror the topics that a `REGEXP` matches"+repeatable)
 	setting("exclude-topics", "", "except those that a `REGEXP` matches"+repeatable)
 	setting("groups", "", "copy the offsets of the groups that a `REGEXP` matches, '' for none (default: all)"+repeatable)
@@ -160,15 +172,31 @@ func (l *linkFlags) change(link *mirror.Link) (err error) {
 // linkOutcome is the output of a link's creation or change.
 type linkOutcome struct {
 	session.Outcome
-	Topics            []report.SourceTopic `json:"topics"`
-	Skipped           []report.Skipped     `json:"skipped,omitempty"`
-	UsersWithoutLogin []string             `json:"users_without_login,omitempty"`
+	Tenants           []report.SelectedTenant `json:"tenants,omitempty"`
+	Topics            []report.SourceTopic    `json:"topics"`
+	Skipped           []report.Skipped        `json:"skipped,omitempty"`
+	UsersWithoutLogin []string                `json:"users_without_login,omitempty"`
+}
+
+// leftOut counts the tenants and topics that are left out. One that waits for its reversal is not.
+func (o *linkOutcome) leftOut() string {
+	var counts []string
+	if tenants := lists.Filter(o.Tenants, func(t report.SelectedTenant) bool { return t.Skipped != "" && !t.TakenOver }); len(tenants) > 0 {
+		counts = append(counts, phrase.Count(len(tenants), "tenant"))
+	}
+	if topics := leftOutOf(o.Topics); len(topics) > 0 {
+		counts = append(counts, phrase.Count(len(topics), "topic"))
+	}
+	return strings.Join(counts, " and ")
 }
 
 // apply has the controller check the link before the source is dialled, and stores it only if the source answers.
 func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror.Action, link mirror.Link, status string) error {
 	if err := l.change(&link); err != nil {
 		return err
+	}
+	if action == mirror.CreateLink && l.settings["topics"] == nil && !link.CopiesTenants() {
+		return session.Usagef("expected --topics REGEXP, or --tenants REGEXP")
 	}
 	if err := s.Admin.ChangeLink(ctx, action, link, true); err != nil {
 		return err
@@ -179,11 +207,15 @@ func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror
 		if err != nil {
 			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is unavailable"))
 		}
+		out.Tenants = round.Tenants
 		out.Topics = round.Topics
 		out.Skipped = round.Skipped
 		out.UsersWithoutLogin = round.UsersWithoutLogin
 		matchesShared := slices.ContainsFunc(out.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedShared })
-		if len(out.Topics) == 0 && !matchesShared {
+		if link.CopiesTenants() && len(out.Tenants) == 0 {
+			s.Say("warning: the source serves no tenant that matches %s; it is a regular expression for the whole name", link.Tenants)
+		}
+		if len(out.Topics) == 0 && !matchesShared && (len(link.Topics.Include) > 0 || !link.CopiesTenants()) {
 			s.Say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
 		}
 	}
@@ -193,9 +225,9 @@ func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror
 		}
 	}
 	var found error
-	if n := len(leftOutOf(out.Topics)); s.DryRun && n > 0 {
+	if leftOut := out.leftOut(); s.DryRun && leftOut != "" {
 		out.Status = "incomplete"
-		found = fmt.Errorf("%w %s that the link would leave out", session.ErrFound, phrase.Count(n, "topic"))
+		found = fmt.Errorf("%w %s that the link would leave out", session.ErrFound, leftOut)
 	}
 	if !s.DryRun {
 		if err := s.Admin.ChangeLink(ctx, action, link, false); err != nil {
@@ -204,12 +236,19 @@ func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror
 		out.Status = status
 		defer s.Note("To follow the copying: %s", s.Suggest("chancery mirrors list --link "+shell.Word(link.Name)))
 	}
+	if len(out.Tenants) > 0 { // They need not be here yet.
+		prefixes := lists.Index(out.Tenants, func(t report.SelectedTenant) (string, tenant.Prefix) { return t.Name, t.Prefix })
+		s.ShownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix { return prefixes })
+	}
+	tenants := output.TableOf(out.Tenants, "TENANT TOPICS LEFT-OUT", func(t report.SelectedTenant) output.Row {
+		return output.Row{t.Name, t.Topics, t.Skipped}
+	})
 	topics := output.TableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) output.Row {
 		return output.Row{tenantname.Name(t.Topic), t.Partitions, t.Records, t.Skipped}
 	})
 	users := output.TableOf(out.UsersWithoutLogin, "USER-WITHOUT-LOGIN", func(user string) output.Row { return output.Row{tenantname.Name(user)} })
 	summary := output.Table{Header: "LINK STATUS", Rows: []output.Row{{out.Name, out.Status}}}
-	return errors.Join(found, s.Print(out, summary, topics, skippedTable(out.Skipped), users))
+	return errors.Join(found, s.Print(out, summary, tenants, topics, skippedTable(out.Skipped), users))
 }
 
 func linksCreate(f *pflag.FlagSet) session.Command {
@@ -218,14 +257,17 @@ func linksCreate(f *pflag.FlagSet) session.Command {
 	flags.add(f)
 	f.StringVar(&link.Tenant, "tenant", "", "put the topics, groups and ACLs into the tenant `NAME`")
 	return session.Command{
-		Use: "create LINK --source HOST:PORT --topics REGEXP", Short: "Start to mirror the topics of another cluster", Risky: true,
-		Required: []string{"source", "topics"},
+		Use: "create LINK --source HOST:PORT --topics REGEXP", Short: "Start to mirror the topics or the tenants of another cluster", Risky: true,
+		Required: []string{"source"},
 		Long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
 			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.\n" +
-			"--dry-run checks the source, and lists what would not be mirrored; the exit code is 3 if that is a topic.",
+			"--tenants copies whole tenants with their users, in place of --topics or beside it. The other flags that select are then\n" +
+			"about the operator's own names. It needs TLS, and a user of the source who may change tenants.\n" +
+			"--dry-run checks the source, and lists what would not be mirrored; the exit code is 3 if that is a topic or a tenant.",
 		Examples: []string{
 			"links create old --source kafka1:9092 --topics 'orders.*' --dry-run",
 			"links create old --source kafka1:9093 --credentials old --topics '.*' --acls 'User:.*' --tenant acme",
+			"links create east --source east:9097 --credentials east --tenants '.*'",
 			"links create archive --source kafka1:9092 --topics events -c remote.storage.enable=true -c retention.ms=365d",
 		},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {

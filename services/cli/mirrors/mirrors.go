@@ -12,8 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/base/lifecycle"
-	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -27,119 +25,6 @@ func mirrorName(m kafkaadmin.Mirror) string { return m.Name }
 func mirrorNames(ctx context.Context, s *session.Session, _ []string) []string {
 	mirrors, _, _ := s.Admin.Mirrors(ctx, "")
 	return output.Map(mirrors, mirrorName)
-}
-
-// mirrorScope is the topics that a command is about: those named, of one link or of all.
-type mirrorScope struct {
-	link   string
-	topics []string
-	// tenants are for the patterns among the topics.
-	tenants *tenantname.Tenants
-}
-
-// command adds --link to a command. One that changes topics wants them named, or the link.
-func (m *mirrorScope) command(f *pflag.FlagSet, changes bool, spec session.Command) session.Command {
-	f.StringVar(&m.link, "link", "", "the topics of the link `NAME`")
-	run := spec.Run
-	spec.Complete = mirrorNames
-	spec.Unbounded = true
-	spec.Run = func(ctx context.Context, s *session.Session, args []string) error {
-		if changes && len(args) == 0 && m.link == "" {
-			return session.Usagef("expected topics, '*' for all, or --link NAME")
-		}
-		m.topics = args
-		m.tenants = s.ShownTenants
-		return run(ctx, s, args)
-	}
-	return spec
-}
-
-// read returns the topics as they are now, whether or not each name stands for any.
-func (m *mirrorScope) read(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, missing []string, err error) {
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	mirrors, missing, err = s.Admin.Mirrors(ctx, m.link)
-	return session.Matching(s.ShownTenants, mirrors, m.topics, mirrorName), missing, err
-}
-
-// find is read for the start of a command: a name that stands for no mirror is an error.
-func (m *mirrorScope) find(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
-	mirrors, missing, err := m.read(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	s.WarnMissing(missing)
-	for _, name := range m.topics {
-		matches := session.Wildcards(s.ShownTenants, name)
-		if !slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return matches(m.Name) }) {
-			return nil, fmt.Errorf("no mirror matches %q: see 'chancery mirrors list', and 'chancery links describe' for what a link leaves out", name)
-		}
-	}
-	if len(mirrors) == 0 && m.link != "" {
-		return nil, fmt.Errorf("link %q has no mirrors, or does not exist: see 'chancery links list'", m.link)
-	}
-	return mirrors, nil
-}
-
-// readLink returns nothing if no link is named. Tenants may not see links, so only a link that is known not to exist is a mistake.
-func (m *mirrorScope) readLink(ctx context.Context, s *session.Session) (link report.MirrorLink, err error) {
-	if m.link != "" {
-		ctx, cancel := s.Step(ctx)
-		defer cancel()
-		link, _, err = s.Admin.Link(ctx, m.link)
-	}
-	return link, err
-}
-
-// leftOut returns a sentence if the command is about a whole link, and that link selects topics which are not among its mirrors.
-func (m *mirrorScope) leftOut(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) string {
-	if len(m.topics) > 0 {
-		return ""
-	}
-	link, _ := m.readLink(ctx, s) // A failover must not depend on the answer.
-	mirrored := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, true })
-	missing := lists.Pick(link.Skipped, func(k report.Skipped) (report.SourceTopic, bool) {
-		return report.SourceTopic{Topic: k.Name, Skipped: k.Reason}, k.Kind == report.SkippedTopic && !mirrored[link.Prefix.Add(k.Name)]
-	})
-	if len(missing) == 0 {
-		return ""
-	}
-	return leftOutSentence(m.link, missing)
-}
-
-func (m *mirrorScope) warnLeftOut(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) {
-	if sentence := m.leftOut(ctx, s, mirrors); sentence != "" {
-		s.Say("warning: %s", sentence)
-	}
-}
-
-// mirrorPoll is short, because clients wait while a mirror ends.
-const mirrorPoll = 200 * time.Millisecond
-
-// await reads the topics until pending has nothing more to say of them. It outlasts a gateway's or a controller's restart.
-func (m *mirrorScope) await(ctx context.Context, s *session.Session, pending func([]kafkaadmin.Mirror) (string, error)) ([]kafkaadmin.Mirror, error) {
-	bar := s.Progress()
-	answered := time.Now()
-	defer bar.Clear()
-	var last string
-	for {
-		began := time.Now()
-		mirrors, _, err := m.read(ctx, s)
-		if err == nil {
-			answered = time.Now()
-			last, err = pending(mirrors)
-			if last == "" || err != nil {
-				return mirrors, err
-			}
-			bar.Update(time.Now(), -1, last)
-		} else if errors.Is(err, report.ErrUnsupported) || time.Since(answered) > s.Timeout {
-			return nil, err
-		}
-		// The report of a large link takes long, and must not keep the cluster busy.
-		if err := lifecycle.Sleep(ctx, max(mirrorPoll, 2*time.Since(began))); err != nil {
-			return nil, errors.Join(err, errors.New(cmp.Or(last, "there was no answer")))
-		}
-	}
 }
 
 // untilCaughtUp is for await. It fails for a mirror that will not catch up by itself.
@@ -202,12 +87,25 @@ func copyTable(mirrors []kafkaadmin.Mirror) output.Table {
 	return t
 }
 
-// noteTrouble says for each topic the first thing that keeps it from advancing.
-func noteTrouble(s *session.Session, mirrors []kafkaadmin.Mirror) {
+// tables shows the whole tenants, if there are any, and the topics.
+func (m *mirrorScope) tables(mirrors []kafkaadmin.Mirror) []output.Table {
+	if len(m.whole) == 0 {
+		return []output.Table{mirrorTable(mirrors)}
+	}
+	return []output.Table{tenantTable(m.whole), mirrorTable(mirrors)}
+}
+
+// noteTrouble says for each tenant and topic the first thing that keeps it from advancing.
+func (m *mirrorScope) noteTrouble(s *session.Session, mirrors []kafkaadmin.Mirror) {
+	for _, t := range m.whole {
+		if t.WaitsFor != "" {
+			s.Note("Tenant %s waits for %s.", t.Name, tenantname.Message(t.WaitsFor))
+		}
+	}
 	for _, m := range mirrors {
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Problem() != "" }); i >= 0 && m.IsMirror() {
 			s.Note("%s:%d: %s", tenantname.Name(m.Name), m.Copies[i].Number, m.Copies[i].Problem())
-		} else if m.WaitsFor != "" {
+		} else if m.WaitsFor != "" && (!m.WithTenant || m.State != mirror.Promoting) {
 			s.Note("%s waits for %s.", tenantname.Name(m.Name), tenantname.Message(m.WaitsFor))
 		} else if m.SourceGrewBy > 0 {
 			s.Note("%s: the source has taken %s since the promotion, which are not here.", tenantname.Name(m.Name), phrase.Count(m.SourceGrewBy, "offset"))
@@ -233,7 +131,9 @@ func mirrorsList(f *pflag.FlagSet) session.Command {
 				began := time.Now()
 				if _, err := scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
 					if len(mirrors) < max(len(scope.topics), 1) && time.Since(began) < s.Timeout {
-						return "there is no such mirror yet", nil
+						if tenants, _ := scope.readTenants(ctx, s); len(tenants) == 0 {
+							return "there is no such mirror yet", nil
+						}
 					}
 					if err := checkComplete(mirrors); err != nil {
 						return "", err
@@ -256,13 +156,13 @@ func mirrorsList(f *pflag.FlagSet) session.Command {
 			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
 			session.SortByShownName(s, mirrors, func(m kafkaadmin.Mirror) string { return m.Name })
 			switch {
-			case len(mirrors) == 0:
+			case len(mirrors)+len(scope.whole) == 0:
 				s.Note("No mirrors.")
 			case *partitions:
 				return errors.Join(covered.gap, s.Print(mirrors, copyTable(mirrors)))
 			}
-			defer noteTrouble(s, mirrors)
-			return errors.Join(covered.gap, s.Print(mirrors, mirrorTable(mirrors)))
+			defer scope.noteTrouble(s, mirrors)
+			return errors.Join(covered.gap, s.Print(mirrors, scope.tables(mirrors)...))
 		},
 	})
 }
@@ -349,15 +249,20 @@ func mirrorsVerify(f *pflag.FlagSet) session.Command {
 	})
 }
 
-// changeMirrors asks for one change of each topic, and returns the topics for which it was accepted.
-func changeMirrors(ctx context.Context, s *session.Session, validateOnly bool, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]string, error) {
+// changeMirrors asks for one change of each topic, or of its tenant if that has one. It returns those for which it was accepted.
+func changeMirrors(ctx context.Context, s *session.Session, validateOnly bool, mirrors []kafkaadmin.Mirror,
+	change func(*kafkaadmin.Mirror) mirror.Change, tenants []mirror.Change,
+) ([]string, error) {
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
-	return s.Admin.ChangeMirrors(ctx, validateOnly, output.Map(mirrors, func(m kafkaadmin.Mirror) mirror.Change { return change(&m) })...)
+	changes := output.Map(mirrors, func(m kafkaadmin.Mirror) mirror.Change { return change(&m) })
+	return s.Admin.ChangeMirrors(ctx, validateOnly, kafkaadmin.WithTenants(changes, tenants)...)
 }
 
 // switchCommand is a change that takes effect at once, and that another one takes back.
-func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change func(*kafkaadmin.Mirror) mirror.Change) session.Command {
+func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change func(*kafkaadmin.Mirror) mirror.Change,
+	ofTenants func(*mirrorScope) []mirror.Change,
+) session.Command {
 	var scope mirrorScope
 	spec.Risky = true
 	spec.Run = func(ctx context.Context, s *session.Session, args []string) error {
@@ -367,24 +272,32 @@ func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change
 		}
 		// A link or a pattern stands for the topics that are still mirrors.
 		mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return !m.IsMirror() && !slices.Contains(args, m.Name) })
-		changed, err := changeMirrors(ctx, s, s.DryRun, mirrors, change)
+		changed, err := changeMirrors(ctx, s, s.DryRun, mirrors, change, ofTenants(&scope))
 		return s.Done("TOPIC", status, err, changed...)
 	}
 	return scope.command(f, true, spec)
 }
 
+// resumptions lifts the fence only of a tenant that is named.
+func (m *mirrorScope) resumptions() []mirror.Change {
+	if m.tenant != "" && len(m.whole) == 1 && m.whole[0].Is(mirror.Fenced) {
+		return changesOf(m.whole, mirror.Change{Action: mirror.Unfence})
+	}
+	return changesOf(m.copied(), mirror.Change{Action: mirror.Resume})
+}
+
 func mirrorsPause(f *pflag.FlagSet) session.Command {
 	return switchCommand(f, session.Command{
 		Use: "pause [TOPIC...]", Short: "Stop copying for a while", Examples: []string{"mirrors pause orders", "mirrors pause --link old"},
-		Long: "The topics stay readable. Resume before the source's retention removes what is not copied yet. " + session.PatternHelp,
-	}, "paused", func(m *kafkaadmin.Mirror) mirror.Change { return m.Change(mirror.Pause) })
+		Long: "The topics stay readable, and tenants' revocations go on. Resume before the source's retention removes what is not copied yet. " + session.PatternHelp,
+	}, "paused", func(m *kafkaadmin.Mirror) mirror.Change { return m.Change(mirror.Pause) }, func(*mirrorScope) []mirror.Change { return nil })
 }
 
 func mirrorsResume(f *pflag.FlagSet) session.Command {
 	return switchCommand(f, session.Command{
 		Use: "resume [TOPIC...]", Short: "Go on copying, or take back a promotion that is still waiting",
-		Long: "Run on the source of a promotion, it lets the fenced topics that you name take writes again. If the promotion has ended,\n" +
+		Long: "Run on the source of a promotion, it lets the fenced topics or the tenant that you name take writes again. If the promotion has ended,\n" +
 			"both clusters then take writes, and their logs part. " + session.PatternHelp,
-		Examples: []string{"mirrors resume orders", "mirrors resume --link old"},
-	}, "resumed", (*kafkaadmin.Mirror).Resumption)
+		Examples: []string{"mirrors resume orders", "mirrors resume --link old", "mirrors resume --tenant acme"},
+	}, "resumed", (*kafkaadmin.Mirror).Resumption, (*mirrorScope).resumptions)
 }

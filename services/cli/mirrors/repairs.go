@@ -2,9 +2,7 @@ package mirrors
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -30,12 +28,14 @@ func (r *repairing) flags(f *pflag.FlagSet) {
 	f.BoolVar(&r.discard, "discard", false, "do not save the dropped records")
 }
 
-func (r *repairing) run(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) error {
+// run carries plans out. Those of a tenant that has one of the changes become parts of that.
+func (r *repairing) run(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan, tenants []mirror.Change) error {
 	repairs := lists.Flat(plans, func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs })
 	change := func(validateOnly bool) error {
 		ctx, cancel := s.Step(ctx)
 		defer cancel()
-		_, err := s.Admin.ChangeMirrors(ctx, validateOnly, output.Map(plans, func(p kafkaadmin.RepairPlan) mirror.Change { return p.Change })...)
+		changes := output.Map(plans, func(p kafkaadmin.RepairPlan) mirror.Change { return p.Change })
+		_, err := s.Admin.ChangeMirrors(ctx, validateOnly, kafkaadmin.WithTenants(changes, tenants)...)
 		return err
 	}
 	s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
@@ -55,7 +55,7 @@ func (r *repairing) run(ctx context.Context, s *session.Session, plans []kafkaad
 			return err
 		}
 	}
-	if len(repairs) > 0 {
+	if len(repairs)+len(tenants) > 0 {
 		defer s.PreviewNote(s.Execute)
 	}
 	return session.List(s, "changes", repairs, nil, "PARTITION REMEDY DROPPED FROM-OFFSET SKIPPED TO-COPY", func(p kafkaadmin.Repair) output.Row {
@@ -108,95 +108,7 @@ func mirrorsResync(f *pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
-			return r.run(ctx, s, plans)
+			return r.run(ctx, s, plans, nil)
 		},
-	})
-}
-
-func mirrorsReverse(f *pflag.FlagSet) session.Command {
-	var r repairing
-	link := f.String("link", "", "the link `NAME` to the new primary")
-	r.flags(f)
-	return session.Command{
-		Use: "reverse TOPIC... --link LINK", Short: "Turn topics into mirrors of the cluster that has taken them over, after a preview",
-		Long: "Run it on the old primary, with a link to the new one. The topics stop taking writes, and the records that never reached the\n" +
-			"new primary are dropped. The committed ones are saved first, with those of transactions that the failover aborted although they\n" +
-			"were committed here. Only what the new primary has written since is then copied.\n" + repairColumns + session.PatternHelp,
-		Examples:    []string{"mirrors reverse orders --link standby", "mirrors reverse '*' --link standby --save surplus.jsonl --execute"},
-		Destructive: true, Previews: true, Unbounded: true, Complete: session.TopicNames,
-		Required: []string{"link"}, Exclusive: []string{"save", "discard"},
-		Run: func(ctx context.Context, s *session.Session, args []string) error {
-			topics, err := topicsToReverse(ctx, s, *link, args)
-			if err != nil {
-				return err
-			}
-			plans, err := planReversals(ctx, s, *link, topics)
-			if err != nil {
-				return err
-			}
-			if !s.Execute {
-				return r.run(ctx, s, plans)
-			}
-			// What was planned while producers could still write only shows that all topics can be reversed.
-			if err := r.checkReversals(ctx, s, plans); err != nil {
-				return err
-			}
-			err = r.fence(ctx, s, topics)
-			if err == nil {
-				plans, err = planReversals(ctx, s, *link, topics)
-			}
-			if err == nil {
-				err = r.run(ctx, s, plans)
-			}
-			if err != nil {
-				return errors.Join(err, errors.New("the topics may be fenced: run this command again, or let them take writes with 'chancery mirrors resume'"))
-			}
-			return nil
-		},
-	}
-}
-
-// checkReversals finds the mistakes that would otherwise leave the topics fenced.
-func (r *repairing) checkReversals(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) error {
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	if err := s.Admin.CheckReverse(ctx, plans); err != nil {
-		return err
-	}
-	return r.checkSaving(ctx, s, plans)
-}
-
-// fence stops the writes. The records to save are known only when the open transactions have ended, which the fence brings about.
-func (r *repairing) fence(ctx context.Context, s *session.Session, topics []string) error {
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	fences := output.Map(topics, func(topic string) mirror.Change { return mirror.Change{Action: mirror.Fence, Topic: topic} })
-	if _, err := s.Admin.ChangeMirrors(ctx, false, fences...); err != nil || r.discard || len(topics) == 0 {
-		return err
-	}
-	return s.Admin.AwaitTransactions(ctx, topics)
-}
-
-// topicsToReverse leaves out the link's mirrors, so that the command can be repeated.
-func topicsToReverse(ctx context.Context, s *session.Session, link string, args []string) ([]string, error) {
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	if _, _, err := s.Admin.Link(ctx, link); err != nil {
-		return nil, err
-	}
-	f, err := s.FindTopics(ctx, args...)
-	if err != nil {
-		return nil, err
-	}
-	mirrors, _, err := s.Admin.Mirrors(ctx, link)
-	reversed := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, m.IsMirror() })
-	return slices.DeleteFunc(f.Names, func(topic string) bool { return reversed[topic] }), err
-}
-
-func planReversals(ctx context.Context, s *session.Session, link string, topics []string) ([]kafkaadmin.RepairPlan, error) {
-	return session.ForEach(ctx, session.Found{Names: topics}, func(topic string) (kafkaadmin.RepairPlan, error) {
-		ctx, cancel := s.Step(ctx)
-		defer cancel()
-		return s.Admin.PlanReverse(ctx, topic, link)
 	})
 }

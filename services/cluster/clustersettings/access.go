@@ -23,6 +23,12 @@ func InheritedSuperUsers(image metadata.Reader) []string {
 	return splitList(image.Config(metadata.ResourceSettings, stateResource)[superUsers])
 }
 
+// IsSuperUser reports whether any process has declared a principal among its super.users.
+func IsSuperUser(image metadata.Reader, user string) bool {
+	declares := func(p process) bool { return p.File != nil && slices.Contains(splitList(p.Compared[superUsers]), user) }
+	return slices.Contains(InheritedSuperUsers(image), user) || slices.ContainsFunc(Read(image).processes.of(configdef.AllServices), declares)
+}
+
 func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ';' })
 }

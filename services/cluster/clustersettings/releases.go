@@ -32,6 +32,8 @@ const (
 	NewKeys
 	// Pools is to keep replicas and clients in their pools.
 	Pools
+	// TenantLinks is to copy whole tenants with a link, and to fence them.
+	TenantLinks
 )
 
 // need says who must have a feature, and its first release.
@@ -50,6 +52,7 @@ func (f Feature) need() need {
 		Demotion:           {release{1, 1}, configdef.Controllerd | configdef.Gateway, "demote a node"},
 		NewKeys:            {release{1, 1}, configdef.AllServices, "read this release's keys"},
 		Pools:              {release{1, 1}, configdef.AllServices, "keep tenants in their pools"},
+		TenantLinks:        {release{1, 1}, configdef.AllServices, "copy whole tenants"},
 	}[f]
 }
 

@@ -1,23 +1,27 @@
 package metadata
 
 import (
+	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // MinRandomProducerID is below the producer ids of a cluster that counts from a random base, and above those of any other.
 const MinRandomProducerID = 1 << 51
 
-// Mirrors are the links to other clusters and the states of their topics. They are immutable, and nil in a cluster without any.
+// Mirrors are the links to other clusters and the states of their topics and tenants. They are immutable, and nil in a cluster without any.
 // Images share them until they change, and also each link and topic that has not changed.
 type Mirrors struct {
-	links  map[string]*mirror.Link
-	topics map[uuid.UUID]*mirror.Topic
+	links   map[string]*mirror.Link
+	topics  map[uuid.UUID]*mirror.Topic
+	tenants map[tenant.Prefix]*mirror.Tenant
 }
 
 // Mirrors implements Reader.
@@ -55,6 +59,38 @@ func (m *Mirrors) Topics() iter.Seq2[uuid.UUID, *mirror.Topic] {
 	return maps.All(m.topics)
 }
 
+// Tenant returns a tenant's state, or nil.
+func (m *Mirrors) Tenant(p tenant.Prefix) *mirror.Tenant {
+	if m == nil {
+		return nil
+	}
+	return m.tenants[p]
+}
+
+// Tenants returns the tenants' states in no order.
+func (m *Mirrors) Tenants() iter.Seq2[tenant.Prefix, *mirror.Tenant] {
+	if m == nil {
+		m = new(Mirrors)
+	}
+	return maps.All(m.tenants)
+}
+
+// ErrServedElsewhere is in the errors that tell a tenant's clients that this is not their cluster.
+var ErrServedElsewhere = errors.New("served by another cluster")
+
+// CheckServedHere says why a tenant cannot change anything in this cluster.
+func CheckServedHere(image Reader, p tenant.Prefix) error {
+	state := image.Mirrors().Tenant(p)
+	t := image.Tenants().Get(p)
+	switch {
+	case t == nil || !state.IsElsewhere():
+		return nil
+	case state.IsCopied():
+		return fmt.Errorf("tenant %s is %w; this is its standby, where it can only read", t.Name, ErrServedElsewhere)
+	}
+	return fmt.Errorf("tenant %s is %w; it is fenced here, where it can only read and revoke", t.Name, ErrServedElsewhere)
+}
+
 // parseMirrors brings the next image's mirrors up to date.
 func (d *Delta) parseMirrors() {
 	var next *Mirrors
@@ -63,7 +99,9 @@ func (d *Delta) parseMirrors() {
 			continue
 		}
 		if next == nil {
-			next = &Mirrors{links: map[string]*mirror.Link{}, topics: maps.Collect(d.base.mirrors.Topics())}
+			next = &Mirrors{
+				links: map[string]*mirror.Link{}, topics: maps.Collect(d.base.mirrors.Topics()), tenants: maps.Collect(d.base.mirrors.Tenants()),
+			}
 			if d.base.mirrors != nil {
 				maps.Copy(next.links, d.base.mirrors.links)
 			}
@@ -71,6 +109,8 @@ func (d *Delta) parseMirrors() {
 		configs := d.next.Config(r.Type, r.Name)
 		if name, ok := strings.CutPrefix(r.Name, mirror.LinkPrefix); ok {
 			setOrDelete(next.links, name, mirror.ParseLink(configs))
+		} else if prefix, ok := strings.CutPrefix(r.Name, mirror.TenantPrefix); ok {
+			setOrDelete(next.tenants, tenant.Prefix(prefix), mirror.ParseTenant(configs))
 		} else if id, err := uuid.Parse(strings.TrimPrefix(r.Name, mirror.TopicPrefix)); err == nil {
 			setOrDelete(next.topics, id, mirror.ParseTopic(configs))
 		}
@@ -78,7 +118,7 @@ func (d *Delta) parseMirrors() {
 	if next == nil {
 		return
 	}
-	if len(next.links)+len(next.topics) == 0 {
+	if len(next.links)+len(next.topics)+len(next.tenants) == 0 {
 		next = nil
 	}
 	d.next.mirrors = next

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Action is what a Change asks for. Repeating one that has taken effect succeeds and changes nothing.
@@ -24,6 +25,9 @@ const (
 )
 
 // The actions on a topic. They need Alter on the topic.
+//
+// With Change.Tenant, Resume, Promote, FailOver, Fence, Unfence, Reverse and Seal are about a whole tenant, and need the right to
+// change it. Change.Topics then has what the action takes for each topic.
 const (
 	Pause Action = "pause"
 	// Resume also takes back a promotion that has not reached Sealed.
@@ -55,6 +59,11 @@ const (
 	// partitions' SourceEpoch and StartOffset. The start counts only for a partition that it creates. A request that only
 	// validates may bring a Change.Link that is not stored, and is then answered with an Outcome.
 	Follow Action = "follow"
+	// FollowTenant creates or updates Change.Tenant, as the link Change.LinkName has found it in Change.Source. It is answered with a
+	// TenantOutcome. A request that only validates may bring a Change.Link, as for Follow.
+	FollowTenant Action = "follow-tenant"
+	// ConfirmFence notes that the source of a tenant that has failed over needs no more fence. It takes Epoch.
+	ConfirmFence Action = "confirm-fence"
 	// RaiseEpochs takes the partitions' SourceEpoch.
 	RaiseEpochs Action = "raise-epochs"
 	// StopPartitions takes the partitions' Stop.
@@ -97,6 +106,19 @@ type Change struct {
 	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.
 	SourceReplicas int `json:"source_replicas,omitempty"`
 	SourceMinISR   int `json:"source_min_isr,omitempty"`
+
+	// Tenant is the prefix of the tenant that the change is about, and Topics has parts of it by stored name.
+	Tenant tenant.Prefix     `json:"tenant,omitempty"`
+	Topics map[string]Change `json:"topics,omitempty"`
+	Source *SourceTenant     `json:"source,omitempty"`
+	// By and Epoch are those of the cluster whose link asks for a tenant's Fence or Unfence; see Tenant.Epoch.
+	By    string `json:"by,omitempty"`
+	Epoch int32  `json:"epoch,omitempty"`
+}
+
+// NamesTopic reports whether the change takes Topic. The others change a link or a tenant.
+func (c *Change) NamesTopic() bool {
+	return c.Tenant == "" && !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, c.Action)
 }
 
 // DropsRecords reports whether a Resync removes records here. Going on after a gap does so if the log's start follows the source's.
@@ -127,7 +149,7 @@ type PartitionChange struct {
 const ChangeKey = "change"
 
 // Request returns the request for changes, each of which succeeds or fails by itself. The response has them in the same order. A
-// topic or a link may appear only once.
+// topic, a tenant or a link may appear only once.
 func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigsRequest {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version = 1

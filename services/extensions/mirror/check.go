@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -47,6 +48,12 @@ func (l *Link) check() error {
 		return fmt.Errorf("its rate is %d bytes a second; expected 0 for no limit, or more", l.BytesPerSec)
 	case l.ReplicationFactor < 0:
 		return fmt.Errorf("its replication factor is %d; expected 0 for the source's, or more", l.ReplicationFactor)
+	case l.CopiesTenants() && l.Tenant != "":
+		return errors.New("it has both tenant, which leads into one, and tenants, which copies the source's; expected one of them")
+	case l.CopiesTenants() && l.StartMs != Earliest:
+		return errors.New("it copies tenants, which arrive whole, so it cannot have another start; give the topics that need one their own link")
+	case len(l.Tenants.Exclude) > 0 && !l.CopiesTenants():
+		return errors.New("it excludes tenants, but selects none")
 	case size > MaxValueBytes:
 		return fmt.Errorf("it takes %d bytes; expected at most %d, so use patterns in place of long lists", size, MaxValueBytes)
 	}
@@ -55,7 +62,7 @@ func (l *Link) check() error {
 			return fmt.Errorf("source address %d is not HOST:PORT; it must have no scheme, user or password", i+1)
 		}
 	}
-	return cmp.Or(l.Topics.check("topics"), l.Groups.check("groups"), l.ACLs.check("ACLs"), l.Quotas.check("quotas"))
+	return cmp.Or(l.Tenants.check("tenants"), l.Topics.check("topics"), l.Groups.check("groups"), l.ACLs.check("ACLs"), l.Quotas.check("quotas"))
 }
 
 func (s Selection) check(what string) error {

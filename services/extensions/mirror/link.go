@@ -18,6 +18,9 @@ type Link struct {
 	Credentials string `json:"credentials,omitempty"`
 	// Tenant is the name of the tenant that the link leads into.
 	Tenant string `json:"tenant,omitempty"`
+	// Tenants selects the source's tenants that are copied whole, with their prefixes. One that is copied stays so, even if it is
+	// no longer selected: its records must not follow without its revocations. The other selections are then about the operator's own.
+	Tenants Selection `json:"tenants,omitzero"`
 	// Topics and Groups select by the source's names.
 	Topics Selection `json:"topics"`
 	Groups Selection `json:"groups"`
@@ -42,6 +45,17 @@ type Link struct {
 	OnlyOwn bool `json:"only_own,omitempty"`
 	// SourceClusterID is recorded at the first contact. The link stops if another cluster answers.
 	SourceClusterID string `json:"source_cluster_id,omitempty"`
+}
+
+// CopiesTenants reports whether the link has a selection of tenants.
+func (l *Link) CopiesTenants() bool { return len(l.Tenants.Include) > 0 }
+
+// TenantOf returns the tenant with which a stored name follows as a whole. It is empty for a name that the link selects by itself.
+func (l *Link) TenantOf(name string) tenant.Prefix {
+	if !l.CopiesTenants() {
+		return ""
+	}
+	return tenant.PrefixOf(name)
 }
 
 // The values of Link.StartMs that are no times, as in ListOffsets.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Scope says what an action is about, and so who may ask for it.
@@ -30,16 +31,11 @@ func (a Action) Scope() Scope {
 		return OfLink
 	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence, RestoreTopic:
 		return OfTopic
-	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Recover, Remember:
+	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Recover, Remember, FollowTenant, ConfirmFence:
 		return OfInstance
 	default:
 		return Unknown
 	}
-}
-
-// NamesTopic reports whether the action takes Change.Topic. The others change a link.
-func (a Action) NamesTopic() bool {
-	return !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, a)
 }
 
 // The most objects and values in a client's change. Decoded, an object takes up to a hundred times the bytes of its text.
@@ -82,7 +78,9 @@ func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error)
 	switch {
 	case c.Action.Scope() == Unknown:
 		return Change{}, errcode.InvalidRequest.Errorf("There is no action %.40q on links or mirrors.", c.Action)
-	case c.Action.NamesTopic() && c.Topic == "":
+	case c.Tenant != "" || c.Action == FollowTenant || c.Action == ConfirmFence:
+		return c, c.checkOfTenant()
+	case c.NamesTopic() && c.Topic == "":
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs the name of a topic.", c.Action)
 	case c.Link == nil && (c.Action == CreateLink || c.Action == AlterLink || c.Action == Identify):
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a link.", c.Action)
@@ -90,6 +88,26 @@ func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error)
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a restore and one partition.", c.Action)
 	}
 	return c, checkPartitions(c.Partitions)
+}
+
+func (c *Change) checkOfTenant() error {
+	switch {
+	case !slices.Contains([]Action{Resume, Promote, FailOver, Fence, Unfence, Reverse, Seal, FollowTenant, ConfirmFence}, c.Action):
+		return errcode.InvalidRequest.Errorf("The action %s is not for a tenant.", c.Action)
+	case !tenant.IsPrefix(string(c.Tenant)) || c.Topic != "":
+		return errcode.InvalidRequest.Errorf("The action %s on a tenant needs its prefix, and no topic's name.", c.Action)
+	case c.Action == FollowTenant && c.Source == nil:
+		return errcode.InvalidRequest.Errorf("The action %s needs the source's tenant.", c.Action)
+	}
+	for name, part := range c.Topics {
+		if !c.Tenant.Owns(name) {
+			return errcode.InvalidRequest.Errorf("Topic '%.300s' is not the tenant's.", name)
+		}
+		if err := checkPartitions(part.Partitions); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func checkPartitions(partitions []PartitionChange) error {

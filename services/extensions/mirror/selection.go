@@ -30,6 +30,16 @@ func (s Selection) Names(name string) bool {
 	return false
 }
 
+// Selects reports whether a selection that was checked selects one name. For many, Compile is cheaper.
+func (s Selection) Selects(name string) bool {
+	matcher, err := s.Compile()
+	if err != nil {
+		return false
+	}
+	selected, _ := matcher.Selects(context.Background(), name)
+	return selected
+}
+
 // Matcher is a compiled Selection. It is safe for concurrent use.
 type Matcher struct{ include, exclude []*pattern.Pattern }
 

@@ -66,7 +66,7 @@ func ParseTopic(configs map[string]string) *Topic {
 }
 
 // Encode returns the stored form of a value.
-func Encode[T *Link | *Topic | Partition | Outcome](value T) string {
+func Encode[T *Link | *Topic | *Tenant | Partition | Outcome](value T) string {
 	text, _ := json.Marshal(value) // They hold only strings and integers.
 	return string(text)
 }

@@ -49,6 +49,8 @@ type Topic struct {
 	Link string `json:"link,omitempty"`
 	// SourceID is the topic's id at the source; empty before Kafka 2.8. The topic's name there is the local one without the prefix.
 	SourceID string `json:"source_id,omitempty"`
+	// WithTenant says that the link copies the topic's whole tenant, whose limits then do not apply.
+	WithTenant bool `json:"with_tenant,omitempty"`
 	// Fence asks a promotion to deny writes with an ACL at a source that is not Chancery.
 	Fence bool `json:"fence,omitempty"`
 	// Hold keeps a promotion in Promoting, without fencing the source, while the operator moves the clients.

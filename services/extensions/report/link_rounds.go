@@ -17,6 +17,10 @@ type Round struct {
 	Error string `json:"error,omitempty"`
 	// Topics has all that the link selects. LinkRounds has their names in this cluster, and does not count their records.
 	Topics []SourceTopic `json:"topics"`
+	// Tenants has those that the link selects or copies. Only the operator is told.
+	Tenants []SelectedTenant `json:"tenants,omitempty"`
+	// Shared has the source's topics that tenants read which it serves. Only the operator is told, and only by a link that copies tenants.
+	Shared []SharedTopic `json:"shared,omitempty"`
 	// Unfinished is all that LinkCheck answers while it goes on. The same query then waits for the same check.
 	Unfinished bool `json:"unfinished,omitempty"`
 	// Skipped and UsersWithoutLogin are those of MirrorLink, and only in LinkCheck.

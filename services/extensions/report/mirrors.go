@@ -30,8 +30,12 @@ type MirrorLink struct {
 	StaleGroups []StaleGroup `json:"stale_groups,omitempty"`
 	// Skipped has what is selected but does not follow.
 	Skipped []Skipped `json:"skipped,omitempty"`
-	// UsersWithoutLogin have ACLs or quotas that follow, and no password here.
+	// UsersWithoutLogin have ACLs or quotas that follow, or a password at the source, and no password here.
 	UsersWithoutLogin []string `json:"users_without_login,omitempty"`
+	// UsersOnlyHere have a password here and none at the source. Both lists have only users of the link's tenant, or whose ACLs it selects.
+	UsersOnlyHere []string `json:"users_only_here,omitempty"`
+	// SourceUsers is how an instance tells a gateway who has a password at the source; nil if that is not known.
+	SourceUsers *[]string `json:"source_users,omitempty"`
 	// Endings has the topics whose promotion or failover waits for something, or whose source has grown since.
 	Endings []Ending `json:"endings,omitempty"`
 }
@@ -77,6 +81,9 @@ const (
 	SkippedOffsets = "offsets"
 	SkippedACL     = "acl"
 	SkippedQuota   = "quota"
+	// SkippedTenant names a tenant that is not copied, or no longer follows. SkippedOfTenant names one and a part of it.
+	SkippedTenant   = "tenant"
+	SkippedOfTenant = "of-tenant"
 	// SkippedGroupConfig names a group and a config.
 	SkippedGroupConfig = "group-config"
 	// SkippedLoop names a topic that the source mirrors from this cluster. It does not count as selected.
@@ -107,7 +114,8 @@ type SourceTopic struct {
 	Skipped string `json:"skipped,omitempty"`
 }
 
-// Mirrors has a row for each topic with a mirror.State that the client may describe. It uses Query.Topics and Query.Link.
+// Mirrors has a row for each topic with a mirror.State that the client may describe. It uses Query.Topics, Query.Link
+// and Query.TenantName.
 const Mirrors Kind[Mirror] = "mirrors"
 
 // Mirror is a topic that is or was a mirror, or is fenced.
@@ -217,8 +225,9 @@ type Comparison struct {
 	SkippedBelow int64 `json:"skipped_below,omitempty"`
 	// Unrelated says why the source's topic is not a continuation of this one.
 	Unrelated string `json:"unrelated,omitempty"`
-	// Error says why the logs could not be compared.
-	Error string `json:"error,omitempty"`
+	// Error says why the logs could not be compared. Absent means that the source has no such topic.
+	Error  string `json:"error,omitempty"`
+	Absent bool   `json:"absent,omitempty"`
 }
 
 // NotCompared is the Error of a partition for which the report had no time left.

@@ -60,6 +60,7 @@ type Query struct {
 	Link         string       `json:"link,omitempty"`
 	ProposedLink *mirror.Link `json:"proposed_link,omitempty"`
 	Positions    []Position   `json:"positions,omitempty"`
+	Copy         *CopyQuery   `json:"copy,omitempty"`
 	Read         *ReplicaRead `json:"read,omitempty"`
 	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
 	From string `json:"from,omitempty"`

@@ -5,6 +5,7 @@
 package acl
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 
@@ -97,6 +98,11 @@ type Binding struct {
 	Host       string
 	Operation  Operation
 	Permission kmsg.ACLPermissionType
+}
+
+// String names an ACL for people.
+func (b Binding) String() string {
+	return fmt.Sprintf("%s %s %s from %s on %s %s %s", b.Permission, b.Operation, b.Principal, b.Host, b.PatternType, b.Type, b.Name)
 }
 
 func (b *Binding) tenant() tenant.Prefix { return tenant.PrefixOfPrincipal(b.Principal) }

@@ -111,6 +111,9 @@ func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) err
 	if restore := r.mirror.Restoring(); restore != nil && restore.Cluster {
 		return nil // The tenant has had these records, and nobody could raise its limit now.
 	}
+	if r.mirror.WithTenant {
+		return nil // The source has admitted them.
+	}
 	return r.room.tally.CheckRoom(r.config.RemoteStorageEnable)
 }
 

@@ -247,6 +247,7 @@ func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
 		if t.owns(number) && (len(asked) == 0 || asked[number]) {
 			rows = append(rows, report.Comparison{
 				Partition: number, SourceID: t.sourceID(), StartOffset: -1, EndOffset: -1, SourceStart: -1, SourceEnd: -1, CommonOffset: -1,
+				Absent: t.there != nil && errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition,
 			})
 		}
 	}

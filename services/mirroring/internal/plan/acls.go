@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -20,11 +19,6 @@ func FenceACL(topic string) acl.Binding {
 	}
 }
 
-// ACLName names an ACL for people.
-func ACLName(b acl.Binding) string {
-	return fmt.Sprintf("%s %s %s from %s on %s %s %s", b.Permission, b.Operation, b.Principal, b.Host, b.PatternType, b.Type, b.Name)
-}
-
 // SourceACLs is what a source says of its ACLs.
 type SourceACLs struct {
 	Bindings []acl.Binding
@@ -32,6 +26,8 @@ type SourceACLs struct {
 	// had, and that it has deleted.
 	TookOver bool
 	Revoked  map[string]bool
+	// Users have a password at the source. It is nil if the source does not tell.
+	Users map[string]bool
 }
 
 // ACLPlan has the ACLs to create and to delete, in their stored form.
@@ -59,6 +55,8 @@ type aclPlanner struct {
 	following, stranded []acl.Binding
 	// lost are the DENYs that cannot be copied.
 	lost []acl.Binding
+	// deleted has the principals whose passwords the source has deleted.
+	deleted map[string]bool
 }
 
 // ACLs plans for the source's ACLs. Only the principal gets a tenant's prefix: that alone confines an ACL to the tenant, with its
@@ -66,6 +64,7 @@ type aclPlanner struct {
 func (a Access) ACLs(source SourceACLs) ACLPlan {
 	p := aclPlanner{Access: a, ACLPlan: ACLPlan{Ledger: a.newLedger()}, source: source, over: a.Mirrors.Over()}
 	all := p.known()
+	p.noteUsers(all)
 	for _, k := range all {
 		if k.Permission == acl.Deny && k.there && len(k.key) > maxKeyBytes {
 			p.lost = append(p.lost, k.Binding)
@@ -87,7 +86,7 @@ func (a Access) ACLs(source SourceACLs) ACLPlan {
 func (p *aclPlanner) known() (all []knownACL) {
 	seen := map[acl.Binding]bool{}
 	add := func(stored acl.Binding, there bool) {
-		if _, user, _ := strings.Cut(stored.Principal, ":"); seen[stored] || !p.Link.Prefix.Owns(user) {
+		if _, user, _ := strings.Cut(stored.Principal, ":"); seen[stored] || !p.Link.Prefix.Owns(user) || p.Link.TenantOf(user) != "" {
 			return
 		}
 		k := knownACL{stored, stored, mirror.ACLKey(stored), there, p.Image.ACLIndex().Contains(stored)}
@@ -115,7 +114,7 @@ func (p *aclPlanner) known() (all []knownACL) {
 // planAllow lets a right end wherever it is revoked, in either cluster.
 func (p *aclPlanner) planAllow(k knownACL) {
 	entry := p.created[k.key]
-	name := ACLName(k.Binding)
+	name := k.String()
 	unfit := p.unfit(k)
 	switch {
 	case !p.Selects(k.Principal):
@@ -127,6 +126,11 @@ func (p *aclPlanner) planAllow(k knownACL) {
 		// The entry of one that is deleted here tells the source so, if it becomes a mirror.
 		if !k.there && !k.here {
 			p.forget(k)
+		}
+	case k.there && p.deleted[k.Principal]:
+		p.Skipped[name] = "the source has deleted its user; if that logs in another way now, add the ACL here"
+		if entry != "" {
+			p.remove(k)
 		}
 	case k.there && unfit != "":
 		p.Skipped[name] = unfit
@@ -154,10 +158,10 @@ func (p *aclPlanner) followAllow(k knownACL) {
 	case k.here && entry == "":
 		p.Settle[k.key] = mirror.ACLAdopted
 	case entry == "" && p.Ledger.taken(k.key) != "":
-		p.Skipped[ACLName(k.Binding)] = "the source took it from here, where it was deleted; delete it there too, or add it here again"
+		p.Skipped[k.String()] = "the source took it from here, where it was deleted; delete it there too, or add it here again"
 		return
 	case p.primary && !k.here && (entry == "" || entry == mirror.ACLCreating):
-		p.Skipped[ACLName(k.Binding)] = onlyThere
+		p.Skipped[k.String()] = onlyThere
 		return
 	case entry == "":
 		p.Create = append(p.Create, k.stored)
@@ -169,7 +173,7 @@ func (p *aclPlanner) followAllow(k knownACL) {
 			p.Create = append(p.Create, k.stored)
 		}
 	case !k.here:
-		p.Skipped[ACLName(k.Binding)] = "it was deleted here; delete it at the source too, or add it here again"
+		p.Skipped[k.String()] = "it was deleted here; delete it at the source too, or add it here again"
 		return
 	}
 	p.following = append(p.following, k.Binding)
@@ -181,7 +185,7 @@ func (p *aclPlanner) followAllow(k knownACL) {
 // planDeny copies and keeps a DENY for as long as an ALLOW that it limits, whether or not the link selects it.
 func (p *aclPlanner) planDeny(k knownACL) {
 	entry := p.created[k.key]
-	name := ACLName(k.Binding)
+	name := k.String()
 	unfit := p.unfit(k)
 	limited := func(allow acl.Binding) bool { return limits(k.Binding, allow) }
 	selected := p.Selects(k.Principal)
@@ -215,7 +219,7 @@ func (p *aclPlanner) followDeny(k knownACL) {
 	switch {
 	case k.here:
 	case p.primary:
-		p.Skipped[ACLName(k.Binding)] = onlyThere
+		p.Skipped[k.String()] = onlyThere
 	default:
 		p.Create = append(p.Create, k.stored)
 		if p.created[k.key] == "" {
@@ -234,7 +238,7 @@ func (p *aclPlanner) forget(k knownACL) {
 func (p *aclPlanner) remove(k knownACL) bool {
 	ofReversed := k.Permission == acl.Allow && isOneTopic(k.Binding) && p.Roles.Reversed[k.Name]
 	if k.here && p.primary && !ofReversed {
-		p.Skipped[ACLName(k.Binding)] = "it would be deleted here" + untilSwap
+		p.Skipped[k.String()] = "it would be deleted here" + untilSwap
 		return false
 	}
 	p.forget(k)

@@ -33,6 +33,29 @@ func (m Mirror) AddChosen(configs map[string]string, source Described) {
 	}
 }
 
+// The configs that a link of whole tenants copies besides: nobody can choose the tiering of each of their topics.
+const remoteStorageEnable = string(configdef.RemoteStorageEnable)
+
+var tieringConfigs = []string{remoteStorageEnable, "local.retention.bytes", "local.retention.ms"}
+
+// AddTiering adds a topic's tiering to its configs, if that follows. It returns why a new mirror cannot be made without it.
+func (m Mirror) AddTiering(link *mirror.Link, configs map[string]string, source Described, node *configdef.Node) (obstacle string) {
+	isTiered := source.Effective[remoteStorageEnable] == "true"
+	if !link.CopiesTenants() || link.Configs[remoteStorageEnable] == "false" || !isTiered {
+		return ""
+	}
+	if m.Local == nil && !configdef.RemoteLogStorageSystemEnable.Of(node) {
+		return "its history is tiered, and this cluster has no object store to hold it; add one, or give the link -c " +
+			remoteStorageEnable + "=false to keep it all on disks"
+	}
+	for _, name := range tieringConfigs {
+		if value := source.Effective[name]; value != "" {
+			configs[name] = value
+		}
+	}
+	return ""
+}
+
 // Outcome returns what a mirror is like.
 func (m Mirror) Outcome(image metadata.Reader) mirror.Outcome {
 	configs := image.Config(metadata.ResourceTopic, m.Local.Name)

@@ -44,6 +44,8 @@ type Promotions struct {
 	// AbortAfter is how long a transaction may stay open at a source that an ACL fences and that stands still; negative for ever.
 	AbortAfter time.Duration
 
+	// whole leaves it to the caller to wait for all topics, however long.
+	whole  bool
 	topics map[string]*progress
 }
 
@@ -115,7 +117,7 @@ func (ps *Promotions) Observe(promoting Mirrors, o *Observation) Verdict {
 		v.Seal[name] = m
 		overdue = overdue || o.Ended.Sub(p.readySince) >= togetherQuiets*ps.Quiet
 	}
-	if straggler != "" && !overdue {
+	if straggler != "" && !overdue && !ps.whole {
 		for name := range v.Seal {
 			v.WaitsFor[name] = "the topic " + straggler + ", which is promoted at the same time"
 		}

@@ -81,6 +81,22 @@ func (all Mirrors) Released() Mirrors {
 // Running returns those whose mirror has not ended.
 func (all Mirrors) Running() Mirrors { return all.Where(Mirror.IsMirror) }
 
+// ByTenant returns the mirrors by the tenants with which they follow. The link's others have no prefix.
+func (all Mirrors) ByTenant(link *mirror.Link) map[tenant.Prefix]Mirrors {
+	some := map[tenant.Prefix]Mirrors{}
+	for name, m := range all {
+		p := link.TenantOf(name)
+		if some[p] == nil {
+			some[p] = Mirrors{}
+		}
+		some[p][name] = m
+	}
+	return some
+}
+
+// Apart returns those that do not follow with a whole tenant.
+func (all Mirrors) Apart() Mirrors { return all.Where(func(m Mirror) bool { return !m.WithTenant }) }
+
 // Names returns the names in order.
 func (all Mirrors) Names() []string { return slices.Sorted(maps.Keys(all)) }
 
@@ -120,9 +136,9 @@ func TopicID(id uuid.UUID) string {
 }
 
 // Visible reports whether a link may take a name from its source. A tenant cannot hold another tenant's names, which also keeps a
-// link from the cluster to itself away from its own mirrors.
+// link from the cluster to itself away from its own mirrors. A link that copies whole tenants selects none of their names one by one.
 func Visible(link *mirror.Link, name string) bool {
-	return link.Prefix == "" || tenant.PrefixOf(name) == ""
+	return link.Prefix == "" && !link.CopiesTenants() || tenant.PrefixOf(name) == ""
 }
 
 // Eligible reports whether a link may select a topic.
@@ -133,8 +149,8 @@ func Eligible(link *mirror.Link, t SourceTopic) bool {
 
 // Obstacle says why a selected topic that is not the link's cannot become a mirror; it is empty if it can.
 func Obstacle(image metadata.Reader, link *mirror.Link, t SourceTopic) string {
-	if tenant.PrefixOf(t.Name) != "" {
-		return "it is a tenant's, and needs a link that logs in to that tenant"
+	if tenant.PrefixOf(t.Name) != link.TenantOf(t.Name) {
+		return "it is a tenant's, and needs a link with --tenants, or one that logs in to that tenant"
 	}
 	local := image.TopicByName(link.Prefix.Add(t.Name))
 	if local != nil {

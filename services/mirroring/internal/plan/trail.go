@@ -14,12 +14,18 @@ import (
 // UnknownEnd stands for an end offset that could not be read. No log reaches it.
 const UnknownEnd = math.MaxInt64
 
+// UpToCopy is the limit of a shared partition that is a running mirror: its offsets follow as far as it is copied.
+const UpToCopy = -1
+
 // Reading has groups' offsets, and the ends of all mirrored partitions as they were read afterwards. Whatever the groups'
 // applications had written when they committed is below those ends.
 type Reading struct {
 	At      time.Time
 	Offsets GroupOffsets
 	Ends    map[kafka.TopicPartition]int64
+	// Shared has the limit of the offsets in each partition that the groups read and cannot write to, or UpToCopy. Nobody waits for
+	// such a partition, since its owner may be far behind.
+	Shared map[kafka.TopicPartition]int64
 	// NoTransactions has partitions that were found afterwards to have no transactional producer.
 	NoTransactions map[kafka.TopicPartition]bool
 	// AsOf is set by Take. It says when the source had offsets no newer than these, for each group of which none is left out.
@@ -126,11 +132,17 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 func (t *Trail) arrived(r Reading, mirrors Mirrors, stable map[kafka.TopicPartition]int64) (GroupOffsets, map[Group]time.Time) {
 	offsets := GroupOffsets{}
 	asOf := map[Group]time.Time{}
-	for g, positions := range r.Offsets.Within(r.Ends) {
+	for g, positions := range r.Offsets {
 		at := r.At
 		for p, c := range positions {
-			limit, known := stable[p]
-			if state := mirrors[p.Topic].Partitions[p.Partition]; !known || state.Stop != nil || state.CutOffset != nil {
+			end, hasEnd := r.Ends[p]
+			if _, isShared := r.Shared[p]; hasEnd {
+				c.Offset = min(c.Offset, end)
+			} else if !isShared {
+				continue
+			}
+			limit, known := r.limit(p, mirrors[p.Topic], stable)
+			if !known {
 				at = time.Time{}
 				continue
 			}
@@ -144,6 +156,27 @@ func (t *Trail) arrived(r Reading, mirrors Mirrors, stable map[kafka.TopicPartit
 		}
 	}
 	return offsets, asOf
+}
+
+// limit returns how far the offsets in a partition may go here, and whether they may be committed at all.
+func (r *Reading) limit(p kafka.TopicPartition, m Mirror, stable map[kafka.TopicPartition]int64) (int64, bool) {
+	if limit, isShared := r.Shared[p]; isShared && limit != UpToCopy {
+		return limit, true
+	}
+	limit, known := stable[p]
+	return limit, known && m.IsMirror() && m.Partitions[p.Partition].Stop == nil && m.Partitions[p.Partition].CutOffset == nil
+}
+
+// Topics adds those whose last stable offsets Take needs.
+func (t *Trail) Topics(into map[string]bool) {
+	for _, r := range t.pending {
+		for p := range r.Ends {
+			into[p.Topic] = true
+		}
+		for p := range r.Shared {
+			into[p.Topic] = true
+		}
+	}
 }
 
 // insists reports whether a reading waits for a partition that is in trouble.

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
@@ -29,12 +30,19 @@ const everything = "*"
 
 // followAccess lets ACLs, quotas and the configs of groups follow. Groups is nil if they were not read in full.
 func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
+	if !w.hasOwnSelection() {
+		return nil
+	}
 	w.readPast(ctx)
 	if err := w.readRoles(ctx); err != nil {
 		return fmt.Errorf("ask whether the source mirrors this cluster: %w", err)
 	}
-	acls, aclErr := w.followACLs(ctx)
-	if w.mirrors.Over() { // The plan has only tidied the ledger.
+	var passwords map[string]bool
+	if len(w.link.ACLs.Include) > 0 || w.link.Prefix != "" {
+		passwords = w.remote.users(ctx)
+	}
+	acls, aclErr := w.followACLs(ctx, passwords)
+	if w.mirrors.Apart().Over() { // The plan has only tidied the ledger.
 		return aclErr
 	}
 	quotas, quotaErr := w.followQuotas(ctx)
@@ -44,8 +52,19 @@ func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	w.status.skip(report.SkippedGroupConfig, configs.Skipped)
 	users := slices.Compact(slices.Sorted(slices.Values(slices.Concat(sortedKeys(acls.Users), sortedKeys(quotas.Users)))))
 	// Only gateways have the logins. They take out the users who have one.
-	w.status.update(func(row *report.MirrorLink) { row.UsersWithoutLogin = users })
+	w.status.update(func(row *report.MirrorLink) {
+		row.UsersWithoutLogin = users
+		row.SourceUsers = nil
+		if passwords != nil {
+			row.SourceUsers = new(append([]string{}, sortedKeys(passwords)...))
+		}
+	})
 	return errors.Join(aclErr, quotaErr, configErr)
+}
+
+// hasOwnSelection reports whether a link is about more than whole tenants.
+func (w *worker) hasOwnSelection() bool {
+	return !w.link.CopiesTenants() || len(w.link.Topics.Include)+len(w.link.ACLs.Include)+len(w.link.Quotas.Include) > 0
 }
 
 // leftOut returns what a plan skips, and in a dry run also what the link does not select.
@@ -67,7 +86,7 @@ func (w *worker) access(ctx context.Context, selection mirror.Selection) (plan.A
 		return selected
 	}
 	return plan.Access{
-		Taken: w.past.taken, Roles: w.roles, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: selects,
+		Taken: w.past.taken, Roles: w.roles, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors.Apart(), Selects: selects,
 	}, err
 }
 
@@ -114,8 +133,8 @@ func (w *worker) readRoles(ctx context.Context) error {
 		return err
 	}
 	clusterID := w.home.clusterID()
-	theirs := slices.DeleteFunc(rows, func(m report.Mirror) bool { return m.SourceClusterID != clusterID })
-	w.roles = plan.RolesOf(w.mirrors, topics.Selects, append(theirs, w.past.running...))
+	theirs := slices.DeleteFunc(rows, func(m report.Mirror) bool { return m.SourceClusterID != clusterID || w.link.TenantOf(m.Name) != "" })
+	w.roles = plan.RolesOf(topics.Mirrors, topics.Selects, append(theirs, w.past.running...))
 	return nil
 }
 
@@ -137,7 +156,7 @@ func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err erro
 	return source, err
 }
 
-func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
+func (w *worker) followACLs(ctx context.Context, passwords map[string]bool) (plan.Ledger, error) {
 	var source plan.SourceACLs
 	var err error
 	if w.reads(w.link.ACLs) {
@@ -150,11 +169,12 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 	if err != nil || !w.reads(w.link.ACLs) && len(plan.Created(access.Image, w.link)) == 0 {
 		return plan.Ledger{}, err
 	}
+	source.Users = passwords
 	p := access.ACLs(source)
 	skip := func(b acl.Binding, why string) {
 		delete(p.Settle, mirror.ACLKey(b))
 		b.Principal = w.link.Prefix.CutFromPrincipal(b.Principal)
-		p.Skipped[plan.ACLName(b)] = why
+		p.Skipped[b.String()] = why
 	}
 	noteRefused := func(refused map[acl.Binding]error) {
 		for b, why := range refused {
@@ -188,7 +208,7 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 		bindings = slices.DeleteFunc(slices.Clone(bindings), func(b acl.Binding) bool { return b.Permission != step.permission })
 		for _, b := range bindings {
 			if !step.create {
-				w.logger.Info("deleting an ACL that the source has revoked, or that is no longer replicated", "acl", plan.ACLName(b))
+				w.logger.Info("deleting an ACL that the source has revoked, or that is no longer replicated", "acl", b.String())
 			}
 		}
 		refused, err := w.home.changeACLs(ctx, step.create, bindings)
@@ -290,4 +310,22 @@ func (r remote) acls(ctx context.Context, on acl.ResourceType) (bindings []acl.B
 		}
 	}
 	return bindings, refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// users returns those that have a password at the source; nil if it does not tell.
+func (r remote) users(ctx context.Context) map[string]bool {
+	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, r)
+	if err != nil || resp.ErrorCode != 0 {
+		return nil
+	}
+	names := map[string]bool{}
+	for _, u := range resp.Results {
+		if u.ErrorCode != 0 {
+			return nil
+		}
+		if tenant.PrefixOf(u.User) == "" {
+			names[u.User] = true
+		}
+	}
+	return names
 }

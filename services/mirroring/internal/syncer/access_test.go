@@ -25,7 +25,7 @@ func withACLs(bindings ...acl.Binding) func(*world) {
 	}
 }
 
-func aclRow(b acl.Binding) string { return "acl " + plan.ACLName(b) }
+func aclRow(b acl.Binding) string { return "acl " + b.String() }
 
 func TestADenyFollowsWithTheAllowThatItLimits(t *testing.T) {
 	wanted := []acl.Binding{allow("bob", "*"), deny("bob", "payroll"), deny("bob", "salaries"), deny("*", "secrets")}

@@ -3,6 +3,7 @@ package syncer
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -33,13 +34,11 @@ func (s *Syncer) proposed(q report.Query) (*worker, error) {
 		}
 		link.Prefix = t.Prefix
 	}
-	w := newWorker(s, &link)
-	w.home.dry = true
-	return w, nil
+	return newWorker(s, &link, true), nil
 }
 
 func unusable[T any](err error) report.Result[T] {
-	return report.Result[T]{Missing: []string{"The source cannot be used: " + err.Error() + "."}}
+	return report.Result[T]{Missing: []string{"The source cannot be used: " + strings.TrimSuffix(err.Error(), ".") + "."}}
 }
 
 func (s *Syncer) check(ctx context.Context, q report.Query) report.Result[report.Round] {

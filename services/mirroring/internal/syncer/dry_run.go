@@ -22,19 +22,25 @@ import (
 
 // dryRun goes through a round of a link that need not exist, and changes nothing. It fails if the source's topics cannot be read.
 func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
-	defer w.disconnect()
+	defer w.remote.disconnect()
+	defer w.follower.disconnect()
 	lacks := reasons{}
 	w.look()
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return report.Round{}, err
 	}
-	if err := w.followTopics(ctx, time.Now(), topics, true); err != nil {
+	if err := w.followTenants(ctx); err != nil {
+		return report.Round{}, err
+	}
+	r, err := w.followTopics(ctx, topics, true)
+	if err != nil {
 		lacks["checking the topics"] = err.Error()
 	}
+	w.status.setSelected(time.Now(), r.rows)
 	round := w.status.round(w.link.Name)
 	w.countRecords(ctx, round.Topics)
-	groups, err := w.remote.groups(ctx, w.link)
+	groups, err := w.remote.groups(ctx, w.link, w.copies)
 	if err != nil {
 		lacks["group offsets"] = err.Error()
 	}
@@ -46,8 +52,11 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	w.findExcess(ctx, groups, round.Topics, lacks)
 	w.status.skip(report.SkippedFeature, lacks)
 	row := w.status.report(nil)
-	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedTopic })
-	users := append(row.UsersWithoutLogin, w.remote.users(ctx)...)
+	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant })
+	users := row.UsersWithoutLogin
+	if w.hasOwnSelection() {
+		users = append(users, sortedKeys(w.remote.users(ctx))...)
+	}
 	round.UsersWithoutLogin = slices.Compact(slices.Sorted(slices.Values(users)))
 	return round, nil
 }
@@ -78,7 +87,7 @@ func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []
 	versions, err := w.remote.versions(ctx)
 	unalterable := map[string]bool{}
 	for _, row := range selected {
-		if row.Skipped == "" && topics[row.Topic].Denied&(1<<acl.Alter) != 0 {
+		if row.Skipped == "" && topics[row.Topic].Denied&(1<<acl.Alter) != 0 && w.link.TenantOf(row.Topic) == "" {
 			unalterable[row.Topic] = true
 		}
 	}
@@ -179,20 +188,6 @@ func (r remote) bytes(ctx context.Context, partitions []kafka.TopicPartition) (s
 		sum += sizes[p]
 	}
 	return sum, err
-}
-
-// users returns those that have a password at the source, if it tells.
-func (r remote) users(ctx context.Context) (names []string) {
-	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, r)
-	if err != nil {
-		return nil
-	}
-	for _, u := range resp.Results {
-		if u.ErrorCode == 0 && tenant.PrefixOf(u.User) == "" {
-			names = append(names, u.User)
-		}
-	}
-	return names
 }
 
 // tryACLs returns the new ACLs that the controller would refuse. Their request cannot be validated.

@@ -128,12 +128,7 @@ func (w *worker) changeSource(ctx context.Context, action mirror.Action, names [
 	for i, name := range names {
 		changes[i] = mirror.Change{Action: action, Topic: name, TopicID: w.mirrors[name].SourceID}
 	}
-	req := mirror.Request(false, changes...)
-	resp, err := w.remote.Request(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return mirror.Refusals(req, resp)
+	return w.remote.change(ctx, changes)
 }
 
 func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, names []string) {

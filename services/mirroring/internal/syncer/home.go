@@ -54,14 +54,7 @@ func (h home) follow(ctx context.Context, link *mirror.Link, changes []mirror.Ch
 		refusals, err := h.change(ctx, changes)
 		return outcomes, refusals, err
 	}
-	brief := *link
-	brief.Topics = mirror.Selection{}
-	brief.Groups = mirror.Selection{}
-	brief.ACLs = mirror.Selection{}
-	brief.Quotas = mirror.Selection{}
-	for i := range changes {
-		changes[i].Link = &brief
-	}
+	tryWith(link, changes)
 	size := itemsPerRequest
 	if h.prefix != "" {
 		size = len(changes) // Only one request adds them up against a tenant's limits.
@@ -86,6 +79,43 @@ func (h home) follow(ctx context.Context, link *mirror.Link, changes []mirror.Ch
 	return outcomes, refusals, nil
 }
 
+// tryWith gives the changes of a dry run their link, which is not stored. Its lists can be long, and decide nothing there.
+func tryWith(link *mirror.Link, changes []mirror.Change) {
+	brief := *link
+	brief.Tenants = mirror.Selection{Include: link.Tenants.Include[:min(len(link.Tenants.Include), 1)]}
+	brief.Topics = mirror.Selection{}
+	brief.Groups = mirror.Selection{}
+	brief.ACLs = mirror.Selection{}
+	brief.Quotas = mirror.Selection{}
+	for i := range changes {
+		changes[i].Link = &brief
+	}
+}
+
+// followTenants asks for the creation or update of tenants. It returns the outcome or the refusal of each.
+func (h home) followTenants(ctx context.Context, link *mirror.Link, rows []mirror.SourceTenant) ([]mirror.TenantOutcome, []error, error) {
+	changes := make([]mirror.Change, len(rows))
+	for i := range rows {
+		changes[i] = mirror.Change{Action: mirror.FollowTenant, LinkName: link.Name, Tenant: rows[i].Prefix, Source: &rows[i]}
+	}
+	if h.dry {
+		tryWith(link, changes)
+	}
+	req := mirror.Request(h.dry, changes...)
+	resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, h, req)
+	if err != nil {
+		return nil, nil, err
+	}
+	refusals, err := mirror.Refusals(req, resp)
+	outcomes := make([]mirror.TenantOutcome, len(refusals))
+	for i, refused := range refusals {
+		if message := resp.Resources[i].ErrorMessage; refused == nil && message != nil {
+			err = cmp.Or(err, json.Unmarshal([]byte(*message), &outcomes[i]))
+		}
+	}
+	return outcomes, refusals, err
+}
+
 var errOlderController = errors.New("the controller cannot check a link until it is upgraded")
 
 // changeAll is change for a caller to which a refusal is a failure.
@@ -93,7 +123,7 @@ func (h home) changeAll(ctx context.Context, changes ...mirror.Change) error {
 	refusals, err := h.change(ctx, changes)
 	for i, refused := range refusals {
 		if refused != nil {
-			return fmt.Errorf("the controller refuses %s for %s: %w", changes[i].Action, cmp.Or(changes[i].Topic, changes[i].LinkName), refused)
+			return fmt.Errorf("the controller refuses %s for %s: %w", changes[i].Action, cmp.Or(changes[i].Topic, string(changes[i].Tenant), changes[i].LinkName), refused)
 		}
 	}
 	return err

@@ -14,7 +14,7 @@ func (s *Syncer) Collect(to *telemetry.Scrape) {
 	image := s.cluster.Metadata.Image()
 	for name, w := range s.running() {
 		link := image.Mirrors().Link(name)
-		hasOffsets := link != nil && len(link.Groups.Include) > 0 && len(plan.MirrorsOf(image, link).Running()) > 0
+		hasOffsets := link != nil && (len(link.Groups.Include) > 0 || link.CopiesTenants()) && len(plan.MirrorsOf(image, link).Running()) > 0
 		w.status.collect(to, name, w.home.prefix, hasOffsets)
 	}
 }

@@ -9,18 +9,20 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // groupState is what a worker has in memory about group offsets. Losing it costs only a wait.
 type groupState struct {
-	// strict is for the groups that may commit in transactions, and plain for the others.
-	plain, strict    trail
+	// trails are by whole tenant, so that one which lags holds back no other's offsets. The link's other groups have no prefix.
+	trails           map[tenant.Prefix]*trails
 	transactional    map[plan.Group]bool
 	withTransactions map[kafka.TopicPartition]bool
 	handled          plan.GroupOffsets
@@ -31,6 +33,31 @@ type groupState struct {
 	// unread are the groups that the source did not give in the last round.
 	unread    reasons
 	freshness plan.Freshness
+	// ledBack has the shared topics that the source was last seen to mirror from here.
+	ledBack map[string]bool
+}
+
+func newGroupState() groupState {
+	return groupState{
+		trails: map[tenant.Prefix]*trails{}, transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}, hadMembers: map[plan.Group]bool{},
+		ledBack: map[string]bool{},
+	}
+}
+
+// trails has the strict one for the groups that may commit in transactions, and the plain one for the others.
+type trails struct{ plain, strict trail }
+
+func (g *groupState) allTrails() (all []*trail) {
+	for _, t := range g.trails {
+		all = append(all, &t.plain, &t.strict)
+	}
+	return all
+}
+
+// completeness says whether all groups were listed, and every selected topic that can be mirrored is.
+type completeness struct {
+	all    bool
+	except map[tenant.Prefix]bool
 }
 
 type trail struct {
@@ -41,12 +68,19 @@ type trail struct {
 	troubles map[kafka.TopicPartition]string
 }
 
-// addReading reads the source's ends, which completes a reading of its groups at a time. Complete says that all groups were listed
-// and that every selected topic that can be mirrored is.
-func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, topics sourceTopics, complete, checkTransactions bool) error {
+// addReading reads the source's ends, which completes a reading of its groups at a time.
+func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, topics sourceTopics, c completeness, checkTransactions bool) error {
 	intact := w.intact(topics)
 	g := &w.groups
-	all := v.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return intact[p.Topic].Local != nil })
+	isShared := w.sharedTest()
+	follows := func(group plan.Group, p kafka.TopicPartition) bool {
+		if w.link.TenantOf(group.Name) != w.link.TenantOf(p.Topic) {
+			return isShared(group, p) && (intact[p.Topic].Local != nil || !w.mirrors[p.Topic].IsMirror())
+		}
+		return intact[p.Topic].Local != nil
+	}
+	all := v.offsets.Where(follows)
+	complete := c.all && len(c.except) == 0
 	g.unread = v.unread()
 	g.freshness.List(at, slices.AppendSeq(slices.Collect(maps.Keys(all)), maps.Keys(v.failures)), complete)
 	// A group that stands still is up to date, whatever its trail waits for.
@@ -61,7 +95,7 @@ func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, top
 	}
 	if complete {
 		g.handled = g.handled.Where(func(group plan.Group, p kafka.TopicPartition) bool {
-			return intact[p.Topic].Local != nil && (all[group] != nil || v.failures[group] != nil)
+			return follows(group, p) && (all[group] != nil || v.failures[group] != nil)
 		})
 		gone := func(group plan.Group, _ bool) bool { return all[group] == nil && v.failures[group] == nil }
 		maps.DeleteFunc(g.transactional, gone)
@@ -81,25 +115,57 @@ func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, top
 	for group := range v.unstable {
 		g.transactional[group] = true
 	}
-	var ends offsets
-	var err error
-	if len(all) > 0 {
-		ends, err = w.readEnds(ctx, topics, intact)
+	return w.addToTrails(ctx, at, all, topics, c)
+}
+
+// addToTrails gives each tenant a reading of its own, with the ends of the partitions to which its applications can write.
+func (w *worker) addToTrails(ctx context.Context, at time.Time, all plan.GroupOffsets, topics sourceTopics, c completeness) error {
+	g := &w.groups
+	groups := lists.Group(slices.Collect(maps.Keys(all)), func(group plan.Group) tenant.Prefix { return w.link.TenantOf(group.Name) })
+	writable := w.mirrors.Running()
+	maps.DeleteFunc(writable, func(name string, _ plan.Mirror) bool { return groups[w.link.TenantOf(name)] == nil })
+	ends, err := w.readEnds(ctx, topics, writable)
+	endsOf := map[tenant.Prefix]offsets{}
+	for p := range groups {
+		endsOf[p] = offsets{}
 	}
-	plain := plan.Reading{At: at, Ends: ends, Offsets: plan.GroupOffsets{}}
-	strict := plan.Reading{At: at, Offsets: plan.GroupOffsets{}}
-	for group, positions := range all {
-		if g.transactional[group] {
-			strict.Offsets[group] = positions
-			strict.Ends = ends
-		} else {
-			plain.Offsets[group] = positions
+	for p, end := range ends {
+		endsOf[w.link.TenantOf(p.Topic)][p] = end
+	}
+	limits := w.sharedLimits(ctx, all.Where(func(group plan.Group, p kafka.TopicPartition) bool {
+		return w.link.TenantOf(group.Name) != w.link.TenantOf(p.Topic)
+	}))
+	maps.DeleteFunc(g.trails, func(p tenant.Prefix, _ *trails) bool { return groups[p] == nil && c.all })
+	var troubled []kafka.TopicPartition
+	for _, t := range g.trails {
+		troubled = slices.AppendSeq(troubled, maps.Keys(t.strict.troubles))
+	}
+	noTransactions := w.withoutTransactions(ctx, troubled)
+	for p, own := range groups {
+		if g.trails[p] == nil {
+			plain := plan.Trail{MaxWait: w.offsetsMaxWait}
+			strict := plan.Trail{MaxWait: w.offsetsMaxWait, Strict: true}
+			g.trails[p] = &trails{trail{Trail: plain}, trail{Trail: strict}}
 		}
-	}
-	g.plain.Add(plain)
-	if complete {
-		strict.NoTransactions = w.withoutTransactions(ctx, slices.Collect(maps.Keys(g.strict.troubles)))
-		g.strict.Add(strict)
+		plain := plan.Reading{At: at, Ends: endsOf[p], Offsets: plan.GroupOffsets{}, Shared: offsets{}}
+		strict := plan.Reading{At: at, Offsets: plan.GroupOffsets{}, Shared: plain.Shared, NoTransactions: noTransactions}
+		for _, group := range own {
+			if g.transactional[group] {
+				strict.Offsets[group] = all[group]
+				strict.Ends = endsOf[p]
+			} else {
+				plain.Offsets[group] = all[group]
+			}
+			for partition := range all[group] {
+				if limit, known := limits[partition]; known && w.link.TenantOf(partition.Topic) != p {
+					plain.Shared[partition] = limit
+				}
+			}
+		}
+		g.trails[p].plain.Add(plain)
+		if c.all && !c.except[p] {
+			g.trails[p].strict.Add(strict)
+		}
 	}
 	return err
 }
@@ -124,14 +190,17 @@ func (w *worker) withoutTransactions(ctx context.Context, troubled []kafka.Topic
 	return without
 }
 
-// readEnds returns the source's end of every partition to which an application can write.
-func (w *worker) readEnds(ctx context.Context, topics sourceTopics, intact plan.Mirrors) (offsets, error) {
+// readEnds returns the source's end of every partition of some running mirrors.
+func (w *worker) readEnds(ctx context.Context, topics sourceTopics, running plan.Mirrors) (offsets, error) {
+	intact := w.intact(topics)
 	var partitions []kafka.TopicPartition
-	for name := range intact {
-		partitions = append(partitions, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
+	for name := range running {
+		if intact[name].Local != nil {
+			partitions = append(partitions, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
+		}
 	}
 	ends, err := w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
-	for _, p := range slices.Concat(partitions, w.mirrors.Running().Partitions()) {
+	for _, p := range slices.Concat(partitions, running.Partitions()) {
 		_, known := ends[p]
 		if gone := intact[p.Topic].Local == nil && w.mirrors[p.Topic].Partitions[p.Partition].Stop != nil; !known && !gone {
 			ends[p] = plan.UnknownEnd
@@ -143,25 +212,28 @@ func (w *worker) readEnds(ctx context.Context, topics sourceTopics, intact plan.
 // commitReadings commits the readings whose data has arrived. It needs no source. It returns when to look again, or the zero time.
 func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 	g := &w.groups
-	var stable offsets
-	if len(g.transactional) > 0 { // It has every group with offsets.
-		stable = w.home.logs(ctx, w.mirrors.Running(), (*storagev1.MirrorLog).GetLastStableOffset)
+	needed := map[string]bool{}
+	for _, t := range g.allTrails() {
+		t.Topics(needed)
 	}
+	running := w.mirrors.Running()
+	maps.DeleteFunc(running, func(name string, _ plan.Mirror) bool { return !needed[name] })
+	stable := w.home.logs(ctx, running, (*storagev1.MirrorLog).GetLastStableOffset)
 	w.look()
-	for _, t := range []*trail{&g.plain, &g.strict} {
-		reading, troubles := t.Take(time.Now(), w.mirrors, stable)
-		t.troubles = troubles
+	maps.DeleteFunc(g.trails, func(p tenant.Prefix, _ *trails) bool { return p != "" && !w.copies(p) })
+	readings := map[*trail]*plan.Reading{}
+	arrived := plan.GroupOffsets{}
+	for _, t := range g.allTrails() {
+		if _, waits := t.Since(); !waits {
+			continue
+		}
+		var reading *plan.Reading
+		reading, t.troubles = t.Take(time.Now(), w.mirrors, stable)
 		if reading != nil {
-			failures := w.commit(ctx, reading.Offsets)
-			t.groups = len(reading.Offsets) - len(failures)
-			t.refused = reasons{}
-			for group, err := range failures {
-				t.refused[group.Name] = err.Error()
-			}
-			for group, at := range reading.AsOf {
-				if failures[group] == nil || errors.Is(failures[group], errMembers) {
-					g.freshness.Reach(group, at)
-				}
+			readings[t] = reading
+			for group, positions := range reading.Offsets {
+				// A group that has just begun to use transactions is in both trails. The strict one, which comes second, has the later reading.
+				arrived[group] = positions
 			}
 		}
 		if since, waits := t.Since(); waits {
@@ -170,21 +242,52 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 			}
 		}
 	}
+	failures := w.commit(ctx, arrived)
+	for t, reading := range readings {
+		g.noteCommit(t, reading, failures)
+	}
+	w.reportGroups()
+	return next
+}
+
+func (g *groupState) noteCommit(t *trail, reading *plan.Reading, failures map[plan.Group]error) {
+	t.refused = reasons{}
+	t.groups = 0
+	for group := range reading.Offsets {
+		if err := failures[group]; err != nil {
+			t.refused[group.Name] = err.Error()
+		} else {
+			t.groups++
+		}
+	}
+	for group, at := range reading.AsOf {
+		if failures[group] == nil || errors.Is(failures[group], errMembers) {
+			g.freshness.Reach(group, at)
+		}
+	}
+}
+
+func (w *worker) reportGroups() {
+	g := &w.groups
 	troubles := reasons{}
-	for _, t := range []*trail{&g.plain, &g.strict} {
+	refused := reasons{}
+	followed := 0
+	for _, t := range g.allTrails() {
 		for p, why := range t.troubles {
 			troubles[p.String()] = why
 		}
+		maps.Copy(refused, t.refused)
+		followed += t.groups
 	}
+	maps.Copy(refused, g.unread)
 	w.status.skip(report.SkippedOffsets, troubles)
-	w.status.skip(report.SkippedGroup, merged(g.plain.refused, g.strict.refused, g.unread))
+	w.status.skip(report.SkippedGroup, refused)
 	stale := g.freshness.Stale(w.offsetsMaxWait)
 	w.status.update(func(row *report.MirrorLink) {
-		row.GroupsFollowed = g.plain.groups + g.strict.groups
+		row.GroupsFollowed = followed
 		row.OffsetsMs = max(g.freshness.Oldest().UnixMilli(), 0)
 		row.StaleGroups = stale[:min(len(stale), maxSkipped)]
 	})
-	return next
 }
 
 // commit writes those of the source's offsets that differ here, and returns the groups for which that failed.
@@ -219,12 +322,4 @@ func (w *worker) commit(ctx context.Context, wanted plan.GroupOffsets) map[plan.
 		}
 	}
 	return failures
-}
-
-func merged(all ...reasons) reasons {
-	sum := reasons{}
-	for _, some := range all {
-		maps.Copy(sum, some)
-	}
-	return sum
 }

@@ -15,18 +15,36 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // maxPromotionPoll is the longest pause between two looks at a source whose writers may stop at any moment.
 const maxPromotionPoll = 250 * time.Millisecond
 
-// promote looks once at the topics that are being promoted, seals those that are ready, and returns what the others wait for.
-func (w *worker) promote(ctx context.Context, promoting plan.Mirrors) reasons {
-	o, err := w.observe(ctx, promoting)
-	if err != nil {
-		return reasons{}.all(promoting.Names(), "the source, or a failover: "+err.Error())
+// promote looks once at the topics and the whole tenants that are being promoted, and seals those that are ready.
+func (w *worker) promote(ctx context.Context, apart plan.Mirrors) {
+	var waitsFor reasons
+	ready, tenantWaits := w.readyTenants()
+	if len(apart)+len(ready) > 0 {
+		seen, err := w.observe(ctx, apart, ready)
+		if err != nil {
+			why := "the source, or a failover: " + err.Error()
+			waitsFor = reasons{}.all(apart.Names(), why)
+			for p := range ready {
+				tenantWaits[p] = why
+			}
+		} else {
+			w.sealTenants(ctx, ready, seen, tenantWaits)
+			waitsFor = w.sealTopics(ctx, apart, seen.of(""))
+		}
 	}
+	w.status.setWaits(mirror.Promoting, waitsFor)
+	w.status.setTenantWaits(tenantWaits)
+}
+
+// sealTopics seals the topics that are ready, and returns what the others wait for.
+func (w *worker) sealTopics(ctx context.Context, promoting plan.Mirrors, o *plan.Observation) reasons {
 	v := w.promotions.Observe(promoting, o)
 	waitsFor := reasons(v.WaitsFor)
 	if len(v.Abort) > 0 && time.Now().After(w.nextAbort) {
@@ -65,34 +83,41 @@ func (w *worker) promote(ctx context.Context, promoting plan.Mirrors) reasons {
 	return waitsFor
 }
 
-func (w *worker) observe(ctx context.Context, promoting plan.Mirrors) (*plan.Observation, error) {
+func (w *worker) observe(ctx context.Context, apart plan.Mirrors, tenants map[tenant.Prefix]*tenantPromotion) (*observations, error) {
 	// Nothing is fenced before it is known that the link's source answers.
 	if _, err := w.contact(ctx, []string{}); err != nil {
 		return nil, err
 	}
-	o := &plan.Observation{Fences: w.fence(ctx, promoting), Unstable: map[string]string{}}
+	o := &observations{Observation: plan.Observation{Fences: w.fence(ctx, apart)}}
+	watched := maps.Clone(apart)
+	for name, m := range w.mirrors.Running() {
+		if tenants[w.link.TenantOf(name)] != nil {
+			watched[name] = m
+			o.Fences[name] = w.holding(byState)
+		}
+	}
 	o.Began = time.Now()
-	groups, err := w.readGroups(ctx)
-	err = cmp.Or(err, firstFailure(groups.failures))
+	groups, err := w.readGroups(ctx, func(p tenant.Prefix) bool { return tenants[p] != nil })
 	if err != nil {
 		o.GroupsProblem = err.Error()
 	}
-	o.Offsets = groups.offsets
-	for g, partitions := range groups.unstable {
-		for _, p := range partitions {
-			o.Unstable[p.Topic] = max(o.Unstable[p.Topic], g.Name)
+	o.addGroups(w, groups)
+	o.limits = w.sharedLimits(ctx, o.sharedOffsets())
+	for p, limit := range o.limits {
+		if limit == plan.UpToCopy {
+			watched[p.Topic] = w.mirrors[p.Topic]
 		}
 	}
-	o.Topics, err = w.contact(ctx, promoting.Names())
+	o.Topics, err = w.contact(ctx, append([]string{}, watched.Names()...))
 	if err != nil {
 		return nil, err
 	}
-	partitions := w.intact(o.Topics).Released().Partitions()
+	partitions := w.intact(o.Topics).Partitions()
 	var endsErr, stableErr error
 	o.Ends, endsErr = w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
 	o.Stable, stableErr = w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadCommitted)
 	o.EndsProblem = orNoAnswer(cmp.Or(endsErr, stableErr)).Error()
-	o.Copied = w.home.logs(ctx, promoting, (*storagev1.MirrorLog).GetHighWatermark)
+	o.Copied = w.home.logs(ctx, watched, (*storagev1.MirrorLog).GetHighWatermark)
 	o.Ended = time.Now()
 	return o, nil
 }

@@ -8,15 +8,16 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// readGroups returns the offsets of the link's groups at the source.
+// readGroups returns the offsets of the link's groups at the source. Of its whole tenants it reads only some.
 //
 // A share group's stored start offset lags behind its last acknowledgements until there are further ones. A group that is without lag
 // after the ends were read has finished all records below those. That holds until it is reset, which its lag then shows.
-func (w *worker) readGroups(ctx context.Context) (*groupView, error) {
-	v, err := w.remote.groups(ctx, w.link)
+func (w *worker) readGroups(ctx context.Context, hasTenant func(tenant.Prefix) bool) (*groupView, error) {
+	v, err := w.remote.groups(ctx, w.link, hasTenant)
 	partitions := map[kafka.TopicPartition]bool{}
 	for _, lags := range v.lags {
 		for p := range lags {
@@ -30,7 +31,10 @@ func (w *worker) readGroups(ctx context.Context) (*groupView, error) {
 	ends, _ := w.remote.listOffsets(ctx, slices.Collect(maps.Keys(partitions)), mirror.Latest, storage.ReadUncommitted)
 	groups := slices.Collect(maps.Keys(v.lags))
 	later := newGroupView(groups)
-	drained := plan.GroupOffsets{}
+	drained := w.groups.drained.Where(func(g plan.Group, _ kafka.TopicPartition) bool {
+		p := w.link.TenantOf(g.Name)
+		return w.copies(p) && !hasTenant(p)
+	})
 	w.remote.fetchOffsets(ctx, later, groups, false)
 	for g, lags := range later.lags {
 		for p, lag := range lags {

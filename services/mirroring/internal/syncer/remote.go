@@ -63,6 +63,36 @@ func (c client) mechanism() string {
 // remote is a link's source.
 type remote struct{ connection }
 
+func (r *remote) connect(open func(*mirror.Link) (connection, error), link *mirror.Link) (err error) {
+	if r.connection == nil {
+		r.connection, err = open(link)
+	}
+	return err
+}
+
+func (r *remote) disconnect() {
+	if r.connection != nil {
+		r.Close()
+		r.connection = nil
+	}
+}
+
+// needsNewClient reports whether a failure calls for one, which starts from the bootstrap servers, and sees a login that was turned
+// on or off.
+func needsNewClient(err error) bool {
+	return errors.Is(err, source.ErrReopen) || errors.Is(err, source.ErrOtherCluster) || errcode.Of(err) == errcode.InconsistentClusterId
+}
+
+// change asks a Chancery for changes, and returns the refusal of each.
+func (r remote) change(ctx context.Context, changes []mirror.Change) ([]error, error) {
+	req := mirror.Request(false, changes...)
+	resp, err := r.Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return mirror.Refusals(req, resp)
+}
+
 // Request implements kmsg.Requestor, with a limit on the time.
 func (r remote) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

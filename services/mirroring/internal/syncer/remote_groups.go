@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
@@ -146,11 +147,19 @@ func offsetsRequests(groups []plan.Group, add func(string) string) (fetch *kmsg.
 
 func sameName(name string) string { return name }
 
-// groups returns the offsets of the groups that a link selects. An error means that some may not have been listed.
-func (r remote) groups(ctx context.Context, link *mirror.Link) (*groupView, error) {
+// groups returns the offsets of the groups that a link selects, and of those of some whole tenants. An error means that some may not
+// have been listed.
+func (r remote) groups(ctx context.Context, link *mirror.Link, hasTenant func(tenant.Prefix) bool) (*groupView, error) {
 	matcher, err := link.Groups.Compile()
-	if err != nil || len(link.Groups.Include) == 0 {
+	if err != nil || len(link.Groups.Include) == 0 && !link.CopiesTenants() {
 		return newGroupView(nil), err
+	}
+	selects := func(name string) bool {
+		if p := link.TenantOf(name); p != "" {
+			return hasTenant(p)
+		}
+		matches, _ := matcher.Selects(ctx, name)
+		return matches && name != "" && plan.Visible(link, name)
 	}
 	answers, err := askEach[*kmsg.ListGroupsResponse](ctx, r, kmsg.NewPtrListGroupsRequest())
 	selected := map[plan.Group]bool{}
@@ -159,7 +168,7 @@ func (r remote) groups(ctx context.Context, link *mirror.Link) (*groupView, erro
 			err = fmt.Errorf("ListGroups at the source: %w", refusal(resp.ErrorCode, nil))
 		}
 		for _, g := range resp.Groups {
-			if yes, _ := matcher.Selects(ctx, g.Group); yes && g.Group != "" && plan.Visible(link, g.Group) {
+			if selects(g.Group) {
 				selected[listedGroup(g)] = true
 			}
 		}

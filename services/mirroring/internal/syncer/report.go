@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
@@ -14,6 +15,7 @@ import (
 func (s *Syncer) Provide(sources *reportrpc.Sources) {
 	reportrpc.Provide(sources, report.Links, s.links)
 	reportrpc.Provide(sources, report.LinkRounds, s.rounds)
+	reportrpc.Provide(sources, report.MirroredTenants, s.promotedTenants)
 	reportrpc.Provide(sources, report.LinkCheck, s.check)
 }
 
@@ -44,6 +46,17 @@ func (s *Syncer) rounds(_ context.Context, q report.Query) (result report.Result
 			result.Rows = append(result.Rows, w.status.round(name))
 			w.hurry.Store(true)
 			w.wake.send()
+		}
+	}
+	return result
+}
+
+// promotedTenants has a row for each tenant that a link of this instance promotes.
+func (s *Syncer) promotedTenants(context.Context, report.Query) (result report.Result[report.MirroredTenant]) {
+	workers := s.running()
+	for p, state := range s.cluster.Metadata.Image().Mirrors().Tenants() {
+		if w := workers[state.Link]; w != nil && state.Is(mirror.Promoting) {
+			result.Rows = append(result.Rows, report.MirroredTenant{Prefix: p, WaitsFor: w.status.tenantWaitsFor(p, state)})
 		}
 	}
 	return result

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
@@ -41,7 +42,53 @@ type status struct {
 	// waits has what the topics in each state wait for, and growth how far the source has grown since a promotion.
 	waits  map[mirror.State]reasons
 	growth map[string]int64
+	// tenants are those that the link selects or copies. It is never changed in place.
+	tenants []report.SelectedTenant
+	shared  []report.SharedTopic
+	// tenantWaits has what the tenants' promotions wait for, and fenceProblems why the source has refused their fences.
+	tenantWaits, fenceProblems map[tenant.Prefix]string
 }
+
+func (s *status) setTenants(tenants []report.SelectedTenant) {
+	s.update(func(*report.MirrorLink) { s.tenants = tenants })
+}
+
+func (s *status) setShared(shared []report.SharedTopic) {
+	s.update(func(*report.MirrorLink) { s.shared = shared })
+}
+
+func (s *status) setTenantWaits(waitsFor map[tenant.Prefix]string) {
+	s.update(func(*report.MirrorLink) { s.tenantWaits = waitsFor })
+}
+
+func (s *status) setFenceProblem(p tenant.Prefix, problem error) {
+	s.update(func(*report.MirrorLink) {
+		if s.fenceProblems == nil {
+			s.fenceProblems = map[tenant.Prefix]string{}
+		}
+		delete(s.fenceProblems, p)
+		if problem != nil {
+			s.fenceProblems[p] = problem.Error()
+		}
+	})
+}
+
+// tenantWaitsFor says what a tenant's promotion waits for.
+func (s *status) tenantWaitsFor(p tenant.Prefix, state *mirror.Tenant) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch problem := cmp.Or(s.fenceProblems[p], s.row.Error); {
+	case state.Hold:
+		return heldBy
+	case !state.SourceFenced && problem != "":
+		return "the source to be fenced, or a failover: " + problem
+	case !state.SourceFenced:
+		return "the source to be fenced"
+	}
+	return cmp.Or(s.tenantWaits[p], "the source to answer")
+}
+
+const heldBy = "the operator, who holds the promotion"
 
 func (s *status) setWaits(state mirror.State, waitsFor reasons) {
 	s.update(func(*report.MirrorLink) {
@@ -67,7 +114,7 @@ func (s *status) setSelected(at time.Time, topics []report.SourceTopic) {
 func (s *status) round(link string) report.Round {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := report.Round{Link: link, AgeMs: -1, Error: s.row.Error, Topics: s.selected}
+	r := report.Round{Link: link, AgeMs: -1, Error: s.row.Error, Topics: s.selected, Tenants: s.tenants, Shared: s.shared}
 	if !s.selectedAt.IsZero() {
 		r.AgeMs = time.Since(s.selectedAt).Milliseconds() + 1 // It must not seem newer than it is.
 	}
@@ -142,7 +189,9 @@ func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
 		case mirror.Promoting:
 			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer")
 			if m.Hold {
-				ending.WaitsFor = "the operator, who holds the promotion"
+				ending.WaitsFor = heldBy
+			} else if m.WithTenant {
+				ending.WaitsFor = "the promotion of its tenant"
 			}
 		case mirror.Sealed:
 			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "its leaders to end the open transactions and replicate the log")

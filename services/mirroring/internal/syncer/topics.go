@@ -18,21 +18,28 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // selectTopics returns the names of the topics that a link selects, in order.
-func selectTopics(ctx context.Context, link *mirror.Link, topics sourceTopics) (names []string, err error) {
-	matcher, err := link.Topics.Compile()
+func (w *worker) selectTopics(ctx context.Context, topics sourceTopics) (names []string, err error) {
+	matcher, err := w.link.Topics.Compile()
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range sortedKeys(topics) {
+		if p := w.link.TenantOf(name); p != "" {
+			if w.copies(p) {
+				names = append(names, name)
+			}
+			continue
+		}
 		selected, err := matcher.Selects(ctx, name)
 		if err != nil {
 			return nil, err
 		}
-		if selected && plan.Eligible(link, topics[name]) {
+		if selected && plan.Eligible(w.link, topics[name]) {
 			names = append(names, name)
 		}
 	}
@@ -47,20 +54,27 @@ type topicRound struct {
 	skipped, skippedConfigs reasons
 	// configs has those that are to follow, for the mirrors and the fresh topics.
 	configs map[string]map[string]string
+	// rows are for the report, and nil if the round failed before. followed says that the controller has decided on all of them.
+	rows     []report.SourceTopic
+	followed bool
+	// unfinished has the tenants with a partition that could not be created yet. The link's other topics have no prefix.
+	unfinished map[tenant.Prefix]bool
 }
 
 // followTopics creates the mirrors of new topics, and brings partitions and leader epochs up to date, and configs too if asked.
-// The topics are those that the source had at a time.
-func (w *worker) followTopics(ctx context.Context, at time.Time, topics sourceTopics, withConfigs bool) error {
-	r := &topicRound{topics: topics, skipped: reasons{}, skippedConfigs: reasons{}, configs: map[string]map[string]string{}}
-	if err := w.sortTopics(ctx, r); err != nil {
-		return err
+func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConfigs bool) (*topicRound, error) {
+	r := &topicRound{
+		topics: topics, skipped: reasons{}, skippedConfigs: reasons{}, configs: map[string]map[string]string{}, unfinished: map[tenant.Prefix]bool{},
 	}
-	existing := w.intact(topics).Names()
+	if err := w.sortTopics(ctx, r); err != nil {
+		return r, err
+	}
+	intact := w.intact(topics)
+	existing := intact.Names()
 	if withConfigs {
 		w.readConfigs(ctx, r, slices.Concat(r.fresh, existing))
-	} else {
-		w.readConfigs(ctx, r, r.fresh)
+	} else { // The topics of a tenant that is being promoted follow one last time.
+		w.readConfigs(ctx, r, slices.Concat(r.fresh, intact.Released().Where(func(m plan.Mirror) bool { return m.WithTenant }).Names()))
 	}
 	starts, startErr := w.readStarts(ctx, r, existing)
 	image := w.home.Metadata.Image()
@@ -85,19 +99,20 @@ func (w *worker) followTopics(ctx context.Context, at time.Time, topics sourceTo
 	if err == nil {
 		w.noteDifferences(r, outcomes)
 	}
-	w.status.setSelected(at, w.selection(r))
+	r.rows = w.selection(r)
+	r.followed = err == nil
 	w.status.skip(report.SkippedTopic, r.skipped)
 	if withConfigs {
 		w.status.skip(report.SkippedConfig, r.skippedConfigs)
 	} else {
 		w.status.skipMore(report.SkippedConfig, r.skippedConfigs)
 	}
-	return errors.Join(err, startErr)
+	return r, errors.Join(err, startErr)
 }
 
 // sortTopics finds the topics that the link selects, and those of them that can become mirrors.
 func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
-	matching, err := selectTopics(ctx, w.link, r.topics)
+	matching, err := w.selectTopics(ctx, r.topics)
 	if err != nil {
 		return err
 	}
@@ -150,6 +165,7 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 			r.skippedConfigs[name] = why
 		}
 	}
+	node := metadata.Configs(w.home.Metadata.Image(), w.home.Node)
 	for _, name := range names {
 		if failures[name] != nil {
 			continue
@@ -160,6 +176,9 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 		t.Own = d.Own
 		configs, invalid := plan.Configs(d.Effective)
 		w.mirrors[name].AddChosen(configs, d)
+		if obstacle := w.mirrors[name].AddTiering(w.link, configs, d, node); obstacle != "" {
+			r.skipped[name] = obstacle
+		}
 		r.topics[name] = t
 		r.configs[name] = configs
 		for config, why := range invalid {
@@ -184,6 +203,7 @@ func (w *worker) readStarts(ctx context.Context, r *topicRound, existing []strin
 	for _, p := range slices.Concat(first, added) {
 		if _, known := starts[p]; !known && r.skipped[p.Topic] == "" {
 			r.skipped[p.Topic] = "the start of a new partition is not known: " + orNoAnswer(err).Error()
+			r.unfinished[w.link.TenantOf(p.Topic)] = true
 		}
 	}
 	return starts, err

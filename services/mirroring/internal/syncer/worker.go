@@ -3,6 +3,7 @@ package syncer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -10,9 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -30,8 +33,9 @@ type worker struct {
 	first  *mirror.Link
 	cancel context.CancelFunc
 	status status
-	// wake is for the goroutine that runs follow, and wakeEnd for the one that runs end.
-	wake, wakeEnd signal
+	// wake is for the goroutine that runs follow, wakeEnd for the one that runs end, and wakeTenants for the follower's.
+	wake, wakeEnd, wakeTenants signal
+	follower                   *tenantFollower
 	// hurry asks for an early round.
 	hurry atomic.Bool
 	// notified belongs to the caller of notify.
@@ -39,9 +43,13 @@ type worker struct {
 
 	// The other fields belong to the goroutine that runs follow.
 	remote remote
-	// link and mirrors are those of the last look at the metadata.
-	link                   *mirror.Link
-	mirrors                plan.Mirrors
+	// image, link, mirrors and tenants are those of the last look at the metadata.
+	image   *metadata.Image
+	link    *mirror.Link
+	mirrors plan.Mirrors
+	tenants plan.Tenants
+	// expected are the tenants that a dry run would create.
+	expected               map[tenant.Prefix]bool
 	nextRound, nextConfigs time.Time
 	past                   past
 	roles                  plan.Roles
@@ -54,32 +62,36 @@ type worker struct {
 	groups     groupState
 	nextCommit time.Time
 	promotions plan.Promotions
+	// tenantPromotions has those of the last round.
+	tenantPromotions map[tenant.Prefix]*tenantPromotion
 	// fences has the promotions whose fence is settled.
 	fences    map[promotion]plan.Fence
 	nextAbort time.Time
 	abortErr  error
 }
 
-func newWorker(s *Syncer, link *mirror.Link) *worker {
+// newWorker returns a worker that is not started. The changes of a dry one are only validated.
+func newWorker(s *Syncer, link *mirror.Link, dry bool) *worker {
 	w := &worker{
-		settings: s.settings, home: home{Cluster: s.cluster, prefix: link.Prefix}, open: s.open, first: link,
-		logger: s.cluster.Logger.With("link", link.Name), wake: make(signal, 1), wakeEnd: make(signal, 1),
-		promotions: plan.Promotions{Quiet: s.settings.quiet, AbortAfter: s.settings.abortAfter},
-		groups:     groupState{transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}, hadMembers: map[plan.Group]bool{}},
+		settings: s.settings, home: home{Cluster: s.cluster, prefix: link.Prefix, dry: dry}, open: s.open, first: link,
+		logger: s.cluster.Logger.With("link", link.Name), wake: make(signal, 1), wakeEnd: make(signal, 1), wakeTenants: make(signal, 1),
+		promotions: plan.Promotions{Quiet: s.settings.quiet, AbortAfter: s.settings.abortAfter}, groups: newGroupState(),
 	}
-	w.groups.plain.MaxWait = w.offsetsMaxWait
-	w.groups.strict.MaxWait = w.offsetsMaxWait
-	w.groups.strict.Strict = true
+	w.follower = &tenantFollower{
+		settings: w.settings, home: w.home, open: w.open, logger: w.logger, status: &w.status, lastWhole: time.Now(),
+		followed: map[tenant.Prefix]*followed{},
+	}
 	w.status.started = time.Now()
 	w.outage = time.Now() // It may have begun before this worker.
 	return w
 }
 
 func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *sync.WaitGroup) *worker {
-	w := newWorker(s, link)
+	w := newWorker(s, link, false)
 	ctx, w.cancel = context.WithCancel(ctx)
 	running.Go(func() { w.follow(ctx) })
 	running.Go(func() { w.end(ctx) })
+	running.Go(func() { w.follower.watch(ctx, link.Name, w.wakeTenants) })
 	return w
 }
 
@@ -88,12 +100,13 @@ func (w *worker) notify(image *metadata.Image) {
 		w.notified = image.Mirrors()
 		w.wake.send()
 		w.wakeEnd.send()
+		w.wakeTenants.send()
 	}
 }
 
 // follow does all work that needs the source.
 func (w *worker) follow(ctx context.Context) {
-	defer w.disconnect()
+	defer w.remote.disconnect()
 	for pause := time.Duration(0); w.wake.wait(ctx, pause); {
 		pause = w.step(ctx)
 	}
@@ -109,24 +122,43 @@ func (w *worker) look() bool {
 	if link == nil {
 		return false
 	}
+	if image == w.image {
+		return true
+	}
 	mirrors := plan.MirrorsOf(image, link)
+	tenants := plan.TenantsOf(image, link)
 	if link != w.link {
 		w.nextRound = time.Time{}
 		w.nextConfigs = time.Time{}
-	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) {
+	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) || !maps.EqualFunc(tenants, w.tenants, sameStage) {
 		w.nextRound = time.Time{}
 	}
 	if w.roles.Primary && !slices.Equal(mirrors.Running().Names(), w.mirrors.Running().Names()) {
 		w.nextConfigs = time.Time{} // A reversal may have swapped the roles.
 	}
-	for name, m := range mirrors.Released() {
+	for name, m := range mirrors.Released().Apart() {
 		if earlier := w.mirrors[name]; earlier.Local == nil || earlier.SinceMs != m.SinceMs {
 			w.nextConfigs = time.Time{} // They follow one last time.
 		}
 	}
+	w.image = image
 	w.link = link
 	w.mirrors = mirrors
+	w.tenants = tenants
 	return true
+}
+
+// sameStage reports whether two states of a tenant differ in nothing that a round acts on.
+func sameStage(a, b *mirror.Tenant) bool {
+	return a.State == b.State && a.Hold == b.Hold && a.Epoch == b.Epoch && (a.SourceFenced == b.SourceFenced || a.HasEnded())
+}
+
+// copies reports whether the topics and groups of a tenant follow.
+func (w *worker) copies(p tenant.Prefix) bool { return w.tenants[p].IsCopied() || w.expected[p] }
+
+// hasCopies reports whether any offsets can follow.
+func (w *worker) hasCopies() bool {
+	return len(w.mirrors.Running()) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(w.tenants)), w.copies)
 }
 
 // step does what is due, and returns the pause until the next step.
@@ -134,12 +166,8 @@ func (w *worker) step(ctx context.Context) time.Duration {
 	if !w.look() {
 		return w.interval
 	}
-	var waitsFor reasons
-	promoting := w.mirrors.Released()
-	if len(promoting) > 0 {
-		waitsFor = w.promote(ctx, promoting)
-	}
-	w.status.setWaits(mirror.Promoting, waitsFor)
+	promoting := w.mirrors.Released().Apart()
+	w.promote(ctx, promoting)
 	if early := w.lastRound.Add(minRest); w.hurry.Swap(false) && early.Before(w.nextRound) {
 		w.nextRound = early
 	}
@@ -157,6 +185,9 @@ func (w *worker) step(ctx context.Context) time.Duration {
 	}
 	for _, m := range promoting {
 		pause = min(pause, pollAfter(time.UnixMilli(m.SinceMs), maxPromotionPoll))
+	}
+	for _, p := range w.tenants.Released() {
+		pause = min(pause, pollAfter(time.UnixMilli(w.tenants[p].SinceMs), maxPromotionPoll))
 	}
 	return pause
 }
@@ -181,23 +212,8 @@ func (w *worker) conclude(ctx context.Context, err error) {
 		w.failingSince = time.Now()
 	}
 	w.nextRound = time.Now().Add(min(4*pollAfter(w.failingSince, w.interval), w.interval))
-	// A new client starts from the bootstrap servers, and sees a login that was turned on or off.
-	if errors.Is(err, source.ErrReopen) || errors.Is(err, source.ErrOtherCluster) {
-		w.disconnect()
-	}
-}
-
-func (w *worker) connect() (err error) {
-	if w.remote.connection == nil {
-		w.remote.connection, err = w.open(w.link)
-	}
-	return err
-}
-
-func (w *worker) disconnect() {
-	if w.remote.connection != nil {
-		w.remote.Close()
-		w.remote = remote{}
+	if needsNewClient(err) {
+		w.remote.disconnect()
 	}
 }
 
@@ -209,32 +225,41 @@ func (w *worker) round(ctx context.Context) error {
 		return err
 	}
 	unfenceErr := w.unfence(ctx)
+	listedAt := time.Now()
+	tenantsErr := w.followTenants(ctx)
+	states := w.tenants
+	hadCopies := w.hasCopies()
 	readAt := time.Now()
 	groups := newGroupView(nil)
 	var groupsErr error
-	if len(w.mirrors.Running()) > 0 {
-		groups, groupsErr = w.readGroups(ctx)
+	if hadCopies {
+		groups, groupsErr = w.readGroups(ctx, w.copies)
 	}
-	listedAt := time.Now()
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return err
 	}
 	withConfigs := !time.Now().Before(w.nextConfigs)
-	hadMirrors := len(w.mirrors.Running()) > 0
 	if withConfigs {
 		w.nextConfigs = time.Now().Add(w.configsInterval)
 	}
-	topicsErr := w.followTopics(ctx, listedAt, topics, withConfigs)
+	r, topicsErr := w.followTopics(ctx, topics, withConfigs)
+	if r.rows != nil && tenantsErr == nil {
+		w.status.setSelected(listedAt, r.rows)
+	}
+	if r.followed {
+		w.noteCovered(states, r.rows)
+	}
 	var endsErr, accessErr error
-	if hadMirrors || len(w.mirrors.Running()) == 0 {
-		endsErr = w.addReading(ctx, readAt, groups, topics, groupsErr == nil && topicsErr == nil, withConfigs)
+	if hadCopies || !w.hasCopies() {
+		complete := completeness{all: groupsErr == nil && r.followed, except: r.unfinished}
+		endsErr = w.addReading(ctx, readAt, groups, topics, complete, withConfigs)
 		w.nextCommit = time.Now()
 	}
-	if !hadMirrors || groupsErr != nil {
+	if !hadCopies || groupsErr != nil {
 		groups = nil
 	}
-	if !hadMirrors && len(w.mirrors.Running()) > 0 {
+	if !hadCopies && w.hasCopies() {
 		w.nextConfigs = time.Time{} // The next round is the first with the groups.
 	}
 	if withConfigs {
@@ -243,7 +268,29 @@ func (w *worker) round(ctx context.Context) error {
 			w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
 		}
 	}
-	return errors.Join(forgetErr, unfenceErr, groupsErr, topicsErr, endsErr, accessErr, w.stopLost(ctx, topics), w.watchPromoted(ctx, topics))
+	return errors.Join(forgetErr, unfenceErr, tenantsErr, groupsErr, topicsErr, endsErr, accessErr, w.stopLost(ctx, topics), w.watchPromoted(ctx, topics))
+}
+
+// followTenants comes before the topics, so that a new tenant has its ACLs before its records.
+func (w *worker) followTenants(ctx context.Context) error {
+	if !w.link.CopiesTenants() {
+		w.status.setTenants(nil)
+		w.status.skip(report.SkippedTenant, nil)
+		w.status.skip(report.SkippedOfTenant, nil)
+		return nil
+	}
+	places, err := w.follower.pass(ctx, w.link, nil)
+	if err == nil || places != nil {
+		w.status.setTenants(lists.Map(places, func(p plan.Place) report.SelectedTenant { return p.SelectedTenant }))
+	}
+	if w.home.dry {
+		w.expected = lists.Index(places, func(p plan.Place) (tenant.Prefix, bool) { return p.Prefix, p.Follows && p.Skipped == "" })
+	}
+	w.look()
+	if err != nil {
+		return fmt.Errorf("copying tenants: %w", err)
+	}
+	return nil
 }
 
 // noTopic is a name that no topic can have.
@@ -253,7 +300,7 @@ const noTopic = "."
 func (w *worker) contact(ctx context.Context, names []string) (sourceTopics, error) {
 	var topics sourceTopics
 	var clusterID string
-	err := w.connect()
+	err := w.remote.connect(w.open, w.link)
 	if err == nil {
 		topics, clusterID, err = describeTopics(ctx, w.remote, w.link, names, w.home.dry)
 	}

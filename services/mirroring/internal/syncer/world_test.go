@@ -468,10 +468,10 @@ func (w *world) wantACLs(want ...acl.Binding) {
 	w.t.Helper()
 	var got, wanted []string
 	for r := range w.Image().ACLs() {
-		got = append(got, plan.ACLName(acl.FromRecord(r)))
+		got = append(got, acl.FromRecord(r).String())
 	}
 	for _, b := range want {
-		wanted = append(wanted, plan.ACLName(b))
+		wanted = append(wanted, b.String())
 	}
 	w.want("the ACLs", slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(wanted)))
 }

@@ -1,0 +1,46 @@
+package shares
+
+import (
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+)
+
+// Follow replaces the shares that a tenant has here by those of its source. It returns why some are left out, by the reader's names.
+func Follow(image *metadata.Image, source *mirror.TenantCopy, local []mirror.Share) (records []metarecord.Record, leftOut map[string]string) {
+	leftOut = map[string]string{}
+	wanted := map[string]string{}
+	for _, share := range source.Shares {
+		switch topic := image.TopicByName(share.Topic); {
+		case topic == nil:
+			leftOut[share.As] = "its topic " + share.Topic + " is not here; the link must copy that topic, or its owner"
+		case !isSameTopic(image, topic, share):
+			leftOut[share.As] = "the topic " + share.Topic + " here is not the source's"
+		case kafka.CheckTopicName(source.Prefix.Add(share.As)) != nil || source.Prefix.Owns(share.Topic):
+			leftOut[share.As] = "it is no valid share"
+		case image.TopicByName(source.Prefix.Add(share.As)) != nil:
+			leftOut[share.As] = "the tenant has a topic of that name here; delete it"
+		default:
+			wanted[share.As] = topic.ID.String()
+		}
+	}
+	for _, share := range local {
+		if wanted[share.As] == "" {
+			records = append(records, shareRecord(source.Prefix, share.As, nil))
+		}
+	}
+	stored := image.Config(metadata.ResourceShares, string(source.Prefix))
+	for _, share := range source.Shares {
+		if id := wanted[share.As]; id != "" && stored[share.As] != id {
+			records = append(records, shareRecord(source.Prefix, share.As, &id))
+		}
+	}
+	return records, leftOut
+}
+
+// isSameTopic reports whether one of two topics is or was a mirror of the other. A name alone could be that of somebody else's topic.
+func isSameTopic(image *metadata.Image, topic *metadata.Topic, share mirror.Share) bool {
+	state := image.Mirrors().Topic(topic.ID)
+	return topic.ID.String() == share.SourceID || state != nil && state.SourceID == share.TopicID
+}

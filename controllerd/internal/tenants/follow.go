@@ -1,0 +1,212 @@
+package tenants
+
+import (
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/controllerd/internal/past"
+	"chancery.example/chancery.git/controllerd/internal/shares"
+	"chancery.example/chancery.git/controllerd/internal/users"
+	"chancery.example/chancery.git/services/access/tenantcopy"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// This file makes a tenant equal to its copy from a link's source. All of it is one batch, so no grant is ever here without the
+// revocations that came before it. What cannot follow is left out and named, and never holds back the rest.
+
+// Following is the decision on one copy.
+type Following struct {
+	Records []metarecord.Record
+	// Ledger replaces the tenant's.
+	Ledger tenantcopy.Ledger
+	mirror.TenantOutcome
+
+	at *Rules
+	// local is empty for a new tenant.
+	local, source *mirror.TenantCopy
+	old           tenantcopy.Ledger
+	// configs are the changes to the tenant's own.
+	configs map[string]string
+	members map[string][]string
+}
+
+// Follow decides on a copy. Local is this cluster's, or nil. LeadsBack says that the source has the tenant from this cluster.
+func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Following, error) {
+	f := &Following{
+		Ledger: tenantcopy.Ledger{}, at: at, local: local, source: source, old: tenantcopy.LedgerOf(at.Image, source.Prefix),
+		configs: map[string]string{}, members: map[string][]string{},
+	}
+	f.LeftOut = map[string]string{}
+	if local == nil {
+		if err := at.checkNewCopy(source); err != nil {
+			return nil, err
+		}
+		f.local = &mirror.TenantCopy{}
+		f.configs[tenant.PrefixKey] = string(source.Prefix)
+		f.configs[tenant.ClusterIDKey] = source.ClusterID
+	}
+	f.followSettings(leadsBack)
+	f.followUsers()
+	f.followACLs()
+	f.followShares()
+	for name, why := range source.Stays {
+		if at.Image.Config(metadata.ResourceTenant, source.Name)[name] == "" {
+			f.LeftOut[name] = why
+		}
+	}
+	if len(f.configs) == 0 {
+		return f, nil
+	}
+	records, err := at.storeTenant(source.Name, f.configs)
+	f.Records = append(records, f.Records...)
+	return f, err
+}
+
+func (at *Rules) checkNewCopy(c *mirror.TenantCopy) error {
+	if err := tenant.CheckName(c.Name); err != nil {
+		return errcode.InvalidConfig.Errorf("%v", err)
+	}
+	switch {
+	case c.ClusterID == "":
+		return errcode.InvalidRequest.Errorf("the copy of tenant %s has no cluster id", c.Name)
+	case at.Image.Tenants().Named(c.Name) != nil:
+		return errcode.DuplicateResource.Errorf("another tenant has the name %s here; delete it, or give it a link of its own", c.Name)
+	case at.Image.TenantUsage(c.Prefix) != tenant.Amounts{}:
+		return errcode.DuplicateResource.Errorf("this cluster has topics, users, ACLs or quotas with its prefix %s; delete them", c.Prefix)
+	case at.Image.PastTime(metadata.Purges, string(c.Prefix)) != "":
+		return errcode.PolicyViolation.Errorf("it was purged from this cluster, so its prefix %s cannot be used here again", c.Prefix)
+	}
+	return nil
+}
+
+// followUsers has no overrides: only one side may decide who logs in.
+func (f *Following) followUsers() {
+	rules := users.Rules{Image: f.at.Image, Now: f.at.Now, Logger: f.at.Logger}
+	var wanted []mirror.User
+	for _, u := range f.source.Users {
+		if tenant.PrefixOf(u.Name) != f.source.Prefix {
+			f.LeftOut["user "+u.Name] = "it is not the tenant's"
+			continue
+		}
+		wanted = append(wanted, u)
+		f.Ledger.SetRevocation(u.Name, u.Revoked)
+	}
+	isRevoked := func(u mirror.User) bool { return u.Revoked != "" && u.Revoked != f.old.Revocation(u.Name) }
+	f.Records = append(f.Records, rules.Follow(f.local.Users, wanted, isRevoked)...)
+}
+
+func (f *Following) followACLs() {
+	wanted := map[acl.Binding]bool{}
+	var added []acl.Binding
+	lacksDenial := false
+	for _, b := range f.source.ACLs {
+		err := b.Validate(f.at.Image.FeatureLevel(feature.MetadataVersion))
+		switch {
+		case tenant.PrefixOfPrincipal(b.Principal) != f.source.Prefix:
+			f.LeftOut["ACL "+b.String()] = "it is not the tenant's"
+		case err != nil:
+			f.LeftOut["ACL "+b.String()] = errcode.Text(err)
+			lacksDenial = lacksDenial || b.Permission != acl.Allow
+		case !wanted[b]:
+			wanted[b] = true
+			if !f.at.Image.ACLIndex().Contains(b) {
+				added = append(added, b)
+			}
+		}
+	}
+	if lacksDenial { // In doubt, a link grants less.
+		f.LeftOut["ACLs"] = "no ALLOW follows while a DENY cannot"
+		added = slices.DeleteFunc(added, func(b acl.Binding) bool { return b.Permission == acl.Allow })
+		maps.DeleteFunc(wanted, func(b acl.Binding, _ bool) bool { return b.Permission == acl.Allow })
+	}
+	f.removeACLs(wanted)
+	for _, b := range added {
+		f.Records = append(f.Records, b.Record(f.at.NewID()))
+	}
+}
+
+func (f *Following) removeACLs(wanted map[acl.Binding]bool) {
+	if !slices.ContainsFunc(f.local.ACLs, func(b acl.Binding) bool { return !wanted[b] }) {
+		return
+	}
+	var gone []*metarecord.AccessControlEntryRecord
+	for r := range f.at.Image.ACLs() {
+		if tenant.PrefixOfPrincipal(r.Principal) == f.source.Prefix && !wanted[acl.FromRecord(r)] {
+			gone = append(gone, r)
+		}
+	}
+	slices.SortFunc(gone, func(a, b *metarecord.AccessControlEntryRecord) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	for _, r := range gone {
+		f.Records = append(f.Records, &metarecord.RemoveAccessControlEntryRecord{ID: r.ID})
+	}
+}
+
+func (f *Following) followShares() {
+	records, leftOut := shares.Follow(f.at.Image, f.source, f.local.Shares)
+	f.Records = append(f.Records, records...)
+	for as, why := range leftOut {
+		f.LeftOut["shared topic "+as] = why
+		f.Pending = true
+	}
+}
+
+// Adopt returns the ledger with which a tenant of this cluster begins to follow the one that has taken it over. That one has its
+// settings from here, so they are no overrides, unless they were when it last followed.
+func (at *Rules) Adopt(local *mirror.TenantCopy) tenantcopy.Ledger {
+	ledger := tenantcopy.Ledger{}
+	for _, s := range local.Settings {
+		if s.Override {
+			ledger.SetOverride(s.SettingName, s.Value)
+		} else {
+			ledger.SetFollowed(s.SettingName, s.Value)
+		}
+	}
+	return ledger
+}
+
+// SuspendDeleted keeps the clients out of a tenant that its source has deleted. It returns the ledger with which the suspension ends
+// if the source has the tenant again, as after a restore.
+func (at *Rules) SuspendDeleted(t *tenant.Tenant) ([]metarecord.Record, tenantcopy.Ledger, error) {
+	ledger := maps.Clone(tenantcopy.LedgerOf(at.Image, t.Prefix))
+	if t.Suspension == "" {
+		ledger.SetFollowed(mirror.SettingName{Kind: mirror.TenantConfig, Key: tenant.SuspendedKey}, string(tenant.Suspended))
+	}
+	records, err := at.storeTenant(t.Name, map[string]string{tenant.SuspendedKey: string(tenant.Suspended)})
+	return records, ledger, err
+}
+
+// checkEndable returns the records that keep a link from bringing a deleted tenant back, or why it would be back within seconds.
+func (at *Rules) checkEndable(t *tenant.Tenant) ([]metarecord.Record, error) {
+	state := at.Image.Mirrors().Tenant(t.Prefix)
+	if state == nil {
+		return nil, nil
+	}
+	link := at.Image.Mirrors().Link(state.Link)
+	switch selected := link != nil && link.Tenants.Selects(t.Name); {
+	case state.Is(mirror.Promoting):
+		return nil, errcode.PolicyViolation.Errorf("tenant %s is being promoted; first run 'chancery mirrors resume --tenant %[1]s'", t.Name)
+	case selected && state.IsCopied() && !state.SourceDeleted:
+		return nil, errcode.PolicyViolation.Errorf("link %s would copy tenant %s again; first exclude it with 'chancery links alter --exclude-tenants'",
+			link.Name, t.Name)
+	case selected && state.HasEnded():
+		return []metarecord.Record{&metarecord.ConfigRecord{
+			ResourceType: mirror.ResourceType, ResourceName: mirror.CreatedResource(link.Name),
+			Name: mirror.DeletedTenantKey(t.Name), Value: new(string(t.Prefix)),
+		}}, nil
+	}
+	return nil, nil
+}
+
+// closeWithoutPrincipals keeps a tenant whose principals are all left out from admitting everybody on a listener of its own.
+func (f *Following) closeWithoutPrincipals() {
+	closed := f.at.Image.Config(metadata.ResourcePast, metadata.PastOf(f.source.Prefix))[metadata.HadPrincipalsKey] != ""
+	if len(f.members[tenantcopy.PrincipalsKey]) == 0 && !closed {
+		f.Records = append(f.Records, past.Record(f.source.Prefix, metadata.HadPrincipalsKey, new("true")))
+	}
+}

@@ -1,0 +1,64 @@
+package tenantcopy
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// Ledger says which of a tenant's settings came from its source, and which revocations have. It holds only digests, of names as well
+// as of values, and nothing that is derived from a user's keys alone. It is the tenant's resource in the metadata, and so also has
+// mirror.ValueKey.
+type Ledger map[string]string
+
+// LedgerOf returns a tenant's ledger, which must not be changed.
+func LedgerOf(image metadata.Reader, p tenant.Prefix) Ledger {
+	return image.Config(metadata.ResourceMirror, mirror.TenantResource(p))
+}
+
+const overrideMark = "override "
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:12])
+}
+
+func settingKey(name mirror.SettingName) string {
+	return digest(fmt.Sprintf("%q %q %q", name.Kind, name.Of, name.Key))
+}
+
+// HasFollowed reports whether a setting got its value from the source.
+func (l Ledger) HasFollowed(name mirror.SettingName, value string) bool {
+	return l[settingKey(name)] == digest(value)
+}
+
+// HasOverride reports whether a setting's value was found to be an override.
+func (l Ledger) HasOverride(name mirror.SettingName, value string) bool {
+	return l[settingKey(name)] == overrideMark+digest(value)
+}
+
+// SetFollowed makes HasFollowed true.
+func (l Ledger) SetFollowed(name mirror.SettingName, value string) {
+	l[settingKey(name)] = digest(value)
+}
+
+// SetOverride makes HasOverride true.
+func (l Ledger) SetOverride(name mirror.SettingName, value string) {
+	l[settingKey(name)] = overrideMark + digest(value)
+}
+
+func revocationKey(user string) string { return "revoked " + metadata.UserKey(user) }
+
+// Revocation returns the last mirror.User.Revoked of a user that has followed.
+func (l Ledger) Revocation(user string) string { return l[revocationKey(user)] }
+
+// SetRevocation sets what Revocation returns.
+func (l Ledger) SetRevocation(user, revoked string) {
+	if revoked != "" {
+		l[revocationKey(user)] = revoked
+	}
+}

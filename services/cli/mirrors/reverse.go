@@ -1,0 +1,262 @@
+package mirrors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/workers"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// reversal turns topics and whole tenants into mirrors. A tenant that cannot be reversed holds back no other.
+type reversal struct {
+	repairing
+	scope mirrorScope
+	// topics has those of the tenants too.
+	topics  []string
+	tenants []report.SelectedTenant
+	// failures are about the tenants that were taken out.
+	failures []error
+}
+
+func mirrorsReverse(f *pflag.FlagSet) session.Command {
+	var r reversal
+	f.StringVar(&r.scope.link, "link", "", "the link `NAME` to the new primary")
+	f.StringVar(&r.scope.tenant, "tenant", "", "only the tenant `NAME`")
+	r.flags(f)
+	return session.Command{
+		Use: "reverse [TOPIC...] --link LINK", Short: "Turn topics and tenants into mirrors of the cluster that has taken them over, after a preview",
+		Long: "Run it on the old primary, with a link to the new one. The topics stop taking writes, and the records that never reached the\n" +
+			"new primary are dropped. The committed ones are saved first, with those of transactions that the failover aborted although they\n" +
+			"were committed here. Only what the new primary has written since is then copied. A link with --tenants needs no topics: it\n" +
+			"reverses all that its source has taken over.\n" + repairColumns + session.PatternHelp,
+		Examples: []string{
+			"mirrors reverse orders --link standby", "mirrors reverse --link standby --save surplus.jsonl --execute",
+			"mirrors reverse --link standby --tenant acme --execute",
+		},
+		Destructive: true, Previews: true, Unbounded: true, Complete: session.TopicNames,
+		Required: []string{"link"}, Exclusive: []string{"save", "discard"},
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			r.scope.topics = args
+			err := r.run(ctx, s)
+			return errors.Join(append(r.failures, err)...)
+		},
+	}
+}
+
+func (r *reversal) run(ctx context.Context, s *session.Session) error {
+	if err := r.choose(ctx, s); err != nil {
+		return err
+	}
+	// What is planned while producers can still write only shows that the topics can be reversed.
+	isFenced := s.Execute && r.isFenced(ctx, s)
+	if isFenced {
+		if err := r.fence(ctx, s); err != nil {
+			return err
+		}
+	}
+	plans, err := r.plan(ctx, s)
+	if err != nil {
+		return err
+	}
+	if s.Execute {
+		if err := r.check(ctx, s, plans); err != nil {
+			return err
+		}
+	}
+	if s.Execute && !isFenced {
+		err = r.fence(ctx, s)
+		if err == nil {
+			plans, err = r.plan(ctx, s)
+		}
+	}
+	if err == nil {
+		r.note(s, plans)
+		err = r.repairing.run(ctx, s, plans, r.changes(mirror.Reverse))
+	}
+	if err != nil && s.Execute {
+		return errors.Join(err, errors.New("the topics may be fenced: run this command again, or let them take writes with 'chancery mirrors resume'"))
+	}
+	return err
+}
+
+func (r *reversal) changes(action mirror.Action) []mirror.Change {
+	return lists.Map(r.tenants, func(t report.SelectedTenant) mirror.Change {
+		return mirror.Change{Action: action, Tenant: t.Prefix, LinkName: r.scope.link}
+	})
+}
+
+// choose finds the topics and tenants. It leaves out those that the link mirrors, so that the command can be repeated.
+func (r *reversal) choose(ctx context.Context, s *session.Session) error {
+	if err := r.scope.resolve(ctx, s); err != nil {
+		return err
+	}
+	link, err := r.scope.readLink(ctx, s)
+	if err != nil {
+		return err
+	}
+	if !link.CopiesTenants() && len(r.scope.topics) == 0 && r.scope.tenant == "" {
+		return session.Usagef("expected topics, or '*' for all")
+	}
+	step, cancel := s.Step(ctx)
+	defer cancel()
+	var names []string
+	if r.scope.isWhole() && link.CopiesTenants() {
+		names, err = s.OrdinaryTopics(step)()
+	} else {
+		var found session.Found
+		found, err = s.FindTopics(step, append(slices.Clone(r.scope.topics), "*")[:max(len(r.scope.topics), 1)]...)
+		names = found.Names
+	}
+	if err != nil {
+		return err
+	}
+	mirrors, _, err := s.Admin.Mirrors(step, link.Name)
+	reversed := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, m.IsMirror() })
+	r.topics = lists.Filter(names, func(topic string) bool { return !reversed[topic] && r.scope.prefix.Owns(topic) })
+	if err != nil || !r.scope.isWhole() || !link.CopiesTenants() {
+		return err
+	}
+	return r.chooseTakenOver(ctx, s)
+}
+
+// chooseTakenOver keeps what the link's source has taken over. A tenant that is named need only be served there.
+func (r *reversal) chooseTakenOver(ctx context.Context, s *session.Session) error {
+	round, err := freshRound(ctx, s, r.scope.link)
+	if err != nil {
+		return err
+	}
+	r.tenants = lists.Filter(round.Tenants, func(t report.SelectedTenant) bool {
+		return t.TakenOver && r.scope.tenant == "" || t.Reversible && t.Name == r.scope.tenant
+	})
+	chosen := lists.Index(r.tenants, func(t report.SelectedTenant) (tenant.Prefix, bool) { return t.Prefix, true })
+	selected := lists.Index(round.Topics, func(t report.SourceTopic) (string, bool) { return t.Topic, tenant.PrefixOf(t.Topic) == "" })
+	r.topics = lists.Filter(r.topics, func(topic string) bool { return chosen[tenant.PrefixOf(topic)] || selected[topic] })
+	if r.scope.tenant == "" || len(r.tenants) > 0 {
+		return nil
+	}
+	states, err := r.scope.readTenants(ctx, s)
+	if err == nil && !slices.ContainsFunc(states, func(t report.MirroredTenant) bool { return t.IsCopied() }) {
+		err = fmt.Errorf("link %q does not select tenant %s, or its source does not serve it: run this command on the old primary, "+
+			"after the promotion or the failover", r.scope.link, r.scope.tenant)
+	}
+	return err
+}
+
+// freshRound returns a round of a link that has begun after the call.
+func freshRound(ctx context.Context, s *session.Session, link string) (report.Round, error) {
+	began := time.Now()
+	for {
+		waited := time.Since(began)
+		step, cancel := s.Step(ctx)
+		rounds, err := s.Admin.LinkRounds(step, link)
+		cancel()
+		if err != nil || len(rounds) == 0 {
+			return report.Round{}, cmp.Or(err, fmt.Errorf("there is no link %q", link))
+		}
+		if r := rounds[0]; r.AgeMs >= 0 && r.AgeMs <= waited.Milliseconds() {
+			return r, nil
+		} else if waited > s.Timeout || r.Error != "" && waited > settleTime {
+			return r, fmt.Errorf("link %q has not read its source: %s", link, cmp.Or(r.Error, "there is no answer yet"))
+		}
+		if err := lifecycle.Sleep(ctx, mirrorPoll); err != nil {
+			return report.Round{}, err
+		}
+	}
+}
+
+// isFenced reports whether all of it is about tenants that are fenced already, as the new primary's link leaves them.
+func (r *reversal) isFenced(ctx context.Context, s *session.Session) bool {
+	all := mirrorScope{tenant: r.scope.tenant}
+	states, _ := all.readTenants(ctx, s) // Without them it only takes longer.
+	fenced := lists.Index(states, func(t report.MirroredTenant) (tenant.Prefix, bool) { return t.Prefix, t.Is(mirror.Fenced) })
+	return len(r.tenants) > 0 && !slices.ContainsFunc(r.tenants, func(t report.SelectedTenant) bool { return !fenced[t.Prefix] }) &&
+		!slices.ContainsFunc(r.topics, func(topic string) bool { return !fenced[tenant.PrefixOf(topic)] })
+}
+
+// comparisonsAtOnce stays below what a gateway and a mirroring instance do at a time for one user.
+const comparisonsAtOnce = 4
+
+// plan compares the topics with the source's. It takes out the tenants for which that fails, and their topics that the source lacks.
+func (r *reversal) plan(ctx context.Context, s *session.Session) ([]kafkaadmin.RepairPlan, error) {
+	plans := make([]kafkaadmin.RepairPlan, len(r.topics))
+	errs := make([]error, len(r.topics))
+	workers.Each(len(r.topics), comparisonsAtOnce, func(i int) {
+		step, cancel := s.Step(ctx)
+		defer cancel()
+		plans[i], errs[i] = s.Admin.PlanReverse(step, r.topics[i], r.scope.link)
+	})
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	names := lists.Index(r.tenants, func(t report.SelectedTenant) (tenant.Prefix, string) { return t.Prefix, t.Name })
+	failed := map[tenant.Prefix]bool{}
+	var others []error
+	for i, topic := range r.topics {
+		switch p := tenant.PrefixOf(topic); {
+		case errs[i] == nil:
+		case names[p] == "":
+			others = append(others, errs[i])
+		case errors.Is(errs[i], kafkaadmin.ErrNotAtSource):
+			s.Say("warning: the new primary lacks topic %q, which stays here as it is until its tenant returns; delete it if it is not wanted",
+				tenantname.Name(topic))
+		default:
+			failed[p] = true
+			r.failures = append(r.failures, fmt.Errorf("tenant %s was not reversed: %w", names[p], errs[i]))
+		}
+	}
+	r.tenants = slices.DeleteFunc(r.tenants, func(t report.SelectedTenant) bool { return failed[t.Prefix] })
+	plans = slices.DeleteFunc(plans, func(p kafkaadmin.RepairPlan) bool {
+		return p.Change.Topic == "" || failed[tenant.PrefixOf(p.Change.Topic)]
+	})
+	r.topics = output.Map(plans, func(p kafkaadmin.RepairPlan) string { return p.Change.Topic })
+	return plans, errors.Join(others...)
+}
+
+// check finds the mistakes that would otherwise leave the topics fenced.
+func (r *reversal) check(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) error {
+	ctx, cancel := s.Step(ctx)
+	defer cancel()
+	if err := s.Admin.CheckReverse(ctx, plans); err != nil {
+		return err
+	}
+	return r.checkSaving(ctx, s, plans)
+}
+
+// fence stops the writes. The records to save are known only when the open transactions have ended, which the fence brings about.
+func (r *reversal) fence(ctx context.Context, s *session.Session) error {
+	ctx, cancel := s.Step(ctx)
+	defer cancel()
+	fences := output.Map(r.topics, func(topic string) mirror.Change { return mirror.Change{Action: mirror.Fence, Topic: topic} })
+	if _, err := s.Admin.ChangeMirrors(ctx, false, kafkaadmin.WithTenants(fences, r.changes(mirror.Fence))...); err != nil || r.discard || len(r.topics) == 0 {
+		return err
+	}
+	return s.Admin.AwaitTransactions(ctx, r.topics)
+}
+
+func (r *reversal) note(s *session.Session, plans []kafkaadmin.RepairPlan) {
+	for _, p := range withLosses(plans) {
+		if topic := p.Change.Topic; tenant.PrefixOf(topic).Cut(topic) == configdef.SchemaTopic {
+			s.Say("warning: %q has changes of schemas that the new primary lacks. They are saved with the records, and "+
+				"'chancery schemas import' there takes them from this registry until it is reversed.", tenantname.Name(topic))
+		}
+	}
+	for _, t := range r.tenants {
+		s.Note("Tenant %s follows the new primary, whose users, ACLs and settings replace those that it has here.", t.Name)
+	}
+}

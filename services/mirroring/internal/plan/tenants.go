@@ -1,0 +1,109 @@
+package plan
+
+import (
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"maps"
+	"slices"
+)
+
+// This file decides what a link does about each tenant of its source. Both clusters may have a link to the other, and each tenant has
+// its own roles, which only its two states tell.
+
+// Tenants has the states of the tenants that a link copies or has copied.
+type Tenants map[tenant.Prefix]*mirror.Tenant
+
+// TenantsOf returns a link's tenants.
+func TenantsOf(image metadata.Reader, link *mirror.Link) Tenants {
+	all := Tenants{}
+	for p, state := range image.Mirrors().Tenants() {
+		if state.Link == link.Name {
+			all[p] = state
+		}
+	}
+	return all
+}
+
+// Released returns those whose promotion the operator does not hold.
+func (all Tenants) Released() (released []tenant.Prefix) {
+	for p, state := range all {
+		if state.Is(mirror.Promoting) && !state.Hold {
+			released = append(released, p)
+		}
+	}
+	return released
+}
+
+// Place is how a link stands to one tenant of its source.
+type Place struct {
+	report.SelectedTenant
+	// Follows means that the link copies the tenant, or is to create it.
+	Follows bool
+	// Ignored means that it does not count as selected.
+	Ignored bool
+}
+
+// PlaceOf takes a tenant that the source lists, and whether the link's selection has its name.
+func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenant, selected bool) Place {
+	p := Place{SelectedTenant: report.SelectedTenant{Name: there.Name, Prefix: there.Prefix, Topics: there.Topics}}
+	local := image.Tenants().Get(there.Prefix)
+	here := image.Mirrors().Tenant(there.Prefix)
+	isSame := local != nil && local.Name == there.Name && local.ClusterID == there.ClusterID
+	isStandbyOfThis := there.State.IsCopied() && there.State.SourceClusterID == image.ClusterID()
+	p.Reversible = selected && isSame && !here.IsCopied() && !there.State.IsElsewhere() && link.SourceClusterID != image.ClusterID()
+	p.TakenOver = p.Reversible && there.State.HasEnded() && (here.Is(mirror.Fenced) || here == nil || here.Epoch < there.Epoch())
+	switch {
+	case isSame && here.IsCopiedBy(link.Name):
+		p.Follows = true
+	case !selected || isStandbyOfThis || there.State.Is(mirror.Fenced):
+		p.Ignored = true
+	case p.TakenOver:
+		p.Skipped = "the source has taken it over; 'chancery mirrors reverse --link " + link.Name + "' makes this cluster its standby"
+	case isSame && here.HasEnded():
+	case isSame && here.IsCopied():
+		p.Skipped = "link " + here.Link + " copies it"
+	case isSame:
+		p.Skipped = "both clusters have it, and neither has taken it over from the other"
+	case local != nil:
+		p.Skipped = "another tenant, " + local.Name + ", has its prefix here"
+	case image.Tenants().Named(there.Name) != nil:
+		p.Skipped = "another tenant has its name here; delete that one, or keep the link of its own"
+	default:
+		p.Follows = true
+	}
+	return p
+}
+
+// FenceStep returns what a link must ask of its source about a tenant's fence, and whether anything. Self is this cluster's id.
+func FenceStep(self string, here *mirror.Tenant, there *mirror.SourceTenant) (mirror.Change, bool) {
+	c := mirror.Change{Action: mirror.Fence, Tenant: there.Prefix, By: self, Epoch: here.Epoch}
+	hasOwnFence := there.State.Is(mirror.Fenced) && there.State.FencedBy == self
+	switch {
+	case there.Deleted:
+		return c, false
+	case here.Is(mirror.Mirroring):
+		c.Action = mirror.Unfence
+		return c, hasOwnFence && there.Epoch() <= here.Epoch
+	case here.Is(mirror.Promoting) && !here.Hold, here.Is(mirror.FailedOver) && !here.SourceFenced:
+		return c, (hasOwnFence || !there.State.IsElsewhere()) && there.Epoch() < here.Epoch
+	}
+	return c, false
+}
+
+// SharedTopics returns the topics that are shared with the tenants which a source serves, in order.
+func SharedTopics(source []mirror.SourceTenant) (shared []report.SharedTopic) {
+	readers := map[string][]string{}
+	for _, t := range source {
+		for _, topic := range t.Reads {
+			if !t.State.IsElsewhere() {
+				readers[topic] = append(readers[topic], t.Name)
+			}
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(readers)) {
+		shared = append(shared, report.SharedTopic{Topic: topic, Readers: readers[topic]})
+	}
+	return shared
+}
