@@ -34,9 +34,13 @@ func wantOutput(t *testing.T, output string, patterns ...string) {
 func TestThePageOnDisasterRecovery(t *testing.T) {
 	slots.Parallel(t)
 	const page = "tasks/disaster-recovery.md"
-	east := startOne(t, nil)
-	west := startOne(t, nil)
-	addresses := strings.NewReplacer("east:9092", east.address, "west:9092", west.address)
+	eastern, western := startPlatforms(t, nil, nil)
+	east := eastern.linkSide
+	west := western.linkSide
+	addresses := strings.NewReplacer("--source east:9097", "--source "+eastern.secure, "--source west:9097", "--source "+western.secure,
+		"east:9097", east.address, "west:9097", west.address)
+	eastern.addTenant("acme", "events")
+	eastern.as("acme").write("events", 0, "x")
 	east.CreateTopic("orders", 1, -1)
 	east.write("orders", 0, "a", "b")
 	west.follow(page, "Set up the standby", addresses)
@@ -62,6 +66,12 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 		c.wantValues("orders", "a", "b", "c", "d", "lost", "e")
 		wantOutput(t, c.Run("diagnose"), "No problem")
 	}
+
+	west.follow(page, "Move or try one tenant", addresses)
+	western.as("acme").write("events", 0, "y")
+	east.Run("tenants delete acme --delete-topics")
+	west.Run("mirrors list --link east --wait")
+	western.as("acme").wantValues("events", "x", "y")
 }
 
 func TestThePagesOnMirroring(t *testing.T) {

@@ -120,8 +120,8 @@ func (p *platform) linkTo(source *platform, flags string) string {
 	return p.Runf("links create %s --source %s --credentials %[1]s %[3]s", source.name, source.secure, flags)
 }
 
-// follow creates a link for all tenants, and waits until it has caught up.
-func (p *platform) follow(source *platform) {
+// copyAll creates a link for all tenants, and waits until it has caught up.
+func (p *platform) copyAll(source *platform) {
 	p.t.Helper()
 	p.linkTo(source, "--tenants '.*'")
 	p.catchUp(source)

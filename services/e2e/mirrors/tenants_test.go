@@ -97,7 +97,7 @@ func TestRevocationsReachTheStandby(t *testing.T) {
 	east.setUser("@acme/leaky", "first")
 	east.setUser("@acme/gone", "first")
 	east.Run("acls add --principal @acme/leaky --consumer --topic orders --group g")
-	west.follow(east)
+	west.copyAll(east)
 
 	open := connectTo(t, west.shared, append(west.login("@acme/leaky", "first"), kgo.RequestRetries(0))...)
 	use := func() error {
@@ -115,7 +115,7 @@ func TestRevocationsReachTheStandby(t *testing.T) {
 	west.awaitLogin("@acme/leaky", "third", true)
 	east.Run("users delete @acme/gone")
 	west.awaitLogin("@acme/gone", "first", false)
-	east.Run("acls remove --principal @acme/leaky --consumer --topic orders --group g")
+	east.Run("acls delete --principal @acme/leaky --consumer --topic orders --group g")
 	west.awaitOutput("acls list --tenant acme", "leaky", false)
 
 	// The records follow during a suspension, and also once the link no longer selects the tenant.
@@ -147,7 +147,7 @@ func TestTenantsFailOverAndBack(t *testing.T) {
 	east.setUser("@acme/old", "first")
 	east.as("acme").write("orders", 0, "a", "b")
 	east.as("reader").Commit("g", "orders", 2)
-	west.follow(east)
+	west.copyAll(east)
 	west.Run("tenants alter acme max.connections=50")
 	west.as("reader").awaitCommitted("g", "orders", 2)
 	west.awaitOutput("links describe east", "GROUPS-REPLICATED", true)
@@ -206,7 +206,7 @@ func TestTenantsMoveOneByOne(t *testing.T) {
 	east.addTenant("stays", "events")
 	east.Run("tenants share @acme/orders --with reader")
 	east.as("acme").write("orders", 0, "a", "b")
-	west.follow(east)
+	west.copyAll(east)
 	if preview := west.Run("mirrors promote --tenant acme"); !strings.Contains(preview, "shared at the source with reader") {
 		t.Errorf("got %s, want the reader that stays behind", preview)
 	}
@@ -262,7 +262,7 @@ func TestOneTenantsLagHoldsBackNoOthersOffsets(t *testing.T) {
 	east.addTenant("slow", "events")
 	east.addTenant("quick", "events")
 	east.Run("tenants share @slow/events --with quick --as theirs")
-	west.follow(east)
+	west.copyAll(east)
 	// An open transaction keeps the last stable offset of the copy behind the source's end.
 	open := east.as("slow").NewClient(kgo.TransactionalID("open"))
 	must(t, open.BeginTransaction())
@@ -324,7 +324,7 @@ func TestStoredKeysAreSecrets(t *testing.T) {
 	if log := east.all.Log(); !strings.Contains(log, "stored keys read") {
 		t.Errorf("the audit log lacks the request: %s", log)
 	}
-	west.follow(east)
+	west.copyAll(east)
 	shown := west.Run("links describe east -o json") + west.Run("export") + west.all.Log() + east.all.Log()
 	for _, form := range []string{base64.StdEncoding.EncodeToString(key), fmt.Sprintf("%x", key), strings.Trim(fmt.Sprint(key), "[]")} {
 		if strings.Contains(shown, form) {
@@ -355,7 +355,7 @@ func TestTheLinkTiersWhatTheSourceTiers(t *testing.T) {
 	east, west := startPlatforms(t, store, store)
 	east.addTenant("acme", "local")
 	east.Run("topics create @acme/history -p 1 -c remote.storage.enable=true -c local.retention.ms=1h")
-	west.follow(east)
+	west.copyAll(east)
 	prefix := east.prefixOf("acme")
 	got := []string{
 		west.TopicConfig(prefix+"history", "remote.storage.enable"), west.TopicConfig(prefix+"history", "local.retention.ms"),

@@ -9,6 +9,8 @@ import (
 func TestStoredFormats(t *testing.T) {
 	golden.JSON[Link]().Check(t, "link")
 	golden.JSON[Topic]().Check(t, "topic")
+	golden.JSON[Tenant]().Check(t, "tenant")
+	golden.JSON[SourceTenant]().Check(t, "source-tenant")
 	golden.JSON[Partition]().Check(t, "partition")
 	golden.JSON[Outcome]().Check(t, "outcome")
 }
@@ -17,6 +19,7 @@ func TestStoredNames(t *testing.T) {
 	for want, got := range map[string]string{
 		"link:":        LinkPrefix,
 		"topic:":       TopicPrefix,
+		"tenant:":      TenantPrefix,
 		"value":        ValueKey,
 		"partition.17": PartitionKey(17),
 		"used-ids":     UsedIDsResource,
