@@ -88,7 +88,7 @@ func TestACopyChangesOnlyItsTenant(t *testing.T) {
 		root := copiedUser("alice", "secret-key")
 		root.Credentials[0].Name = "root"
 		s.Copy.Users = []mirror.User{root, {Name: "root", Credentials: root.Credentials}}
-		s.Copy.ACLs = []acl.Binding{all}
+		s.Copy.ACLs = []string{mirror.ACLKey(all)}
 		for _, name := range []mirror.SettingName{
 			{Kind: mirror.GroupConfig, Of: "theirs", Key: "consumer.session.timeout.ms"}, {Kind: mirror.TenantConfig, Key: "listeners"},
 			{Kind: mirror.Quota, Of: `[{"Type":"user","Name":"root"}]`, Key: "producer_byte_rate"}, {Kind: mirror.TenantConfig, Key: "storage.pool"},

@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -105,13 +106,13 @@ func (f *Following) followACLs() {
 	wanted := map[acl.Binding]bool{}
 	var added []acl.Binding
 	lacksDenial := false
-	for _, b := range f.source.ACLs {
-		err := b.Validate(f.at.Image.FeatureLevel(feature.MetadataVersion))
-		switch {
-		case tenant.PrefixOfPrincipal(b.Principal) != f.source.Prefix:
+	for _, key := range f.source.ACLs {
+		b, isACL := mirror.ParseACLKey(key)
+		switch err := b.Validate(f.at.Image.FeatureLevel(feature.MetadataVersion)); {
+		case isACL && tenant.PrefixOfPrincipal(b.Principal) != f.source.Prefix:
 			f.LeftOut["ACL "+b.String()] = "it is not the tenant's"
-		case err != nil:
-			f.LeftOut["ACL "+b.String()] = errcode.Text(err)
+		case !isACL || err != nil:
+			f.LeftOut["ACL "+b.String()] = errcode.Text(cmp.Or(err, errUnknownSetting))
 			lacksDenial = lacksDenial || b.Permission != acl.Allow
 		case !wanted[b]:
 			wanted[b] = true
@@ -125,16 +126,15 @@ func (f *Following) followACLs() {
 		added = slices.DeleteFunc(added, func(b acl.Binding) bool { return b.Permission == acl.Allow })
 		maps.DeleteFunc(wanted, func(b acl.Binding, _ bool) bool { return b.Permission == acl.Allow })
 	}
-	f.removeACLs(wanted)
+	if len(wanted)-len(added) < len(f.local.ACLs) {
+		f.removeACLs(wanted)
+	}
 	for _, b := range added {
 		f.Records = append(f.Records, b.Record(f.at.NewID()))
 	}
 }
 
 func (f *Following) removeACLs(wanted map[acl.Binding]bool) {
-	if !slices.ContainsFunc(f.local.ACLs, func(b acl.Binding) bool { return !wanted[b] }) {
-		return
-	}
 	var gone []*metarecord.AccessControlEntryRecord
 	for r := range f.at.Image.ACLs() {
 		if tenant.PrefixOfPrincipal(r.Principal) == f.source.Prefix && !wanted[acl.FromRecord(r)] {

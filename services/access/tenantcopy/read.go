@@ -127,7 +127,7 @@ func add(c *mirror.TenantCopy, kind mirror.SettingKind, of, key, value string) {
 func (all Copies) addACLs(image metadata.Reader) {
 	for record := range image.ACLs() {
 		if c := all[tenant.PrefixOfPrincipal(record.Principal)]; c != nil {
-			c.ACLs = append(c.ACLs, acl.FromRecord(record))
+			c.ACLs = append(c.ACLs, mirror.ACLKey(acl.FromRecord(record)))
 		}
 	}
 }
@@ -173,11 +173,7 @@ func (all Copies) addConfigs(image metadata.Reader, resource metadata.ResourceTy
 func finish(c *mirror.TenantCopy, ledger Ledger) {
 	slices.SortFunc(c.Settings, func(a, b mirror.Setting) int { return CompareNames(a.SettingName, b.SettingName) })
 	slices.SortFunc(c.Users, func(a, b mirror.User) int { return cmp.Compare(a.Name, b.Name) })
-	slices.SortFunc(c.ACLs, func(a, b acl.Binding) int {
-		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type),
-			cmp.Compare(a.PatternType, b.PatternType), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Operation, b.Operation),
-			cmp.Compare(a.Permission, b.Permission))
-	})
+	slices.Sort(c.ACLs)
 	if len(ledger) == 0 {
 		return
 	}

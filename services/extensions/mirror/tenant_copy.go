@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -21,9 +20,10 @@ type TenantCopy struct {
 	Prefix    tenant.Prefix `json:"prefix"`
 	ClusterID string        `json:"cluster_id"`
 	Settings  []Setting     `json:"settings,omitempty"`
-	ACLs      []acl.Binding `json:"acls,omitempty"`
-	Users     []User        `json:"users,omitempty"`
-	Shares    []Share       `json:"shares,omitempty"`
+	// ACLs has each in the form of ACLKey.
+	ACLs   []string `json:"acls,omitempty"`
+	Users  []User   `json:"users,omitempty"`
+	Shares []Share  `json:"shares,omitempty"`
 	// Stays says, by name, why something that the tenant has cannot follow.
 	Stays map[string]string `json:"stays,omitempty"`
 }
