@@ -101,7 +101,7 @@ func Members(t *tenant.Tenant) map[string][]string {
 // Follows reports whether a tenant's config is a mirror.TenantConfig. What names a cluster's addresses or machines is not.
 func Follows(key string) bool {
 	own := []string{tenant.PrefixKey, tenant.ClusterIDKey, tenant.ClosedKey, Listeners, ServerNames, PrincipalsKey, tenant.SuperUsersKey}
-	return !slices.Contains(own, key) && !strings.HasSuffix(key, ".pool")
+	return !slices.Contains(own, key) && !tenant.IsPoolKey(key)
 }
 
 // FollowsPast reports whether a key of a tenant's past is a mirror.Past.
