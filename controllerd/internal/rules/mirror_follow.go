@@ -112,6 +112,10 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 	valid := func(configs map[string]string) error { return m.node().CheckTopic(configs, nil) }
 	followed := withAccepted(nil, c.Configs, valid)
 	configs := withAccepted(followed, link.Configs, valid)
+	if c.Configs[remoteStorageEnable] == "true" && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
+		return nil, errcode.PolicyViolation.Errorf("Its history is tiered, and this cluster has no object store to hold it. Add one, or give "+
+			"the link -c %s=false to keep it all on disks.", remoteStorageEnable)
+	}
 	state := &mirror.Topic{
 		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
 		BeganMs: m.now.UnixMilli(), WithTenant: link.TenantOf(c.Topic) != "", Partitions: map[int32]mirror.Partition{},

@@ -208,5 +208,6 @@ func (f *Following) closeWithoutPrincipals() {
 	closed := f.at.Image.Config(metadata.ResourcePast, metadata.PastOf(f.source.Prefix))[metadata.HadPrincipalsKey] != ""
 	if len(f.members[tenantcopy.PrincipalsKey]) == 0 && !closed {
 		f.Records = append(f.Records, past.Record(f.source.Prefix, metadata.HadPrincipalsKey, new("true")))
+		f.Ledger.SetOverride(mirror.SettingName{Kind: mirror.Past, Key: metadata.HadPrincipalsKey}, "true")
 	}
 }

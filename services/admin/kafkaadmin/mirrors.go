@@ -167,10 +167,11 @@ func (a *Admin) changeMirrors(ctx context.Context, validateOnly bool, changes []
 	}
 	errs, err := mirror.Refusals(req, resp)
 	for i, refusal := range errs {
-		name := cmp.Or(changes[i].Topic, changes[i].Tenant.Add("*"))
-		errs[i] = about("topic", name, refusal)
-		if changes[i].Tenant != "" {
-			errs[i] = refusal // It names the tenant.
+		name := changes[i].Topic
+		if changes[i].Tenant == "" {
+			errs[i] = about("topic", name, refusal)
+		} else { // The refusal names the tenant.
+			name = changes[i].Tenant.Add("*")
 		}
 		if refusal == nil {
 			accepted = append(accepted, name)

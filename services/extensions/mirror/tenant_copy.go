@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 
@@ -81,9 +80,6 @@ type Credential metarecord.UserScramCredentialRecord
 
 // String keeps the keys out of messages.
 func (Credential) String() string { return "[hidden]" }
-
-// LogValue keeps the keys out of logs.
-func (c Credential) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
 // Share is a topic that a tenant may read.
 type Share struct {

@@ -38,22 +38,16 @@ const remoteStorageEnable = string(configdef.RemoteStorageEnable)
 
 var tieringConfigs = []string{remoteStorageEnable, "local.retention.bytes", "local.retention.ms"}
 
-// AddTiering adds a topic's tiering to its configs, if that follows. It returns why a new mirror cannot be made without it.
-func (m Mirror) AddTiering(link *mirror.Link, configs map[string]string, source Described, node *configdef.Node) (obstacle string) {
-	isTiered := source.Effective[remoteStorageEnable] == "true"
-	if !link.CopiesTenants() || link.Configs[remoteStorageEnable] == "false" || !isTiered {
-		return ""
-	}
-	if m.Local == nil && !configdef.RemoteLogStorageSystemEnable.Of(node) {
-		return "its history is tiered, and this cluster has no object store to hold it; add one, or give the link -c " +
-			remoteStorageEnable + "=false to keep it all on disks"
+// AddTiering adds a topic's tiering to its configs, if that follows.
+func AddTiering(link *mirror.Link, configs map[string]string, source Described) {
+	if !link.CopiesTenants() || link.Configs[remoteStorageEnable] == "false" || source.Effective[remoteStorageEnable] != "true" {
+		return
 	}
 	for _, name := range tieringConfigs {
 		if value := source.Effective[name]; value != "" {
 			configs[name] = value
 		}
 	}
-	return ""
 }
 
 // Outcome returns what a mirror is like.

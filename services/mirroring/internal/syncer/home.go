@@ -109,8 +109,8 @@ func (h home) followTenants(ctx context.Context, link *mirror.Link, rows []mirro
 	refusals, err := mirror.Refusals(req, resp)
 	outcomes := make([]mirror.TenantOutcome, len(refusals))
 	for i, refused := range refusals {
-		if message := resp.Resources[i].ErrorMessage; refused == nil && message != nil {
-			err = cmp.Or(err, json.Unmarshal([]byte(*message), &outcomes[i]))
+		if message := resp.Resources[i].ErrorMessage; refused == nil && message != nil && err == nil {
+			err = json.Unmarshal([]byte(*message), &outcomes[i])
 		}
 	}
 	return outcomes, refusals, err

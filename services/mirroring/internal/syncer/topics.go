@@ -165,7 +165,6 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 			r.skippedConfigs[name] = why
 		}
 	}
-	node := metadata.Configs(w.home.Metadata.Image(), w.home.Node)
 	for _, name := range names {
 		if failures[name] != nil {
 			continue
@@ -176,9 +175,7 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 		t.Own = d.Own
 		configs, invalid := plan.Configs(d.Effective)
 		w.mirrors[name].AddChosen(configs, d)
-		if obstacle := w.mirrors[name].AddTiering(w.link, configs, d, node); obstacle != "" {
-			r.skipped[name] = obstacle
-		}
+		plan.AddTiering(w.link, configs, d)
 		r.topics[name] = t
 		r.configs[name] = configs
 		for config, why := range invalid {
