@@ -147,6 +147,7 @@ sim: ## simulated clusters with faults, from SEEDS seeds that begin at the commi
 ROUNDS ?= 100
 faults: s3-server $(TOOLS)/minio-$(MINIO_VERSION) ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
 	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults$$' ./services/e2e
+	CHANCERY_E2E_ROUNDS=3 go test -count=1 -v -timeout 30m -run '^Test(AFailureStaysInItsPool|ATenantMovesToAPoolAndBack)$$' ./services/e2e
 	@PATH="$(REHEARSAL_PATH)" .ci/install haproxy:haproxy
 	PATH="$(REHEARSAL_PATH)" go test -tags $(PURE_GO),links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
 

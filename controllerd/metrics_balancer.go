@@ -19,6 +19,7 @@ func (s *Server) collectBalancer(to *telemetry.Scrape) {
 		last = round.Status
 		took = round.Took
 	}
+	collectPools(to, s.feed.State().Image, &last)
 	for _, mode := range []balance.Mode{balance.Off, balance.Advise, balance.Repair, balance.Full} {
 		to.Gauge("chancery_balancer_mode", "1 for the balancer's mode, on the active controller.", telemetry.OneIf(last.Mode == mode), "mode", string(mode))
 	}

@@ -185,7 +185,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	s.handler.GatewayID = config.NodeID
-	g.addresses = routing.NewAddresses(g.own)
+	g.addresses = routing.NewAddresses(g.own, g.pool())
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
 	g.reports.Controller = deps.Controller
 	g.reports.WrongClocks = deps.WrongClocks
@@ -228,6 +228,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	deps.CrossZone.Provide(&g.reports.Own)
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	reportrpc.Provide(&g.reports.Own, report.UnsupportedClients, g.server.UnsupportedClients)
+	reportrpc.Provide(&g.reports.Own, report.PinnedConnections, g.server.PinnedConnections)
 	reportrpc.Provide(&g.reports.Own, report.TopicUsages, shared.TopicUsage.Report)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)

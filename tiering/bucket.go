@@ -76,7 +76,7 @@ type Preview struct {
 	Time      time.Time
 	// Topics has the offsets of each topic's partitions.
 	Topics map[string][]report.OffsetRange
-	// Warnings name what recovery.restore.partial accepts, and the rights and passwords that were revoked after the point.
+	// Warnings name what recovery.restore.partial accepts, the pools, and the rights and passwords that were revoked after the point.
 	Warnings []string
 	point    backup.Point
 }
@@ -152,6 +152,10 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	out.point.Restore.Moves = moves
 	if warning != "" {
 		out.Warnings = append(out.Warnings, warning)
+	}
+	for _, pool := range metadata.Pools(out.point.Image)[1:] {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the cluster had the pool %s; without enough nodes with that node.pool, its topics are "+
+			"restored into default and move later, and without such a gateway, the tenants that it served cannot connect", pool))
 	}
 	flaws := bucket.Check(ctx, segments, p)
 	if flaws != nil && !errors.Is(flaws, points.ErrDamaged) {

@@ -161,6 +161,7 @@ func scenarios() []scenario {
 		{"a replica stalled once", "", series{"s2 storage_stalled_replicas": "0 1 1 1 0x80"}, 40},
 		{"one move stalled once", "", series{"c1 balancer_stalled_moves": "0 1 1 1 0x80"}, 40},
 		{"no rack for a replica", "BalancerBlocked", series{`c1 balancer_obstacles goal="drain",lack="rack"`: "1"}, 0},
+		{"a full pool", "PoolWithoutRoom", series{`c1 balancer_pool_obstacles pool="gold"`: "1", `c1 balancer_obstacles goal="pool",lack="space"`: "1"}, 0},
 		{"a node restarts", "", series{`c1 balancer_obstacles goal="even",lack="waiting"`: "1"}, 0},
 		{"one rack", "RacksUnused", series{"c1 balancer_partitions_short_of_racks": "4"}, 65},
 		{"advice ignored", "RepairsWaiting", series{`c1 balancer_planned_moves goal="rebuild"`: "9", "c1 balancer_running_moves": "0"}, 35},

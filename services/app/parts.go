@@ -136,6 +136,9 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	metrics.Register(func(to *telemetry.Scrape) {
 		to.Gauge("chancery_build_info", "Always 1; the labels describe the process.", 1,
 			"role", string(o.Target), "node_id", strconv.Itoa(int(p.id)), "version", o.Version, "go_version", runtime.Version())
+		if configdef.ServicesOf(string(o.Target)).Has(configdef.Storaged | configdef.Gateway) {
+			to.Gauge("chancery_pool_info", "Always 1; the label is the pool of a storage node or a gateway.", 1, "pool", configdef.NodePool.Of(node))
+		}
 	})
 	p.dialer = transport.NewDialer(p.options, p.local)
 	return p, nil

@@ -35,7 +35,7 @@ func Commands(e session.Env) []*cobra.Command {
 		groups.Command(e),
 		configs.Command(e),
 		transactions.Command(e),
-		nodes.Command(e), nodes.BalancerCommand(e),
+		nodes.Command(e), nodes.BalancerCommand(e), nodes.PoolsCommand(e),
 		clients.GatewaysCommand(e), clients.Command(e),
 		access.ACLsCommand(e), access.UsersCommand(e), access.TokensCommand(e),
 		quotas.Command(e),

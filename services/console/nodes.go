@@ -39,10 +39,12 @@ func nodes(r *request) (*page, error) {
 		"Services": loadReport(r, report.Services, report.Query{}),
 		"Links":    loadReport(r, report.Reachability, report.Query{}),
 		"Names":    r.gatewayNames(),
+		"Pools":    loadReport(r, report.Pools, report.Query{}),
 		"May":      r.clusterRights(),
 	}
 	r.loading.Wait()
 	processes.Value.AddDrains(listed.Value)
+	processes.Value.AddPools(listed.Value)
 	data["Rows"] = lists.Map(listed.Value, func(n kafkaadmin.Node) nodeRow {
 		hasAnswered := slices.ContainsFunc(disks.Value, func(d kafkaadmin.LogDir) bool { return d.Node == n.ID })
 		return nodeRow{n, !n.Fenced && !hasAnswered && isOutage(disks.Err)}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -23,16 +24,7 @@ type Cluster struct {
 
 // SetNodes lists the nodes that are registered or have a replica, by id. The topics must have been set.
 func (c *Cluster) SetNodes(registered []int32, describe func(id int32) Node) {
-	all := slices.Sorted(slices.Values(registered))
-	for i := range c.Topics {
-		for j := range c.Topics[i].Partitions {
-			for _, id := range c.Topics[i].Partitions[j].Replicas {
-				if at, listed := slices.BinarySearch(all, id); !listed {
-					all = slices.Insert(all, at, id)
-				}
-			}
-		}
-	}
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(registered, c.holders()))))
 	c.Nodes = make([]Node, len(all))
 	for i, id := range all {
 		c.Nodes[i] = describe(id)
@@ -46,6 +38,7 @@ func UnregisteredNode(id int32) Node { return Node{ID: id, Down: true, Unregiste
 type Node struct {
 	ID   int32
 	Rack string
+	Pool nodepool.Name
 	// Down means fenced, shutting down or unregistered. For is how long it has been down, or else up.
 	Down bool
 	For  time.Duration
@@ -65,6 +58,8 @@ type Node struct {
 	Dirs    []Dir
 
 	imagined bool
+	// foreign means that it is Draining only of the replicas of another pool, which is being planned.
+	foreign bool
 }
 
 // Dir is a log directory that is online.
@@ -83,7 +78,9 @@ type Dir struct {
 type Topic struct {
 	Name     string
 	Internal bool
-	MinISR   int
+	// Pool is where its replicas belong.
+	Pool   nodepool.Name
+	MinISR int
 	// TargetReplicas is the replication factor that an operator has asked for, or 0.
 	TargetReplicas int
 	// Rebuilding means that the target is the topic's own factor, and that partitions below it have lost a replica.
@@ -91,6 +88,9 @@ type Topic struct {
 	// Excluded means that the balance that was asked for is confined to other topics.
 	Excluded   bool
 	Partitions []Partition
+
+	// assigned means that a preview has set its pool.
+	assigned bool
 }
 
 // Partition is a partition's assignment and load.

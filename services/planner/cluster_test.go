@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -22,6 +23,10 @@ const (
 )
 
 func settings(mode balance.Mode) Settings { return SettingsOf(configdef.NewNode(nil), mode) }
+
+func due(measures Measures) Options {
+	return Options{Pools: map[nodepool.Name]PoolOptions{nodepool.Default: {Due: measures}}}
+}
 
 // forSeeds runs a test for some seeds, or for CHANCERY_SIM_SEEDS of them.
 func forSeeds(t *testing.T, count int, test func(t *testing.T, random *rand.Rand)) {

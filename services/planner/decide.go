@@ -5,51 +5,59 @@ import (
 	"fmt"
 
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Options are what the planner's owner remembers between rounds, beyond the cluster.
 type Options struct {
 	Paused bool
+	// Settled skips the wait after a node has joined or restarted.
+	Settled bool
+	Pools   map[nodepool.Name]PoolOptions
+}
+
+// PoolOptions are those of one pool.
+type PoolOptions struct {
 	// Due are the measures that have been skewed for long enough. They stay due until nothing is left to move for them.
 	Due Measures
 	// BudgetSpent means that unasked evening out has copied its bytes for the day.
 	BudgetSpent bool
 	// Follow means that the last plan was Complete, and that the nodes are as they were. Evening out then keeps to Partition.Intended.
 	Follow bool
-	// Settled skips the wait after a node has joined or restarted.
-	Settled bool
 }
 
 // Decision is a plan, with what its owner must remember.
 type Decision struct {
 	balance.Plan
+	// Relieving are the directories off which the plan moves replicas.
+	Relieving []uuid.UUID
+	Pools     map[nodepool.Name]PoolDecision
+}
+
+// PoolDecision is what must be remembered of one pool.
+type PoolDecision struct {
 	// Held means that racks and evenness were not looked at, because nodes are restarting or away.
 	Held bool
 	// Complete means that the moves that even out are all that the known load calls for.
 	Complete bool
 	// Skewed are the measures in which a node is far from its share.
 	Skewed Measures
-	// Relieving are the directories off which the plan moves replicas.
-	Relieving []uuid.UUID
 }
 
 // Decide plans all moves that the cluster needs, starting from the state in which the running ones have ended.
-func Decide(c *Cluster, s Settings, o Options) Decision { return newPlanner(c, s, o).decide() }
+func Decide(c *Cluster, s Settings, o Options) Decision { return newPlanners(c, s, o).decide() }
 
-func (pl *planner) decide() Decision {
+func (pl *planner) decide() {
 	if pl.settings.Mode != balance.Off {
 		pl.run()
 	}
 	pl.computeShares()
-	pl.out.Nodes = pl.nodeBalances()
-	pl.out.Obstacles = pl.obstacles.list()
 	if pl.options.Paused {
 		for i := range pl.out.Moves {
 			pl.out.Moves[i].Waits = cmp.Or(pl.out.Moves[i].Waits, "the balancer is paused")
 		}
 	}
-	return pl.out
 }
 
 // stage is one part of a plan. If waits is set, its moves are only advice.
@@ -145,7 +153,7 @@ func (pl *planner) nodeBalances() []balance.NodeBalance {
 	all := make([]balance.NodeBalance, len(pl.nodes))
 	for i, n := range pl.nodes {
 		b := balance.NodeBalance{
-			ID: n.ID, Rack: n.Rack, State: n.state(), LeavingBy: n.DrainingBy, Down: n.Down, Imagined: n.imagined,
+			ID: n.ID, Rack: n.Rack, Pool: n.Pool, State: n.state(), LeavingBy: n.DrainingBy, Down: n.Down, Imagined: n.imagined,
 			Now: n.now, After: loadOf(&n.load), Share: loadOf(&n.share),
 		}
 		for _, d := range n.Dirs {

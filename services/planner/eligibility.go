@@ -36,6 +36,7 @@ func (i Ineligible) Error() string { return string(i) }
 // These are constants, so that a refusal allocates nothing: a plan asks for each pair of a partition and a node.
 const (
 	ErrUnregistered Ineligible = "no such broker is registered"
+	ErrOtherPool    Ineligible = "that is not in the topic's pool"
 	ErrCordoned     Ineligible = "all its log directories are cordoned"
 	ErrDraining     Ineligible = "that is being drained"
 	ErrShuttingDown Ineligible = "that is shutting down"
@@ -44,13 +45,15 @@ const (
 
 // CheckEligible returns why a node may not take a new replica of a topic, or nil. Every way of adding a replica asks here: new
 // partitions, mirrors and restored topics, manual assignments, and the balancer's moves. So a constraint of placement belongs here
-// and nowhere else. None depends on the topic so far. A nil topic asks whether the node takes the replicas of any.
+// and nowhere else. A nil topic asks whether the node takes the replicas of any.
 //
 // Space and racks are no constraints. They rank the eligible nodes.
-func CheckEligible(n *Node, _ *Topic, tolerated Tolerance) error {
+func CheckEligible(n *Node, t *Topic, tolerated Tolerance) error {
 	switch {
 	case n.Unregistered:
 		return ErrUnregistered
+	case t != nil && n.Pool != t.Pool:
+		return ErrOtherPool
 	case n.Cordoned:
 		return ErrCordoned
 	case n.Draining:

@@ -89,7 +89,7 @@ func (pl *planner) even(measures Measures, filling bool) {
 		}
 	}
 	for m := range MeasureCount {
-		e.work[m] = maxWork(m)
+		e.work[m] = int(float64(maxWork(m)) * pl.workShare)
 	}
 	for sweeps := 0; !follow && sweeps < maxSweeps && e.sweep(measures); {
 		sweeps++

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 func TestThreeNodesBecomeFour(t *testing.T) {
@@ -58,8 +59,8 @@ func TestANewNodeSharesOnlyWithItsRack(t *testing.T) {
 			t.Errorf("node %d has %+v of %+v, want %d replicas and 6 leaders", n.ID, n.Now, n.Share, want)
 		}
 	}
-	if d.Skewed != 0 {
-		t.Errorf("the measures %b count as skewed", d.Skewed)
+	if d.Pools[nodepool.Default].Skewed != 0 {
+		t.Errorf("the measures %b count as skewed", d.Pools[nodepool.Default].Skewed)
 	}
 }
 
@@ -83,10 +84,10 @@ func TestHotLeadersAreSpreadWithoutCopying(t *testing.T) {
 			topic.Partitions[i].InBytesPerSec *= 5000
 		}
 		d := Decide(c, settings(balance.Full), Options{})
-		if !d.Skewed.Has(LeaderTraffic) || len(d.Moves) == 0 || len(startable(d.Moves)) > 0 {
-			t.Fatalf("before the skew has lasted: skewed %b, %d moves of which %d start; want only advice", d.Skewed, len(d.Moves), len(startable(d.Moves)))
+		if !d.Pools[nodepool.Default].Skewed.Has(LeaderTraffic) || len(d.Moves) == 0 || len(startable(d.Moves)) > 0 {
+			t.Fatalf("before the skew has lasted: skewed %b, %d moves of which %d start; want only advice", d.Pools[nodepool.Default].Skewed, len(d.Moves), len(startable(d.Moves)))
 		}
-		if copied := c.carryOut(t, Decide(c, settings(balance.Full), Options{Due: d.Skewed}).Moves); copied > 0 {
+		if copied := c.carryOut(t, Decide(c, settings(balance.Full), due(d.Pools[nodepool.Default].Skewed)).Moves); copied > 0 {
 			t.Errorf("copied %d bytes", copied)
 		}
 		if traffic, leaders := c.spread(byTraffic), c.spread(byLeaders); traffic > 0.2 || leaders > 0.1 {
@@ -111,11 +112,11 @@ func TestSmallAndUnfixableDifferencesMoveNothing(t *testing.T) {
 	c := clusterOf("", "", "")
 	topic := c.stripe("t", 12, 3, 0)
 	topic.Partitions[0].InBytesPerSec = 100_000
-	if d := Decide(c, settings(balance.Full), Options{}); d.Skewed != 0 || len(d.Moves)+len(d.Obstacles) > 0 {
+	if d := Decide(c, settings(balance.Full), Options{}); d.Pools[nodepool.Default].Skewed != 0 || len(d.Moves)+len(d.Obstacles) > 0 {
 		t.Errorf("a nearly idle cluster: %+v", d)
 	}
 	topic.Partitions[0].InBytesPerSec = 100 * mib
-	d := Decide(c, settings(balance.Full), Options{Due: allMeasures})
+	d := Decide(c, settings(balance.Full), due(allMeasures))
 	if len(d.Moves) > 0 || len(d.Obstacles) != 1 || d.Obstacles[0].Lack != balance.Oversized || d.Obstacles[0].Examples[0] != "t-0" {
 		t.Errorf("one hot partition: moves %+v, obstacles %+v; want it named and left", d.Moves, d.Obstacles)
 	}
@@ -188,7 +189,7 @@ func TestPlansAreSafeRepeatableAndEnd(t *testing.T) {
 		c := randomCluster(rand.New(rand.NewPCG(seed, 0)))
 		twin := randomCluster(rand.New(rand.NewPCG(seed, 0)))
 		s := settings([]balance.Mode{balance.Advise, balance.Repair, balance.Full}[random.IntN(3)])
-		o := Options{Due: Measures(random.IntN(int(allMeasures) + 1))}
+		o := due(Measures(random.IntN(int(allMeasures) + 1)))
 		if first := Decide(c, s, o); !reflect.DeepEqual(c, twin) || !reflect.DeepEqual(first, Decide(twin, s, o)) {
 			t.Fatal("the planner has changed its input, or two plans for one cluster differ")
 		}

@@ -6,6 +6,8 @@ import "chancery.example/chancery.git/services/extensions/balance"
 type obstacles struct {
 	all   []obstacle
 	index map[string]int
+	// prefix names the pool, if there are several.
+	prefix string
 }
 
 type obstacle struct {
@@ -25,7 +27,7 @@ func (o *obstacles) add(goal balance.Goal, lack balance.Lack, p *part, text stri
 		}
 		i = len(o.all)
 		o.index[key] = i
-		o.all = append(o.all, obstacle{Obstacle: balance.Obstacle{Goal: goal, Lack: lack, Text: text}})
+		o.all = append(o.all, obstacle{Obstacle: balance.Obstacle{Goal: goal, Lack: lack, Text: o.prefix + text}})
 	}
 	entry := &o.all[i]
 	if p == nil || len(entry.parts) > 0 && entry.parts[len(entry.parts)-1] == p {

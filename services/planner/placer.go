@@ -102,7 +102,7 @@ func NewPlacer(in *Placement, random Random) (*Placer, error) {
 		}
 	}
 	if err := in.checkEnough(len(nodes), p.unfenced); err != nil {
-		return nil, err
+		return nil, in.namePool(err)
 	}
 	slices.SortFunc(p.racks, func(a, b *rack) int { return strings.Compare(a.name, b.name) })
 	for _, r := range p.racks {
@@ -156,7 +156,7 @@ func (in *Placement) checkEnough(eligible, unfenced int) error {
 	factor := int(in.ReplicationFactor)
 	draining := 0
 	for i := range in.Nodes {
-		if in.Nodes[i].Draining {
+		if in.Nodes[i].Draining && in.Nodes[i].Pool == in.Topic.Pool {
 			draining++
 		}
 	}
@@ -173,6 +173,14 @@ func (in *Placement) checkEnough(eligible, unfenced int) error {
 			"broker(s) are registered or some brokers have all their log directories cordoned.", factor, eligible)
 	}
 	return nil
+}
+
+// namePool adds the topic's pool to a refusal, if there is another one.
+func (in *Placement) namePool(err error) error {
+	if !slices.ContainsFunc(in.Nodes, func(n Node) bool { return n.Pool != in.Topic.Pool }) {
+		return err
+	}
+	return errcode.Of(err).Errorf("%s Only the brokers of pool %s count.", errcode.Text(err), in.Topic.Pool)
 }
 
 // beginWithEmptiest orders the first round, which is all that a small topic uses. Equals keep their random order. Racks are compared

@@ -1,17 +1,25 @@
 package planner
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// planner is the working state of one plan: the cluster as it will be after the moves planned so far.
+// planner is the working state of one pool's plan: the cluster as it will be after the moves planned so far.
 type planner struct {
 	cluster  *Cluster
 	settings Settings
-	options  Options
+	options  poolOptions
+	pool     nodepool.Name
+	// workShare is the pool's part of maxWork, so that a round takes no longer with many pools.
+	workShare float64
+	// reserved is shared with the planners of the other pools.
+	reserved map[*Dir]*reservation
 
 	nodes []*node
 	byID  map[int32]*node
@@ -27,12 +35,25 @@ type planner struct {
 
 	// waits is the Move.Waits of the current stage.
 	waits string
-	out   Decision
+	out   outcome
 	// rackLosses are the drains that are possible only with fewer racks.
 	obstacles, rackLosses obstacles
 	withoutAdvice         bool
 	// evened means that a stage has found moves for evenness. Later stages then look for none.
 	evened bool
+}
+
+type poolOptions struct {
+	Options
+	PoolOptions
+}
+
+// outcome is a pool's part of a Decision.
+type outcome struct {
+	PoolDecision
+	Moves        []balance.Move
+	ShortOfRacks int
+	Relieving    []uuid.UUID
 }
 
 type node struct {
@@ -84,9 +105,8 @@ type part struct {
 	traffic float64
 }
 
-func newPlanner(c *Cluster, s Settings, o Options) *planner {
-	pl := &planner{cluster: c, settings: s, options: o, byID: make(map[int32]*node, len(c.Nodes)), measured: true}
-	pl.out.Moves = []balance.Move{}
+func newPlanner(c *Cluster, s Settings, o poolOptions, reserved map[*Dir]*reservation) *planner {
+	pl := &planner{cluster: c, settings: s, options: o, reserved: reserved, byID: make(map[int32]*node, len(c.Nodes)), measured: true}
 	racks := map[string]int{}
 	openRacks := map[string]bool{}
 	for i := range c.Nodes {
@@ -115,8 +135,9 @@ func (pl *planner) addNode(in *Node, rack int) *node {
 		open: CheckEligible(in, nil, ForMove()) == nil, dead: in.Down && in.For >= pl.settings.RebuildDelay,
 	}
 	for i := range in.Dirs {
-		if in.Dirs[i].TotalBytes > 0 {
-			n.dirs = append(n.dirs, &dir{Dir: &in.Dirs[i], node: n, forecast: pl.settings.DiskForecast.Seconds()})
+		if d := &in.Dirs[i]; d.TotalBytes > 0 {
+			pl.reserved[d] = cmp.Or(pl.reserved[d], &reservation{})
+			n.dirs = append(n.dirs, &dir{Dir: d, reservation: pl.reserved[d], node: n, forecast: pl.settings.DiskForecast.Seconds()})
 		}
 	}
 	pl.nodes = append(pl.nodes, n)

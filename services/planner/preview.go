@@ -9,6 +9,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const maxImaginedNodes = 100
@@ -30,16 +32,22 @@ func Try(c *Cluster, s Settings, o Options, p balance.Preview) (d Decision, refu
 			refusal = errcode.PolicyViolation.Errorf("balancer.mode is off; set it to advise, repair or full first")
 		}
 	}
-	pl := newPlanner(after, s, o)
-	d = pl.decide()
+	all := newPlanners(after, s, o)
+	d = all.decide()
+	if p.Assign != nil {
+		d.Assigned = &balance.Assigned{}
+		if i := slices.IndexFunc(all, func(pl *planner) bool { return pl.pool == p.Assign.Pool }); i >= 0 {
+			d.Assigned = all[i].assigned()
+		}
+	}
 	if refusal != nil {
 		return d, refusal, nil
 	}
-	drains := slices.ContainsFunc(p.Drain, func(id int32) bool {
+	drained := slices.DeleteFunc(slices.Clone(p.Drain), func(id int32) bool {
 		i := c.indexOf(id)
-		return i >= 0 && !c.Nodes[i].Draining
+		return i < 0 || c.Nodes[i].Draining
 	})
-	return d, pl.refusal(&p.Change, drains, false), nil
+	return d, all.refusal(&p.Change, drained, false), nil
 }
 
 // Propose plans what a change asks for, and nothing else, for a cluster without a balancer. Since nothing there would finish the
@@ -49,11 +57,24 @@ func Propose(c *Cluster, p balance.Preview) (balance.Plan, error) {
 	if err != nil {
 		return balance.Plan{}, err
 	}
-	pl := newPlanner(after, SettingsOf(configdef.NewNode(nil), balance.Advise), Options{Settled: true})
-	pl.held = ""
-	pl.withoutAdvice = true
-	plan := pl.decide().Plan
-	return plan, pl.refusal(&p.Change, len(p.Drain) > 0, true)
+	all := newPlanners(after, SettingsOf(configdef.NewNode(nil), balance.Advise), Options{Settled: true})
+	for _, pl := range all {
+		pl.held = ""
+		pl.withoutAdvice = true
+	}
+	plan := all.decide().Plan
+	return plan, all.refusal(&p.Change, p.Drain, true)
+}
+
+// refusal judges a drain only by the pools that have to do with its nodes.
+func (all planners) refusal(c *balance.Change, drained []int32, evenIfWaiting bool) error {
+	for _, pl := range all {
+		drains := slices.ContainsFunc(drained, func(id int32) bool { return len(all) == 1 || pl.byID[id] != nil })
+		if err := pl.refusal(c, drains, evenIfWaiting); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (pl *planner) refusal(c *balance.Change, drains, evenIfWaiting bool) error {
@@ -95,8 +116,14 @@ func (c *Cluster) with(p balance.Preview) (*Cluster, error) {
 	if err := after.demote(&p.Change); err != nil {
 		return nil, err
 	}
-	if err := after.imagine(p.AddNodes); err != nil {
+	if err := after.imagine(p.AddNodes, p.AddToPool); err != nil {
 		return nil, err
+	}
+	for i := 0; p.Assign != nil && i < len(after.Topics); i++ {
+		if t := &after.Topics[i]; tenant.PrefixOf(t.Name) == p.Assign.Tenant && !t.Internal {
+			t.Pool = p.Assign.Pool
+			t.assigned = true
+		}
 	}
 	return after, after.changeTopics(&p.Change)
 }
@@ -147,7 +174,7 @@ func (c *Cluster) hasReplicasOn(node int32) bool {
 	})
 }
 
-func (c *Cluster) imagine(racks []string) error {
+func (c *Cluster) imagine(racks []string, pool nodepool.Name) error {
 	if len(racks) > maxImaginedNodes {
 		return errcode.InvalidRequest.Errorf("a preview can add %d nodes at most, not %d", maxImaginedNodes, len(racks))
 	}
@@ -161,7 +188,7 @@ func (c *Cluster) imagine(racks []string) error {
 		reported += int64(min(len(n.Dirs), 1))
 	}
 	for i, rack := range racks {
-		n := Node{ID: last + 1 + int32(i), Rack: rack, Filling: true, imagined: true}
+		n := Node{ID: last + 1 + int32(i), Rack: rack, Pool: pool, Filling: true, imagined: true}
 		if reported > 0 {
 			n.Dirs = []Dir{{TotalBytes: bytes / reported, FreeBytes: bytes / reported}}
 		}

@@ -119,14 +119,28 @@ func (pl *planner) suitsRenewal(p *part, n *node) bool {
 	return p.topic.TargetReplicas == len(p.at) || p.topic.TargetReplicas == 0 && !slices.ContainsFunc(p.topic.Partitions, differs)
 }
 
+// departure returns why the replicas of a draining node move.
+func (pl *planner) departure(n *node) (_ balance.Goal, reason string) {
+	if n.foreign {
+		return balance.Pool, fmt.Sprintf("node %d is not in pool %s", n.ID, pl.pool)
+	}
+	return balance.Drain, fmt.Sprintf("node %d is leaving", n.ID)
+}
+
+// drain empties the nodes that are leaving, and takes the pool's replicas off the nodes of others.
 func (pl *planner) drain() {
 	parts := pl.needing(func(_ *part, n *node) bool { return n.Draining })
-	parts = slices.DeleteFunc(parts, func(p *part) bool { return !pl.mayTouch(p, balance.Drain) })
+	parts = slices.DeleteFunc(parts, func(p *part) bool {
+		if slices.ContainsFunc(p.at, func(n *node) bool { return n.Draining && !n.foreign }) {
+			return !pl.mayTouch(p, balance.Drain)
+		}
+		return !pl.mayTouch(p, balance.Pool)
+	})
 	for _, p := range parts {
 		// A change of leader costs no copy, and takes the clients' traffic off the node at once.
 		if old, successor := p.at[0], p.successor(p.at); old.Draining && !old.Down && successor != nil && !p.planned && p.Mark == nil {
-			pl.move(p, ledBy(p.at, successor), balance.Drain, balance.Normal,
-				fmt.Sprintf("node %d is leaving, and gives up its leaders first", old.ID))
+			goal, reason := pl.departure(old)
+			pl.move(p, ledBy(p.at, successor), goal, balance.Normal, reason+", and gives up its leaders first")
 		}
 	}
 	for _, p := range parts {
@@ -134,12 +148,13 @@ func (pl *planner) drain() {
 		before := p.at
 		for _, n := range before {
 			if n.Draining {
-				pl.replace(p, n, balance.Drain, fmt.Sprintf("node %d is leaving", n.ID))
+				goal, reason := pl.departure(n)
+				pl.replace(p, n, goal, reason)
 			}
 		}
 		if racksOf(p.at) < racksOf(before) {
 			gone := before[slices.IndexFunc(before, func(n *node) bool { return !inRack(p.at, n.rack, nil) })]
-			if gone.Rack != "" {
+			if gone.Rack != "" && pl.owns(gone) {
 				pl.rackLosses.add(balance.Drain, balance.LackRack, p,
 					fmt.Sprintf("rack %s would have no node left to take replicas, which costs partitions a rack; "+
 						"add a node to it, or accept that with --allow-fewer-racks", gone.Rack))
@@ -185,7 +200,7 @@ func (pl *planner) replace(p *part, from *node, goal balance.Goal, reason string
 	}
 	// A missing replica is worse than a missing rack, but a drain can wait for the rack.
 	keeps := func(n *node) bool { return keepsRacks(p.at, from, n) }
-	if goal == balance.Drain && !from.Down && !keeps(to) && len(pl.couldTake(p, keeps)) > 0 {
+	if from.Draining && goal != balance.Rebuild && !from.Down && !keeps(to) && len(pl.couldTake(p, keeps)) > 0 {
 		pl.explain(p, goal, subject, keeps)
 		return
 	}

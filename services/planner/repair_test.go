@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -88,8 +89,8 @@ func TestNothingMovesWhileNodesMayReturn(t *testing.T) {
 			for _, id := range test.down {
 				c.stop(id, test.since)
 			}
-			d := Decide(c, settings(balance.Full), Options{Due: allMeasures})
-			if len(d.Moves) > 0 || !d.Held || !slices.ContainsFunc(d.Obstacles, func(o balance.Obstacle) bool { return strings.HasPrefix(o.Text, test.want) }) {
+			d := Decide(c, settings(balance.Full), due(allMeasures))
+			if len(d.Moves) > 0 || !d.Pools[nodepool.Default].Held || !slices.ContainsFunc(d.Obstacles, func(o balance.Obstacle) bool { return strings.HasPrefix(o.Text, test.want) }) {
 				t.Errorf("got %d moves and %+v, want none because %s", len(d.Moves), d.Obstacles, test.want)
 			}
 		})

@@ -12,11 +12,13 @@ const (
 // dir is a directory of known size, with what running and planned moves do to it.
 type dir struct {
 	*Dir
+	*reservation
 	node *node
 	// forecast is balancer.disk.forecast.ms in seconds.
-	forecast                                    float64
-	arrivingBytes, departingBytes, growthPerSec float64
+	forecast float64
 }
+
+type reservation struct{ arrivingBytes, departingBytes, growthPerSec float64 }
 
 func (n *node) capacity() (bytes float64) {
 	for _, d := range n.dirs {

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
@@ -31,18 +32,13 @@ type Balancer struct {
 	nodes   map[int32]*node
 	topics  map[uuid.UUID][]partition
 	running map[kafka.TopicIDPartition]*running
-	// freeing are the replicas that have moved away and may still take up space, spent the moves that count towards the budget.
-	freeing, spent []amount
-	relieving      []uuid.UUID
-	// skewedSince is zero for a measure that is not skewed.
-	skewedSince [planner.MeasureCount]time.Time
-	due         planner.Measures
-	asked       bool
+	pools   map[nodepool.Name]*pool
+	// freeing are the replicas that have moved away and may still take up space.
+	freeing   []amount
+	relieving []uuid.UUID
+	asked     bool
 	// intended is where the last plan put the partitions whose moves had not all started.
-	intended map[kafka.TopicIDPartition]intent
-	// follow means that the last plan was complete. It is carried out as it is, while the nodes are in the states that it was made for.
-	follow    bool
-	madeFor   []nodeState
+	intended  map[kafka.TopicIDPartition]intent
 	previewed previewed
 }
 
@@ -65,7 +61,10 @@ type intent struct {
 
 // New creates a balancer that knows nothing yet, so all its waits start again.
 func New(static *configdef.Node) *Balancer {
-	return &Balancer{static: static, nodes: map[int32]*node{}, topics: map[uuid.UUID][]partition{}, running: map[kafka.TopicIDPartition]*running{}}
+	return &Balancer{
+		static: static, nodes: map[int32]*node{}, topics: map[uuid.UUID][]partition{}, running: map[kafka.TopicIDPartition]*running{},
+		pools: map[nodepool.Name]*pool{},
+	}
 }
 
 // SettingsOf returns the balancer's settings under an image.
@@ -87,22 +86,20 @@ type round struct {
 	settings planner.Settings
 	cluster  planner.Cluster
 	options  planner.Options
-	// postponed means that some partition cannot be evened out now but soon may, so a fill that has no moves is not over yet.
-	postponed bool
+	activity map[nodepool.Name]*activity
 }
 
 // Round plans, and returns what should happen now, and the report. The caller passes the outcome to Applied.
 func (b *Balancer) Round(now time.Time, image *metadata.Image) (*rules.Balancing, balance.Status) {
 	r := b.look(now, image)
 	d := planner.Decide(&r.cluster, r.settings, r.options)
+	r.notePlan(&d)
 	out := &rules.Balancing{Seen: image, Start: r.starts(d.Moves), Cancel: r.cancellations(), Unregister: r.left(d.Nodes), NearlyFull: r.nearlyFull()}
 	out.WithoutHistory = b.withoutHistory()
 	out.Ended = r.ended(out.Start)
 	out.Clear = r.obsolete(&d)
 	b.intended = intents(image, d.Moves)
 	b.relieving = d.Relieving
-	b.follow = d.Complete && len(b.intended)+len(b.running) > 0 && !r.postponed
-	r.watchSkew(&d)
 	return out, r.status(&d)
 }
 
@@ -117,11 +114,12 @@ func (b *Balancer) Applied(now time.Time, image *metadata.Image, done *rules.Bal
 			b.running[step.Key] = newRunning(now, image, step.Key, step.Move, now.UnixMilli(), p.sizeBytes)
 		}
 		if _, filling := clusterState(image, balance.NodeKey(balance.FillingPrefix, target)); copies && step.Goal == balance.Even && !filling && !b.asked {
-			b.spent = append(b.spent, amount{bytes: step.Bytes, until: now.Add(day)})
+			pool := b.pool(metadata.TopicPool(image, step.Topic))
+			pool.spent = append(pool.spent, amount{bytes: step.Bytes, until: now.Add(day)})
 		}
 	}
 	for _, step := range done.Cancelled {
-		b.follow = false
+		b.pool(metadata.TopicPool(image, step.Topic)).follow = false
 		delete(b.running, step.Key)
 		delete(b.intended, step.Key)
 		if target, copies := step.Target(); copies {
@@ -142,7 +140,7 @@ func IsDue(before, now *metadata.Image) bool {
 	for range metadata.BalancerMoves(now) {
 		applying++
 	}
-	return applying < stored || !metadata.SameDefaults(before, now)
+	return applying < stored || !metadata.SameDefaults(before, now) || assignsStorage(before, now)
 }
 
 func (r *round) key(m *balance.Move) kafka.TopicIDPartition { return keyOf(r.image, m) }
@@ -203,23 +201,4 @@ func (r *round) sender(k kafka.TopicIDPartition, m *balance.Move) int32 {
 		return m.Dir.Node
 	}
 	return r.image.Partition(k.TopicID, k.Partition).Leader
-}
-
-// watchSkew makes a measure due once it has been skewed for long enough. It stays due until its last move has started, since
-// evening out goes well below the skew at which it begins.
-func (r *round) watchSkew(d *planner.Decision) {
-	evening := slices.ContainsFunc(d.Moves, func(m balance.Move) bool { return m.Waits == "" && m.Measure < int(planner.MeasureCount) })
-	for m := range planner.MeasureCount {
-		since := &r.skewedSince[m]
-		switch {
-		case r.due.Has(m) && evening:
-		case r.due.Has(m) || !d.Skewed.Has(m):
-			*since = time.Time{}
-			r.due = r.due &^ (1 << m)
-		case since.IsZero():
-			*since = r.now
-		case r.now.Sub(*since) >= r.settings.ImbalanceDelay && r.settings.Mode == balance.Full && !r.options.Paused:
-			r.due |= 1 << m
-		}
-	}
 }

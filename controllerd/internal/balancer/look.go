@@ -13,38 +13,24 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
 
 // look brings what is remembered up to an image, and builds the planner's input.
 func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
-	r := &round{Balancer: b, now: now, image: image, settings: SettingsOf(b.static, image)}
-	expired := func(a amount) bool { return !a.until.After(now) }
-	b.freeing = slices.DeleteFunc(b.freeing, expired)
-	b.spent = slices.DeleteFunc(b.spent, expired)
+	r := &round{Balancer: b, now: now, image: image, settings: SettingsOf(b.static, image), activity: map[nodepool.Name]*activity{}}
+	b.freeing = slices.DeleteFunc(b.freeing, r.hasExpired)
 	r.followMoves()
 	r.lookAtTopics()
 	r.lookAtNodes()
-	states := make([]nodeState, len(r.cluster.Nodes))
-	for i, n := range r.cluster.Nodes {
-		states[i] = nodeState{n.ID, n.Down, n.Cordoned}
-	}
-	if !slices.Equal(states, b.madeFor) {
-		b.madeFor = states
-		b.follow = false
-		b.previewed = previewed{}
-	}
-	r.options.Follow = b.follow
+	r.lookAtPools()
 	_, r.options.Paused = clusterState(image, balance.PausedKey)
-	var spent float64
-	for _, a := range b.spent {
-		spent += float64(a.bytes)
-	}
-	r.options.Due = b.due
-	r.options.BudgetSpent = spent >= float64(r.settings.DailyBytesPerNode)*float64(len(image.Brokers()))
 	return r
 }
+
+func (r *round) hasExpired(a amount) bool { return !a.until.After(r.now) }
 
 func (r *round) lookAtTopics() {
 	scope, asked := clusterState(r.image, balance.AskedKey)
@@ -61,7 +47,8 @@ func (r *round) lookAtTopics() {
 	for _, t := range slices.SortedFunc(r.image.Topics(), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) }) {
 		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())
 		target, _ := strconv.Atoi(state[balance.ReplicasKey])
-		out := rules.PlannerTopic(t.Name)
+		out := rules.PlannerTopic(r.image, t.Name)
+		inPool := r.activityIn(out.Pool)
 		out.MinISR = configdef.TopicMinInsyncReplicas.Of(configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)))
 		out.TargetReplicas = target
 		out.Excluded = scope != "" && !included[t.Name]
@@ -77,14 +64,14 @@ func (r *round) lookAtTopics() {
 			if newlyAsked {
 				known[i].restsUntil = time.Time{}
 			}
-			out.Partitions[i] = r.lookAtPartition(kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}, in, &known[i])
+			out.Partitions[i] = r.lookAtPartition(kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}, in, &known[i], inPool)
 			out.Partitions[i].Manual = manual[i]
 		}
 		r.cluster.Topics = append(r.cluster.Topics, out)
 	}
 }
 
-func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition, p *partition) planner.Partition {
+func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition, p *partition, inPool *activity) planner.Partition {
 	r.read(k, in, p)
 	if !r.now.Before(p.avoidUntil) {
 		p.avoid = nil
@@ -109,10 +96,10 @@ func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition
 		if hasLostDirectory(r.image, in, id) {
 			lost = append(lost, id)
 		} else if b := r.image.Broker(id); b != nil && !b.Fenced {
-			r.postponed = true
+			inPool.postponed = true
 		}
 	}
-	r.postponed = r.postponed || p.avoid != nil
+	inPool.postponed = inPool.postponed || p.avoid != nil
 	if lost == nil {
 		p.lostSince = time.Time{}
 	} else {

@@ -151,6 +151,8 @@ func (r *round) whyCancel(k kafka.TopicIDPartition, run *running) string {
 	switch {
 	case r.isGone(target):
 		return fmt.Sprintf("node %d is down", id)
+	case run.move.Dir == nil && !target.Unregistered && target.Pool != metadata.TopicPool(r.image, run.move.Topic):
+		return fmt.Sprintf("node %d is not in the topic's pool", id)
 	case target.Draining:
 		return fmt.Sprintf("node %d is leaving", id)
 	case hasLostDirectory(r.image, p, id) || run.move.Dir != nil && !target.Down && !slices.Contains(r.image.Broker(id).Directories, dir):
@@ -174,6 +176,7 @@ func (r *round) whyNeedless(k kafka.TopicIDPartition, p *metadata.Partition, run
 	source := r.planned(id)
 	switch {
 	case source == nil || source.Down || source.Draining || hasLostDirectory(r.image, p, id):
+	case source.Pool != metadata.TopicPool(r.image, run.move.Topic):
 	case run.copiedBytes < 0 || run.copiedBytes >= r.bytesLeft(k, run):
 	case run.move.Goal == balance.Rebuild:
 		return fmt.Sprintf("node %d is back", id)

@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/planner"
 )
 
@@ -18,7 +19,8 @@ const previewLife = 10 * time.Minute
 type previewed struct {
 	change   balance.Change
 	intended map[kafka.TopicIDPartition]intent
-	complete bool
+	// complete lacks the pools whose nodes have changed their states since.
+	complete map[nodepool.Name]bool
 	until    time.Time
 }
 
@@ -29,7 +31,10 @@ func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance
 		d := planner.Decide(&r.cluster, r.settings, r.options)
 		return r.status(&d), nil
 	}
-	r.options.Follow = r.options.Follow && len(preview.AddNodes) == 0 && reflect.ValueOf(preview.Change).IsZero()
+	isImagined := len(preview.AddNodes) > 0 || preview.Assign != nil
+	if isImagined || !reflect.ValueOf(preview.Change).IsZero() {
+		r.searchAgain()
+	}
 	d, refusal, err := planner.Try(&r.cluster, r.settings, r.options, *preview)
 	if err != nil {
 		return balance.Status{}, err
@@ -37,8 +42,11 @@ func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance
 	s := r.status(&d)
 	if refusal != nil {
 		s.Refusal = errcode.Text(refusal)
-	} else if len(preview.AddNodes) == 0 {
-		b.previewed = previewed{preview.Change, intents(image, d.Moves), d.Complete, now.Add(previewLife)}
+	} else if !isImagined {
+		b.previewed = previewed{preview.Change, intents(image, d.Moves), map[nodepool.Name]bool{}, now.Add(previewLife)}
+		for name, pool := range d.Pools {
+			b.previewed.complete[name] = pool.Complete
+		}
 	}
 	return s, nil
 }
@@ -46,7 +54,7 @@ func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance
 // Admit returns why a change must not be stored, or nil.
 func (b *Balancer) Admit(now time.Time, image *metadata.Image, c *balance.Change) error {
 	r := b.look(now, image)
-	r.options.Follow = false
+	r.searchAgain()
 	_, refusal, err := planner.Try(&r.cluster, r.settings, r.options, balance.Preview{Change: *c})
 	if err != nil {
 		return err
@@ -54,10 +62,12 @@ func (b *Balancer) Admit(now time.Time, image *metadata.Image, c *balance.Change
 	if refusal != nil {
 		return refusal
 	}
-	b.follow = false
-	if now.Before(b.previewed.until) && reflect.DeepEqual(*c, b.previewed.change) {
+	asPreviewed := now.Before(b.previewed.until) && reflect.DeepEqual(*c, b.previewed.change) && len(b.previewed.complete) > 0
+	if asPreviewed {
 		b.intended = b.previewed.intended
-		b.follow = b.previewed.complete
+	}
+	for name, pool := range b.pools {
+		pool.follow = asPreviewed && b.previewed.complete[name]
 	}
 	b.previewed = previewed{}
 	return nil

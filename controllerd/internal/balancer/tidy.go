@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
@@ -42,21 +43,25 @@ func (r *round) left(nodes []balance.NodeBalance) int32 {
 
 func (r *round) obsolete(d *planner.Decision) (keys []rules.StateKey) {
 	mode := r.settings.Mode
-	atRest := mode != balance.Off && !d.Held && !r.options.Paused && len(r.running) == 0 &&
-		!slices.ContainsFunc(d.Moves, func(m balance.Move) bool { return m.Waits == "" })
+	allAtRest := true
+	for name := range d.Pools {
+		allAtRest = allAtRest && r.isAtRest(d, name)
+	}
 	scope, _ := clusterState(r.image, balance.AskedKey)
-	filled := atRest && scope == "" && (mode != balance.Advise || r.asked) && !r.postponed
+	isFilled := func(pool nodepool.Name) bool {
+		return r.isAtRest(d, pool) && scope == "" && (mode != balance.Advise || r.asked) && !r.activityIn(pool).postponed
+	}
 	for _, key := range slices.Sorted(maps.Keys(r.image.Config(metadata.ResourceBalancer, balance.ClusterResource))) {
 		prefix, number, _ := strings.Cut(key, ".")
 		id, _ := strconv.ParseInt(number, 10, 32)
 		var done bool
 		switch n := r.planned(int32(id)); prefix + "." {
 		case balance.AskedKey + ".":
-			done = atRest
+			done = allAtRest
 		case balance.LeavingPrefix, balance.DemotedPrefix:
 			done = n == nil
 		case balance.FillingPrefix:
-			done = n == nil || filled && !n.Down && !n.Cordoned
+			done = n == nil || isFilled(n.Pool) && !n.Down && !n.Cordoned
 		}
 		if done {
 			keys = append(keys, rules.StateKey{Resource: balance.ClusterResource, Key: key})

@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -62,6 +63,7 @@ type replica struct {
 
 type node struct {
 	rack string
+	pool nodepool.Name
 	dirs []uuid.UUID
 	// A stuck node copies nothing, and a silent one reports nothing.
 	stuck, silent bool
@@ -125,9 +127,11 @@ func (w *world) handle(req kmsg.Request) any {
 	return w.apply(d)
 }
 
-func (w *world) join(rack string) {
+func (w *world) join(rack string) { w.joinPool(rack, nodepool.Default) }
+
+func (w *world) joinPool(rack string, pool nodepool.Name) {
 	id := int32(len(w.nodes) + 1)
-	w.nodes[id] = &node{rack: rack, dirs: []uuid.UUID{w.newID()}, copied: map[kafka.TopicIDPartition]int64{}}
+	w.nodes[id] = &node{rack: rack, pool: pool, dirs: []uuid.UUID{w.newID()}, copied: map[kafka.TopicIDPartition]int64{}}
 	w.start(id)
 }
 
@@ -155,8 +159,7 @@ func (w *world) failDirectory(id int32, index int) {
 	w.beat(id, kmsg.BrokerHeartbeatRequest{OfflineLogDirs: [][16]byte{w.nodes[id].dirs[index]}})
 }
 
-func (w *world) start(id int32) {
-	w.t.Helper()
+func (w *world) registration(id int32) *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID = id
 	req.ClusterID = "c"
@@ -173,7 +176,13 @@ func (w *world) start(id int32) {
 	for _, f := range feature.Bootstrap() {
 		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
-	if code := w.handle(req).(*kmsg.BrokerRegistrationResponse).ErrorCode; code != 0 {
+	req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: string(metadata.InPool(w.nodes[id].pool))}}
+	return req
+}
+
+func (w *world) start(id int32) {
+	w.t.Helper()
+	if code := w.handle(w.registration(id)).(*kmsg.BrokerRegistrationResponse).ErrorCode; code != 0 {
 		w.t.Fatalf("register node %d: %s", id, errcode.Code(code).Name())
 	}
 	w.beat(id, kmsg.BrokerHeartbeatRequest{})

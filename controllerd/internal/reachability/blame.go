@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // avoidFirst orders the kinds by what it costs to do without a member. Clients do not notice a shard's move. A gateway's clients
@@ -18,8 +19,9 @@ var avoidFirst = []metadata.ServiceKind{metadata.Mirroring, metadata.Tiering, me
 // one to the active controller, so both are left out.
 func (m Members) blame(paths map[metadata.Path]metadata.PathState, before map[metadata.Member]bool) map[metadata.Member]bool {
 	cutFrom := map[metadata.Member]map[metadata.Member]bool{}
+	needs := needs{m.Image, map[nodepool.Name]map[int32]bool{}}
 	for path := range paths {
-		if path.Caller.Kind == metadata.Storage && path.Callee.Kind == metadata.Storage || path.Callee.Kind == metadata.Voter {
+		if path.Caller.Kind == metadata.Storage && path.Callee.Kind == metadata.Storage || path.Callee.Kind == metadata.Voter || !needs.isNeeded(path) {
 			continue
 		}
 		for _, ends := range [][2]metadata.Member{{path.Caller, path.Callee}, {path.Callee, path.Caller}} {
@@ -75,7 +77,8 @@ func oneIf(yes bool) int {
 func (m Members) hasStandIn(member metadata.Member, fit func(metadata.Member) bool) bool {
 	fitService := func(s *metadata.Service) bool { return fit(metadata.Member{Kind: s.Kind, ID: s.ID}) }
 	if member.Kind == metadata.Storage {
-		return slices.ContainsFunc(m.Image.Brokers(), func(b *metadata.Broker) bool { return fit(metadata.StorageNode(b.ID)) })
+		ofPool := metadata.NodesIn(m.Image, m.Image.Broker(member.ID).Pool)
+		return slices.ContainsFunc(ofPool, func(b *metadata.Broker) bool { return fit(metadata.StorageNode(b.ID)) })
 	}
 	if member.Kind == metadata.Gateway && !metadata.HasStandIn(m.Image, m.Image.Service(member.Kind, member.ID), fitService) {
 		return false

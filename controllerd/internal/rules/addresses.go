@@ -134,14 +134,16 @@ func (m *Manager) noteAddresses() (records []metarecord.Record) {
 // forgetMoves keeps a tenant's change of its gateway.pool on record for as long as an address that has gone.
 func (m *Manager) forgetMoves(forget bool) (records []metarecord.Record) {
 	known := m.addressing.lastMove
+	m.addressing.lastMove = 0
 	for _, prefix := range metadata.MovedTenants(m.image) {
-		switch at := metadata.MovedAt(m.image, prefix); {
-		case at > known:
-			m.addressing.lastMove = max(m.addressing.lastMove, at)
+		at := metadata.MovedAt(m.image, prefix)
+		if at > known {
 			m.addressing.forgetAt = m.now.Add(goneAddressTime)
-		case forget:
+		} else if forget {
 			records = append(records, metadata.MovedRecord(prefix, nil))
+			continue
 		}
+		m.addressing.lastMove = max(m.addressing.lastMove, at)
 	}
 	return records
 }

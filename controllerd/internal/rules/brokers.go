@@ -32,7 +32,9 @@ func (m *Manager) RegisterBroker(req *kmsg.BrokerRegistrationRequest) Decision {
 	records, epoch, err := m.registerBroker(req)
 	if err != nil {
 		m.logger.Info("refusing the registration of a storage node", "node", req.BrokerID, "error", err)
-		return refuseAll(req, err)
+		resp := req.ResponseKind().(*kmsg.BrokerRegistrationResponse)
+		heartbeat.Refuse(resp, err)
+		return Decision{Reply: resp}
 	}
 	return Decision{Records: records, Reply: &kmsg.BrokerRegistrationResponse{Version: req.Version, BrokerEpoch: epoch}}
 }
@@ -52,6 +54,9 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 		record.EndPoints = append(record.EndPoints, metarecord.Endpoint{
 			Name: l.Name, Host: l.Host, Port: l.Port, SecurityProtocol: l.SecurityProtocol,
 		})
+	}
+	if err := m.checkNodePool(req.BrokerID, record.EndPoints, old); err != nil {
+		return nil, 0, err
 	}
 	for _, f := range req.Features {
 		record.Features = append(record.Features, metarecord.Feature{

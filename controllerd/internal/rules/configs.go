@@ -190,6 +190,9 @@ func (m *Manager) checkEffects(q *configRequest, r resourceName, was, is markedC
 		if err := tenants.CheckTieringDefault(m.node(), was.Resource, is.Resource); err != nil {
 			return err
 		}
+		if err := m.checkInternalPool(r.name, is.Resource); err != nil {
+			return err
+		}
 		if err := m.checkNewDefaults(before, after); err != nil {
 			return err
 		}

@@ -195,6 +195,9 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 		m.noteMembersChanged()
 		m.addressing.membersChanged = true
 	}
+	if delta.Base().Tenants() != m.image.Tenants() && len(metadata.MovedTenants(m.image)) > 0 {
+		m.addressing.membersChanged = true
+	}
 	m.sessions.Apply(delta, m.now)
 	m.forgetOutages()
 	m.tokens.Apply(delta)

@@ -129,7 +129,7 @@ func (m *Manager) changeOwnResources(req *kmsg.IncrementalAlterConfigsRequest) D
 func (m *Manager) tenants() *tenants.Rules {
 	return &tenants.Rules{
 		Image: m.image, Now: m.now, Node: m.settings.Node, Logger: m.logger, IntN: m.random.IntN, NewID: m.newID,
-		CheckDeletable: m.checkDeletable, Retire: m.retire,
+		CheckDeletable: m.checkDeletable, Retire: m.retire, CheckStoragePool: m.checkStoragePool,
 	}
 }
 

@@ -66,8 +66,13 @@ func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
 			return err
 		}
 	}
-	if nodes := len(m.image.Brokers()); int(link.ReplicationFactor) > nodes {
-		return errcode.InvalidReplicationFactor.Errorf("The link asks for %d replicas, but the cluster has %d storage node(s).", link.ReplicationFactor, nodes)
+	nodes := len(m.image.Brokers()) // Whole tenants may go to any pool.
+	if !link.CopiesTenants() {
+		nodes = len(metadata.NodesIn(m.image, m.image.Tenants().Pools(link.Prefix).Storage))
+	}
+	if int(link.ReplicationFactor) > nodes {
+		return errcode.InvalidReplicationFactor.Errorf("The link asks for %d replicas, but the cluster has %d storage node(s) for its topics.",
+			link.ReplicationFactor, nodes)
 	}
 	return m.node().CheckTopic(link.Configs, nil)
 }

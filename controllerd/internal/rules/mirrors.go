@@ -42,7 +42,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 		func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error)
 	newGrants() *tenantlimit.Grants
 	growTopic(request, *kmsg.CreatePartitionsRequestTopic, *tenantlimit.Grants, int) ([]metarecord.Record, error)
-	newPartitions(*kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error)
+	placePartitions(topic planner.Topic, count int32, factor int16) ([]*metadata.Partition, error)
 	newPlacer(topic string, replicationFactor int16) (*planner.Placer, error)
 	newTopicID() uuid.UUID
 	retire([]uuid.UUID) []metarecord.Record

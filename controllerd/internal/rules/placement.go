@@ -19,6 +19,7 @@ func PlannerNode(image *metadata.Image, id int32) planner.Node {
 		n = planner.Node{
 			ID:           id,
 			Rack:         b.Zone(),
+			Pool:         b.Pool,
 			Down:         b.Fenced || b.InControlledShutdown,
 			ShuttingDown: b.InControlledShutdown && !b.Fenced,
 			Cordoned:     !hasUncordonedDirectory(b),
@@ -30,25 +31,29 @@ func PlannerNode(image *metadata.Image, id int32) planner.Node {
 }
 
 // PlannerTopic describes a topic, which need not exist yet, to the planner. It has no partitions.
-func PlannerTopic(name string) planner.Topic {
-	return planner.Topic{Name: name, Internal: internaltopic.Is(name)}
+func PlannerTopic(image *metadata.Image, name string) planner.Topic {
+	return planner.Topic{Name: name, Internal: internaltopic.Is(name), Pool: metadata.TopicPool(image, name)}
 }
 
 // newPlacer returns a placer for a topic's new partitions, or why they cannot be placed.
 func (m *Manager) newPlacer(topic string, replicationFactor int16) (*planner.Placer, error) {
+	return planner.NewPlacer(m.placement(PlannerTopic(m.image, topic), replicationFactor), m.random)
+}
+
+func (m *Manager) placement(topic planner.Topic, replicationFactor int16) *planner.Placement {
 	brokers := m.image.Brokers()
 	nodes := make([]planner.Node, len(brokers))
 	for i, b := range brokers {
 		nodes[i] = PlannerNode(m.image, b.ID)
 		nodes[i].ShuttingDown = m.isShuttingDown(b) // The session also knows of a node that was fenced during its shutdown.
 	}
-	return planner.NewPlacer(&planner.Placement{
-		Topic:             new(PlannerTopic(topic)),
+	return &planner.Placement{
+		Topic:             &topic,
 		ReplicationFactor: replicationFactor,
 		Nodes:             nodes,
 		Held:              m.balancing.held,
 		NearlyFull:        m.balancing.nearlyFull,
-	}, m.random)
+	}
 }
 
 // checkReplicas reports whether a partition of a topic can have the replicas that somebody chose. Those that it has already may stay
@@ -57,7 +62,7 @@ func checkReplicas(image *metadata.Image, topic string, replicas, existing []int
 	if len(replicas) == 0 {
 		return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes an empty replica list.")
 	}
-	described := PlannerTopic(topic)
+	described := PlannerTopic(image, topic)
 	sorted := slices.Sorted(slices.Values(replicas))
 	for i, id := range sorted {
 		if i > 0 && sorted[i-1] == id {

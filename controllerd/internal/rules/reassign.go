@@ -58,7 +58,7 @@ func (m *Manager) reassign(from request, topic string, in *kmsg.AlterPartitionAs
 	if in.Replicas == nil {
 		err = cancelReassignment(c, topic, config.UncleanLeaderElectionEnable)
 	} else {
-		err = c.beginReassignment(in.Replicas, allowFactor, planner.ForManualAssignment())
+		err = c.beginReassignment(m.confine(from, topic, in.Replicas, c.was.Replicas), allowFactor, planner.ForManualAssignment())
 		if err == nil {
 			err = m.checkTopicChange(from, t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
 		}

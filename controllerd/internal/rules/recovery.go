@@ -21,8 +21,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // This file has the rules for recovery points: a cluster that begins from one, topics that are filled from one, and purges.
@@ -159,9 +161,9 @@ func errRestoring(topic string) error {
 // restoreTopic creates an empty mirror of a topic in a recovery point, with as many of its replicas as there are nodes.
 func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records []metarecord.Record, err error) {
 	c.Restore.Cluster = c.Action == mirror.Recover
-	nodes := slices.DeleteFunc(slices.Clone(m.image.Brokers()), func(b *metadata.Broker) bool { return c.Restore.Cluster && b.Fenced })
+	pool, nodes := restorePool(m.image, c.Topic, c.SourceReplicas, c.Restore.Cluster)
 	topic := &kmsg.CreateTopicsRequestTopic{
-		Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: int16(max(1, min(c.SourceReplicas, len(nodes)))),
+		Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: int16(max(1, min(c.SourceReplicas, nodes))),
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.Configs)) {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(c.Configs[key])})
@@ -171,7 +173,7 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 	case c.Restore.Cluster:
 		id, err = uuid.Parse(c.TopicID)
 		if err == nil {
-			records, err = m.recoverTopic(topic, id)
+			records, err = m.recoverTopic(topic, id, pool)
 		}
 	case internaltopic.IsReserved(c.Topic) || internaltopic.IsReserved(c.Restore.Topic):
 		err = errcode.InvalidTopicException.Errorf("An internal topic comes back only with its whole cluster.")
@@ -207,11 +209,11 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 }
 
 // recoverTopic creates a topic that the cluster has had. Policies and limits do not apply, since it may be older than they are.
-func (m *mirrorRules) recoverTopic(t *kmsg.CreateTopicsRequestTopic, id uuid.UUID) ([]metarecord.Record, error) {
+func (m *mirrorRules) recoverTopic(t *kmsg.CreateTopicsRequestTopic, id uuid.UUID, pool nodepool.Name) ([]metarecord.Record, error) {
 	if metadata.RestoreStage(m.image) != recovery.Filling || m.image.TopicByName(t.Topic) != nil {
 		return nil, errcode.TopicAlreadyExists.Errorf("Topic '%s' exists, or the cluster is not being restored.", t.Topic)
 	}
-	partitions, err := m.newPartitions(t)
+	partitions, err := m.placePartitions(planner.Topic{Name: t.Topic, Pool: pool}, t.NumPartitions, t.ReplicationFactor)
 	records := []metarecord.Record{&metarecord.TopicRecord{Name: t.Topic, TopicID: id}}
 	for _, c := range t.Configs {
 		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: t.Topic, Name: c.Name, Value: c.Value})

@@ -32,7 +32,7 @@ func (m *Manager) checkRelease(b *metadata.Broker) error {
 	if servesGRPC && !b.Supports(metadata.SharesTopics) {
 		version = clustersettings.BeforeSetups
 	}
-	return clustersettings.CheckMember(node.String(), version)
+	return clustersettings.CheckMemberOf(m.image, node.String(), version)
 }
 
 // keepsFenced reports whether a node is too old to serve. The reason goes to the log, because a heartbeat's response has no message.

@@ -33,7 +33,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 		return Decision{}, errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s",
 			m.image.ClusterID(), req.GetClusterId())
 	}
-	if err := clustersettings.CheckMember(metadata.Member{Kind: kind, ID: req.GetId()}.String(), req.GetVersion()); err != nil {
+	if err := clustersettings.CheckMemberOf(m.image, metadata.Member{Kind: kind, ID: req.GetId()}.String(), req.GetVersion()); err != nil {
 		return Decision{}, err
 	}
 	old := m.image.Service(kind, req.GetId())
@@ -55,7 +55,13 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 			Name: e.GetName(), Host: e.GetHost(), Port: uint16(e.GetPort()), SecurityProtocol: securityProtocol(e.GetSecurityProtocol()),
 		})
 	}
-	if old != nil && old.IncarnationID == incarnation {
+	isKnown := old != nil && old.IncarnationID == incarnation
+	if kind == metadata.Gateway && !isKnown {
+		if err := m.checkGatewayPool(req.GetId(), record.EndPoints); err != nil {
+			return Decision{}, err
+		}
+	}
+	if isKnown {
 		// The answer to an earlier attempt was lost, or its endpoints have changed, as a stopping gateway's do: it stays the same member.
 		record.Epoch = old.Epoch
 		record.Fenced = old.Fenced
@@ -88,7 +94,7 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, epoch)
 	}
 	member := metadata.Member{Kind: service.Kind, ID: service.ID}
-	if err := clustersettings.CheckMember(member.String(), service.Version); err != nil && !req.GetWantShutdown() {
+	if err := clustersettings.CheckMemberOf(m.image, member.String(), service.Version); err != nil && !req.GetWantShutdown() {
 		return Decision{}, err // An earlier controller has admitted it. Its session now expires.
 	}
 	s := m.sessions.Of(member)

@@ -15,9 +15,15 @@ func (m *Manager) reasonToStay(node int32) string {
 	if m.clusterIsStopping() {
 		return ""
 	}
+	// A pool that stops as a whole is like a cluster that does, for its own topics.
+	pool := m.image.Broker(node).Pool
+	poolIsStopping := !slices.ContainsFunc(metadata.NodesIn(m.image, pool), m.stays)
 	partitions := 0
 	awaited := map[int32]bool{}
 	for t := range m.image.Topics() {
+		if poolIsStopping && metadata.TopicPool(m.image, t.Name) == pool {
+			continue
+		}
 		var config *configdef.Topic
 		for _, p := range t.Partitions {
 			if len(p.ISR) == len(p.Replicas) || !slices.Contains(p.ISR, node) {
@@ -48,9 +54,11 @@ func (m *Manager) reasonToStay(node int32) string {
 
 // clusterIsStopping reports whether no gateway is left to take writes, or every running storage node wants to shut down.
 func (m *Manager) clusterIsStopping() bool {
-	stays := func(b *metadata.Broker) bool {
-		key := metadata.StorageNode(b.ID)
-		return m.holdsID(key, b.Epoch) && !m.sessions.Of(key).WantsShutdown
-	}
-	return !slices.ContainsFunc(m.image.Services(metadata.Gateway), (*metadata.Service).TakesClients) || !slices.ContainsFunc(m.image.Brokers(), stays)
+	return !slices.ContainsFunc(m.image.Services(metadata.Gateway), (*metadata.Service).TakesClients) || !slices.ContainsFunc(m.image.Brokers(), m.stays)
+}
+
+// stays reports whether a node runs, and does not want to shut down.
+func (m *Manager) stays(b *metadata.Broker) bool {
+	key := metadata.StorageNode(b.ID)
+	return m.holdsID(key, b.Epoch) && !m.sessions.Of(key).WantsShutdown
 }

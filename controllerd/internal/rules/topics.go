@@ -222,7 +222,7 @@ func (m *Manager) growTopic(from request, req *kmsg.CreatePartitionsRequestTopic
 				return nil, allFenced(factor)
 			}
 		} else {
-			replicas := req.Assignment[i].Replicas
+			replicas := m.confine(from, t.Name, req.Assignment[i].Replicas, nil)
 			if err := checkAssignment(m.image, t.Name, replicas, int(factor)); err != nil {
 				return nil, err
 			}

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // maxPartitionsPerRequest is how many partitions one request may create.
@@ -151,7 +152,7 @@ func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, de
 			return result, nil, err
 		}
 	}
-	partitions, err := m.newPartitions(t)
+	partitions, err := m.newPartitions(from, t)
 	if err != nil {
 		return result, nil, err
 	}
@@ -237,10 +238,10 @@ func effectiveConfigs(layers configdef.Layers) []kmsg.CreateTopicsResponseTopicC
 }
 
 // newPartitions returns the partitions of a new topic: as assigned by the request, or placed.
-func (m *Manager) newPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error) {
+func (m *Manager) newPartitions(from request, t *kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error) {
 	switch {
 	case len(t.ReplicaAssignment) > 0:
-		return m.assignedPartitions(t)
+		return m.assignedPartitions(from, t)
 	case t.ReplicationFactor < -1 || t.ReplicationFactor == 0:
 		return nil, errcode.InvalidReplicationFactor.Errorf("Replication factor must be larger than 0, or -1 to use the default value.")
 	case t.NumPartitions < -1 || t.NumPartitions == 0:
@@ -254,7 +255,11 @@ func (m *Manager) newPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.P
 	if factor == -1 {
 		factor = m.defaultReplicationFactor()
 	}
-	placer, err := m.newPlacer(t.Topic, factor)
+	return m.placePartitions(PlannerTopic(m.image, t.Topic), count, factor)
+}
+
+func (m *Manager) placePartitions(topic planner.Topic, count int32, factor int16) ([]*metadata.Partition, error) {
+	placer, err := planner.NewPlacer(m.placement(topic, factor), m.random)
 	if err != nil {
 		return nil, errcode.InvalidReplicationFactor.Errorf("Unable to replicate the partition %d time(s): %s", factor, errcode.Text(err))
 	}
@@ -273,7 +278,7 @@ func allFenced(factor int16) error {
 		"fenced or in controlled shutdown.", factor)
 }
 
-func (m *Manager) assignedPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error) {
+func (m *Manager) assignedPartitions(from request, t *kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error) {
 	if t.ReplicationFactor != -1 {
 		return nil, errcode.InvalidRequest.Errorf("A manual partition assignment was specified, but replication factor was not set to -1.")
 	}
@@ -286,11 +291,12 @@ func (m *Manager) assignedPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metad
 		if byIndex[a.Partition] != nil {
 			return nil, errcode.InvalidReplicaAssignment.Errorf("Found multiple manual partition assignments for partition %d", a.Partition)
 		}
-		if err := checkAssignment(m.image, t.Topic, a.Replicas, factor); err != nil {
+		replicas := m.confine(from, t.Topic, a.Replicas, nil)
+		if err := checkAssignment(m.image, t.Topic, replicas, factor); err != nil {
 			return nil, err
 		}
 		factor = len(a.Replicas)
-		p := m.newPartition(a.Replicas)
+		p := m.newPartition(replicas)
 		if p == nil {
 			return nil, assignedFenced(a.Partition)
 		}

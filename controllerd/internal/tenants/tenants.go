@@ -5,6 +5,7 @@ package tenants
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -25,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -47,6 +49,8 @@ type Rules struct {
 	// CheckDeletable refuses to delete a topic, and Retire returns the records that go with the deletion of topics.
 	CheckDeletable func(*metadata.Topic) error
 	Retire         func(ids []uuid.UUID) []metarecord.Record
+	// CheckStoragePool refuses a pool that cannot hold some topics.
+	CheckStoragePool func(pool nodepool.Name, topics iter.Seq[*metadata.Topic], least int) error
 }
 
 // Change creates, alters or deletes a tenant; see tenant.ActionKey.
@@ -147,6 +151,11 @@ func (at *Rules) storeTenant(name string, changes map[string]string) (records []
 	if err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
+	moves, err := at.changePools(t, changes)
+	if err != nil {
+		return nil, err
+	}
+	records = append(records, moves...)
 	claims, err := at.changeClaims(at.Image.Tenants().Named(name), t)
 	if err != nil {
 		return nil, err

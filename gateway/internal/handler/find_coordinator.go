@@ -105,7 +105,8 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 	if !live {
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}
-	mustForget := r.Conn.Departures.MustForget(img, r.Conn.Listener, r.Conn.SoftwareName, shard)
+	whose := h.Addresses.Whose(img, r.Conn.Listener, h.Client(r))
+	mustForget := r.Conn.Departures.MustForget(img, whose, r.Conn.Tenant, r.Conn.SoftwareName, shard)
 	if mustForget {
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}

@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/quota/pacer"
@@ -235,7 +236,7 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 			}
 			return nil, errcode.BrokerNotAvailable.Err()
 		},
-		Addresses: routing.NewAddresses(map[string]metadata.Listener{"PLAINTEXT": {Host: "gw", Port: 9092}}),
+		Addresses: routing.NewAddresses(map[string]metadata.Listener{"PLAINTEXT": {Host: "gw", Port: 9092}}, nodepool.Default),
 		Messages:  &wire.Pool{},
 		Now:       time.Now,
 		Logger:    slog.New(slog.DiscardHandler),

@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/quota/pacer"
 )
 
@@ -42,7 +43,7 @@ func (noCoordinator) HandleAll(context.Context, metadata.ShardKind, *commonv1.En
 func handlersOf(c *fake.Cluster) *Handlers {
 	node := configdef.NewNode(map[string]string{"request.timeout.ms": "1000"})
 	g := inbound.Gateway{
-		Node: node, Image: c.Image, Await: c.Await, Storage: c.Storage, Addresses: routing.NewAddresses(nil), Messages: new(wire.Pool),
+		Node: node, Image: c.Image, Await: c.Await, Storage: c.Storage, Addresses: routing.NewAddresses(nil, nodepool.Default), Messages: new(wire.Pool),
 		Now: time.Now, Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler),
 	}
 	return New(NewConfig(node), Deps{

@@ -96,7 +96,9 @@ func (g *Gateway) RemoteFetchMaxWait(r *Request) time.Duration {
 // Client identifies the sender of a request for routing.
 func (g *Gateway) Client(r *Request) routing.Client {
 	keysByAddress := r.Conn.Workarounds.KeysByAddress(api.Lookup(r.Key).Flexible(r.Version))
-	return routing.Client{ID: r.ClientIDString(), Host: r.Conn.Host, KeysByAddress: keysByAddress, ServerName: r.Conn.TenantHost}
+	return routing.Client{
+		ID: r.ClientIDString(), Host: r.Conn.Host, KeysByAddress: keysByAddress, ServerName: r.Conn.TenantHost, Tenant: r.Conn.Tenant, Local: r.Conn.Local,
+	}
 }
 
 // View is the cluster as the sender of a request is shown it.

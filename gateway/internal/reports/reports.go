@@ -53,6 +53,7 @@ func table() []row {
 		serve(report.Services, services, operator),
 		serve(report.Gateways, gateways, operator),
 		serve(report.Pools, pools, operator),
+		forOperator(report.PinnedConnections, mtls.Gateway),
 		serve(report.GatewayNames, gatewayNames),
 		serve(report.Saturations, saturations),
 		serve(report.Reachability, reachability, operator),

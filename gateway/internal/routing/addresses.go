@@ -4,9 +4,13 @@
 package routing
 
 import (
+	"cmp"
+	"slices"
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Client identifies a client. The same client gets the same addresses from every gateway.
@@ -17,6 +21,9 @@ type Client struct {
 	KeysByAddress bool
 	// ServerName, if set, replaces the host of every gateway.
 	ServerName string
+	Tenant     tenant.Prefix
+	// Local is set for a client in the gateway's own process.
+	Local bool
 }
 
 // Node is a storage node with the address at which the client reaches it.
@@ -42,13 +49,16 @@ type Address struct {
 // Every gateway serves every node, so any mapping is correct. This one prefers the node's rack, spreads nodes and clients over
 // the gateways, and changes little when a gateway joins or leaves.
 type Addresses struct {
-	own map[string]metadata.Listener
+	own  map[string]metadata.Listener
+	pool nodepool.Name
 	// omitted is this gateway's id while it has withdrawn.
 	omitted atomic.Pointer[int32]
 }
 
-// NewAddresses takes this gateway's listeners by name. They are used while no gateway is registered.
-func NewAddresses(own map[string]metadata.Listener) *Addresses { return &Addresses{own: own} }
+// NewAddresses takes this gateway's listeners by name. They are used while no gateway of its pool is registered.
+func NewAddresses(own map[string]metadata.Listener, pool nodepool.Name) *Addresses {
+	return &Addresses{own: own, pool: pool}
+}
 
 // Omit leaves this gateway out where there are others, or stops doing so.
 // A gateway that is cut off has an image in which it is not fenced yet.
@@ -67,6 +77,9 @@ func (a *Addresses) omits(gateway *metadata.Service) bool {
 
 // Nodes returns the storage nodes ordered by id, including fenced ones if asked.
 func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, includeFenced bool) []Node {
+	if a.isUnserved(img, listener, client) {
+		return nil
+	}
 	return assign(img, a.candidates(img, listener, client), client, includeFenced)
 }
 
@@ -74,9 +87,9 @@ func assign(img metadata.Reader, candidates []candidate, client Client, includeF
 	brokers := img.Brokers()
 	nodes := make([]Node, 0, len(brokers))
 	base := hashString(hashString(fnvOffset, client.ID), client.Host)
-	for _, b := range brokers {
+	add := func(b *metadata.Broker) {
 		if b.Fenced && !includeFenced {
-			continue
+			return
 		}
 		n := Node{ID: b.ID, Rack: b.Rack, Fenced: b.Fenced}
 		if c := choose(candidates, b, base); c != nil {
@@ -90,6 +103,16 @@ func assign(img metadata.Reader, candidates []candidate, client Client, includeF
 		}
 		nodes = append(nodes, n)
 	}
+	// The nodes of the client's pool come first, so they are spread evenly, and keep their addresses whatever happens to the others.
+	pool := img.Tenants().Pools(client.Tenant).Storage
+	for _, isOwn := range []bool{true, false} {
+		for _, b := range brokers {
+			if (b.Pool == pool) == isOwn {
+				add(b)
+			}
+		}
+	}
+	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nodes
 }
 

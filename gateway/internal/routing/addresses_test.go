@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 func endpoint(host string, port uint16) metarecord.Endpoint {
@@ -16,7 +17,7 @@ func endpoint(host string, port uint16) metarecord.Endpoint {
 }
 
 func addresses() *routing.Addresses {
-	return routing.NewAddresses(map[string]metadata.Listener{"PLAINTEXT": {Host: "own", Port: 1}})
+	return routing.NewAddresses(map[string]metadata.Listener{"PLAINTEXT": {Host: "own", Port: 1}}, nodepool.Default)
 }
 
 func hosts(nodes []routing.Node) map[string]int {

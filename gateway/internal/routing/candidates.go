@@ -22,12 +22,13 @@ func newCandidate(gateway *metadata.Service, l metadata.Listener, client Client)
 
 func (a *Addresses) candidates(img metadata.Reader, listener string, client Client) []candidate {
 	out := make([]candidate, 0, len(img.Services(metadata.Gateway))+1)
-	for s := range metadata.GatewaysFor(img, metadata.Client{Listener: listener}) {
+	whose := a.Whose(img, listener, client)
+	for s := range metadata.GatewaysFor(img, whose) {
 		if l, ok := s.Listener(listener); ok && !a.omits(s) {
 			out = append(out, newCandidate(s, l, client))
 		}
 	}
-	if own, ok := a.own[listener]; ok && len(out) == 0 {
+	if own, ok := a.own[listener]; ok && len(out) == 0 && whose.Pool == a.pool {
 		out = append(out, newCandidate(nil, own, client))
 	}
 	keepCommon(out)

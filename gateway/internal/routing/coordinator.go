@@ -14,7 +14,11 @@ func (a *Addresses) Coordinator(img metadata.Reader, listener string, client Cli
 	view := a.View(img, listener, client)
 	live := a.candidates(img, listener, client)
 	safe := view.Nodes
+	pool := a.Whose(img, listener, client).Pool
 	for _, s := range img.Services(metadata.Gateway) {
+		if s.Pool != pool {
+			continue
+		}
 		l, offered := s.Listener(listener)
 		lost := newCandidate(s, l, client)
 		if view.Folded() || !offered || !s.Fenced && !a.omits(s) || slices.ContainsFunc(live, func(c candidate) bool { return c.address == lost.address }) {

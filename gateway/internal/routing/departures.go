@@ -1,6 +1,9 @@
 package routing
 
-import "chancery.example/chancery.git/services/cluster/metadata"
+import (
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
 
 // Departures records which gone addresses a connection has been notified of. The zero value is a new connection.
 //
@@ -14,12 +17,12 @@ type Departures struct {
 
 // MustForget reports whether a lookup must fail, so that the client forgets its coordinator's address. That is so once for each
 // departure: the client then reconnects, and further errors would keep it from ever succeeding.
-func (d *Departures) MustForget(img metadata.Reader, listener, software string, kind metadata.ShardKind) bool {
+func (d *Departures) MustForget(img metadata.Reader, client metadata.Client, owner tenant.Prefix, software string, kind metadata.ShardKind) bool {
 	if !isLibrdkafka(software) {
 		return false
 	}
-	var newest int64
-	for _, goneAt := range metadata.ListenerAddresses(img, metadata.Client{Listener: listener}) {
+	newest := metadata.MovedAt(img, owner) // To its clients, all addresses of the former pool have gone.
+	for _, goneAt := range metadata.ListenerAddresses(img, client) {
 		newest = max(newest, goneAt)
 	}
 	if newest <= d.told[kind] {

@@ -25,7 +25,7 @@ func sharing(img metadata.Reader, gateways []candidate) (nodes []*metadata.Broke
 
 // Sharing returns the ids of the live nodes that have no address of their own on a listener.
 func (a *Addresses) Sharing(img metadata.Reader, listener string) []int32 {
-	return liveIDs(sharing(img, a.candidates(img, listener, Client{})))
+	return liveIDs(sharing(img, a.candidates(img, listener, Client{Local: true})))
 }
 
 func liveIDs(nodes []*metadata.Broker) (ids []int32) {

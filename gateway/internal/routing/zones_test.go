@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -26,7 +27,7 @@ func TestAFoldedAddressStandsInForItsZone(t *testing.T) {
 		c.AddGateway(int32(i), zone, metarecord.Endpoint{Name: "L", Host: zone, Port: 9092})
 	}
 	for client := range 50 {
-		view := routing.NewAddresses(nil).View(c.Image(), "L", routing.Client{ID: fmt.Sprint(client), KeysByAddress: true})
+		view := routing.NewAddresses(nil, nodepool.Default).View(c.Image(), "L", routing.Client{ID: fmt.Sprint(client), KeysByAddress: true})
 		for _, b := range c.Image().Brokers() {
 			if n, ok := view.Node(b.ID); !ok || n.Host != b.Zone() || *n.Rack != b.Zone() {
 				t.Fatalf("client %d reaches node %d as %+v, want a node and a gateway in zone %s", client, b.ID, n, b.Zone())
@@ -41,7 +42,7 @@ func TestTheOnlyAddressKeepsItsNodeWhateverTheZonesOfItsGateways(t *testing.T) {
 	for i, zone := range []string{"a", "b", "c"} {
 		c.AddGateway(int32(i), zone, metarecord.Endpoint{Name: "L", Host: "all", Port: 9092})
 		for client := range 50 {
-			nodes := routing.NewAddresses(nil).View(c.Image(), "L", routing.Client{ID: fmt.Sprint(client), KeysByAddress: true}).Nodes
+			nodes := routing.NewAddresses(nil, nodepool.Default).View(c.Image(), "L", routing.Client{ID: fmt.Sprint(client), KeysByAddress: true}).Nodes
 			if before, ok := shown[client]; len(nodes) != 1 || ok && nodes[0].ID != before {
 				t.Fatalf("client %d, with %d gateways: got %+v, want node %d as before", client, i+1, nodes, before)
 			}

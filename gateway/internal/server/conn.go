@@ -55,6 +55,8 @@ type conn struct {
 	active atomic.Int64
 	// used is set by the first request other than ApiVersions.
 	used atomic.Bool
+	// works is set by the first request that does more than ask the way. changingPool means that sendToPools has given it a turn.
+	works, changingPool atomic.Bool
 	// retiring means that the connection is to end at the next moment that does not disturb its client.
 	retiring atomic.Bool
 	// rebalancing is set during JoinGroup and SyncGroup. A connection that ends then would cost its group another rebalance.
@@ -211,6 +213,9 @@ func (c *conn) readRequests() error {
 		isRebalance := next.Key == joinGroupKey || next.Key == syncGroupKey
 		if isRebalance {
 			c.rebalancing.Store(true)
+		}
+		if !c.works.Load() && !asksTheWay(next.Key) {
+			c.works.Store(true)
 		}
 		isFirstUse := next.Key != apiVersionsKey && !c.used.Swap(true)
 		if isFirstUse {

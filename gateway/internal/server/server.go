@@ -171,6 +171,7 @@ func (s *Server) sweep() {
 		s.deps.Load.Tick(time.Now())
 		s.closeStalled(s.since())
 		s.closeAbandoned(s.since())
+		s.sendToPools()
 		idle, old := s.overdue(s.since())
 		for _, c := range idle {
 			s.deps.Logger.Debug("closing an idle connection", "client", c.client.Address, "listener", c.client.Listener)

@@ -1,13 +1,18 @@
 package server
 
 import (
+	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
 // A gateway closes a healthy connection only if the client has another gateway to go to.
 
 // whose returns what decides which gateways can serve the connection's client.
-func (c *conn) whose() metadata.Client { return metadata.Client{Listener: c.client.Listener} }
+func (c *conn) whose() metadata.Client {
+	handlers := c.s.deps.Handlers
+	client := routing.Client{ServerName: c.info.TenantHost, Tenant: c.info.Tenant, Local: c.info.Local}
+	return handlers.Addresses.Whose(handlers.Image(), c.client.Listener, client)
+}
 
 // successors returns the epochs of the other gateways that can serve a client, by id.
 func (s *Server) successors(client metadata.Client) map[int32]int64 {
@@ -41,7 +46,7 @@ func (s *Server) HasClientsToMove() bool { return len(s.movable(s.connections().
 // clients returns one value for each kind of client that this gateway serves.
 func (s *Server) clients() (all []metadata.Client) {
 	for _, l := range s.deps.Listeners.Locals() {
-		all = append(all, metadata.Client{Listener: l.Name()})
+		all = append(all, metadata.Client{Listener: l.Name(), Pool: s.deps.Handlers.Addresses.Pool()})
 	}
 	return all
 }

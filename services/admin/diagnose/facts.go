@@ -37,6 +37,8 @@ type facts struct {
 	settings  []report.Setting
 	quorum    []kafkaadmin.QuorumMember
 	paths     []report.Path
+	pools     []report.Pool
+	pinned    []report.Pinned
 	// aclsBehindBalancer has all ACLs, if the load balancer hides the clients' addresses.
 	aclsBehindBalancer []kafkaadmin.ACL
 	// quorumFailure is set if no controller answered.

@@ -110,7 +110,7 @@ func (g *gatherer) timedOut(what string) {
 
 // newReports are those that some releases do not have.
 var newReports = []string{
-	string(report.SchemaCollisions),
+	string(report.SchemaCollisions), string(report.Pools),
 	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
 	string(report.LiteralNames), string(report.Processes), string(report.TierWaits), string(report.UnsupportedClients),
 }
@@ -187,6 +187,10 @@ func (g *gatherer) gatherConfigs(ctx context.Context) {
 func (g *gatherer) gatherReports(ctx context.Context) {
 	q := report.Query{Topics: g.scope}
 	g.services = rows(ctx, g, report.Services, q)
+	g.pools = rows(ctx, g, report.Pools, report.Query{})
+	if len(g.pools) > 1 {
+		g.pinned = rows(ctx, g, report.PinnedConnections, report.Query{})
+	}
 	g.paths = rows(ctx, g, report.Reachability, q)
 	g.throttles = rows(ctx, g, report.Throttles, q)
 	g.saturations = rows(ctx, g, report.Saturations, report.Query{})

@@ -104,6 +104,7 @@ func checkAdvice(f *facts, c *findings) {
 func goalText(goal balance.Goal) string {
 	return cmp.Or(map[balance.Goal]string{
 		balance.Rebuild: "rebuild lost replicas", balance.Drain: "empty a leaving node", balance.Replicas: "reach a replication factor",
+		balance.Pool:  "move replicas into their pool",
 		balance.Racks: "spread partitions over racks", balance.Disk: "relieve a disk", balance.Leaders: "rebalance leaders", balance.Even: "rebalance replicas",
 	}[goal], "reach the goal "+plain(string(goal)))
 }

@@ -36,7 +36,7 @@ type Node struct {
 	// Drain and Demoted are set by Processes.AddDrains.
 	Drain   report.Drain `json:"drain,omitempty"`
 	Demoted bool         `json:"demoted,omitempty"`
-	// Pool is set by Processes.AddDrains too. It is left out for the default one.
+	// Pool is set by Processes.AddPools. It is left out for the default one.
 	Pool nodepool.Name `json:"pool,omitempty"`
 	// The counts cover the topics that the user may see.
 	Leaders   int `json:"leaders"`

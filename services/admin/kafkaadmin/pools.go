@@ -5,8 +5,11 @@ import (
 	"errors"
 	"slices"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // Pools are the pools of a cluster.
@@ -31,4 +34,58 @@ func (ps Pools) find(has func(report.Pool) bool) nodepool.Name {
 		return ps[i].Name
 	}
 	return nodepool.Default
+}
+
+// Storing returns the pool in which the replicas of a topic belong. owner is the name of its tenant, or empty.
+func (ps Pools) Storing(t *Topic, owner string) nodepool.Name {
+	return ps.find(func(p report.Pool) bool {
+		return t.Internal && p.InternalTopics || slices.Contains(p.StorageTenants, owner)
+	})
+}
+
+// addPools tells the planner of the pools. A user who may not see them plans without, and the controller keeps to them all the same.
+func (a *Admin) addPools(ctx context.Context, cluster *planner.Cluster, topics []Topic) error {
+	pools, _ := a.Pools(ctx)
+	if len(pools) < 2 {
+		return nil
+	}
+	tenants, err := report.Tenants.Get(ctx, a.client, report.Query{})
+	owners := lists.Index(tenants.Rows, func(t report.Tenant) (string, string) { return t.Configs[tenant.PrefixKey], t.Name })
+	for i := range cluster.Nodes {
+		cluster.Nodes[i].Pool = pools.OfNode(cluster.Nodes[i].ID)
+	}
+	for i := range topics {
+		cluster.Topics[i].Pool = pools.Storing(&topics[i], owners[string(tenant.PrefixOf(topics[i].Name))])
+	}
+	return err
+}
+
+// PoolLoad is a pool with the load of its storage nodes.
+type PoolLoad struct {
+	report.Pool
+	// These are nil if the balancer has not answered. BytesPerSec is what clients write and read.
+	StoredBytes   *int64 `json:"stored_bytes"`
+	CapacityBytes *int64 `json:"capacity_bytes"`
+	BytesPerSec   *int64 `json:"bytes_per_sec"`
+}
+
+// WithLoads adds what the balancer knows, if it answers in good time.
+func (a *Admin) WithLoads(ctx context.Context, pools Pools) []PoolLoad {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	status, err := a.Balancer(ctx, nil, 1)
+	return lists.Map(pools, func(p report.Pool) PoolLoad {
+		if err != nil {
+			return PoolLoad{Pool: p}
+		}
+		var stored, capacity, perSec int64
+		for _, n := range status.Nodes {
+			if n.Pool == p.Name {
+				stored += n.Now.Bytes
+				capacity += n.TotalBytes
+				perSec += int64(n.Now.LeaderBytesPerSec)
+			}
+		}
+		return PoolLoad{p, &stored, &capacity, &perSec}
+	})
 }

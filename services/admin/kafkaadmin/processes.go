@@ -42,3 +42,12 @@ func (ps Processes) AddDrains(nodes []Node) {
 func (ps Processes) Demoted() []int32 {
 	return lists.Pick(ps, func(p report.Process) (int32, bool) { return p.ID, p.Demoted })
 }
+
+// AddPools gives the nodes their pools.
+func (ps Processes) AddPools(nodes []Node) {
+	for _, p := range ps {
+		if i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == p.ID }); i >= 0 && p.Kind == report.NodeKind {
+			nodes[i].Pool = p.Pool
+		}
+	}
+}

@@ -77,7 +77,7 @@ func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, select
 		t.MinISR, _ = strconv.Atoi(Values(configs[t.Name])["min.insync.replicas"])
 		pinUnselected(t, selections)
 	}
-	return cluster, nil
+	return cluster, a.addPools(ctx, cluster, topics)
 }
 
 // pinUnselected keeps a balance off the other partitions of a topic of which only some are selected.

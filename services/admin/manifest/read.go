@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -189,6 +190,8 @@ func (t Target) listTenants(ctx context.Context, found resources) error {
 	for _, row := range tenants.Rows {
 		r := found.add(Tenant, row.Name)
 		r.settings[tenant.SuspendedKey] = value{text: tenant.NotSuspended, implied: true}
+		r.settings[tenant.StoragePoolKey] = value{text: nodepool.DefaultText, implied: true}
+		r.settings[tenant.GatewayPoolKey] = value{text: nodepool.DefaultText, implied: true}
 		for key, text := range row.Configs {
 			isChosenByCluster := key == tenant.PrefixKey || key == tenant.ClusterIDKey
 			if !isChosenByCluster {

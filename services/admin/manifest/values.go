@@ -60,7 +60,8 @@ func canonical(kind Kind, key, text string) (string, error) {
 // setByTools reports whether a config is set by the cluster, during a reassignment or in an emergency, so that files need not mention it.
 func setByTools(kind Kind, key string) bool {
 	return strings.Contains(key, ".replication.throttled.") || kind == Cluster && key == "min.insync.replicas" ||
-		kind == Tenant && (key == tenant.SuspendedKey || key == tenant.ClosedKey)
+		kind == Tenant && (key == tenant.SuspendedKey || key == tenant.ClosedKey || tenant.IsPoolKey(key)) ||
+		kind == Cluster && key == string(configdef.InternalTopicsPool)
 }
 
 // isShape reports whether a setting is one that every topic has beside its configs.

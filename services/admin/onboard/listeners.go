@@ -11,12 +11,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// chooseListener returns each gateway's row for one listener: the one that is asked for, the tenant's own, or the first shared one.
+// chooseListener returns the rows of the tenant's gateways for one listener: the one that is asked for, its own, or the first shared one.
 func chooseListener(all report.Result[report.Listener], t *tenant.Tenant, others *tenant.Set, asked string) ([]report.Listener, error) {
 	var usable []report.Listener
 	problems := slices.Clone(all.Missing)
 	for _, l := range all.Rows {
-		if asked != "" && !strings.EqualFold(l.Name, asked) {
+		if asked != "" && !strings.EqualFold(l.Name, asked) || l.Pool != t.Pools.Gateway {
 			continue
 		}
 		if err := checkListener(l, others); err != nil {
@@ -24,6 +24,9 @@ func chooseListener(all report.Result[report.Listener], t *tenant.Tenant, others
 			continue
 		}
 		usable = append(usable, l)
+	}
+	if len(all.Rows) > 0 && !slices.ContainsFunc(all.Rows, func(l report.Listener) bool { return l.Pool == t.Pools.Gateway }) {
+		problems = append(problems, fmt.Sprintf("no gateway of pool %s has one", t.Pools.Gateway))
 	}
 	if len(usable) == 0 {
 		return nil, noListener(asked, problems)

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 func gatewaysList(*pflag.FlagSet) session.Command {
@@ -22,7 +23,8 @@ func gatewaysList(*pflag.FlagSet) session.Command {
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := session.ReportRows(ctx, s, report.Gateways, report.Query{})
 			const header = "NAME ZONE VERSION STATE CONNECTIONS IN/S OUT/S REQUESTS/S BUSY MEMORY | CORES CPU-LIMIT MEMORY-LIMIT ID ADDRESS"
-			return session.List(s, "gateways", rows, err, header, gatewayCells)
+			columns, cells := session.WithPools(rows, func(g report.Gateway) nodepool.Name { return g.Pool }, header, gatewayCells)
+			return session.List(s, "gateways", rows, err, columns, cells)
 		},
 	}
 }

@@ -96,10 +96,29 @@ func (c *cluster) newerFeatures(ctx context.Context, version string, processes [
 		if p.Demoted && clustersettings.Demotion.IsMissingIn(version) {
 			uses = append(uses, fmt.Sprintf("node %d is demoted: run 'chancery nodes undemote %[1]d'", p.ID))
 		}
-		if p.Pool != nodepool.Default && clustersettings.Pools.IsMissingIn(version) {
-			uses = append(uses, fmt.Sprintf("%s %d is in the pool %s: remove it, and wait until 'chancery pools list' shows only default", p.Kind, p.ID, p.Pool))
+	}
+	claims, claimsErr := c.usesOfClaims(ctx, version)
+	pools, poolsErr := c.usesOfPools(ctx, version)
+	return slices.Concat(uses, claims, pools), errors.Join(claimsErr, poolsErr)
+}
+
+func (c *cluster) usesOfPools(ctx context.Context, version string) (uses []string, _ error) {
+	if !clustersettings.Pools.IsMissingIn(version) {
+		return nil, nil
+	}
+	pools, err := report.Pools.Get(ctx, c.client, report.Query{})
+	if errors.Is(err, report.ErrUnsupported) { // The gateway has been rolled back already.
+		return nil, nil
+	}
+	for _, p := range pools.Rows {
+		if p.Name != nodepool.Default {
+			uses = append(uses, fmt.Sprintf("the pool %s exists: assign its tenants and the internal topics to default, and remove its nodes and gateways", p.Name))
 		}
 	}
+	return uses, err
+}
+
+func (c *cluster) usesOfClaims(ctx context.Context, version string) (uses []string, _ error) {
 	if !clustersettings.FormerClaims.IsMissingIn(version) {
 		return nil, nil
 	}

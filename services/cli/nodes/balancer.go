@@ -108,13 +108,14 @@ func balancerStatus(*pflag.FlagSet) session.Command {
 			}
 			summary := output.Fields("MODE RUNNING PLANNED TO-COPY RATE TIME-LEFT",
 				output.Row{mode, len(v.Running), plannedTotal(&v.Status).Moves, phrase.SizeCell(v.BytesToCopy()), output.PerSecond(v.BytesPerSec), output.Estimate(v.SecondsLeft)})
-			nodes := output.TableOf(v.Nodes, "NODE STATE ZONE REPLICAS SHARE LEADERS SIZE TRAFFIC DISK-USED | LEAVING-BY", func(n balance.NodeBalance) output.Row {
+			header, cells := session.WithPools(v.Nodes, poolOfBalance, "NODE STATE ZONE REPLICAS SHARE LEADERS SIZE TRAFFIC DISK-USED | LEAVING-BY", func(n balance.NodeBalance) output.Row {
 				used := ""
 				if n.TotalBytes > 0 {
 					used = output.Percent(1 - float64(n.FreeBytes)/float64(n.TotalBytes))
 				}
 				return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.Share.Replicas, n.Now.Leaders, phrase.SizeCell(n.Now.Bytes), output.PerSecond(n.Now.LeaderBytesPerSec), used, n.LeavingBy}
 			})
+			nodes := output.TableOf(v.Nodes, header, cells)
 			running := output.TableOf(v.Running, "PARTITION FROM TO TO-COPY RATE TIME-LEFT REASON", func(r balance.Running) output.Row {
 				return output.Row{moveName(&r.Move), r.From, moveTarget(&r.Move), phrase.SizeCell(r.BytesLeft), output.PerSecond(r.BytesPerSec), output.Estimate(r.SecondsLeft), r.Reason}
 			})
@@ -169,6 +170,7 @@ func balancerPlan(f *pflag.FlagSet) session.Command {
 		preview.AddNodes = append(preview.AddNodes, rack)
 		return nil
 	})
+	pool := poolFlag(f, "imagine the new nodes in the pool `NAME`")
 	limit := f.IntP("limit", "n", defaultPlanRows, "show the first `N` moves, or all for 0")
 	return session.Command{
 		Use: "plan", Short: "Show the moves that come next, or those that other nodes would bring",
@@ -178,6 +180,7 @@ func balancerPlan(f *pflag.FlagSet) session.Command {
 			if *limit < 0 {
 				return session.Usagef("--limit %d: expected 0 for all, or more", *limit)
 			}
+			preview.AddToPool = *pool
 			var imagined *balance.Preview
 			if len(preview.Drain)+len(preview.AddNodes) > 0 {
 				imagined = &preview
@@ -195,12 +198,13 @@ func printPlan(s *session.Session, v *balanceView, imagined bool) error {
 	moves := output.TableOf(v.Moves, "PARTITION FROM TO TO-COPY REASON | GOAL URGENCY WAITS", func(m balance.Move) output.Row {
 		return output.Row{moveName(&m), m.From, moveTarget(&m), phrase.SizeCell(m.Bytes), m.Reason, m.Goal, m.Urgency, m.Waits}
 	})
-	nodes := output.TableOf(v.Nodes, "NODE STATE ZONE REPLICAS AFTER LEADERS AFTER SIZE AFTER", func(n balance.NodeBalance) output.Row {
+	header, cells := session.WithPools(v.Nodes, poolOfBalance, "NODE STATE ZONE REPLICAS AFTER LEADERS AFTER SIZE AFTER", func(n balance.NodeBalance) output.Row {
 		if n.Imagined {
 			n.State = "imagined"
 		}
 		return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.After.Replicas, n.Now.Leaders, n.After.Leaders, phrase.SizeCell(n.Now.Bytes), phrase.SizeCell(n.After.Bytes)}
 	})
+	nodes := output.TableOf(v.Nodes, header, cells)
 	if err := s.Print(*v, moves, nodes, obstacleTable(v.Obstacles)); err != nil {
 		return err
 	}

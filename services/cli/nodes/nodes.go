@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
 // processesTimeout keeps two columns from holding up a list, as they would while no broker is live.
@@ -34,11 +35,14 @@ func nodesList(*pflag.FlagSet) session.Command {
 			nodes, err := s.Admin.Nodes(ctx)
 			processes := processesFor(ctx, s, len(nodes))
 			processes.AddDrains(nodes)
+			processes.AddPools(nodes)
 			defer noteDrained(s, nodes)
-			return session.List(s, "nodes", nodes, err, "NODE STATE ADDRESS ZONE LEADERS REPLICAS OUT-OF-SYNC MACHINE VERSION", func(n kafkaadmin.Node) output.Row {
+			poolOf := func(n kafkaadmin.Node) nodepool.Name { return n.Pool }
+			header, cells := session.WithPools(nodes, poolOf, "NODE STATE ADDRESS ZONE LEADERS REPLICAS OUT-OF-SYNC MACHINE VERSION", func(n kafkaadmin.Node) output.Row {
 				setup := processes.Setup(report.NodeKind, n.ID)
 				return output.Row{n.ID, nodeState(n), n.Address, n.Rack, n.Leaders, n.Replicas, n.OutOfSync, setup.Machine, setup.Version}
 			})
+			return session.List(s, "nodes", nodes, err, header, cells)
 		},
 	}
 }

@@ -43,9 +43,12 @@ func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, accepts *b
 		if *reader == "" {
 			return session.Usagef("name the tenant that reads the topic with --with")
 		}
-		_, err := changeTenant(ctx, s, *reader, action, tenant.ShareConfigs(args[0], *as, *accepts))
+		all, err := changeTenant(ctx, s, *reader, action, tenant.ShareConfigs(args[0], *as, *accepts))
 		if err != nil && !s.Port.Used() {
 			return session.WithAdvice(err, suggestSharedTopic(ctx, s, args[0]))
+		}
+		if err == nil && action == tenant.Share {
+			noteOwnersPool(s, all, args[0], *reader)
 		}
 		if err == nil && action == tenant.Unshare {
 			s.Say("The groups of %s lose their offsets in the topic.", *reader)

@@ -57,6 +57,10 @@ func tenantsList(*pflag.FlagSet) session.Command {
 				header += " SUSPENDED"
 				keys = []string{tenant.SuspendedKey}
 			}
+			if slices.ContainsFunc(rows, hasPools) {
+				header += " STORAGE-POOL GATEWAY-POOL"
+				keys = append(keys, tenant.StoragePoolKey, tenant.GatewayPoolKey)
+			}
 			return session.List(s, "tenants", rows, err, header, func(t report.Tenant) output.Row {
 				cells := output.Row{t.Name, t.Configs[tenant.PrefixKey], t.Configs[tenant.ClusterIDKey], t.Topics, t.Partitions}
 				for _, key := range keys {
@@ -145,6 +149,8 @@ func configureTenant(action tenant.Action, spec session.Command) session.Command
 		all, err := changeTenant(ctx, s, args[0], action, configs)
 		if err == nil {
 			warnOfUnusableListeners(ctx, s, configs)
+			changed, _ := tenantNamed(all, args[0])
+			describeMove(ctx, s, changed, configs)
 		}
 		if s.DryRun {
 			return s.DoneUnless(err, "TENANT", session.StatusValid, args[0])

@@ -3,8 +3,10 @@ package clustersettings
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
@@ -41,4 +43,17 @@ func CheckMemberOf(image metadata.Reader, who, version string) error {
 	need := Pools.need()
 	return errcode.PolicyViolation.Errorf("%s has the version %s, which is too old to %s; start it with release %s, or first empty and "+
 		"remove the pools that 'chancery pools list' shows", who, version, need.task, need.since)
+}
+
+// TenantListeners returns the names in the gateways' tenant.listener.names, in upper case and sorted.
+func (c *Cluster) TenantListeners() (names []string) {
+	for _, p := range c.processes.of(configdef.Gateway).declared() {
+		for key, value := range p.Compared {
+			if name, ok := strings.CutPrefix(key, onListener(string(configdef.TenantListenerNames), "")); ok && value == "true" {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

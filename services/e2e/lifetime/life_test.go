@@ -243,6 +243,11 @@ func (l *life) step(s step) {
 	default:
 		l.act(s)
 	}
+	for _, site := range l.sites() {
+		if l.has(pooled) {
+			site.checkOtherPool()
+		}
+	}
 	if l.skipped {
 		l.excuses.add(excuseSkipped)
 		l.t.Logf("skipped %v, whose topic, link or trait of the cluster is missing, or which does not fit the moment", s)

@@ -147,19 +147,20 @@ type sighting struct {
 
 // The rules that a life can break. Shortening keeps a life only if it breaks the same one.
 const (
-	ruleLost       = "an acknowledged record is lost"
-	ruleFalse      = "a record is read that must not be"
-	ruleKeyReturns = "a deleted or replaced value has returned"
-	ruleKept       = "a record is kept that must go"
-	rulePipeline   = "the pipeline's output is not its input exactly once"
-	ruleSkipped    = "a group skips or repeats records"
-	ruleStuck      = "something does not work again by itself"
-	ruleEndless    = "work in the background does not end"
-	ruleLeftOver   = "a file or object is left over"
-	ruleTwoSchemas = "an id names two schemas"
-	ruleInvalid    = "an invalid record is not refused"
-	ruleAccepted   = "a request is not refused as it must be"
-	ruleReport     = "a command reports what is not so"
+	ruleLost        = "an acknowledged record is lost"
+	ruleFalse       = "a record is read that must not be"
+	ruleKeyReturns  = "a deleted or replaced value has returned"
+	ruleKept        = "a record is kept that must go"
+	rulePipeline    = "the pipeline's output is not its input exactly once"
+	ruleSkipped     = "a group skips or repeats records"
+	ruleStuck       = "something does not work again by itself"
+	ruleEndless     = "work in the background does not end"
+	ruleLeftOver    = "a file or object is left over"
+	ruleOutsidePool = "a replica is outside its pool"
+	ruleTwoSchemas  = "an id names two schemas"
+	ruleInvalid     = "an invalid record is not refused"
+	ruleAccepted    = "a request is not refused as it must be"
+	ruleReport      = "a command reports what is not so"
 )
 
 // violation is a broken rule.

@@ -70,7 +70,7 @@ func (s step) validate(first bool) error {
 	case first != (s[0] == "cluster"):
 		return fmt.Errorf("want cluster as the first step, and only there")
 	case first:
-		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming)
+		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming, pooled)
 	case s[0] == "link":
 		return traits(s[1:], fromEnd, archive, defaultReplicas)
 	case s[0] == "check":
@@ -137,7 +137,7 @@ func draw(seed uint64, excluded []exclusion) plan {
 	p.random = rand.New(rand.NewPCG(seed, 3))
 	p.plan = p.withMistakes()
 	p.random = rand.New(rand.NewPCG(seed, 5)) // With this stream, no fixed life gets the fourth check.
-	return p.withLateTiering()
+	return p.withLateTiering().withPool(seed)
 }
 
 // withLateTiering may end a topic's compaction after the first phase, and tier it from then on. Single actions would hardly

@@ -88,6 +88,9 @@ func startSite(l *life, name string) *site {
 	if l.has(spareNode) {
 		o.Storage = 4
 	}
+	if l.has(pooled) {
+		o.Pools = []testkit.Pool{{Name: otherPool, Storage: 1}}
+	}
 	if l.has(quorum) {
 		o.Controllers = 3
 		o.Coordinators = 2
@@ -188,7 +191,7 @@ func (s *site) application(n int, options ...kgo.Opt) *kgo.Client {
 func (s *site) stored(t *topic) string { return s.prefix + t.name }
 
 func (s *site) processesOf(service string) []testkit.Process {
-	return slices.DeleteFunc(s.Processes(), func(p testkit.Process) bool { return p.Service != service })
+	return slices.DeleteFunc(s.Processes(), func(p testkit.Process) bool { return p.Service != service || p.Pool == otherPool })
 }
 
 func nodeName(id int32) string { return fmt.Sprint("storage-", id) }

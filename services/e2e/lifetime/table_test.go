@@ -37,6 +37,8 @@ const (
 	quorum    = "quorum"
 	inTenant  = "tenant"
 	acksOne   = "acks-one"
+	// pooled lives have a node in another pool.
+	pooled = "pooled"
 	// secure lives have TLS, logins and ACLs.
 	secure = "secure"
 	// The pipeline's group may use the consumer protocol, and it may trim its input.

@@ -50,7 +50,7 @@ type Preview struct {
 	Assign *Assignment `json:"assign,omitempty"`
 }
 
-// Assignment gives a pool to the topics of a tenant, or with the empty prefix to the internal topics.
+// Assignment gives a pool to the topics of a tenant.
 type Assignment struct {
 	Tenant tenant.Prefix `json:"tenant,omitempty"`
 	Pool   nodepool.Name `json:"pool"`

@@ -30,6 +30,9 @@ func (p Process) WhyNoEffect(key string) string {
 		if reason := byDefinition(d, key); reason != "" {
 			return reason
 		}
+		if key == string(configdef.InternalTopicsPool) {
+			return "No file moves data. Use 'chancery configs set cluster'."
+		}
 		name = d.Name
 	} else if configdef.Matches("rlmm.config.* remote.log.metadata.*", key) {
 		return unknown(configdef.BrokerResource, "rlmm.config."+strings.TrimPrefix(key, "rlmm.config."))

@@ -123,12 +123,16 @@ func (w *World) askBalancer(change balance.Change, stored func(*metadata.Image) 
 // releaseTopic hands the replicas, which were placed without regard to racks, to the balancer.
 func (w *World) releaseTopic() {
 	w.askBalancer(balance.Change{ReleaseAll: true}, func(image *metadata.Image) bool {
-		return image.Config(metadata.ResourceBalancer, image.TopicByName(topicName).ID.String()) == nil
+		return image.Config(metadata.ResourceBalancer, image.TopicByName(w.topic()).ID.String()) == nil
 	})
 }
 
 func (w *World) joinNode() bool {
-	if len(w.nodes) == maxNodes {
+	limit := maxNodes
+	if w.o.Pools {
+		limit += rackCount
+	}
+	if len(w.nodes) == limit {
 		return false
 	}
 	n := w.newNode(int32(len(w.nodes) + 1))
@@ -142,7 +146,7 @@ func (w *World) joinNode() bool {
 func (w *World) dispensable() *node {
 	n := w.anyNode()
 	if n == nil || n.fate != (fate{}) || w.quorum.image.Broker(n.id) == nil || !slices.ContainsFunc(w.nodes, func(other *node) bool {
-		return other != n && other.fate == fate{} && rackOf(other.id) == rackOf(n.id)
+		return other != n && other.fate == fate{} && rackOf(other.id) == rackOf(n.id) && w.poolOf(other.id) == w.poolOf(n.id)
 	}) {
 		return nil
 	}
@@ -204,7 +208,7 @@ func (w *World) fillNode(n *node) {
 }
 
 func (w *World) replicasOn(n *node) (count int) {
-	for _, p := range w.quorum.image.TopicByName(topicName).Partitions {
+	for _, p := range w.quorum.image.TopicByName(w.topic()).Partitions {
 		if slices.Contains(p.Replicas, n.id) {
 			count++
 		}
@@ -214,7 +218,7 @@ func (w *World) replicasOn(n *node) (count int) {
 
 // reviveForOfflinePartitions does what the obstacle about a partition without a leader tells the operator to do.
 func (w *World) reviveForOfflinePartitions() {
-	for _, p := range w.quorum.image.TopicByName(topicName).Partitions {
+	for _, p := range w.quorum.image.TopicByName(w.topic()).Partitions {
 		for _, id := range p.Replicas {
 			if n := w.nodeOf(id); p.Leader == metadata.NoLeader && n.fate.gone {
 				w.report.Faults["dead node returns"]++
@@ -238,12 +242,13 @@ func (w *World) awaitBalancerAtRest() {
 // placed says what the balancer has yet to do; empty for nothing.
 func (w *World) placed() string {
 	image := w.quorum.image
-	for i, p := range image.TopicByName(topicName).Partitions {
+	for i, p := range image.TopicByName(w.topic()).Partitions {
 		racks := map[string]bool{}
 		for _, id := range p.Replicas {
 			racks[rackOf(id)] = true
 		}
-		if len(p.Replicas) != replicationFactor || len(racks) != rackCount {
+		isElsewhere := func(id int32) bool { return w.poolOf(id) != metadata.TopicPool(image, w.topic()) }
+		if len(p.Replicas) != replicationFactor || len(racks) != rackCount || slices.ContainsFunc(p.Replicas, isElsewhere) {
 			return fmt.Sprintf("partition %d is on %v", i, p.Replicas)
 		}
 	}

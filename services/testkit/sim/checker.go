@@ -419,7 +419,7 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 	after := w.quorum.image
 	restarted := c.restarted(w, before, b)
 	c.followMinISR(w, b)
-	topic := after.TopicByName(topicName)
+	topic := after.TopicByName(w.topic())
 	if topic == nil {
 		return
 	}
@@ -428,6 +428,7 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 		t := c.truth(k)
 		old := before.Partition(topic.ID, int32(i))
 		t.elr = slices.DeleteFunc(t.elr, func(id int32) bool { return slices.Contains(restarted, id) })
+		w.checkPool(before, i, old, p)
 		if old == nil || old == p {
 			continue
 		}

@@ -291,13 +291,13 @@ func (w *World) alterAssignment(partition int, replicas []int32) {
 	w.note("FAULT: partition %d is assigned to %v", partition, replicas)
 	in := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: int32(partition), Replicas: replicas}}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topicName, Partitions: in}}
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: w.topic(), Partitions: in}}
 	w.request(&w.admin.process, req, ignore)
 }
 
 // electLeader asks for the preferred leader, or, where that is allowed, for any.
 func (w *World) electLeader() {
-	t := kmsg.ElectLeadersRequestTopic{Topic: topicName, Partitions: []int32{int32(w.draw(w.shape.partitions))}}
+	t := kmsg.ElectLeadersRequestTopic{Topic: w.topic(), Partitions: []int32{int32(w.draw(w.shape.partitions))}}
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Version = 2
 	if w.shape.unclean && w.chance(30) {

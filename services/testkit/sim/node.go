@@ -124,7 +124,7 @@ func (w *World) format(n *node, d *disk) {
 	used := d.memory != nil
 	if used {
 		n.wiped = append(n.wiped, slices.DeleteFunc(w.keys(), func(k kafka.TopicIDPartition) bool {
-			_, err := d.memory.Stat(fmt.Sprintf("%s/%s-%d", d.path, topicName, k.Partition))
+			_, err := d.memory.Stat(fmt.Sprintf("%s/%s-%d", d.path, w.topic(), k.Partition))
 			return err != nil
 		})...)
 	}
@@ -224,6 +224,7 @@ func (w *World) register(n *node, previous int64) {
 	if w.o.Balancer {
 		req.Rack = new(rackOf(n.id))
 	}
+	req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: string(metadata.InPool(w.poolOf(n.id)))}}
 	req.LogDirs = n.core.OnlineDirectories()
 	slices.SortFunc(req.LogDirs, func(a, b [16]byte) int { return slices.Compare(a[:], b[:]) })
 	for name, level := range w.quorum.image.Features() {

@@ -97,12 +97,16 @@ func (w *World) build() {
 			w.boot(n)
 		}
 	})
-	w.after(2*time.Second, w.createTopic)
+	create := w.createTopic
+	if w.o.Pools {
+		create = w.createTenantAndTopic
+	}
+	w.after(2*time.Second, create)
 }
 
 func (w *World) createTopic() {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic = topicName
+	t.Topic = w.topic()
 	t.NumPartitions = -1
 	t.ReplicationFactor = -1
 	for i := range w.shape.partitions {
@@ -134,7 +138,7 @@ func (w *World) createTopic() {
 
 // keys are all partitions.
 func (w *World) keys() []kafka.TopicIDPartition {
-	topic := w.quorum.image.TopicByName(topicName)
+	topic := w.quorum.image.TopicByName(w.topic())
 	if topic == nil {
 		return nil
 	}
@@ -209,6 +213,9 @@ func (w *World) begin() string {
 	if w.o.Balancer {
 		all = w.balancerFaults()
 		w.releaseTopic()
+	}
+	if w.o.Pools {
+		all = append(all, w.beginPools())
 	}
 	w.strike(all)
 	return ""

@@ -24,6 +24,8 @@ type Options struct {
 	FollowerReads bool
 	// Balancer runs the balancer, and lets nodes join, leave, die and fill.
 	Balancer bool
+	// Pools adds a second pool to a run with the balancer, and moves the topic between the two.
+	Pools bool
 	// Mirror makes the topic a mirror of a modelled source, which ends in a failover or a promotion.
 	Mirror bool
 	// CutOff cuts leaders off from their followers, changes min.insync.replicas, and delays the metadata.

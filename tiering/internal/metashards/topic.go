@@ -54,7 +54,7 @@ func (s *Set) pause(ctx context.Context, image *metadata.Image) {
 
 func enoughNodes(image *metadata.Image, replicas int16) bool {
 	n := int16(0)
-	for _, b := range image.Brokers() {
+	for _, b := range metadata.NodesIn(image, metadata.InternalTopicsPool(image)) {
 		if !b.Fenced {
 			n++
 		}

@@ -247,13 +247,22 @@ groups:
           description: "`chancery diagnose` names them. Check the disks and links of their nodes."
           runbook: "docs/runbooks/stuck-move.md"
       - alert: ChanceryBalancerBlocked
-        expr: "(max by (namespace, job, goal, lack) (chancery_balancer_obstacles{lack=~\"(node|rack|space|outage)\"})) > 0"
+        expr: "(max by (namespace, job, goal, lack) (chancery_balancer_obstacles{goal!=\"pool\",lack=~\"(node|rack|space|outage)\"})) > 0"
         for: 15m
         labels:
           severity: warning
         annotations:
           summary: "The balancer cannot reach its goal {{ $labels.goal }}; the obstacle is: {{ $labels.lack }}."
           description: "`chancery balancer status` names the missing node, rack or space."
+          runbook: "docs/runbooks/stuck-move.md"
+      - alert: ChanceryPoolWithoutRoom
+        expr: "(max by (namespace, job, pool) (chancery_balancer_pool_obstacles)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Pool {{ $labels.pool }} lacks a node or space for its replicas, and they go to no other pool."
+          description: "`chancery balancer status` says what is missing. Add a node to the pool, or give a tenant another `storage.pool`."
           runbook: "docs/runbooks/stuck-move.md"
       - alert: ChanceryRacksUnused
         expr: "(max by (namespace, job) (chancery_balancer_partitions_short_of_racks)) > 0"
@@ -265,7 +274,7 @@ groups:
           description: "`chancery balancer plan` shows the moves that would spread them, or what stands in the way."
           runbook: "docs/runbooks/stuck-move.md"
       - alert: ChanceryRepairsWaiting
-        expr: "(sum by (namespace, job) (chancery_balancer_planned_moves{goal=~\"(rebuild|drain|replicas|racks|disk)\"}) unless on (namespace, job) chancery_balancer_running_moves > 0) > 0"
+        expr: "(sum by (namespace, job) (chancery_balancer_planned_moves{goal=~\"(rebuild|drain|pool|replicas|racks|disk)\"}) unless on (namespace, job) chancery_balancer_running_moves > 0) > 0"
         for: 30m
         labels:
           severity: warning

@@ -1,0 +1,443 @@
+package e2e_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// goldProcesses are those of the second pool.
+var goldProcesses = []string{"storage-4", "storage-5", "storage-6", "gateway-2"}
+
+// pooled is a cluster with three nodes and a gateway in each of the pools default and gold. The tenants acme and globex begin in the
+// default one, and have a listener of their own on both gateways.
+type pooled struct {
+	*testkit.Playground
+	t        testing.TB
+	operator *testkit.Cluster
+	// entrance has each tenant's address at the default pool's gateway.
+	entrance map[string][]string
+}
+
+func startPooled(t testing.TB) *pooled {
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Gateways: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true, Pools: []testkit.Pool{{Name: "gold", Storage: 3, Gateways: 1}},
+		Properties: testkit.IgnoringDiskUsage(quickShares(map[string]string{
+			"broker.session.timeout.ms": "6000", "broker.heartbeat.interval.ms": "500", "balancer.interval.ms": "500",
+			"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3", "share.coordinator.state.topic.num.partitions": "3",
+		})),
+	})
+	c := &pooled{Playground: p, t: t, entrance: map[string][]string{}}
+	for _, gateway := range []string{"gateway-2", "gateway-1"} {
+		c.entrance["acme"] = []string{testkit.FreeAddress(t)}
+		c.entrance["globex"] = []string{testkit.FreeAddress(t)}
+		p.RestartWith(gateway, "tenant.listener.names=ACME,GLOBEX", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT,GLOBEX:PLAINTEXT",
+			fmt.Sprintf("listeners=PLAINTEXT://%s,ACME://%s,GLOBEX://%s", p.Process(gateway).Addresses["kafka"], c.entrance["acme"][0], c.entrance["globex"][0]))
+	}
+	c.operator = testkit.Connect(t, p.Bootstrap)
+	c.operator.Run("tenants create acme listeners=ACME")
+	c.operator.Run("tenants create globex listeners=GLOBEX")
+	return c
+}
+
+func (c *pooled) awaitPools(what string, met func(pools []report.Pool) bool) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), clientRunTime)
+	defer cancel()
+	wait.Within(ctx, c.t, what, func() (bool, error) {
+		result, err := report.Pools.Get(ctx, c.operator.Client, report.Query{})
+		return err == nil && met(result.Rows), errors.Join(err, fmt.Errorf("the pools are %+v", result.Rows))
+	})
+}
+
+// awaitGold waits until so many of the second pool's processes are in service.
+func (c *pooled) awaitGold(live int) {
+	c.t.Helper()
+	c.awaitPools(fmt.Sprint(live, " live processes in gold"), func(pools []report.Pool) bool { return pools[1].LiveNodes+pools[1].LiveGateways == live })
+}
+
+// slow lets processes run for a fifth of the time.
+func (c *pooled) slow(names []string) (end func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var slowing sync.WaitGroup
+	for _, name := range names {
+		pid := c.Process(name).PID
+		slowing.Go(func() {
+			for ctx.Err() == nil {
+				_ = syscall.Kill(pid, syscall.SIGSTOP) // A process that has ended fails the test elsewhere.
+				<-time.After(80 * time.Millisecond)    // These lengths are the input.
+				_ = syscall.Kill(pid, syscall.SIGCONT)
+				<-time.After(20 * time.Millisecond)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		slowing.Wait()
+	}
+}
+
+// strike calls during once a fault of some of gold's processes has taken effect, and then brings them back.
+func (c *pooled) strike(fault string, names []string, during func()) {
+	c.t.Helper()
+	if fault == "slowed" {
+		defer c.slow(names)()
+		during()
+		return
+	}
+	begin, end := c.Kill, c.Start
+	if fault == "paused" {
+		begin, end = c.Pause, c.Resume
+	}
+	for _, name := range names {
+		begin(name)
+	}
+	c.awaitGold(len(goldProcesses) - len(names))
+	during()
+	for _, name := range names {
+		end(name)
+	}
+	c.awaitGold(len(goldProcesses))
+}
+
+// steadyTenant writes, reads and commits, and notes whatever disturbs it.
+type steadyTenant struct {
+	t       testing.TB
+	commits atomic.Int64
+	stop    func()
+
+	mu        sync.Mutex
+	troubles  []string
+	latencies []time.Duration
+}
+
+// watchedConn notes a close by the other side.
+type watchedConn struct {
+	net.Conn
+	tenant *steadyTenant
+}
+
+func (c watchedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		c.tenant.note("a closed connection", err)
+	}
+	return n, err
+}
+
+func (s *steadyTenant) note(what string, err error) {
+	if err != nil && !errors.Is(err, context.Canceled) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.troubles = append(s.troubles, fmt.Sprintf("%s at %s: %v", what, time.Now().Format(time.TimeOnly), err))
+	}
+}
+
+// OnGroupManageError is a hook of the client.
+func (s *steadyTenant) OnGroupManageError(err error) { s.note("the group", err) }
+
+func startSteadyTenant(t testing.TB, bootstrap []string) *steadyTenant {
+	s := &steadyTenant{t: t}
+	testkit.CreateTopic(t.Context(), t, admin(t, bootstrap), "steady", 6, 3)
+	dial := kgo.Dialer(func(ctx context.Context, network, host string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, host)
+		s.note("a dial", err)
+		return watchedConn{conn, s}, err
+	})
+	producer := newClient(t, bootstrap, dial, kgo.DefaultProduceTopic("steady"), kgo.RecordRetries(0), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	consumer := newClient(t, bootstrap, dial, kgo.ConsumeTopics("steady"), kgo.ConsumerGroup("steady"), kgo.DisableAutoCommit(), kgo.WithHooks(s))
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	s.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(s.stop)
+	running.Go(func() {
+		pace := time.NewTicker(20 * time.Millisecond)
+		defer pace.Stop()
+		for ; ctx.Err() == nil; <-pace.C {
+			began := time.Now()
+			s.note("a write", producer.ProduceSync(ctx, kgo.StringRecord("steady")).FirstErr())
+			s.mu.Lock()
+			s.latencies = append(s.latencies, time.Since(began))
+			s.mu.Unlock()
+		}
+	})
+	running.Go(func() {
+		for ctx.Err() == nil {
+			s.note("a read", consumer.PollFetches(ctx).Err())
+			s.note("a commit", consumer.CommitUncommittedOffsets(ctx))
+			s.commits.Add(1)
+		}
+	})
+	s.awaitCommits(10)
+	return s
+}
+
+func (s *steadyTenant) awaitCommits(more int64) {
+	s.t.Helper()
+	want := s.commits.Load() + more
+	wait.Until(s.t, "further commits", func() error {
+		if got := s.commits.Load(); got < want {
+			return fmt.Errorf("got %d of %d", got, want)
+		}
+		return nil
+	})
+}
+
+// take returns and forgets what has been noted.
+func (s *steadyTenant) take() ([]string, []time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	troubles := s.troubles
+	latencies := s.latencies
+	s.troubles = nil
+	s.latencies = nil
+	return troubles, latencies
+}
+
+// startNeighbours puts acme to work in gold, and returns globex, which works in the default pool.
+func (c *pooled) startNeighbours() *steadyTenant {
+	c.operator.Run("tenants alter acme storage.pool=gold gateway.pool=gold")
+	startSteadyTenant(c.t, c.entrance["acme"])
+	globex := startSteadyTenant(c.t, c.entrance["globex"])
+	globex.take() // The group's first requests have waited for the internal topic.
+	return globex
+}
+
+// leaderEpochs adds up those of all partitions in the default pool.
+func (c *pooled) leaderEpochs() (sum int32) {
+	topics, err := c.operator.AdminClient.ListTopicsWithInternal(c.t.Context())
+	testkit.Must(c.t, err)
+	for _, topic := range topics {
+		for _, p := range topic.Partitions {
+			if p.Replicas[0] <= 3 {
+				sum += p.LeaderEpoch
+			}
+		}
+	}
+	return sum
+}
+
+// TestAFailureStaysInItsPool strikes all of a pool's processes together. With more rounds, it then strikes each alone.
+func TestAFailureStaysInItsPool(t *testing.T) {
+	slots.Parallel(t)
+	skipIfSecure(t)
+	c := startPooled(t)
+	globex := c.startNeighbours()
+	epochs := c.leaderEpochs()
+	targets := [][]string{goldProcesses}
+	if number(t, "CHANCERY_E2E_ROUNDS", 1) > 1 {
+		targets = slices.AppendSeq(targets, slices.Chunk(goldProcesses, 1))
+	}
+	for _, names := range targets {
+		for _, fault := range []string{"slowed", "paused", "killed"} {
+			c.strike(fault, names, func() { globex.awaitCommits(30) })
+			globex.awaitCommits(10)
+			if troubles, _ := globex.take(); len(troubles) > 0 {
+				t.Errorf("%v %s: the other pool's tenant got %q, want nothing", names, fault, troubles)
+			}
+			if got := c.leaderEpochs(); got != epochs {
+				t.Fatalf("%v %s: the other pool's leader epochs add up to %d, want still %d", names, fault, got, epochs)
+			}
+		}
+	}
+}
+
+// BenchmarkAnotherPoolFails measures a tenant's writes while all processes of the other pool have a fault, from its start to its end.
+func BenchmarkAnotherPoolFails(b *testing.B) {
+	c := startPooled(b)
+	globex := c.startNeighbours()
+	for b.Loop() {
+		for _, fault := range []string{"healthy", "slowed", "paused", "killed"} {
+			globex.take()
+			work := func() { globex.awaitCommits(400) }
+			if fault == "healthy" {
+				work()
+			} else {
+				c.strike(fault, goldProcesses, work)
+			}
+			_, latencies := globex.take()
+			slices.Sort(latencies)
+			b.ReportMetric(latencies[len(latencies)*99/100].Seconds()*1000, fault+"-p99-ms")
+		}
+	}
+}
+
+// libraryLoad has a member of a group for each client library, which runs throughout, and writes in rounds.
+type libraryLoad struct {
+	t         *testing.T
+	bootstrap []string
+	clients   []client
+	read      []*history
+	rounds    int
+	members   errgroup.Group
+	stop      context.CancelFunc
+}
+
+func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
+	l := &libraryLoad{t: t, bootstrap: bootstrap, clients: []client{franz{}, saramaClient{}, kafkaGo{}}}
+	if confluent, err := newConfluent(); err == nil {
+		l.clients = append(l.clients, confluent) // TestClients reports that it is missing.
+	}
+	var ctx context.Context
+	ctx, l.stop = context.WithCancel(t.Context())
+	adm := admin(t, bootstrap)
+	for _, cl := range l.clients {
+		h := newHistory()
+		l.read = append(l.read, h)
+		createTopics(ctx, t, adm, 2, 3, nil, cl.name())
+		l.members.Go(func() error {
+			err := cl.join(ctx, bootstrap, cl.name(), []string{cl.name()}, h.read)
+			// Sarama reports each closed connection, as after a gateway's stop, and goes on.
+			if _, isReport := errors.AsType[*sarama.ConsumerError](err); isReport {
+				t.Logf("%s has reported: %v", cl.name(), err)
+				return nil
+			}
+			return err
+		})
+	}
+	for _, cl := range l.clients {
+		awaitMembers(ctx, t, adm, cl.name(), 1)
+	}
+	return l
+}
+
+func (l *libraryLoad) round() {
+	const records = 200
+	ctx, cancel := context.WithTimeout(l.t.Context(), clientRunTime)
+	defer cancel()
+	l.rounds++
+	for i, cl := range l.clients {
+		h := l.read[i]
+		s := source{topic: cl.name(), producer: l.rounds}
+		h.add(s)
+		h.sending(s, records)
+		acked := func(seq int, at position) { h.acked(s, seq, at) }
+		testkit.Must(l.t, cl.produce(ctx, produceJob{bootstrap: l.bootstrap, source: s, n: records, codec: "none", acks: -1, acked: acked}))
+		awaitReads(ctx, l.t, h, l.rounds*records)
+	}
+}
+
+func (l *libraryLoad) finish() {
+	l.stop()
+	testkit.Must(l.t, l.members.Wait())
+	for _, h := range l.read {
+		h.mustHold(l.t, rules{})
+	}
+}
+
+var workingRequests = regexp.MustCompile(`(?m)^chancery_gateway_requests_total\{api="(Produce|Fetch|ShareFetch|\w*Heartbeat|OffsetCommit|EndTxn)".*\} (\S+)$`)
+
+// work counts the requests by which a gateway has served running clients.
+func (c *pooled) work(gateway string) (requests float64) {
+	metrics := testkit.Metrics(c.t, c.Process(gateway).Addresses["admin"])
+	for _, match := range workingRequests.FindAllStringSubmatch(metrics, -1) {
+		n, err := strconv.ParseFloat(match[2], 64)
+		testkit.Must(c.t, err)
+		requests += n
+	}
+	return requests
+}
+
+func TestATenantMovesToAPoolAndBack(t *testing.T) {
+	slots.Parallel(t)
+	skipIfSecure(t)
+	c := startPooled(t)
+	asTenant := *c.Playground
+	asTenant.Bootstrap = c.entrance["acme"]
+	transactions := startTransactions(t, &asTenant, nil)
+	queue := startQueueLoad(t, clusterShape{asTenant.Bootstrap, 3}, "jobs")
+	queue.startWorker()
+	queue.startWorker()
+	libraries := startLibraryLoad(t, asTenant.Bootstrap)
+	progress := func(after string) {
+		libraries.round()
+		transactions.awaitProgress(after)
+		queue.awaitProgress(after)
+	}
+	progress("the start")
+	preview := c.operator.Run("tenants alter acme storage.pool=gold --dry-run 2>&1")
+	if !regexp.MustCompile(`To move to pool gold: \d+ replicas, with [1-9].* to copy`).MatchString(preview) {
+		t.Errorf("got %q, want the replicas and their bytes", preview)
+	}
+
+	for range number(t, "CHANCERY_E2E_ROUNDS", 1) {
+		for _, move := range []struct{ pool, left string }{{"gold", "gateway-1"}, {"default", "gateway-2"}} {
+			c.operator.Runf("tenants alter acme storage.pool=%s gateway.pool=%[1]s", move.pool)
+			progress("the assignment to " + move.pool)
+			c.awaitPools("all replicas in "+move.pool, func(pools []report.Pool) bool { return pools[0].Misplaced+pools[1].Misplaced == 0 })
+			ctx, cancel := context.WithTimeout(t.Context(), clientRunTime)
+			wait.Within(ctx, t, "the clients to leave "+move.left, func() (bool, error) {
+				before := c.work(move.left)
+				progress("the move to " + move.pool)
+				return before > 0 && c.work(move.left) == before, fmt.Errorf("it had served %.0f requests, and serves more", before)
+			})
+			cancel()
+		}
+	}
+	if list := c.operator.Run("pools list"); !strings.Contains(list, "gold     3/3    1/1") {
+		t.Errorf("got %s, want gold with three nodes and a gateway", list)
+	}
+	libraries.finish()
+	transactions.finish()
+	for violation, records := range queue.finish() {
+		t.Errorf("%s: %d records, want none; for example %v", violation, len(records), records[:min(3, len(records))])
+	}
+}
+
+func TestCommandsKnowPools(t *testing.T) {
+	slots.Parallel(t)
+	skipIfSecure(t)
+	c := startPooled(t)
+	shell := c.operator.Shell()
+	wants := func(command, pattern string) {
+		t.Helper()
+		if got := shell.Run(command + " 2>&1"); !regexp.MustCompile(pattern).MatchString(got) {
+			t.Errorf("%s: got %s, want %s", command, got, pattern)
+		}
+	}
+	apply := func(file, flags string) string {
+		return fmt.Sprintf("printf '%s' > pools.yaml; chancery apply -f pools.yaml --execute %s", file, flags)
+	}
+	shell.MustRun(apply(`cluster:\n  internal.topics.pool: gold\ntenants:\n  acme:\n    listeners: ACME\n    storage.pool: gold\n    gateway.pool: gold\n`, ""))
+	wants(apply(`tenants:\n  acme:\n    storage.pool: glod\n`, ""), "no storage node has node.pool=glod")
+	shell.MustRun(apply(`cluster:\n  num.partitions: 2\ntenants:\n  acme:\n    listeners: ACME\n  globex:\n    listeners: GLOBEX\n    storage.pool: default\n`, "--prune"))
+	wants("chancery export", `(?s)internal.topics.pool: gold.*acme:\n    gateway.pool: gold\n    listeners: ACME\n    storage.pool: gold\n  globex:\n    listeners: GLOBEX\n`)
+	wants("chancery pools list", `(?m)^gold +3/3 +1/1 .* 1 +127`)
+	wants("chancery nodes list", `(?s)NODE +POOL.*\n3 +default.*\n4 +gold`)
+	wants("chancery gateways list", `(?s)NAME +POOL.* default .* gold `)
+	wants("chancery tenants list", `(?m)^acme .* gold +gold$`)
+	testkit.CreateTopic(t.Context(), t, admin(t, c.entrance["acme"]), "orders", 3, 1)
+	wants("chancery tenants share @acme/orders --with globex", "The topic stays in pool gold")
+	wants("chancery nodes resize 4 --pool gold", "in pool gold, no node is left")
+
+	// The commands plan by themselves without the balancer.
+	c.operator.Run("balancer mode off")
+	wants("chancery nodes drain 4", `@acme/orders.* 4 +[56] `)
+
+	c.Stop("gateway-2")
+	wants("chancery diagnose", `(?s)Tenants have no gateway.*pool gold: acme`)
+}
