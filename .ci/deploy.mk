@@ -17,7 +17,7 @@ test-chart: $(TOOLS)/helm ## CI's part of test-deploy: what the chart renders an
 
 test-kubelet: ARCHS = amd64
 test-kubelet: $(TOOLS)/guest/root.ext4 $(TOOLS)/coredns dist ## the chart and the image under a real kubelet, in qemu; needs Debian 12 on amd64, root and micromamba
-	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags $(PURE_GO),deploy -timeout 60m -v -run '^TestRealKubelet$$' \
+	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags $(PURE_GO),deploy -timeout 60m -v -run '^TestRealKubelet' \
 		./services/e2e/deploy -args -guest $(<D)
 
 guest-packages:
