@@ -115,7 +115,7 @@ func TestRevocationsReachTheStandby(t *testing.T) {
 	west.awaitLogin("@acme/leaky", "third", true)
 	east.Run("users delete @acme/gone")
 	west.awaitLogin("@acme/gone", "first", false)
-	east.Run("acls delete --principal @acme/leaky --consumer --topic orders --group g")
+	east.Run("acls delete --principal @acme/leaky --execute")
 	west.awaitOutput("acls list --tenant acme", "leaky", false)
 
 	// The records follow during a suspension, and also once the link no longer selects the tenant.
