@@ -23,9 +23,10 @@ func (r *Request) Topics(img metadata.Reader) metadata.Reader {
 	return metadata.ReadBy(img, r.Conn.Tenant)
 }
 
-// AsReader returns the context for a fetch, whose traffic for a shared topic must not be billed to the owner.
+// AsReader returns the context for a fetch, whose traffic must not be billed to a topic's owner if the client is another tenant, or none.
 func (g *Gateway) AsReader(ctx context.Context, r *Request) context.Context {
-	if r.Conn.Tenant == "" || g.Image().SharedWith(r.Conn.Tenant) == nil {
+	image := g.Image()
+	if len(image.Tenants().All()) == 0 || r.Conn.Tenant != "" && image.SharedWith(r.Conn.Tenant) == nil {
 		return ctx
 	}
 	return crosszone.WithReader(ctx, r.Conn.Tenant)

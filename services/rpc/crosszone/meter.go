@@ -90,7 +90,7 @@ func (m *Meter) Add(purpose report.ZonePurpose, peerZone string, topicID uuid.UU
 
 type readerKey struct{}
 
-// WithReader returns the context for the reads of a tenant's consumers.
+// WithReader returns the context for the reads of a tenant's consumers, or with the empty prefix for the operator's.
 func WithReader(ctx context.Context, reader tenant.Prefix) context.Context {
 	return context.WithValue(ctx, readerKey{}, reader)
 }
@@ -123,7 +123,9 @@ func (m *Meter) AddRead(ctx context.Context, purpose report.ZonePurpose, peerZon
 	f.recent[f.newest%windowSlots] += int64(bytes)
 	f.total += int64(bytes)
 	m.mu.Unlock()
-	m.config.Usage.Of(tenant.PrefixOf(f.topic)).AddCrossZone(purpose, int64(bytes))
+	if owner := tenant.PrefixOf(f.topic); owner != "" && !m.isOperators(ctx, purpose, topicID) {
+		m.config.Usage.Of(owner).AddCrossZone(purpose, int64(bytes))
+	}
 }
 
 // advance empties the intervals that have left the window.
