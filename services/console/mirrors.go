@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func mirrors(r *request) (*page, error) {
@@ -51,7 +52,11 @@ func mirrorPartitions(r *request) (*page, error) {
 	type row = *report.Copy
 	rows := lists.Map(m.Copies, func(c report.Copy) row { return &c })
 	table := paginate(r, rows, orders[row]{"lag": by(row.CurrentLag)})
-	return &page{Template: "mirror", Title: r.shown(m.Name), Data: fields{"Mirror": m, "Missing": missing, "Table": table, "May": r.topicRights(m.Name)}}, nil
+	data := fields{"Mirror": m, "Missing": missing, "Table": table, "May": r.topicRights(m.Name)}
+	if m.WithTenant {
+		data["Owner"] = r.admin.TenantOf(r.Context(), tenant.PrefixOf(m.Name))
+	}
+	return &page{Template: "mirror", Title: r.shown(m.Name), Data: data}, nil
 }
 
 // changeMirror serves the changes that can be taken back. Those that end a mirror belong to the commands, with their previews.

@@ -38,6 +38,14 @@ func (t tenantRow) State() string {
 	}
 }
 
+// States adds that of a tenant which has to do with a link, for filters and orders.
+func (t tenantRow) States() string {
+	if t.Mirror == nil {
+		return t.State()
+	}
+	return t.State() + " " + t.Mirror.Status()
+}
+
 func usedShare(u report.Usage) float64 { return share(u.Used, u.Limit) }
 
 func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Throttle, now time.Time) []tenantRow {
@@ -82,12 +90,12 @@ func tenants(r *request) (*page, error) {
 	}
 	type row = tenantRow
 	all := tenantRows(listed.Value.Rows, usage.Value.Rows, throttles.Value.Rows, r.now)
-	rows := matching(r, all, func(t row) string { return t.Name + " " + t.State() })
+	rows := matching(r, all, func(t row) string { return t.Name + " " + t.States() })
 	return &page{Template: "tenants", Title: "Tenants", Data: fields{
 		"Count": len(all), "Missing": usage.Value.Missing, "Throttles": throttles, "MayChange": r.mayChangeTenants(),
 		"Table": paginate(r, rows, orders[row]{
 			"name":      by(func(t row) string { return t.Name }),
-			"state":     by(row.State),
+			"state":     by(row.States),
 			"in":        by(func(t row) int64 { return t.In }),
 			"out":       by(func(t row) int64 { return t.Out }),
 			"local":     by(func(t row) int64 { return t.Local }),

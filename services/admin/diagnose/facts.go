@@ -72,6 +72,8 @@ type facts struct {
 	transactions  []transaction
 	mirrors       []kafkaadmin.Mirror
 	mirrorLinks   []report.MirrorLink
+	// mirroredTenants are known only to the operator.
+	mirroredTenants []report.MirroredTenant
 	// ownTenant has the client's tenant, if it has one.
 	ownTenant []report.Tenant
 	// schemaCollisions are known only to the operator.

@@ -35,6 +35,7 @@ func judge(f *facts) []Finding {
 		checkTransactions, checkGroups, checkTiering, checkRecovery, checkThrottles, checkHotPartitions, checkVoters, checkDialed, checkUnanswered,
 		checkFullStore, checkDemoted, checkSchemaCollisions,
 		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
+		checkMirroredTenants, checkOwnTenantElsewhere,
 		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
 		checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkCertificates, checkProduction,
 	} {

@@ -110,7 +110,7 @@ func (g *gatherer) timedOut(what string) {
 
 // newReports are those that some releases do not have.
 var newReports = []string{
-	string(report.SchemaCollisions), string(report.Pools),
+	string(report.SchemaCollisions), string(report.Pools), string(report.MirroredTenants),
 	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
 	string(report.LiteralNames), string(report.Processes), string(report.TierWaits), string(report.UnsupportedClients),
 }

@@ -19,6 +19,7 @@ const (
 	mirrorRunbook = "mirror-stopped"
 	// slowEndingSeconds is far longer than a promotion takes, and shorter than producers wait by default.
 	slowEndingSeconds = 30
+	afterSlowEnding   = "Provide what it waits for. 'chancery mirrors resume' takes a promotion back, and 'chancery mirrors failover' forces it."
 )
 
 // gatherMirrors asks for the links only where the services are known, which needs the same rights.
@@ -35,6 +36,7 @@ func (g *gatherer) gatherMirrors(ctx context.Context) {
 	})
 	if supported && len(g.services) > 0 {
 		g.mirrorLinks = rows(ctx, g, report.Links, report.Query{})
+		g.mirroredTenants = rows(ctx, g, report.MirroredTenants, report.Query{})
 	}
 }
 
@@ -74,6 +76,10 @@ func checkMirrorLinks(f *facts, c *findings) {
 			c.add(finding, "link", "%s: the source %s", plain(l.Name), contact)
 		default:
 			checkStaleGroups(f, c, l)
+			if !f.narrowed() {
+				checkLeftOutTenants(f, c, l)
+				checkLinkUsers(f, c, l)
+			}
 			finding.Severity = Info
 			finding.Check = "mirror-left-out"
 			finding.Summary = "left out by a link"
@@ -116,21 +122,18 @@ func checkMirrors(f *facts, c *findings) {
 				Cause: "A producer has not moved, and what it has written since the promotion is not here.",
 				Next:  "Move or stop it, and then copy its records with 'chancery topics copy'.",
 			}, "%s since the promotion", phrase.Count(m.SourceGrewBy, "offset"))
+		case f.isToldWithTenant(&m):
 		case m.State == mirror.Fenced:
 			topic(Finding{
 				Severity: f.ifAsked(), Check: "topic-fenced", Summary: "fenced", Cause: "Another cluster has taken over, so producers wait here.",
 				Next: "Move the clients there. Then delete the topic, or make it a mirror with 'chancery mirrors reverse'.",
 			}, "for %s", durationText(seconds))
 		case m.State == mirror.Promoting && m.Hold:
-			topic(Finding{
-				Severity: Warning, Check: "promotion-waits", Summary: "held in a promotion", Cause: "Producers and groups that have moved here wait.",
-				Next: "Finish it by promoting without --hold, or take it back with 'chancery mirrors resume'.",
-			}, "for %s", durationText(seconds))
+			topic(heldPromotion("topic"), "for %s", durationText(seconds))
 		case m.HoldsClients() && seconds >= slowEndingSeconds:
 			topic(Finding{
 				Severity: Critical, Check: "promotion-waits", Summary: "not open for writes yet", Commands: command("mirrors list", m.Name),
-				Cause: "Producers and groups wait until the mirror has ended.",
-				Next:  "Provide what it waits for. 'chancery mirrors resume' takes a promotion back, and 'chancery mirrors failover' forces it.",
+				Cause: "Producers and groups wait until the mirror has ended.", Next: afterSlowEnding,
 			}, "for %s it waits for %s", durationText(seconds), plain(cmp.Or(m.WaitsFor, "a mirroring instance")))
 		case m.Stopped > 0:
 			checkStops(&m, c)
@@ -144,6 +147,14 @@ func checkMirrors(f *facts, c *findings) {
 			topic(finding, "%s", proof)
 		}
 		checkGaps(f, &m, c)
+	}
+}
+
+// heldPromotion has another cause for each noun, so that topics and tenants are counted apart.
+func heldPromotion(noun string) Finding {
+	return Finding{
+		Severity: Warning, Check: "promotion-waits", Summary: "held in a promotion", Cause: "Producers and groups that have moved here wait for the " + noun + ".",
+		Next: "Finish it by promoting without --hold, or take it back with 'chancery mirrors resume'.",
 	}
 }
 
@@ -179,7 +190,11 @@ func checkStops(m *kafkaadmin.Mirror, c *findings) {
 			Cause: fmt.Sprintf("The mirror cannot be replicated from its source (%s). Its records are kept.", plain(string(p.Stop.Reason))),
 			Next:  "Look at what a resync would drop, and then add --execute.", Commands: command("mirrors resync", m.Name),
 		}
-		if p.Stop.Reason == mirror.Deleted {
+		if p.Stop.Reason == mirror.Deleted && m.WithTenant {
+			finding.Cause = "The tenant has deleted the topic at the source. Its records are kept."
+			finding.Next = "Delete the topic here too, unless this last copy is needed."
+			finding.Commands = command("topics delete --dry-run", m.Name)
+		} else if p.Stop.Reason == mirror.Deleted {
 			finding.Next = "Fail over to keep the topic, which may be the last copy, or delete it."
 			finding.Commands = command("mirrors failover", m.Name)
 		}

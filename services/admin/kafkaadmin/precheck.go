@@ -137,10 +137,12 @@ func (a *Admin) PrecheckReset(ctx context.Context, plan ResetPlan) (f Precheck) 
 type obstacles struct {
 	configs map[string][]Config
 	shared  []string
-	// links has, by topic, the link whose mirror refuses the change.
-	links map[string]string
+	// mirrors has, by topic, those that refuse the change.
+	mirrors map[string]Mirror
 	// readOnly is set if the user's own tenant is.
 	readOnly bool
+	// elsewhere is set if another cluster serves the user's own tenant.
+	elsewhere error
 	// mayDeleteAll is set if the user may have Delete on the cluster, which no response tells.
 	mayDeleteAll bool
 }
@@ -152,14 +154,17 @@ func (a *Admin) findObstacles(ctx context.Context, change TopicChange, topics []
 	o.configs, _ = a.ConfigsOf(ctx, TopicResource, topics, string(configdef.DeletionProtectionEnable), mirror.CleanupPolicy)
 	o.shared, _ = a.SharedTopics(ctx)
 	o.readOnly = a.isReadOnly(ctx)
+	if change != Writing && a.TenantOf(ctx, "") != "" {
+		o.elsewhere = a.PrecheckServed(ctx, false, "").Refusal
+	}
 	if change == Deleting {
 		_, o.mayDeleteAll = a.MayDescribeCluster(ctx)
 	}
-	o.links = a.refusingLinks(ctx, change, topics)
+	o.mirrors = a.refusingMirrors(ctx, change, topics)
 	return o
 }
 
-func (a *Admin) refusingLinks(ctx context.Context, change TopicChange, topics []string) map[string]string {
+func (a *Admin) refusingMirrors(ctx context.Context, change TopicChange, topics []string) map[string]Mirror {
 	mirrors, _, _ := a.Mirrors(ctx, "", topics...)
 	var links []report.MirrorLink
 	if change == Deleting && len(mirrors) > 0 {
@@ -175,7 +180,7 @@ func (a *Admin) refusingLinks(ctx context.Context, change TopicChange, topics []
 			return m.IsReadOnly() && slices.ContainsFunc(links, func(l report.MirrorLink) bool { return wouldMirrorAgain(ctx, &l.Link, &m) })
 		}
 	})
-	return lists.Index(refusing, func(m Mirror) (string, string) { return m.Name, m.Link })
+	return lists.Index(refusing, func(m Mirror) (string, Mirror) { return m.Name, m })
 }
 
 // wouldMirrorAgain reports whether a link would bring a mirror back after its deletion.
@@ -183,6 +188,9 @@ func wouldMirrorAgain(ctx context.Context, link *mirror.Link, m *Mirror) bool {
 	goneAtSource := slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil && c.Stop.Reason == mirror.Deleted })
 	if link.Name != m.Link || goneAtSource {
 		return false
+	}
+	if m.WithTenant {
+		return true
 	}
 	matcher, err := link.Topics.Compile()
 	if err != nil {
@@ -195,6 +203,7 @@ func wouldMirrorAgain(ctx context.Context, link *mirror.Link, m *Mirror) bool {
 // against returns the reason to refuse a change to a topic, or nil. operations are the user's rights, and negative if unknown.
 func (o obstacles) against(change TopicChange, topic string, operations int32) error {
 	configs := Values(o.configs[topic])
+	refusing := o.mirrors[topic]
 	policy := cmp.Or(configs[mirror.CleanupPolicy], "delete")
 	switch {
 	case slices.Contains(o.shared, topic):
@@ -207,10 +216,14 @@ func (o obstacles) against(change TopicChange, topic string, operations int32) e
 		return &Error{kerr.PolicyViolation, fmt.Sprintf("its tenant is %v, and can only consume and commit", tenant.ErrSuspended)}
 	case change != Writing && configdef.DeletionProtectionEnable.In(configs):
 		return &Error{kerr.PolicyViolation, "it is protected by " + string(configdef.DeletionProtectionEnable)}
-	case change == Deleting && o.links[topic] != "":
-		return &Error{kerr.PolicyViolation, fmt.Sprintf("link %s would mirror it again, so exclude it from the link first", o.links[topic])}
-	case o.links[topic] != "":
-		return &Error{kerr.PolicyViolation, fmt.Sprintf("it is a read-only mirror of link %s until it is promoted", o.links[topic])}
+	case o.elsewhere != nil:
+		return o.elsewhere
+	case change == Deleting && refusing.WithTenant:
+		return &Error{kerr.PolicyViolation, fmt.Sprintf("link %s would mirror it again with its tenant, so delete it at the source first", refusing.Link)}
+	case change == Deleting && refusing.Link != "":
+		return &Error{kerr.PolicyViolation, fmt.Sprintf("link %s would mirror it again, so exclude it from the link first", refusing.Link)}
+	case refusing.Link != "":
+		return &Error{kerr.PolicyViolation, fmt.Sprintf("it is a read-only mirror of link %s until it is promoted", refusing.Link)}
 	case change == Trimming && !slices.Contains(configdef.SplitList(policy), "delete"):
 		return &Error{kerr.PolicyViolation, "it cannot be trimmed, because its cleanup.policy lacks delete"}
 	}

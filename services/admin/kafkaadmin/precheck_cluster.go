@@ -76,6 +76,8 @@ func (a *Admin) PrecheckRole(ctx context.Context, needed RequiredRole) Precheck 
 		return Unchecked("whether the tenant is read-only")
 	case a.isReadOnly(ctx):
 		return Precheck{Refusal: &Error{kerr.PolicyViolation, fmt.Sprintf("this user's tenant is %v, and can only consume and commit", tenant.ErrSuspended)}}
+	case inTenant: // An administrator's change may be a revocation, which its command knows.
+		return a.PrecheckServed(ctx, needed == AccessAdmin, "")
 	}
 	return Precheck{}
 }

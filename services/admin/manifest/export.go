@@ -29,6 +29,9 @@ func (t Target) Export(ctx context.Context, kinds []Kind, patterns []string) ([]
 			return nil, err
 		}
 	}
+	if err := t.dropCopiedTenants(ctx, live); err != nil {
+		return nil, err
+	}
 	return format(live), nil
 }
 
@@ -123,7 +126,7 @@ func (r *resource) format(w *bytes.Buffer) {
 		fmt.Fprintf(w, "  %s: %s\n", scalar(r.name), r.settings[ruleKey].text)
 		return
 	case Topic, Link:
-		fmt.Fprintf(w, "  %s:\n%s", scalar(r.name), strings.Join(own, ""))
+		fmt.Fprintf(w, "  %s:\n%s%s", scalar(r.name), r.commentLine(indent), strings.Join(own, ""))
 		indent += "  "
 		if len(keys) > 0 {
 			w.WriteString("    configs:\n")
@@ -139,10 +142,7 @@ func (r *resource) format(w *bytes.Buffer) {
 		}
 		return
 	default:
-		fmt.Fprintf(w, "  %s:\n", scalar(r.name))
-	}
-	if r.comment != "" {
-		fmt.Fprintf(w, "%s# %s\n", indent, r.comment)
+		fmt.Fprintf(w, "  %s:\n%s", scalar(r.name), r.commentLine(indent))
 	}
 	for _, key := range keys {
 		text := "{}  # a secret; to set it, write {env: NAME} or {file: PATH}"
@@ -151,6 +151,13 @@ func (r *resource) format(w *bytes.Buffer) {
 		}
 		fmt.Fprintf(w, "%s%s: %s\n", indent, scalar(key), text)
 	}
+}
+
+func (r *resource) commentLine(indent string) string {
+	if r.comment == "" {
+		return ""
+	}
+	return indent + "# " + r.comment + "\n"
 }
 
 // formatACLs writes one entry for the rules that differ only in their operation.

@@ -23,7 +23,10 @@ func (p *parser) link(r *resource, e entry) {
 	mistakes := len(p.errs)
 	o := p.object(e.value, r.String(), append(sortedKeys(linkDefaults), configsKey, tenant.AcceptCollisionsKey)...)
 	r.acceptsCollisions = o.choice(tenant.AcceptCollisionsKey, "true", "false") == "true"
-	o.need("source", "topics")
+	o.need("source")
+	if !o.has("tenants") {
+		o.need("topics")
+	}
 	p.configs(r, o.at(configsKey))
 	r.link = new(kafkaadmin.NewLink(r.name))
 	for _, key := range sortedKeys(linkDefaults) {
@@ -52,7 +55,8 @@ func (all resources) addLink(l mirror.Link) {
 	r := all.add(Link, l.Name)
 	r.link = &l
 	for key, texts := range kafkaadmin.LinkSettings(l) {
-		r.settings[key] = value{text: list(texts), implied: key != "topics" && slices.Equal(texts, linkDefaults[key])}
+		isNeeded := key == "topics" && !l.CopiesTenants()
+		r.settings[key] = value{text: list(texts), implied: !isNeeded && slices.Equal(texts, linkDefaults[key])}
 	}
 	for key, text := range l.Configs {
 		text, _ = canonical(Link, key, text) // What the cluster has is valid there.
@@ -132,10 +136,21 @@ func (r run) link(ctx context.Context, c *Change) error {
 			r.warn(c.resource.at.errorf("%s: %w", c.resource, objection.Warning))
 		}
 	}
-	if !dials {
+	selectsTenants := slices.ContainsFunc(c.Settings, func(s Setting) bool { return strings.HasSuffix(s.Key, "tenants") })
+	if !dials && !selectsTenants {
 		return nil
 	}
+	return r.checkLink(ctx, link)
+}
+
+// checkLink asks the source. What the files create comes before the link, and would take the place of what it copies.
+func (r run) checkLink(ctx context.Context, link mirror.Link) error {
 	round, err := r.Admin.CheckLink(ctx, link)
+	for _, t := range round.Tenants {
+		if r.created[id{Tenant, t.Name}] {
+			return fmt.Errorf("it cannot copy tenant %q, which the files would create first: remove the tenant, or exclude it", t.Name)
+		}
+	}
 	for _, t := range round.Topics {
 		if link.Tenant == "" && r.created[id{Topic, t.Topic}] {
 			return fmt.Errorf("it cannot mirror topic %q, which the files would create first: remove the topic, or exclude it", t.Topic)

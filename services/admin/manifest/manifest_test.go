@@ -61,6 +61,8 @@ func TestMistakesNameTheirLineNoRace(t *testing.T) {
 		"policies: {replicas: {min: 0}}":                              `a.yaml:1: policy "replicas": invalid rule`,
 		"policies: {/replicas: {min: 1}}":                             "tenant's name before the / is empty",
 		"policies: {flush.ms: {forbid: yes}}":                         "expected one of true, false",
+		"links: {l: {source: 'a:1'}}":                                 "topics is missing",
+		"links: {l: {source: 'a:1', tenants: a, tenant: b}}":          "has both tenant",
 		"links: {l: {topics: a}}":                                     "source is missing",
 		"links: {l: {source: 'u:LEAK@a:1', topics: a}}":               "not HOST:PORT",
 		"links: {l: {source: 'a:1', topics: a, credentials: x=LEAK}}": "credentials names a file",

@@ -140,7 +140,11 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the cluster's mirrors: %w", err)
 	}
-	spared = append(spared, m.leaveOthersACLs(live)...)
+	copied, err := t.leaveCopiedTenants(ctx, m, live)
+	if err != nil {
+		return nil, nil, err
+	}
+	spared = slices.Concat(spared, copied, m.leaveOthersACLs(live))
 	t.precheckReplicas(ctx, m.declared, live)
 	refused := t.matchSchemas(ctx, m.declared, live)
 	changes, err = diff(m.declared, live, o)

@@ -27,6 +27,7 @@ func (t Target) Precheck(ctx context.Context, changes []Change) kafkaadmin.Prech
 		return f
 	}
 	f.Add(t.precheckTenants(ctx, planned))
+	f.Add(t.precheckServed(ctx, planned))
 	f.Add(t.precheckGrowth(ctx, planned))
 	f.Add(t.Admin.PrecheckNewLinks(ctx, newLinks(planned)))
 	f.Add(t.precheckDeletions(ctx, planned))

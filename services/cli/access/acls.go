@@ -221,7 +221,7 @@ func aclsAdd(f *pflag.FlagSet) session.Command {
 	}
 }
 
-// precheckACLs fails if ACLs are off, or if a tenant has no room for those of the rules that are new.
+// precheckACLs fails if ACLs are off, or if a tenant is served elsewhere or has no room for those of the rules that are new.
 func precheckACLs(ctx context.Context, s *session.Session, rules []kafkaadmin.ACL) error {
 	principals := lists.Distinct(output.Map(rules, func(r kafkaadmin.ACL) string { return r.Principal }))
 	counted, err := s.Admin.ACLs(ctx, output.Map(principals, func(p string) kafkaadmin.ACL { return kafkaadmin.ACL{Principal: p} })...)
@@ -235,7 +235,9 @@ func precheckACLs(ctx context.Context, s *session.Session, rules []kafkaadmin.AC
 			growth.Add(s.Admin.TenantOf(ctx, tenant.PrefixOfPrincipal(r.Principal)), tenant.ACLs, 1)
 		}
 	}
-	return s.HandlePrecheck(s.Admin.PrecheckGrowth(ctx, growth, nil))
+	precheck := s.Admin.PrecheckServedACLs(ctx, true, rules)
+	precheck.Add(s.Admin.PrecheckGrowth(ctx, growth, nil))
+	return s.HandlePrecheck(precheck)
 }
 
 func aclsDelete(f *pflag.FlagSet) session.Command {
@@ -258,6 +260,9 @@ func aclsDelete(f *pflag.FlagSet) session.Command {
 			acls, err := s.Admin.ACLs(ctx, filters...)
 			if err == nil && !*force {
 				err = s.HandleObjectionsInPreview(kafkaadmin.Objection{Refusal: s.Admin.CheckOpening(ctx, acls, nil)})
+			}
+			if err == nil && s.DryRun {
+				err = s.HandlePrecheck(s.Admin.PrecheckServedACLs(ctx, false, acls))
 			}
 			if err == nil && s.Execute {
 				err = s.Admin.DeleteACLs(ctx, acls)

@@ -107,6 +107,9 @@ func revokePassword(ctx context.Context, s *session.Session, written, password s
 		return fmt.Errorf("nothing was revoked: %w", err)
 	}
 	user := credentials[0].User
+	if err := precheckServed(ctx, s, user, true); err != nil {
+		return err
+	}
 	if !s.DryRun {
 		if err := s.Admin.RevokePassword(ctx, user, password, iterations); err != nil {
 			return err
@@ -117,8 +120,19 @@ func revokePassword(ctx context.Context, s *session.Session, written, password s
 	return s.Done("USER", "set", nil, user)
 }
 
-// precheckUser fails if a user is new, and its tenant has no room for it.
+// precheckServed fails in a dry run if another cluster serves a user's tenant.
+func precheckServed(ctx context.Context, s *session.Session, user string, revokes bool) error {
+	if !s.DryRun {
+		return nil
+	}
+	return s.HandlePrecheck(s.Admin.PrecheckServed(ctx, revokes, tenant.PrefixOf(user)))
+}
+
+// precheckUser also fails if a user is new, and its tenant has no room for it.
 func precheckUser(ctx context.Context, s *session.Session, user string) error {
+	if err := precheckServed(ctx, s, user, false); err != nil {
+		return err
+	}
 	if _, err := s.Admin.Credentials(ctx, user); !errors.Is(err, kerr.ResourceNotFound) {
 		return err
 	}
@@ -171,6 +185,9 @@ func usersDelete(f *pflag.FlagSet) session.Command {
 func deletePasswords(ctx context.Context, s *session.Session, written, only string) (deleted string, _ error) {
 	credentials, err := s.Admin.UserToRevoke(ctx, written)
 	if err != nil {
+		return "", err
+	}
+	if err := precheckServed(ctx, s, credentials[0].User, true); err != nil {
 		return "", err
 	}
 	s.Warn(s.Admin.FilePassword(ctx, credentials[0].User))

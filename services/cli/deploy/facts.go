@@ -123,6 +123,9 @@ func (c *cluster) usesOfClaims(ctx context.Context, version string) (uses []stri
 		return nil, nil
 	}
 	tenants, err := report.Tenants.Get(ctx, c.client, report.Query{})
+	if err == nil && clustersettings.TenantLinks.IsMissingIn(version) {
+		uses, err = c.tenantLinkUses(ctx, tenants.Rows)
+	}
 	for _, t := range tenants.Rows {
 		if lost := slices.Concat(t.FormerPrincipals, t.FormerListeners); len(lost) > 0 {
 			uses = append(uses, fmt.Sprintf("the tenant %s keeps out %s: revoke their credentials, and run 'chancery tenants release'", t.Name, strings.Join(lost, ", ")))

@@ -68,6 +68,14 @@ func (t *Tenant) HasEnded() bool { return t.Is(Promoted, FailedOver) }
 // IsElsewhere reports whether another cluster serves the tenant, or is about to.
 func (t *Tenant) IsElsewhere() bool { return t.IsCopied() || t.Is(Fenced) }
 
+// Status is the tenant's state, or what is wrong with it.
+func (t *Tenant) Status() string {
+	if t.SourceDeleted && t.IsCopied() {
+		return "deleted-at-source"
+	}
+	return string(t.State)
+}
+
 // AsTopic returns the state that the tenant's groups see in a topic that is shared with it, whatever its owner's is.
 func (t *Tenant) AsTopic() *Topic { return &Topic{State: t.State, SinceMs: t.SinceMs, Link: t.Link} }
 

@@ -1,6 +1,10 @@
 package report
 
-import "time"
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/extensions/mirror"
+)
 
 // The routes of a gateway's admin port that serve reports. They are older than the reports, and keep their JSON field names.
 const (
@@ -20,8 +24,9 @@ type AdminTenant struct {
 	Name               string
 	Topics, Partitions int
 	Configs            map[string]string
-	FormerPrincipals   []string `json:",omitempty"`
-	FormerListeners    []string `json:",omitempty"`
+	FormerPrincipals   []string       `json:",omitempty"`
+	FormerListeners    []string       `json:",omitempty"`
+	Mirror             *mirror.Tenant `json:",omitempty"`
 }
 
 // AdminThrottle is a Throttle with the admin port's field names.

@@ -34,14 +34,6 @@ type MirroredTenant struct {
 	WaitsFor string `json:"waits_for,omitempty"`
 }
 
-// Status is the tenant's state, or what is wrong with it.
-func (t *MirroredTenant) Status() string {
-	if t.SourceDeleted && t.IsCopied() {
-		return "deleted-at-source"
-	}
-	return string(t.State)
-}
-
 // SelectedTenant is a tenant of a link's source that the link selects or copies.
 type SelectedTenant struct {
 	Name   string        `json:"tenant"`

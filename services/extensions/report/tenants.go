@@ -3,6 +3,7 @@ package report
 import (
 	"time"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -45,6 +46,8 @@ type Tenant struct {
 	// FormerPrincipals and FormerListeners are those that the tenant has lost, and that are not released. Only the operator is told.
 	FormerPrincipals []string `json:"former_principals,omitempty"`
 	FormerListeners  []string `json:"former_listeners,omitempty"`
+	// Mirror is set if a link copies or has copied the tenant, or if it is fenced. A tenant's client is told only the state and the link.
+	Mirror *mirror.Tenant `json:"mirror,omitempty"`
 }
 
 // Usage is how much of one limit a tenant uses.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -25,6 +26,17 @@ func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err 
 	return all, nil
 }
 
+func mirrorState(image metadata.Reader, p tenant.Prefix, q report.Query) *mirror.Tenant {
+	switch state := image.Mirrors().Tenant(p); {
+	case state == nil || state.State == "":
+		return nil
+	case q.Tenant != "":
+		return &mirror.Tenant{State: state.State, SinceMs: state.SinceMs, Link: state.Link}
+	default:
+		return state
+	}
+}
+
 // Tenants returns the rows of report.Tenants.
 func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 	tenants, err := selected(image, q)
@@ -38,6 +50,7 @@ func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 		rows[i] = report.Tenant{
 			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: image.Config(metadata.ResourceTenant, t.Name),
 		}
+		rows[i].Mirror = mirrorState(image, t.Prefix, q)
 		if q.Tenant != "" {
 			rows[i].Configs = t.PublicConfigs()
 			continue
