@@ -31,6 +31,14 @@ func mirroring() []signal {
 				action:   "`chancery links describe` names the groups and what they wait for. After a failover they would repeat that much.",
 				runbooks: runbooks,
 			}}},
+		{title: "Tenants that do not follow", unit: "short", legend: "link",
+			query: `max by (CLUSTER, link) (chancery_mirroring_skipped{kind="tenant"})`,
+			alerts: []alert{{
+				name: "MirrorTenantLeftOut", severity: warning, pending: "5m", when: "> 0",
+				summary:  "Link {link} does not copy a tenant that it selects, or its source has deleted one.",
+				action:   "`chancery diagnose` names the tenants and the reasons. Their changes and revocations do not arrive here.",
+				runbooks: runbooks,
+			}}},
 		{title: "Sources that answer", unit: "short", legend: "link",
 			query: "max by (CLUSTER, link) (chancery_mirroring_source_reachable)",
 			alerts: []alert{{

@@ -533,6 +533,15 @@ groups:
           summary: "Group offsets of link {{ $labels.link }} are more than 15 minutes older than the source's."
           description: "`chancery links describe` names the groups and what they wait for. After a failover they would repeat that much."
           runbook: "docs/runbooks/mirror-stopped.md"
+      - alert: ChanceryMirrorTenantLeftOut
+        expr: "(max by (namespace, job, link) (chancery_mirroring_skipped{kind=\"tenant\"})) > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Link {{ $labels.link }} does not copy a tenant that it selects, or its source has deleted one."
+          description: "`chancery diagnose` names the tenants and the reasons. Their changes and revocations do not arrive here."
+          runbook: "docs/runbooks/mirror-stopped.md"
       - alert: ChanceryMirrorSourceUnreachable
         expr: "(max by (namespace, job, link) (chancery_mirroring_source_reachable)) == 0"
         for: 5m
