@@ -23,6 +23,9 @@ bench-flows: build $(TOOLS)/chancery-$(BENCH_RELEASE) ## how this tree and the l
 	$(if $(WORKS),,$(STATIC) go run ./services/e2e/bench --headline --binary $(BINARY) --release $(OLD) \
 		--only production,production@release,production-floor --work '^produce acks=all, 64 KiB' --rounds 9 --time 3s --warm-up 1s)
 
+bench-standby: build ## one link for 100 and for 1,000 tenants at a round trip of 60 ms: a busy tenant, revocations, idle cost and a failover; needs Linux
+	$(STATIC) CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench 'Standby$$' -benchtime 1x -timeout 60m ./services/e2e/bench -args $(BENCH)
+
 bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
 
@@ -36,4 +39,4 @@ BYSTANDERS ?= Bystanders|FairShares|Floods
 bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide group and greedy tenants cost others, beside Apache Kafka; needs Linux, a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench '$(BYSTANDERS)' -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
 
-.PHONY: bench bench-previous bench-flows bench-works bench-backfill bench-zones bench-bystanders
+.PHONY: bench bench-previous bench-flows bench-standby bench-works bench-backfill bench-zones bench-bystanders
