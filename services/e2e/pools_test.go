@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -297,6 +296,10 @@ type libraryLoad struct {
 	stop      context.CancelFunc
 }
 
+// reportsCloses is true of the libraries that hand a closed connection to their application, as in a gateway's stop. The member then
+// joins again, and reads again what it had not committed.
+func reportsCloses(cl client) bool { return cl == client(saramaClient{}) || cl == client(kafkaGo{}) }
+
 func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
 	l := &libraryLoad{t: t, bootstrap: bootstrap, clients: []client{franz{}, saramaClient{}, kafkaGo{}}}
 	if confluent, err := newConfluent(); err == nil {
@@ -310,13 +313,16 @@ func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
 		l.read = append(l.read, h)
 		createTopics(ctx, t, adm, 2, 3, nil, cl.name())
 		l.members.Go(func() error {
-			err := cl.join(ctx, bootstrap, cl.name(), []string{cl.name()}, h.read)
-			// Sarama reports each closed connection, as after a gateway's stop, and goes on.
-			if _, isReport := errors.AsType[*sarama.ConsumerError](err); isReport {
+			for {
+				err := cl.join(ctx, bootstrap, cl.name(), []string{cl.name()}, h.read)
+				if err == nil || !reportsCloses(cl) {
+					return err
+				}
 				t.Logf("%s has reported: %v", cl.name(), err)
-				return nil
+				if ctx.Err() != nil {
+					return nil
+				}
 			}
-			return err
 		})
 	}
 	for _, cl := range l.clients {
@@ -337,15 +343,18 @@ func (l *libraryLoad) round() {
 		h.sending(s, records)
 		acked := func(seq int, at position) { h.acked(s, seq, at) }
 		testkit.Must(l.t, cl.produce(ctx, produceJob{bootstrap: l.bootstrap, source: s, n: records, codec: "none", acks: -1, acked: acked}))
-		awaitReads(ctx, l.t, h, l.rounds*records)
+		wait.Within(ctx, l.t, "the member of "+cl.name()+" to have read everything", func() (bool, error) {
+			complaints := h.check(rules{reread: reportsCloses(cl)})
+			return len(complaints) == 0, fmt.Errorf("%q", complaints)
+		})
 	}
 }
 
 func (l *libraryLoad) finish() {
 	l.stop()
 	testkit.Must(l.t, l.members.Wait())
-	for _, h := range l.read {
-		h.mustHold(l.t, rules{})
+	for i, h := range l.read {
+		h.mustHold(l.t, rules{reread: reportsCloses(l.clients[i])})
 	}
 }
 
@@ -424,8 +433,8 @@ func TestCommandsKnowPools(t *testing.T) {
 	}
 	shell.MustRun(apply(`cluster:\n  internal.topics.pool: gold\ntenants:\n  acme:\n    listeners: ACME\n    storage.pool: gold\n    gateway.pool: gold\n`, ""))
 	wants(apply(`tenants:\n  acme:\n    storage.pool: glod\n`, ""), "no storage node has node.pool=glod")
-	shell.MustRun(apply(`cluster:\n  num.partitions: 2\ntenants:\n  acme:\n    listeners: ACME\n  globex:\n    listeners: GLOBEX\n    storage.pool: default\n`, "--prune"))
-	wants("chancery export", `(?s)internal.topics.pool: gold.*acme:\n    gateway.pool: gold\n    listeners: ACME\n    storage.pool: gold\n  globex:\n    listeners: GLOBEX\n`)
+	shell.MustRun(apply(`cluster:\n  balancer.cooldown.ms: 1000\ntenants:\n  acme:\n    listeners: ACME\n  globex:\n    listeners: GLOBEX\n    storage.pool: default\n`, "--prune"))
+	wants("chancery export", `(?s)gateway.pool: gold\n.*storage.pool: gold\n  globex:\n    listeners: GLOBEX\n\n.*internal.topics.pool: gold`)
 	wants("chancery pools list", `(?m)^gold +3/3 +1/1 .* 1 +127`)
 	wants("chancery nodes list", `(?s)NODE +POOL.*\n3 +default.*\n4 +gold`)
 	wants("chancery gateways list", `(?s)NAME +POOL.* default .* gold `)

@@ -43,23 +43,22 @@ func (pl *planner) owns(n *node) bool { return n.Unregistered || n.Pool == pl.po
 
 // byPool divides a cluster. One without pools is returned as it is.
 func (c *Cluster) byPool() map[nodepool.Name]*Cluster {
-	hasPools := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Pool != nodepool.Default }) ||
-		slices.ContainsFunc(c.Topics, func(t Topic) bool { return t.Pool != nodepool.Default })
-	if !hasPools {
+	topics := map[nodepool.Name]int{}
+	for i := range c.Nodes {
+		topics[c.Nodes[i].Pool] = 0
+	}
+	for i := range c.Topics {
+		topics[c.Topics[i].Pool]++
+	}
+	if _, hasDefault := topics[nodepool.Default]; len(topics) == 0 || len(topics) == 1 && hasDefault {
 		return map[nodepool.Name]*Cluster{nodepool.Default: c}
 	}
 	pools := map[nodepool.Name]*Cluster{}
-	of := func(name nodepool.Name) *Cluster {
-		if pools[name] == nil {
-			pools[name] = &Cluster{Asked: c.Asked}
-		}
-		return pools[name]
-	}
-	for i := range c.Nodes {
-		of(c.Nodes[i].Pool)
+	for name, count := range topics {
+		pools[name] = &Cluster{Asked: c.Asked, Topics: make([]Topic, 0, count)}
 	}
 	for i := range c.Topics {
-		pool := of(c.Topics[i].Pool)
+		pool := pools[c.Topics[i].Pool]
 		pool.Topics = append(pool.Topics, c.Topics[i])
 	}
 	for name, pool := range pools {
