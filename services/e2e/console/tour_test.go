@@ -59,6 +59,10 @@ var tourParts = map[string]func(t *testing.T, look func(console string)){
 		r.run(r.shown(`RECORDS +SIZE +RECORDS/S +BYTES/S`))
 		r.await(r.shown(`LAST-THROTTLE.*\n.* tenant=acme +produce.byte.rate +tenant=acme +1.0MiB/s .* ms, \d+s ago`))
 		look(console)
+		r.run(`storage-4 of the pool gold is ready`)
+		r.run(`gateway-2 of the pool gold is ready`)
+		r.run(`To move to pool gold: `)
+		r.await(`(?m)^gold +1/1 +1/1 +\S+ +\S+ +\S+ +0 `)
 	},
 }
 
