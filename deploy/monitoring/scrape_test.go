@@ -101,18 +101,27 @@ func documentedSeries(t *testing.T, names ...string) (text string) {
 	return text
 }
 
+// labelPattern matches the label that a query's matcher names, with its value unless that is excluded.
+func labelPattern(matcher string) string {
+	if name, pattern, ok := strings.Cut(matcher, "=~"); ok {
+		return name + "=" + pattern
+	}
+	if name, _, ok := strings.Cut(matcher, "!="); ok {
+		return name + "="
+	}
+	return regexp.QuoteMeta(matcher)
+}
+
 // missing lists the metrics, label values and labels that a query or its legend names and a scrape lacks.
 func missing(text, query, legend string) (lacks []string) {
 	var matched string
 	for _, m := range selector.FindAllStringSubmatch(query, -1) {
-		matcher := regexp.QuoteMeta(m[2])
-		if name, pattern, ok := strings.Cut(m[2], "=~"); ok {
-			matcher = name + "=" + pattern
-		}
-		line := regexp.MustCompile(`\n` + m[1] + `\b.*` + matcher + `.*`).FindString(text)
-		matched += line
-		if line == "" {
-			lacks = append(lacks, m[0])
+		for matcher := range strings.SplitSeq(m[2], ",") {
+			line := regexp.MustCompile(`\n` + m[1] + `\b.*` + labelPattern(matcher) + `.*`).FindString(text)
+			matched += line
+			if line == "" {
+				lacks = append(lacks, m[0])
+			}
 		}
 	}
 	labels := strings.Fields(legend)
@@ -144,7 +153,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	consumeAndFail(t, logins.Open)
 	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
 		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds",
-		"chancery_cluster_certificate_reload_failed", "chancery_link_down")
+		"chancery_cluster_certificate_reload_failed", "chancery_link_down", "chancery_storage_follower_slow")
 	others += documentedSeries(t, "chancery_tiering_relay_suspended", "chancery_gateway_relay_bytes_total", "chancery_controller_setting_disagreement")
 	others += documentedSeries(t, "chancery_cross_zone_bytes_total", "chancery_cross_zone_topic_bytes_total", "chancery_cross_zone_tenant_bytes_total")
 	others += documentedSeries(t, "chancery_mirroring_bytes_total", "chancery_mirroring_lag_records", "chancery_mirroring_lag_seconds",

@@ -104,9 +104,11 @@ func (c *pooled) strike(fault string, names []string, during func()) {
 		during()
 		return
 	}
-	begin, end := c.Kill, c.Start
+	begin := c.Kill
+	end := c.Start
 	if fault == "paused" {
-		begin, end = c.Pause, c.Resume
+		begin = c.Pause
+		end = c.Resume
 	}
 	for _, name := range names {
 		begin(name)
