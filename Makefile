@@ -40,9 +40,9 @@ endif
 race: build ## the concurrent packages of make test under the race detector, with SHUFFLE=1 in random order; needs a C compiler
 	@$(RACE_OPTIONS) $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip 'NoRace$$' $(RACED)
 
-GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 fmt: ## files that are not formatted fail the check
-	@unformatted=$$(gofmt -l $(GOFILES)); if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
+	@unformatted=$$(git ls-files '*.go' ':!*.pb.go' | xargs gofmt -l) || exit; \
+		if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
 
 lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION) ## the linters on all Go code
 	$< run ./...
