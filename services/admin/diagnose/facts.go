@@ -37,7 +37,7 @@ type facts struct {
 	settings  []report.Setting
 	quorum    []kafkaadmin.QuorumMember
 	paths     []report.Path
-	pools     []report.Pool
+	pools     kafkaadmin.Pools
 	pinned    []report.Pinned
 	// aclsBehindBalancer has all ACLs, if the load balancer hides the clients' addresses.
 	aclsBehindBalancer []kafkaadmin.ACL

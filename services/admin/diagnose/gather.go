@@ -187,7 +187,9 @@ func (g *gatherer) gatherConfigs(ctx context.Context) {
 func (g *gatherer) gatherReports(ctx context.Context) {
 	q := report.Query{Topics: g.scope}
 	g.services = rows(ctx, g, report.Services, q)
-	g.pools = rows(ctx, g, report.Pools, report.Query{})
+	if len(g.services) > 0 { // Only an operator sees either.
+		g.pools = rows(ctx, g, report.Pools, report.Query{})
+	}
 	if len(g.pools) > 1 {
 		g.pinned = rows(ctx, g, report.PinnedConnections, report.Query{})
 	}

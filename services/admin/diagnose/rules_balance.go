@@ -10,16 +10,17 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
-// checkRacks needs only metadata, so it works against any Kafka.
+// checkRacks needs only metadata, so it works against any Kafka. A partition cannot use the racks of other pools.
 func checkRacks(f *facts, c *findings) {
 	racks := map[int32]string{}
-	usable := map[string]bool{}
+	usable := map[nodepool.Name][]string{}
 	for _, n := range f.nodes {
 		racks[n.ID] = n.Rack
-		if n.Rack != "" && !n.Fenced && !f.leaving(n.ID) {
-			usable[n.Rack] = true
+		if pool := f.pools.OfNode(n.ID); n.Rack != "" && !n.Fenced && !f.leaving(n.ID) && !slices.Contains(usable[pool], n.Rack) {
+			usable[pool] = append(usable[pool], n.Rack)
 		}
 	}
 	finding := Finding{
@@ -28,7 +29,7 @@ func checkRacks(f *facts, c *findings) {
 		Next:  "Spread them. The balancer leaves manual placements alone until they are released.", Commands: []string{"chancery nodes balance"},
 	}
 	for name, p := range f.partitions {
-		if len(usable) < 2 || len(p.Replicas) < 2 {
+		if len(p.Replicas) < 2 || len(usable[f.pools.OfNode(p.Replicas[0])]) < 2 {
 			continue
 		}
 		if rack := racks[p.Replicas[0]]; rack != "" && !slices.ContainsFunc(p.Replicas, func(id int32) bool { return racks[id] != rack }) {
