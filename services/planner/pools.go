@@ -165,8 +165,8 @@ func (pl *planner) assigned() *balance.Assigned {
 		}
 	}
 	takers := slices.DeleteFunc(slices.Clone(pl.nodes), func(n *node) bool { return !pl.takesLater(n, nil) })
-	if factor > 0 && len(takers) <= factor {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("pool %s has no spare node on which to rebuild a lost replica of a topic with %d", pl.pool, factor))
+	if factor > 1 && len(takers) <= factor {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("pool %s has no spare node on which to rebuild one of a partition's %d replicas", pl.pool, factor))
 	}
 	if has := racksOf(takers); has < racks {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("pool %s is in %d zone(s), and the topics are in %d now", pl.pool, has, racks))

@@ -27,6 +27,16 @@ func twoPools() *Cluster {
 	return c
 }
 
+func TestASingleReplicaNeedsNoSpareNode(t *testing.T) {
+	c := clusterOf("a", "a")
+	c.node(2).Pool = gold
+	c.assign(acme.Add("orders"), []int32{1})
+	d, _, err := Try(c, settings(balance.Advise), Options{}, balance.Preview{Assign: &balance.Assignment{Tenant: acme, Pool: gold}})
+	if err != nil || len(d.Assigned.Warnings) > 0 {
+		t.Errorf("got %+v and %v, want no warning, because nothing can rebuild an only replica", d.Assigned, err)
+	}
+}
+
 func TestAnAssignmentIsPreviewedWithoutRemoteBytes(t *testing.T) {
 	c := twoPools()
 	p := &c.assign(acme.Add("orders"), []int32{1, 2, 3}).Partitions[0]
