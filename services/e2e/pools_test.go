@@ -19,7 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -391,7 +394,7 @@ func TestATenantMovesToAPoolAndBack(t *testing.T) {
 	}
 	progress("the start")
 	preview := c.operator.Run("tenants alter acme storage.pool=gold --dry-run 2>&1")
-	if !regexp.MustCompile(`To move to pool gold: \d+ replicas, with [1-9].* to copy`).MatchString(preview) {
+	if !regexp.MustCompile(`To move acme to pool gold: \d+ replicas, with [1-9].* to copy`).MatchString(preview) {
 		t.Errorf("got %q, want the replicas and their bytes", preview)
 	}
 
@@ -443,6 +446,14 @@ func TestCommandsKnowPools(t *testing.T) {
 	wants("chancery tenants list", `(?m)^acme .* gold +gold$`)
 	testkit.CreateTopic(t.Context(), t, admin(t, c.entrance["acme"]), "orders", 3, 1)
 	wants("chancery tenants share @acme/orders --with globex", "The topic stays in pool gold")
+	wants(`printf 'tenants:\n  acme:\n    storage.pool: default\n' > back.yaml; chancery apply -f back.yaml`, "To move acme to pool default: 3 replicas")
+	if got := shell.Run("chancery diagnose -b " + c.entrance["acme"][0] + " 2>&1"); strings.Contains(got, "pools report") {
+		t.Errorf("a tenant's diagnose: got %s, want nothing about pools", got)
+	}
+	wants("chancery nodes reassign @acme/orders:0=1", "node 1 is in pool default, but the topic belongs in pool gold")
+	wants("chancery nodes demote 4 5 6", "such as @acme/orders:")
+	shell.MustRun("chancery nodes undemote 4 5 6")
+	c.wantOwnFreeBytes("@acme/orders")
 	wants("chancery nodes resize 4 --pool gold", "in pool gold, no node is left")
 
 	// The commands plan by themselves without the balancer.
@@ -451,4 +462,19 @@ func TestCommandsKnowPools(t *testing.T) {
 
 	c.Stop("gateway-2")
 	wants("chancery diagnose", `(?s)Tenants have no gateway.*pool gold: acme`)
+}
+
+// wantOwnFreeBytes checks the room for a restore. All nodes are on one disk, and each pool has half of them.
+func (c *pooled) wantOwnFreeBytes(topic string) {
+	c.t.Helper()
+	operator := kafkaadmin.New(c.operator.Client)
+	stored, err := operator.ResolveName(c.t.Context())(tenantname.Other, topic)
+	dirs, dirsErr := operator.LogDirs(c.t.Context())
+	if err := errors.Join(err, dirsErr); err != nil {
+		c.t.Fatal(err)
+	}
+	all := lists.Sum(dirs, func(d kafkaadmin.LogDir) int64 { return *d.FreeBytes })
+	if free, known := operator.FreeBytes(c.t.Context(), stored); !known || free > all/4*3 {
+		c.t.Errorf("got %d free bytes for %s (known: %v), want about half of %d", free, topic, known, all)
+	}
 }

@@ -148,12 +148,17 @@ func (a *Admin) LogDirs(ctx context.Context) ([]LogDir, error) {
 	return dirs, err
 }
 
-// FreeBytes returns the free space of the log directories that take new replicas. It is unknown if one of them does not tell.
-func (a *Admin) FreeBytes(ctx context.Context) (free int64, known bool) {
+// FreeBytes returns the free space of the log directories that take a topic's new replicas. It is unknown if one of them does not tell.
+func (a *Admin) FreeBytes(ctx context.Context, topic string) (free int64, known bool) {
+	pools, _ := a.Pools(ctx) // For a user who may not see them, all nodes count.
+	poolOf, err := a.poolsOfTopics(ctx, pools)
+	if err != nil {
+		return 0, false
+	}
 	dirs, err := a.logDirs(ctx, nil)
 	for _, d := range dirs {
 		switch {
-		case d.Error != "" || d.Cordoned:
+		case d.Error != "" || d.Cordoned || pools.OfNode(d.Node) != poolOf(topic):
 		case d.FreeBytes == nil:
 			return 0, false
 		default:

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/planner"
@@ -36,26 +37,30 @@ func (ps Pools) find(has func(report.Pool) bool) nodepool.Name {
 	return nodepool.Default
 }
 
-// Storing returns the pool in which the replicas of a topic belong. owner is the name of its tenant, or empty.
-func (ps Pools) Storing(t *Topic, owner string) nodepool.Name {
-	return ps.find(func(p report.Pool) bool {
-		return t.Internal && p.InternalTopics || slices.Contains(p.StorageTenants, owner)
-	})
+// poolsOfTopics returns a function that gives the pool in which the replicas of a topic belong.
+func (a *Admin) poolsOfTopics(ctx context.Context, pools Pools) (func(topic string) nodepool.Name, error) {
+	if len(pools) < 2 {
+		return func(string) nodepool.Name { return nodepool.Default }, nil
+	}
+	tenants, err := report.Tenants.Get(ctx, a.client, report.Query{})
+	owners := lists.Index(tenants.Rows, func(t report.Tenant) (string, string) { return t.Configs[tenant.PrefixKey], t.Name })
+	return func(topic string) nodepool.Name {
+		owner := owners[string(tenant.PrefixOf(topic))]
+		return pools.find(func(p report.Pool) bool {
+			return internaltopic.Is(topic) && p.InternalTopics || slices.Contains(p.StorageTenants, owner)
+		})
+	}, err
 }
 
 // addPools tells the planner of the pools. A user who may not see them plans without, and the controller keeps to them all the same.
 func (a *Admin) addPools(ctx context.Context, cluster *planner.Cluster, topics []Topic) error {
 	pools, _ := a.Pools(ctx)
-	if len(pools) < 2 {
-		return nil
-	}
-	tenants, err := report.Tenants.Get(ctx, a.client, report.Query{})
-	owners := lists.Index(tenants.Rows, func(t report.Tenant) (string, string) { return t.Configs[tenant.PrefixKey], t.Name })
+	poolOf, err := a.poolsOfTopics(ctx, pools)
 	for i := range cluster.Nodes {
 		cluster.Nodes[i].Pool = pools.OfNode(cluster.Nodes[i].ID)
 	}
 	for i := range topics {
-		cluster.Topics[i].Pool = pools.Storing(&topics[i], owners[string(tenant.PrefixOf(topics[i].Name))])
+		cluster.Topics[i].Pool = poolOf(topics[i].Name)
 	}
 	return err
 }

@@ -36,6 +36,11 @@ func (a *Admin) PlanMoves(ctx context.Context, wanted []Move) ([]Move, error) {
 	if len(wanted) == 0 || len(index) < len(wanted) {
 		return nil, errors.New("expected at least one partition, each listed once")
 	}
+	pools, _ := a.Pools(ctx) // The controller keeps to them all the same.
+	poolOf, err := a.poolsOfTopics(ctx, pools)
+	if err != nil {
+		return nil, err
+	}
 	return a.planMoves(ctx, lists.Map(wanted, Move.Only), func(nodes []Node, partitions []Partition) (moves []Move, _ error) {
 		ids := lists.Map(nodes, func(n Node) int32 { return n.ID })
 		for _, p := range partitions {
@@ -45,6 +50,10 @@ func (a *Admin) PlanMoves(ctx context.Context, wanted []Move) ([]Move, error) {
 			}
 			if unknown := without(m.To, ids); len(unknown) > 0 {
 				return nil, m.wrap(fmt.Errorf("there is no node %d: the nodes are %v", unknown[0], ids))
+			}
+			pool := poolOf(m.Topic)
+			if id, found := lists.Find(without(m.To, m.From), func(id int32) bool { return pools.OfNode(id) != pool }); found {
+				return nil, m.wrap(fmt.Errorf("node %d is in pool %s, but the topic belongs in pool %s", id, pools.OfNode(id), pool))
 			}
 			if !slices.Equal(m.From, m.To) {
 				moves = append(moves, m)

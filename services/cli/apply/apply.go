@@ -84,6 +84,7 @@ func (a *applyFlags) run(ctx context.Context, s *session.Session, _ []string) er
 	if err != nil {
 		return errors.Join(err, errors.New("nothing was changed"))
 	}
+	describeMoves(ctx, s, changes)
 	planned := countWithStatus(changes, manifest.Planned)
 	cost := s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		cost, err := target.Cost(ctx, changes)

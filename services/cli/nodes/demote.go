@@ -105,7 +105,7 @@ func awaitDemotion(ctx context.Context, s *session.Session, ids []int32) error {
 		return len(left) == 0, nil
 	})
 	if err == nil && len(led) > 0 {
-		s.Say("warning: no other replica can lead %s, such as %s", phrase.Count(len(led), "partition"), led[0].Name())
+		s.Say("warning: no other replica can lead %s, such as %s", phrase.Count(len(led), "partition"), led[0].Shown())
 	}
 	return err
 }

@@ -187,9 +187,9 @@ func lackOfRoom(ctx context.Context, s *session.Session, t *restoredTopic) strin
 	if t.Space == nil || t.NoRoom != "" {
 		return t.NoRoom
 	}
-	free, known := s.Admin.FreeBytes(ctx)
+	free, known := s.Admin.FreeBytes(ctx, t.Topic)
 	if known && t.localBytes() > free {
-		return fmt.Sprintf("the replicas of the topic need about %s, and the storage nodes have %s free", phrase.SizeCell(t.localBytes()), phrase.SizeCell(free))
+		return fmt.Sprintf("the replicas of the topic need about %s, and its storage nodes have %s free", phrase.SizeCell(t.localBytes()), phrase.SizeCell(free))
 	}
 	return ""
 }

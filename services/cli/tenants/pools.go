@@ -18,8 +18,8 @@ func hasPools(t report.Tenant) bool {
 	return t.Configs[tenant.StoragePoolKey] != "" || t.Configs[tenant.GatewayPoolKey] != ""
 }
 
-// describeMove says what an accepted change of a tenant's pools moves.
-func describeMove(ctx context.Context, s *session.Session, t report.Tenant, changes url.Values) {
+// DescribeMove says what an accepted change of a tenant's pools moves.
+func DescribeMove(ctx context.Context, s *session.Session, t report.Tenant, changes url.Values) {
 	if changes.Has(tenant.GatewayPoolKey) && t.Configs["server.names"] != "" {
 		s.Say("warning: clients that connect to %s follow only when DNS leads them to the pool's gateways", t.Configs["server.names"])
 	}
@@ -32,7 +32,8 @@ func describeMove(ctx context.Context, s *session.Session, t report.Tenant, chan
 		s.Say("warning: the balancer has not said how much there is to copy; see %s", s.Suggest("chancery balancer status"))
 		return
 	}
-	s.Say("To move to pool %s: %s, with %s to copy.", assignment.Pool, phrase.Count(status.Assigned.Replicas, "replica"), phrase.Size(status.Assigned.Bytes))
+	s.Say("To move %s to pool %s: %s, with %s to copy.", t.Name, assignment.Pool,
+		phrase.Count(status.Assigned.Replicas, "replica"), phrase.Size(status.Assigned.Bytes))
 	for _, warning := range status.Assigned.Warnings {
 		s.Say("warning: %s", warning)
 	}

@@ -150,7 +150,7 @@ func configureTenant(action tenant.Action, spec session.Command) session.Command
 		if err == nil {
 			warnOfUnusableListeners(ctx, s, configs)
 			changed, _ := tenantNamed(all, args[0])
-			describeMove(ctx, s, changed, configs)
+			DescribeMove(ctx, s, changed, configs)
 		}
 		if s.DryRun {
 			return s.DoneUnless(err, "TENANT", session.StatusValid, args[0])
