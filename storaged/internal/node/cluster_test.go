@@ -152,7 +152,7 @@ func (c *cluster) start(id int32) *node.Node {
 	}
 	n = node.New(replicaset.New(options), node.Options{ID: id, Resolver: options.Resolver, Static: options.Static, Share: c.shares, Logger: quiet()})
 	if c.monitors != nil {
-		c.monitors[id] = activity.New(id, n.Replicas())
+		c.monitors[id] = activity.New(id, n.Replicas(), func(int32) time.Duration { return 0 })
 	}
 	n.Replicas().Start(dirs)
 	c.mu.Lock()
