@@ -347,6 +347,18 @@ func TestShareReadCommitted(t *testing.T) {
 	})
 }
 
+// Java's consumer asks for no more records until its poll ends if it has got only a marker.
+func TestShareFetchBeginsWithNoMarker(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.append(txnAppend(q.id, 11, txnBatch(0, 0, "done")))
+		q.receives("x", `[{0 0 1}] ["v"]`)
+		endTxn(t, q.cluster, kmsg.WriteTxnMarkersRequestMarker{Committed: true}, 0)
+		q.receives("x", "")
+		q.send("plain")
+		q.receives("x", `[{2 2 1}] ["plain"]`)
+	})
+}
+
 func (q *queue) metric(name string) float64 {
 	var scrape telemetry.Scrape
 	q.node(q.partition(q.id).Leader).Shares().Collect(&scrape)

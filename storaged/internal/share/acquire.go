@@ -104,7 +104,8 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 		d.bytesLeft = d.bytesLeft - b.size
 		d.minOne = false
 		offered = true
-		if b.void {
+		// Java's consumer stops fetching until its poll ends if it gets only markers, so none comes before the first record.
+		if b.void || b.marker && to == 0 {
 			d.Skip(b.lastOffset + 1)
 		} else if d.Offer(b.baseOffset, b.lastOffset) {
 			if to == 0 {

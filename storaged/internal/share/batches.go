@@ -20,6 +20,8 @@ type batch struct {
 	position, size         int
 	// void is set if the batch is aborted, or holds no records: compaction has emptied it, or it stands for lost remote segments.
 	void bool
+	// marker is set if the batch ends a transaction.
+	marker bool
 }
 
 // batchScanner walks the batch headers of what one read has returned: a file region, or buffers.
@@ -80,7 +82,8 @@ func (s *batchScanner) next() bool {
 	if h.IsControl() {
 		delete(s.aborting, h.ProducerID())
 	}
-	s.batch = batch{h.BaseOffset(), h.LastOffset(), at, h.Size(), h.Count() == 0 || h.IsTransactional() && s.aborting[h.ProducerID()]}
+	void := h.Count() == 0 || h.IsTransactional() && s.aborting[h.ProducerID()]
+	s.batch = batch{h.BaseOffset(), h.LastOffset(), at, h.Size(), void, h.IsControl()}
 	return true
 }
 
