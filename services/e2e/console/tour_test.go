@@ -61,7 +61,7 @@ var tourParts = map[string]func(t *testing.T, look func(console string)){
 		look(console)
 		r.run(`storage-4 of the pool gold is ready`)
 		r.run(`gateway-2 of the pool gold is ready`)
-		r.run(`To move to pool gold: `)
+		r.run(`To move acme to pool gold: `)
 		r.await(`(?m)^gold +1/1 +1/1 +\S+ +\S+ +\S+ +0 `)
 	},
 }
