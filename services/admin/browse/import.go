@@ -90,14 +90,11 @@ func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []Im
 		} else if holder, taken := byID[v.ID]; taken && !r.isSame(ctx, holder, source, v) {
 			conflicts = append(conflicts, fmt.Errorf("id %d is %s here, and another schema in the source's %s", v.ID, holder, v))
 		}
-		detail := fmt.Sprintf("version %d, id %d", v.Version, v.ID)
 		if !has {
-			steps = append(steps, ImportStep{"register", v.Subject, detail, false, func(ctx context.Context) error { return r.Register(ctx, v) }})
+			steps = append(steps, r.registering(v, ""))
 		}
 		if !theirs.live[v.String()] && (!has || ours.live[v.String()]) {
-			deletions = append(deletions, ImportStep{"delete", v.Subject, detail + ", softly", false, func(ctx context.Context) error {
-				return r.call(ctx, http.MethodDelete, versionPath(v.Subject, v.Version), nil, nil, nil)
-			}})
+			deletions = append(deletions, r.deleting(v))
 		}
 	}
 	if len(conflicts) > 0 {
@@ -110,6 +107,17 @@ func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []Im
 	}
 	configs, err := r.planConfigs(ctx, source, slices.Sorted(maps.Keys(subjects)))
 	return append(steps, configs...), err
+}
+
+func (r *Registry) registering(v Version, remark string) ImportStep {
+	detail := fmt.Sprintf("version %d, id %d%s", v.Version, v.ID, remark)
+	return ImportStep{"register", v.Subject, detail, false, func(ctx context.Context) error { return r.Register(ctx, v) }}
+}
+
+func (r *Registry) deleting(v Version) ImportStep {
+	return ImportStep{"delete", v.Subject, fmt.Sprintf("version %d, id %d, softly", v.Version, v.ID), false, func(ctx context.Context) error {
+		return r.call(ctx, http.MethodDelete, versionPath(v.Subject, v.Version), nil, nil, nil)
+	}}
 }
 
 func (r *Registry) isSame(ctx context.Context, own Version, source *Registry, other Version) bool {

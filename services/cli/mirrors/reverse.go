@@ -253,7 +253,7 @@ func (r *reversal) note(s *session.Session, plans []kafkaadmin.RepairPlan) {
 	for _, p := range withLosses(plans) {
 		if topic := p.Change.Topic; tenant.PrefixOf(topic).Cut(topic) == configdef.SchemaTopic {
 			s.Say("warning: %q has changes of schemas that the new primary lacks. They are saved with the records, and "+
-				"'chancery schemas import' there takes them from this registry until it is reversed.", tenantname.Name(topic))
+				"'chancery schemas import FILE' there brings the schemas back.", tenantname.Name(topic))
 		}
 	}
 	for _, t := range r.tenants {

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -326,50 +325,6 @@ func schemasDelete(f *pflag.FlagSet) session.Command {
 			s.Note("Records of a soft-deleted version can still be read, but a topic that validates refuses new ones.")
 		}
 		s.PreviewNote(s.Execute)
-		return err
-	})
-}
-
-func schemasImport(f *pflag.FlagSet) session.Command {
-	var from connect.Context
-	f.StringVar(&from.CommandConfig, "from-config", "", "a properties `FILE` with the credentials and certificates for the other registry")
-	return schemasCommand(f, session.Command{
-		Use: "import URL", Short: "Copy another registry's schemas with their ids, versions and configs, after a preview",
-		Long:     "Nobody else can register meanwhile, and after a failure until it is run again. It copies only what is missing.",
-		Examples: []string{"schemas import https://registry.example.com --from-config old.properties --execute"}, Unbounded: true, Risky: true,
-		Previews:  true,
-		Unchecked: manifest.UncheckedInRegistry,
-	}, func(ctx context.Context, s *session.Session, r *browse.Registry, args []string) error {
-		properties, err := from.Load()
-		if err != nil {
-			return err
-		}
-		source, err := connect.Target{Properties: properties}.Registry(args[0])
-		if err != nil {
-			return err
-		}
-		steps, err := r.PlanImport(ctx, source)
-		if err != nil {
-			return err
-		}
-		if s.Execute {
-			bar := s.Progress()
-			err = browse.Import(ctx, steps, func(done int) {
-				bar.Update(time.Now(), int64(len(steps)-done), fmt.Sprintf("%d of %s made", done, phrase.Count(len(steps), "change")))
-			})
-			bar.Clear()
-			if err != nil {
-				err = errors.Join(err, errors.New("the import is not complete; running it again goes on from there"))
-			}
-		}
-		err = errors.Join(err, s.Print(output.Changes[browse.ImportStep]{Executed: s.Execute, Changes: steps}, output.TableOf(steps, "ACTION SUBJECT DETAIL DONE", func(i browse.ImportStep) output.Row {
-			return output.Row{i.Action, i.Subject, i.Detail, i.Done}
-		})))
-		if len(steps) == 0 {
-			s.Note("The registry has all versions of the source, and the configs of their subjects.")
-		} else {
-			s.PreviewNote(s.Execute)
-		}
 		return err
 	})
 }

@@ -125,3 +125,35 @@ func TestAPolicyCanExemptTheTopicsOfStreams(t *testing.T) {
 	c.shows("chancery topics create app-changelog-of-orders", "the policy requires", "[exit status 1]")
 	c.shows("chancery export --only policies | tee p.yaml; chancery apply -f p.yaml", "except:", "The cluster matches")
 }
+
+func TestDroppedSchemasReturnFromAFile(t *testing.T) {
+	slots.Parallel(t)
+	old := start(t, nil)
+	c := start(t, nil)
+	for _, r := range []*registryServer{old, c} {
+		r.register("orders-value", "first")
+	}
+	// As after a failover, the two registries give the next version to different schemas, and never the same id.
+	old.register("orders-value", "lost")
+	old.want("POST /subjects/a-list/versions",
+		`{"schema":"{\"type\":\"array\",\"items\":\"R\"}","references":[{"name":"R","subject":"orders-value","version":2}]}`, `"id":3,`)
+	old.register("withdrawn", "withdrawn")
+	old.want("DELETE /subjects/withdrawn", "", "1")
+	old.register("purged", "purged")
+	old.want("DELETE /subjects/purged", "", "1")
+	old.want("DELETE /subjects/purged?permanent=true", "", "1")
+	c.importAs(100, "orders-value", "later")
+	old.Run("consume _schemas -o json > " + c.Shell().Dir + "/saved.jsonl")
+
+	c.shows("chancery schemas import saved.jsonl", "version 4, id 100, which stays the latest", "version 3, id 2", "This is a preview")
+	c.Run("schemas import saved.jsonl --execute")
+	c.want("GET /schemas/ids/2", "", "lost")
+	c.want("GET /subjects/orders-value/versions/latest", "", `"id":100,`)
+	c.want("GET /subjects/a-list/versions/1", "", `"subject":"orders-value","version":3`)
+	c.want("GET /schemas/ids/4", "", "withdrawn")
+	c.want("GET /subjects", "", `["a-list","orders-value"]`)
+	c.want("GET /mode", "", "READWRITE")
+	c.shows("chancery schemas import saved.jsonl --execute", "no schema that is missing")
+	c.shows("echo '{}' > other; chancery schemas import other", "record 1 is not as", "[exit status 1]")
+	c.shows("chancery schemas import localhost:8081", "expected a URL", "[exit status 1]")
+}
