@@ -20,6 +20,18 @@ func (a *Admin) MirroredTenants(ctx context.Context, link, name string) ([]repor
 	return result.Rows, err
 }
 
+// checkCopiesTenants refuses a link for tenants in a cluster of release 1.0, which would store it without them.
+func (a *Admin) checkCopiesTenants(ctx context.Context, link *mirror.Link) error {
+	if !link.CopiesTenants() {
+		return nil
+	}
+	_, err := report.MirroredTenants.Get(ctx, a.client, report.Query{Limit: 1})
+	if errors.Is(err, report.ErrUnsupported) {
+		return errors.New("it takes release 1.1 to copy whole tenants, and this cluster has an earlier one: upgrade it first")
+	}
+	return nil // The request itself meets any other obstacle.
+}
+
 // TenantPrefix returns the prefix of a tenant.
 func (a *Admin) TenantPrefix(ctx context.Context, name string) (tenant.Prefix, error) {
 	result, err := report.Tenants.Get(ctx, a.client, report.Query{TenantName: name})

@@ -3,6 +3,7 @@ package mirrors
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -12,6 +13,8 @@ import (
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
 const repairColumns = "DROPPED counts the offsets that are removed here, beginning at FROM-OFFSET. SKIPPED counts those that neither side has,\n" +
@@ -78,7 +81,7 @@ func noteOwnRetention(s *session.Session, p *kafkaadmin.RepairPlan) {
 		keys = "cleanup.policy, " + keys
 	}
 	if p.Change.KeepHistory {
-		s.Say(text, p.Change.Topic, why, keys)
+		s.Say(text, tenantname.Name(p.Change.Topic), why, keys)
 	}
 }
 
@@ -100,6 +103,9 @@ func mirrorsResync(f *pflag.FlagSet) session.Command {
 				return err
 			}
 			mirrors = lists.Filter(mirrors, func(m kafkaadmin.Mirror) bool { return m.IsMirror() && (m.Stopped > 0 || *recreate) })
+			if scope.isWhole() {
+				mirrors = withoutDeletedByTenants(s, mirrors)
+			}
 			plans, err := lists.Try(mirrors, func(m kafkaadmin.Mirror) (kafkaadmin.RepairPlan, error) {
 				ctx, cancel := s.Step(ctx)
 				defer cancel()
@@ -110,5 +116,16 @@ func mirrorsResync(f *pflag.FlagSet) session.Command {
 			}
 			return r.run(ctx, s, plans, nil)
 		},
+	})
+}
+
+// withoutDeletedByTenants keeps one tenant's deletion from holding back the repairs of the others.
+func withoutDeletedByTenants(s *session.Session, mirrors []kafkaadmin.Mirror) []kafkaadmin.Mirror {
+	return lists.Filter(mirrors, func(m kafkaadmin.Mirror) bool {
+		isDeleted := m.WithTenant && slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.SourceIsDeleted() })
+		if isDeleted {
+			s.Say("warning: the source has deleted topic %q, which stays here until you delete it", tenantname.Name(m.Name))
+		}
+		return !isDeleted
 	})
 }

@@ -89,6 +89,7 @@ func waitOf(t report.MirroredTenant) tenantname.Message {
 // warnOfLeftBehind names the users and the parts of tenants that would not be here after an ending.
 func (n *ending) warnOfLeftBehind(s *session.Session, links []report.MirrorLink, running map[string]bool) {
 	inScope := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return "@" + t.Name, true })
+	isLive := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return t.Name, !t.SourceDeleted })
 	for _, l := range links {
 		if running[l.Name] && len(l.UsersWithoutLogin) > 0 {
 			s.Say("warning: the source of link %q has %s without a password here: %s", l.Name,
@@ -101,6 +102,8 @@ func (n *ending) warnOfLeftBehind(s *session.Session, links []report.MirrorLink,
 		for _, k := range l.Skipped {
 			if name, _, _ := strings.Cut(k.Name, " "); k.Kind == report.SkippedOfTenant && inScope[name] {
 				s.Say("warning: %s does not follow: %s", k.Name, tenantname.Message(k.Reason))
+			} else if k.Kind == report.SkippedTenant && isLive[k.Name] {
+				s.Say("warning: tenant %s does not follow: %s", k.Name, tenantname.Message(k.Reason))
 			}
 		}
 	}

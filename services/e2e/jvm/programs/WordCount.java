@@ -1,3 +1,5 @@
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Properties;
@@ -19,11 +21,15 @@ import org.apache.kafka.streams.state.KeyValueStore;
 /**
  * Counts the words of the topic "lines" exactly once, and writes each new count to the topic "counts".
  *
- * Arguments: bootstrap servers, application id, state directory, group protocol, replication factor. It exits at the end of its standard input.
+ * Arguments: bootstrap servers, application id, state directory, group protocol, replication factor, and optionally a file of client
+ * properties. It exits at the end of its standard input.
  */
 public final class WordCount {
     public static void main(String[] args) throws Exception {
         Properties config = new Properties();
+        if (args.length > 5) {
+            config.load(Files.newBufferedReader(Path.of(args[5])));
+        }
         config.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, args[0]);
         config.put(StreamsConfig.APPLICATION_ID_CONFIG, args[1]);
         config.put(StreamsConfig.STATE_DIR_CONFIG, args[2]);

@@ -318,7 +318,8 @@ func (t *topic) unrelated(past *report.Mirror) string {
 			return fmt.Sprintf("the source's topic has the id %s, but this one was copied from %s", id, t.state.SourceID)
 		}
 	case id != own && id != t.state.SourceID && past.SourceID != own:
-		return fmt.Sprintf("the source's topic has the id %s, and was not copied from this one, %s", id, own)
+		return fmt.Sprintf("the source's topic has the id %s, and was not copied from this one, %s; "+
+			"if it was recreated, save what you need of this one with 'chancery consume -o json', and delete it here", id, own)
 	case past.IsReadOnly() || past.State == mirror.Fenced:
 		return fmt.Sprintf("the source's topic is %s and takes no writes, so that no copy would; promote it or fail it over first", past.State)
 	}
@@ -378,5 +379,6 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 		row.SkippedBelow = pair.SkippedBelow
 	}
 	r := reversal{past: &past.Topic, protected: configdef.DeletionProtectionEnable.In(configs.Resource), tiered: tiered}
+	r.copiedWhole = past.WithTenant && past.SourceClusterID == t.image.ClusterID()
 	return r.review(ctx, pair.Source, row)
 }

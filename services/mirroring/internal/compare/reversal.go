@@ -15,6 +15,8 @@ type reversal struct {
 	past *mirror.Topic
 	// protected and tiered are about the local topic.
 	protected, tiered bool
+	// copiedWhole says that the new primary has copied it from this cluster with its tenant, and so from its start.
+	copiedWhole bool
 }
 
 // becomesArchive reports whether a topic has a retention of its own once the controller has reversed it. Its configs then count as the
@@ -48,10 +50,11 @@ func copyFrom(c *report.Comparison, cut int64) {
 }
 
 // hadAll reports whether the new primary had all of this log's oldest records, under the topic's own rules. If they are gone there,
-// it has deleted them as the primary, which stands.
+// it has deleted them as the primary, which stands. A whole copy lacks only what this log had deleted itself, and has got back
+// because a crash came before the checkpoint of its start. Kafka Streams deletes twice as often as that is written.
 func (r reversal) hadAll(c *report.Comparison) bool {
 	end := c.SourceEnded
-	return r.past.FollowedStart && end != nil && end.Start != nil && *end.Start <= c.StartOffset
+	return r.past.FollowedStart && end != nil && end.Start != nil && (*end.Start <= c.StartOffset || r.copiedWhole)
 }
 
 // cutBeforeTransactions moves the cut of a tiered log back until it splits only transactions that the source has committed. A cut into

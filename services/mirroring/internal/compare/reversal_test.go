@@ -24,6 +24,9 @@ func TestReversal(t *testing.T) {
 		"the new primary has deleted": {sourceStart: 50, end: mirror.End{Start: new(int64(10))}, cut: 100},
 		"the standby was incomplete":  {sourceStart: 50, end: mirror.End{Start: new(int64(50))}, onlyHere: true, cut: 100},
 		"its start is not known":      {sourceStart: 50, onlyHere: true, cut: 100},
+		"a crash has undone a trim": {
+			reversal: reversal{copiedWhole: true}, sourceStart: 120, end: mirror.End{Start: new(int64(50))}, cut: 100,
+		},
 		"protected": {
 			reversal: reversal{protected: true}, sourceStart: 50, end: mirror.End{Start: new(int64)}, onlyHere: true, cut: 100,
 		},

@@ -74,12 +74,23 @@ func Differences(link *mirror.Link, t SourceTopic, wanted map[string]string, hav
 		if follows || strings.HasSuffix(name, ".throttled.replicas") {
 			continue
 		}
-		here := node.Layers(have.Configs).Describe(configdef.TopicResource, []string{name})
-		if len(here) == 0 || here[0].Value == nil {
+		var here *string
+		if d := configdef.Lookup(configdef.TopicResource, name); d != nil {
+			here = valueHere(node.Layers(have.Configs), d)
+		}
+		if here == nil {
 			why[name] = "it is not replicated: the source has " + value
-		} else if !strings.EqualFold(*here[0].Value, value) {
-			why[name] = "it is not replicated: the source has " + value + " and the mirror " + *here[0].Value
+		} else if !strings.EqualFold(*here, value) {
+			why[name] = "it is not replicated: the source has " + value + " and the mirror " + *here
 		}
 	}
 	return why
+}
+
+// valueHere also knows the defaults of Chancery's own configs, which a description leaves out.
+func valueHere(topic configdef.Layers, d *configdef.Def) *string {
+	if described := topic.Describe(configdef.TopicResource, []string{d.Name}); len(described) > 0 {
+		return described[0].Value
+	}
+	return d.Format(topic.TopicValue(d))
 }

@@ -1,12 +1,13 @@
 package plan
 
 import (
+	"maps"
+	"slices"
+
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"maps"
-	"slices"
 )
 
 // This file decides what a link does about each tenant of its source. Both clusters may have a link to the other, and each tenant has
@@ -57,6 +58,9 @@ func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenan
 	switch {
 	case isSame && here.IsCopiedBy(link.Name):
 		p.Follows = true
+		if by := there.State; by.Is(mirror.Fenced) && by.FencedBy != "" && by.FencedBy != image.ClusterID() {
+			p.Skipped = "cluster " + by.FencedBy + " has taken it over, so nothing new arrives until the source is reversed"
+		}
 	case !selected || isStandbyOfThis || there.State.Is(mirror.Fenced):
 		p.Ignored = true
 	case p.TakenOver:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -52,13 +53,22 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	w.findExcess(ctx, groups, round.Topics, lacks)
 	w.status.skip(report.SkippedFeature, lacks)
 	row := w.status.report(nil)
-	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant })
+	coming := lists.Index(round.Topics, func(t report.SourceTopic) (string, bool) { return t.Topic, t.Skipped == "" })
+	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool {
+		return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant || k.Kind == report.SkippedOfTenant && coming[awaitedTopic(k.Reason)]
+	})
 	users := row.UsersWithoutLogin
 	if w.hasOwnSelection() {
 		users = append(users, sortedKeys(w.remote.users(ctx))...)
 	}
 	round.UsersWithoutLogin = slices.Compact(slices.Sorted(slices.Values(users)))
 	return round, nil
+}
+
+// awaitedTopic returns the topic without which the controller has left a share out, if that is its reason.
+func awaitedTopic(reason string) (topic string) {
+	_, _ = fmt.Sscanf(reason, "its topic %s is not here", &topic) // Other reasons begin otherwise.
+	return topic
 }
 
 // countRecords completes the rows of the selected topics.

@@ -346,15 +346,24 @@ func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, p
 			tenants[p.Name] = p.Skipped
 		}
 	}
+	for _, row := range rows {
+		if row.State.IsCopied() && kept[row.Prefix] != nil {
+			parts["@"+row.Name+" fence"] = "the source is itself a standby, so taking the tenant over here does not stop the writes in its primary"
+		}
+	}
 	listed := lists.Index(rows, func(row mirror.SourceTenant) (tenant.Prefix, bool) { return row.Prefix, !row.Deleted })
 	for p, state := range plan.TenantsOf(image, link) {
-		switch {
-		case !state.IsCopied() || listed[p]:
-		case state.SourceDeleted:
+		if !state.IsCopied() || listed[p] {
+			continue
+		}
+		name := image.Tenants().Get(p).Name
+		if why := tenants[name]; why != "" {
+			tenants[name+" (recreated)"] = why
+		}
+		tenants[name] = "the source does not have it, and has no record of its deletion"
+		if state.SourceDeleted {
 			kept[p] = f.followed[p]
-			tenants[image.Tenants().Get(p).Name] = "the source has deleted it, so it was suspended here; delete it, or fail it over and resume it"
-		default:
-			tenants[image.Tenants().Get(p).Name] = "the source does not have it, and has no record of its deletion"
+			tenants[name] = "the source has deleted it, so it was suspended here; delete it, or fail it over and resume it"
 		}
 	}
 	f.followed = kept

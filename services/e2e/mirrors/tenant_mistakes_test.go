@@ -1,0 +1,123 @@
+package mirrors
+
+import (
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
+)
+
+func TestAPreviewLeavesOutNothingThatWouldFollow(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme")
+	east.addTenant("reader")
+	east.Run("topics create @acme/orders -p 1 -c relay.enable=false")
+	east.Run("tenants share @acme/orders --with reader")
+	if preview := west.linkTo(east, "--tenants '.*' --dry-run"); strings.Contains(preview, "REASON") {
+		t.Errorf("got %s, want nothing left out", preview)
+	}
+	wantOutput(t, west.linkTo(east, "--tenants reader --dry-run"), `shared topic orders +its topic .* is not here`)
+}
+
+func TestTenantsDeleteAndRecreate(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme", "gone", "again")
+	east.addTenant("phoenix")
+	west.copyAll(east)
+
+	east.Run("tenants delete phoenix --delete-topics")
+	east.addTenant("phoenix")
+	west.awaitOutput("links describe east", "phoenix (recreated)", true)
+	wantOutput(t, west.Run("mirrors failover --link east"), `selects 1 tenant that it does not mirror.*another tenant has its name`)
+	west.Run("tenants delete phoenix --delete-topics")
+
+	east.Run("topics delete @acme/gone @acme/again")
+	east.Run("topics create @acme/again -p 1")
+	east.as("acme").write("again", 0, "new")
+	west.awaitOutput("mirrors list @acme/gone", "stopped", true)
+	west.awaitOutput("mirrors list @acme/again --partitions", "has the id", true)
+	wantOutput(t, west.Run("mirrors resync --link east --execute"), `deleted topic "@acme/gone"`)
+	west.Run("topics delete @acme/gone")
+	west.Run("mirrors promote --link east --execute")
+	west.as("acme").wantValues("again", "new")
+
+	west.Run("topics delete @acme/again")
+	west.Run("topics create @acme/again -p 1")
+	east.linkTo(west, "--tenants '.*'")
+	east.refuses("chancery mirrors reverse --link west --execute", "delete it here")
+	east.awaitTenant("phoenix", mirror.Mirroring)
+	east.Run("topics delete @acme/again")
+	east.Run("mirrors reverse --link west --execute")
+	east.catchUp(west)
+}
+
+func TestATrialIsDiscarded(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme", "orders")
+	west.copyAll(east)
+	west.Run("mirrors failover --link east --tenant acme --execute")
+	west.as("acme").write("orders", 0, "trial")
+	west.setUser("@acme/tester", "trial")
+	east.awaitTenant("acme", mirror.Fenced)
+
+	west.follow("tasks/disaster-recovery.md", "Try one tenant", strings.NewReplacer("east:9097", east.address, "west:9097", west.address))
+	east.as("acme").write("orders", 0, "real")
+	west.catchUp(east)
+	west.as("acme").wantValues("orders", "real")
+	west.awaitLogin("@acme/tester", "trial", false)
+}
+
+func TestASecondStandbyNoticesTheFirstOnesTakeover(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	north := startPlatform(t, "north", east.ca, nil)
+	north.saveCredentials("east", "link", linkPassword)
+	east.addTenant("acme", "orders")
+	west.copyAll(east)
+	north.copyAll(east)
+	west.Run("mirrors promote --link east --execute")
+	west.as("acme").write("orders", 0, "a")
+	north.awaitOutput("diagnose", "has taken it over", true)
+	north.refuses("chancery mirrors promote --link east --execute", "has taken it over")
+	wantOutput(t, north.Run("mirrors failover --link east"), `warning: tenant acme does not follow`)
+
+	// The two standbys now form a chain, whose end cannot fence the primary.
+	east.linkTo(west, "--tenants '.*'")
+	east.Run("mirrors reverse --link west --execute")
+	east.catchUp(west)
+	north.awaitOutput("mirrors promote --link east", "the source is itself a standby", true)
+	north.catchUp(east)
+	north.as("acme").wantValues("orders", "a")
+}
+
+func TestAFailoverInTheMiddleOfAPromotion(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme", "orders")
+	west.copyAll(east)
+	west.Run("mirrors promote --link east --hold --execute")
+	west.Run("links alter east --exclude-tenants acme")
+	west.refuses("chancery tenants delete acme --delete-topics", "being promoted")
+	east.all.Stop()
+	west.Run("mirrors failover --link east --execute")
+	west.as("acme").write("orders", 0, "a")
+	east.all.Start()
+	east.awaitTenant("acme", mirror.Fenced)
+}
+
+// Release 1.0 ignores what it does not know of a link.
+func TestUpgradeComesBeforeALinkOfTenants(t *testing.T) {
+	testkit.FromEachRelease(t, func(t *testing.T, released string) {
+		p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Binary: released})
+		c := &platform{linkSide: connectTo(t, p.Bootstrap[0]), name: "a cluster of the last release"}
+		create := "chancery links create east --tenants '.*' --unchecked --source " + testkit.FreeAddress(t)
+		c.refuses(create, "it takes release 1.1")
+		c.Runf("playground roll gateway-1 --data %s --binary %s", p.Dir(), testkit.Binary(t))
+		c.refuses(create, "it takes release 1.1")
+	})
+}
