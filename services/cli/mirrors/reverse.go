@@ -196,11 +196,13 @@ const comparisonsAtOnce = 4
 func (r *reversal) plan(ctx context.Context, s *session.Session) ([]kafkaadmin.RepairPlan, error) {
 	plans := make([]kafkaadmin.RepairPlan, len(r.topics))
 	errs := make([]error, len(r.topics))
-	workers.Each(len(r.topics), comparisonsAtOnce, func(i int) {
+	compare := func(i int) {
 		step, cancel := s.Step(ctx)
 		defer cancel()
 		plans[i], errs[i] = s.Admin.PlanReverse(step, r.topics[i], r.scope.link)
-	})
+	}
+	workers.Each(len(r.topics), comparisonsAtOnce, compare)
+	compareAlone(errs, compare)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -226,6 +228,21 @@ func (r *reversal) plan(ctx context.Context, s *session.Session) ([]kafkaadmin.R
 	})
 	r.topics = output.Map(plans, func(p kafkaadmin.RepairPlan) string { return p.Change.Topic })
 	return plans, errors.Join(others...)
+}
+
+// compareAlone repeats the comparisons that have failed, one at a time. Each logs in at the source and has only seconds, which a busy
+// cluster may not manage for several at once. It gives up if that does not help.
+func compareAlone(errs []error, compare func(int)) {
+	inVain := 0
+	for i := 0; i < len(errs) && inVain < comparisonsAtOnce; i++ {
+		if errs[i] == nil || errors.Is(errs[i], kafkaadmin.ErrNotAtSource) {
+			continue
+		}
+		compare(i)
+		if errs[i] != nil {
+			inVain++
+		}
+	}
 }
 
 // check finds the mistakes that would otherwise leave the topics fenced.
