@@ -52,6 +52,7 @@ func (c combinations) String() string {
 // fixedForecast returns what the fixed lives would have if no step were skipped.
 func fixedForecast(t *testing.T) combinations {
 	c := readPlan(t, fixedSteps).forecast()
+	maps.Copy(c, readPlan(t, wholeTenantsSteps).forecast())
 	for _, seed := range fixedSeeds() {
 		maps.Copy(c, draw(seed, exclusions()).forecast())
 	}

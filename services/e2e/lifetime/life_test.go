@@ -44,7 +44,7 @@ func TestLifetime(t *testing.T) {
 	if *seedCount == 0 && *duration == 0 && !*fixed {
 		t.Skip("run make lifetime")
 	}
-	if err := (step{"cluster", *withTrait}).validate(true); err != nil && *withTrait != "" {
+	if err := (step{"cluster", secure, mirrored, inTenant, *withTrait}).validate(true); err != nil && *withTrait != "" {
 		t.Fatalf("WITH must be a trait of a cluster: %v", err)
 	}
 	excluded := exclusions()
@@ -59,6 +59,7 @@ func TestLifetime(t *testing.T) {
 		players.Go(func() {
 			if *fixed && player == 0 && *withTrait == "" {
 				play(t, "history", readPlan(t, fixedSteps), total)
+				play(t, wholeTenants, readPlan(t, wholeTenantsSteps), total)
 			}
 			for {
 				seed, ok := seeds.next()

@@ -59,13 +59,17 @@ func (s *site) createApplicationUser() {
 	user := kadm.UpsertSCRAM{User: s.prefix + applicationUser, Password: applicationPassword, Mechanism: kadm.ScramSha512, Iterations: 4096}
 	created, err := s.admin.AlterUserSCRAMs(l.context(), nil, []kadm.UpsertSCRAM{user})
 	l.must("create a user", errors.Join(err, created.Error()))
+	s.awaitLogins()
+}
+
+func (s *site) awaitLogins() {
 	for zone, client := range s.gateways {
-		l.await(ruleStuck, "the login in zone "+zone, func() error { return client.Ping(l.context()) })
+		s.l.await(ruleStuck, "the login in zone "+zone, func() error { return client.Ping(s.l.context()) })
 	}
 }
 
 // saveCredentials lets a site's links log in at another site, under that one's name.
-func (s *site) saveCredentials(source *site) {
+func (s *site) saveCredentials(source *site, user, password string) {
 	const properties = `security.protocol=SASL_SSL
 sasl.mechanism=SCRAM-SHA-512
 sasl.username=%s
@@ -75,7 +79,7 @@ ssl.truststore.location=%s
 `
 	dir := filepath.Join(s.Dir(), "credentials")
 	s.l.must("create a directory", os.MkdirAll(dir, 0o700))
-	text := fmt.Appendf(nil, properties, applicationUser, applicationPassword, source.login.CAFile)
+	text := fmt.Appendf(nil, properties, user, password, source.login.CAFile)
 	s.l.must("save credentials", os.WriteFile(filepath.Join(dir, source.name+".properties"), text, 0o600))
 }
 

@@ -29,6 +29,8 @@ type link struct {
 	discarded bool
 	// unsaved are the stranded records that the reversal must save, unless they expire first.
 	unsaved []*record
+	// hasOldPipeline is set while the old primary has the pipeline's topics from before a failover.
+	hasOldPipeline bool
 }
 
 func (k *link) has(trait string) bool { return slices.Contains(k.traits, trait) }
@@ -65,15 +67,19 @@ func (l *life) linkStandby(flags ...string) {
 		return
 	}
 	l.link.createdAt[l.standby.name] = true
-	flags = append(flags, "--source", l.primary.ZoneBootstrap("a")[0], "--topics", "[a-z]|"+schemasTopic)
 	if !l.link.has(defaultReplicas) {
 		flags = append(flags, "--replication-factor", "3")
 	}
+	if l.has(wholeTenants) {
+		l.linkTenants(flags)
+		return
+	}
+	flags = append(flags, "--source", l.primary.ZoneBootstrap("a")[0], "--topics", "[a-z]|"+schemasTopic)
 	if l.has(inTenant) {
 		flags = append(flags, "--tenant", tenant)
 	}
 	if l.primary.login != nil {
-		l.standby.saveCredentials(l.primary)
+		l.standby.saveCredentials(l.primary, applicationUser, applicationPassword)
 		flags = append(flags, "--credentials", l.primary.name)
 	}
 	l.standby.mustRun(append([]string{"links", "create", l.primary.name}, flags...)...)
@@ -137,6 +143,7 @@ func (l *life) promote(*topic, int) {
 	l.standby.mustRun("mirrors", "list", "--link", l.primary.name, "--wait")
 	l.standby.mustRun("mirrors", "promote", "--link", l.primary.name, "--execute")
 	l.switched()
+	l.movePipeline()
 }
 
 // failover kills the primary. What the standby has not copied by then is stranded.
@@ -159,6 +166,7 @@ func (l *life) failover(*topic, int) {
 	l.must("list the standby's ends", errors.Join(err, ends.Error()))
 	s.mustRun("mirrors", "failover", "--link", l.primary.name, "--execute")
 	l.switched()
+	l.resetPipeline()
 	l.strandSchemas()
 	for _, t := range l.allTopics() {
 		for number := range t.partitions {
@@ -207,14 +215,8 @@ func (l *life) reverse() {
 	s := l.standby
 	file := filepath.Join(l.t.TempDir(), "surplus.jsonl")
 	l.linkStandby()
-	if len(l.schemas) > 0 {
-		l.reverseSchemas()
-	}
 	command := []string{"mirrors", "reverse", "--link", l.primary.name, "--save", file, "--execute"}
-	for _, t := range l.allTopics() {
-		command = append(command, s.stored(t))
-	}
-	reversal := s.run(command...)
+	reversal := s.run(append(command, l.reversedTopics()...)...)
 	l.must("in "+s.name, reversal.want(0))
 	saved := l.readSaved(file)
 	for _, t := range l.allTopics() {
@@ -260,9 +262,14 @@ func (l *life) readSaved(file string) map[int]bool {
 	}
 	l.must("read the saved records", err)
 	for lines := json.NewDecoder(strings.NewReader(string(text))); ; {
-		var line struct{ Headers []struct{ Key, Value string } }
+		var line struct {
+			Topic   string
+			Headers []struct{ Key, Value string }
+		}
 		if err := lines.Decode(&line); errors.Is(err, io.EOF) {
 			return ids
+		} else if err == nil && line.Topic == l.standby.prefix+schemasTopic {
+			continue
 		} else if err != nil || len(line.Headers) != 1 {
 			l.fail(ruleReport, "the saved records cannot be read: %v in %.500s", err, text)
 		}
@@ -276,6 +283,9 @@ func (l *life) readSaved(file string) map[int]bool {
 func (l *life) awaitMirrors() {
 	s := l.standby
 	l.excuseHistory()
+	if l.has(wholeTenants) {
+		l.noteTiering()
+	}
 	for _, t := range l.allTopics() {
 		if got := len(s.describe(t).Partitions[0].Replicas); got < int(t.replicas()) {
 			l.fail(ruleLost, "the mirror of %s has %d replicas, want %d", t.name, got, t.replicas())

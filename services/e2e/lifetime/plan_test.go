@@ -69,8 +69,10 @@ func (s step) validate(first bool) error {
 	switch {
 	case first != (s[0] == "cluster"):
 		return fmt.Errorf("want cluster as the first step, and only there")
+	case slices.Contains(s, wholeTenants) && !(slices.Contains(s, secure) && slices.Contains(s, mirrored) && slices.Contains(s, inTenant)):
+		return fmt.Errorf("%s needs a cluster with %s, %s and %s", wholeTenants, secure, mirrored, inTenant)
 	case first:
-		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming, pooled)
+		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming, pooled, wholeTenants)
 	case s[0] == "link":
 		return traits(s[1:], fromEnd, archive, defaultReplicas)
 	case s[0] == "check":
@@ -137,7 +139,8 @@ func draw(seed uint64, excluded []exclusion) plan {
 	p.random = rand.New(rand.NewPCG(seed, 3))
 	p.plan = p.withMistakes()
 	p.random = rand.New(rand.NewPCG(seed, 5)) // With this stream, no fixed life gets the fourth check.
-	return p.withLateTiering().withPool(seed)
+	p.plan = p.withLateTiering().withPool(seed)
+	return p.withWholeTenants(seed)
 }
 
 // withLateTiering may end a topic's compaction after the first phase, and tier it from then on. Single actions would hardly

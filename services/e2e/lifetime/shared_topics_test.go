@@ -31,8 +31,11 @@ func (s *site) addReadersListener(gateway testkit.Process, address string) {
 	}
 }
 
-func (s *site) createReadingTenant(address string) {
+func (s *site) createReadingTenant() {
 	s.mustRun("tenants", "create", readingTenant, "listeners="+readersListener, "super.users=User:ANONYMOUS")
+}
+
+func (s *site) connectReader(address string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DisableClientMetrics())
 	s.l.must("create a client", err)
 	s.l.t.Cleanup(client.Close)
@@ -45,7 +48,11 @@ func (l *life) checkSharedTopics(s *site) {
 		return
 	}
 	for _, t := range l.allTopics() {
-		s.mustRun("tenants", "share", "@"+tenant+"/"+t.name, "--with", readingTenant)
+		if l.has(wholeTenants) && s == l.standby {
+			s.awaitShare(t)
+		} else {
+			s.mustRun("tenants", "share", "@"+tenant+"/"+t.name, "--with", readingTenant)
+		}
 		id := s.describe(t).TopicID
 		for number, p := range t.partitions {
 			read := scan{s, readersListener, t, id, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()

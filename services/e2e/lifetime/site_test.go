@@ -122,7 +122,7 @@ func startSite(l *life, name string) *site {
 	for _, zone := range zones {
 		s.gateways[zone] = s.dial(s.ZoneBootstrap(zone))
 	}
-	if s.login != nil {
+	if s.login != nil && !s.isCopy() {
 		s.createApplicationUser()
 	}
 	s.createInternalTopics()
@@ -143,6 +143,10 @@ func (s *site) giveZonesToTenant() {
 		s.Stop(p.Name)
 		s.Restart(p.Name)
 	}
+	s.connectReader(readersAddress)
+	if s.isCopy() {
+		return
+	}
 	s.mustRun("tenants", "create", tenant, "listeners="+strings.Join(listeners, ","))
 	for _, config := range []string{"segment.ms", "internal.segment.bytes", "flush.messages", "preallocate"} {
 		s.mustRun("policies", "remove", config, "--tenant", tenant)
@@ -150,7 +154,7 @@ func (s *site) giveZonesToTenant() {
 	var described struct{ Configs map[string]string }
 	s.l.must("describe the tenant", json.Unmarshal([]byte(s.mustRun("tenants", "describe", tenant, "-o", "json")), &described))
 	s.prefix = described.Configs["prefix"]
-	s.createReadingTenant(readersAddress)
+	s.createReadingTenant()
 }
 
 // createInternalTopics does so while all nodes are there.
