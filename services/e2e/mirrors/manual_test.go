@@ -67,7 +67,7 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 		wantOutput(t, c.Run("diagnose"), "No problem")
 	}
 
-	west.follow(page, "Move or try one tenant", addresses)
+	west.follow(page, "Move one tenant", addresses)
 	western.as("acme").write("events", 0, "y")
 	east.Run("tenants delete acme --delete-topics")
 	west.Run("mirrors list --link east --wait")
