@@ -69,7 +69,7 @@ func (s step) validate(first bool) error {
 	switch {
 	case first != (s[0] == "cluster"):
 		return fmt.Errorf("want cluster as the first step, and only there")
-	case slices.Contains(s, wholeTenants) && !(slices.Contains(s, secure) && slices.Contains(s, mirrored) && slices.Contains(s, inTenant)):
+	case slices.Contains(s, wholeTenants) && (!slices.Contains(s, secure) || !slices.Contains(s, mirrored) || !slices.Contains(s, inTenant)):
 		return fmt.Errorf("%s needs a cluster with %s, %s and %s", wholeTenants, secure, mirrored, inTenant)
 	case first:
 		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming, pooled, wholeTenants)

@@ -326,7 +326,7 @@ func TestStoredKeysAreSecrets(t *testing.T) {
 	}
 	west.copyAll(east)
 	shown := west.Run("links describe east -o json") + west.Run("export") + west.all.Log() + east.all.Log()
-	for _, form := range []string{base64.StdEncoding.EncodeToString(key), fmt.Sprintf("%x", key), strings.Trim(fmt.Sprint(key), "[]")} {
+	for _, form := range []string{base64.StdEncoding.EncodeToString(key), fmt.Sprintf("%x", key), strings.Trim(fmt.Sprintf("%d", key), "[]")} {
 		if strings.Contains(shown, form) {
 			t.Errorf("a stored key is shown as %s", form)
 		}
