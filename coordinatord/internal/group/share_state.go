@@ -112,7 +112,8 @@ func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) (*ShareOp
 			intent.BeginInitializing(topic, partitions)
 		}
 	}
-	if err := c.m.checkSharePartitions(g.ID, intent.Count()-g.Partitions.Count()); err != nil && !(g.isEmpty() && c.m.isCopied(g.ID)) {
+	followsSource := g.isEmpty() && c.m.isCopied(g.ID)
+	if err := c.m.checkSharePartitions(g.ID, intent.Count()-g.Partitions.Count()); err != nil && !followsSource {
 		return nil, err
 	}
 	for i := range entries {

@@ -11,11 +11,11 @@ import (
 // Name is the name of a pool. The zero value is Default, so whatever names no pool is in that one.
 type Name string
 
-// Default is the pool of all that names none. People write it as DefaultText.
-const (
-	Default     Name = ""
-	DefaultText      = "default"
-)
+// Default is the pool of all that names none.
+const Default Name = ""
+
+// DefaultText is how people write Default.
+const DefaultText = "default"
 
 // form is that of a DNS label, because a pool's name becomes part of host names.
 var form = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
