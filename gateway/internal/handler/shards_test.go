@@ -49,6 +49,8 @@ func (*lookUpImage) Config(metadata.ResourceType, string) map[string]string { re
 
 func (i *lookUpImage) Tenants() *tenant.Set { return nil }
 
+func (*lookUpImage) Mirrors() *metadata.Mirrors { return nil }
+
 func (i *lookUpImage) Offset() int64 { return i.offset }
 
 func (i *lookUpImage) Topic(uuid.UUID) *metadata.Topic { return nil }
