@@ -21,7 +21,7 @@ var tasks = []struct {
 	{"Connect and automate", []string{"contexts", "apply", "export"}},
 	{"Manage tenants and access", []string{"tenants", "quotas", "policies", "users", "acls", "tokens"}},
 	{"Keep history and recover", []string{"tiering check", "tiering status", "tiering fsck", "recovery", "links", "mirrors"}},
-	{"Scale and troubleshoot", []string{"diagnose", "runbook", "gateways", "nodes", "balancer", "clients", "perf", "bundle"}},
+	{"Scale and troubleshoot", []string{"diagnose", "runbook", "gateways", "nodes", "pools", "balancer", "clients", "perf", "bundle"}},
 	{"Run a cluster", []string{"all", "playground", "init", "deploy", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring", "certs", "health"}},
 	{"Other commands", nil},
 }
