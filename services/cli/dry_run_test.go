@@ -29,7 +29,7 @@ const withoutDryRun = `topics list, topics describe, topics verify, topics usage
 	configs list, configs get, configs check, transactions list, transactions describe, transactions producers, transactions find-hanging,
 	nodes list, nodes services, nodes processes, nodes reachability, nodes quorum, nodes log-dirs, nodes slow-replicas, balancer status, balancer plan,
 	gateways list, clients list, clients connections, acls list, users list, tokens list, quotas list, quotas status, quotas dry-run,
-	tenants list, tenants describe, tenants shares, tenants usage, tenants bill, policies list, policies check,
+	tenants list, tenants describe, tenants shares, tenants usage, tenants bill, policies list, pools list, policies check,
 	schemas list, schemas show, schemas check, schemas compare, links list, links describe, mirrors list, mirrors verify,
 	recovery status, recovery list, export, diagnose, runbook, bundle, contexts list, contexts set, contexts use, contexts delete,
 	all, gateway, coordinatord, mirroring, health, playground status, controllerd backup, controllerd preview-restore,
