@@ -154,6 +154,15 @@ type schema struct {
 	Enum                    []any
 }
 
+// UnmarshalJSON also takes true and false, which are schemas without names.
+func (s *schema) UnmarshalJSON(text []byte) error {
+	if string(text) == "true" || string(text) == "false" {
+		return nil
+	}
+	type object schema
+	return json.Unmarshal(text, (*object)(s))
+}
+
 func chartValues(t *testing.T, source string) []string {
 	var root schema
 	testkit.Must(t, json.Unmarshal([]byte(read(t, source, "deploy/helm/chancery/values.schema.json")), &root))
@@ -161,7 +170,7 @@ func chartValues(t *testing.T, source string) []string {
 }
 
 // values returns the paths of all values below one, and the choices of those that have some.
-func (s schema) values(path string, definitions map[string]schema) (names []string) {
+func (s *schema) values(path string, definitions map[string]schema) (names []string) {
 	descend := func(into schema, step string) { names = append(names, into.values(path+step, definitions)...) }
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 		names = append(names, path+"."+name)
