@@ -18,7 +18,7 @@ import (
 type Keys interface {
 	// Check says why the client may not have them.
 	Check() error
-	// Note is told of each copy before the client gets it.
+	// Note is called with each copy before the client gets it.
 	Note(*mirror.TenantCopy)
 }
 
