@@ -18,11 +18,11 @@ func TestOnlyTheChangelogNamesReleases(t *testing.T) {
 	}
 }
 
-func TestOrdinaryTasksAreOneLinkFromTheReadme(t *testing.T) {
+func TestOrdinaryTasksAreOneLinkFromTheIndex(t *testing.T) {
 	var linked string
-	for _, link := range regexp.MustCompile(`\]\((docs/[^)#]+\.md)`).FindAllStringSubmatch(read(t, "README.md"), -1) {
+	for _, link := range regexp.MustCompile(`\]\((\w+/[^)#]+\.md)`).FindAllStringSubmatch(read(t, "docs/README.md"), -1) {
 		if path.Base(link[1]) != "commands.md" { // It has every command, but explains no task.
-			linked += read(t, link[1])
+			linked += read(t, "docs/"+link[1])
 		}
 	}
 	for task, command := range map[string]string{
@@ -39,7 +39,7 @@ func TestOrdinaryTasksAreOneLinkFromTheReadme(t *testing.T) {
 		"back up the metadata": "chancery controllerd backup",
 	} {
 		if !strings.Contains(linked, "\n    "+command) {
-			t.Errorf("no page that the README links to shows how to %s with %q", task, command)
+			t.Errorf("no page that docs/README.md links to shows how to %s with %q", task, command)
 		}
 	}
 }

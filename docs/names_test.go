@@ -57,14 +57,15 @@ func TestLinksResolve(t *testing.T) {
 	})
 }
 
-func TestReadmeListsEveryPage(t *testing.T) {
+func TestTheIndexListsEveryPage(t *testing.T) {
 	for page := range pages(t) {
 		found, ok := docs.Find(page)
-		if !ok || found.Runbook || path.Dir(page) == "docs" { // The pages in docs itself only forward.
+		inDocs, isInDocs := strings.CutPrefix(page, "docs/")
+		if !ok || found.Runbook || !isInDocs {
 			continue
 		}
-		if !strings.Contains(read(t, "README.md"), "]("+page+")") {
-			t.Errorf("README.md has no link to %s", page)
+		if !strings.Contains(read(t, "docs/README.md"), "]("+inDocs+")") {
+			t.Errorf("docs/README.md has no link to %s", inDocs)
 		}
 	}
 }
