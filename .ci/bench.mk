@@ -1,4 +1,4 @@
-# The benchmarks. docs/reference/performance.md has their figures.
+# The benchmarks. docs/architecture/benchmarks.md has their figures.
 
 BENCH ?=
 # The release that the benchmark compares with.

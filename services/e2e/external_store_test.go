@@ -14,7 +14,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// TestExternalStore relays and tiers records through a real store, with each client of S3; see docs/reference/object-stores.md.
+// TestExternalStore relays and tiers records through a real store, with each client of S3; see docs/reference/testing.md.
 func TestExternalStore(t *testing.T) {
 	given := s3.External(t)
 	if given == nil {

@@ -17,7 +17,7 @@ import (
 
 const module = "chancery.example/chancery.git/"
 
-// bounded are the functions whose objects may stay, and those of their callees. docs/reference/limits.md must have the bound of each.
+// bounded are the functions whose objects may stay, and those of their callees. docs/architecture/tests.md must have the bound of each.
 var bounded = []string{
 	// The lists of the past, and the usage report. The active controller does not decode its records, so any other that stays shows there.
 	"services/kafka/metarecord.Decode", "services/cluster/metadata.(*Delta).replayConfig", "services/cluster/metadata.writable[",

@@ -37,7 +37,7 @@ var lookupReasons = map[string]string{
 }
 
 func TestTheManualHasEachReason(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reference/differences.md")
+	manual, err := os.ReadFile("../../../docs/architecture/schemas.md")
 	must(t, err)
 	for reason := range ownDifferences {
 		if !strings.Contains(string(manual), "\n| "+reason) {

@@ -27,7 +27,7 @@ func bucketAt(endpoint string) map[string]string {
 	}
 }
 
-// TestExternalStore runs the contract against a store of your own; see docs/reference/object-stores.md.
+// TestExternalStore runs the contract against a store of your own; see docs/reference/testing.md.
 func TestExternalStore(t *testing.T) {
 	given := s3.External(t)
 	if given == nil {
