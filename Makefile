@@ -51,7 +51,7 @@ lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION) ## the linters on all Go c
 check: ## what must be clean before a commit; .ci/run has the rest
 	@$(MAKE) --no-print-directory CI_STEPS=race fmt lint lint-js generated platforms test race
 
-docs: ## regenerate the typed config keys, the tables of metrics and config keys, the alerts and the dashboard
+docs: ## regenerate the typed config keys, the tables of metrics, config keys and findings, the alerts and the dashboard
 	$(STATIC) CHANCERY_UPDATE=1 go test -count=1 -run '^TestGeneratedKeys$$' ./services/kafka/configdef
 	$(MAKE) build
 	$(STATIC) go run ./deploy/monitoring

@@ -1,5 +1,5 @@
 // Package docs is the manual. The binary contains its pages, so that the runbook that a finding cites is there without a network.
-// Its tests hold the pages to the code, and generate the tables of metrics and config keys.
+// Its tests hold the pages to the code, and generate the tables of metrics, config keys and findings.
 //
 // It must never import the product.
 package docs

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/docs"
+	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/testkit"
 )
@@ -141,6 +143,16 @@ func TestGeneratedCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkGenerated(t, "reference/commands.md", strings.TrimPrefix(string(page), "# Commands\n"))
+}
+
+func TestGeneratedFindings(t *testing.T) {
+	table := "\n| checks | runbook |\n|---|---|\n"
+	for _, cited := range slices.Sorted(maps.Keys(diagnose.ChecksByRunbook)) {
+		page, _ := docs.Find(cited)
+		link := strings.Replace("../../"+cited, "../docs/", "", 1)
+		table += fmt.Sprintf("| `%s` | [%s](%s) |\n", strings.Join(diagnose.ChecksByRunbook[cited], "`, `"), page.Name, link)
+	}
+	checkGenerated(t, "reference/findings.md", table)
 }
 
 func TestGeneratedChartKeys(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 // symptomPages have a table row for each alert and each finding, which ends in links to its runbooks, the most likely first.
 var symptomPages = []string{"alerts", "findings"}
 
-var symptomRow = regexp.MustCompile(`(?m)^\| ([^|]+) \|.*\| \[[^]]+\]\(([^)]+)\)[^|]*\|$`)
+var symptomRow = regexp.MustCompile(`(?m)^\| ([^|]+) \|(?:.*\|)? \[[^]]+\]\(([^)]+)\)[^|]*\|$`)
 
 // RunbookOf returns the page that says what to do about an alert, such as "ChanceryDiskFull" or "DiskFull", or about a finding of
 // diagnose, such as "under-replicated".

@@ -6,10 +6,12 @@ import (
 	"go/token"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/docs"
+	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -65,7 +67,14 @@ func TestEveryFindingLeadsToARunbook(t *testing.T) {
 	}
 	for _, name := range names {
 		if _, ok := docs.RunbookOf(name); !ok {
-			t.Errorf("docs/reference/findings.md has no row with a runbook for the finding %q, which must be a string literal", name)
+			t.Errorf("got no runbook for the finding %q, want a string literal that diagnose.ChecksByRunbook lists; then run make docs", name)
+		}
+	}
+	for page, listed := range diagnose.ChecksByRunbook {
+		for _, name := range listed {
+			if !slices.Contains(names, name) {
+				t.Errorf("got the check %q under %s, want only those that a rule reports", name, page)
+			}
 		}
 	}
 }

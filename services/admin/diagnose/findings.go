@@ -49,6 +49,9 @@ func judge(f *facts) []Finding {
 		if d.count > maxListed {
 			d.Proof = append(d.Proof, fmt.Sprintf("and %d more", d.count-maxListed))
 		}
+		if d.Runbook == "" {
+			d.Runbook = runbookOf(d.Check)
+		}
 		if d.Runbook != "" && !strings.Contains(d.Runbook, ".md") {
 			d.Runbook = "docs/runbooks/" + d.Runbook + ".md"
 		}

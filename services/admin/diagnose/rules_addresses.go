@@ -10,8 +10,6 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-const addressesPage = "docs/reference/addresses.md"
-
 // checkDialed finds advertised addresses that do not lead to the cluster, although the bootstrap address does. A gateway that has just
 // died explains that by itself.
 func checkDialed(f *facts, c *findings) {
@@ -25,7 +23,7 @@ func checkDialed(f *facts, c *findings) {
 	}
 	for _, d := range failed {
 		c.add(Finding{
-			Severity: severity, Check: "address-unreachable", Runbook: addressesPage, Summary: "without an answer at the advertised address",
+			Severity: severity, Check: "address-unreachable", Summary: "without an answer at the advertised address",
 			Cause: "A load balancer, a firewall, DNS or the certificate lacks the port or the name, or the gateway there has just died or hangs.",
 			Next:  "Open all of broker.ports for clients, or add the brokers' host names. Check advertised.listeners too.",
 		}, "broker", "node %d at %s: %s", d.node.ID, plain(d.node.Address), plain(d.err.Error()))
@@ -52,7 +50,7 @@ func checkOwnAddresses(f *facts, c *findings) {
 		for _, l := range p.Listeners {
 			if l.IsOwn && balancers[l.Name] != "" && balancers[l.Name] != l.Address {
 				c.add(Finding{
-					Severity: Warning, Check: "bypasses-balancer", Runbook: addressesPage, Summary: "A gateway sends clients past the load balancer",
+					Severity: Warning, Check: "bypasses-balancer", Summary: "A gateway sends clients past the load balancer",
 					Cause: "All gateways send some of their clients to its own address. Those that can reach only the load balancer lose partitions.",
 					Next:  "Give it the advertised.listeners of the others, and add it to the load balancer.",
 				}, "", "%s advertises %s on listener %s, and others %s", processText(p), plain(l.Address), plain(l.Name), plain(balancers[l.Name]))
@@ -79,7 +77,7 @@ func checkAddresses(f *facts, c *findings) {
 	}
 	for _, text := range lists.Distinct(listeners) {
 		c.add(Finding{
-			Severity: Info, Check: "node-without-address", Runbook: addressesPage, Summary: "with storage nodes that have no address of their own",
+			Severity: Info, Check: "node-without-address", Summary: "with storage nodes that have no address of their own",
 			Cause: "The range in broker.ports is missing or too short, node.ports does not name them, or the gateways' settings differ.",
 			Next:  "Give all gateways the same broker.ports, with a port for each storage node. The controllers must run release 0.9 or later.",
 		}, "listener", "%s", text)
@@ -87,7 +85,7 @@ func checkAddresses(f *facts, c *findings) {
 	affected := func(effect report.AddressEffect, summary, cause string) {
 		for _, text := range lists.Distinct(clients[effect]) {
 			c.add(Finding{
-				Severity: Info, Check: "shared-address", Runbook: addressesPage, Summary: summary, Cause: cause,
+				Severity: Info, Check: "shared-address", Summary: summary, Cause: cause,
 				Next: "Give each storage node an address of its own with broker.ports, or gateway.brokerPorts.enabled in the chart.",
 			}, "client", "%s", text)
 		}

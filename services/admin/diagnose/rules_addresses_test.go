@@ -34,7 +34,7 @@ func TestSharedAddresses(t *testing.T) {
 		}
 		var got []string
 		for _, x := range judge(f) {
-			if x.Runbook == addressesPage && x.Severity == Info {
+			if x.Runbook == "docs/reference/addresses.md" && x.Severity == Info {
 				got = append(got, fmt.Sprint(x.Check, " ", x.Proof))
 			}
 		}

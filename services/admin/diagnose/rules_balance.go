@@ -24,7 +24,7 @@ func checkRacks(f *facts, c *findings) {
 		}
 	}
 	finding := Finding{
-		Severity: Warning, Check: "one-rack", Summary: "with all replicas in one rack", Runbook: "docs/tasks/balancing.md",
+		Severity: Warning, Check: "one-rack", Summary: "with all replicas in one rack",
 		Cause: "The failure of that rack would take them offline, although the cluster has nodes in others.",
 		Next:  "Spread them. The balancer leaves manual placements alone until they are released.", Commands: []string{"chancery nodes balance"},
 	}
@@ -53,7 +53,7 @@ func checkBalancer(f *facts, c *findings) {
 	}
 	for _, o := range f.balancer.Obstacles {
 		finding := Finding{
-			Severity: Warning, Check: "balancer-obstacle", Summary: "The balancer cannot " + goalText(o.Goal), Runbook: "stuck-move", Commands: status,
+			Severity: Warning, Check: "balancer-obstacle", Summary: "The balancer cannot " + goalText(o.Goal), Commands: status,
 			Cause: f.said(o.Text), Next: "Provide what is missing; the balancer then goes on by itself.",
 		}
 		if o.Lack == balance.Waiting {
@@ -83,7 +83,7 @@ func checkAdvice(f *facts, c *findings) {
 			continue
 		}
 		finding := Finding{
-			Severity: Warning, Check: "balancer-advice", Summary: "Repairs are waiting for you", Runbook: "stuck-move",
+			Severity: Warning, Check: "balancer-advice", Summary: "Repairs are waiting for you",
 			Cause:    fmt.Sprintf("balancer.mode is %s, so the balancer only advises them.", plain(string(b.Mode))),
 			Next:     "Look at the plan, and then carry it out or raise the mode.",
 			Commands: []string{"chancery balancer plan", "chancery nodes balance --execute"},

@@ -44,7 +44,7 @@ func checkCertificates(f *facts, c *findings) {
 
 func expiring(p report.Process, left time.Duration) Finding {
 	finding := Finding{
-		Severity: Warning, Check: "certificate-expiring", Summary: "will expire soon", Runbook: "docs/runbooks/certificates.md",
+		Severity: Warning, Check: "certificate-expiring", Summary: "will expire soon",
 		Cause: "New connections fail once a certificate has expired.",
 		Next:  "Replace the file, which needs no restart. If you have, the process's log says why it keeps the old one.",
 	}

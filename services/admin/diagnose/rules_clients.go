@@ -9,7 +9,7 @@ import (
 func checkClientVersions(f *facts, c *findings) {
 	for _, client := range f.unsupported {
 		finding := Finding{
-			Severity: Warning, Check: "unsupported-client", Runbook: "docs/reference/clients.md", Summary: "too old for this cluster",
+			Severity: Warning, Check: "unsupported-client", Summary: "too old for this cluster",
 			Cause: "They send a version of a request that Kafka 4 has removed. Their connections are closed, which they report as EOF or a timeout.",
 			Next:  "Upgrade them, or set the Kafka version in their settings to 2.1 or later.",
 		}

@@ -14,14 +14,14 @@ func checkHungDisks(f *facts, c *findings) {
 	for _, d := range f.hungDisks {
 		if d.Operation == "" {
 			c.add(Finding{
-				Severity: Warning, Check: "disk-recovering", Summary: "on probation", Runbook: "disk-hangs",
+				Severity: Warning, Check: "disk-recovering", Summary: "on probation",
 				Cause: "The log directory has hung and answers again. Its replicas return if that lasts.",
 				Next:  "Wait, and look for the cause in the kernel's log.",
 			}, "disk", "node %d, %s: trusted again in %s", d.Node, plain(d.Path), durationText(d.TrustedInSeconds))
 			continue
 		}
 		finding := Finding{
-			Severity: Warning, Check: "disk-hung", Summary: "not answering", Runbook: "disk-hangs",
+			Severity: Warning, Check: "disk-hung", Summary: "not answering",
 			Cause: "Operations on the log directory hang. Other replicas have taken over.",
 			Next:  "Check the device, its mount and the kernel's log. The replicas return by themselves once it answers.",
 		}
@@ -52,7 +52,7 @@ func (f *facts) diskHangs(node int32) bool {
 func checkDamages(f *facts, c *findings) {
 	for _, d := range f.damages {
 		finding := Finding{
-			Severity: Warning, Check: "damaged", Summary: "of offsets being repaired", Runbook: "damaged-records",
+			Severity: Warning, Check: "damaged", Summary: "of offsets being repaired",
 			Cause: "A segment is damaged on disk. Its node is restoring it from another copy.",
 			Next:  "Wait. If the repair keeps failing, remove the reason that it gives. Check the disk.",
 		}
@@ -88,7 +88,7 @@ func (f *facts) damaged(p topicPartition) bool {
 func checkStrays(f *facts, c *findings) {
 	for _, s := range f.strays {
 		c.add(Finding{
-			Severity: Warning, Check: "stray-replicas", Summary: "kept on disk without a use", Runbook: "stray-replicas",
+			Severity: Warning, Check: "stray-replicas", Summary: "kept on disk without a use",
 			Cause: "A node has replicas that the metadata does not assign to it. It keeps them, because they may be the last copy of records.",
 			Next: "If its partition lacks records, as it may after a restore of the metadata, put the directory back before clients write. " +
 				"If the topic was deleted, or its partition has all its records, delete the directory. The node can keep running.",

@@ -13,7 +13,7 @@ func checkFullStore(f *facts, c *findings) {
 	for _, s := range f.stores {
 		if s.Full != "" {
 			finding := Finding{
-				Severity: Warning, Check: "store-full", Summary: "The object store is full", Runbook: "store-full",
+				Severity: Warning, Check: "store-full", Summary: "The object store is full",
 				Cause: "It refuses uploads, so segments stay on the local disks.",
 				Next:  "Give the store more room, or lower the retention of tiered topics." + diskOutlook(f),
 			}
@@ -26,7 +26,7 @@ func checkFullStore(f *facts, c *findings) {
 		}
 		if s.Unencrypted != "" {
 			c.add(Finding{
-				Severity: Warning, Check: "store-unencrypted", Summary: "The object store does not encrypt", Runbook: "store-away",
+				Severity: Warning, Check: "store-unencrypted", Summary: "The object store does not encrypt",
 				Cause: "It ignores rsm.config.sse, so no segments and no recovery points are uploaded. Reads and deletions go on.",
 				Next:  "Remove the line rsm.config.sse, with rsm.config.sse.kms.key.id, and restart tiering; or make the store encrypt." + diskOutlook(f),
 			}, "", "tiering instance %d: %s", s.Instance, plain(s.Unencrypted))

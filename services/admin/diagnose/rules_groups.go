@@ -19,7 +19,7 @@ func checkGroups(f *facts, c *findings) {
 	for _, g := range f.groups {
 		if g.RefusedAssignmentBytes > 0 {
 			c.group(Finding{
-				Severity: Warning, Check: "assignment-too-large", Summary: "unable to finish a rebalance", Runbook: "stuck-group",
+				Severity: Warning, Check: "assignment-too-large", Summary: "unable to finish a rebalance",
 				Cause: "The members' subscriptions and assignments together exceed max.message.bytes of __consumer_offsets.",
 				Next:  "Raise max.message.bytes of that topic above this size, or set group.protocol=consumer in the consumers.",
 			}, g.Group, "the assignment takes %d bytes", g.RefusedAssignmentBytes)
@@ -28,7 +28,7 @@ func checkGroups(f *facts, c *findings) {
 		s := summarize(g)
 		if s.Expired > 0 && (f.narrowed() || g.Members > 0 && s.Records > 0) {
 			c.group(Finding{
-				Severity: f.ifAsked(), Check: "offsets-expired", Summary: "behind the start of the log", Runbook: "stuck-group",
+				Severity: f.ifAsked(), Check: "offsets-expired", Summary: "behind the start of the log",
 				Cause: "Records were deleted before the group read them. With auto.offset.reset=none its consumers fail.",
 				Next:  "Reset the group's offsets, and make retention longer than its outages.", Commands: command("groups describe", g.Group),
 			}, g.Group, "%s deleted unread", phrase.Count(s.Expired, "offset"))
@@ -81,7 +81,7 @@ func (s *groupSummary) String() string {
 
 // whyStuck returns a finding without a cause for a group that is fine.
 func whyStuck(f *facts, s groupSummary, blocking map[string]*transaction) (out Finding, proof string) {
-	out = Finding{Severity: Warning, Check: "group-stuck", Summary: "standing still", Runbook: "stuck-group"}
+	out = Finding{Severity: Warning, Check: "group-stuck", Summary: "standing still"}
 	if !f.tooLong(s.Seconds) {
 		return whyStarved(f, s, blocking, out)
 	}

@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	mirrorRunbook = "mirror-stopped"
 	// slowEndingSeconds is far longer than a promotion takes, and shorter than producers wait by default.
 	slowEndingSeconds = 30
 	afterSlowEnding   = "Provide what it waits for. 'chancery mirrors resume' takes a promotion back, and 'chancery mirrors failover' forces it."
@@ -47,7 +46,7 @@ func (f *facts) secondsSince(ms int64) float64 {
 func checkMirrorLinks(f *facts, c *findings) {
 	for _, l := range f.mirrorLinks {
 		mirrors := func(m kafkaadmin.Mirror) bool { return m.Link == l.Name && !m.Ended() && m.State != mirror.Fenced }
-		finding := Finding{Severity: Warning, Runbook: mirrorRunbook, Commands: command("links describe", l.Name)}
+		finding := Finding{Severity: Warning, Commands: command("links describe", l.Name)}
 		if !slices.ContainsFunc(f.mirrors, mirrors) {
 			if f.narrowed() {
 				continue
@@ -96,7 +95,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 
 func checkStaleGroups(f *facts, c *findings, l report.MirrorLink) {
 	finding := Finding{
-		Severity: Warning, Check: "mirror-offsets-stale", Summary: "with older offsets than at the source", Runbook: mirrorRunbook,
+		Severity: Warning, Check: "mirror-offsets-stale", Summary: "with older offsets than at the source",
 		Cause:    "Offsets wait for a partition that is stopped or far behind, or cannot be read or committed.",
 		Next:     "Remove the obstacle that the link names. After a failover these groups would repeat that much, or have no offsets.",
 		Commands: command("links describe", l.Name),
@@ -111,7 +110,6 @@ func checkStaleGroups(f *facts, c *findings, l report.MirrorLink) {
 func checkMirrors(f *facts, c *findings) {
 	for _, m := range f.mirrors {
 		topic := func(finding Finding, format string, args ...any) {
-			finding.Runbook = mirrorRunbook
 			c.add(finding, "topic", "%s: "+format, append([]any{tenantname.Name(m.Name)}, args...)...).about(m.Name)
 		}
 		seconds := f.secondsSince(m.SinceMs)
@@ -166,13 +164,13 @@ func checkGaps(f *facts, m *kafkaadmin.Mirror, c *findings) {
 		switch at := (topicPartition{Topic: m.Name, Partition: p.Number}); {
 		case p.Missing > 0:
 			c.partition(Finding{
-				Severity: Warning, Check: "mirror-incomplete", Summary: "without the source's oldest records", Runbook: mirrorRunbook,
+				Severity: Warning, Check: "mirror-incomplete", Summary: "without the source's oldest records",
 				Cause: "They were deleted here while the source kept them.", Commands: command("mirrors resync --recreate", m.Name),
 				Next: "Copy the topic again, or wait until they expire at the source.",
 			}, at, "%s", phrase.Count(p.Missing, "offset"))
 		case p.Skipped > 0 && f.secondsSince(p.SkippedMs) < recentGapSeconds:
 			c.partition(Finding{
-				Severity: Info, Check: "mirror-gap", Summary: "overtaken by the source", Runbook: mirrorRunbook,
+				Severity: Info, Check: "mirror-gap", Summary: "overtaken by the source",
 				Cause: "The source has deleted records before they were copied, and the mirror has gone on after them.",
 				Next:  "Nothing, unless consumers here needed them.",
 			}, at, "%s, the last %s ago", phrase.Count(p.Skipped, "offset"), durationText(f.secondsSince(p.SkippedMs)))
@@ -186,7 +184,7 @@ func checkStops(m *kafkaadmin.Mirror, c *findings) {
 			continue
 		}
 		finding := Finding{
-			Severity: Warning, Check: "mirror-stopped", Summary: "no longer mirrored", Runbook: mirrorRunbook,
+			Severity: Warning, Check: "mirror-stopped", Summary: "no longer mirrored",
 			Cause: fmt.Sprintf("The mirror cannot be replicated from its source (%s). Its records are kept.", plain(string(p.Stop.Reason))),
 			Next:  "Look at what a resync would drop, and then add --execute.", Commands: command("mirrors resync", m.Name),
 		}

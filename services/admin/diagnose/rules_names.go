@@ -18,7 +18,7 @@ func checkLiteralNames(f *facts, c *findings) {
 	for _, l := range f.literalNames {
 		kind := plain(string(l.Kind))
 		finding := Finding{
-			Severity: Warning, Check: "literal-name", Summary: "with a tenant's name that is taken literally", Runbook: "literal-name",
+			Severity: Warning, Check: "literal-name", Summary: "with a tenant's name that is taken literally",
 			Cause: fmt.Sprintf("The %s is stored as it was written, so it does not apply to the tenant that it names.", kind),
 			Next:  "Replace it with the one that was meant, which then takes effect.",
 		}

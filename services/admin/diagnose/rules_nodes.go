@@ -12,7 +12,7 @@ import (
 func checkServices(f *facts, c *findings) {
 	if f.quorumFailure != "" {
 		c.add(Finding{
-			Severity: Critical, Check: "no-controller", Summary: "No active controller", Runbook: "lost-quorum",
+			Severity: Critical, Check: "no-controller", Summary: "No active controller",
 			Cause: "A majority of the controllers is down or unreachable, so leaders, topics and configs cannot change.",
 			Next:  "Start the controllers that are down. Until then the other findings rest on stale metadata.",
 		}, "", "%s", f.quorumFailure)
@@ -27,7 +27,7 @@ func checkServices(f *facts, c *findings) {
 		if !n.Fenced && !f.isCalledInVain(n.ID) && len(f.dirs) > 0 &&
 			!slices.ContainsFunc(f.dirs, func(d kafkaadmin.LogDir) bool { return d.Node == n.ID }) {
 			c.add(Finding{
-				Severity: Warning, Check: "node-unreachable", Summary: "not answering", Runbook: "node-gone",
+				Severity: Warning, Check: "node-unreachable", Summary: "not answering",
 				Cause: "The process has just died, hangs or is out of the gateway's reach, and the controller does not know it yet.",
 				Next:  "Check the process and its network. Its partitions get new leaders after broker.session.timeout.ms.",
 			}, "node", "node %d did not answer DescribeLogDirs, but others did", n.ID)
@@ -54,7 +54,7 @@ func checkUnanswered(f *facts, c *findings) {
 
 func checkDisks(f *facts, c *findings) {
 	finding := Finding{
-		Runbook: "disk-full", Next: "Grow the volume, lower retention.ms of its largest topics, delete topics, or move replicas away.",
+		Next:     "Grow the volume, lower retention.ms of its largest topics, delete topics, or move replicas away.",
 		Commands: []string{"chancery nodes log-dirs"},
 	}
 	for _, d := range f.fullDisks {
@@ -73,7 +73,7 @@ func checkDisks(f *facts, c *findings) {
 		switch {
 		case d.Error != "":
 			c.add(Finding{
-				Severity: Warning, Check: "disk-offline", Summary: "offline", Runbook: "lagging-replica",
+				Severity: Warning, Check: "disk-offline", Summary: "offline",
 				Cause: "The log directory failed with an I/O error, and its replicas are out of service.",
 				Next:  "Find the error in the node's log, repair or replace the disk, and restart the node.",
 			}, "disk", "node %d, %s: %s", d.Node, plain(d.Path), plain(d.Error))

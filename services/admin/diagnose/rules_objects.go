@@ -19,21 +19,21 @@ func checkObjects(f *facts, c *findings) {
 		addFaults(c, t, func(fault report.RemoteFault) Finding { return blockedRestore(f, fault) })
 		if t.LostOffsets > 0 {
 			c.partition(Finding{
-				Severity: Warning, Check: "remote-gap", Summary: "with offsets that consumers skip", Runbook: "remote-lost",
+				Severity: Warning, Check: "remote-gap", Summary: "with offsets that consumers skip",
 				Cause: "No remote segment has these offsets. Their segments were discarded with fsck, or lost together with their metadata.",
 				Next:  "If you have the objects, put them back and run `chancery tiering fsck --repair`. Otherwise the gap stays until retention passes it.",
 			}, t.TopicPartition, "%s", phrase.Count(t.LostOffsets, "offset"))
 		}
 		if t.Check.Repaired > 0 {
 			c.partition(Finding{
-				Severity: Info, Check: "remote-repaired", Summary: "whose objects were replaced", Runbook: "remote-lost",
+				Severity: Info, Check: "remote-repaired", Summary: "whose objects were replaced",
 				Cause: "The store has lost or damaged objects that the cluster could write again. The restore of a whole cluster needs a recovery point from after that.",
 				Next:  "Find the lifecycle rule or the program that did it, before it reaches records that have left the disks.",
 			}, t.TopicPartition, "%s", phrase.Count(t.Check.Repaired, "object"))
 		}
 		if t.Check.Overdue {
 			c.partition(Finding{
-				Severity: Warning, Check: "remote-unchecked", Summary: "whose remote segments are not checked", Runbook: "remote-lost",
+				Severity: Warning, Check: "remote-unchecked", Summary: "whose remote segments are not checked",
 				Cause: "The check of the object store is overdue, so a loss would go unnoticed.",
 				Next:  "Remove the failure that the proof names. Without one, raise remote.log.check.interval.ms or add a tiering instance.",
 			}, t.TopicPartition, "%s; %s", lastCheck(t.Check), plain(cmp.Or(t.Check.Unchecked, "it waits for its turn")))
@@ -141,7 +141,7 @@ func likelyCause(t report.TierState, fault report.RemoteFault) string {
 
 // blockedRestore returns what a fault means for recovery points. A restore does without an index object if the segments are there.
 func blockedRestore(f *facts, fault report.RemoteFault) Finding {
-	out := Finding{Severity: Warning, Check: "restore-blocked", Runbook: "restore-blocked"}
+	out := Finding{Severity: Warning, Check: "restore-blocked"}
 	switch {
 	case fault.PointsOnly:
 		out.Summary = "that earlier recovery points cannot restore"

@@ -84,7 +84,7 @@ func checkOverload(f *facts, c *findings) {
 	for _, s := range f.saturations {
 		r := remedyFor(s.Resource)
 		finding := Finding{
-			Severity: Warning, Check: "overload", Summary: r.summary, Runbook: "overload",
+			Severity: Warning, Check: "overload", Summary: r.summary,
 			Cause: DescribeSaturation(s), Next: r.next, Commands: []string{"chancery " + r.command},
 		}
 		if s.Resource == report.SlowNode {

@@ -32,7 +32,7 @@ func checkMinISR(f *facts, c *findings) {
 	for name, p := range f.partitions {
 		if p.Leader >= 0 && len(p.ISR) < len(p.Replicas) && len(p.ISR) < f.minISR(p) {
 			c.partition(Finding{
-				Severity: Critical, Check: "produce-refused", Summary: "refusing acks=all", Runbook: "lagging-replica",
+				Severity: Critical, Check: "produce-refused", Summary: "refusing acks=all",
 				Cause: fmt.Sprintf("Without %s the ISR is smaller than min.insync.replicas.", nodesText(outOfSync(p))),
 				Next:  "Bring the replicas back; the under-replicated findings say how. Lowering min.insync.replicas trades durability for writes.",
 			}, name, "ISR %s; min.insync.replicas=%d", idsText(p.ISR), f.minISR(p))
@@ -44,7 +44,8 @@ func checkRefusals(f *facts, c *findings) {
 	for _, r := range f.refusals {
 		finding := Finding{
 			Severity: Warning, Check: "produce-refused", Summary: "refusing records", Cause: "The leader answers " + plain(r.Error) + ".",
-			Next: "Find the producer by this error in its log.",
+			Runbook: "docs/reference/errors.md",
+			Next:    "Find the producer by this error in its log.",
 		}
 		switch r.Error {
 		case errcode.NotEnoughReplicas.Name():
@@ -83,7 +84,7 @@ func checkHotPartitions(f *facts, c *findings) {
 	for _, l := range f.loads {
 		if dominates(l.TopicShare, sizes[l.Topic]) && (l.BytesInPerSecond >= hotBytesPerSecond || slices.Contains(f.Topics, l.Topic)) {
 			c.partition(Finding{
-				Severity: Info, Check: "hot-partition", Summary: "with most of a topic's traffic", Runbook: "hot-partition",
+				Severity: Info, Check: "hot-partition", Summary: "with most of a topic's traffic",
 				Cause: "A frequent key, or the partitioner, sends most records to one partition.",
 				Next:  "Find the producer and look at its keys.", Commands: []string{"chancery clients list --by bytes"},
 			}, l.TopicPartition, "%s/s on node %d, %.0f%% of a topic with %d partitions", phrase.Size(l.BytesInPerSecond), l.Leader, 100*l.TopicShare, sizes[l.Topic])
@@ -102,7 +103,7 @@ func checkThrottles(f *facts, c *findings) {
 			continue
 		}
 		finding := Finding{
-			Severity: Warning, Check: "throttled", Summary: "Clients are throttled", Runbook: "docs/tasks/quotas.md",
+			Severity: Warning, Check: "throttled", Summary: "Clients are throttled",
 			Cause: fmt.Sprintf("They have reached %s=%s, which is set on %s.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), f.said(t.Entity)),
 			Next:  "Raise the limit, or have the clients do less.", Commands: []string{"chancery quotas list"},
 		}

@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	checklistPage   = "docs/production/checklist.md"
 	coordinatorKind = "coordinator"
 	// With these, an acknowledged record survives the loss of a node, and writes go on.
 	safeReplicas = 3
@@ -76,12 +75,12 @@ func isBelow(value string, least int) bool {
 
 func checkReplicaCounts(f *facts, c *findings) {
 	replicas := Finding{
-		Severity: Warning, Check: "few-replicas", Summary: "Topics have fewer than three replicas", Runbook: checklistPage,
+		Severity: Warning, Check: "few-replicas", Summary: "Topics have fewer than three replicas",
 		Cause: "The loss of one node stops their writes, or loses their records.",
 		Next:  "Set default.replication.factor=3 in the controllers' files, and give existing topics more replicas.",
 	}
 	minISR := Finding{
-		Severity: Warning, Check: "low-min-isr", Summary: "A record can be acknowledged by a single replica", Runbook: checklistPage,
+		Severity: Warning, Check: "low-min-isr", Summary: "A record can be acknowledged by a single replica",
 		Cause: "With min.insync.replicas=1, acks=all needs only the leader while its followers are away.",
 		Next:  "Set min.insync.replicas=2 for the cluster with `chancery configs set`, and remove lower values from topics.",
 	}
@@ -127,7 +126,7 @@ func checkRedundancy(f *facts, c *findings) {
 		running := len(f.running(r.kind))
 		if running < r.least {
 			c.add(Finding{
-				Severity: Warning, Check: "few-processes", Summary: "without a process to spare", Runbook: checklistPage,
+				Severity: Warning, Check: "few-processes", Summary: "without a process to spare",
 				Cause: "A restart or a failure of one process stops the service, or leaves it without redundancy.", Next: "Run more, on other machines.",
 			}, "service", "%s: %d of at least %d", r.kind, running, r.least)
 		}
@@ -136,7 +135,7 @@ func checkRedundancy(f *facts, c *findings) {
 
 func checkZoneSpread(f *facts, c *findings) {
 	finding := Finding{
-		Severity: Warning, Check: "few-zones", Summary: "The cluster may not survive the loss of a zone", Runbook: "docs/production/zones.md",
+		Severity: Warning, Check: "few-zones", Summary: "The cluster may not survive the loss of a zone",
 		Cause: "A service runs in too few zones, or its processes do not say where they are.",
 		Next:  "Spread the processes over three zones. Give each machine a zone in cluster.yaml, or without that file each process a broker.rack.",
 	}
@@ -158,7 +157,7 @@ func checkZoneSpread(f *facts, c *findings) {
 func checkHasPoints(f *facts, c *findings) {
 	if len(f.services) > 0 && !slices.ContainsFunc(f.services, func(s report.Service) bool { return s.KeepsPoints }) {
 		c.add(Finding{
-			Severity: Warning, Check: "no-recovery-points", Summary: "The cluster has no recovery points", Runbook: "docs/tasks/recovery-points.md",
+			Severity: Warning, Check: "no-recovery-points", Summary: "The cluster has no recovery points",
 			Cause: "Replicas do not help against a wrong deletion, or the loss of all disks.",
 			Next:  "Give the cluster a bucket, turn recovery points on, and keep their key outside the cluster.",
 		}, "", "no tiering instance has recovery.points.enable=true")
@@ -175,7 +174,7 @@ func checkUnlimitedTenants(f *facts, c *findings) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(lacking)) {
 		c.add(Finding{
-			Severity: Warning, Check: "tenant-unlimited", Summary: "without limits on rates, connections or disks", Runbook: "docs/tasks/tenant-limits.md",
+			Severity: Warning, Check: "tenant-unlimited", Summary: "without limits on rates, connections or disks",
 			Cause: "Those limits have no defaults, so one tenant can fill what all share.", Next: "Set them with `chancery tenants alter`.",
 		}, "tenant", "%s lacks %s", plain(name), strings.Join(lacking[name], ", "))
 	}
@@ -184,7 +183,7 @@ func checkUnlimitedTenants(f *facts, c *findings) {
 func checkQuotaScope(f *facts, c *findings) {
 	if f.setting("quota.scope") == "broker" && len(f.running(gatewayKind)) > 1 {
 		c.add(Finding{
-			Severity: Info, Check: "quotas-per-broker", Summary: "Client quotas do not hold for the whole cluster", Runbook: "docs/tasks/quotas.md",
+			Severity: Info, Check: "quotas-per-broker", Summary: "Client quotas do not hold for the whole cluster",
 			Cause: "A client gets more than its quota if it uses several gateways.", Next: "Set quota.scope=cluster in the gateways' files.",
 		}, "", "quota.scope is broker")
 	}
@@ -205,7 +204,7 @@ func checkVersions(f *facts, c *findings) {
 	}
 	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
 		c.add(Finding{
-			Severity: Warning, Check: "mixed-versions", Summary: "The processes run different versions", Runbook: "docs/production/upgrade.md",
+			Severity: Warning, Check: "mixed-versions", Summary: "The processes run different versions",
 			Cause: "An upgrade has not reached all of them.", Next: "Finish it.", Commands: []string{"chancery nodes processes"},
 		}, "", "%s: %d, such as %s", plain(version), len(byVersion[version]), processText(byVersion[version][0]))
 	}

@@ -43,7 +43,7 @@ func checkVoters(f *facts, c *findings) {
 			when = fmt.Sprintf("for %s", m.Silence.Round(time.Second))
 		}
 		c.add(Finding{
-			Severity: Warning, Check: "voter-missing", Summary: "missing from the quorum", Runbook: "controller-disk-lost",
+			Severity: Warning, Check: "voter-missing", Summary: "missing from the quorum",
 			Cause:    "The controller is down, hangs, or is cut off from the active one, so the quorum survives one failure less.",
 			Next:     "Start it. If it runs, its /readyz and its log say whom it cannot reach.",
 			Commands: []string{"chancery nodes quorum"},

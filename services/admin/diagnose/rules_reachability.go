@@ -13,7 +13,7 @@ func checkLinks(f *facts, c *findings) {
 	names := report.NamesOf(f.services)
 	for _, l := range f.paths {
 		finding := Finding{
-			Severity: Warning, Check: "link-down", Summary: "down", Runbook: "broken-link",
+			Severity: Warning, Check: "link-down", Summary: "down",
 			Cause:    "Both ends run and reach the controller, but calls between them get no answer.",
 			Next:     "Check the network, firewalls and certificates between them, and the advertised.grpc.listeners of the one that is called.",
 			Commands: []string{"chancery nodes reachability"},
@@ -53,7 +53,7 @@ func checkMissing(f *facts, c *findings) {
 		avoided := s.Avoided || slices.ContainsFunc(f.paths, func(l report.Path) bool { return l.Avoided == name })
 		if s.Fenced && !avoided && (s.Kind != coordinatorKind || !f.lacks(s.Kind)) {
 			finding := Finding{
-				Severity: Warning, Check: "service-missing", Summary: "missing", Runbook: "broken-link",
+				Severity: Warning, Check: "service-missing", Summary: "missing",
 				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",
 				Next:     "If it runs, its /readyz says what it cannot reach. Otherwise start it, or another instance in its place.",
 				Commands: []string{"chancery nodes services"},

@@ -31,7 +31,7 @@ func checkOffline(f *facts, c *findings) {
 			continue
 		}
 		lost := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !f.down(id) && !slices.Contains(p.OfflineReplicas, id) })
-		finding := Finding{Severity: Critical, Check: "offline", Summary: "without a leader", Runbook: "node-gone"}
+		finding := Finding{Severity: Critical, Check: "offline", Summary: "without a leader"}
 		switch len(lost) {
 		case 0:
 			finding.Cause = "The replicas are up, but none is known to have every acknowledged record."
@@ -54,7 +54,7 @@ func checkLostPartitions(f *facts, c *findings) {
 			continue
 		}
 		c.partition(Finding{
-			Severity: Critical, Check: "records-lost", Summary: "whose last copy on a disk is lost", Runbook: "lost-records",
+			Severity: Critical, Check: "records-lost", Summary: "whose last copy on a disk is lost",
 			Cause: "A node has returned without the only copy of a partition, which has begun again at offset 0, " +
 				"or behind its last remote segment if it is tiered.",
 			Next: "See any finding remote-left-behind first. Tell the owners of the topics, and reset the groups that read them. Then accept the loss.",
@@ -70,7 +70,7 @@ func checkTruncations(f *facts, c *findings) {
 			continue
 		}
 		finding := Finding{
-			Severity: Warning, Check: "truncated", Summary: "truncated below the high watermark", Runbook: "lost-records",
+			Severity: Warning, Check: "truncated", Summary: "truncated below the high watermark",
 			Cause: "A replica that lacked committed records became leader, and the others have dropped them too.",
 			Next:  "Tell the owners of the topics which offsets were lost: they are reused for new records.",
 		}
@@ -126,7 +126,7 @@ func asMove(out Finding, id int32, fine bool) Finding {
 		return out
 	}
 	return Finding{
-		Severity: Info, Check: "reassigning", Summary: "being moved", Runbook: "lagging-replica", Commands: []string{"chancery nodes reassignments"},
+		Severity: Info, Check: "reassigning", Summary: "being moved", Commands: []string{"chancery nodes reassignments"},
 		Cause: fmt.Sprintf("A reassignment is copying new replicas to node %d.", id), Next: "Wait for it to finish.",
 	}
 }
@@ -137,7 +137,7 @@ func isLosing(lag *report.ReplicaLag) bool {
 
 // whyOutOfSync explains one replica; lag is nil if its leader has not reported it.
 func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.ReplicaLag) (out Finding, detail string) {
-	out = Finding{Severity: Warning, Check: "under-replicated", Summary: "under-replicated", Runbook: "lagging-replica"}
+	out = Finding{Severity: Warning, Check: "under-replicated", Summary: "under-replicated"}
 	because := func(cause, next string) {
 		out.Cause = fmt.Sprintf(cause, id)
 		out.Next = next

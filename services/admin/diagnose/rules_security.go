@@ -9,20 +9,18 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
-const securityPage = "docs/production/security.md"
-
 // checkOpenPorts finds the ports that bypass the ACLs. A firewall or a service mesh may guard them, which cannot be seen from here.
 func checkOpenPorts(f *facts, c *findings) {
 	if f.narrowed() || !f.Production && !slices.ContainsFunc(f.processes, func(p report.Process) bool { return p.EnforcesACLs }) {
 		return
 	}
 	services := Finding{
-		Severity: f.inProduction(), Check: "open-port", Summary: "The services' ports bypass logins and ACLs", Runbook: securityPage,
+		Severity: f.inProduction(), Check: "open-port", Summary: "The services' ports bypass logins and ACLs",
 		Cause: "They accept plaintext, so whoever reaches them can read and change everything.",
 		Next:  "Give them certificates and cluster.ssl.mode=require, unless a firewall or a service mesh admits only the services.",
 	}
 	controllers := Finding{
-		Severity: f.inProduction(), Check: "open-port", Summary: "A controller's listener bypasses the ACLs", Runbook: securityPage,
+		Severity: f.inProduction(), Check: "open-port", Summary: "A controller's listener bypasses the ACLs",
 		Cause: "In release 1.0 it follows that controller's file, which has no authorizer.", Next: "Upgrade the controller.",
 	}
 	for _, p := range f.processes {
@@ -37,7 +35,7 @@ func checkOpenPorts(f *facts, c *findings) {
 
 func checkListeners(f *facts, c *findings) {
 	finding := Finding{
-		Severity: Warning, Check: "open-listener", Summary: "A listener lacks TLS or logins", Runbook: securityPage,
+		Severity: Warning, Check: "open-listener", Summary: "A listener lacks TLS or logins",
 		Cause: "Others on the network can read its traffic, or connect without a name.", Next: "Move its clients to a listener with SASL_SSL, and remove it.",
 	}
 	for _, p := range f.running(gatewayKind) {
@@ -55,7 +53,7 @@ func checkListeners(f *facts, c *findings) {
 
 func checkAccess(f *facts, c *findings) {
 	finding := Finding{
-		Severity: Warning, Check: "open-access", Summary: "Clients have rights that no ACL gives them", Runbook: securityPage,
+		Severity: Warning, Check: "open-access", Summary: "Clients have rights that no ACL gives them",
 		Cause: "The authorizer is off, or a setting from its introduction is left.", Next: "Give the applications ACLs, and then correct the gateways' files.",
 	}
 	if f.setting("allow.everyone.if.no.acl.found") == "true" {
@@ -75,7 +73,7 @@ func checkAccess(f *facts, c *findings) {
 func checkHostACLs(f *facts, c *findings) {
 	for _, r := range lists.Filter(f.aclsBehindBalancer, kafkaadmin.ACL.NamesHost) {
 		c.add(Finding{
-			Severity: Warning, Check: "hidden-clients", Summary: "for a host will not hold", Runbook: "docs/production/authentication.md",
+			Severity: Warning, Check: "hidden-clients", Summary: "for a host will not hold",
 			Cause: "The gateways see only the address of the load balancer.", Next: "To let them see the clients, " + kafkaadmin.ShowClients + ".",
 		}, "ACL", "%s %s from %s", kafkaadmin.Word(r.Permission), tenantname.Principal(r.Principal), plain(r.Host))
 	}

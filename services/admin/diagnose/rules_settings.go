@@ -13,14 +13,14 @@ func checkStores(f *facts, c *findings) {
 	for _, s := range f.stores {
 		if s.WrongStore {
 			c.add(Finding{
-				Severity: Critical, Check: "wrong-store", Summary: "A tiering instance has another object store than the cluster", Runbook: "store-away",
+				Severity: Critical, Check: "wrong-store", Summary: "A tiering instance has another object store than the cluster",
 				Cause: "It writes nothing there, and leaves its work to the instances that have the cluster's store.",
 				Next: "Correct its bucket, endpoint or directory, and restart it. If the cluster's store is lost or given up, " +
 					"give all instances the new one, and run `chancery tiering take-over`.",
 			}, "", "tiering instance %d: %s", s.Instance, plain(s.Failure))
 		} else if s.Failure != "" && !reported {
 			c.add(Finding{
-				Severity: Warning, Check: "store-unreachable", Summary: "The object store cannot be used", Runbook: "store-away",
+				Severity: Warning, Check: "store-unreachable", Summary: "The object store cannot be used",
 				Cause: "Requests to it fail, so no segment or recovery point can be written there.",
 				Next:  "Correct the bucket, endpoint or credentials; `chancery tiering check` tries them.",
 			}, "", "tiering instance %d: %s", s.Instance, plain(s.Failure))
@@ -28,16 +28,15 @@ func checkStores(f *facts, c *findings) {
 		if s.IgnoresBucket {
 			c.add(Finding{
 				Severity: Warning, Check: "bucket-ignored", Summary: "Nothing is written to the configured bucket",
-				Cause:   "The store is a directory, so remote segments and recovery points are lost with that disk.",
-				Next:    "Move to the bucket as the manual describes, or remove the bucket's settings.",
-				Runbook: "docs/reference/object-stores.md",
+				Cause: "The store is a directory, so remote segments and recovery points are lost with that disk.",
+				Next:  "Move to the bucket as the manual describes, or remove the bucket's settings.",
 			}, "", "tiering instance %d names a bucket, but remote.log.storage.manager.class.name is dir or not set", s.Instance)
 		}
 	}
 	// An instance of an older release does not set it, and would block the command.
 	if len(f.stores) > 0 && !slices.ContainsFunc(f.stores, func(s report.Store) bool { return !s.Unconverted }) {
 		c.add(Finding{
-			Severity: Info, Check: "unconverted", Summary: "Tiering's memory grows with the history", Runbook: "CHANGELOG.md",
+			Severity: Info, Check: "unconverted", Summary: "Tiering's memory grows with the history",
 			Cause: "The cluster was upgraded, and still keeps the metadata of all remote segments as 0.8 does.",
 			Next:  "Convert it once you no longer want to roll back to 0.8.", Commands: []string{"chancery tiering convert"},
 		}, "", "__remote_log_metadata is neither trimmed nor indexed")
@@ -52,7 +51,7 @@ func checkIgnoredConfigs(f *facts, c *findings) {
 			resource = "node " + plain(config.Node)
 		}
 		c.add(Finding{
-			Severity: Info, Check: "config-ignored", Summary: "without effect", Runbook: "docs/reference/configuration.md",
+			Severity: Info, Check: "config-ignored", Summary: "without effect",
 			Cause: "The cluster stores the value, but does not apply it.", Next: "Remove it with `chancery configs delete`.",
 		}, "dynamic config", "%s: %.200q: %s", resource, config.Name, plain(config.Reason))
 	}

@@ -18,7 +18,7 @@ func slowNodeCause(node string) string {
 func slowNodeFinding(node string) Finding {
 	r := remedyFor(report.SlowNode)
 	return Finding{
-		Severity: Warning, Check: "slow-node", Summary: r.summary, Runbook: "slow-node",
+		Severity: Warning, Check: "slow-node", Summary: r.summary,
 		Cause: slowNodeCause(node), Next: r.next, Commands: []string{"chancery " + r.command},
 	}
 }
@@ -27,7 +27,7 @@ func checkAckWaits(f *facts, c *findings) {
 	slow := report.SlowNodes(f.ackWaits)
 	for _, w := range f.ackWaits {
 		finding := Finding{
-			Severity: Warning, Check: "slow-replica", Summary: "Producers with acks=all are delayed", Runbook: "lagging-replica",
+			Severity: Warning, Check: "slow-replica", Summary: "Producers with acks=all are delayed",
 			Cause: fmt.Sprintf("Node %d is in the ISR, but slow to replicate.", w.Follower),
 			Next:  "Check its disk, CPU and network.", Commands: []string{"chancery nodes slow-replicas"},
 		}
@@ -85,7 +85,7 @@ func checkDemoted(f *facts, c *findings) {
 			}
 		}
 		c.add(Finding{
-			Severity: f.inProduction(), Check: "demoted", Summary: "demoted", Runbook: "slow-node",
+			Severity: f.inProduction(), Check: "demoted", Summary: "demoted",
 			Cause: "An operator has taken its leaderships away. It leads only where no other replica can.",
 			Next:  "Undo that when its maintenance is over.", Commands: []string{fmt.Sprint("chancery nodes undemote ", p.ID)},
 		}, "node", "node %d leads %d of the examined partitions", p.ID, leads)

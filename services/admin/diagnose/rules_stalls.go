@@ -25,7 +25,7 @@ func isStalled(lag *report.ReplicaLag) bool {
 // The balancer also knows of its moves between directories, and of those to nodes of an earlier release.
 func checkStalls(f *facts, c *findings) (stalled map[replicaOn]bool) {
 	stalled = map[replicaOn]bool{}
-	finding := Finding{Severity: Warning, Check: "move-stalled", Summary: "not moving on", Runbook: "stuck-move"}
+	finding := Finding{Severity: Warning, Check: "move-stalled", Summary: "not moving on"}
 	const next = "Check its disk and its link to the leader, and the object store if the topic is tiered."
 	for _, r := range f.balancer.Running {
 		if r.StalledSeconds < stalledMoveSeconds || !f.examines(r.Topic) {

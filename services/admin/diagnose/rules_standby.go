@@ -36,7 +36,6 @@ func checkMirroredTenants(f *facts, c *findings) {
 			continue
 		}
 		add := func(finding Finding, format string, args ...any) {
-			finding.Runbook = mirrorRunbook
 			c.add(finding, "tenant", "%s: "+format, append([]any{plain(t.Name)}, args...)...)
 		}
 		seconds := f.secondsSince(t.SinceMs)
@@ -69,7 +68,7 @@ func checkOwnTenantElsewhere(f *facts, c *findings) {
 	for _, t := range f.ownTenant {
 		if t.Mirror.IsElsewhere() {
 			c.add(Finding{
-				Severity: f.ifAsked(), Check: "tenant-elsewhere", Summary: "Another cluster serves the tenant", Runbook: mirrorRunbook,
+				Severity: f.ifAsked(), Check: "tenant-elsewhere", Summary: "Another cluster serves the tenant",
 				Cause: "This cluster is its standby, or it has moved. It can only read here.",
 				Next:  "Connect to the cluster that serves it. The operator has the address.",
 			}, "", "%s: %s", plain(t.Name), plain(string(t.Mirror.State)))
@@ -80,12 +79,12 @@ func checkOwnTenantElsewhere(f *facts, c *findings) {
 // checkLeftOutTenants names what a failover would lack.
 func checkLeftOutTenants(f *facts, c *findings, l report.MirrorLink) {
 	whole := Finding{
-		Severity: Warning, Check: "tenant-left-out", Summary: "not copied by a link", Runbook: mirrorRunbook, Commands: command("links describe", l.Name),
+		Severity: Warning, Check: "tenant-left-out", Summary: "not copied by a link", Commands: command("links describe", l.Name),
 		Cause: "A link selects them, but their changes and revocations do not arrive here.",
 		Next:  "Remove the obstacle, or exclude them from the link.",
 	}
 	part := Finding{
-		Severity: f.inProduction(), Check: "tenant-incomplete", Summary: "left out of copied tenants", Runbook: mirrorRunbook, Commands: whole.Commands,
+		Severity: f.inProduction(), Check: "tenant-incomplete", Summary: "left out of copied tenants", Commands: whole.Commands,
 		Cause: "They cannot follow from the source, or have another value here.",
 		Next:  "Provide them here, unless the tenants can do without them after a failover.",
 	}
@@ -103,7 +102,7 @@ func checkLeftOutTenants(f *facts, c *findings, l report.MirrorLink) {
 // checkLinkUsers compares who has a password in the two clusters. A user may log in otherwise, so neither list proves a fault.
 func checkLinkUsers(f *facts, c *findings, l report.MirrorLink) {
 	finding := Finding{
-		Severity: f.inProduction(), Check: "user-missing", Summary: "without a password here", Runbook: mirrorRunbook, Commands: command("links describe", l.Name),
+		Severity: f.inProduction(), Check: "user-missing", Summary: "without a password here", Commands: command("links describe", l.Name),
 		Cause: "A link of topics copies no passwords, so they could not log in after a failover.",
 		Next:  "Set their passwords here, unless they log in by other means.",
 	}

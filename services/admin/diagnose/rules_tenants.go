@@ -48,7 +48,7 @@ func checkTenantLimits(f *facts, c *findings) {
 		key := plain(u.Key)
 		effect, relief := atLimit(u.Key)
 		finding := Finding{
-			Severity: Warning, Check: "tenant-limit", Summary: "near " + key, Runbook: "tenant-limit",
+			Severity: Warning, Check: "tenant-limit", Summary: "near " + key,
 			Cause:    fmt.Sprintf("At least %.0f%% of %s is in use. At the limit, %s.", 100*report.NearLimit, key, effect),
 			Next:     relief + ", or have the operator raise the limit.",
 			Commands: command("tenants usage", u.Tenant),
@@ -78,7 +78,7 @@ func checkReadOnlyTenant(f *facts, c *findings) {
 	for _, t := range f.ownTenant {
 		if tenant.Suspension(t.Configs[tenant.SuspendedKey]) == tenant.ReadOnly {
 			c.add(Finding{
-				Severity: Warning, Check: "tenant-read-only", Summary: "The tenant is read-only", Runbook: "docs/tasks/tenants.md",
+				Severity: Warning, Check: "tenant-read-only", Summary: "The tenant is read-only",
 				Cause: "The operator has suspended its writes, so its producers are refused. Its consumers go on.",
 				Next:  "Ask the operator to resume the tenant.",
 			}, "", "%s: %s=%s", plain(t.Name), tenant.SuspendedKey, tenant.ReadOnly)

@@ -22,14 +22,14 @@ func checkTierWaits(f *facts, c *findings) {
 		switch {
 		case !w.Recovering:
 			c.add(Finding{
-				Severity: Warning, Check: "remote-unconfirmed", Summary: "with segments that stay past local retention", Runbook: "store-away",
+				Severity: Warning, Check: "remote-unconfirmed", Summary: "with segments that stay past local retention",
 				Cause: "A replica deletes an uploaded segment once the object store confirms its records, and that does not happen.",
 				Next:  "Remove the failure that the proof names; the segments then go by themselves." + outlook,
 			}, "replica", "%s:%d: node %d has kept offsets %s for %s: %s",
 				tenantname.Name(w.Topic), w.Partition, w.Node, w.Offsets.String(), waited, reason).about(w.Topic)
 		case w.Offsets.End == 0 && w.LogLost:
 			c.partition(Finding{
-				Severity: Critical, Check: "lost-log-awaits-tiering", Summary: "whose leader has lost its log and waits for tiering", Runbook: "lost-records",
+				Severity: Critical, Check: "lost-log-awaits-tiering", Summary: "whose leader has lost its log and waits for tiering",
 				Cause: "The history may be intact in the object store, and only tiering can say where it ends.",
 				Next: "Start a tiering instance, and the nodes of __remote_log_metadata. Only if you cannot wait for that, give the history up; " +
 					"the first new record then makes it unreadable for good.",
@@ -37,19 +37,19 @@ func checkTierWaits(f *facts, c *findings) {
 			lost = append(lost, w)
 		case w.Offsets.End == 0:
 			c.partition(Finding{
-				Severity: Critical, Check: "leader-awaits-tiering", Summary: "whose new leader waits for tiering", Runbook: "lost-records",
+				Severity: Critical, Check: "leader-awaits-tiering", Summary: "whose new leader waits for tiering",
 				Cause: "The leader was elected out of sync, and tiering has not said whether remote segments continue its log.",
 				Next:  "Start a tiering instance, or raise log.recovery.tiering.timeout.ms. After that time the leader leaves such segments behind.",
 			}, w.TopicPartition, "node %d has waited for %s: %s", w.Node, waited, reason)
 		case strings.HasPrefix(w.Reason, report.RebuildingIndex):
 			c.partition(Finding{
-				Severity: Critical, Check: "leader-awaits-index", Summary: "whose new leader waits for an index object", Runbook: "lost-records",
+				Severity: Critical, Check: "leader-awaits-index", Summary: "whose new leader waits for an index object",
 				Cause: "The leader was elected out of sync, and the index of its remote segments is lost.",
 				Next:  "Give nothing up. Tiering rebuilds the index, normally within a minute.",
 			}, w.TopicPartition, "node %d has waited for %s: %s", w.Node, waited, reason)
 		default:
 			c.partition(Finding{
-				Severity: Critical, Check: "leader-awaits-store", Summary: "whose new leader waits for the object store", Runbook: "lost-records",
+				Severity: Critical, Check: "leader-awaits-store", Summary: "whose new leader waits for the object store",
 				Cause: "The leader was elected out of sync. Remote segments have later records, but it cannot go on behind them yet.",
 				Next:  "Restore the store or the objects. Only if that is impossible, give the offsets up; new records then reuse them.",
 			}, w.TopicPartition, "node %d has waited for offsets %s for %s: %s", w.Node, w.Offsets.String(), waited, reason)
@@ -101,7 +101,7 @@ func checkLeftBehind(f *facts, c *findings) {
 	for _, t := range f.tiers {
 		if t.LeftBehind.End > 0 {
 			c.partition(Finding{
-				Severity: f.ifAsked(), Check: "remote-left-behind", Summary: "with remote records that are not in the log", Runbook: "lost-records",
+				Severity: f.ifAsked(), Check: "remote-left-behind", Summary: "with remote records that are not in the log",
 				Cause: "A leader that was elected out of sync has gone on without them, and reuses their offsets.",
 				Next: "If the log is still empty, keep producers away and restart its leader's node before you accept the loss, which brings them back. " +
 					"Otherwise tell the owners of the topics. The objects stay in the store for the topic's retention, and the finding ends with them.",

@@ -24,14 +24,14 @@ func checkTiering(f *facts, c *findings) {
 	})
 	if inUse && f.lacks("tiering instance") {
 		c.add(Finding{
-			Severity: Warning, Check: "not-tiered", Summary: "Remote segments are neither copied nor read", Runbook: "store-away",
+			Severity: Warning, Check: "not-tiered", Summary: "Remote segments are neither copied nor read",
 			Cause: "No tiering instance is running.", Next: "Start a tiering process; it needs no data of its own.",
 		}, "", "no unfenced tiering instance is registered")
 	}
 	for _, topic := range f.Topics {
 		if f.config(topic, "remote.storage.enable") == "false" && f.usesTiering {
 			c.add(Finding{
-				Severity: Info, Check: "not-tiered", Summary: "stored only locally",
+				Severity: Info, Check: "not-tiered", Summary: "stored only locally", Runbook: "docs/tasks/tiered-storage.md",
 				Cause: "Tiering is off for the topic.", Next: "If it should be tiered, set remote.storage.enable=true.",
 			}, "topic", "%s: remote.storage.enable=false", tenantname.Name(topic))
 		}
@@ -50,7 +50,7 @@ func checkTiering(f *facts, c *findings) {
 
 // checkRecovery finds recovery points that are overdue, or kept for too long.
 func checkRecovery(f *facts, c *findings) {
-	finding := Finding{Severity: Warning, Check: "recovery-point-old", Runbook: "recovery-point-old"}
+	finding := Finding{Severity: Warning, Check: "recovery-point-old"}
 	if len(f.recovery) == 0 && slices.ContainsFunc(f.services, func(s report.Service) bool { return s.KeepsPoints }) {
 		finding.Summary = "No recovery points are written"
 		finding.Cause = "No tiering instance has loaded the first shard of __remote_log_metadata."
@@ -60,7 +60,7 @@ func checkRecovery(f *facts, c *findings) {
 	for _, s := range f.recovery {
 		if s.Unrestorable != "" {
 			c.add(Finding{
-				Severity: Warning, Check: "restore-blocked", Summary: "The newest recovery point cannot be restored", Runbook: "restore-blocked",
+				Severity: Warning, Check: "restore-blocked", Summary: "The newest recovery point cannot be restored",
 				Cause: "An object that a restore needs is missing, damaged or unreadable.", Next: "Repair what the proof names, while the cluster still runs.",
 			}, "", "%s", plain(s.Unrestorable))
 		}
@@ -99,7 +99,7 @@ func checkRecovery(f *facts, c *findings) {
 }
 
 func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook string) (out Finding, proof string) {
-	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered", Runbook: "store-away"}
+	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered"}
 	proof = fmt.Sprintf("%s (%s) waiting", phrase.Count(t.CopyLagSegments, "segment"), phrase.Size(t.CopyLagBytes))
 	if !t.Measured() {
 		proof = "what waits is unknown"
@@ -108,14 +108,12 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	case t.NotOwner != "":
 		out.Check = "store-not-owned"
 		out.Summary = "in an object store that this cluster does not own"
-		out.Runbook = "restore-from-backup"
 		out.Cause = "This cluster is a copy, was restored, or was replaced: " + plain(t.NotOwner) + "."
 		out.Next = "In a drill, do nothing. If this cluster is to own the store, see in `chancery tiering status` what its retention " +
 			"would delete, and run `chancery tiering take-over`." + outlook
 	case t.Reason == report.UntieredReason:
 		out.Check = "remote-untiered"
 		out.Summary = "with remote segments, although tiering is off"
-		out.Runbook = "metadata-backup"
 		out.Cause = "Nobody has asked to delete them. The metadata may have been restored from before the topic became tiered."
 		out.Next = "Set the topic's retention and remote.storage.enable=true again, or remote.log.delete.on.disable=true to delete them."
 		proof = phrase.Count(t.RemoteSegments, "segment")
@@ -140,7 +138,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		}
 	case t.CannotDelete && t.Failures >= persistentFailures:
 		out = Finding{
-			Severity: Warning, Check: "deletions-blocked", Summary: "with remote segments that cannot be deleted", Runbook: "deletions-blocked",
+			Severity: Warning, Check: "deletions-blocked", Summary: "with remote segments that cannot be deleted",
 			Cause: "Deletions or the cluster's claim fail in the object store, which therefore keeps expired records.",
 			Next:  "Remove the failure that the proof names; `chancery tiering check` finds missing permissions.",
 		}

@@ -11,7 +11,7 @@ const abortGraceSeconds = 60
 
 func checkTransactions(f *facts, c *findings) {
 	for _, t := range f.transactions {
-		finding := Finding{Severity: Critical, Check: "hanging-transaction", Summary: "blocked for read_committed consumers", Runbook: "hanging-transaction"}
+		finding := Finding{Severity: Critical, Check: "hanging-transaction", Summary: "blocked for read_committed consumers"}
 		switch {
 		case t.hanging:
 			finding.Cause = "A transaction is open in the partition, but no coordinator knows it, so it will never end."

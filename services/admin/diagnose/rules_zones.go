@@ -52,7 +52,7 @@ func checkZoneLayout(f *facts, c *findings, zones []string) {
 	for _, s := range f.services {
 		if s.Rack == "" && !s.Fenced && (s.Kind == gatewayKind || s.Kind == tieringKind && f.usesTiering) {
 			c.add(Finding{
-				Severity: Info, Check: "cross-zone", Runbook: "docs/production/zones.md", Summary: "without a zone",
+				Severity: Info, Check: "cross-zone", Summary: "without a zone",
 				Cause: "The storage nodes are in several zones, but a process without broker.rack neither stays in its zone nor counts what crosses.",
 				Next:  "Give each machine a zone in cluster.yaml, or without that file every service a broker.rack, as docs/production/zones.md describes.",
 			}, "instance", "%s %d", s.Kind, s.ID)
@@ -64,7 +64,7 @@ func checkZoneLayout(f *facts, c *findings, zones []string) {
 	for _, zone := range zones {
 		if !f.runsIn(gatewayKind, zone) {
 			c.add(Finding{
-				Severity: Info, Check: "cross-zone", Runbook: "docs/production/zones.md", Summary: "without a gateway",
+				Severity: Info, Check: "cross-zone", Summary: "without a gateway",
 				Cause: "Clients in a zone without a gateway send and receive all records through another zone.", Next: "Run a gateway in each zone that has clients.",
 			}, "zone", "%q", zone)
 		}
@@ -158,7 +158,7 @@ func checkRelayHealth(f *facts, c *findings) {
 	for _, r := range f.relays {
 		add := func(proof, summary, cause, next string) {
 			if proof != "" {
-				finding := Finding{Severity: Warning, Check: "relay", Runbook: "docs/production/relay.md", Summary: summary, Cause: cause, Next: next}
+				finding := Finding{Severity: Warning, Check: "relay", Summary: summary, Cause: cause, Next: next}
 				c.add(finding, "instance", "%s %d in zone %q: %s", tieringKind, r.Instance, r.Zone, plain(proof))
 			}
 		}

@@ -162,6 +162,7 @@ func reference(root *cobra.Command) string {
 	shared := sharedFlags(root)
 	b.WriteString("These flags mean the same for every command that names them:\n\n")
 	flags(shared)
+	describedAt := map[string]*cobra.Command{}
 	for _, c := range Descendants(root)[1:] {
 		if c.Parent().Name() == "completion" {
 			continue
@@ -173,18 +174,29 @@ func reference(root *cobra.Command) string {
 		}
 		text(cmp.Or(c.Long, c.Short+"."))
 		special := new(pflag.FlagSet)
-		names := []string{}
+		var places []string
+		names := map[string][]string{}
 		own.VisitAll(func(f *pflag.Flag) {
+			var place string
 			if same := shared.Lookup(f.Name); same != nil && flagKey(same) == flagKey(f) {
-				names = append(names, "`--"+f.Name+"`")
+				place = "Shared flags"
+			} else if first := describedAt[flagKey(f)]; first != nil {
+				place = fmt.Sprintf("As for [%s](#%s)", strings.TrimPrefix(first.CommandPath(), root.Name()+" "), pageName(first))
 			} else {
+				describedAt[flagKey(f)] = c
 				special.AddFlag(f)
+				return
 			}
+			if names[place] == nil {
+				places = append(places, place)
+			}
+			names[place] = append(names[place], "`--"+f.Name+"`")
 		})
 		flags(special)
-		if len(names) > 0 {
-			b.WriteString("Shared flags: " + strings.Join(names, ", ") + ".\n\n")
+		for _, place := range places {
+			b.WriteString(place + ": " + strings.Join(names[place], ", ") + ".\n")
 		}
+		b.WriteString("\n")
 		text(c.Example)
 	}
 	page := b.String()
