@@ -34,6 +34,8 @@ const (
 	Pools
 	// TenantLinks is to copy whole tenants with a link, and to fence them.
 	TenantLinks
+	// RemoteCompaction is to compact a tiered topic.
+	RemoteCompaction
 )
 
 // need says who must have a feature, and its first release.
@@ -53,6 +55,7 @@ func (f Feature) need() need {
 		NewKeys:            {release{1, 1}, configdef.AllServices, "read this release's keys"},
 		Pools:              {release{1, 1}, configdef.AllServices, "keep tenants in their pools"},
 		TenantLinks:        {release{1, 1}, configdef.AllServices, "copy whole tenants"},
+		RemoteCompaction:   {release{1, 1}, configdef.AllServices, "compact a tiered topic"},
 	}[f]
 }
 
@@ -113,7 +116,8 @@ func CompareReleases(a, b string) int {
 }
 
 // newKeys are the keys of files that the last release refuses.
-const newKeys = "cluster.name grpc.bulk.threshold.bytes internal.topics.pool node.pool"
+const newKeys = "cluster.name grpc.bulk.threshold.bytes internal.topics.pool node.pool " +
+	"remote.log.compaction.buffer.bytes remote.log.compaction.dir remote.log.compaction.max.bytes.per.second remote.log.compaction.threads"
 
 // LacksKey reports whether a process of some version is known to refuse a key that this release has.
 func LacksKey(version, key string) bool {

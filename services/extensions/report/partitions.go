@@ -168,6 +168,8 @@ type TierState struct {
 	Check       RemoteCheck `json:"check,omitzero"`
 	// LeftBehind spans the remote records that an unclean election has taken out of the log.
 	LeftBehind OffsetRange `json:"left_behind,omitzero"`
+
+	Compaction RemoteCompaction `json:"compaction,omitzero"`
 }
 
 // Measured reports whether the figures are known.

@@ -1,6 +1,9 @@
 package configdef
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // Source says which layer a value comes from, with the numbers of DescribeConfigs.
 type Source int8
@@ -86,7 +89,7 @@ func (l Layers) effective(d *Def) Value {
 // Topic has the values of the TopicKeys that a log needs for each batch, so that they are parsed once.
 type Topic struct {
 	// CleanupCompact and CleanupDelete are the entries of cleanup.policy; without either, everything is kept. A tiered topic
-	// is not compacted, even if it inherits that policy: its objects would keep what compaction removes.
+	// is compacted only by a policy of its own: one that it inherits has never deleted anything.
 	CleanupCompact bool
 	CleanupDelete  bool
 	// CompressionType is producer, uncompressed, gzip, snappy, lz4 or zstd.
@@ -140,6 +143,12 @@ type Topic struct {
 	// DeadLetterQueueEnable means that share groups may use the topic as their dead-letter queue.
 	DeadLetterQueueEnable bool
 }
+
+// CompactsLocally reports whether storage nodes compact the topic's logs. They never compact a tiered one.
+func (t *Topic) CompactsLocally() bool { return t.CleanupCompact && !t.RemoteStorageEnable }
+
+// CompactsRemotely reports whether tiering compacts the part of the topic's logs that no disk has any more.
+func (t *Topic) CompactsRemotely() bool { return t.CleanupCompact && t.RemoteStorageEnable }
 
 // LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit.
 func (t *Topic) LocalRetention() (ms, bytes int64) {
@@ -197,8 +206,9 @@ func (n *Node) Topic(configs map[string]string) (Topic, error) {
 		RemoteCopyLagBytes:          unresolved(RemoteCopyLagBytes),
 		DeadLetterQueueEnable:       ErrorsDeadLetterQueueGroupEnable.Of(l),
 	}
+	mayCompact := !t.RemoteStorageEnable || slices.Contains(CleanupPolicy.In(configs), "compact")
 	for _, policy := range CleanupPolicy.Of(l) {
-		t.CleanupCompact = t.CleanupCompact || policy == "compact" && !t.RemoteStorageEnable
+		t.CleanupCompact = t.CleanupCompact || policy == "compact" && mayCompact
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
 	}
 	return t, errors.Join(badValues(TopicResource, configs)...)

@@ -1,7 +1,7 @@
 // Package remotelog is the records of __remote_log_metadata: what is known of the segments in the remote tier.
 //
-// It owns their format, which is Kafka's except in index.go, suspects.go and left_behind.go, the format of index objects, and the
-// names of the states. It must never know what follows from a record: package tiering/internal/remotestate does.
+// It owns their format, which is Kafka's except in index.go, suspects.go, left_behind.go and compaction.go, the format of index
+// objects, and the names of the states. It must never know what follows from a record: package tiering/internal/remotestate does.
 package remotelog
 
 import (
@@ -66,7 +66,8 @@ func (s DeleteState) String() string {
 	return names[s]
 }
 
-// Record is a record of the topic: *Segment, *SegmentUpdate, *PartitionDelete, *Change, *Past, *Suspects or *LeftBehind.
+// Record is a record of the topic: *Segment, *SegmentUpdate, *PartitionDelete, *Change, *Past, *Suspects, *LeftBehind or
+// *Compaction.
 // It is not changed once it is made.
 type Record interface {
 	// Of is the partition that the record is about.
@@ -145,6 +146,7 @@ const (
 	prefixTag     = 10_001
 	suspectsTag   = 10_002
 	leftBehindTag = 10_003
+	compactionTag = 10_004
 )
 
 func (c *Claim) fields(codec *fieldcodec.Codec) {

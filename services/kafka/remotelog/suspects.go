@@ -38,7 +38,7 @@ func (s *Suspects) segments(c *fieldcodec.Codec) {
 	})
 }
 
-// decodeUpdate returns a *SegmentUpdate, or the *Suspects or *LeftBehind that one carries.
+// decodeUpdate returns a *SegmentUpdate, or the *Suspects, *LeftBehind or *Compaction that one carries.
 func decodeUpdate(c *fieldcodec.Codec) (Record, error) {
 	update := new(SegmentUpdate)
 	update.untagged(c)
@@ -51,6 +51,10 @@ func decodeUpdate(c *fieldcodec.Codec) (Record, error) {
 		left := &LeftBehind{Topic: update.Topic, Partition: update.Partition}
 		epochs(c, &left.Epochs)
 		r = left
+	}}, fieldcodec.Tagged{Tag: compactionTag, Walk: func(c *fieldcodec.Codec) {
+		compaction := &Compaction{Topic: update.Topic, Partition: update.Partition}
+		compaction.walk(c)
+		r = compaction
 	}})
 	if err := c.End(); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
@@ -266,12 +267,12 @@ func (p *pass) rewriteSource(source int, last map[int64]producerstate.LastRecord
 
 // filterBatch decides what to retain from a batch. For an abort marker whose transaction's records were seen, it returns the
 // transaction.
-func (p *pass) filterBatch(batch []byte, last map[int64]producerstate.LastRecord) (recordbatch.Filtered, *producerstate.AbortedTxn, error) {
+func (p *pass) filterBatch(batch []byte, last map[int64]producerstate.LastRecord) (recordbatch.Filtered, *segmentindex.AbortedTxn, error) {
 	h := recordbatch.Header(batch)
 	how := recordbatch.Filtering{DeleteHorizonMs: p.deleteHorizonMs(), KeepEmpty: p.keepsHeader(h, last)}
 	horizon, hasHorizon := h.DeleteHorizon()
 	over := hasHorizon && horizon >= 0 && horizon <= p.nowMs && h.LastOffset() < p.purgeLimit
-	var kept *producerstate.AbortedTxn
+	var kept *segmentindex.AbortedTxn
 	if h.IsControl() {
 		var err error
 		how.Marker, kept, err = p.txns.marker(batch)

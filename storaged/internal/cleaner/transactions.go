@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
 // transactions tracks the transactions of a log while its batches are read in order.
 type transactions struct {
 	// coming are aborted transactions whose first record has not been reached, sorted by first offset.
-	coming []producerstate.AbortedTxn
+	coming []segmentindex.AbortedTxn
 	// aborted holds the open transactions that end in an abort, committed the producers whose open transaction does not,
 	// with whether it has records.
 	aborted   map[int64]*abortedTxn
@@ -21,7 +21,7 @@ type transactions struct {
 }
 
 type abortedTxn struct {
-	producerstate.AbortedTxn
+	segmentindex.AbortedTxn
 	// seen means that a record of the transaction is still in the log.
 	seen bool
 }
@@ -31,9 +31,9 @@ func newTransactions(unlisted func(offset int64) error) *transactions {
 }
 
 // expect registers aborted transactions. One that spans several segments is passed once for each.
-func (t *transactions) expect(list []producerstate.AbortedTxn) {
+func (t *transactions) expect(list []segmentindex.AbortedTxn) {
 	t.coming = append(t.coming, list...)
-	slices.SortStableFunc(t.coming, func(a, b producerstate.AbortedTxn) int { return cmp.Compare(a.First, b.First) })
+	slices.SortStableFunc(t.coming, func(a, b segmentindex.AbortedTxn) int { return cmp.Compare(a.First, b.First) })
 }
 
 // reach activates the aborted transactions that start at or before an offset.
@@ -64,7 +64,7 @@ func (t *transactions) data(h recordbatch.Header) bool {
 
 // marker records a control batch and reports whether nothing is left of its transaction, so that the marker can eventually be
 // removed. If records of an aborted transaction remain, it returns the transaction, since the index must keep it.
-func (t *transactions) marker(batch []byte) (superfluous bool, kept *producerstate.AbortedTxn, err error) {
+func (t *transactions) marker(batch []byte) (superfluous bool, kept *segmentindex.AbortedTxn, err error) {
 	h := recordbatch.Header(batch)
 	t.reach(h.LastOffset())
 	if h.Count() == 0 {

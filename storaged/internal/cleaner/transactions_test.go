@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/log"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Without its entry, an aborted value would replace a committed one.
@@ -21,7 +21,7 @@ func TestAbortThatTheIndexLacksStopsThePass(t *testing.T) {
 	data, _ := b.Build()
 	marker := recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, 1)
 	recordbatch.Header(marker).SetBaseOffset(1)
-	for want, index := range map[error][]producerstate.AbortedTxn{log.ErrDamaged: nil, nil: {{ProducerID: 7, Last: 1}}} {
+	for want, index := range map[error][]segmentindex.AbortedTxn{log.ErrDamaged: nil, nil: {{ProducerID: 7, Last: 1}}} {
 		txns := newTransactions(func(int64) error { return log.ErrDamaged })
 		txns.expect(index)
 		txns.data(data)

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
@@ -344,14 +345,14 @@ func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) er
 	if a.position == 0 {
 		a.segment.firstTime = h.MaxTimestamp()
 	}
-	if t := newestIn(h); t > a.maxTime {
+	if t := segmentindex.NewestIn(h); t > a.maxTime {
 		a.maxTime = t
 		a.maxTimeOffset = h.LastOffset()
 	}
 	if a.sinceEntry > l.config.IndexIntervalBytes {
-		a.offsets = appendOffsetEntry(a.offsets, h.LastOffset()-a.segment.base, a.position)
+		a.offsets = segmentindex.AppendOffsetEntry(a.offsets, h.LastOffset()-a.segment.base, a.position)
 		if a.maxTime > a.lastEntryTime {
-			a.times = appendTimeEntry(a.times, a.maxTime, a.maxTimeOffset-a.segment.base)
+			a.times = segmentindex.AppendTimeEntry(a.times, a.maxTime, a.maxTimeOffset-a.segment.base)
 			a.lastEntryTime = a.maxTime
 		}
 		a.sinceEntry = 0
@@ -377,14 +378,6 @@ func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) er
 	}
 	a.produced = append(a.produced, p)
 	return nil
-}
-
-// newestIn returns a batch's largest timestamp, or none if the cleaner has left only its header.
-func newestIn(h header) int64 {
-	if h.Count() == 0 {
-		return recordbatch.NoTimestamp
-	}
-	return h.MaxTimestamp()
 }
 
 // markerOf reads the transaction marker of a control batch; nil for a batch that the cleaner has emptied.
@@ -515,7 +508,7 @@ func (l *Log) finishSegment(s *segment) error {
 	if s.maxTime < 0 || last != nil && entryTime(last) >= s.maxTime {
 		return nil
 	}
-	e := appendTimeEntry(nil, s.maxTime, s.maxTimeOffset-s.base)
+	e := segmentindex.AppendTimeEntry(nil, s.maxTime, s.maxTimeOffset-s.base)
 	if err := l.writeEntries(&s.times, e); err != nil {
 		return err
 	}

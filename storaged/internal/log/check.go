@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"chancery.example/chancery.git/storaged/internal/producerstate"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
 // Verdict is what Check has found in a segment.
@@ -105,7 +105,7 @@ type indexCheck struct {
 	active bool
 	// offsets, times and aborted are the entries that no batch has matched yet.
 	offsets, times []byte
-	aborted        []producerstate.AbortedTxn
+	aborted        []segmentindex.AbortedTxn
 	transactions   *transactions
 	maxTime        int64
 	lastTime       int64
@@ -127,7 +127,7 @@ func (l *Log) newIndexCheck(s *segment, active bool) (*indexCheck, error) {
 		suffix     string
 		into       *[]byte
 		entryBytes int
-	}{{indexSuffix, &c.offsets, offsetEntryBytes}, {timeIndexSuffix, &c.times, timeEntryBytes}, {txnIndexSuffix, &txns, abortedTxnBytes}} {
+	}{{indexSuffix, &c.offsets, offsetEntryBytes}, {timeIndexSuffix, &c.times, timeEntryBytes}, {txnIndexSuffix, &txns, segmentindex.AbortedTxnBytes}} {
 		data, err := l.dir.fs.ReadFile(s.path(x.suffix))
 		switch {
 		case isNotExist(err) && (active || x.suffix == txnIndexSuffix):
@@ -189,7 +189,7 @@ func (c *indexCheck) checkOffsets(h header, position int64) {
 }
 
 func (c *indexCheck) checkTimes(h header) {
-	c.maxTime = max(c.maxTime, newestIn(h))
+	c.maxTime = max(c.maxTime, segmentindex.NewestIn(h))
 	for ; len(c.times) > 0 && c.segment.base+entryTimeOffset(c.times) <= h.LastOffset(); c.times = c.times[timeEntryBytes:] {
 		offset := c.segment.base + entryTimeOffset(c.times)
 		t := entryTime(c.times)

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/base/vfs/vfstest"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -168,7 +169,7 @@ func TestFlippedBitsInIndexesAreFound(t *testing.T) {
 		r := newRotting(t)
 		whole, _ := r.disk.ReadFile(segmentPath(r.Dir(), r.base, suffix))
 		for at := range whole {
-			if suffix == txnIndexSuffix && at%abortedTxnBytes >= abortedTxnBytes-8 {
+			if suffix == txnIndexSuffix && at%segmentindex.AbortedTxnBytes >= segmentindex.AbortedTxnBytes-8 {
 				continue // A lower last stable offset is harmless.
 			}
 			r.edit(suffix, func(b []byte) []byte { b[at] ^= 4; return b })

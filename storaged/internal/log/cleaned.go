@@ -13,7 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
 // CleanedSegment is a segment that the cleaner is writing, in files with the suffix .cleaned.
@@ -25,7 +25,7 @@ import (
 //     are renamed from the highest offset down, so no part of a set is ever mistaken for the whole.
 //  3. only .swap files: the set is complete. It replaces the segments in its offset range.
 type CleanedSegment struct {
-	indexBuilder
+	segmentindex.Builder
 	cleaning *Cleaning
 	file     vfs.File
 	buf      *bufio.Writer
@@ -35,7 +35,7 @@ type CleanedSegment struct {
 
 // NewSegment starts a new segment. bufferBytes is the size of the write buffer.
 func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, error) {
-	s := &CleanedSegment{indexBuilder: newIndexBuilder(base), cleaning: c, end: base}
+	s := &CleanedSegment{Builder: segmentindex.NewBuilder(base), cleaning: c, end: base}
 	if err := s.remove(); err != nil {
 		return nil, err
 	}
@@ -52,14 +52,14 @@ func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, err
 }
 
 func (s *CleanedSegment) path(suffix string) string {
-	return segmentPath(s.cleaning.log.dir.path, s.base, suffix) + cleanedSuffix
+	return segmentPath(s.cleaning.log.dir.path, s.Base, suffix) + cleanedSuffix
 }
 
 func (s *CleanedSegment) modify(doing string, op func() error) error {
 	l := s.cleaning.log
 	return l.dir.unlessClosed(func() error {
 		if err := op(); err != nil {
-			return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, l.dir.path, err))
+			return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.Base, l.dir.path, err))
 		}
 		return nil
 	})
@@ -67,16 +67,16 @@ func (s *CleanedSegment) modify(doing string, op func() error) error {
 
 // Fits reports whether a batch can be added: indexes store positions and relative offsets in 31 bits.
 func (s *CleanedSegment) Fits(size int, lastOffset int64) bool {
-	return s.size == 0 || s.size+int64(size) <= maxSegmentBytes && lastOffset-s.base <= maxSegmentBytes
+	return s.size == 0 || s.size+int64(size) <= maxSegmentBytes && lastOffset-s.Base <= maxSegmentBytes
 }
 
 // Append writes a batch, preserving its offsets. It does not retain the bytes.
 func (s *CleanedSegment) Append(batch []byte) error {
 	h := header(batch)
 	if h.BaseOffset() < s.end {
-		return fmt.Errorf("cleaned segment %d ends at %d, and gets %s", s.base, s.end, h)
+		return fmt.Errorf("cleaned segment %d ends at %d, and gets %s", s.Base, s.end, h)
 	}
-	s.addBatch(h, s.size, s.cleaning.config.IndexIntervalBytes)
+	s.AddBatch(h, s.size, s.cleaning.config.IndexIntervalBytes)
 	s.size += int64(len(batch))
 	s.end = h.NextOffset()
 	return s.modify("write", func() error {
@@ -86,14 +86,14 @@ func (s *CleanedSegment) Append(batch []byte) error {
 }
 
 // AppendAborted records a transaction whose marker has been appended, and that still has records.
-func (s *CleanedSegment) AppendAborted(t producerstate.AbortedTxn) { s.aborted = append(s.aborted, t) }
+func (s *CleanedSegment) AppendAborted(t segmentindex.AbortedTxn) { s.Aborted = append(s.Aborted, t) }
 
 // Finish syncs the segment and sets its modification time, which should be that of the newest source.
 func (s *CleanedSegment) Finish(modified time.Time) error {
 	if err := s.modify("write", s.buf.Flush); err != nil {
 		return err
 	}
-	s.addTime()
+	s.AddTime()
 	s.buf = nil
 	return s.modify("finish", func() error { return s.persist(modified) })
 }
@@ -108,20 +108,12 @@ func (s *CleanedSegment) persist(modified time.Time) error {
 	for _, x := range []struct {
 		suffix string
 		data   []byte
-	}{{indexSuffix, s.offsets}, {timeIndexSuffix, s.times}, {txnIndexSuffix, encodeAborted(s.aborted)}} {
+	}{{indexSuffix, s.Offsets}, {timeIndexSuffix, s.Times}, {txnIndexSuffix, segmentindex.EncodeAborted(s.Aborted...)}} {
 		if err == nil && (x.suffix != txnIndexSuffix || len(x.data) > 0) {
 			err = writeSynced(fsys, s.path(x.suffix), x.data)
 		}
 	}
 	return err
-}
-
-func encodeAborted(list []producerstate.AbortedTxn) []byte {
-	var data []byte
-	for _, t := range list {
-		data = appendAbortedTxn(data, t)
-	}
-	return data
 }
 
 func writeSynced(fsys vfs.FS, path string, data []byte) error {
@@ -224,7 +216,7 @@ func (c *Cleaning) swap(old []*segment) error {
 	}
 	for _, w := range c.written {
 		for _, suffix := range segmentSuffixes {
-			to := segmentPath(l.dir.path, w.base, suffix)
+			to := segmentPath(l.dir.path, w.Base, suffix)
 			if err := renameIfExists(l.dir.fs, to+swapSuffix, to); err != nil {
 				return err
 			}
@@ -243,9 +235,9 @@ func renameIfExists(fsys vfs.FS, from, to string) error {
 // segment returns the finished segment in the log's representation. Its files are opened on demand.
 func (s *CleanedSegment) segment(last *segment) *segment {
 	l := s.cleaning.log
-	out := newSegment(l.dir.path, s.base, last.created)
+	out := newSegment(l.dir.path, s.Base, last.created)
 	out.size = s.size
 	out.jitterMs = last.jitterMs
-	out.aborted = s.aborted
+	out.aborted = s.Aborted
 	return out
 }

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
@@ -243,6 +244,9 @@ func (c *Cleaning) Alive() error {
 	if guarded(c.log, &c.log.cuts) != c.cuts {
 		return ErrCleaningAborted
 	}
+	if c.config.CompactsLocally() && c.log.Config().RemoteStorageEnable { // Its segments are being uploaded.
+		return ErrCleaningAborted
+	}
 	return nil
 }
 
@@ -328,7 +332,7 @@ func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 }
 
 // Aborted returns the aborted transactions that overlap an offset range.
-func (c *Cleaning) Aborted(from, to int64) (out []producerstate.AbortedTxn) {
+func (c *Cleaning) Aborted(from, to int64) (out []segmentindex.AbortedTxn) {
 	for _, s := range c.all[max(0, indexOfSegment(c.all, from)):] {
 		for _, t := range c.log.abortedOf(s) {
 			if t.Last >= from && t.First < to {
@@ -352,5 +356,5 @@ func indexOfSegment(segments []*segment, offset int64) int {
 	return sort.Search(len(segments), func(i int) bool { return segments[i].base > offset }) - 1
 }
 
-// Compacted reports whether the topic's cleanup.policy includes compact. It is safe for concurrent use.
-func (l *Log) Compacted() bool { return l.Config().CleanupCompact }
+// Compacted reports whether the cleaner works on the log. It is safe for concurrent use.
+func (l *Log) Compacted() bool { return l.Config().CompactsLocally() }

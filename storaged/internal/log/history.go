@@ -89,7 +89,7 @@ func (r *Refill) Append(records []byte) error {
 			return err
 		}
 		if end, isMarker := r.transactions.take(batch); isMarker && end.needsEntry() {
-			r.current.aborted = append(r.current.aborted, end.AbortedTxn)
+			r.current.Aborted = append(r.current.Aborted, end.AbortedTxn)
 		}
 		if err := r.current.Append(batch); err != nil {
 			return err

@@ -9,7 +9,6 @@ import (
 	"sort"
 
 	"chancery.example/chancery.git/services/base/vfs"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 const (
@@ -39,16 +38,6 @@ func entryPosition(e []byte) int64 { return int64(int32(binary.BigEndian.Uint32(
 func entryTime(e []byte) int64     { return int64(binary.BigEndian.Uint64(e)) }
 func entryTimeOffset(e []byte) int64 {
 	return int64(int32(binary.BigEndian.Uint32(e[8:])))
-}
-
-func appendOffsetEntry(b []byte, offset, position int64) []byte {
-	b = binary.BigEndian.AppendUint32(b, uint32(offset))
-	return binary.BigEndian.AppendUint32(b, uint32(position))
-}
-
-func appendTimeEntry(b []byte, timestamp, offset int64) []byte {
-	b = binary.BigEndian.AppendUint64(b, uint64(timestamp))
-	return binary.BigEndian.AppendUint32(b, uint32(offset))
 }
 
 // openIndex returns an index's file, and creates it if needed. It does that outside the log's lock, which a disk that hangs would
@@ -300,37 +289,4 @@ func (x *index) close() error {
 	err := x.file.Close()
 	x.file = nil
 	return err
-}
-
-// indexBuilder derives the indexes of a whole segment from its batches, which it must get in order.
-type indexBuilder struct {
-	base int64
-	// lastEntry is the position of the last batch in the offset index.
-	lastEntry      int64
-	offsets, times []byte
-	aborted        []producerstate.AbortedTxn
-	// maxTime is the largest timestamp, -1 for none, and maxOffset the last offset of the first batch that has it.
-	maxTime, maxOffset int64
-}
-
-func newIndexBuilder(base int64) indexBuilder {
-	return indexBuilder{base: base, maxTime: -1, maxOffset: base}
-}
-
-func (b *indexBuilder) addBatch(h header, position int64, intervalBytes int) {
-	if t := newestIn(h); t > b.maxTime {
-		b.maxTime = t
-		b.maxOffset = h.LastOffset()
-	}
-	if position-b.lastEntry > int64(intervalBytes) {
-		b.offsets = appendOffsetEntry(b.offsets, h.LastOffset()-b.base, position)
-		b.addTime()
-		b.lastEntry = position
-	}
-}
-
-func (b *indexBuilder) addTime() {
-	if n := len(b.times); b.maxTime >= 0 && (n == 0 || entryTime(b.times[n-timeEntryBytes:]) < b.maxTime) {
-		b.times = appendTimeEntry(b.times, b.maxTime, b.maxOffset-b.base)
-	}
 }

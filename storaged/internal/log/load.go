@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
@@ -306,7 +307,7 @@ func (l *Log) findEnd(s *segment) error {
 	l.logEnd = s.base
 	return l.eachHeader(s, position, func(h header, _ int64) error {
 		l.logEnd = h.NextOffset()
-		if t := newestIn(h); t > s.maxTime {
+		if t := segmentindex.NewestIn(h); t > s.maxTime {
 			s.maxTime = t
 			s.maxTimeOffset = h.LastOffset()
 		}

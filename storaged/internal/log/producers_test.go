@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
@@ -348,7 +349,7 @@ func TestBrokenSnapshot(t *testing.T) {
 }
 
 func FuzzParseAbortedTxns(f *testing.F) {
-	f.Add(appendAbortedTxn(nil, producerstate.AbortedTxn{ProducerID: 1, First: 2, Last: 3, LastStable: 4}))
+	f.Add(segmentindex.EncodeAborted(segmentindex.AbortedTxn{ProducerID: 1, First: 2, Last: 3, LastStable: 4}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		list, err := parseAbortedTxns(data, 0)
 		if err != nil {
@@ -356,7 +357,7 @@ func FuzzParseAbortedTxns(f *testing.F) {
 		}
 		var out []byte
 		for _, x := range list {
-			out = appendAbortedTxn(out, x)
+			out = append(out, segmentindex.EncodeAborted(x)...)
 		}
 		if string(out) != string(data) {
 			t.Fatal("round trip")

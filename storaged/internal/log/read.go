@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
 // readRetries is how many times a read restarts when the log is truncated under it.
@@ -474,7 +474,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 }
 
 // abortedOf returns a segment's aborted transactions.
-func (l *Log) abortedOf(s *segment) []producerstate.AbortedTxn { return guarded(l, &s.aborted) }
+func (l *Log) abortedOf(s *segment) []segmentindex.AbortedTxn { return guarded(l, &s.aborted) }
 
 // ReadCommitted is Read, with the aborted transactions that a reader of offsets below limit has to skip.
 func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, []storage.AbortedTransaction, error) {

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
@@ -123,7 +124,7 @@ type recovery struct {
 	reason error
 
 	position int64
-	indexBuilder
+	segmentindex.Builder
 }
 
 func (r *recovery) run() (cut bool, err error) {
@@ -138,7 +139,7 @@ func (r *recovery) run() (cut bool, err error) {
 		return false, err
 	}
 	r.end = s.base
-	r.indexBuilder = newIndexBuilder(s.base)
+	r.Builder = segmentindex.NewBuilder(s.base)
 	scan := scanner{file: f, end: r.size, buf: make([]byte, min(r.size, recoverBuffer))}
 	for r.position < r.size && r.reason == nil {
 		if err := r.take(&scan); errors.Is(err, errBatch) {
@@ -175,7 +176,7 @@ func (r *recovery) take(scan *scanner) error {
 	case h.BaseOffset() < r.end || h.LastOffsetDelta() < 0 || h.LastOffset()-s.base > math.MaxInt32:
 		return fmt.Errorf("%w at %d: offsets %d to %d where %d is next", errBatch, r.position, h.BaseOffset(), h.LastOffset(), r.end)
 	}
-	r.addBatch(h, r.position, r.log.config.IndexIntervalBytes)
+	r.AddBatch(h, r.position, r.log.config.IndexIntervalBytes)
 	if r.producers != nil {
 		if err := r.follow(h, batch); err != nil {
 			return err
@@ -197,7 +198,7 @@ func (r *recovery) follow(h header, batch []byte) error {
 			return fmt.Errorf("%w at %d: %w", errBatch, r.position, err)
 		}
 		if aborted {
-			r.aborted = append(r.aborted, t)
+			r.Aborted = append(r.Aborted, t)
 		}
 	}
 	r.producers.SetEnd(h.NextOffset())
@@ -218,32 +219,32 @@ func (r *recovery) finish(f vfs.File) error {
 			return err
 		}
 	}
-	r.addTime()
+	r.AddTime()
 	deferTail := s == l.active() && l.shortOfSpace()
-	if err := errors.Join(l.replaceIndex(&s.offsets, r.offsets, deferTail), l.replaceIndex(&s.times, r.times, deferTail)); err != nil {
+	if err := errors.Join(l.replaceIndex(&s.offsets, r.Offsets, deferTail), l.replaceIndex(&s.times, r.Times, deferTail)); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	s.size = r.position
 	s.loaded = true
-	s.maxTime = r.maxTime
-	s.maxTimeOffset = r.maxOffset
-	s.sinceEntry = int(r.position - r.lastEntry)
+	s.maxTime = r.MaxTime
+	s.maxTimeOffset = r.MaxOffset
+	s.sinceEntry = int(r.position - r.LastEntry)
 	if r.producers != nil {
-		s.aborted = r.aborted
+		s.aborted = r.Aborted
 	}
 	l.mu.Unlock()
 	if r.producers == nil {
 		return nil
 	}
-	return l.writeAborted(s.path(txnIndexSuffix), r.aborted, false)
+	return l.writeAborted(s.path(txnIndexSuffix), r.Aborted, false)
 }
 
-func (l *Log) writeAborted(path string, list []producerstate.AbortedTxn, sync bool) error {
+func (l *Log) writeAborted(path string, list []segmentindex.AbortedTxn, sync bool) error {
 	if len(list) == 0 {
 		return removeIfExists(l.dir.fs, path)
 	}
-	return vfs.WriteFileAtomically(l.dir.fs, path, encodeAborted(list), sync)
+	return vfs.WriteFileAtomically(l.dir.fs, path, segmentindex.EncodeAborted(list...), sync)
 }
 
 // replaceIndex rewrites the whole index. With deferTail the last, partial page stays in memory, so that the file needs no more
@@ -273,7 +274,7 @@ func (l *Log) replaceIndex(x *index, data []byte, deferTail bool) error {
 }
 
 // applyBatch applies a stored batch to the producer state, and returns the transaction that it aborts.
-func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t producerstate.AbortedTxn, aborted bool, err error) {
+func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t segmentindex.AbortedTxn, aborted bool, err error) {
 	if !h.IsControl() {
 		l.producers.Replay(h, nil)
 		return t, false, nil

@@ -10,8 +10,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Restore rewrites closed segments from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
@@ -24,7 +24,7 @@ type Restore struct {
 	current *CleanedSegment
 	next    int64
 	// listed are the entries of the old transaction indexes, which may be wrong.
-	listed       []producerstate.AbortedTxn
+	listed       []segmentindex.AbortedTxn
 	transactions *transactions
 }
 
@@ -187,16 +187,16 @@ func (r *Restore) indexMarker(end txnEnd) {
 	listed := len(old) > 0 && old[0].Last == end.Last
 	switch {
 	case listed && end.fits(old[0]):
-		r.current.aborted = append(r.current.aborted, old[0])
+		r.current.Aborted = append(r.current.Aborted, old[0])
 	case !listed && end.mayHaveEnded:
 		// An entry would hide committed records if their marker has been given up.
 	case end.needsEntry():
-		r.current.aborted = append(r.current.aborted, end.AbortedTxn)
+		r.current.Aborted = append(r.current.Aborted, end.AbortedTxn)
 	}
 }
 
 // listedFrom drops the old entries before an offset, and returns the rest.
-func (r *Restore) listedFrom(offset int64) []producerstate.AbortedTxn {
+func (r *Restore) listedFrom(offset int64) []segmentindex.AbortedTxn {
 	for len(r.listed) > 0 && r.listed[0].Last < offset {
 		r.listed = r.listed[1:]
 	}
@@ -240,7 +240,7 @@ func (r *Restore) GiveUp(from, to int64) error {
 		if t.Last < from || t.Last >= to {
 			break
 		}
-		marker := r.cleaning.log.abortMarker(t.ProducerID, r.current.maxTime)
+		marker := r.cleaning.log.abortMarker(t.ProducerID, r.current.MaxTime)
 		marker.SetBaseOffset(t.Last)
 		marker.SetLeaderEpoch(r.epochs.ForOffset(t.Last))
 		if err := r.fill(from, t.Last); err != nil {

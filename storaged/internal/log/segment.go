@@ -10,7 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
 // maxSegmentBytes is the largest position that an index can store.
@@ -56,7 +56,7 @@ type segment struct {
 	maxTime       int64
 	maxTimeOffset int64
 	// aborted is the transaction index. It is always in memory, so that readers do not depend on the file.
-	aborted []producerstate.AbortedTxn
+	aborted []segmentindex.AbortedTxn
 
 	// The remaining fields are owned by the writer.
 	created time.Time

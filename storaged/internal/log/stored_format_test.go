@@ -3,14 +3,14 @@ package log
 import (
 	"testing"
 
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/services/testkit/golden"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 func TestStoredFormats(t *testing.T) {
-	golden.Format[[]producerstate.AbortedTxn]{
-		Encode: encodeAborted,
-		Decode: func(data []byte) ([]producerstate.AbortedTxn, error) { return parseAbortedTxns(data, 0) },
+	golden.Format[[]segmentindex.AbortedTxn]{
+		Encode: func(list []segmentindex.AbortedTxn) []byte { return segmentindex.EncodeAborted(list...) },
+		Decode: func(data []byte) ([]segmentindex.AbortedTxn, error) { return parseAbortedTxns(data, 0) },
 	}.Check(t, "transaction-index")
 }
 
@@ -33,7 +33,7 @@ func TestStoredNames(t *testing.T) {
 func TestStoredTexts(t *testing.T) {
 	purge := &Purge{Below: 1234}
 	l := &Log{}
-	l.segments = []*segment{{base: 100, size: 2000, aborted: []producerstate.AbortedTxn{{ProducerID: 1, First: 102, Last: 103, LastStable: 104}}}}
+	l.segments = []*segment{{base: 100, size: 2000, aborted: []segmentindex.AbortedTxn{{ProducerID: 1, First: 102, Last: 103, LastStable: 104}}}}
 	for want, got := range map[string][]byte{
 		"1234\t\t   \t \t     \t\t\t\t\t   \t\t\t\t\t \t\t  \t\n":               purge.encode(),
 		"100 2000 1185630689\t\t\t\t  \t\t  \t\t\t\t \t \t    \t\t\t      \t\n": l.txnSums(),

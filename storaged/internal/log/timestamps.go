@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
 // TimestampOffset is a record's offset and timestamp.
@@ -151,7 +152,7 @@ func (v *segmentView) newestBatch() (timestamp, offset int64, err error) {
 		if h == nil {
 			return timestamp, offset, nil
 		}
-		if t := newestIn(h); t > timestamp {
+		if t := segmentindex.NewestIn(h); t > timestamp {
 			timestamp = t
 			offset = h.LastOffset()
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
@@ -108,7 +109,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 		return err
 	}
 	aborted := s.aborted
-	kept := slices.IndexFunc(aborted, func(t producerstate.AbortedTxn) bool { return t.Last >= end })
+	kept := slices.IndexFunc(aborted, func(t segmentindex.AbortedTxn) bool { return t.Last >= end })
 	if kept < 0 {
 		kept = len(aborted)
 	}
@@ -218,7 +219,7 @@ func (l *Log) resetMaxTime(s *segment) error {
 		position = entryPosition(entry[:])
 	}
 	err = l.eachHeader(s, position, func(h header, _ int64) error {
-		if t := newestIn(h); t > largest {
+		if t := segmentindex.NewestIn(h); t > largest {
 			largest = t
 			where = h.LastOffset()
 		}
@@ -487,7 +488,7 @@ func (l *Log) confirmsMaxTime(s *segment) bool {
 func (l *Log) timeWithoutIndex(s *segment) (int64, error) {
 	largest := int64(-1)
 	err := l.eachHeader(s, 0, func(h header, _ int64) error {
-		largest = max(largest, newestIn(h))
+		largest = max(largest, segmentindex.NewestIn(h))
 		return nil
 	})
 	if err == nil && largest >= 0 {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/vfs"
-	"chancery.example/chancery.git/storaged/internal/producerstate"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
@@ -36,8 +36,8 @@ func (l *Log) txnSums() (text []byte) {
 	return textsum.Add(text)
 }
 
-func sumOfAborted(list []producerstate.AbortedTxn) uint32 {
-	return crc32.Checksum(encodeAborted(list), castagnoli)
+func sumOfAborted(list []segmentindex.AbortedTxn) uint32 {
+	return crc32.Checksum(segmentindex.EncodeAborted(list...), castagnoli)
 }
 
 // writeTxnSums brings the file up to date, unless that would have to wait for space. The caller holds ioMu.
@@ -96,12 +96,12 @@ func (l *Log) rebuildTxnIndex(s *segment) error {
 	}
 	w := v.walk(file, 0)
 	defer w.close()
-	var list []producerstate.AbortedTxn
+	var list []segmentindex.AbortedTxn
 	for {
 		batch, err := w.step(0)
 		if damage, ok := errors.AsType[*Damage](err); ok {
 			t.forget()
-			elsewhere := func(old producerstate.AbortedTxn) bool {
+			elsewhere := func(old segmentindex.AbortedTxn) bool {
 				return old.Last < damage.StartOffset || old.Last >= damage.EndOffset
 			}
 			list = append(list, slices.DeleteFunc(slices.Clone(s.aborted), elsewhere)...)

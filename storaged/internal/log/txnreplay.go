@@ -2,6 +2,7 @@ package log
 
 import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
@@ -34,9 +35,9 @@ func (o openTransactions) add(batch header) {
 }
 
 // end removes the transaction of a marker, and returns its entry for the index. First is -1 if there was none.
-func (o openTransactions) end(marker header, committed bool) producerstate.AbortedTxn {
+func (o openTransactions) end(marker header, committed bool) segmentindex.AbortedTxn {
 	offset := marker.BaseOffset()
-	txn := producerstate.AbortedTxn{ProducerID: marker.ProducerID(), First: -1, Last: offset, LastStable: offset + 1}
+	txn := segmentindex.AbortedTxn{ProducerID: marker.ProducerID(), First: -1, Last: offset, LastStable: offset + 1}
 	if first, begun := o[txn.ProducerID]; begun {
 		txn.First = first
 	}
@@ -76,8 +77,8 @@ func (l *Log) transactionsAt(s *segment) *transactions {
 // txnEnd is a marker, with what the batches before it say about its transaction. First is -1 if none of them belongs to it.
 type txnEnd struct {
 	// AbortedTxn is the entry that a new index gets, and sure is the least that an existing entry must cover.
-	producerstate.AbortedTxn
-	sure             producerstate.AbortedTxn
+	segmentindex.AbortedTxn
+	sure             segmentindex.AbortedTxn
 	committed, exact bool
 	// mayHaveEnded means that a filler follows all records of the transaction, so that the marker may belong to a later, empty one.
 	mayHaveEnded bool
@@ -92,7 +93,7 @@ func (e *txnEnd) needsEntry() bool { return !e.committed && e.First >= 0 }
 func (e *txnEnd) surelyNeedsEntry() bool { return !e.committed && e.sure.First >= 0 }
 
 // fits reports whether an entry of the index makes readers skip just the right records.
-func (e *txnEnd) fits(entry producerstate.AbortedTxn) bool {
+func (e *txnEnd) fits(entry segmentindex.AbortedTxn) bool {
 	first := entry.First > e.previous && entry.First <= e.Last
 	if e.sure.First >= 0 {
 		first = entry.First == e.sure.First || (first && !e.exact && entry.First < e.sure.First)

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
@@ -192,7 +193,7 @@ func (w *walker) step(from int64) ([]byte, error) {
 	w.next = h.NextOffset()
 	w.last = batchHeader(batch)
 	w.follows = true
-	w.maxTime = max(w.maxTime, newestIn(h))
+	w.maxTime = max(w.maxTime, segmentindex.NewestIn(h))
 	return batch, nil
 }
 

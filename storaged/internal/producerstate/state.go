@@ -17,16 +17,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
-
-// AbortedTxn is an aborted transaction, as stored in the transaction index of the segment that holds its marker.
-type AbortedTxn struct {
-	ProducerID int64
-	// First is the offset of its first record, and Last that of its marker.
-	First, Last int64
-	// LastStable is the last stable offset once this transaction completed: no reader below it needs to look at later entries.
-	LastStable int64
-}
 
 // openTxn is a transaction that has no marker yet, or, with last set, whose marker is not yet committed.
 type openTxn struct {
@@ -182,7 +174,7 @@ type Batch struct {
 
 // Append records the batches of one write, after which the log ends at an offset. It returns the transactions that they abort, and
 // the new FirstUnstable.
-func (s *State) Append(batches []Batch, end int64) (aborted []AbortedTxn, unstable int64) {
+func (s *State) Append(batches []Batch, end int64) (aborted []segmentindex.AbortedTxn, unstable int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.pending)
@@ -196,18 +188,18 @@ func (s *State) Append(batches []Batch, end int64) (aborted []AbortedTxn, unstab
 }
 
 // Replay records a batch that was read from the log, and returns the transaction that it aborts. marker is nil for a data batch.
-func (s *State) Replay(h recordbatch.Header, marker *recordbatch.EndTxnMarker) (AbortedTxn, bool) {
+func (s *State) Replay(h recordbatch.Header, marker *recordbatch.EndTxnMarker) (segmentindex.AbortedTxn, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.apply(h, marker)
 }
 
-func (s *State) apply(h recordbatch.Header, marker *recordbatch.EndTxnMarker) (AbortedTxn, bool) {
+func (s *State) apply(h recordbatch.Header, marker *recordbatch.EndTxnMarker) (segmentindex.AbortedTxn, bool) {
 	if marker != nil {
 		return s.ended(h, *marker)
 	}
 	s.appended(h)
-	return AbortedTxn{}, false
+	return segmentindex.AbortedTxn{}, false
 }
 
 // appended records a data batch that is in the log.
@@ -223,7 +215,7 @@ func (s *State) appended(h recordbatch.Header) {
 
 // ended records a transaction marker that is in the log at an offset. It returns the transaction that it aborts, for the
 // transaction index; false when it commits one, or ends none.
-func (s *State) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (AbortedTxn, bool) {
+func (s *State) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (segmentindex.AbortedTxn, bool) {
 	p := s.get(h.ProducerID())
 	first := p.txnStart
 	p.setEpoch(h.ProducerEpoch())
@@ -232,7 +224,7 @@ func (s *State) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (Aborted
 	p.txnStart = -1
 	s.end = h.NextOffset()
 	if first < 0 {
-		return AbortedTxn{}, false
+		return segmentindex.AbortedTxn{}, false
 	}
 	offset := h.BaseOffset()
 	if i := slices.IndexFunc(s.ongoing, func(t openTxn) bool { return t.first == first }); i >= 0 {
@@ -241,13 +233,13 @@ func (s *State) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (Aborted
 	at := sort.Search(len(s.unreplicated), func(i int) bool { return s.unreplicated[i].first > first })
 	s.unreplicated = slices.Insert(s.unreplicated, at, openTxn{producerID: p.id, first: first, last: offset})
 	if m.Type != recordbatch.Abort {
-		return AbortedTxn{}, false
+		return segmentindex.AbortedTxn{}, false
 	}
 	stable := offset + 1
 	if len(s.ongoing) > 0 {
 		stable = s.ongoing[0].first
 	}
-	return AbortedTxn{ProducerID: p.id, First: first, Last: offset, LastStable: stable}, true
+	return segmentindex.AbortedTxn{ProducerID: p.id, First: first, Last: offset, LastStable: stable}, true
 }
 
 // FirstUnstable is the first offset of a transaction that is open or whose marker is not below the high watermark; -1 for

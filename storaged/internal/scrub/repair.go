@@ -130,7 +130,7 @@ func Repair(ctx context.Context, r *replica.Replica, verdict *log.Verdict, copie
 	}
 	base := verdict.BaseOffset
 	through := verdict.BaseOffset
-	if l.Compacted() && len(copies) > 0 && (len(verdict.Damage) > 0 || verdict.OffsetsInDoubt) {
+	if l.Config().CleanupCompact && len(copies) > 0 && (len(verdict.Damage) > 0 || verdict.OffsetsInDoubt) {
 		// Replicas compact at their own pace. A piece of one in the log of another could bring back a record whose tombstone or abort
 		// marker is gone there, so all that either has compacted comes from the same copy, as far as that is intact.
 		base = l.Segments()[0].BaseOffset

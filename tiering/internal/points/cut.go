@@ -255,7 +255,7 @@ func (c *cutter) topic(t *metadata.Topic) cutTopic {
 			rewritten:        stageOf(c.image, t.Name) == segmentsStage,
 			refilled:         isRefilled(c.image, t.Name),
 			tiered:           config.RemoteStorageEnable,
-			compacted:        config.CleanupCompact,
+			compacted:        config.CompactsLocally(),
 			mirror:           mirror.IsMirror(),
 			tombstonesKeptMs: config.DeleteRetentionMs,
 			restoreEpoch:     metadata.RestoreEpoch(c.image),

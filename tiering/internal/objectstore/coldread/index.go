@@ -3,7 +3,6 @@ package coldread
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"sort"
 
@@ -13,7 +12,6 @@ import (
 const (
 	offsetEntryBytes = 8
 	timeEntryBytes   = 12
-	txnEntryBytes    = 34
 )
 
 // positionOf returns where to start scanning for an offset: the position of the last entry at or before it.
@@ -38,23 +36,6 @@ func offsetBefore(x *objectstore.Indexes, base, timestampMs int64) int64 {
 		return base
 	}
 	return base + int64(int32(binary.BigEndian.Uint32(x.Time[(i-1)*timeEntryBytes+8:])))
-}
-
-// abortedTxn is an entry of a transaction index.
-type abortedTxn struct {
-	producerID, first, last, lastStable int64
-}
-
-func abortedTxns(x *objectstore.Indexes) ([]abortedTxn, error) {
-	out := make([]abortedTxn, 0, len(x.Transaction)/txnEntryBytes)
-	for b := x.Transaction; len(b) >= txnEntryBytes; b = b[txnEntryBytes:] {
-		if v := binary.BigEndian.Uint16(b); v != 0 {
-			return nil, fmt.Errorf("%w: version %d of an aborted transaction", objectstore.ErrCorrupt, v)
-		}
-		field := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[2+8*i:])) }
-		out = append(out, abortedTxn{field(0), field(1), field(2), field(3)})
-	}
-	return out, nil
 }
 
 // indexFlight is an in-flight read of a segment's indexes.

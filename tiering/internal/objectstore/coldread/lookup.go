@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/segmentindex"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -28,19 +29,19 @@ func (r *Reader) AbortedTransactions(ctx context.Context, segments []Segment, fr
 		if err != nil {
 			return nil, false, err
 		}
-		entries, err := abortedTxns(x)
+		entries, err := segmentindex.ParseAborted(x.Transaction)
 		if err != nil {
-			return nil, false, r.malformed(s, fmt.Errorf("segment %s: %w", s.ID, err))
+			return nil, false, r.malformed(s, fmt.Errorf("segment %s: %w: %w", s.ID, objectstore.ErrCorrupt, err))
 		}
 		for _, t := range entries {
-			if t.last > s.LastOffset {
+			if t.Last > s.LastOffset {
 				break // it ended in a divergent history; in the reader's it may have been committed
 			}
 			// Segments of different replicas overlap; a transaction listed twice would make clients skip the next one too.
-			if t.last >= max(from, s.FirstOffset) && t.first < to {
-				list = append(list, storage.AbortedTransaction{ProducerID: t.producerID, FirstOffset: t.first})
+			if t.Last >= max(from, s.FirstOffset) && t.First < to {
+				list = append(list, storage.AbortedTransaction{ProducerID: t.ProducerID, FirstOffset: t.First})
 			}
-			if t.lastStable >= to {
+			if t.LastStable >= to {
 				return list, true, nil
 			}
 		}

@@ -1,0 +1,44 @@
+package report
+
+// RemoteCompaction is the state of the compaction of a partition's remote segments. It is zero unless the topic is compacted and tiered.
+type RemoteCompaction struct {
+	// Enabled is set once a tiering instance has measured such a partition.
+	Enabled bool `json:"enabled"`
+	// CleanOffset is the offset below which each key has one record. DirtyBytes are the remote bytes from there on.
+	CleanOffset int64 `json:"clean_offset"`
+	DirtyBytes  int64 `json:"dirty_bytes"`
+	// LastRoundMs is when the last whole round began; 0 before the first.
+	LastRoundMs int64 `json:"last_round_ms,omitempty"`
+	// WaitsFor is why records that could go are still in the store; empty if there are none.
+	WaitsFor CompactionWait `json:"waits_for,omitempty"`
+	// Detail names the node, the object or the error behind WaitsFor. Only the cluster's operators see it.
+	Detail string `json:"detail,omitempty"`
+	// OverdueMs is for how long a record has outstayed the time that max.compaction.lag.ms promises; 0 if none has.
+	OverdueMs int64 `json:"overdue_ms,omitempty"`
+	// KeylessRecords counts the records that compaction cannot remove, because they have no key.
+	KeylessRecords int64 `json:"keyless_records,omitempty"`
+}
+
+// CompactionWait completes "compaction waits for". The set is fixed, because it is a metric's attribute.
+type CompactionWait string
+
+// What compaction waits for.
+const (
+	WaitsForRound          CompactionWait = "a round to end"
+	WaitsForSlot           CompactionWait = "remote.log.compaction.threads"
+	WaitsForDirtyRatio     CompactionWait = "min.cleanable.dirty.ratio"
+	WaitsForMinLag         CompactionWait = "min.compaction.lag.ms"
+	WaitsForHorizon        CompactionWait = "delete.retention.ms"
+	WaitsForLocalRetention CompactionWait = "local retention"
+	WaitsForReplica        CompactionWait = "a replica to answer"
+	WaitsForTransaction    CompactionWait = "an open transaction"
+	WaitsForFirstUpload    CompactionWait = "the upload of the records that the disks have compacted"
+	WaitsForDeletions      CompactionWait = "the deletion of replaced objects"
+	WaitsForOrphan         CompactionWait = "the deletion of an orphan"
+	WaitsForRepair         CompactionWait = "the repair of a segment"
+	WaitsForOwnership      CompactionWait = "the ownership of the store"
+	WaitsForRestore        CompactionWait = "the end of a restore"
+	WaitsForConversion     CompactionWait = "the conversion of tiering's metadata"
+	WaitsForClock          CompactionWait = "the clocks to agree"
+	WaitsForRetry          CompactionWait = "another attempt after a failure"
+)

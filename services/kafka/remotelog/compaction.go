@@ -1,0 +1,78 @@
+package remotelog
+
+import (
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
+)
+
+// Compaction is Chancery's own: it replaces what is known of the compaction of a partition's remote segments. It is stored as Suspects
+// is, and releases before 1.1 ignore it.
+type Compaction struct {
+	Topic     string
+	Partition kafka.TopicIDPartition
+	CompactionState
+}
+
+// CompactionState is zero for a partition that has never been both compacted and tiered.
+type CompactionState struct {
+	// RoundMs is when the last whole round began, or else when the state was first recorded.
+	RoundMs int64
+	// LocallyCleanedOffset is the offset below which replicas may differ, because each has compacted its own log.
+	LocallyCleanedOffset int64
+	// CleanOffset is the offset below which no record of a living segment is replaced by another one below it.
+	CleanOffset int64
+	// GoalOffset is above CleanOffset while a round is unfinished.
+	GoalOffset int64
+	// Reliance is the history that the rounds so far have relied on.
+	Reliance Reliance
+	// PurgedOffset follows the last tombstone or marker that was dropped.
+	PurgedOffset int64
+	// Settled is the clean offset at a time from which no replaced object is left in the store. Settling is the next one, whose
+	// objects may still be there.
+	Settled, Settling CleanMark
+	// HorizonsHold is unset while readers may have seen a value after its tombstone has got its delete horizon.
+	HorizonsHold bool
+	// FirstHorizonMs and LastHorizonMs span the delete horizons of the tombstones below CleanOffset. They are 0 without any.
+	FirstHorizonMs, LastHorizonMs int64
+	// KeylessRecords counts the records without a key below CleanOffset, which stay for ever.
+	KeylessRecords int64
+}
+
+// CleanMark is a clean offset, and a time. Whatever was marked for deletion later is clean below that offset. The zero value is none.
+type CleanMark struct{ Offset, Ms int64 }
+
+// Reliance is the end of the records that have replaced others, with their markers, and the leader epoch of the last of them.
+// The zero value relies on nothing.
+type Reliance struct {
+	Offset int64
+	Epoch  int32
+}
+
+// Stamp is what a compacted segment's object says about the round that wrote it. It is zero for a segment as a replica had it.
+type Stamp struct {
+	CleanOffset int64
+	Reliance    Reliance
+}
+
+// Of is the partition.
+func (c *Compaction) Of() kafka.TopicIDPartition { return c.Partition }
+
+func (*Compaction) recordType() uint32 { return updateType }
+
+func (c *Compaction) fields(codec *fieldcodec.Codec) {
+	carrier := SegmentUpdate{Topic: c.Topic, Partition: c.Partition}
+	carrier.untagged(codec)
+	codec.Tags(fieldcodec.Tagged{Tag: compactionTag, Present: true, Walk: c.walk})
+}
+
+func (s *CompactionState) walk(c *fieldcodec.Codec) {
+	for _, v := range [...]*int64{
+		&s.RoundMs, &s.LocallyCleanedOffset, &s.CleanOffset, &s.GoalOffset, &s.Reliance.Offset, &s.PurgedOffset,
+		&s.Settled.Offset, &s.Settled.Ms, &s.Settling.Offset, &s.Settling.Ms, &s.FirstHorizonMs, &s.LastHorizonMs, &s.KeylessRecords,
+	} {
+		c.Int64(v)
+	}
+	c.Int32(&s.Reliance.Epoch)
+	c.Bool(&s.HorizonsHold)
+	c.Tags()
+}
