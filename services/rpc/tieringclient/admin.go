@@ -138,6 +138,8 @@ type PartitionStatus struct {
 	ExpiredSegments, ExpiredBytes int64 `json:",omitempty"`
 	// Check is what the continuous check has found.
 	Check report.RemoteCheck `json:",omitzero"`
+	// Compaction is zero unless the topic is compacted.
+	Compaction report.RemoteCompaction `json:",omitzero"`
 	// OldestMs is only for report.TierState.
 	OldestMs int64 `json:"-"`
 }

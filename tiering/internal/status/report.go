@@ -42,7 +42,7 @@ func (s *Reporter) tierStates(_ context.Context, q report.Query) (out report.Res
 			Reason: p.Reason, DeleteLagSegments: p.DeleteLagSegments, UnreadableSegments: len(p.Unreadable), Failures: p.Failures,
 			StoreUnavailable: p.StoreFailure != "", Failure: cmp.Or(p.StoreFailure, p.Failure, p.DeleteFailure), NotOwner: p.NotOwner,
 			CannotDelete: p.DeleteFailure != "", LostOffsets: p.LostOffsets, Check: p.Check, OldestMs: p.OldestMs, LeftBehind: p.LeftBehind,
-			TopicID: p.TopicID, Deleted: p.Deleted, FailedCopies: p.FailedCopies, KeptBytes: p.KeptBytes,
+			TopicID: p.TopicID, Deleted: p.Deleted, FailedCopies: p.FailedCopies, KeptBytes: p.KeptBytes, Compaction: p.Compaction,
 		}
 		if row.Failure == "" && len(p.Unreadable) > 0 {
 			row.Failure = p.Unreadable[0].Failure
