@@ -160,7 +160,7 @@ func (m *Manager) alterResource(q *configRequest, r resourceName, alterations []
 		}
 	}
 	is := m.withOwnConfigs(q.from, r.resource(), was, after)
-	if err := m.checkConfigs(r, kind, is.Stored(), was.Stored()); err != nil {
+	if err := m.checkConfigs(r, kind, is.Layers, was.Stored()); err != nil {
 		return nil, err
 	}
 	if err := m.checkEffects(q, r, was, is); err != nil {
@@ -194,6 +194,9 @@ func (m *Manager) checkEffects(q *configRequest, r resourceName, was, is markedC
 			return err
 		}
 		if err := m.checkNewDefaults(before, after); err != nil {
+			return err
+		}
+		if err := m.checkDefaultsKeepCompaction(before, after, q.altered); err != nil {
 			return err
 		}
 		return m.checkDefaultsKeepRecords(before, after, q.altered)
@@ -244,11 +247,12 @@ func (m *Manager) checkResource(r resourceName) (configdef.Resource, error) {
 }
 
 // checkConfigs reports whether the configs of a resource fit together, and whether the resource exists.
-func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, before map[string]string) error {
+func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, is configdef.Layers, before map[string]string) error {
 	node := m.node()
+	after := is.Stored()
 	switch kind {
 	case configdef.TopicResource:
-		if err := node.CheckTopic(after, before); err != nil {
+		if err := m.checkChosenConfigs(r.name, is, before); err != nil {
 			return err
 		}
 		if m.image.TopicByName(r.name) == nil {

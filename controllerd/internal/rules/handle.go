@@ -31,6 +31,8 @@ type request struct {
 	tenant tenant.Prefix
 	// isOwn means that a service asks on its own behalf.
 	isOwn bool
+	// choosesConfigs means that a user has chosen the configs of the new topics, so they may be both compacted and tiered.
+	choosesConfigs bool
 	// meter is nil if the caller has no controller_mutation_rate.
 	meter *mutationquota.Meter
 }

@@ -3,7 +3,6 @@ package rules
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -37,7 +36,8 @@ func (e *mirrorEdit) keepLimits(withPolicy bool) {
 	keep(mirror.RetentionBytes, strconv.FormatInt(config.RetentionBytes, 10))
 	keep(mirror.RetentionMs, strconv.FormatInt(config.RetentionMs, 10))
 	if withPolicy {
-		keep(mirror.CleanupPolicy, strings.Join(configdef.CleanupPolicy.Of(e.m.node().Layers(e.configs())), ","))
+		policy := valueText(e.m.node().Layers(e.configs()), mirror.CleanupPolicy)
+		keep(mirror.CleanupPolicy, configdef.PolicyToKeep(policy, e.configs()))
 	}
 }
 
@@ -51,6 +51,10 @@ func (e *mirrorEdit) review(c *mirror.Change) error {
 		if p.CutOffset != nil {
 			if configdef.DeletionProtectionEnable.In(e.configs()) {
 				return protected(e.topic.Name, "no record was dropped")
+			}
+			if configdef.RemoteStorageEnable.In(e.configs()) {
+				return errcode.PolicyViolation.Errorf("Topic '%s' is tiered, and cannot be copied again in place: the new copy would reuse the "+
+					"leader epochs of its remote segments.", e.topic.Name)
 			}
 			if at := e.topic.Partitions[p.Number]; len(at.ISR) < len(at.Replicas) {
 				return errcode.NotEnoughReplicas.Errorf("Partition %d of topic '%s' is copied again once all its replicas are in sync.",

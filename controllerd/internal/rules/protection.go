@@ -131,6 +131,9 @@ func (m *Manager) keepingProtected(topic string, before markedConfigs, is *confi
 	stored := before.Stored()
 	for _, key := range (configChange{m.node(), is, stored, stored}).losing(topic) {
 		own[key] = valueText(before.Layers, key)
+		if key == string(configdef.CleanupPolicy) {
+			own[key] = configdef.PolicyToKeep(own[key], stored)
+		}
 		m.logger.Warn("a protected topic keeps its value, because the files' new default would delete its records",
 			"topic", topic, "key", key, "value", own[key])
 	}

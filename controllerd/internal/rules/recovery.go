@@ -182,7 +182,9 @@ func (m *mirrorRules) restoreTopic(q *mirrorRequest, c *mirror.Change) (records 
 	case m.image.Mirrors().Tenant(tenant.PrefixOf(c.Topic)).IsElsewhere():
 		err = checkServedHere(m.image, c.Topic)
 	default:
-		_, records, err = m.createTopic(ownRequest(), topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) { return id, nil })
+		from := ownRequest()
+		from.choosesConfigs = true
+		_, records, err = m.createTopic(from, topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) { return id, nil })
 	}
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ func (m *Manager) tieringDefaults(topic string) (enable bool, localRetention map
 }
 
 // newTopicDefaults returns the defaults of a topic that a client creates. It gets none for tiering if it would be refused for them,
-// as a compacted topic would.
+// as a compacted topic would that does not itself ask for tiering.
 func (m *Manager) newTopicDefaults(from request, t *kmsg.CreateTopicsRequestTopic) markedConfigs {
 	enable, localRetention := m.tieringDefaults(t.Topic)
 	_, takenOver := m.settings.Takeover[t.Topic]
@@ -86,7 +86,7 @@ func (m *Manager) newTopicDefaults(from request, t *kmsg.CreateTopicsRequestTopi
 	plain.Configs.TopicDefaults = withoutTiering.TopicDefaults
 	given := plain
 	given.Configs = c.Layers
-	if !c.tiered() || m.node().CheckTopic(c.Stored(), nil) != nil || m.checkPolicies(from, t.Topic, &plain, given) != nil {
+	if !c.tiered() || m.node().CheckChosenTopic(c.Layers, nil) != nil || m.checkPolicies(from, t.Topic, &plain, given) != nil {
 		return withoutTiering
 	}
 	return c
@@ -170,6 +170,9 @@ func (m *Manager) followLimits(records []metarecord.Record) (following []metarec
 		own := before.Resource
 		if endangers {
 			own = m.keepingProtected(t.Name, before, node)
+		}
+		own = m.keepingCompaction(t.Name, own, node)
+		if !maps.Equal(own, before.Resource) {
 			following = append(following, replacingRecords(metadata.ResourceTopic, t.Name, before.Resource, own)...)
 		}
 		if len(before.TopicDefaults) > 0 {

@@ -27,6 +27,7 @@ func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Deci
 	if err := m.checkPartitionCount(req); err != nil {
 		return refuseAll(req, err)
 	}
+	from.choosesConfigs = true
 	var d Decision
 	var placed placedManually
 	// The records of defaults do not count towards the request's size, so that they never make it fail.
@@ -147,10 +148,8 @@ func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, de
 	}
 	layers := m.node().Layers(configs)
 	layers.TopicDefaults = defaults
-	if len(configs) > 0 {
-		if err := m.node().CheckTopic(layers.Stored(), nil); err != nil {
-			return result, nil, err
-		}
+	if err := m.checkNewConfigs(from, t.Topic, layers); err != nil {
+		return result, nil, err
 	}
 	partitions, err := m.newPartitions(from, t)
 	if err != nil {
@@ -192,6 +191,16 @@ func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, de
 		planned[key] = t.Topic
 	}
 	return result, records, nil
+}
+
+func (m *Manager) checkNewConfigs(from request, topic string, configs configdef.Layers) error {
+	switch {
+	case len(configs.Resource) == 0:
+		return nil
+	case from.choosesConfigs:
+		return m.checkChosenConfigs(topic, configs, nil)
+	}
+	return m.node().CheckTopic(configs.Stored(), nil)
 }
 
 // creationConfigs returns the configs that a new topic sets.

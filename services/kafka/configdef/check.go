@@ -14,8 +14,16 @@ import (
 )
 
 // CheckTopic validates the configs of a topic on this node. Existing are those that it had before, nil for
-// a new one.
+// a new one. It lets no topic become both compacted and tiered, which takes CheckChosenTopic.
 func (n *Node) CheckTopic(configs, existing map[string]string) error {
+	if AsksForRemoteCompaction(configs) && !AsksForRemoteCompaction(existing) {
+		return errcode.InvalidConfig.Errorf("A mirror cannot be both compacted and tiered. Leave out compact or remote.storage.enable=true, " +
+			"and set it on the topic once its mirror has ended.")
+	}
+	return n.checkTopic(configs, existing)
+}
+
+func (n *Node) checkTopic(configs, existing map[string]string) error {
 	if err := cmp.Or(checkNames(TopicResource, configs, "Unknown topic config name: "), firstBad(TopicResource, configs)); err != nil {
 		return err
 	}
@@ -25,22 +33,14 @@ func (n *Node) CheckTopic(configs, existing map[string]string) error {
 			t.MinCompactionLagMs, t.MaxCompactionLagMs)
 	}
 	if !t.RemoteStorageEnable {
-		if RemoteStorageEnable.In(existing) && !t.RemoteLogDeleteOnDisable {
-			return errcode.InvalidConfig.Errorf("It is invalid to disable remote storage without deleting remote data. " +
-				"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +
-				"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
-		}
-		return nil
+		return t.checkUntiering(existing)
 	}
 	if !RemoteLogStorageSystemEnable.Of(n) {
 		return errcode.InvalidConfig.Errorf("Tiered Storage functionality is disabled in the broker. " +
 			"Topic cannot be configured with remote log storage.")
 	}
-	if slices.Contains(n.Layers(configs).effective(topicTable.get("cleanup.policy")).List, "compact") {
-		return errcode.InvalidConfig.Errorf("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy " +
-			"being an empty list. Create a compacted topic with its cleanup.policy and without remote.storage.enable=true. To compact a topic " +
-			"that is tiered, also by default, first set `remote.storage.enable=false,remote.log.delete.on.disable=true`, which deletes " +
-			"the records that are past its local retention.")
+	if err := n.checkTieredPolicy(&t, configs, existing); err != nil {
+		return err
 	}
 	return t.checkRemote()
 }

@@ -1,9 +1,6 @@
 package configdef
 
-import (
-	"errors"
-	"slices"
-)
+import "errors"
 
 // Source says which layer a value comes from, with the numbers of DescribeConfigs.
 type Source int8
@@ -206,7 +203,7 @@ func (n *Node) Topic(configs map[string]string) (Topic, error) {
 		RemoteCopyLagBytes:          unresolved(RemoteCopyLagBytes),
 		DeadLetterQueueEnable:       ErrorsDeadLetterQueueGroupEnable.Of(l),
 	}
-	mayCompact := !t.RemoteStorageEnable || slices.Contains(CleanupPolicy.In(configs), "compact")
+	mayCompact := !t.RemoteStorageEnable || AsksForRemoteCompaction(configs)
 	for _, policy := range CleanupPolicy.Of(l) {
 		t.CleanupCompact = t.CleanupCompact || policy == "compact" && mayCompact
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"

@@ -1,0 +1,84 @@
+package rules
+
+import (
+	"maps"
+	"strconv"
+
+	"chancery.example/chancery.git/services/cluster/clustersettings"
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// This file decides which topics may be both compacted and tiered, and keeps the cluster's defaults from stopping their compaction.
+
+// checkChosenConfigs validates the configs that a user asks for. Before is nil for a new topic.
+func (m *Manager) checkChosenConfigs(topic string, after configdef.Layers, before map[string]string) error {
+	begins := configdef.AsksForRemoteCompaction(after.Stored()) && !configdef.AsksForRemoteCompaction(before)
+	if !begins {
+		return m.node().CheckChosenTopic(after, before)
+	}
+	if holdsSchemas(topic) {
+		return errcode.InvalidConfig.Errorf("Topic '%s' cannot be tiered, because the schema registry reads it only from the storage nodes.", topic)
+	}
+	if t := m.image.TopicByName(topic); t != nil && m.image.Mirrors().Topic(t.ID).IsReadOnly() {
+		return errcode.InvalidConfig.Errorf("Topic '%s' cannot become both compacted and tiered until its mirror or its restore has ended.", topic)
+	}
+	if err := m.node().CheckChosenTopic(after, before); err != nil {
+		return err
+	}
+	if err := clustersettings.Require(m.image, clustersettings.RemoteCompaction); err != nil {
+		return err
+	}
+	if !clustersettings.IsConverted(m.image) {
+		return errcode.PolicyViolation.Errorf("A topic can be both compacted and tiered only once tiering's metadata is converted. " +
+			"Run 'chancery tiering convert' first.")
+	}
+	return nil
+}
+
+// checkDefaultsKeepCompaction refuses a change of the cluster's or a node's defaults that leaves a compacted and tiered topic without
+// a local retention. altered has the new configs of the topics that the same request changes.
+func (m *Manager) checkDefaultsKeepCompaction(was, is *configdef.Node, altered map[string]map[string]string) error {
+	for _, topic := range m.image.ConfigResources(metadata.ResourceTopic) {
+		stored, isAltered := altered[topic]
+		if !isAltered {
+			stored = m.image.Config(metadata.ResourceTopic, topic)
+		}
+		if stopsCompaction(was, is, stored) {
+			return errcode.InvalidConfig.Errorf("Topic '%s' is compacted and tiered, and through this default its records would stay on "+
+				"the disks uncompacted. Give it a local.retention.ms or local.retention.bytes of its own first.", topic)
+		}
+	}
+	return nil
+}
+
+// stopsCompaction reports whether new defaults take the last limit of local retention from a compacted and tiered topic.
+func stopsCompaction(was, is *configdef.Node, stored map[string]string) bool {
+	if !configdef.AsksForRemoteCompaction(stored) {
+		return false
+	}
+	before, _ := was.Topic(stored) // An invalid value counts as not set, as on the storage nodes.
+	after, _ := is.Topic(stored)
+	return before.HasFiniteLocalRetention() && !after.HasFiniteLocalRetention()
+}
+
+// keepingCompaction returns a topic's own configs under new defaults. Nobody can refuse an edited file, so a topic whose compaction
+// would stop takes the local retention that it had as its own.
+func (m *Manager) keepingCompaction(topic string, own map[string]string, is *configdef.Node) map[string]string {
+	stored := m.image.Config(metadata.ResourceTopic, topic)
+	if !stopsCompaction(m.node(), is, stored) {
+		return own
+	}
+	config, _ := m.node().Topic(stored)
+	ms, bytes := config.LocalRetention()
+	own = maps.Clone(own)
+	for key, limit := range map[string]int64{"local.retention.ms": ms, "local.retention.bytes": bytes} {
+		if limit >= 0 {
+			own[key] = strconv.FormatInt(limit, 10)
+		}
+	}
+	m.logger.Warn("a compacted and tiered topic keeps its local retention, because the files' new default would stop its compaction",
+		"topic", topic, "local_retention_ms", ms, "local_retention_bytes", bytes)
+	return own
+}
