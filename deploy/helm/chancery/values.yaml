@@ -234,7 +234,9 @@ tiering:
   replicas: 2
   # A disk cache; 0 turns it off. It is on the node's own disk, and requested as ephemeral-storage.
   cacheGiB: 10
-  # Put the cache on a volume instead, which is deleted with its pod.
+  # Room beside the cache for compacting tiered topics: 4 for each of remote.log.compaction.threads. Without such topics, 0 will do.
+  scratchGiB: 8
+  # Put both on a volume instead, which is deleted with its pod.
   cacheVolume: {enabled: false, storageClass: ""}
   resources:
     requests: {cpu: 500m, memory: 1Gi}

@@ -41,7 +41,7 @@ func TestChartFitsCloudsInCI(t *testing.T) {
 	eks := template(t, chart, inCloud("eks", "--set=tls.externalIssuerRef.name=public")...)
 	contains(t, "EKS", eks, `dnsNames: ["kafka.example"]`, `issuerRef: {"name":"public"}`, "path: external.pem",
 		"listener.name.external.ssl.keystore.location=/etc/chancery/secrets/external.pem\n", "minReadySeconds: 300",
-		`loadBalancerClass: "service.k8s.aws/nlb"`, "storage: 56Gi", "port: 80\n", "minDomains: 3", "kind: PersistentVolumeClaim",
+		`loadBalancerClass: "service.k8s.aws/nlb"`, "storage: 64Gi", "port: 80\n", "minDomains: 3", "kind: PersistentVolumeClaim",
 		"shutdown.delay.ms=180000\n", "terminationGracePeriodSeconds: 255\n", `healthcheck-path":"/readyz?stopping=200"`)
 	lacks(t, "EKS", eks, "emptyDir", "ephemeral-storage")
 
@@ -53,7 +53,7 @@ func TestChartFitsCloudsInCI(t *testing.T) {
 	contains(t, "Autopilot", autopilot, "namespace: gke-gmp-system}", `{"kubernetes.io/metadata.name":"gke-gmp-system"}`)
 
 	openShift := template(t, chart, inCloud("openshift", "--set=console.ingress.enabled=true,console.ingress.host=console.example")...)
-	contains(t, "OpenShift", openShift, `"ephemeral-storage":"50Gi"`, "minReadySeconds: 30",
+	contains(t, "OpenShift", openShift, `"ephemeral-storage":"58Gi"`, "minReadySeconds: 30",
 		`termination":"reencrypt"`, `destination-ca-certificate-secret":"chancery-ca"`, "secretName: chancery-ca\n")
 	lacks(t, "OpenShift", openShift, "10001")
 	if got, want := strings.Count(openShift, "{port: 5353, protocol: UDP}"), strings.Count(openShift, "kind: NetworkPolicy"); got != want {
@@ -62,7 +62,16 @@ func TestChartFitsCloudsInCI(t *testing.T) {
 
 	azure := template(t, chart, values("large"), "--set=monitoring.provider=azure,tiering.resources.limits.ephemeral-storage=20Gi")
 	contains(t, "Azure", azure, "apiVersion: azmonitoring.coreos.com/v1\nkind: ServiceMonitor")
-	lacks(t, "Azure", azure, "PrometheusRule", `"ephemeral-storage":"50Gi"`)
+	lacks(t, "Azure", azure, "PrometheusRule", `"ephemeral-storage":"58Gi"`)
+}
+
+func TestChartGivesCompactionADiskInCI(t *testing.T) {
+	const scratch = "{name: TMPDIR, value: /var/lib/chancery/cache}"
+	withoutCache := template(t, chart, values("large"), "--set=tiering.cacheGiB=0")
+	contains(t, "without a cache", withoutCache, scratch, "mountPath: /var/lib/chancery/cache}", "emptyDir: {sizeLimit: 9Gi}", `"ephemeral-storage":"8Gi"`)
+	lacks(t, "without a cache", withoutCache, "remote.log.compaction.dir=", "cache.disk.path=")
+	lacks(t, "without either", template(t, chart, values("large"), "--set=tiering.cacheGiB=0,tiering.scratchGiB=0"), "TMPDIR", "emptyDir")
+	lacks(t, "with its own directory", template(t, chart, values("large"), "--set=tiering.env[0].name=TMPDIR,tiering.env[0].value=/own"), scratch)
 }
 
 func TestChartTenantsInCI(t *testing.T) {

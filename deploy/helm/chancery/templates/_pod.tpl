@@ -2,6 +2,7 @@
 {{- define "chancery.pod" -}}
 {{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
 {{- $seals := and ($v.recovery).enabled (eq $s.kind "controller") }}
+{{- $diskGiB := add $s.cacheGiB $s.scratchGiB }}
 {{- $settings := include "chancery.settings" . | fromJson -}}
 metadata:
   labels: {{ merge (dict) $s.selector $s.labels | toJson }}
@@ -82,6 +83,11 @@ spec:
         - name: ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         {{- end }}
+        {{- /* Compaction's scratch files. An image of release 1.0 would refuse remote.log.compaction.dir. */}}
+        {{- $given := list }}{{ range $s.env }}{{ $given = append $given .name }}{{ end }}
+        {{- if and $diskGiB (not (has "TMPDIR" $given)) }}
+        - {name: TMPDIR, value: /var/lib/chancery/cache}
+        {{- end }}
         {{- with $s.env }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- with $s.envFrom }}
       envFrom: {{ toJson . }}
@@ -108,7 +114,7 @@ spec:
         {{- range $s.disks }}
         - {name: {{ . }}, mountPath: /var/lib/chancery/{{ . }}}
         {{- end }}
-        {{- if $s.cacheGiB }}
+        {{- if $diskGiB }}
         - {name: cache, mountPath: /var/lib/chancery/cache}
         {{- end }}
         {{- if $s.credentialsSecret }}
@@ -130,7 +136,7 @@ spec:
         defaultMode: 288 # 0440
         sources: {{- include "chancery.secrets" . | nindent 10 }}
     {{- end }}
-    {{- if $s.cacheGiB }}
+    {{- if $diskGiB }}
     - name: cache
       {{- if ($s.cacheVolume).enabled }}
       ephemeral:
@@ -138,12 +144,12 @@ spec:
           spec:
             accessModes: [ReadWriteOnce]
             {{- /* A tenth more, for the file system's own needs. */}}
-            resources: {requests: {storage: {{ add 1 $s.cacheGiB (div $s.cacheGiB 10) }}Gi}}
+            resources: {requests: {storage: {{ add 1 $diskGiB (div $diskGiB 10) }}Gi}}
             {{- with $s.cacheVolume.storageClass }}
             storageClassName: {{ quote . }}
             {{- end }}
       {{- else }}
-      emptyDir: {sizeLimit: {{ add1 $s.cacheGiB }}Gi}
+      emptyDir: {sizeLimit: {{ add1 $diskGiB }}Gi}
       {{- end }}
     {{- end }}
     {{- with $s.credentialsSecret }}
@@ -180,12 +186,13 @@ A reference such as ${env:DELAY} counts as an hour, since only the pod knows its
 {{- minf $ms (mulf 52 $units.w) | mulf 0.001 | ceil | int }}
 {{- end }}
 
-{{/* A service's resources, as JSON. A cache on the node's disk is requested, unless the values have their own amount. */}}
+{{/* A service's resources, as JSON. The cache and the scratch space on the node's disk are requested, unless the values have their own amount. */}}
 {{- define "chancery.resources" -}}
 {{- $resources := .resources | default dict | deepCopy -}}
 {{- $given := merge (dict) ($resources.requests | default dict) ($resources.limits | default dict) -}}
-{{- if and .cacheGiB (not (.cacheVolume).enabled) (not (hasKey $given "ephemeral-storage")) -}}
-  {{- $_ := set $resources "requests" (set ($resources.requests | default dict) "ephemeral-storage" (printf "%dGi" (int .cacheGiB))) -}}
+{{- $diskGiB := add .cacheGiB .scratchGiB -}}
+{{- if and $diskGiB (not (.cacheVolume).enabled) (not (hasKey $given "ephemeral-storage")) -}}
+  {{- $_ := set $resources "requests" (set ($resources.requests | default dict) "ephemeral-storage" (printf "%dGi" $diskGiB)) -}}
 {{- end -}}
 {{ toJson $resources }}
 {{- end }}
