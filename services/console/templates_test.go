@@ -46,6 +46,12 @@ func TestRareRows(t *testing.T) {
 	outage := tiers(report.TierState{StoreUnavailable: true, Failure: "refused"})
 	outage["Topic"] = "t"
 	outage["Failures"] = []string{"refused"}
+	overdue := report.TierState{Compaction: report.RemoteCompaction{
+		Enabled: true, DirtyBytes: 3072, LastRoundMs: now.Add(-72 * time.Hour).UnixMilli(), OverdueMs: 1, WaitsFor: report.WaitsForReplica, Detail: "node 2",
+	}}
+	compacted := tiers(overdue)
+	compacted["Topic"] = "t"
+	compacted["Compacted"] = []report.TierState{overdue}
 	for _, c := range []struct {
 		template, want string
 		data           fields
@@ -75,6 +81,10 @@ func TestRareRows(t *testing.T) {
 		{"tiering", "except 1 partition", tiers(daysOld(3), report.TierState{RemoteSegments: 1, Check: report.RemoteCheck{Ended: now}})},
 		{"tiering", "store unavailable</span> <small></small>", outage},
 		{"tiered-partitions", "The object store fails: refused", outage},
+		{"tiering", "compaction overdue</span> <small>waits for a replica to answer: node 2", compacted},
+		{"tiering", "compaction stuck", tiers(report.TierState{Compaction: report.RemoteCompaction{Enabled: true, WaitsFor: report.WaitsForRetry}})},
+		{"tiering", "6 KiB dirty", tiers(overdue, overdue)},
+		{"tiered-partitions", "3 days ago", compacted},
 		{"tenants", "Users</small> 99%", fetching(0)},
 		{"tenants", "Fetch byte rate</small> 100%", fetching(1024)},
 		{"tenants", "Fetch byte rate</small> 175%", fetching(1792)},

@@ -39,6 +39,10 @@ func tierStatusOf(s report.TierState) tierStatus {
 		return tierStatus{"warning", "unknown", why}
 	case s.Deleted:
 		return tierStatus{"info", "being deleted", ""}
+	case s.Compaction.OverdueMs > 0:
+		return tierStatus{"warning", "compaction overdue", compactionWait(s.Compaction)}
+	case s.Compaction.WaitsFor.IsStuck():
+		return tierStatus{"warning", "compaction stuck", compactionWait(s.Compaction)}
 	case s.Check.Overdue:
 		return tierStatus{"warning", "check overdue", s.Check.Unchecked}
 	case s.Reason == report.UntieredReason:
@@ -47,6 +51,13 @@ func tierStatusOf(s report.TierState) tierStatus {
 		return tierStatus{"info", "waiting", why}
 	}
 	return tierStatus{"good", "up to date", why}
+}
+
+func compactionWait(c report.RemoteCompaction) string {
+	if c.WaitsFor == "" {
+		return ""
+	}
+	return "waits for " + c.Wait()
 }
 
 // tierRow sums up some partitions, and has the name of the first.
@@ -60,6 +71,9 @@ type tierRow struct {
 	// HistorySeconds is the age of the oldest remote segment, or -1.
 	HistorySeconds float64
 	Check          report.CheckSummary
+	// Compacted has the partitions that are compacted in the store, and DirtyBytes is their sum.
+	Compacted  []report.TierState
+	DirtyBytes int64
 
 	// describeTiered sets the rest. RetentionSeconds is 0 without a time limit.
 	LocalBytes       *int64
@@ -93,6 +107,10 @@ func sumTiers(partitions []report.TierState, now time.Time) tierRow {
 		row.Segments += p.RemoteSegments
 		row.WaitingBytes += p.CopyLagBytes
 		row.ToDelete += toDelete
+		if p.Compaction.Enabled && !p.Deleted {
+			row.Compacted = append(row.Compacted, p)
+			row.DirtyBytes += p.Compaction.DirtyBytes
+		}
 		if p.Deleted {
 			row.KeptBytes += p.RemoteBytes
 			// An instance of release 1.0 counts what it keeps, but does not weigh it.
@@ -228,6 +246,10 @@ func tieredPartitions(r *request) (*page, error) {
 	}
 	rows := lists.Map(result.Rows, func(p report.TierState) tierRow { return sumTiers([]report.TierState{p}, r.now) })
 	r.loading.Wait()
-	data := fields{"Topic": topic, "Deleted": deleted && len(rows) > 0, "Result": result, "Table": r.tierTable(rows), "Failures": storeFailures(stores.Value.Rows)}
+	t := r.tierTable(rows)
+	data := fields{
+		"Topic": topic, "Deleted": deleted && len(rows) > 0, "Result": result, "Table": t, "Failures": storeFailures(stores.Value.Rows),
+		"Compacted": lists.Flat(t.Rows, func(row tierRow) []report.TierState { return row.Compacted }),
+	}
 	return &page{Template: "tiered-partitions", Title: r.shown(topic), Data: data}, nil
 }

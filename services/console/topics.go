@@ -81,9 +81,9 @@ func (r *request) weigh(topics []kafkaadmin.Topic) (weights map[string]int64, er
 		for tp, size := range sizes {
 			weights[tp.Topic] += size
 		}
-		remote, _ := r.admin.RemoteSizes(r.Context(), topics) // The rows say which sizes are unknown.
-		for tp, size := range remote {
-			weights[tp.Topic] += int64(max(0, number(size)))
+		remote, _ := r.admin.RemoteParts(r.Context(), topics) // The rows say which sizes are unknown.
+		for tp, part := range remote {
+			weights[tp.Topic] += int64(max(0, number(part.Bytes)))
 		}
 	case "records":
 		partitions := lists.Flat(topics, func(t kafkaadmin.Topic) []kafkaadmin.Partition { return t.Partitions })

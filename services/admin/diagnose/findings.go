@@ -36,7 +36,7 @@ func judge(f *facts) []Finding {
 		checkFullStore, checkDemoted, checkSchemaCollisions,
 		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkMirroredTenants, checkOwnTenantElsewhere,
-		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
+		checkStores, checkObjects, checkCompaction, checkSettings, checkIgnoredConfigs, checkAddresses,
 		checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkCertificates, checkProduction,
 	} {
 		rule(f, c)

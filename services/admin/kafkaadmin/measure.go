@@ -22,7 +22,7 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) (missing []string) 
 	wg.Go(func() { sizes = a.replicaSizes(local, partitions) })
 	bounds, _ := a.Bounds(local, partitions, ReadUncommitted)
 	wg.Wait()
-	remote, missing := a.RemoteSizes(ctx, topics)
+	remote, missing := a.RemoteParts(ctx, topics)
 	silent := 0
 	for i := range topics {
 		t := &topics[i]
@@ -34,9 +34,10 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) (missing []string) 
 			p := &t.Partitions[j]
 			p.StartOffset, p.EndOffset = lookup(bounds.Start, p.key()), lookup(bounds.End, p.key())
 			p.SizeBytes = lookup(sizes, replicaKey{p.key(), p.Leader})
-			size, isTiered := remote[p.key()]
-			p.RemoteBytes = size
-			p.RemoteUnknown = isTiered && size == nil
+			part, isTiered := remote[p.key()]
+			p.RemoteBytes = part.Bytes
+			p.RemoteUnknown = isTiered && part.Bytes == nil
+			p.RemoteCompaction = part.Compaction
 			t.Records = sum(t.Records, sum(p.EndOffset, new(-deref(p.StartOffset))))
 			t.SizeBytes = sum(t.SizeBytes, p.SizeBytes)
 			t.RemoteBytes = sum(t.RemoteBytes, p.RemoteBytes)
@@ -52,9 +53,14 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) (missing []string) 
 	return missing
 }
 
-// RemoteSizes has the bytes in the remote tier of each partition that Chancery tiers, or nil if they are unknown. Kafka's protocol
-// has no such figure.
-func (a *Admin) RemoteSizes(ctx context.Context, topics []Topic) (sizes map[TopicPartition]*int64, missing []string) {
+// RemotePart is what the remote tier has of a partition. Bytes is nil if that is unknown.
+type RemotePart struct {
+	Bytes      *int64
+	Compaction report.RemoteCompaction
+}
+
+// RemoteParts covers each partition that Chancery tiers. Kafka's protocol has no such figures.
+func (a *Admin) RemoteParts(ctx context.Context, topics []Topic) (parts map[TopicPartition]RemotePart, missing []string) {
 	const maxNamed = 1000 // for the size of the request
 	if len(topics) == 0 {
 		return nil, nil
@@ -69,39 +75,39 @@ func (a *Admin) RemoteSizes(ctx context.Context, topics []Topic) (sizes map[Topi
 	if err != nil && !errors.Is(err, report.ErrUnsupported) && !Unsupported(err) {
 		return nil, []string{"the sizes in the remote tier are unknown: " + err.Error()}
 	}
-	sizes = remoteSizesOf(topics, result.Rows)
-	if len(sizes) == 0 { // Tiering has nothing to say about these topics.
+	parts = remotePartsOf(topics, result.Rows)
+	if len(parts) == 0 { // Tiering has nothing to say about these topics.
 		return nil, nil
 	}
 	if len(result.Missing) > 0 {
-		return sizes, result.Missing
+		return parts, result.Missing
 	}
-	for _, size := range sizes {
-		if size == nil {
-			return sizes, []string{"tiering has not yet measured some partitions"}
+	for _, part := range parts {
+		if part.Bytes == nil {
+			return parts, []string{"tiering has not yet measured some partitions"}
 		}
 	}
-	return sizes, nil
+	return parts, nil
 }
 
-// remoteSizesOf joins by the topics' ids, because a deleted topic keeps its rows for as long as it takes space. A gateway of
+// remotePartsOf joins by the topics' ids, because a deleted topic keeps its rows for as long as it takes space. A gateway of
 // release 1.0 gives none, and two rows of one name then leave the size unknown.
-func remoteSizesOf(topics []Topic, rows []report.TierState) map[TopicPartition]*int64 {
+func remotePartsOf(topics []Topic, rows []report.TierState) map[TopicPartition]RemotePart {
 	ids := lists.Index(topics, func(t Topic) (string, string) { return t.Name, t.ID })
-	sizes := map[TopicPartition]*int64{}
+	parts := map[TopicPartition]RemotePart{}
 	for _, s := range rows {
 		id, isWanted := ids[s.Topic]
 		if !isWanted || s.Deleted || s.TopicID != "" && s.TopicID != id {
 			continue
 		}
 		tp := TopicPartition(s.TopicPartition)
-		if _, isAmbiguous := sizes[tp]; isAmbiguous {
-			sizes[tp] = nil
+		if _, isAmbiguous := parts[tp]; isAmbiguous {
+			parts[tp] = RemotePart{}
 		} else {
-			sizes[tp] = known(s.RemoteBytes)
+			parts[tp] = RemotePart{known(s.RemoteBytes), s.Compaction}
 		}
 	}
-	return sizes
+	return parts
 }
 
 // LocalSizes returns only Topic.SizeBytes, by name. The error says why some are nil, unless their partitions are offline.

@@ -22,9 +22,9 @@ func TestRemoteSizesAreJoinedByID(t *testing.T) {
 		"release 1.0 gives two rows": {[]report.TierState{row("", 5), row("", 9)}, unknown},
 	} {
 		got := int64(untiered)
-		switch size, isTiered := remoteSizesOf([]Topic{{Name: "t", ID: "new"}}, c.rows)[TopicPartition{Topic: "t"}]; {
-		case size != nil:
-			got = *size
+		switch part, isTiered := remotePartsOf([]Topic{{Name: "t", ID: "new"}}, c.rows)[TopicPartition{Topic: "t"}]; {
+		case part.Bytes != nil:
+			got = *part.Bytes
 		case isTiered:
 			got = unknown
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
@@ -81,8 +82,10 @@ type Partition struct {
 	// RemoteBytes is the size in the remote tier, part of which may be on the disk too. It is nil unless Chancery tiers the partition.
 	RemoteBytes *int64 `json:"remote_bytes,omitempty"`
 	// RemoteUnknown means that the partition is tiered, but that nobody has told that size.
-	RemoteUnknown bool     `json:"remote_bytes_unknown,omitempty"`
-	TopicID       [16]byte `json:"-"`
+	RemoteUnknown bool `json:"remote_bytes_unknown,omitempty"`
+	// RemoteCompaction is zero unless the partition is compacted and tiered.
+	RemoteCompaction report.RemoteCompaction `json:"remote_compaction,omitzero"`
+	TopicID          [16]byte                `json:"-"`
 }
 
 // OutOfSync returns the replicas that should be in the ISR, and are not.

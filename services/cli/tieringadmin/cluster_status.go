@@ -31,7 +31,7 @@ func statusOf(t report.TierState, tenants *tenantname.Tenants) tieringclient.Par
 		Topic: t.Topic, Partition: t.Partition, RemoteSegments: t.RemoteSegments, RemoteBytes: t.RemoteBytes,
 		CopyLagSegments: t.CopyLagSegments, CopyLagBytes: t.CopyLagBytes, Reason: t.Reason, DeleteLagSegments: t.DeleteLagSegments,
 		Failures: t.Failures, LostOffsets: t.LostOffsets, NotOwner: t.NotOwner, Check: t.Check, LeftBehind: t.LeftBehind,
-		TopicID: t.TopicID, Deleted: t.Deleted, FailedCopies: t.FailedCopies, KeptBytes: t.KeptBytes,
+		TopicID: t.TopicID, Deleted: t.Deleted, FailedCopies: t.FailedCopies, KeptBytes: t.KeptBytes, Compaction: t.Compaction,
 	}
 	if shown := tenantname.Name(t.Topic).Show(tenants); shown != t.Topic {
 		p.ShownTopic = shown

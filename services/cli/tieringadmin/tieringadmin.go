@@ -128,6 +128,7 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 		}
 	}
 	printChecks(out, all)
+	printCompaction(out, all)
 }
 
 func statusRow(p tieringclient.PartitionStatus) []any {

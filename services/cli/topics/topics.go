@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/configs"
 	"chancery.example/chancery.git/services/cli/flags"
@@ -125,7 +126,17 @@ func (t describedTopic) tables() []output.Table {
 			health(p.Leader < 0, len(p.OutOfSync()) > 0), p.LeaderEpoch, p.OfflineReplicas,
 		}
 	})
-	return []output.Table{output.Fields(topicHeader, topicRow(t.Topic)), output.TableOf(t.Configs, configs.Header, configs.Row), partitions}
+	tables := []output.Table{output.Fields(topicHeader, topicRow(t.Topic)), output.TableOf(t.Configs, configs.Header, configs.Row), partitions}
+	if compacted := lists.Filter(t.Partitions, func(p kafkaadmin.Partition) bool { return p.RemoteCompaction.Enabled }); len(compacted) > 0 {
+		tables = append(tables, output.TableOf(compacted, compactionHeader, compactionRow))
+	}
+	return tables
+}
+
+const compactionHeader = "PARTITION REMOTE-DIRTY SINCE-LAST-ROUND OVERDUE KEYLESS COMPACTION-WAITS-FOR"
+
+func compactionRow(p kafkaadmin.Partition) output.Row {
+	return append(output.Row{p.Partition}, output.CompactionCells(p.RemoteCompaction)...)
 }
 
 func topicsCreate(f *pflag.FlagSet) session.Command {

@@ -1,5 +1,7 @@
 package report
 
+import "time"
+
 // RemoteCompaction is the state of the compaction of a partition's remote segments. It is zero unless the topic is compacted and tiered.
 type RemoteCompaction struct {
 	// Enabled is set once a tiering instance has measured such a partition.
@@ -42,3 +44,27 @@ const (
 	WaitsForClock          CompactionWait = "the clocks to agree"
 	WaitsForRetry          CompactionWait = "another attempt after a failure"
 )
+
+// IsStuck reports whether the wait is for a fault to end, which time alone may not bring about.
+func (w CompactionWait) IsStuck() bool {
+	return w == WaitsForRetry || w == WaitsForRepair || w == WaitsForReplica
+}
+
+// Wait returns WaitsFor with its Detail.
+func (c RemoteCompaction) Wait() string {
+	if c.WaitsFor == "" || c.Detail == "" {
+		return string(c.WaitsFor)
+	}
+	return string(c.WaitsFor) + ": " + c.Detail
+}
+
+// LastRound is LastRoundMs as a time; nil before the first round.
+func (c RemoteCompaction) LastRound() *time.Time {
+	if c.LastRoundMs == 0 {
+		return nil
+	}
+	return new(time.UnixMilli(c.LastRoundMs))
+}
+
+// OverdueSeconds is OverdueMs in seconds.
+func (c RemoteCompaction) OverdueSeconds() float64 { return float64(c.OverdueMs) / 1000 }

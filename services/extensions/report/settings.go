@@ -34,6 +34,10 @@ type Store struct {
 	IgnoresBucket bool `json:"ignores_bucket,omitempty"`
 	// Unconverted means that the instance could keep old segments' metadata in index objects, but the cluster has not been converted.
 	Unconverted bool `json:"unconverted,omitempty"`
+	// ColdClass is a storage class that segments get, and that bills reads and a minimum duration. LockDays is the default retention
+	// of the bucket's Object Lock. Only an instance with compacted partitions sets them, as far as it may read the bucket's settings.
+	ColdClass string `json:"cold_class,omitempty"`
+	LockDays  int    `json:"lock_days,omitempty"`
 	// Location names the bucket or the directory. It is empty before release 0.9.
 	Location string `json:"location,omitempty"`
 	// History has each SampleInterval of the last HistoryLength, oldest first.

@@ -273,6 +273,10 @@ remote.fetch.pacing.min.bytes.per.second: {services: [gateway]}
 remote.list.offsets.request.timeout.ms: {services: [gateway]}
 remote.log.check.interval.ms: {services: [tiering]}
 remote.log.check.sample.bytes.per.second: {services: [tiering]}
+remote.log.compaction.buffer.bytes: {services: [tiering]}
+remote.log.compaction.dir: {services: [tiering]}
+remote.log.compaction.max.bytes.per.second: {services: [tiering]}
+remote.log.compaction.threads: {services: [tiering]}
 remote.log.index.file.cache.total.size.bytes: {services: [tiering]}
 remote.log.manager.copier.thread.pool.size: {services: [tiering]}
 remote.log.manager.copy.max.bytes.per.second: {services: [tiering]}
