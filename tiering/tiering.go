@@ -36,6 +36,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/checks/fsck"
 	"chancery.example/chancery.git/tiering/internal/clusterview"
+	"chancery.example/chancery.git/tiering/internal/compactor"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/openstore"
 	"chancery.example/chancery.git/tiering/internal/ownership"
@@ -96,6 +97,7 @@ type Server struct {
 	points    *points.Service
 	passes    *passes.Scheduler
 	checks    *continuous.Checker
+	compactor *compactor.Service
 	reads     *reads.Service
 	fsck      *fsck.Fsck
 	member    *controllerclient.Member
@@ -153,6 +155,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.shards.EnsureTopic(loopCtx) })
 		s.loops.Go(func() { s.passes.Run(loopCtx) })
 		s.loops.Go(func() { s.checks.Run(loopCtx) })
+		s.loops.Go(func() { s.compactor.Run(loopCtx) })
 		s.loops.Go(func() { s.fsck.Sweep(loopCtx) })
 		s.loops.Go(func() { s.ownership.WatchMarker(loopCtx, s.takeover.UsesStore) })
 		s.loops.Go(func() { s.takeover.TendClaims(loopCtx) })

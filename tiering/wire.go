@@ -8,11 +8,13 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/statemachine"
 	"chancery.example/chancery.git/services/cluster/statemachine/shards"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/checks/fsck"
 	"chancery.example/chancery.git/tiering/internal/clusterview"
+	"chancery.example/chancery.git/tiering/internal/compactor"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/openstore"
 	"chancery.example/chancery.git/tiering/internal/ownership"
@@ -70,6 +72,10 @@ func wire(config Config, deps Deps, instead standIns) *Server {
 		Ownership: s.ownership, Points: s.points, Passes: s.passes,
 		Clock: deps.Clock, Logger: deps.Logger,
 	})
+	s.compactor = compactor.New(compactor.Deps{
+		Settings: s.settings, View: s.view, Ownership: s.ownership, Passes: s.passes, Checks: s.checks,
+		Clock: deps.Clock, Logger: deps.Logger,
+	})
 	s.reads = reads.New(reads.Deps{
 		Settings: s.settings, Limits: s.limits, View: s.view, Replicas: s.replicas, Store: s.store, Shards: s.shards,
 		Ownership: s.ownership, Passes: s.passes, Checks: s.checks,
@@ -80,7 +86,7 @@ func wire(config Config, deps Deps, instead standIns) *Server {
 	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_TIERING, s.view.Applied, deps.Logger)
 	s.status = status.New(status.Deps{
 		Settings: s.settings, Limits: s.limits, View: s.view, Store: s.store, Shards: s.shards, Ownership: s.ownership,
-		Relay: s.relay, Points: s.points, Passes: s.passes, Checks: s.checks, Reads: s.reads, Member: s.member,
+		Relay: s.relay, Points: s.points, Passes: s.passes, Checks: s.checks, Compactor: s.compactor, Reads: s.reads, Member: s.member,
 		CrossZone: deps.CrossZone, CPU: deps.CPU,
 	})
 	s.takeover = takeover.New(takeover.Deps{
@@ -100,7 +106,8 @@ func (s *Server) depsOfPasses() passes.Deps {
 		Settings: s.settings, Limits: s.limits, View: s.view, Replicas: s.replicas, Store: s.store, Shards: s.shards,
 		Ownership: s.ownership,
 		Peers:     s.deps.Peers, Usage: s.deps.Usage, Clock: s.deps.Clock, Logger: s.deps.Logger,
-		Needed: needed, OnPartitions: s.followPartitions, OnLeader: s.learnLeader,
+		Needed: needed, KeptByPoints: s.points.Keeps,
+		OnPartitions: s.followPartitions, OnLeader: s.learnLeader, OnCompaction: s.noteCompaction,
 	}
 }
 
@@ -112,10 +119,15 @@ func (s *Server) depsOfFsck() fsck.Deps {
 	}
 }
 
-// followPartitions and learnLeader pass what the scheduler finds on to the parts that come after it.
+// followPartitions, learnLeader and noteCompaction pass what the scheduler finds on to the parts that come after it.
 func (s *Server) followPartitions(managed []passes.Job) {
 	s.checks.Follow(managed)
+	s.compactor.Follow(managed)
 	s.reads.Follow(managed)
+}
+
+func (s *Server) noteCompaction(j passes.Job, found report.RemoteCompaction) {
+	s.compactor.NotePass(j, found)
 }
 
 func (s *Server) learnLeader(p kafka.TopicIDPartition, log remotestate.Log, leaderEpoch int32) {

@@ -32,11 +32,14 @@ type CompactionState struct {
 	Settled, Settling CleanMark
 	// HorizonsHold is unset while readers may have seen a value after its tombstone has got its delete horizon.
 	HorizonsHold bool
-	// FirstHorizonMs and LastHorizonMs span the delete horizons of the tombstones below CleanOffset. They are 0 without any.
-	FirstHorizonMs, LastHorizonMs int64
+	// Tombstones are those below CleanOffset.
+	Tombstones Tombstones
 	// KeylessRecords counts the records without a key below CleanOffset, which stay for ever.
 	KeylessRecords int64
 }
+
+// Tombstones sums up those that have a delete horizon. It is zero without any.
+type Tombstones struct{ FirstOffset, FirstHorizonMs, LastHorizonMs int64 }
 
 // CleanMark is a clean offset, and a time. Whatever was marked for deletion later is clean below that offset. The zero value is none.
 type CleanMark struct{ Offset, Ms int64 }
@@ -68,7 +71,8 @@ func (c *Compaction) fields(codec *fieldcodec.Codec) {
 func (s *CompactionState) walk(c *fieldcodec.Codec) {
 	for _, v := range [...]*int64{
 		&s.RoundMs, &s.LocallyCleanedOffset, &s.CleanOffset, &s.GoalOffset, &s.Reliance.Offset, &s.PurgedOffset,
-		&s.Settled.Offset, &s.Settled.Ms, &s.Settling.Offset, &s.Settling.Ms, &s.FirstHorizonMs, &s.LastHorizonMs, &s.KeylessRecords,
+		&s.Settled.Offset, &s.Settled.Ms, &s.Settling.Offset, &s.Settling.Ms, &s.KeylessRecords,
+		&s.Tombstones.FirstOffset, &s.Tombstones.FirstHorizonMs, &s.Tombstones.LastHorizonMs,
 	} {
 		c.Int64(v)
 	}

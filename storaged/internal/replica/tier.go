@@ -58,7 +58,7 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 		return code
 	}
 	if q.GetRoll() {
-		if !r.roll(v.LeaderEpoch) {
+		if !r.roll(v.LeaderEpoch, !q.GetAnyReplica()) {
 			return errcode.KafkaStorageError
 		}
 		v = r.View()
@@ -95,10 +95,10 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	return errcode.None
 }
 
-// roll closes the active segment of a tiered leader, and reports whether that was done without a long wait for the disk.
-func (r *Replica) roll(leaderEpoch int32) bool {
+// roll closes the active segment of a tiered log, and reports whether that was done without a long wait for the disk.
+func (r *Replica) roll(leaderEpoch int32, asLeader bool) bool {
 	return r.try(func() {
-		if !r.usable() || !r.Tiered() || r.View().Check(leaderEpoch, true) != errcode.None || r.SpaceLevel() != space.Normal {
+		if !r.usable() || !r.Tiered() || r.View().Check(leaderEpoch, asLeader) != errcode.None || r.SpaceLevel() != space.Normal {
 			return
 		}
 		if err := r.Log().Roll(); err != nil {

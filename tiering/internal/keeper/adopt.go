@@ -92,15 +92,24 @@ func (p *Pass) adoptIfLacking(ctx context.Context, o objectstore.Object) error {
 }
 
 // JudgeOrphan compares an object that the metadata does not know with the leader's log. It changes nothing.
-func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
+func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotestate.OrphanDecision, error) {
 	if err := p.load(ctx); err != nil {
-		return remotestate.OrphanDecision{}, nil, err
+		return remotestate.OrphanDecision{}, err
 	}
-	return p.judge(ctx, o)
+	decision, _, err := p.judge(ctx, o)
+	return decision, err
+}
+
+// AdoptOrphan adopts an object if the log still lacks its offsets. No other pass over the partition may be running.
+func (p *Pass) AdoptOrphan(ctx context.Context, o objectstore.Object) error {
+	if err := p.load(ctx); err != nil {
+		return err
+	}
+	return p.adoptIfLacking(ctx, o)
 }
 
 func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
-	m, _, err := p.Env.Store.Describe(ctx, o)
+	m, x, err := p.Env.Store.Describe(ctx, o)
 	if errors.Is(err, objectstore.ErrCorrupt) {
 		return p.line.JudgeDamagedOrphan(o.Segment.BaseOffset, &p.leader.log), nil, nil
 	}
@@ -108,7 +117,11 @@ func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.Orp
 		return remotestate.OrphanDecision{}, nil, fmt.Errorf("read %s: %w", o.Key, err)
 	}
 	segment := RecordOf(p.Topic, m, o.LastModified.UnixMilli())
-	return p.line.JudgeOrphan(segment, &p.leader.log), segment, nil
+	decision := p.line.JudgeOrphan(segment, &p.leader.log)
+	if refusal := p.refusalOf(segment.StartOffset, x.Stamp); refusal != "" && decision.Fate == remotestate.Adopt {
+		decision = remotestate.OrphanDecision{Fate: remotestate.Keep, Reason: decision.Reason + ", but " + refusal}
+	}
+	return decision, segment, nil
 }
 
 // Adopt records a segment that was found in the store. It takes one record, because a pass deletes copies that are only started.

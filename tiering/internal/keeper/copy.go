@@ -54,7 +54,6 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		p.note(lag, "copying is switched off")
 		return nil
 	}
-	due := Candidates(p.leader.segments, p.line.End, p.leader.lastStable, p.Config, p.Env.Now().UnixMilli())
 	switch claimState, err := p.Owner.ClaimState(ctx); {
 	case err != nil:
 		return err
@@ -62,6 +61,12 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		p.note(lag, "this cluster does not own the store")
 		return nil
 	}
+	from, err := p.sourceOfCopies(ctx)
+	if from == nil || err != nil {
+		p.note(lag, "waits for the replica from which the first segments were copied")
+		return err
+	}
+	due := Candidates(from.segments, p.line.End, p.leader.lastStable, p.Config, p.Env.Now().UnixMilli())
 	p.note(lag, p.waitReason(due))
 	turnIsOver := p.beginTurn()
 	for _, s := range due {
@@ -82,7 +87,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 			return err
 		}
 		p.note(lag, p.waitReason(due))
-		if err := p.copySegment(ctx, &p.leader, s); err != nil {
+		if err := p.copySegment(ctx, from, s); err != nil {
 			p.noteFailure(lag, err)
 			p.Env.Metrics.Of(p.Topic).CopyErrors.Add(1)
 			return fmt.Errorf("copy segment %d of %s: %w", s.BaseOffset, p.name(), err)
@@ -98,7 +103,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 			return err
 		}
 		// This holds after the last segment too, because others may have been closed meanwhile.
-		if turnIsOver() {
+		if turnIsOver() || from != &p.leader && p.line.End >= p.compaction().LocallyCleanedOffset {
 			p.unfinished = true
 			p.note(lag, waitsForSlot)
 			return nil
@@ -165,6 +170,9 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 		return fmt.Errorf("%w has another segment at %d now: up to %d, %d bytes", ErrLeader, s.BaseOffset, d.GetEndOffset(), d.GetSizeBytes())
 	}
 	epochs, ok := from.log.SegmentEpochs(s.BaseOffset, s.EndOffset-1, storage.Epochs(d.GetEpochs()))
+	if ok && s.BaseOffset < p.compaction().LocallyCleanedOffset {
+		epochs = from.log.EpochsOfCompacted(s.BaseOffset, s.EndOffset-1)
+	}
 	segment := &remotelog.Segment{
 		Topic: p.Topic, Partition: p.Partition, ID: p.Env.NewID(), StartOffset: s.BaseOffset, EndOffset: d.GetEndOffset() - 1, BrokerID: p.Env.BrokerID,
 		MaxTimestampMs: d.GetMaxTimestampMs(), EventTimestampMs: p.Env.Now().UnixMilli(), LeaderEpochs: epochs, SizeBytes: int32(d.GetSizeBytes()),
@@ -177,8 +185,8 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 		return err
 	}
 	custom, err := p.store(ctx, from, segment, d)
-	if err == nil && len(custom) > p.Env.MaxCustom {
-		err = fmt.Errorf("the store returned %d bytes of custom metadata, remote.log.metadata.custom.metadata.max.bytes allows %d", len(custom), p.Env.MaxCustom)
+	if err == nil {
+		err = p.checkCustom(custom)
 	}
 	if err != nil {
 		left := p.discard(ctx, segment, err)
@@ -196,6 +204,13 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	p.Env.Metrics.Of(p.Topic).Copies.Add(1)
 	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID.String(), "offsets", offsetsOf(segment),
 		"bytes", d.GetSizeBytes())
+	return nil
+}
+
+func (p *Pass) checkCustom(custom []byte) error {
+	if len(custom) > p.Env.MaxCustom {
+		return fmt.Errorf("the store returned %d bytes of custom metadata, remote.log.metadata.custom.metadata.max.bytes allows %d", len(custom), p.Env.MaxCustom)
+	}
 	return nil
 }
 

@@ -202,6 +202,11 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 	if err != nil || p.view == nil {
 		return err
 	}
+	if !p.view.Deleting { // The topic may be compacted on disks, and tiered again, before its segments have gone.
+		if err := p.recordCompaction(ctx, remotelog.CompactionState{}); err != nil {
+			return err
+		}
+	}
 	begin := remotelog.PartitionMarked
 	if p.view.Deleting {
 		begin = p.view.Delete + 1

@@ -61,7 +61,7 @@ func (p *Pass) index(ctx context.Context) error {
 	}
 	turnIsOver := p.beginTurn()
 	for done := 0; p.failedIndexes() < maxFailedIndexes; done++ {
-		batch := p.line.NextBatch(p.IndexSegments, remoteindex.PrefixOf)
+		batch := p.line.NextBatch(p.IndexSegments, p.prefixIfIndexable)
 		if len(batch.Segments) == 0 {
 			return nil
 		}
@@ -77,6 +77,14 @@ func (p *Pass) index(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// prefixIfIndexable is remoteindex.PrefixOf, except for the segments that rounds of compaction work on.
+func (p *Pass) prefixIfIndexable(e remotestate.Entry) (string, bool) {
+	if state := p.compaction(); e.StartOffset < max(state.CleanOffset, state.GoalOffset) {
+		return "", false
+	}
+	return remoteindex.PrefixOf(e)
 }
 
 // indexAgain follows the repair of one index, so that a repair of many does not take a whole history into memory.
@@ -248,7 +256,7 @@ func (p *Pass) deleteIndexed(ctx context.Context, x *remotelog.Index) error {
 func (p *Pass) segmentsOf(ctx context.Context, x *remotelog.Index) ([]remotestate.Entry, error) {
 	segments, err := remotestate.EntriesOf(x, p.loader(ctx))
 	if remoteindex.IsLost(err) {
-		segments, _, err = Recover(ctx, p.Env.Store, p.view.Segments, x, x.StartOffset, p.loader(ctx))
+		segments, _, err = Recover(ctx, p.Env.Store, p.view.Segments, x, x.StartOffset, nil, p.loader(ctx))
 	}
 	return segments, err
 }

@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"time"
 
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -67,6 +68,9 @@ type Env struct {
 	Logger  *slog.Logger
 	// TimeInDoubt, if set, reports whether deletions by age must wait.
 	TimeInDoubt func() bool
+	// Nodes and Patience are needed only for compacted topics.
+	Nodes func(id int32) (storage.Tier, error)
+	Patience func() Patience
 }
 
 // Pass is one round of maintenance on one partition.
@@ -84,6 +88,8 @@ type Pass struct {
 	// Node is the leader's node, and MetadataOffset the offset it must catch up to before rejecting a request.
 	Node           Node
 	MetadataOffset int64
+	// Replicas are the nodes that are assigned to the partition.
+	Replicas []int32
 	// RestoreEpoch is metadata.RestoreEpoch.
 	RestoreEpoch int32
 	// Mirror is nil unless the topic is or was a mirror, or is fenced.
@@ -127,6 +133,9 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	if err := p.recordLeftBehind(ctx, lag); err != nil {
 		return err
 	}
+	if err := p.reviewCompaction(ctx); err != nil {
+		return err
+	}
 	rebuildErr := p.rebuildLost(ctx)
 	// 2. Adopt objects that the metadata has lost. Until that has succeeded nothing is given up, but copies go on.
 	searchErr := p.adoptLost(ctx, lag)
@@ -167,6 +176,7 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 		lag.CountRemote(p.view)
 		lag.countFailed(p.view)
 		lag.UnreadableIndex = p.unreadableIndex()
+		p.surveyCompaction(ctx, lag)
 	}
 	if searchErr != nil {
 		lag.Failure = oneLine(searchErr)
@@ -232,7 +242,11 @@ func (p *Pass) updateLeader(ctx context.Context, logStart int64) error {
 }
 
 func (p *Pass) remoteEnd() int64 {
-	return max(p.line.RemoteEnd(), min(p.leader.remoteEnd, p.leader.log.Start))
+	expired := min(p.leader.remoteEnd, p.leader.log.Start)
+	if p.awaitsFirstUpload() {
+		return expired
+	}
+	return max(p.line.RemoteEnd(), expired)
 }
 
 // sendUpdate is updateLeader even if nothing has changed.

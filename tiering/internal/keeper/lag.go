@@ -44,6 +44,8 @@ type Lag struct {
 	LeftBehind report.OffsetRange
 	// UnreadableIndex is the first index whose object could not be read recently, and is not rebuilt.
 	UnreadableIndex *remotestate.IndexError
+	// Compaction is as far as the leader and the shard tell.
+	Compaction report.RemoteCompaction
 	// searched are the gaps that the store is known not to fill.
 	searched extent
 }
@@ -175,4 +177,7 @@ type Counters struct {
 	Copies, CopyBytes, CopyErrors    atomic.Int64
 	Deletes, DeleteErrors, Expired   atomic.Int64
 	Fetches, FetchBytes, FetchErrors atomic.Int64
+
+	Rounds, CompactionErrors                    atomic.Int64
+	CompactionReadBytes, CompactionWrittenBytes atomic.Int64
 }

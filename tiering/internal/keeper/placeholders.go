@@ -137,6 +137,9 @@ func (p *Pass) copyLacking(ctx context.Context, from *replica, e remotestate.Ent
 		if i == len(from.segments)-1 || s.EndOffset > p.leader.lastStable {
 			return errStillActive
 		}
+		if err := p.mayRepairFrom(ctx, from, s); err != nil {
+			return err
+		}
 		if err := p.Env.Copying.Wait(ctx, s.SizeBytes); err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (p *Pass) Rebuild(ctx context.Context, x *remotelog.Index) (missing []remot
 }
 
 func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index) (missing []remotestate.Entry, _ error) {
-	found, _, err := findIndexed(ctx, p.Env.Store, p.view.Segments, x, p.loader(ctx))
+	found, _, err := findIndexed(ctx, p.Env.Store, p.view.Segments, x, &p.leader.log, p.loader(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("rebuild the index of offsets %d-%d of %s: %w", x.StartOffset, x.EndOffset, p.name(), err)
 	}
@@ -89,10 +89,12 @@ func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index) (missing []remot
 }
 
 // Recover returns the segments of an index without its object, from the footers of those that the store has. all are the partition's
-// segments. whole means that the result has every offset of the index from one on. It changes nothing.
-func Recover(ctx context.Context, store objectstore.Manager, all remotestate.Segments, x *remotelog.Index, from int64, load remotestate.Loader,
+// segments. whole means that the result has every offset of the index from one on. With a log, it leaves out what compaction has
+// made of another history. It changes nothing.
+func Recover(ctx context.Context, store objectstore.Manager, all remotestate.Segments, x *remotelog.Index, from int64,
+	log *remotestate.Log, load remotestate.Loader,
 ) (segments []remotestate.Entry, whole bool, _ error) {
-	found, archived, err := findIndexed(ctx, store, all, x, load)
+	found, archived, err := findIndexed(ctx, store, all, x, log, load)
 	if err != nil {
 		return nil, false, err
 	}
@@ -108,7 +110,8 @@ func archivedError(o objectstore.Object) error {
 }
 
 // findIndexed describes the objects that may be an index's.
-func findIndexed(ctx context.Context, store objectstore.Manager, all remotestate.Segments, x *remotelog.Index, load remotestate.Loader,
+func findIndexed(ctx context.Context, store objectstore.Manager, all remotestate.Segments, x *remotelog.Index, log *remotestate.Log,
+	load remotestate.Loader,
 ) (found []remotestate.Entry, archived []objectstore.Object, _ error) {
 	others, err := otherSegments(all, x, load)
 	if err != nil {
@@ -124,21 +127,25 @@ func findIndexed(ctx context.Context, store objectstore.Manager, all remotestate
 	if err != nil {
 		return nil, nil, err
 	}
-	return describeObjects(ctx, store, x.Object.Topic, objects)
+	isOfHistory := func(_ int64, stamp remotelog.Stamp) bool { return log == nil || log.Has(stamp.Reliance) }
+	return describeObjects(ctx, store, x.Object.Topic, objects, isOfHistory)
 }
 
-// describeObjects reads the footers of objects, in any order. It leaves out those that are missing or damaged.
+// describeObjects reads the footers of objects, in any order. It leaves out those that are missing or damaged, and those whose
+// stamp is not admitted.
 func describeObjects(ctx context.Context, store objectstore.Manager, topic string, objects []objectstore.Object,
+	admits func(startOffset int64, stamp remotelog.Stamp) bool,
 ) (found []remotestate.Entry, archived []objectstore.Object, _ error) {
 	var mu sync.Mutex
 	readers, ctx := errgroup.WithContext(ctx)
 	readers.SetLimit(footersAtOnce)
 	for _, o := range objects {
 		readers.Go(func() error {
-			m, _, err := store.Describe(ctx, o)
+			m, x, err := store.Describe(ctx, o)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
+			case err == nil && !admits(m.BaseOffset, x.Stamp):
 			case err == nil:
 				found = append(found, remotestate.EntryOf(RecordOf(topic, m, o.LastModified.UnixMilli())))
 			case errors.Is(err, objectstore.ErrArchived):

@@ -105,6 +105,9 @@ func (p *Pass) restoreFrom(ctx context.Context, from *replica, first, lastOffset
 	if last == len(from.segments)-1 || from.segments[last].EndOffset > p.leader.lastStable {
 		return errStillActive
 	}
+	if err := p.mayRepairFrom(ctx, from, from.segments[0]); err != nil {
+		return err
+	}
 	for _, s := range from.segments[:last+1] {
 		if err := p.Env.Copying.Wait(ctx, s.SizeBytes); err != nil {
 			return err

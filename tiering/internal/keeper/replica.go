@@ -30,6 +30,9 @@ type replica struct {
 	// lastStable is the offset below which segments may be copied.
 	lastStable int64
 	segments   []Local
+	highWatermark int64
+	// cleanedOffset is the offset below which the replica, or the one that it has copied, may have compacted the log.
+	cleanedOffset int64
 }
 
 // Local is a segment of the leader's local log.
@@ -41,13 +44,18 @@ type Local struct {
 }
 
 // describe asks for the log and its segments that end after an offset.
-func (l *replica) describe(ctx context.Context, from int64) error {
+func (l *replica) describe(ctx context.Context, from int64) error { return l.ask(ctx, from, false) }
+
+// roll is describe after the replica has closed its active segment.
+func (l *replica) roll(ctx context.Context, from int64) error { return l.ask(ctx, from, true) }
+
+func (l *replica) ask(ctx context.Context, from int64, roll bool) error {
 	p := l.pass
 	id := p.Partition.TopicID
 	resp, err := l.node.DescribeTier(ctx, &storagev1.DescribeTierRequest{
 		MetadataOffset: p.MetadataOffset,
 		Partitions: []*storagev1.DescribeTierPartition{{
-			TopicId: id[:], Partition: p.Partition.Partition, CurrentLeaderEpoch: -1, FromOffset: from, AnyReplica: l.anyRole,
+			TopicId: id[:], Partition: p.Partition.Partition, CurrentLeaderEpoch: -1, FromOffset: from, AnyReplica: l.anyRole, Roll: roll,
 		}},
 	})
 	if err != nil {
@@ -63,6 +71,8 @@ func (l *replica) describe(ctx context.Context, from int64) error {
 	l.epoch = d.GetLeaderEpoch()
 	l.remoteEnd = d.GetRemoteEndOffset()
 	l.lastStable = d.GetLastStableOffset()
+	l.highWatermark = d.GetHighWatermark()
+	l.cleanedOffset = max(d.GetCompaction().GetCleanedOffset(), d.GetCompaction().GetPurgedOffset())
 	l.log = remotestate.Log{Start: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), End: d.GetLogEndOffset(), Epochs: storage.Epochs(d.GetEpochs())}
 	l.log.RestoreEpoch = p.RestoreEpoch
 	l.segments = l.segments[:0]

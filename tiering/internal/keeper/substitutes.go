@@ -30,7 +30,8 @@ func (p *Pass) AdoptSubstitutes(ctx context.Context, lost []remotestate.Entry) (
 	if err != nil {
 		return lost, fmt.Errorf("search the store for lost segments of %s: %w", p.name(), err)
 	}
-	orphans, archived, err := describeObjects(ctx, p.Env.Store, p.Topic, objectsNear(objects, lost))
+	admits := func(startOffset int64, stamp remotelog.Stamp) bool { return p.refusalOf(startOffset, stamp) == "" }
+	orphans, archived, err := describeObjects(ctx, p.Env.Store, p.Topic, objectsNear(objects, lost), admits)
 	if err != nil {
 		return lost, err
 	}

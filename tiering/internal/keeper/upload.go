@@ -43,7 +43,7 @@ func (p *Pass) store(ctx context.Context, from *replica, s *remotelog.Segment, d
 			u.Epochs = append(u.Epochs, e)
 		}
 	}
-	if p.Uploader == nil {
+	if p.Uploader == nil || from != &p.leader {
 		return p.upload(ctx, from, u)
 	}
 	custom, err := p.Uploader(ctx, u)

@@ -3,6 +3,7 @@ package objectstore
 import (
 	"io"
 
+	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -75,4 +76,6 @@ type Indexes struct {
 	SegmentCRC uint32
 	// OffsetCount is how many offsets the segment spans, also behind its last batch; 0 in objects from before release 1.0.
 	OffsetCount uint32
+	// Stamp is set if a round of compaction has written the segment.
+	Stamp remotelog.Stamp
 }

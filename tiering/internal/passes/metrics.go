@@ -23,10 +23,22 @@ func (s *Scheduler) Collect(to *telemetry.Scrape) {
 		to.Counter("remote_delete_requests_total", "Segment deletions sent to the store.", c.Deletes.Load(), "topic", topic)
 		to.Counter("remote_delete_errors_total", "Deletions that failed.", c.DeleteErrors.Load(), "topic", topic)
 		to.Counter("chancery_tiering_expired_segments_total", "Remote segments expired by retention.", c.Expired.Load(), "topic", topic)
+		if c.Rounds.Load()+c.CompactionErrors.Load()+c.CompactionReadBytes.Load() > 0 {
+			collectCompaction(to, topic, c)
+		}
 	}
 	passes := s.deps.Limits.Passes.Load()
 	to.Gauge("remote_log_manager_tasks_avg_idle_percent", "Share of the copier pool that is idle.",
 		max(0, 100*(passes-int64(s.running))/passes))
+}
+
+func collectCompaction(to *telemetry.Scrape, topic string, c *keeper.Counters) {
+	to.Counter("chancery_tiering_compaction_rounds_total", "Rounds that have compacted a partition's remote segments.", c.Rounds.Load(), "topic", topic)
+	to.Counter("chancery_tiering_compaction_errors_total", "Rounds of compaction that failed.", c.CompactionErrors.Load(), "topic", topic)
+	to.Counter("chancery_tiering_compaction_read_bytes_total", "Bytes that compaction has read from the store.",
+		c.CompactionReadBytes.Load(), "topic", topic)
+	to.Counter("chancery_tiering_compaction_written_bytes_total", "Bytes that compaction has written to the store.",
+		c.CompactionWrittenBytes.Load(), "topic", topic)
 }
 
 // dropUnwantedMetrics keeps those of topics that exist or still have remote data. The caller holds the mutex.

@@ -8,6 +8,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -25,7 +26,19 @@ func (s *Scheduler) env() *keeper.Env {
 		BrokerID: s.deps.Settings.NodeID, MaxCustom: s.deps.Settings.MaxCustom, Copying: s.deps.Limits.Copying,
 		Pace: &s.pace, Metrics: &s.counters, ShortOfRoom: s.isShortOfRoom, Needed: s.deps.Needed,
 		Now: s.deps.Clock.Now, TimeInDoubt: s.deps.Clock.InDoubt, NewID: uuid.Random, Logger: s.deps.Logger,
+		Nodes: func(id int32) (storage.Tier, error) { return s.deps.Replicas.Node(id) }, Patience: s.patience,
 	}
+}
+
+// graceIntervals covers the passes, the checks of local retention, and a new holder's wait before it deletes.
+const graceIntervals = 40
+
+func (s *Scheduler) patience() keeper.Patience {
+	patience := keeper.Patience{Grace: graceIntervals * s.deps.Settings.Interval}
+	if s.deps.Needed != nil {
+		patience.Points = s.deps.KeptByPoints()
+	}
+	return patience
 }
 
 func (s *Scheduler) isShortOfRoom(topic string) bool {
@@ -34,8 +47,13 @@ func (s *Scheduler) isShortOfRoom(topic string) bool {
 
 // NewPass returns a pass that has no node yet. Only the scheduler and InPlaceOfPass may let it copy or expire.
 func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
+	var replicas []int32
+	if at := image.Partition(j.Partition.TopicID, j.Partition.Partition); at != nil {
+		replicas = at.Replicas
+	}
 	return &keeper.Pass{
-		Env: s.env(), Metadata: j.Shard, Owner: s.deps.Ownership.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
+		Replicas: replicas,
+		Env:      s.env(), Metadata: j.Shard, Owner: s.deps.Ownership.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
 		Config: s.deps.View.TopicConfig(image, j.Topic), Shard: j.Shard.Number, ShardEpoch: j.Shard.Epoch, MetadataOffset: image.Offset(),
 		IndexSegments: s.indexSegments(image), Mirror: image.Mirrors().Topic(j.Partition.TopicID),
 		Purged:       metadata.IsPurged(image, j.Topic, j.Partition.TopicID),

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
@@ -121,61 +119,4 @@ func (s *Scheduler) RebuildIndex(ctx context.Context, shard metashards.Shard, x 
 		return err
 	})
 	return missing, err
-}
-
-// InPlaceOfPass does some work with a partition's leader while no pass runs. The next pass is then due at once.
-func (s *Scheduler) InPlaceOfPass(ctx context.Context, j Job, work func(*keeper.Pass, *keeper.Lag) error) error {
-	t, err := s.claimTask(ctx, j.Partition, j.Topic)
-	if err != nil {
-		return err
-	}
-	j.task = t
-	lag := t.Lag
-	defer func() { s.releaseTask(t, lag) }()
-	image := s.deps.View.Newest()
-	p := s.NewPass(j, image)
-	p.Node, err = s.deps.Replicas.LeaderOf(image, j.Partition)
-	if err != nil {
-		return err
-	}
-	return work(p, &lag)
-}
-
-// claimTask asks the pass over a partition to stop, waits for it, and keeps others from starting until releaseTask.
-func (s *Scheduler) claimTask(ctx context.Context, p kafka.TopicIDPartition, topic string) (*task, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t := s.tasks[p]
-	if t == nil {
-		t = &task{Progress: Progress{Topic: topic}}
-		s.tasks[p] = t
-	}
-	t.repairs++
-	defer func() { t.repairs-- }()
-	for t.Running && ctx.Err() == nil {
-		t.changed = true
-		done := t.done
-		s.mu.Unlock()
-		select {
-		case <-done:
-		case <-ctx.Done():
-		}
-		s.mu.Lock()
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	t.Running = true
-	t.done = make(chan struct{})
-	return t, nil
-}
-
-func (s *Scheduler) releaseTask(t *task, lag keeper.Lag) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t.Running = false
-	t.Lag = lag
-	t.Due = time.Time{}
-	close(t.done)
-	s.Wake()
 }

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -48,6 +49,10 @@ type Deps struct {
 	Logger    *slog.Logger
 	// Needed is keeper.Env.Needed; it is nil while recovery points are off.
 	Needed func(ctx context.Context, topic string, id uuid.UUID, marked time.Time) bool
+	// KeptByPoints is how long that normally holds.
+	KeptByPoints func() time.Duration
+	// OnCompaction gets what each pass has found to compact.
+	OnCompaction func(Job, report.RemoteCompaction)
 	// OnPartitions gets all managed partitions each time that they are listed, and must not keep the slice.
 	OnPartitions func([]Job)
 	// OnLeader gets the log that a leader has described to a pass.
@@ -239,6 +244,7 @@ func (s *Scheduler) startPasses(due []Job, passes *sync.WaitGroup) []Job {
 		}
 		t.Running = true
 		t.changed = false
+		t.passGoesFirst = false
 		t.done = make(chan struct{})
 		s.running++
 		s.passTime.Begin(tenant.PrefixOf(j.Topic))
@@ -302,6 +308,7 @@ func (s *Scheduler) runPass(j Job, image *metadata.Image) {
 	began := time.Now()
 	p := s.NewPass(j, image)
 	err := s.Pass(j.Shard.Context(), p, image, &lag)
+	defer s.deps.OnCompaction(j, lag.Compaction) // This follows the unlock.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running--

@@ -33,8 +33,10 @@ type task struct {
 	done    chan struct{}
 	repairs int
 	// changed says that the topic, its configs or the leader have changed since the pass in progress began.
-	changed  bool
-	measured time.Time
+	changed bool
+	// passGoesFirst is set from a step of a round until the next pass.
+	passGoesFirst bool
+	measured      time.Time
 	// listed counts what the shard has of the partition, until that is measured. It is nil for nothing.
 	listed *keeper.Lag
 }

@@ -20,6 +20,8 @@ type remotePart struct {
 	reader   *reader
 	of       partition
 	epochs   []kafka.EpochStart
+	// whole is the log up to the cut.
+	whole *remotestate.Log
 	segments remotestate.Segments
 	line     remotestate.Lineage
 	// gaps are the offsets that no segment has.
@@ -31,6 +33,7 @@ type remotePart struct {
 // remotePart finds a log's segments in the point's __remote_log_metadata.
 func (r *reader) remotePart(ctx context.Context, of partition, l *Log) (*remotePart, error) {
 	p := &remotePart{reader: r, of: of, epochs: l.Epochs}
+	p.whole = p.between(l.Start, l.End)
 	if l.Start >= l.Base {
 		return p, nil
 	}
@@ -83,7 +86,7 @@ func (p *remotePart) spans(ctx context.Context, from int64) iter.Seq2[remotestat
 func (p *remotePart) recover(ctx context.Context, failed *remotestate.IndexError, from, end int64, yield func(remotestate.Span, error) bool) bool {
 	store := p.reader.segments
 	load := remoteindex.Fetch(ctx, store)
-	entries, _, err := keeper.Recover(ctx, store, p.segments, failed.Index, from, load)
+	entries, _, err := keeper.Recover(ctx, store, p.segments, failed.Index, from, p.whole, load)
 	key := store.IndexKey(&failed.Index.Object)
 	lack := func(first, next int64, cause error) bool {
 		// Which object it was is unknown, and so is its age. Any point may need it.

@@ -12,7 +12,7 @@ import (
 )
 
 // A repair uploads a lost segment's records under a new id, which earlier points do not know. Offsets and leader epochs identify the
-// records, so any object of the partition that has the same ones will do.
+// records, so any object of the partition that has the same ones will do, unless compaction has changed it at another time.
 
 // maxOverlapping is how many objects that begin before an offset are searched for it. Each repair may have added one.
 const maxOverlapping = 4
@@ -55,12 +55,15 @@ func (p *remotePart) overlapping(ctx context.Context, s remotestate.Span) (entri
 		if o.Segment.ID == s.ID || blob.IsArchiveClass(o.StorageClass) {
 			continue
 		}
-		m, _, err := p.reader.segments.Describe(ctx, o)
+		m, x, err := p.reader.segments.Describe(ctx, o)
 		if isUnreadable(err) {
 			continue
 		}
 		if err != nil {
 			return nil, err
+		}
+		if remotestate.RefusalOf(m.BaseOffset, x.Stamp, p.whole, p.segments.Compaction().PurgedOffset) != "" {
+			continue
 		}
 		found := keeper.RecordOf(s.Topic, m, o.LastModified.UnixMilli())
 		entries = append(entries, remotestate.Entry{Segment: found, State: found.State, CustomMetadata: found.CustomMetadata})

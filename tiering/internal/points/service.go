@@ -11,6 +11,7 @@ import (
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/cluster/clustertime"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/recovery"
@@ -115,6 +116,15 @@ func (s *Service) writePoints(ctx context.Context, p *recoveryPoints, loops *syn
 func (s *Service) Need(ctx context.Context, topic string, id uuid.UUID, givenUp time.Time) bool {
 	p := s.points.Load()
 	return p != nil && !metadata.IsPurged(s.deps.View.Newest(), topic, id) && p.horizon.Needs(ctx, givenUp)
+}
+
+// Keeps returns for how long Need holds, unless a point is kept beyond the retention.
+func (s *Service) Keeps() time.Duration {
+	p := s.points.Load()
+	if p == nil {
+		return 0
+	}
+	return saturate.Add(p.env.retention(), p.env.interval()+2*p.env.sweepInterval())
 }
 
 // Pack is part of the Peers service.

@@ -28,7 +28,7 @@ func (s *Service) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReque
 	}
 	found, ok, err := s.searchByTime(ctx, h, req)
 	if err != nil {
-		return nil, s.ErrorOfRead(ctx, o, p, req.GetLogStartOffset(), err)
+		return nil, s.errorOfReadIn(ctx, o, h, req.GetLogStartOffset(), err)
 	}
 	if !ok || found.Offset >= req.GetLocalLogStartOffset() {
 		return &tieringv1.FindOffsetResponse{}, nil

@@ -46,7 +46,13 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	shared := h.sharedUntil(storage.Epochs(req.GetEpochs()), c.next, end)
 	err = c.advance(ctx, h, shared)
 	resp := &tieringv1.ConfirmResponse{ConfirmedOffset: min(c.next, end), Presence: tieringv1.Presence_PRESENCE_UNKNOWN}
+	state := h.view.Segments.Compaction()
+	// Of a part, the replica would delete up to a segment's end that only it knows.
+	isPart := from < state.LocallyCleanedOffset && h.log.Start < c.next && c.next < end
 	switch {
+	case isPart || !remotestate.MayLeaveDisk(state, from, end):
+		resp.ConfirmedOffset = min(end, max(from, h.log.Start))
+		resp.Reason = fmt.Sprintf("the replicas have compacted the offsets below %d, so those leave a disk only together", state.LocallyCleanedOffset)
 	case c.next >= end:
 		resp.Presence = tieringv1.Presence_PRESENCE_PRESENT
 	case c.awaitsRepair:

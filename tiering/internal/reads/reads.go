@@ -188,6 +188,9 @@ func (s *Service) read(ctx context.Context, o metashards.Shard, p kafka.TopicIDP
 	if err != nil {
 		return nil, err
 	}
+	if limit := req.GetLimitOffset(); h.log.Start < limit && limit < h.view.Segments.Compaction().LocallyCleanedOffset {
+		return nil, errcode.KafkaStorageError.Errorf("the replica has yet to delete the rest of what it has compacted itself, from offset %d on", limit)
+	}
 	if !h.serves(req) {
 		offset, err = s.gapEnd(p, h, req)
 		if err != nil {
@@ -210,7 +213,7 @@ func (s *Service) read(ctx context.Context, o metashards.Shard, p kafka.TopicIDP
 		got, err = s.readWithAborts(ctx, h, segments, offset, req)
 	}
 	if err != nil {
-		return nil, s.ErrorOfRead(ctx, o, p, offset, err)
+		return nil, s.errorOfReadIn(ctx, o, h, offset, err)
 	}
 	if foundOnlyHole(got, offset) {
 		return h.skip(req.GetFetchOffset(), min(got.NextOffset, cmp.Or(req.GetLimitOffset(), got.NextOffset))), nil
@@ -305,6 +308,26 @@ func (s *Service) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.Re
 		return 0, errcode.CoordinatorLoadInProgress.Errorf("offset %d is in no remote segment; the next pass decides whether it is lost", offset)
 	}
 	return min(end, lostBelow), nil
+}
+
+// errorOfReadIn is ErrorOfRead, unless compaction may have replaced a segment of the history that was read. The next read then finds
+// the new segment, or shows a real loss.
+func (s *Service) errorOfReadIn(ctx context.Context, o metashards.Shard, h *history, offset int64, failure error) error {
+	p := h.view.Partition
+	now, err := o.View(ctx, p)
+	if err != nil || now == nil || now == h.view || now.Segments.Compaction().GoalOffset == 0 || !errors.Is(failure, objectstore.ErrNotFound) {
+		return s.ErrorOfRead(ctx, o, p, offset, failure)
+	}
+	for _, f := range s.deps.Store.Reader().Failures() {
+		if f.Segment.TopicID != p.TopicID || f.Segment.Partition != p.Partition {
+			continue
+		}
+		e, found, err := now.Segments.Find(f.Segment.ID, f.Segment.BaseOffset, s.deps.Store.Indexes().Loader(ctx))
+		if err == nil && (!found || e.State != remotelog.CopyFinished) {
+			s.deps.Store.Reader().Forget(f.Segment)
+		}
+	}
+	return errcode.KafkaStorageError.Wrap(failure)
 }
 
 // ErrorOfRead chooses the error code of a failed read, which the reader has logged. An unreadable object is UNKNOWN_SERVER_ERROR,

@@ -52,8 +52,8 @@ func (a Ancestry) learn(epochs []kafka.EpochStart) {
 	}
 }
 
-// learnFrom adds the epochs that only remote segments still know. It begins with the newest, because each vouches for older ones.
-func (a Ancestry) learnFrom(segments Segments) {
+// LearnFrom adds the epochs that only remote segments still know. It begins with the newest, because each vouches for older ones.
+func (a Ancestry) LearnFrom(segments Segments) {
 	var lists [][]kafka.EpochStart
 	for e := range segments.where(func(s summary) bool { return !s.uniform }) {
 		lists = append(lists, e.LeaderEpochs)
@@ -127,6 +127,16 @@ func (log *Log) SegmentEpochs(first, last int64, ofBatches []kafka.EpochStart) (
 	epochs = append(epochs, own...)
 	epochs[0].StartOffset = first
 	return epochs, true
+}
+
+// EpochsOfCompacted returns the epochs to record for a segment whose last offsets may have no records. They include the next epoch
+// wherever it begins, as those of an index do, because such a segment is never indexed.
+func (log *Log) EpochsOfCompacted(first, last int64) []kafka.EpochStart {
+	epochs := epochsAround(log.Epochs, first, last)
+	if len(epochs) > 0 {
+		epochs[0].StartOffset = first
+	}
+	return epochs
 }
 
 // EpochAt returns the leader epoch of an offset; -1 if all begin later.

@@ -85,9 +85,9 @@ func (x *expiry) tooOld(timeMs int64) bool { return x.limits.Ms >= 0 && x.nowMs-
 
 func (x *expiry) strayGoes(s *remotelog.Segment) bool {
 	if x.kept.has(s) {
-		return x.tooOld(ageTime(s))
+		return x.tooOld(AgeTime(s))
 	}
-	return s.EndOffset < x.LogStart || !x.log.Holds(s) && x.tooOld(ageTime(s))
+	return s.EndOffset < x.LogStart || !x.log.Holds(s) && x.tooOld(AgeTime(s))
 }
 
 // measure finds the excess. If a size is unknown, nothing expires by size.
@@ -152,7 +152,7 @@ func (x *expiry) walk(lineage *Lineage) error {
 			}
 		}
 		for s, err := range r.spans(filter{}, x.load) {
-			if err != nil || x.excess < s.bytes() && !x.tooOld(ageTime(s.Segment)) {
+			if err != nil || x.excess < s.bytes() && !x.tooOld(AgeTime(s.Segment)) {
 				return err
 			}
 			x.excess = x.excess - s.bytes()
@@ -220,8 +220,8 @@ func BytesOf(from, to, first, last, sizeBytes int64) int64 {
 	return int64(float64(sizeBytes) * float64(to-from+1) / float64(last-first+1))
 }
 
-// ageTime returns the timestamp used for retention: the newest record's, or the copy's if no record has one.
-func ageTime(s *remotelog.Segment) int64 {
+// AgeTime returns the timestamp used for retention: the newest record's, or the copy's if no record has one.
+func AgeTime(s *remotelog.Segment) int64 {
 	if s.MaxTimestampMs >= 0 {
 		return s.MaxTimestampMs
 	}
@@ -233,7 +233,7 @@ func (s Segments) OldestMs() (ms int64) {
 	start := int64(math.MaxInt64)
 	for e := range s.InState(remotelog.CopyFinished) {
 		start = e.StartOffset
-		ms = ageTime(e.Segment)
+		ms = AgeTime(e.Segment)
 		break
 	}
 	for _, x := range s.indexes {

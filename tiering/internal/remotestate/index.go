@@ -68,15 +68,15 @@ func EntriesOf(x *remotelog.Index, load Loader) ([]Entry, error) {
 func Summarize(chain []Entry, epochs []kafka.EpochStart) remotelog.Summary {
 	first := chain[0]
 	s := remotelog.Summary{
-		StartOffset: first.StartOffset, EndOffset: first.StartOffset - 1, MaxTimestampMs: first.MaxTimestampMs, NewestMs: ageTime(first.Segment),
-		FirstEndOffset: first.EndOffset, FirstSizeBytes: int64(first.SizeBytes), FirstMs: ageTime(first.Segment),
+		StartOffset: first.StartOffset, EndOffset: first.StartOffset - 1, MaxTimestampMs: first.MaxTimestampMs, NewestMs: AgeTime(first.Segment),
+		FirstEndOffset: first.EndOffset, FirstSizeBytes: int64(first.SizeBytes), FirstMs: AgeTime(first.Segment),
 	}
 	for _, e := range chain {
 		s.SizeBytes += int64(e.SizeBytes)
 		s.DistinctBytes += BytesOf(s.EndOffset+1, e.EndOffset, e.StartOffset, e.EndOffset, int64(e.SizeBytes))
 		s.EndOffset = e.EndOffset
 		s.MaxTimestampMs = max(s.MaxTimestampMs, e.MaxTimestampMs)
-		s.NewestMs = max(s.NewestMs, ageTime(e.Segment))
+		s.NewestMs = max(s.NewestMs, AgeTime(e.Segment))
 		s.HasAborts = s.HasAborts || !e.TxnIndexEmpty
 	}
 	s.LeaderEpochs = epochsAround(epochs, s.StartOffset, s.EndOffset)
@@ -260,7 +260,7 @@ func ChainOf(x *remotelog.Index, found []Entry, from int64) (chain []Entry, whol
 		log.Start = max(log.Start, min(from, log.Epochs[0].StartOffset))
 	}
 	ancestry := AncestryOf(log.Epochs)
-	ancestry.learnFrom(SegmentsOf(slices.Clone(found)))
+	ancestry.LearnFrom(SegmentsOf(slices.Clone(found)))
 	diverges := func(e Entry) bool { return ancestry.SharedUntil(e.LeaderEpochs) < e.EndOffset }
 	found = slices.DeleteFunc(slices.Clone(found), func(e Entry) bool { return outside(e) || diverges(e) })
 	line := LineageOf(SegmentsOf(withCompactedTails(x, found)), log)

@@ -239,7 +239,7 @@ func TestAnIndexOfALostHistoryIsShadowed(t *testing.T) {
 func TestOldestTimeIsKnownWithoutLoadingAnIndex(t *testing.T) {
 	for seed := range uint64(200) {
 		entries, log := unevenHistory(rand.New(rand.NewPCG(seed, 0)))
-		want := ageTime(slices.MinFunc(entries, compareEntries).Segment)
+		want := AgeTime(slices.MinFunc(entries, compareEntries).Segment)
 		for _, size := range []int{3, 1000} {
 			segments, _ := indexed(entries, log, size)
 			if got := segments.OldestMs(); got != want {

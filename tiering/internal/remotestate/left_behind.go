@@ -62,7 +62,7 @@ func (l *Lineage) FindLeftBehind(segments Segments, log *Log, minEpoch int32) (f
 		return nil, len(l.leftBehind) > 0
 	}
 	ancestry := AncestryOf(log.Epochs)
-	ancestry.learnFrom(segments)
+	ancestry.LearnFrom(segments)
 	from := map[int32]int64{}
 	note := func(epoch int32, offset int64) {
 		if last, shared := ancestry[epoch]; shared && offset <= last {

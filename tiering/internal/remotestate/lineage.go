@@ -218,7 +218,7 @@ func LineageOf(segments Segments, log *Log) Lineage {
 		return exact.Lineage
 	}
 	f := follower{log: log, lacking: lacking, ancestry: AncestryOf(log.Epochs)}
-	f.ancestry.learnFrom(segments)
+	f.ancestry.LearnFrom(segments)
 	f.followAll(segments)
 	return f.Lineage
 }

@@ -140,6 +140,7 @@ type partition struct {
 	indexes    []*remotelog.Index
 	suspects   []remotelog.Suspect
 	leftBehind LeftBehind
+	compaction remotelog.CompactionState
 	deleting   bool
 	deleted    remotelog.DeleteState
 	// pending are the records that are not durable yet, the oldest first.
@@ -238,6 +239,9 @@ func (m *Machine) mayFollow(r remotelog.Record) bool {
 	case *remotelog.Suspects, *remotelog.LeftBehind:
 		p := m.partitions[r.Of()]
 		return p != nil && !p.deleting
+	case *remotelog.Compaction:
+		p := m.partitions[r.Of()]
+		return p == nil || !p.deleting
 	case *remotelog.PartitionDelete:
 		return true
 	}
@@ -270,6 +274,15 @@ func (p *partition) latest(ids []uuid.UUID) *partition {
 	next.deleted = p.deleted
 	next.suspects = p.suspects
 	next.leftBehind = p.leftBehind
+	next.compaction = p.compaction
+	ids = slices.Clip(ids)
+	for _, r := range p.pending {
+		if c, ok := r.(*remotelog.Change); ok { // It would take a segment that it finishes for a new one.
+			for _, e := range c.Segments {
+				ids = append(ids, e.ID)
+			}
+		}
+	}
 	for _, id := range ids {
 		if e, ok := p.segments[id]; ok {
 			next.segments[id] = e
@@ -289,7 +302,8 @@ func (p *partition) index(id uuid.UUID) *remotelog.Index {
 }
 
 func (p *partition) isEmpty() bool {
-	return len(p.segments) == 0 && len(p.indexes) == 0 && len(p.suspects) == 0 && len(p.leftBehind) == 0 && !p.deleting
+	return len(p.segments) == 0 && len(p.indexes) == 0 && len(p.suspects) == 0 && len(p.leftBehind) == 0 && !p.deleting &&
+		p.compaction == remotelog.CompactionState{}
 }
 
 // Apply implements statemachine.Machine.
@@ -337,6 +351,7 @@ func (p *partition) commit(r remotelog.Record) {
 		p.noteChange(r.ID)
 		p.segments[r.ID] = EntryOf(r)
 		p.noteChange(r.ID)
+		p.compaction = dirtiedAt(p.compaction, r.StartOffset)
 	case *remotelog.SegmentUpdate:
 		p.noteChange(r.ID)
 		p.update(r)
@@ -352,6 +367,11 @@ func (p *partition) commit(r remotelog.Record) {
 		p.changed = nil
 		p.topic = r.Topic
 		p.leftBehind = r.Epochs
+	case *remotelog.Compaction:
+		p.view = nil
+		p.changed = nil
+		p.topic = r.Topic
+		p.compaction = r.CompactionState
 	case *remotelog.PartitionDelete:
 		p.view = nil
 		p.changed = nil
@@ -364,6 +384,7 @@ func (p *partition) commit(r remotelog.Record) {
 			p.indexes = nil
 			p.suspects = nil
 			p.leftBehind = nil
+			p.compaction = remotelog.CompactionState{}
 			clear(p.segments)
 		}
 	}
@@ -373,6 +394,11 @@ func (p *partition) change(c *remotelog.Change) {
 	p.topic = c.Topic
 	p.view = nil
 	p.changed = nil
+	for _, e := range c.Segments {
+		if _, known := p.segments[e.ID]; !known && e.State == remotelog.CopyFinished {
+			p.compaction = dirtiedAt(p.compaction, e.StartOffset)
+		}
+	}
 	gone := make(map[uuid.UUID]bool, len(c.Dropped)+len(c.Indexes))
 	for _, id := range c.Dropped {
 		gone[id] = true
@@ -464,6 +490,7 @@ func (p *partition) look(k kafka.TopicIDPartition) *View {
 	}
 	v.Segments.indexes = p.indexes
 	v.Segments.leftBehind = p.leftBehind
+	v.Segments.compaction = p.compaction
 	p.view = v
 	p.changed = nil
 	return v

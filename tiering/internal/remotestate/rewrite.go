@@ -134,6 +134,10 @@ func (m *Machine) repeat(nowMs int64, k kafka.TopicIDPartition, ids []uuid.UUID,
 	if len(p.leftBehind) > 0 {
 		out.Append(&remotelog.LeftBehind{Topic: p.topic, Partition: k, Epochs: p.leftBehind})
 	}
+	// This follows the segments, which dirty it in a replay that has not seen them before.
+	if p.compaction != (remotelog.CompactionState{}) {
+		out.Append(&remotelog.Compaction{Topic: p.topic, Partition: k, CompactionState: p.compaction})
+	}
 	if p.deleting {
 		out.Append(&remotelog.PartitionDelete{Topic: p.topic, Partition: k, EventTimestampMs: nowMs, State: p.deleted})
 	}

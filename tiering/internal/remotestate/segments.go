@@ -20,6 +20,7 @@ type Segments struct {
 	root       *node
 	indexes    []*remotelog.Index
 	leftBehind LeftBehind
+	compaction remotelog.CompactionState
 }
 
 // node has either entries or children, at least one.

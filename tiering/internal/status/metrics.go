@@ -33,6 +33,7 @@ func (s *Reporter) Collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_tiering_unowned_shards", "Shards that delete nothing, because this cluster does not own the object store.",
 		int64(len(s.deps.Ownership.NotOwner())))
 	s.deps.Passes.Collect(to)
+	s.collectCompaction(to)
 	unreadable := s.unreadable()
 	var partitions []partitionLag
 	for p, t := range s.deps.Passes.All() {
@@ -100,4 +101,20 @@ func boundLags(all []partitionLag) []partitionLag {
 		rest.KnownSegments += p.lag.KnownSegments
 	}
 	return append(all[:maxPartitionSeries], partitionLag{topic: topictraffic.Others, lag: rest})
+}
+
+func (s *Reporter) collectCompaction(to *telemetry.Scrape) {
+	dirtyBytes := map[string]int64{}
+	overdueMs := map[string]int64{}
+	for _, t := range s.deps.Passes.All() {
+		if c := t.Lag.Compaction; c.Enabled {
+			dirtyBytes[t.Topic] += c.DirtyBytes
+			overdueMs[t.Topic] = max(overdueMs[t.Topic], c.OverdueMs)
+		}
+	}
+	for topic, bytes := range dirtyBytes {
+		to.Gauge("chancery_tiering_compaction_dirty_bytes", "Remote bytes of a compacted topic that have not been compacted yet.", bytes, "topic", topic)
+		to.Gauge("chancery_tiering_compaction_overdue_seconds", "For how long a record in the store has outstayed max.compaction.lag.ms and the waits after it.",
+			(overdueMs[topic]+999)/1000, "topic", topic)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/continuous"
 	"chancery.example/chancery.git/tiering/internal/clusterview"
+	"chancery.example/chancery.git/tiering/internal/compactor"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -39,6 +40,7 @@ type Deps struct {
 	Points    *points.Service
 	Passes    *passes.Scheduler
 	Checks    *continuous.Checker
+	Compactor *compactor.Service
 	Reads     *reads.Service
 	Member    *controllerclient.Member
 	CrossZone *crosszone.Meter
@@ -74,7 +76,7 @@ func (s *Reporter) Partitions() []tieringclient.PartitionStatus {
 			ExpiredSegments: t.Lag.ExpiredSegments, ExpiredBytes: t.Lag.ExpiredBytes, DeleteFailure: t.Lag.DeleteFailure,
 			DeleteLagSegments: t.Lag.DeleteSegments + t.Lag.UnmarkedSegments, ShownTopic: clusterview.ShownTopic(image, t.Topic),
 			Check: s.deps.Checks.Report(p), OldestMs: t.Lag.OldestMs, LeftBehind: t.Lag.LeftBehind,
-			TopicID: p.TopicID.String(), Deleted: image.Topic(p.TopicID) == nil,
+			TopicID: p.TopicID.String(), Deleted: image.Topic(p.TopicID) == nil, Compaction: s.deps.Compactor.Report(p, t.Lag.Compaction),
 			FailedCopies: min(t.Lag.FailedSegments, t.Lag.DeleteSegments), KeptBytes: max(0, t.Lag.DeleteBytes-t.Lag.FailedBytes),
 		}
 		if !t.Measured() {

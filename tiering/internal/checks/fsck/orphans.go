@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -67,14 +66,16 @@ func (c *check) isListed(ctx context.Context, o objectstore.Object, p kafka.Topi
 
 // settle adopts or deletes an orphan, as far as the evidence and the options allow.
 func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, d *tieringclient.Difference) error {
-	decision, segment, err := c.judge(ctx, j, o)
+	decision, err := c.judge(ctx, j, o)
 	if err != nil {
 		return err
 	}
 	d.Detail = decision.Reason
 	switch {
 	case decision.Fate == remotestate.Adopt && c.options.Repair:
-		if err := c.deps.Passes.NewPass(j, c.deps.View.Newest()).Adopt(ctx, segment); err != nil {
+		// A round of compaction must not end between the evidence and the record.
+		adopt := func(pass *keeper.Pass, _ *keeper.Lag) error { return pass.AdoptOrphan(ctx, o) }
+		if err := c.deps.Passes.InPlaceOfPass(ctx, j, adopt); err != nil {
 			return err
 		}
 		d.Repaired = true
@@ -115,27 +116,27 @@ func (c *check) adoptReturned(ctx context.Context, p kafka.TopicIDPartition) err
 	})
 }
 
-// judge finds the evidence about an orphan. The segment is set if it is to be adopted.
-func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
+// judge finds the evidence about an orphan.
+func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (remotestate.OrphanDecision, error) {
 	image := c.deps.View.Newest()
 	pass := c.deps.Passes.NewPass(j, image)
 	if image.Partition(j.Partition.TopicID, j.Partition.Partition) == nil || !pass.Config.RemoteStorageEnable {
 		removed, err := j.Shard.Removed(ctx, j.Partition)
-		return remotestate.JudgeUntieredOrphan(removed), nil, err
+		return remotestate.JudgeUntieredOrphan(removed), err
 	}
 	if o.Index != nil {
-		return remotestate.OrphanDecision{Fate: remotestate.Delete, Reason: "it is an index object that nothing refers to, and holds no records"}, nil, nil
+		return remotestate.OrphanDecision{Fate: remotestate.Delete, Reason: "it is an index object that nothing refers to, and holds no records"}, nil
 	}
 	var err error
 	pass.Node, err = c.deps.Replicas.LeaderOf(image, j.Partition)
 	if err != nil {
-		return remotestate.OrphanDecision{}, nil, err
+		return remotestate.OrphanDecision{}, err
 	}
-	decision, segment, err := pass.JudgeOrphan(ctx, o)
+	decision, err := pass.JudgeOrphan(ctx, o)
 	if decision.Fate == remotestate.Delete && c.unsound[j.Partition] {
 		decision = remotestate.OrphanDecision{Reason: "it may hold the records of a segment that is missing or damaged"}
 	}
-	return decision, segment, err
+	return decision, err
 }
 
 func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o objectstore.Object, d *tieringclient.Difference) error {

@@ -188,7 +188,7 @@ func (c *Check) index(ctx context.Context, all remotestate.Segments, failed *rem
 	}
 	marked := x.State == remotelog.DeleteStarted
 	if marked && remoteindex.IsLost(err) { // Nobody rebuilds it, and a restore finds the segments without it.
-		_, whole, searchErr := keeper.Recover(ctx, c.Store, all, x, x.StartOffset, remoteindex.Fetch(ctx, c.Store))
+		_, whole, searchErr := keeper.Recover(ctx, c.Store, all, x, x.StartOffset, nil, remoteindex.Fetch(ctx, c.Store))
 		if whole || searchErr != nil {
 			err = searchErr
 		}

@@ -32,12 +32,14 @@
 package segmentobject
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"math"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -60,6 +62,7 @@ const (
 	kindTransactionIndex = 4
 	kindLeaderEpochs     = 5
 	kindBlockCRCs        = 6
+	kindStamp = 7
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -77,16 +80,20 @@ func EncodeTail(id uuid.UUID, logBytes int64, x *objectstore.Indexes) ([]byte, e
 	if logBytes < 0 || Blocks(logBytes) != int64(len(x.BlockCRCs)) {
 		return nil, fmt.Errorf("%d block checksums for a log of %d bytes, expected %d", len(x.BlockCRCs), logBytes, Blocks(logBytes))
 	}
-	sections := [...]struct {
+	type section struct {
 		kind uint16
 		data []byte
-	}{
+	}
+	sections := []section{
 		{kindOffsetIndex, x.Offset},
 		{kindTimeIndex, x.Time},
 		{kindProducerSnapshot, x.ProducerSnapshot},
 		{kindTransactionIndex, x.Transaction},
 		{kindLeaderEpochs, encode(x.LeaderEpochs)},
 		{kindBlockCRCs, encode(x.BlockCRCs)},
+	}
+	if x.Stamp != (remotelog.Stamp{}) {
+		sections = append(sections, section{kindStamp, encode(x.Stamp)})
 	}
 	var out, table []byte
 	for _, s := range sections {
@@ -234,6 +241,9 @@ func addSection(x *objectstore.Indexes, kind uint16, section []byte) (itemBytes 
 	case kindBlockCRCs:
 		x.BlockCRCs = decode[uint32](section)
 		itemBytes = 4
+	case kindStamp:
+		x.Stamp = cmp.Or(decode[remotelog.Stamp](section)...)
+		itemBytes = 20
 	}
 	return max(itemBytes, 1)
 }

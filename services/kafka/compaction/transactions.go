@@ -1,6 +1,7 @@
-package cleaner
+package compaction
 
 import (
+	"maps"
 	"cmp"
 	"slices"
 
@@ -18,6 +19,8 @@ type transactions struct {
 	committed map[int64]bool
 	// unlisted returns the error for an abort marker whose records were taken for committed, because the index lacks it.
 	unlisted func(offset int64) error
+	// next is the offset after the segment that was entered last.
+	next int64
 }
 
 type abortedTxn struct {
@@ -28,6 +31,19 @@ type abortedTxn struct {
 
 func newTransactions(unlisted func(offset int64) error) *transactions {
 	return &transactions{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}, unlisted: unlisted}
+}
+
+// enter begins a segment. Offsets that are lost or skipped before it may have had markers. An abort among them must not reach later
+// records, and a later abort proves nothing about the records before them.
+func (t *transactions) enter(s Segment) {
+	if s.Base > t.next {
+		for id := range t.committed {
+			t.committed[id] = false
+		}
+		maps.DeleteFunc(t.aborted, func(_ int64, a *abortedTxn) bool { return a.Last < s.Base })
+		t.coming = slices.DeleteFunc(t.coming, func(a segmentindex.AbortedTxn) bool { return a.Last < s.Base })
+	}
+	t.next = s.End
 }
 
 // expect registers aborted transactions. One that spans several segments is passed once for each.
@@ -63,8 +79,8 @@ func (t *transactions) data(h recordbatch.Header) bool {
 }
 
 // marker records a control batch and reports whether nothing is left of its transaction, so that the marker can eventually be
-// removed. If records of an aborted transaction remain, it returns the transaction, since the index must keep it.
-func (t *transactions) marker(batch []byte) (superfluous bool, kept *segmentindex.AbortedTxn, err error) {
+// removed. For an abort that the index lists, it returns the transaction.
+func (t *transactions) marker(batch []byte) (superfluous bool, ended *abortedTxn, err error) {
 	h := recordbatch.Header(batch)
 	t.reach(h.LastOffset())
 	if h.Count() == 0 {
@@ -86,10 +102,7 @@ func (t *transactions) marker(batch []byte) (superfluous bool, kept *segmentinde
 		if a == nil && t.committed[id] {
 			return false, nil, t.unlisted(h.BaseOffset())
 		}
-		if a != nil && a.seen {
-			return false, &a.AbortedTxn, nil
-		}
-		return true, nil, nil
+		return a == nil || !a.seen, a, nil
 	case recordbatch.Commit:
 		_, seen := t.committed[id]
 		delete(t.committed, id)

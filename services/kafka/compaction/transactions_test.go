@@ -1,4 +1,4 @@
-package cleaner
+package compaction
 
 import (
 	"errors"
@@ -6,7 +6,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/segmentindex"
-	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // Without its entry, an aborted value would replace a committed one.
@@ -21,8 +20,9 @@ func TestAbortThatTheIndexLacksStopsThePass(t *testing.T) {
 	data, _ := b.Build()
 	marker := recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, 1)
 	recordbatch.Header(marker).SetBaseOffset(1)
-	for want, index := range map[error][]segmentindex.AbortedTxn{log.ErrDamaged: nil, nil: {{ProducerID: 7, Last: 1}}} {
-		txns := newTransactions(func(int64) error { return log.ErrDamaged })
+	errUnlisted := errors.New("unlisted")
+	for want, index := range map[error][]segmentindex.AbortedTxn{errUnlisted: nil, nil: {{ProducerID: 7, Last: 1}}} {
+		txns := newTransactions(func(int64) error { return errUnlisted })
 		txns.expect(index)
 		txns.data(data)
 		if _, _, err := txns.marker(marker); !errors.Is(err, want) {

@@ -1,4 +1,4 @@
-package cleaner
+package compaction
 
 import (
 	"encoding/binary"
@@ -8,7 +8,6 @@ import (
 	"math"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // With many more dirty keys than the offset map holds, a log would need many passes, each of which rewrites all that the earlier
@@ -18,9 +17,7 @@ import (
 // Records are numbered by rank: their offset, not counting the gaps between batches, which are huge in an old compacted log.
 
 const (
-	spillBuckets = 256
-	// spillFactor is the size limit of the scratch file, in multiples of the offset map's.
-	spillFactor     = 8
+	spillBuckets    = 256
 	maxChunkEntries = 1024
 )
 
@@ -36,13 +33,14 @@ func ranksIn(h recordbatch.Header) int64 { return max(0, h.NextOffset()-h.BaseOf
 // spill is the first phase of a pass that spills. Of the offset map's memory, it uses up to a quarter each for the chunks and for
 // the bitmap, and half for one bucket's map.
 type spill struct {
-	pass        *pass
-	file        *log.Scratch
+	pass        *Pass
+	file        Scratch
 	memoryBytes int64
 	chunkBytes  int
 	buckets     [spillBuckets]bucket
 	// entries and ranks count what has been read, which is everything up to the offset latest.
 	entries, ranks, latest int64
+	firstRanks             []int64
 }
 
 // bucket is a sequence of entries, each a key's hash and a rank, in log order.
@@ -59,22 +57,22 @@ type chunk struct {
 
 // worthSpilling reports whether the offset map, as it has been filled, would need more than two passes, and the clean records
 // would leave most of the scratch file to the dirty ones.
-func (p *pass) worthSpilling(b log.CleanBounds) bool {
-	if p.keys.n < p.keys.most || p.keys.latest+1-b.FirstDirty >= (b.FirstUncleanable-b.FirstDirty)/2 {
+func (p *Pass) worthSpilling() bool {
+	if p.keys.n < p.keys.most || p.keys.latest+1-p.FirstDirty >= (p.end()-p.FirstDirty)/2 {
 		return false
 	}
-	cleanRecords := float64(b.CleanBytes) * float64(p.stats.MapMessagesRead) / float64(p.stats.MapBytesRead)
-	return cleanRecords < float64(len(p.keys.slots))*spillFactor/2
+	cleanRecords := float64(p.CleanBytes) * float64(p.Stats.MapMessagesRead) / float64(p.Stats.MapBytesRead)
+	return cleanRecords < float64(len(p.keys.slots))*float64(p.Limits.SpillFactor)/2
 }
 
 // spillKeys finds the superseded records. It must get further than the offset map has.
-func (p *pass) spillKeys() error {
-	file, err := p.cleaning.NewScratch()
+func (p *Pass) spillKeys() error {
+	file, err := p.Log.NewScratch()
 	if err != nil {
 		return err
 	}
 	defer file.Remove()
-	s := &spill{pass: p, file: file, memoryBytes: min(p.limits.DedupeBytes, math.MaxInt32), latest: -1}
+	s := &spill{pass: p, file: file, memoryBytes: min(p.Limits.DedupeBytes, math.MaxInt32), latest: -1}
 	s.chunkBytes = slotBytes * int(min(max(1, s.memoryBytes/4/spillBuckets/slotBytes), maxChunkEntries))
 	if err := s.readKeys(); err != nil {
 		return err
@@ -85,6 +83,7 @@ func (p *pass) spillKeys() error {
 	superseded, err := s.deduplicate()
 	if err == nil {
 		p.superseded = superseded
+		p.firstRanks = s.firstRanks
 		p.latest = s.latest
 	}
 	return err
@@ -93,29 +92,30 @@ func (p *pass) spillKeys() error {
 // readKeys fills the buckets from the start of the log, until the file or the bitmap would become too large.
 func (s *spill) readKeys() error {
 	p := s.pass
-	sources := p.cleaning.Sources()
-	txns := newTransactions(p.cleaning.Unlisted)
-	txns.expect(p.cleaning.Aborted(sources[0].Base, sources[len(sources)-1].End))
-	for i := range sources {
+	txns := newTransactions(p.Log.Unlisted)
+	txns.expect(p.Log.Aborted(p.Segments[0].Base, p.end()))
+	for i, segment := range p.Segments {
+		s.firstRanks = append(s.firstRanks, s.ranks)
+		txns.enter(segment)
 		if full, err := s.readKeysOf(i, txns); err != nil || full {
 			return err
 		}
-		s.latest = sources[i].End - 1
+		s.latest = segment.End - 1
 	}
 	return nil
 }
 
-func (s *spill) readKeysOf(source int, txns *transactions) (full bool, err error) {
+func (s *spill) readKeysOf(segment int, txns *transactions) (full bool, err error) {
 	p := s.pass
-	for batch, err := range p.cleaning.Batches(source, 0, p.limits.IOBufferBytes) {
+	for batch, err := range p.Log.Batches(segment, 0) {
 		if err != nil {
 			return false, err
 		}
 		h := recordbatch.Header(batch)
-		if (s.entries+int64(h.Count()))*slotBytes > spillFactor*s.memoryBytes || (s.ranks+ranksIn(h))/8 > s.memoryBytes/4 {
+		if (s.entries+int64(h.Count()))*slotBytes > p.Limits.SpillFactor*s.memoryBytes || (s.ranks+ranksIn(h))/8 > s.memoryBytes/4 {
 			return true, nil
 		}
-		if err := p.spent(int64(len(batch))); err != nil {
+		if err := p.Spend(int64(len(batch))); err != nil {
 			return false, err
 		}
 		if h.IsControl() {
@@ -133,7 +133,7 @@ func (s *spill) readKeysOf(source int, txns *transactions) (full bool, err error
 }
 
 func (s *spill) readKeysIn(batch recordbatch.Header) error {
-	records, err := s.pass.filter.Records(batch)
+	records, err := s.pass.Records.Records(batch)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (s *spill) add(key keyHash, rank int64) error {
 	}
 	b.chunks = append(b.chunks, chunk{position, crc32.ChecksumIEEE(b.rest)})
 	b.rest = b.rest[:0]
-	return s.pass.spent(int64(s.chunkBytes))
+	return s.pass.Spend(int64(s.chunkBytes))
 }
 
 // deduplicate returns the records whose key occurs again later.
@@ -181,7 +181,7 @@ func (s *spill) deduplicate() (rankSet, error) {
 		largest = max(largest, (len(b.chunks)*s.chunkBytes+len(b.rest))/slotBytes)
 	}
 	// A half-empty map keeps probes short.
-	keys := newOffsetMap(s.memoryBytes/2, s.pass.limits.LoadFactor, 2*int64(largest))
+	keys := newOffsetMap(s.memoryBytes/2, s.pass.Limits.LoadFactor, 2*int64(largest))
 	superseded := make(rankSet, s.ranks/64+1)
 	buf := make([]byte, s.chunkBytes)
 	for _, b := range s.buckets {
@@ -193,7 +193,7 @@ func (s *spill) deduplicate() (rankSet, error) {
 			if crc32.ChecksumIEEE(buf) != c.crc {
 				return nil, fmt.Errorf("the scratch file is corrupt at byte %d", c.position)
 			}
-			if err := errors.Join(supersede(buf, keys, superseded), s.pass.spent(int64(len(buf)))); err != nil {
+			if err := errors.Join(supersede(buf, keys, superseded), s.pass.Spend(int64(len(buf)))); err != nil {
 				return nil, err
 			}
 		}
@@ -209,7 +209,7 @@ func supersede(entries []byte, keys *offsetMap, superseded rankSet) error {
 	for le := binary.LittleEndian; len(entries) > 0; entries = entries[slotBytes:] {
 		previous, ok := keys.swap(keyHash{le.Uint64(entries), le.Uint64(entries[8:])}, int64(le.Uint64(entries[16:])))
 		if !ok {
-			return errors.New("log.cleaner.dedupe.buffer.size is too small for one bucket of keys")
+			return errors.New("the offset map is too small for one bucket of keys")
 		}
 		if previous >= 0 {
 			superseded.add(previous)

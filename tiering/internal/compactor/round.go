@@ -1,0 +1,182 @@
+package compactor
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/compaction"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// spendBytes is the number of bytes between two calls of round.spend.
+const spendBytes = 256 << 10
+
+// round is one compaction of one partition. It belongs to one goroutine.
+type round struct {
+	store objectstore.Manager
+	// betweenPasses runs a step while no pass does.
+	betweenPasses func(ctx context.Context, step func(*keeper.Pass, *keeper.Lag) error) error
+	// spend waits until bytes may be read or written. Its error ends the round.
+	spend func(ctx context.Context, bytes int64) error
+	now   func() time.Time
+
+	limits compaction.Limits
+	// mergeBytes is the size up to which segments are merged.
+	mergeBytes int64
+	dir        string
+	codecs     *recordbatch.Codecs
+	counters   *keeper.Counters
+	logger     *slog.Logger
+
+	plan    *keeper.Round
+	sources *sources
+	pass    compaction.Pass
+	result  remotestate.RoundResult
+}
+
+// run makes a round, or returns why none has begun.
+func (r *round) run(ctx context.Context) (wait keeper.Wait, _ error) {
+	err := r.betweenPasses(ctx, func(p *keeper.Pass, lag *keeper.Lag) (err error) {
+		r.plan, wait, err = p.BeginRound(ctx, lag)
+		return err
+	})
+	if err != nil || r.plan == nil {
+		return wait, err
+	}
+	r.result = remotestate.RoundResult{BeganMs: r.plan.BeganMs, DeleteRetentionMs: r.plan.Config.DeleteRetentionMs, Limit: r.plan.Limit}
+	if err := r.mapKeys(ctx); err != nil {
+		return wait, err
+	}
+	for next := 0; r.isMapped(next); {
+		next, err = r.replaceFrom(ctx, next)
+		if err != nil {
+			return wait, err
+		}
+	}
+	r.result.KeylessRecords = r.pass.Stats.InvalidMessages
+	err = r.betweenPasses(ctx, func(p *keeper.Pass, lag *keeper.Lag) error { return p.EndRound(ctx, r.plan, r.result, lag) })
+	if err == nil {
+		r.counters.Rounds.Add(1)
+		r.log()
+	}
+	return wait, err
+}
+
+// mapKeys is the first phase.
+func (r *round) mapKeys(ctx context.Context) (err error) {
+	r.sources = &sources{ctx: ctx, store: r.store, dir: r.dir, spans: r.plan.Spans, count: func(n int64) { r.counters.CompactionReadBytes.Add(n) }}
+	if err := r.sources.gatherAborts(slices.Concat(r.plan.Spans, r.plan.Later)); err != nil {
+		return err
+	}
+	unspent := int64(0)
+	r.pass = compaction.Pass{
+		Log: r.sources, FirstDirty: r.plan.FirstDirty, CleanBytes: r.plan.CleanBytes, Limits: r.limits, Records: &recordbatch.Filter{Codecs: r.codecs},
+		Spend: func(bytes int64) error {
+			unspent += bytes
+			if unspent < spendBytes {
+				return nil
+			}
+			bytes, unspent = unspent, 0
+			return r.spend(ctx, bytes)
+		},
+	}
+	for _, s := range r.plan.Spans {
+		r.pass.Segments = append(r.pass.Segments, compaction.Segment{Base: s.First, End: s.Last + 1})
+	}
+	r.result.End, err = r.pass.FindSuperseded()
+	return err
+}
+
+// isMapped reports whether there is a span at a position, with offsets that the map covers.
+func (r *round) isMapped(at int) bool {
+	return at < len(r.plan.Spans) && r.plan.Spans[at].First < r.result.End
+}
+
+// replaceFrom filters the spans from one on into one segment, and returns the position of the next.
+func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) {
+	out, err := newOutput(r.dir, r.plan.Config, r.plan.Spans[first], first == 0)
+	if err != nil {
+		return 0, err
+	}
+	defer out.file.Remove()
+	out.CleanOffset = r.result.End
+	// A delete horizon counts from now, because the values that a tombstone replaces in earlier segments have just gone.
+	nowMs := r.now().UnixMilli()
+	rules := compaction.Rules{
+		NowMs: nowMs, DeleteRetentionMs: r.plan.Config.DeleteRetentionMs, PurgeLimit: r.plan.Limit.Offset, KeepsKeyless: true,
+		// Objects that were replaced after the limit's time may still have records of a transaction whose marker has a later horizon.
+		MarkersExpireMs: min(nowMs, r.plan.Limit.Ms),
+	}
+	for next = first; next == first || r.isMapped(next) && out.takes(r.plan.Spans[next], r.mergeBytes); next++ {
+		if err := r.filter(next, &rules, out); err != nil {
+			return next + 1, r.unlessExpired(ctx, r.plan.Spans[next], err)
+		}
+	}
+	if err := out.finish(r.sources.indexes); err != nil {
+		return 0, err
+	}
+	err = r.betweenPasses(ctx, func(p *keeper.Pass, lag *keeper.Lag) error { return p.Replace(ctx, r.plan, &out.Replacement, lag) })
+	if err == nil && out.Data != nil {
+		r.counters.CompactionWrittenBytes.Add(out.SizeBytes)
+	}
+	return next, err
+}
+
+// filter adds what stays of a span to a segment.
+func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
+	out.Sources = append(out.Sources, r.plan.Spans[at])
+	r.pass.Enter(at)
+	for batch, err := range r.sources.Batches(at, 0) {
+		if err != nil {
+			return err
+		}
+		kept, err := r.pass.Filter(batch, rules)
+		if err != nil {
+			return err
+		}
+		out.PurgedBelow = max(out.PurgedBelow, kept.PurgedBelow)
+		if kept.Batch == nil {
+			continue
+		}
+		// The entry stays as long as its marker, because an older object may still have the transaction's records.
+		if kept.Aborted != nil {
+			out.indexes.Aborted = append(out.indexes.Aborted, *kept.Aborted)
+		}
+		if kept.HasTombstones {
+			noteTombstones(&r.result.Tombstones, kept.Batch)
+		}
+		if err := out.append(kept.Batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unlessExpired drops the error of a span that retention has removed meanwhile, with all before it. A round that began again for each
+// of those might never get past its first phase.
+func (r *round) unlessExpired(ctx context.Context, s remotestate.Span, failure error) error {
+	expired := false
+	err := r.betweenPasses(ctx, func(p *keeper.Pass, _ *keeper.Lag) (err error) {
+		expired, err = p.HasExpired(ctx, r.plan, s)
+		return err
+	})
+	if err != nil || expired {
+		return err
+	}
+	return failure
+}
+
+func (r *round) log() {
+	stats := &r.pass.Stats
+	r.logger.Info("compacted the remote segments of a partition", "from", r.plan.FirstDirty, "to", r.result.End,
+		"bytes_before", stats.BytesRead, "bytes_after", stats.BytesWritten, "messages_before", stats.MessagesRead,
+		"messages_after", stats.MessagesWritten, "duration", r.now().Sub(time.UnixMilli(r.plan.BeganMs)), "purge_limit", r.plan.Limit.Offset)
+	if stats.SpillError != nil {
+		r.logger.Warn("cannot spill keys to disk; compaction needs more rounds", "error", stats.SpillError)
+	}
+}

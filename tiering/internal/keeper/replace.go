@@ -1,0 +1,210 @@
+package keeper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// ErrOvertaken ends a round whose plan does not hold any more. The next one may begin at once.
+var ErrOvertaken = errors.New("the partition's segments or configs have changed during the round")
+
+// link is a span, as far as a round depends on it.
+type link struct {
+	id   uuid.UUID
+	last int64
+}
+
+// Replacement is the outcome of filtering some consecutive spans.
+type Replacement struct {
+	Sources []remotestate.Span
+	// StartOffset is that of the new segment, which ends with the last source's span.
+	StartOffset int64
+	// Data is nil if the only source stays as it is. Its indexes lack the stamp.
+	Data      *objectstore.SegmentData
+	SizeBytes int64
+	// CleanOffset is where the round's map ends. PurgedBelow follows the last tombstone or marker that the new segment lacks.
+	CleanOffset, PurgedBelow int64
+}
+
+// resume checks that a round's plan still holds. Only retention may have changed its segments.
+func (p *Pass) resume(ctx context.Context, r *Round) error {
+	if err := p.load(ctx); err != nil {
+		return err
+	}
+	hindrance, err := p.hindrance(ctx)
+	if err != nil {
+		return err
+	}
+	keepsMore := p.Config.DeleteRetentionMs > r.Config.DeleteRetentionMs || p.Config.MinCompactionLagMs > r.Config.MinCompactionLagMs
+	if hindrance != "" || !p.Config.CompactsRemotely() || keepsMore || p.compaction() != r.state || !p.leader.log.Has(r.state.Reliance) {
+		return ErrOvertaken
+	}
+	r.chain = slices.DeleteFunc(r.chain, func(l link) bool { return l.last < p.leader.log.Start })
+	rest := r.chain
+	for s, err := range p.line.Spans(p.leader.log.Start, p.loader(ctx)) {
+		if len(rest) == 0 {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if rest[0] != (link{s.ID, s.Last}) {
+			return ErrOvertaken
+		}
+		rest = rest[1:]
+	}
+	if len(rest) > 0 {
+		return ErrOvertaken
+	}
+	return nil
+}
+
+// HasExpired reports whether the log starts behind one of a round's spans.
+func (p *Pass) HasExpired(ctx context.Context, r *Round, s remotestate.Span) (bool, error) {
+	err := p.resume(ctx, r)
+	return s.Last < p.leader.log.Start, err
+}
+
+// Replace puts a filtered segment in the place of its sources, and of their hidden duplicates, with one record.
+func (p *Pass) Replace(ctx context.Context, r *Round, with *Replacement, lag *Lag) error {
+	last := with.Sources[len(with.Sources)-1].Last
+	if err := p.unindexRange(ctx, with.Sources[0].First, last); err != nil {
+		return err
+	}
+	if err := p.resume(ctx, r); err != nil || last < p.leader.log.Start {
+		return err
+	}
+	replaced := p.line.StraysIn(with.Sources[0].First, last)
+	var added []remotestate.Entry
+	if with.Data != nil {
+		result, err := p.storeReplacement(ctx, r, with)
+		if err != nil {
+			return err
+		}
+		added = append(added, result)
+		for e := range p.view.Segments.Within(with.StartOffset, last).InState(remotelog.CopyFinished) {
+			if slices.ContainsFunc(with.Sources, func(s remotestate.Span) bool { return s.ID == e.ID }) {
+				replaced = append(replaced, e)
+			}
+		}
+		r.relink(with.Sources[0].First, link{result.ID, last})
+	}
+	if len(replaced) == 0 {
+		return nil
+	}
+	var dropped []uuid.UUID
+	for _, e := range replaced {
+		e.State = remotelog.DeleteStarted
+		e.EventTimestampMs = p.Env.Now().UnixMilli()
+		dropped = append(dropped, e.ID)
+		added = append(added, e)
+	}
+	if err := p.change(ctx, dropped, added); err != nil {
+		return err
+	}
+	lag.CountRemote(p.view)
+	p.Env.Logger.Info("compaction has replaced remote segments", "partition", p.name(), "offsets", fmt.Sprintf("%d-%d", with.StartOffset, last),
+		"segments", len(replaced), "bytes", with.SizeBytes)
+	return nil
+}
+
+// relink notes the segment that has the offsets from one on, up to its last.
+func (r *Round) relink(first int64, l link) {
+	from := slices.IndexFunc(r.chain, func(old link) bool { return old.last >= first })
+	to := slices.IndexFunc(r.chain, func(old link) bool { return old.last == l.last })
+	r.chain = slices.Replace(r.chain, from, to+1, l)
+}
+
+// unindexRange takes the segments with some offsets back into the shard's log. Compacted segments stay there: one that a round leaves
+// unchanged has an old stamp, so a lost index could not be rebuilt without trusting any old object.
+func (p *Pass) unindexRange(ctx context.Context, first, last int64) error {
+	if err := p.reload(ctx); err != nil {
+		return err
+	}
+	for _, x := range p.view.Segments.Within(first, last).Indexes() {
+		if x.State != remotelog.CopyFinished {
+			continue
+		}
+		segments, err := remotestate.EntriesOf(x, p.loader(ctx))
+		if err != nil {
+			return err
+		}
+		if err := p.unindex(ctx, x, segments); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storeReplacement uploads the new segment, and returns the entry that finishes its copy.
+func (p *Pass) storeReplacement(ctx context.Context, r *Round, with *Replacement) (remotestate.Entry, error) {
+	segment, err := p.describeReplacement(with)
+	if err != nil {
+		return remotestate.Entry{}, err
+	}
+	// This precedes the upload, because the object may be adopted as soon as it exists.
+	r.state.PurgedOffset = max(r.state.PurgedOffset, with.PurgedBelow)
+	if err := p.recordCompaction(ctx, r.state); err != nil {
+		return remotestate.Entry{}, err
+	}
+	// A Segment record would count as dirty.
+	e := remotestate.EntryOf(segment)
+	e.EventTimestampMs = p.Env.Now().UnixMilli()
+	if err := p.change(ctx, nil, []remotestate.Entry{e}); err != nil {
+		return e, err
+	}
+	data := *with.Data
+	data.Indexes.Stamp = remotelog.Stamp{CleanOffset: with.CleanOffset, Reliance: r.state.Reliance}
+	data.Indexes.LeaderEpochs = slices.DeleteFunc(slices.Clone(p.leader.log.Epochs), func(e kafka.EpochStart) bool { return e.StartOffset > segment.EndOffset })
+	custom, err := p.Env.Store.CopyLogSegmentData(ctx, SegmentMetadata(&e), &data)
+	if err == nil {
+		err = p.checkCustom(custom)
+	}
+	if err != nil {
+		return e, copyError(err, p.discard(ctx, segment, err))
+	}
+	finished := *segment
+	finished.State = remotelog.CopyFinished
+	finished.CustomMetadata = custom
+	e = remotestate.EntryOf(&finished)
+	e.EventTimestampMs = p.Env.Now().UnixMilli()
+	return e, nil
+}
+
+// describeReplacement returns the first record of the new segment. It has the times of its newest source, by which it expires.
+func (p *Pass) describeReplacement(with *Replacement) (*remotelog.Segment, error) {
+	s := &remotelog.Segment{
+		Topic: p.Topic, Partition: p.Partition, ID: p.Env.NewID(), BrokerID: p.Env.BrokerID, State: remotelog.CopyStarted,
+		StartOffset: with.StartOffset, EndOffset: with.Sources[len(with.Sources)-1].Last, MaxTimestampMs: -1,
+		SizeBytes: int32(with.SizeBytes), TxnIndexEmpty: len(with.Data.Indexes.Transaction) == 0,
+	}
+	for _, source := range with.Sources {
+		s.MaxTimestampMs = max(s.MaxTimestampMs, source.MaxTimestampMs)
+		s.EventTimestampMs = max(s.EventTimestampMs, source.Segment.EventTimestampMs)
+	}
+	s.LeaderEpochs = p.leader.log.EpochsOfCompacted(s.StartOffset, s.EndOffset)
+	failed := 0
+	for e := range p.view.Segments.InState(remotelog.DeleteStarted) {
+		if e.CustomMetadata == nil {
+			failed++
+		}
+	}
+	switch {
+	case failed >= maxFailedCopies:
+		return nil, fmt.Errorf("the leftovers of %d failed copies must be deleted first", failed)
+	case with.SizeBytes > math.MaxInt32:
+		return nil, fmt.Errorf("offsets %s would have %d bytes, which is too much for a segment", offsetsOf(s), with.SizeBytes)
+	case !p.leader.log.Holds(s):
+		return nil, fmt.Errorf("%w has no epochs for offsets %s", ErrLeader, offsetsOf(s))
+	}
+	return s, nil
+}
