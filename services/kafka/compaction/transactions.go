@@ -1,8 +1,8 @@
 package compaction
 
 import (
-	"maps"
 	"cmp"
+	"maps"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -33,15 +33,15 @@ func newTransactions(unlisted func(offset int64) error) *transactions {
 	return &transactions{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}, unlisted: unlisted}
 }
 
-// enter begins a segment. Offsets that are lost or skipped before it may have had markers. An abort among them must not reach later
-// records, and a later abort proves nothing about the records before them.
+// enter begins a segment. The offsets before it may have been lost, or not read to their end, and may have had markers.
 func (t *transactions) enter(s Segment) {
-	if s.Base > t.next {
+	// An abort among them must not reach later records.
+	maps.DeleteFunc(t.aborted, func(_ int64, a *abortedTxn) bool { return a.Last < s.Base })
+	t.coming = slices.DeleteFunc(t.coming, func(a segmentindex.AbortedTxn) bool { return a.Last < s.Base })
+	if s.Base > t.next { // A later abort proves nothing about the records before a gap.
 		for id := range t.committed {
 			t.committed[id] = false
 		}
-		maps.DeleteFunc(t.aborted, func(_ int64, a *abortedTxn) bool { return a.Last < s.Base })
-		t.coming = slices.DeleteFunc(t.coming, func(a segmentindex.AbortedTxn) bool { return a.Last < s.Base })
 	}
 	t.next = s.End
 }

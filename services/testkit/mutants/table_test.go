@@ -19,6 +19,7 @@ type life struct{ steps, rule string }
 
 const (
 	cleaner   = "storaged/internal/cleaner"
+	filter    = "services/kafka/compaction"
 	log       = "storaged/internal/log"
 	node      = "storaged/internal/node"
 	partition = "storaged/internal/partition"
@@ -32,7 +33,7 @@ const (
 
 func mutants() []mutant {
 	removals := life{"removals.txt", "a record is kept that must go"}
-	return []mutant{
+	return append(compactionMutants(), []mutant{
 		{
 			name:  "cleaner-does-nothing",
 			file:  cleaner + "/choose.go",
@@ -58,8 +59,8 @@ func mutants() []mutant {
 		},
 		{
 			name:  "tombstone-goes-early",
-			file:  cleaner + "/pass.go",
-			old:   " && horizon <= p.nowMs",
+			file:  filter + "/filter.go",
+			old:   " && horizon <= nowMs",
 			tests: []selection{{cleaner, ""}},
 		},
 		{
@@ -254,7 +255,7 @@ func mutants() []mutant {
 		},
 		{
 			name:  "empty-value-is-tombstone",
-			file:  cleaner + "/pass.go",
+			file:  filter + "/filter.go",
 			old:   "r.Value == nil && horizonOver",
 			new:   "len(r.Value) == 0 && horizonOver",
 			tests: []selection{{cleaner, "Model"}},
@@ -357,5 +358,5 @@ func mutants() []mutant {
 			new:   "DeleteRecordsRequestTopic Topic",
 			tests: []selection{{"gateway/internal/namespace", "Harmless"}, {acls, "TenantsAreAlone|TenantCannotReach"}},
 		},
-	}
+	}...)
 }

@@ -183,12 +183,16 @@ func (c *cutter) followStarts(ctx context.Context) {
 		l := c.logs[p]
 		l.follow(now.TierDescription)
 		// A round stays below every disk, and the point's segments were read before this answer.
-		if config := c.config(c.image, c.image.Config(metadata.ResourceTopic, p.Topic)); config.CompactsRemotely() &&
-			now.GetLocalLogStartOffset() > max(l.GetLastStableOffset(), now.GetLogStartOffset()) {
+		if now.GetLocalLogStartOffset() > max(l.GetLastStableOffset(), now.GetLogStartOffset()) && c.compactsRemotely(p.Topic) {
 			l.doubt = "compaction may have replaced remote records by ones that were written or committed after the cut"
 		}
 		c.logs[p] = l
 	}
+}
+
+func (c *cutter) compactsRemotely(topic string) bool {
+	config := c.config(c.image, c.image.Config(metadata.ResourceTopic, topic))
+	return config.CompactsRemotely()
 }
 
 // follow gives up the remote segments below a start that has moved during the cut.

@@ -28,7 +28,8 @@ func (r replicaOf) DescribeTier(_ context.Context, req *storagev1.DescribeTierRe
 	d := &storagev1.TierDescription{ErrorCode: int32(errcode.NotLeaderOrFollower)}
 	if r.id == r.log.leader {
 		d = &storagev1.TierDescription{
-			LeaderEpoch: r.id, LogStartOffset: r.log.start, LocalLogStartOffset: 50, HighWatermark: 100, Held: req.GetHoldId() != 0,
+			LeaderEpoch: r.id, LogStartOffset: r.log.start, LocalLogStartOffset: 50, LastStableOffset: 100, HighWatermark: 100,
+			Held: req.GetHoldId() != 0,
 		}
 	}
 	return &storagev1.DescribeTierResponse{Partitions: []*storagev1.TierDescription{d}}, nil

@@ -17,11 +17,11 @@ import (
 
 // remotePart is the offsets of a point's log below its base. It has the summaries of index objects, and reads one when a walk gets there.
 type remotePart struct {
-	reader   *reader
-	of       partition
-	epochs   []kafka.EpochStart
+	reader *reader
+	of     partition
+	epochs []kafka.EpochStart
 	// whole is the log up to the cut.
-	whole *remotestate.Log
+	whole    *remotestate.Log
 	segments remotestate.Segments
 	line     remotestate.Lineage
 	// gaps are the offsets that no segment has.
@@ -55,8 +55,14 @@ func (r *reader) remotePart(ctx context.Context, of partition, l *Log) (*remoteP
 	for _, g := range p.line.Lacks(log) {
 		p.gaps = append(p.gaps, damageOf(why, of, g.Start, g.End, why.key, why.since))
 	}
+	// A log that could not be cut has kept the end that it had in the parent.
+	if p.segments.Compaction().GoalOffset > l.End {
+		p.gaps = append(p.gaps, newDamage(errCompactedSince, of, l.Start, l.Base, "", 0))
+	}
 	return p, nil
 }
+
+var errCompactedSince = fmt.Errorf("%w: compaction has replaced some of them by records that the point lacks", objectstore.ErrCorrupt)
 
 func (p *remotePart) between(start, end int64) *remotestate.Log {
 	return &remotestate.Log{Epochs: p.epochs, Start: start, LocalStart: end, End: end}
