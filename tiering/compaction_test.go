@@ -37,8 +37,6 @@ func TestWhatReplicasHaveCompactedLeavesADiskOnlyAtOnce(t *testing.T) {
 		// A replica has crashed between two files.
 		w.expectRead("up to the rest of its own", -1, errcode.KafkaStorageError, func(q *tieringv1.ReadRequest) { q.LimitOffset = 10 })
 		w.expectRead("up to what none has compacted", 0, errcode.None, func(q *tieringv1.ReadRequest) { q.LimitOffset = 30 })
-		w.deleteObject(20)
-		w.expectConfirm(0, 40, "0 UNKNOWN")
 	})
 }
 

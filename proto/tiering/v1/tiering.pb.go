@@ -645,9 +645,11 @@ type ConfirmResponse struct {
 	// PRESENT if confirmed_offset is end_offset. Otherwise it is what was found at confirmed_offset.
 	Presence Presence `protobuf:"varint,2,opt,name=presence,proto3,enum=chancery.tiering.v1.Presence" json:"presence,omitempty"`
 	// Why the offset is not confirmed, for people.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Each replica has compacted the offsets below this one by itself, so they may leave its disk only together. Release 1.0 leaves it out.
+	LocallyCleanedOffset int64 `protobuf:"varint,4,opt,name=locally_cleaned_offset,json=locallyCleanedOffset,proto3" json:"locally_cleaned_offset,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *ConfirmResponse) Reset() {
@@ -699,6 +701,13 @@ func (x *ConfirmResponse) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *ConfirmResponse) GetLocallyCleanedOffset() int64 {
+	if x != nil {
+		return x.LocallyCleanedOffset
+	}
+	return 0
 }
 
 type FindEndRequest struct {
@@ -908,11 +917,12 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"fromOffset\x12\x1d\n" +
 	"\n" +
 	"end_offset\x18\x06 \x01(\x03R\tendOffset\x127\n" +
-	"\x06epochs\x18\a \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"\x8f\x01\n" +
+	"\x06epochs\x18\a \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"\xc5\x01\n" +
 	"\x0fConfirmResponse\x12)\n" +
 	"\x10confirmed_offset\x18\x01 \x01(\x03R\x0fconfirmedOffset\x129\n" +
 	"\bpresence\x18\x02 \x01(\x0e2\x1d.chancery.tiering.v1.PresenceR\bpresence\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xc9\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x124\n" +
+	"\x16locally_cleaned_offset\x18\x04 \x01(\x03R\x14locallyCleanedOffset\"\xc9\x01\n" +
 	"\x0eFindEndRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +

@@ -25,6 +25,8 @@ type Confirmation struct {
 	// Presence is Present if the whole range is confirmed. Otherwise it is that of Offset, and Reason says more.
 	Presence Presence
 	Reason   string
+	// LocallyCleaned is the offset below which records may leave a disk only together; 0 for none.
+	LocallyCleaned int64
 }
 
 // Confirm asks the owner whether the store has the objects of some offsets, waiting as Read does. A call that fails is Unknown.
@@ -39,7 +41,7 @@ func (c *Client) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) Con
 	if err != nil {
 		return Confirmation{Offset: req.GetFromOffset(), Presence: Unknown, Reason: err.Error()}
 	}
-	answer := Confirmation{Offset: resp.GetConfirmedOffset(), Reason: resp.GetReason()}
+	answer := Confirmation{Offset: resp.GetConfirmedOffset(), Reason: resp.GetReason(), LocallyCleaned: resp.GetLocallyCleanedOffset()}
 	switch resp.GetPresence() {
 	case tieringv1.Presence_PRESENCE_PRESENT:
 		answer.Presence = Present

@@ -196,7 +196,7 @@ func (s *Set) UnconfirmedReplicas() (waits []report.TierWait) {
 	for r, u := range c.waiting {
 		start := r.View().LocalStart
 		waited := u.stuckFor(time.Now())
-		if u.dueEnd > start && waited >= unconfirmedAfter {
+		if u.dueEnd > start && waited >= unconfirmedAfter && !u.awaitsRest() {
 			waits = append(waits, report.TierWait{
 				TopicPartition: report.TopicPartition(r.Name()), Node: s.o.ID,
 				Offsets: report.OffsetRange{Start: start, End: u.dueEnd}, Seconds: waited.Seconds(), Reason: u.reason,

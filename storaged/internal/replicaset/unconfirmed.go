@@ -16,6 +16,9 @@ import (
 //
 // Case 2 has no proof, so it stops before an offset that is known to be missing. Tiering repairs the store from that copy.
 // For example, offsets 0 to 299 are due, and the store lacks 100. Then 0 to 99 go, and the rest stays even if the disk fills.
+//
+// A log that was compacted before it was tiered differs from the replica that was uploaded. Its rest must not follow that one's
+// beginning, so in both cases all below the locally cleaned offset goes at once, or nothing.
 
 const (
 	// confirmPatience is how long a replica that is short of room waits while the store answers no replica of the node.
@@ -38,6 +41,8 @@ type unconfirmed struct {
 	missingAt time.Time
 	// doubt is the reason of the last answer, if that was neither a loss nor a proof.
 	doubt string
+	// locallyCleaned is what tiering has last said, and 0 once the log starts behind that.
+	locallyCleaned int64
 	// asking is set while the replica has a goroutine, and hasQuestion until that has taken up the last check of retention.
 	asking, hasQuestion bool
 
@@ -77,7 +82,7 @@ func (u *unconfirmed) nextQuestion() int64 {
 }
 
 // take records the answer for the offsets from localStart on, and returns the offset below which segments may go.
-// Whatever else an answer says, it confirms the records below its offset (case 1).
+// Whatever else an answer says, it confirms the records below its offset (case 1). Only a whole answer ends with a segment.
 func (u *unconfirmed) take(answer tieringclient.Confirmation, localStart int64, now time.Time) int64 {
 	u.reason = answer.Reason
 	if answer.Offset > max(u.confirmed, localStart) {
@@ -97,16 +102,33 @@ func (u *unconfirmed) take(answer tieringclient.Confirmation, localStart int64, 
 	case tieringclient.Unknown:
 		u.doubt = cmp.Or(answer.Reason, "unknown")
 	}
+	u.locallyCleaned = max(u.locallyCleaned, answer.LocallyCleaned)
+	if answer.Presence == tieringclient.Present {
+		u.locallyCleaned = answer.LocallyCleaned
+	} else if localStart < u.locallyCleaned {
+		return localStart
+	}
 	return answer.Offset
 }
 
 // withoutProof returns how far the segments that are due may go on tiering's report alone.
-func (u *unconfirmed) withoutProof() int64 { return min(u.dueEnd, u.missing) }
+func (u *unconfirmed) withoutProof() int64 {
+	if u.awaitsRest() || u.locallyCleaned > 0 && u.missing < u.dueEnd {
+		return nothingDue
+	}
+	return min(u.dueEnd, u.missing)
+}
+
+// awaitsRest reports whether the segments that are due stay until later ones are due too.
+func (u *unconfirmed) awaitsRest() bool { return u.dueEnd < u.locallyCleaned }
 
 // forgetOutdated drops what concerns segments that have gone, and a loss that the store has stopped reporting.
 func (u *unconfirmed) forgetOutdated(localStart int64, now time.Time) {
 	if u.missing < localStart || now.Sub(u.missingAt) > missingTime {
 		u.missing = noneMissing
+	}
+	if u.locallyCleaned <= localStart {
+		u.locallyCleaned = 0
 	}
 	if u.dueEnd <= localStart {
 		u.dueEnd = nothingDue

@@ -14,6 +14,10 @@ func TestHowFarDueSegmentsMayGo(t *testing.T) {
 		missing = tieringclient.Confirmation{Presence: tieringclient.Missing, Offset: 100}
 		unknown = tieringclient.Confirmation{Presence: tieringclient.Unknown}
 		partly  = tieringclient.Confirmation{Presence: tieringclient.Unknown, Offset: 200}
+		cleaned = func(c tieringclient.Confirmation, offset int64) tieringclient.Confirmation {
+			c.LocallyCleaned = offset
+			return c
+		}
 	)
 	for _, c := range []struct {
 		name              string
@@ -27,6 +31,10 @@ func TestHowFarDueSegmentsMayGo(t *testing.T) {
 		{"an outage after a loss", answers{missing, unknown}, missingTime, 0, 0, 100},
 		{"a long outage after a loss", answers{missing, unknown}, missingTime + 1, 0, 0, 300},
 		{"an outage after a repair", answers{missing, partly}, 0, 0, 200, 300},
+		{"compacted, and confirmed", answers{cleaned(present, 250)}, 0, 0, 300, 0},
+		{"compacted, and partly confirmed", answers{cleaned(partly, 250)}, 0, 0, 0, 300},
+		{"compacted, and a loss", answers{cleaned(missing, 250), unknown}, 0, 0, 0, 0},
+		{"compacted beyond what is due", answers{cleaned(unknown, 400), unknown}, 0, 0, 0, 0},
 		{"just asked", nil, confirmPatience - 1, time.Hour, 0, 0},
 		{"behind other replicas", nil, time.Hour, confirmPatience - 1, 0, 0},
 		{"calls hang", nil, confirmPatience, confirmPatience, 0, 300},

@@ -36,6 +36,13 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	state := h.view.Segments.Compaction()
+	if !remotestate.MayLeaveDisk(state, from, end) {
+		return &tieringv1.ConfirmResponse{
+			ConfirmedOffset: from, Presence: tieringv1.Presence_PRESENCE_UNKNOWN, LocallyCleanedOffset: state.LocallyCleanedOffset,
+			Reason: fmt.Sprintf("the replicas have compacted the offsets below %d, so those leave a disk only together", state.LocallyCleanedOffset),
+		}, nil
+	}
 	ctx, cancel := beforeDeadline(ctx)
 	defer cancel()
 	suspects, err := s.deps.Checks.SuspectsOf(ctx, o, p)
@@ -45,14 +52,10 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	c := confirmation{server: s, partition: p, suspects: suspects, from: from, next: max(from, h.log.Start)}
 	shared := h.sharedUntil(storage.Epochs(req.GetEpochs()), c.next, end)
 	err = c.advance(ctx, h, shared)
-	resp := &tieringv1.ConfirmResponse{ConfirmedOffset: min(c.next, end), Presence: tieringv1.Presence_PRESENCE_UNKNOWN}
-	state := h.view.Segments.Compaction()
-	// Of a part, the replica would delete up to a segment's end that only it knows.
-	isPart := from < state.LocallyCleanedOffset && h.log.Start < c.next && c.next < end
+	resp := &tieringv1.ConfirmResponse{
+		ConfirmedOffset: min(c.next, end), Presence: tieringv1.Presence_PRESENCE_UNKNOWN, LocallyCleanedOffset: state.LocallyCleanedOffset,
+	}
 	switch {
-	case isPart || !remotestate.MayLeaveDisk(state, from, end):
-		resp.ConfirmedOffset = min(end, max(from, h.log.Start))
-		resp.Reason = fmt.Sprintf("the replicas have compacted the offsets below %d, so those leave a disk only together", state.LocallyCleanedOffset)
 	case c.next >= end:
 		resp.Presence = tieringv1.Presence_PRESENCE_PRESENT
 	case c.awaitsRepair:
