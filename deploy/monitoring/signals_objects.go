@@ -1,6 +1,6 @@
 package main
 
-// objects are the signals of tiering's continuous check, and of the replicas that wait for objects.
+// objects are the signals of tiering's continuous check and its compaction, and of the replicas that wait for objects.
 func objects() []signal {
 	runbooks := []string{"runbooks/remote-lost.md"}
 	return []signal{
@@ -53,5 +53,16 @@ func objects() []signal {
 				summary: "The check of the object store is overdue, so a loss would go unnoticed.",
 				action:  "`chancery diagnose` says when it last ended, and what it could not check.",
 			}}},
+		{title: "Remote bytes to compact", unit: "bytes",
+			query: "sum by (CLUSTER) (chancery_tiering_compaction_dirty_bytes)"},
+		{title: "Overdue compaction in the store", unit: "s",
+			query: "max by (CLUSTER) (chancery_tiering_compaction_overdue_seconds)",
+			alerts: []alert{{
+				name: "RemoteCompactionOverdue", severity: warning, pending: "15m", when: "> 0", runbooks: []string{"runbooks/deletions-blocked.md"},
+				summary: "The object store keeps replaced or deleted records for longer than max.compaction.lag.ms promises.",
+				action:  "`chancery diagnose` names the partitions, and what their compaction waits for.",
+			}}},
+		{title: "Failed rounds of compaction in an hour", unit: "short",
+			query: "sum by (CLUSTER) (increase(chancery_tiering_compaction_errors_total[1h]))"},
 	}
 }

@@ -504,6 +504,15 @@ groups:
           summary: "The check of the object store is overdue, so a loss would go unnoticed."
           description: "`chancery diagnose` says when it last ended, and what it could not check."
           runbook: "docs/runbooks/remote-lost.md"
+      - alert: ChanceryRemoteCompactionOverdue
+        expr: "(max by (namespace, job) (chancery_tiering_compaction_overdue_seconds)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The object store keeps replaced or deleted records for longer than max.compaction.lag.ms promises."
+          description: "`chancery diagnose` names the partitions, and what their compaction waits for."
+          runbook: "docs/runbooks/deletions-blocked.md"
   - name: chancery-mirroring
     rules:
       - alert: ChanceryMirrorBehind
