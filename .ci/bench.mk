@@ -26,6 +26,11 @@ bench-flows: build $(TOOLS)/chancery-$(BENCH_RELEASE) ## how this tree and the l
 bench-standby: build ## one link for 100 and for 1,000 tenants at a round trip of 60 ms: a busy tenant, revocations, idle cost and a failover; needs Linux
 	$(STATIC) CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench 'Standby$$' -benchtime 1x -timeout 60m ./services/e2e/bench -args $(BENCH)
 
+bench-compaction: export MINIO_API_DELETE_CLEANUP_INTERVAL = 5s
+bench-compaction: build $(TOOLS)/minio-$(MINIO_VERSION) ## compaction in MinIO, of a table of 2 GiB and of 50 million small keys; needs Linux, micromamba, curl and 20 GB of disk
+	@$(WITH_MINIO) $(STATIC) CHANCERY_BINARY=$(CURDIR)/$(BINARY) \
+		go test -run '^$$' -bench 'Compaction$$' -benchtime 1x -timeout 120m ./services/e2e/bench -args $(BENCH)
+
 bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
 
@@ -39,4 +44,4 @@ BYSTANDERS ?= Bystanders|FairShares|Floods
 bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide group and greedy tenants cost others, beside Apache Kafka; needs Linux, a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench '$(BYSTANDERS)' -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
 
-.PHONY: bench bench-previous bench-flows bench-standby bench-works bench-backfill bench-zones bench-bystanders
+.PHONY: bench bench-previous bench-flows bench-standby bench-compaction bench-works bench-backfill bench-zones bench-bystanders

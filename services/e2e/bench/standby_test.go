@@ -137,9 +137,13 @@ func (c *standbySide) run(command string) {
 	c.shell.MustRun("chancery " + command + " --command-config " + c.login())
 }
 
-// until polls a condition, and returns how long that took.
 func (s *standby) until(what string, interval time.Duration, check func(context.Context) error) time.Duration {
-	ctx, cancel := context.WithTimeout(s.b.Context(), standbyPatience)
+	return pollUntil(s.b, standbyPatience, what, interval, check)
+}
+
+// pollUntil polls a condition, and returns how long that took.
+func pollUntil(b *testing.B, patience time.Duration, what string, interval time.Duration, check func(context.Context) error) time.Duration {
+	ctx, cancel := context.WithTimeout(b.Context(), patience)
 	defer cancel()
 	began := time.Now()
 	for {
@@ -148,7 +152,7 @@ func (s *standby) until(what string, interval time.Duration, check func(context.
 			return time.Since(began)
 		}
 		if lifecycle.Sleep(ctx, interval) != nil {
-			s.b.Fatalf("waiting for %s: %v", what, err)
+			b.Fatalf("waiting for %s: %v", what, err)
 		}
 	}
 }

@@ -16,6 +16,8 @@ type usage struct {
 	rssMiB     float64
 	// privateMiB leaves out the binary's pages, which all processes share.
 	privateMiB float64
+	// peakMiB adds up the most that each process has had resident.
+	peakMiB float64
 }
 
 // cpuSeconds reads a process's CPU clock, which counts nanoseconds. The ticks in /proc are too coarse for an idle process.
@@ -42,6 +44,8 @@ func (c *deployment) usage() usage {
 			switch name {
 			case "VmRSS:":
 				u.rssMiB += kib / 1024
+			case "VmHWM:":
+				u.peakMiB += kib / 1024
 			case "RssAnon:":
 				u.privateMiB += kib / 1024
 			}
