@@ -29,7 +29,6 @@ tiering:
   enabled: true
   # The instances share one disk with everything else.
   cacheGiB: 1
-  scratchGiB: 1
   config:
     rsm.config.region: us-east-1
     rsm.config.bucket: rehearsal
