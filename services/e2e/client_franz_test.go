@@ -79,7 +79,7 @@ func (franz) readAll(ctx context.Context, bootstrap, topics []string, partitions
 			assignment[topic][p] = kgo.NewOffset().AtStart()
 		}
 	}
-	cl, err := dialFranz(bootstrap, kgo.ConsumePartitions(assignment))
+	cl, err := dialFranz(bootstrap, kgo.ConsumePartitions(assignment), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return err
 	}

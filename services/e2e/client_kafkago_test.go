@@ -55,7 +55,7 @@ func (kafkaGo) readAll(ctx context.Context, bootstrap, topics []string, partitio
 	for _, topic := range topics {
 		for p := range partitions {
 			r := kafka.NewReader(kafka.ReaderConfig{Brokers: bootstrap, Dialer: kafkaGoDialer(bootstrap),
-				Topic: topic, Partition: int(p), MinBytes: 1, MaxBytes: 1 << 20, MaxWait: 200 * time.Millisecond})
+				Topic: topic, Partition: int(p), IsolationLevel: kafka.ReadCommitted, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: 200 * time.Millisecond})
 			g.Go(func() error {
 				defer r.Close()
 				return pass(groupCtx, r, messages)

@@ -99,7 +99,9 @@ func (s saramaClient) produce(ctx context.Context, j produceJob) error {
 }
 
 func (s saramaClient) readAll(ctx context.Context, bootstrap, topics []string, partitions int32, each func(consumed) bool) error {
-	consumer, err := sarama.NewConsumer(bootstrap, s.config(bootstrap))
+	config := s.config(bootstrap)
+	config.Consumer.IsolationLevel = sarama.ReadCommitted
+	consumer, err := sarama.NewConsumer(bootstrap, config)
 	if err != nil {
 		return err
 	}

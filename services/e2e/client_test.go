@@ -8,7 +8,7 @@ type client interface {
 	// produce writes the records of a source from sequence number 0 to n-1, in order, and reports each acknowledgement. It
 	// returns when every record has been acknowledged or has failed.
 	produce(ctx context.Context, j produceJob) error
-	// readAll reads topics from their start, each partition by assignment, until each returns false or ctx ends.
+	// readAll reads topics from their start with read_committed, each partition by assignment, until each returns false or ctx ends.
 	readAll(ctx context.Context, bootstrap []string, topics []string, partitions int32, each func(consumed) bool) error
 	// join is one member of a consumer group from its start to its end: until ctx ends, when it commits what it has read and
 	// leaves.

@@ -53,6 +53,9 @@ func TestDataOfEachReleaseOpens(t *testing.T) {
 				if archive.Name() >= "1.0" {
 					checkDataSince10(t, listeners)
 				}
+				if archive.Name() >= "1.1" {
+					checkDataSince11(t, listeners)
+				}
 				return
 			}
 			all := testkit.StartAll(t, testkit.AllOptions{Dir: dir, Properties: storedDataProperties()})
@@ -125,6 +128,7 @@ func archiveData(t *testing.T, binary, archive string) {
 		writeData(t, []string{listeners.operator})
 		writeDataSince09(t, listeners)
 		writeDataSince10(t, listeners)
+		writeDataSince11(t, listeners)
 	})
 	if !written {
 		t.FailNow()

@@ -268,7 +268,7 @@ func (s *site) diagnosedHealthy() error {
 		}
 		code = exitFound
 		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.damagedSegment && f.Check == "truncated" ||
-			s.l.refusedAt[s.name] && f.Check == "produce-refused"
+			s.l.refusedAt[s.name] && f.Check == "produce-refused" || f.Check == "compaction-overdue" && s.l.holdsCompactionUp()
 		if !known {
 			return fmt.Errorf("it finds %+v in %.3000s", f, r.out)
 		}

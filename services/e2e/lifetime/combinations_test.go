@@ -16,9 +16,10 @@ type combination struct{ action, trait string }
 
 // The traits that no step names.
 const (
-	plain          = "plain"
-	onceCompacted  = "once-compacted"
-	compactedFirst = "compacted-then-tiered"
+	plain             = "plain"
+	onceCompacted     = "once-compacted"
+	compactedFirst    = "compacted-then-tiered"
+	compactedRemotely = "compacted-and-tiered"
 )
 
 // combinations is a set. As text, each line has an action and its traits.
@@ -53,6 +54,7 @@ func (c combinations) String() string {
 func fixedForecast(t *testing.T) combinations {
 	c := readPlan(t, fixedSteps).forecast()
 	maps.Copy(c, readPlan(t, wholeTenantsSteps).forecast())
+	maps.Copy(c, readPlan(t, remoteCompactionSteps).forecast())
 	for _, seed := range fixedSeeds() {
 		maps.Copy(c, draw(seed, exclusions()).forecast())
 	}
@@ -91,6 +93,7 @@ func (s topicState) traits() (traits []string) {
 	s[plain] = !s[compacted] && !s[onceCompacted] && !s[tiered]
 	s[onceCompacted] = s[onceCompacted] && !s[compacted]
 	s[compactedFirst] = s[onceCompacted] && s[tiered]
+	s[compactedRemotely] = s[compacted] && s[tiered]
 	s[remoteOnly] = s[remoteOnly] && s[tiered]
 	for trait, has := range s {
 		if has {
@@ -145,9 +148,13 @@ func (s topicState) follow(action string) {
 	switch action {
 	case "switch-compaction":
 		s[onceCompacted] = s[onceCompacted] || s[compacted]
-		s[compacted] = !s[compacted] && !s[tiered]
+		s[compacted] = !s[compacted] && (!s[tiered] || s[remoteOnly])
 	case "switch-tiering":
-		s[tiered] = !s[tiered] && !s[compacted]
+		if s[compacted] {
+			s[tiered] = s[remoteOnly]
+		} else {
+			s[tiered] = !s[tiered]
+		}
 	case "switch-retention":
 		s[expiring] = !s[expiring]
 	case "switch-size-bound":

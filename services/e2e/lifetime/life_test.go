@@ -60,6 +60,7 @@ func TestLifetime(t *testing.T) {
 			if *fixed && player == 0 && *withTrait == "" {
 				play(t, "history", readPlan(t, fixedSteps), total)
 				play(t, wholeTenants, readPlan(t, wholeTenantsSteps), total)
+				play(t, compactedRemotely, readPlan(t, remoteCompactionSteps), total)
 			}
 			for {
 				seed, ok := seeds.next()

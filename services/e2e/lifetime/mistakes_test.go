@@ -116,10 +116,16 @@ func (l *life) refusedRequests(t *topic, _ int) {
 		return err
 	})
 	l.liftProtection(kept)
-	if t.tieredAt[s.name] {
-		for key, value := range map[string]string{"remote.storage.enable": "false", "cleanup.policy": "compact"} {
-			refused(key+"="+value+" for a tiered topic", kerr.InvalidConfig, func() error { return l.configure(t, map[string]string{key: value}) })
-		}
+	if !t.tieredAt[s.name] {
+		return
+	}
+	untiering := map[string]string{"remote.storage.enable": "false"}
+	if t.policy().compact {
+		untiering["remote.log.delete.on.disable"] = "true"
+	}
+	neverCompacting := map[string]string{"cleanup.policy": "compact", "local.retention.ms": "-1", "local.retention.bytes": "-1"}
+	for _, configs := range []map[string]string{untiering, neverCompacting} {
+		refused(fmt.Sprint(configs, " for a tiered topic"), kerr.InvalidConfig, func() error { return l.configure(t, configs) })
 	}
 }
 
@@ -134,7 +140,7 @@ func (s *site) deleteRecords(t *topic, before int64) error {
 // trimHistory trims segments that were copied before the oldest recovery point, and gets them back from the point before the trim.
 func (l *life) trimHistory(t *topic, n int) {
 	s := l.primary
-	if l.skips(!l.mayRestore(s) || l.has(mirrored) || !t.tieredAt[s.name]) {
+	if l.skips(!l.mayRestore(s) || l.has(mirrored) || !t.tieredAt[s.name] || !t.policy().allowsTrims()) {
 		return
 	}
 	l.liftProtection(t)

@@ -49,7 +49,10 @@ func (l *life) oldBucket(t *topic, n int) {
 	backup := filepath.Join(l.t.TempDir(), "backup")
 	newer := filepath.Join(l.t.TempDir(), "newer")
 	l.age(t, n)
-	saved := s.finishedObjects(t, 0)
+	var saved []string
+	if !t.rewritten { // Otherwise they may have keys that have been deleted since.
+		saved = s.finishedObjects(t, 0)
+	}
 	l.must("back the store up", copyObjects(s.store(), backup))
 	l.abort(t, n)
 	l.age(t, n)

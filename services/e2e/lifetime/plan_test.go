@@ -83,8 +83,8 @@ func (s step) validate(first bool) error {
 		return fmt.Errorf("want a topic that matches %s", topicName)
 	case s[1] == keptTopic:
 		return fmt.Errorf("topic %s keeps everything, so no step may name it", keptTopic)
-	case slices.Contains(s, compacted) && slices.Contains(s, tiered):
-		return fmt.Errorf("a topic cannot be both %s and %s", compacted, tiered)
+	case slices.Contains(s, compacted) && slices.Contains(s, tiered) && !slices.Contains(s, remoteOnly):
+		return fmt.Errorf("a topic that is %s and %s must be %s", compacted, tiered, remoteOnly)
 	case s[0] == "create":
 		return traits(s[2:], compacted, tiered, remoteOnly, relayed, oneReplica, expiring, sizeBound)
 	}
@@ -140,6 +140,7 @@ func draw(seed uint64, excluded []exclusion) plan {
 	p.plan = p.withMistakes()
 	p.random = rand.New(rand.NewPCG(seed, 5)) // With this stream, no fixed life gets the fourth check.
 	p.plan = p.withLateTiering().withPool(seed)
+	p.plan = p.withRemoteCompaction(seed)
 	return p.withWholeTenants(seed)
 }
 
@@ -328,7 +329,7 @@ func TestMistakesInStepsAreNamed(t *testing.T) {
 		"cluster\nwrite a 1": "must be check",
 		"check":              "want cluster as the first step",
 		"cluster\nchek":      `the table has no action "chek"`,
-		"cluster\ncreate a compacted tiered\ncheck": "cannot be both",
+		"cluster\ncreate a compacted tiered\ncheck": "must be remote-only",
 		"cluster big\ncheck":                        `"big" is none of`,
 		"cluster\n\nwirte a 1\ncheck":               `line 3, "wirte a 1": the table has no action`,
 		"cluster\nwrite a -1\ncheck":                "a number from 0",

@@ -134,7 +134,8 @@ func (l *life) checkRemovals(s *site, t *topic, ends map[*partition]int64) {
 				return nil
 			}
 			// An object that was put back after its segment had been deleted or copied again is an orphan, for the daily sweep.
-			if d.tiered && l.objectsPutBack && s.readsStore() && s.hasOrphans() {
+			// Tombstones also wait for one that a crash has left.
+			if d.tiered && (l.objectsPutBack || d.compact && l.faulted) && s.readsStore() && s.hasOrphans() {
 				l.excuses.add(excuseSweep)
 				s.sweepNow()
 			}

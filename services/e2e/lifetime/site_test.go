@@ -148,7 +148,7 @@ func (s *site) giveZonesToTenant() {
 		return
 	}
 	s.mustRun("tenants", "create", tenant, "listeners="+strings.Join(listeners, ","))
-	for _, config := range []string{"segment.ms", "internal.segment.bytes", "flush.messages", "preallocate"} {
+	for _, config := range []string{"segment.ms", "max.compaction.lag.ms", "internal.segment.bytes", "flush.messages", "preallocate"} {
 		s.mustRun("policies", "remove", config, "--tenant", tenant)
 	}
 	var described struct{ Configs map[string]string }

@@ -54,7 +54,7 @@ func (l *life) loseObject(t *topic, _ int) {
 	s := l.primary
 	t.allowRemovals()
 	objects := s.objects(s.stored(t), "0")
-	if l.skips(!t.tieredAt[s.name] || t.shrunk || len(objects) < 2 || l.has(mirrored) || filepath.Dir(objects[0]) != filepath.Dir(objects[len(objects)-1])) {
+	if l.skips(!t.tieredAt[s.name] || t.shrunk || t.rewritten || len(objects) < 2 || l.has(mirrored) || filepath.Dir(objects[0]) != filepath.Dir(objects[len(objects)-1])) {
 		return
 	}
 	// A later segment proves that the first one's copy has finished.

@@ -44,6 +44,8 @@ type topic struct {
 	relayedAt map[string]bool
 	// wasCompacted is set if an earlier policy has compacted it.
 	wasCompacted bool
+	// rewritten is set once compaction may have replaced its objects.
+	rewritten bool
 	// shrunk is set once anything may have removed objects or their offsets, other than a fault.
 	shrunk bool
 	// keptHistory is set once a reversal has said that it keeps records from before its new source's start.
@@ -79,6 +81,9 @@ func (t *topic) allowRemovals() {
 }
 
 func millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+
+// allowsTrims reports whether cleanup.policy has delete.
+func (p policy) allowsTrims() bool { return !p.compact || p.expires() }
 
 func (p policy) configs() map[string]string {
 	configs := map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
@@ -124,14 +129,18 @@ func (l *life) create(name string, traits []string) {
 	if hasHistory {
 		delete(configs, "retention.ms")
 	}
-	if t.has(tiered) && !p.compact {
+	if t.has(tiered) {
 		t.tieredAt[l.primary.name] = true
+		t.rewritten = p.compact
 		configs["remote.storage.enable"] = new("true")
 	}
 	if t.has(remoteOnly) {
 		configs["local.retention.ms"] = new(millis(localRetention))
 	}
-	if t.tieredAt[l.primary.name] && name == defaultedTopic {
+	if t.has(remoteOnly) && t.has(compacted) && name == punctualTopic {
+		configs["max.compaction.lag.ms"] = new(millis(maxCompactionLag))
+	}
+	if t.has(tiered) && !p.compact && name == defaultedTopic {
 		// The topic must stay tiered through all that follows, although the default ends at once.
 		delete(configs, "remote.storage.enable")
 		l.primary.tierByDefault(true)
@@ -196,12 +205,16 @@ func (l *life) changePolicy(t *topic, change func(*policy)) {
 	t.policies = append(t.policies, p)
 	configs := p.configs()
 	configs["deletion.protection.enable"] = "false" // switchHarmless may have protected the topic.
+	if p.compact && t.tieredAt[l.primary.name] {
+		t.rewritten = true
+		configs["remote.storage.enable"] = "true" // The cluster's default does not tier a compacted topic.
+	}
 	l.must("change the configs of "+t.name, l.configure(t, configs))
 }
 
-// switchCompaction leaves topics alone that are or were tiered, because Kafka's rules forbid the two together.
+// switchCompaction leaves the tiered topics of a mirrored life alone, because a tiered mirror does not follow its source in that.
 func (l *life) switchCompaction(t *topic, _ int) {
-	if !l.skips(len(t.tieredAt) > 0) {
+	if !l.skips(len(t.tieredAt) > 0 && (l.has(mirrored) || !l.mayCompactRemotely(t))) {
 		l.changePolicy(t, func(p *policy) { p.compact = !p.compact })
 	}
 }
@@ -215,7 +228,11 @@ func (l *life) switchSizeBound(t *topic, _ int) {
 }
 
 // switchTiering gives up what is past local retention when it switches tiering off.
-func (l *life) switchTiering(t *topic, _ int) {
+func (l *life) switchTiering(t *topic, n int) {
+	if t.policy().compact {
+		l.tierCompacted(t, n)
+		return
+	}
 	s := l.primary
 	if l.skips(slices.ContainsFunc(t.policies, func(p policy) bool { return p.compact }) || !s.isWhole() || t.lostObject != "") {
 		return
@@ -259,7 +276,7 @@ func (l *life) liftProtection(t *topic) {
 
 // trim deletes the older half of the first partition, or all of it.
 func (l *life) trim(t *topic, n int) {
-	if l.skips(t.policy().configs()["cleanup.policy"] == "compact" || !l.primary.serves(t)) {
+	if l.skips(!t.policy().allowsTrims() || !l.primary.serves(t)) {
 		return
 	}
 	l.liftProtection(t)

@@ -20,7 +20,7 @@ func (l *life) vanishObjects(t *topic, n int) {
 	}
 	usual := s.configs(t)["local.retention.ms"]
 	s.withoutBalancer(func() {
-		l.must("suspend local retention", l.configure(t, map[string]string{"local.retention.ms": "-2"}))
+		l.must("suspend local retention", l.configure(t, map[string]string{"local.retention.ms": millis(day)}))
 		from := t.partitions[0].end()
 		l.age(t, n)
 		objects := s.finishedObjects(t, from)

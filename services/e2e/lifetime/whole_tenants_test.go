@@ -44,10 +44,10 @@ func (l *life) linkTenants(flags []string) {
 	s.awaitLogins()
 }
 
-// noteTiering tells the model that both sites tier the same topics.
+// noteTiering tells the model that both sites tier the same topics, other than the compacted ones.
 func (l *life) noteTiering() {
 	for _, t := range l.allTopics() {
-		if t.tieredAt[l.primary.name] || t.tieredAt[l.standby.name] {
+		if !t.rewritten && (t.tieredAt[l.primary.name] || t.tieredAt[l.standby.name]) {
 			t.tieredAt[l.primary.name] = true
 			t.tieredAt[l.standby.name] = true
 		}
