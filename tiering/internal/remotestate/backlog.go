@@ -147,8 +147,8 @@ func (b *Backlog) Overdue(keptMs int64) (ms int64, forDeletions bool) {
 	if b.DirtyBytes > 0 {
 		ms = min(lateAfter(b.firstDirtyMs, localMs, b.Config.MaxCompactionLagMs), lateAfter(b.State.RoundMs, b.Config.MaxCompactionLagMs))
 	}
-	if t := b.State.Tombstones; t.LastHorizonMs > 0 {
-		ms = max(ms, lateAfter(t.FirstHorizonMs, keptMs, keptMs, b.Config.MaxCompactionLagMs))
+	if t := b.State.Tombstones; t.LastHorizonMs > 0 { // The purge limit may need two steps to reach it.
+		ms = max(ms, lateAfter(t.FirstHorizonMs, keptMs, b.Config.MaxCompactionLagMs, keptMs, b.Config.MaxCompactionLagMs))
 	}
 	undeletedMs := lateAfter(b.firstMarkMs, keptMs)
 	return max(ms, undeletedMs), undeletedMs > 0 && undeletedMs >= ms
