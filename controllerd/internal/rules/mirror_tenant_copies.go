@@ -34,7 +34,7 @@ func (m *mirrorRules) followTenant(q *mirrorRequest, c *mirror.Change) ([]metare
 	case t != nil && source.Version.Precedes(state.Version):
 		return nil, errcode.RequestTimedOut.Errorf("a gateway of the source has answered with older metadata than has followed")
 	case t != nil && source.Deleted:
-		return m.editTenant(t.Name, t.Prefix).suspendDeleted(t, source.Version)
+		return m.editTenant(t.Name, t.Prefix).suspendDeleted(q, t, source.Version)
 	case source.Copy == nil || source.Copy.Prefix != c.Tenant:
 		return nil, errcode.InvalidRequest.Errorf("the copy of the tenant with the prefix %s is missing", c.Tenant)
 	case t != nil && (t.Name != source.Copy.Name || t.ClusterID != source.Copy.ClusterID):
@@ -44,7 +44,9 @@ func (m *mirrorRules) followTenant(q *mirrorRequest, c *mirror.Change) ([]metare
 			"exclude it from the link, and selecting it afterwards copies it again")
 	}
 	leadsBack := source.State != nil && source.State.SourceClusterID == m.image.ClusterID()
-	f, err := m.tenants().Follow(q.localCopy(c.Tenant), source.Copy, leadsBack)
+	rules := m.tenants()
+	rules.Logger = q.logger
+	f, err := rules.Follow(q.localCopy(c.Tenant), source.Copy, leadsBack)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +88,7 @@ func (e *tenantEdit) noteSource(source *mirror.SourceTenant) {
 	}
 }
 
-func (e *tenantEdit) suspendDeleted(t *tenant.Tenant, version mirror.Version) (_ []metarecord.Record, err error) {
+func (e *tenantEdit) suspendDeleted(q *mirrorRequest, t *tenant.Tenant, version mirror.Version) (_ []metarecord.Record, err error) {
 	if e.state.SourceDeleted {
 		return nil, nil
 	}
@@ -94,7 +96,7 @@ func (e *tenantEdit) suspendDeleted(t *tenant.Tenant, version mirror.Version) (_
 	if err != nil {
 		return nil, err
 	}
-	e.m.logger.Warn("suspending a tenant that its source has deleted; this may be its last copy", "tenant", t.Name, "link", e.state.Link)
+	q.logger.Warn("suspending a tenant that its source has deleted; this may be its last copy", "tenant", t.Name, "link", e.state.Link)
 	e.state.SourceDeleted = true
 	e.state.SourceFenced = false
 	e.state.Version = version

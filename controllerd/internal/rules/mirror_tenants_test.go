@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -165,4 +166,17 @@ func TestOnlyALaterPrimaryFencesATenant(t *testing.T) {
 	w.wantRefusal(onTenant(mirror.Reverse, 0, ""), errcode.PolicyViolation, "a fenced tenant")
 	w.mustMirror(onTenant(mirror.Fence, 0, ""), onTenant(mirror.Reverse, 0, ""))
 	w.wantTenantState(mirror.Mirroring, 3)
+}
+
+func TestAPreviewOfACopyLogsNothing(t *testing.T) {
+	w := standby(t)
+	w.mustMirror(copyAt(10, withUsers(copiedUser("alice", "first"))))
+	var logged strings.Builder
+	w.m.logger = slog.New(slog.NewTextHandler(&logged, nil))
+	for _, c := range []mirror.Change{copyAt(11), copyAt(11, func(s *mirror.SourceTenant) { s.Deleted = true })} {
+		w.m.Handle(mirror.Request(true, c), Caller{Trusted: true})
+	}
+	if logged.Len() > 0 {
+		t.Errorf("got the log %q, want none", &logged)
+	}
 }

@@ -80,12 +80,22 @@ type mirrorRequest struct {
 	localCopies func() tenantcopy.Copies
 	// validateOnly is that of the request.
 	validateOnly bool
+	// logger is silent if the request only validates.
+	logger Logger
 }
+
+type silence struct{}
+
+func (silence) Info(string, ...any) {}
+func (silence) Warn(string, ...any) {}
 
 func (m *mirrorRules) newRequest(validateOnly bool) *mirrorRequest {
 	q := &mirrorRequest{
 		granted: m.newGrants(), planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
-		tenants: map[tenant.Prefix]int{}, outcomes: map[tenant.Prefix]mirror.TenantOutcome{}, validateOnly: validateOnly,
+		tenants: map[tenant.Prefix]int{}, outcomes: map[tenant.Prefix]mirror.TenantOutcome{}, validateOnly: validateOnly, logger: m.logger,
+	}
+	if validateOnly {
+		q.logger = silence{}
 	}
 	q.localCopies = sync.OnceValue(func() tenantcopy.Copies {
 		return tenantcopy.Read(m.image, lists.Filter(m.image.Tenants().All(), func(t *tenant.Tenant) bool { return q.tenants[t.Prefix] > 0 }))
