@@ -7,20 +7,27 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
+// Obstacle says why a share is left out.
+type Obstacle struct {
+	Reason string
+	// AwaitedTopic is set if the share lacks only that.
+	AwaitedTopic string
+}
+
 // Follow replaces the shares that a tenant has here by those of its source. It returns why some are left out, by the reader's names.
-func Follow(image *metadata.Image, source *mirror.TenantCopy, local []mirror.Share) (records []metarecord.Record, leftOut map[string]string) {
-	leftOut = map[string]string{}
+func Follow(image *metadata.Image, source *mirror.TenantCopy, local []mirror.Share) (records []metarecord.Record, leftOut map[string]Obstacle) {
+	leftOut = map[string]Obstacle{}
 	wanted := map[string]string{}
 	for _, share := range source.Shares {
 		switch topic := image.TopicByName(share.Topic); {
 		case topic == nil:
-			leftOut[share.As] = "its topic " + share.Topic + " is not here; the link must copy that topic, or its owner"
+			leftOut[share.As] = Obstacle{Reason: "its topic " + share.Topic + " is not here; the link must copy that topic, or its owner", AwaitedTopic: share.Topic}
 		case !isSameTopic(image, topic, share):
-			leftOut[share.As] = "the topic " + share.Topic + " here is not the source's"
+			leftOut[share.As] = Obstacle{Reason: "the topic " + share.Topic + " here is not the source's"}
 		case kafka.CheckTopicName(source.Prefix.Add(share.As)) != nil || source.Prefix.Owns(share.Topic):
-			leftOut[share.As] = "it is no valid share"
+			leftOut[share.As] = Obstacle{Reason: "it is no valid share"}
 		case image.TopicByName(source.Prefix.Add(share.As)) != nil:
-			leftOut[share.As] = "the tenant has a topic of that name here; delete it"
+			leftOut[share.As] = Obstacle{Reason: "the tenant has a topic of that name here; delete it"}
 		default:
 			wanted[share.As] = topic.ID.String()
 		}

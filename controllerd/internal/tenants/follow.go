@@ -44,6 +44,7 @@ func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Foll
 		configs: map[string]string{}, members: map[string][]string{},
 	}
 	f.LeftOut = map[string]string{}
+	f.Awaits = map[string]string{}
 	if local == nil {
 		if err := at.checkNewCopy(source); err != nil {
 			return nil, err
@@ -150,8 +151,12 @@ func (f *Following) removeACLs(wanted map[acl.Binding]bool) {
 func (f *Following) followShares() {
 	records, leftOut := shares.Follow(f.at.Image, f.source, f.local.Shares)
 	f.Records = append(f.Records, records...)
-	for as, why := range leftOut {
-		f.LeftOut["shared topic "+as] = why
+	for as, obstacle := range leftOut {
+		name := "shared topic " + as
+		f.LeftOut[name] = obstacle.Reason
+		if obstacle.AwaitedTopic != "" {
+			f.Awaits[name] = obstacle.AwaitedTopic
+		}
 		f.Pending = true
 	}
 }

@@ -121,6 +121,8 @@ func (s *SourceTenant) Epoch() int32 {
 type TenantOutcome struct {
 	// LeftOut has the reasons by name.
 	LeftOut map[string]string `json:"left_out,omitempty"`
+	// Awaits has, for each name of LeftOut that lacks only a topic, that topic.
+	Awaits map[string]string `json:"awaits,omitempty"`
 	// Pending means that some of it may follow once this cluster's mirrors or tenants have changed.
 	Pending bool `json:"pending,omitempty"`
 }
@@ -128,17 +130,25 @@ type TenantOutcome struct {
 // Message returns the JSON of as many reasons as fit into one of Kafka's strings.
 func (o TenantOutcome) Message() string {
 	const maxNameBytes, maxReasonBytes, room = 300, 600, MaxValueBytes - 1000
-	brief := TenantOutcome{LeftOut: map[string]string{}, Pending: o.Pending}
+	brief := TenantOutcome{LeftOut: map[string]string{}, Awaits: map[string]string{}, Pending: o.Pending}
 	size := 0
 	for i, name := range slices.Sorted(maps.Keys(o.LeftOut)) {
 		entry := [2]string{name[:min(len(name), maxNameBytes)], o.LeftOut[name][:min(len(o.LeftOut[name]), maxReasonBytes)]}
 		text, _ := json.Marshal(entry) // It holds only strings.
 		size += len(text)
+		topic := o.Awaits[name]
+		if topic != "" {
+			text, _ = json.Marshal([2]string{entry[0], topic})
+			size += len(text)
+		}
 		if size > room {
 			brief.LeftOut[fmt.Sprintf("(%d more)", len(o.LeftOut)-i)] = "not listed"
 			break
 		}
 		brief.LeftOut[entry[0]] = entry[1]
+		if topic != "" {
+			brief.Awaits[entry[0]] = topic
+		}
 	}
 	text, _ := json.Marshal(brief) // It holds only strings.
 	return string(text)

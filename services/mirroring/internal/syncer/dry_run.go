@@ -55,7 +55,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	row := w.status.report(nil)
 	coming := lists.Index(round.Topics, func(t report.SourceTopic) (string, bool) { return t.Topic, t.Skipped == "" })
 	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool {
-		return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant || k.Kind == report.SkippedOfTenant && coming[awaitedTopic(k.Reason)]
+		return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant || k.Kind == report.SkippedOfTenant && coming[w.follower.awaited[k.Name]]
 	})
 	users := row.UsersWithoutLogin
 	if w.hasOwnSelection() {
@@ -63,12 +63,6 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	}
 	round.UsersWithoutLogin = slices.Compact(slices.Sorted(slices.Values(users)))
 	return round, nil
-}
-
-// awaitedTopic returns the topic without which the controller has left a share out, if that is its reason.
-func awaitedTopic(reason string) (topic string) {
-	_, _ = fmt.Sscanf(reason, "its topic %s is not here", &topic) // Other reasons begin otherwise.
-	return topic
 }
 
 // countRecords completes the rows of the selected topics.

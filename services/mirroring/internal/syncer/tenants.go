@@ -36,6 +36,8 @@ type tenantFollower struct {
 	// lastWhole is when the last pass over all tenants began.
 	lastWhole time.Time
 	followed  map[tenant.Prefix]*followed
+	// awaited has the topics that the parts in the last report lack, by the parts' names.
+	awaited map[string]string
 }
 
 // followed is what came of a tenant's last copy. While nothing in it has changed, the copy is not asked for.
@@ -330,6 +332,7 @@ func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, p
 	image := f.home.Metadata.Image()
 	tenants := reasons{}
 	parts := reasons{}
+	f.awaited = map[string]string{}
 	kept := map[tenant.Prefix]*followed{}
 	for i := range places {
 		p := &places[i]
@@ -339,7 +342,9 @@ func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, p
 				p.Skipped = errcode.Text(last.refusal)
 			}
 			for name, why := range last.LeftOut {
-				parts["@"+p.Name+" "+p.Prefix.CutFromText(name)] = why
+				part := "@" + p.Name + " " + p.Prefix.CutFromText(name)
+				parts[part] = why
+				f.awaited[part] = last.Awaits[name]
 			}
 		}
 		if p.Skipped != "" {
