@@ -28,13 +28,18 @@ func withoutLogin(image metadata.Reader, link *mirror.Link, users []string) []st
 func compareUsers(image metadata.Reader, row *report.MirrorLink) {
 	if row.SourceUsers != nil {
 		matcher, _ := row.ACLs.Compile() // The controller has checked it.
-		isOfLink := func(user string) bool {
+		isSelected := func(user string) bool {
 			selected, _ := matcher.Selects(context.Background(), principal.User(user))
-			return selected || row.Prefix != ""
+			return selected
+		}
+		isOfLink := func(user string) bool { return isSelected(user) || row.Prefix != "" }
+		// A tenant needs a super user wherever it is. Unless its rights follow, that one is not meant to be at the source.
+		isOwnAdmin := func(user string) bool {
+			return !isSelected(user) && image.Tenants().IsSuperUser(principal.User(row.Prefix.Add(user)), "")
 		}
 		there := lists.Index(*row.SourceUsers, func(user string) (string, bool) { return user, true })
 		for id := range image.ScramCredentials() {
-			if user := row.Prefix.Cut(id.User); tenant.PrefixOf(id.User) == row.Prefix && !there[user] && isOfLink(user) {
+			if user := row.Prefix.Cut(id.User); tenant.PrefixOf(id.User) == row.Prefix && !there[user] && isOfLink(user) && !isOwnAdmin(user) {
 				row.UsersOnlyHere = append(row.UsersOnlyHere, user)
 			}
 		}
