@@ -158,12 +158,19 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 }
 
 func mirrorComparisons(ctx context.Context, r request) (out report.Result[report.Comparison], err error) {
-	if err := checkCompared(r, acl.Describe); err != nil {
+	most := 1
+	if r.query.Link != "" && len(r.query.Positions) == 0 {
+		most = report.MaxComparedTopics
+	}
+	if err := checkAllCompared(r, acl.Describe, most); err != nil {
 		return out, err
 	}
 	out, err = fromCopiers(ctx, r, report.MirrorComparisons)
-	slices.SortStableFunc(out.Rows, func(a, b report.Comparison) int { return cmp.Compare(a.Partition, b.Partition) })
-	out.Rows = slices.CompactFunc(out.Rows, func(a, b report.Comparison) bool { return a.Partition == b.Partition })
+	order := func(a, b report.Comparison) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	}
+	slices.SortStableFunc(out.Rows, order)
+	out.Rows = slices.CompactFunc(out.Rows, func(a, b report.Comparison) bool { return order(a, b) == 0 })
 	for i := range out.Rows {
 		r.hide(&out.Rows[i].Error)
 		out.Rows[i].Unrelated = r.Tenant.CutFromText(out.Rows[i].Unrelated)
@@ -172,7 +179,7 @@ func mirrorComparisons(ctx context.Context, r request) (out report.Result[report
 }
 
 func mirrorChecks(ctx context.Context, r request) (out report.Result[report.Check], err error) {
-	if err := checkCompared(r, acl.Read); err != nil {
+	if err := checkAllCompared(r, acl.Read, 1); err != nil {
 		return out, err
 	}
 	out, err = fromCopiers(ctx, r, report.MirrorChecks)
@@ -184,13 +191,21 @@ func mirrorChecks(ctx context.Context, r request) (out report.Result[report.Chec
 	return out, err
 }
 
-// checkCompared checks the query of a report that compares one topic with a source.
-func checkCompared(r request, right acl.Operation) error {
-	if len(r.query.Topics) != 1 {
-		return errcode.InvalidRequest.Errorf("This report is about one topic, but the query names %d.", len(r.query.Topics))
+// checkAllCompared checks the query of a report that compares topics with a source.
+func checkAllCompared(r request, right acl.Operation, most int) error {
+	if n := len(r.query.Topics); n == 0 || n > most {
+		return errcode.InvalidRequest.Errorf("This report is about at least one topic and at most %d, but the query names %d.", most, n)
 	}
+	for _, name := range r.query.Topics {
+		if err := checkCompared(r, right, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkCompared(r request, right acl.Operation, name string) error {
 	image := r.from.Image()
-	name := r.query.Topics[0]
 	if r.Access.Denies(right, acl.Topic, name) {
 		return errcode.TopicAuthorizationFailed.Errorf("This report needs %s permission on the topic.", right)
 	}

@@ -192,14 +192,49 @@ func (p *RepairPlan) align(c report.Comparison) {
 	p.Change.Partitions = append(p.Change.Partitions, change)
 }
 
-// PlanReverse compares an ordinary topic with the one that has taken over from it at a link's source, and plans to make it a
-// mirror of that one. The plan stays true only while the topic is fenced.
-func (a *Admin) PlanReverse(ctx context.Context, topic, link string) (RepairPlan, error) {
-	comparisons, err := a.compareMirror(ctx, topic, link)
-	if err != nil {
-		return RepairPlan{}, err
+// PlanReversals compares ordinary topics with those that have taken over from them at a link's source, and plans to make them
+// mirrors of those. It gets through as many as one report does, and at least one. Each is a key of one of the two results.
+// A plan stays true only while its topic is fenced.
+func (a *Admin) PlanReversals(ctx context.Context, topics []string, link string) (map[string]RepairPlan, map[string]error) {
+	plans := map[string]RepairPlan{}
+	failures := map[string]error{}
+	compared := a.compareTogether(ctx, topics[:min(len(topics), report.MaxComparedTopics)], link)
+	if len(compared) == 0 {
+		rows, err := a.compareMirror(ctx, topics[0], link)
+		if err != nil {
+			return plans, map[string]error{topics[0]: err}
+		}
+		compared = map[string][]report.Comparison{topics[0]: rows}
 	}
-	return planReverse(topic, link, comparisons)
+	for topic, rows := range compared {
+		if plan, err := planReverse(topic, link, rows); err != nil {
+			failures[topic] = err
+		} else {
+			plans[topic] = plan
+		}
+	}
+	return plans, failures
+}
+
+// compareTogether returns the topics that one report has compared completely. There are none if the first is too large for that, if
+// one is refused, or if a process is of release 1.0.
+func (a *Admin) compareTogether(ctx context.Context, names []string, link string) map[string][]report.Comparison {
+	if len(names) == 1 {
+		return nil
+	}
+	topics, _, _ := a.metadata(ctx, names) // The comparison of a single topic says what is wrong.
+	rows, err := whole(report.MirrorComparisons.Get(ctx, a.client, report.Query{Topics: names, Link: link}))
+	if err != nil {
+		return nil
+	}
+	compared := map[string][]report.Comparison{}
+	for _, t := range topics {
+		own := lists.Filter(rows, func(row report.Comparison) bool { return row.Topic == t.Name && row.Error != report.NotCompared })
+		if len(own) > 0 && len(own) == len(t.Partitions) {
+			compared[t.Name] = own
+		}
+	}
+	return compared
 }
 
 // ErrNotAtSource is in the error for a topic that the new primary lacks.

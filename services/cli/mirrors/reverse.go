@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,7 +14,6 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -189,60 +189,46 @@ func (r *reversal) isFenced(ctx context.Context, s *session.Session) bool {
 		!slices.ContainsFunc(r.topics, func(topic string) bool { return !fenced[tenant.PrefixOf(topic)] })
 }
 
-// comparisonsAtOnce stays below what a gateway and a mirroring instance do at a time for one user.
-const comparisonsAtOnce = 4
+// compare returns a plan or an error for each topic.
+func (r *reversal) compare(ctx context.Context, s *session.Session) (map[string]kafkaadmin.RepairPlan, map[string]error) {
+	plans := map[string]kafkaadmin.RepairPlan{}
+	errs := map[string]error{}
+	for left := r.topics; len(left) > 0 && ctx.Err() == nil; {
+		step, cancel := s.Step(ctx)
+		planned, failed := s.Admin.PlanReversals(step, left, r.scope.link)
+		cancel()
+		maps.Copy(plans, planned)
+		maps.Copy(errs, failed)
+		left = lists.Filter(left, func(topic string) bool { return plans[topic].Change.Topic == "" && errs[topic] == nil })
+	}
+	return plans, errs
+}
 
 // plan compares the topics with the source's. It takes out the tenants for which that fails, and their topics that the source lacks.
 func (r *reversal) plan(ctx context.Context, s *session.Session) ([]kafkaadmin.RepairPlan, error) {
-	plans := make([]kafkaadmin.RepairPlan, len(r.topics))
-	errs := make([]error, len(r.topics))
-	compare := func(i int) {
-		step, cancel := s.Step(ctx)
-		defer cancel()
-		plans[i], errs[i] = s.Admin.PlanReverse(step, r.topics[i], r.scope.link)
-	}
-	workers.Each(len(r.topics), comparisonsAtOnce, compare)
-	compareAlone(errs, compare)
+	plans, errs := r.compare(ctx, s)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	names := lists.Index(r.tenants, func(t report.SelectedTenant) (tenant.Prefix, string) { return t.Prefix, t.Name })
 	failed := map[tenant.Prefix]bool{}
 	var others []error
-	for i, topic := range r.topics {
+	for _, topic := range r.topics {
 		switch p := tenant.PrefixOf(topic); {
-		case errs[i] == nil:
+		case errs[topic] == nil:
 		case names[p] == "":
-			others = append(others, errs[i])
-		case errors.Is(errs[i], kafkaadmin.ErrNotAtSource):
+			others = append(others, errs[topic])
+		case errors.Is(errs[topic], kafkaadmin.ErrNotAtSource):
 			s.Say("warning: the new primary lacks topic %q, which stays here as it is until its tenant returns; delete it if it is not wanted",
 				tenantname.Name(topic))
 		default:
 			failed[p] = true
-			r.failures = append(r.failures, fmt.Errorf("tenant %s was not reversed: %w", names[p], errs[i]))
+			r.failures = append(r.failures, fmt.Errorf("tenant %s was not reversed: %w", names[p], errs[topic]))
 		}
 	}
 	r.tenants = slices.DeleteFunc(r.tenants, func(t report.SelectedTenant) bool { return failed[t.Prefix] })
-	plans = slices.DeleteFunc(plans, func(p kafkaadmin.RepairPlan) bool {
-		return p.Change.Topic == "" || failed[tenant.PrefixOf(p.Change.Topic)]
-	})
-	r.topics = output.Map(plans, func(p kafkaadmin.RepairPlan) string { return p.Change.Topic })
-	return plans, errors.Join(others...)
-}
-
-// compareAlone repeats the comparisons that have failed, one at a time. Each logs in at the source and has only seconds, which a busy
-// cluster may not manage for several at once. It gives up if that does not help.
-func compareAlone(errs []error, compare func(int)) {
-	inVain := 0
-	for i := 0; i < len(errs) && inVain < comparisonsAtOnce; i++ {
-		if errs[i] == nil || errors.Is(errs[i], kafkaadmin.ErrNotAtSource) {
-			continue
-		}
-		compare(i)
-		if errs[i] != nil {
-			inVain++
-		}
-	}
+	r.topics = lists.Filter(r.topics, func(topic string) bool { return errs[topic] == nil && !failed[tenant.PrefixOf(topic)] })
+	return lists.Map(r.topics, func(topic string) kafkaadmin.RepairPlan { return plans[topic] }), errors.Join(others...)
 }
 
 // check finds the mistakes that would otherwise leave the topics fenced.

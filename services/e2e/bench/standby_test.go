@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	tenancy "chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/testkit"
@@ -57,9 +58,10 @@ type standbySide struct {
 
 // standby is a primary, and a standby that is a round trip away.
 type standby struct {
-	b          *testing.B
-	east, west *standbySide
-	distance   *testkit.Link
+	b           *testing.B
+	east, west  *standbySide
+	distance    *testkit.Link
+	credentials string
 	// prefixes are those of the tenants, in the order of their creation. revoked is the last of them that has lost its user.
 	prefixes []tenancy.Prefix
 	revoked  int
@@ -89,6 +91,7 @@ func BenchmarkStandby(b *testing.B) {
 		}
 	}
 	lines = append(lines, fmt.Sprintf("%d\ta failover of all, without the source\t%.1f s; the goal is 60", len(s.prefixes), s.failoverTime().Seconds()))
+	lines = append(lines, fmt.Sprintf("%d\ta reversal of all\t%.1f s", len(s.prefixes), s.reversalTime().Seconds()))
 	tw := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer tw.Flush()
 	fmt.Fprintf(tw, "\ntenants\tmeasure\tat a round trip of %v\n%s\n", standbyRoundTrip, strings.Join(lines, "\n"))
@@ -96,26 +99,32 @@ func BenchmarkStandby(b *testing.B) {
 
 func startStandby(b *testing.B) *standby {
 	credentials := b.TempDir()
-	s := &standby{b: b, east: startStandbySide(b, 0, credentials), west: startStandbySide(b, 1, credentials)}
-	login, err := os.ReadFile(s.east.login())
-	testkit.Must(b, err)
-	testkit.Must(b, os.WriteFile(filepath.Join(credentials, "east.properties"), login, 0o600))
-	// The link goes where the primary's metadata sends it.
-	p := s.east.playground
-	s.distance = testkit.StartLink(b, p.Bootstrap[0])
-	gateway := p.Process("gateway-1")
-	p.Stop(gateway.Name)
-	p.SetProperty(gateway, "advertised.listeners", fmt.Sprintf("SASL_SSL://%s,SSL://%s,TENANTS://%s",
-		s.distance.Address, gateway.Addresses["kafka-mtls"], gateway.Addresses["kafka-tenants"]))
-	p.Restart(gateway.Name)
+	s := &standby{b: b, east: startStandbySide(b, credentials), west: startStandbySide(b, credentials), credentials: credentials}
+	s.east.playground.Stop("mirroring-1") // Only the reversal needs it.
+	s.distance = s.makeSource(s.east, "east")
 	s.east.join(b)
 	s.west.join(b)
 	return s
 }
 
-func startStandbySide(b *testing.B, instances int, credentials string) *standbySide {
+// makeSource writes the credentials for a side, and returns the way to it. A link goes where the side's metadata sends it.
+func (s *standby) makeSource(c *standbySide, name string) *testkit.Link {
+	login, err := os.ReadFile(c.login())
+	testkit.Must(s.b, err)
+	testkit.Must(s.b, os.WriteFile(filepath.Join(s.credentials, name+".properties"), login, 0o600))
+	p := c.playground
+	way := testkit.StartLink(s.b, p.Bootstrap[0])
+	gateway := p.Process("gateway-1")
+	p.Stop(gateway.Name)
+	p.SetProperty(gateway, "advertised.listeners", fmt.Sprintf("SASL_SSL://%s,SSL://%s,TENANTS://%s",
+		way.Address, gateway.Addresses["kafka-mtls"], gateway.Addresses["kafka-tenants"]))
+	p.Restart(gateway.Name)
+	return way
+}
+
+func startStandbySide(b *testing.B, credentials string) *standbySide {
 	return &standbySide{playground: testkit.StartPlayground(b, testkit.PlaygroundOptions{
-		Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Mirroring: instances, NoNodePorts: true, Secure: true, Tenants: true,
+		Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Mirroring: 1, NoNodePorts: true, Secure: true, Tenants: true,
 		Properties: map[string]string{"mirroring.credentials.dir": credentials, "log.segment.delete.delay.ms": "0"},
 	})}
 }
@@ -130,7 +139,7 @@ func (c *standbySide) join(b *testing.B) {
 	testkit.Must(b, c.connect())
 	b.Cleanup(c.client.Close)
 	c.shell = testkit.NewShell(b, c.playground.Bootstrap[0])
-	c.pids = lists.Map(c.playground.Processes(), func(p testkit.Process) int { return p.PID })
+	c.pids = lists.Pick(c.playground.Processes(), func(p testkit.Process) (int, bool) { return p.PID, p.PID != 0 })
 }
 
 func (c *standbySide) run(command string) {
@@ -337,5 +346,34 @@ func (s *standby) failoverTime() time.Duration {
 		}
 		return nil
 	})
+	return time.Since(began)
+}
+
+// reversalTime brings the old primary back, and returns how long the command takes that makes it the standby.
+func (s *standby) reversalTime() time.Duration {
+	back := s.makeSource(s.west, "west")
+	s.distance.SetRoundTrip(0) // The command runs beside the old primary.
+	for _, process := range s.east.playground.Processes() {
+		s.east.playground.Start(process.Name)
+	}
+	for _, process := range s.east.playground.Processes() {
+		s.east.playground.AwaitReady(process.Name)
+	}
+	s.until("the old primary's fences", time.Second, func(ctx context.Context) error {
+		tenants, err := report.MirroredTenants.Get(ctx, s.east.client, report.Query{})
+		fenced := lists.Filter(tenants.Rows, func(t report.MirroredTenant) bool { return t.Is(mirror.Fenced) })
+		if err != nil || len(fenced) != len(s.prefixes) {
+			return fmt.Errorf("%d tenants are fenced (%w), want %d", len(fenced), err, len(s.prefixes))
+		}
+		partitions, err := kafkaadmin.New(s.east.client).Partitions(ctx)
+		if slices.ContainsFunc(partitions, func(p kafkaadmin.Partition) bool { return p.Leader < 0 }) {
+			return errors.New("a partition has no leader")
+		}
+		return err
+	})
+	s.east.run("links create west --source " + back.Address + " --credentials west --tenants '.*'")
+	back.SetRoundTrip(standbyRoundTrip)
+	began := time.Now()
+	s.east.run("mirrors reverse --link west --discard --execute")
 	return time.Since(began)
 }

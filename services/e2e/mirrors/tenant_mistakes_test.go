@@ -1,10 +1,13 @@
 package mirrors
 
 import (
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
@@ -120,4 +123,36 @@ func TestUpgradeComesBeforeALinkOfTenants(t *testing.T) {
 		c.Runf("playground roll gateway-1 --data %s --binary %s", p.Dir(), testkit.Binary(t))
 		c.refuses(create, "it takes release 1.1")
 	})
+}
+
+func TestAReversalLogsInOnceForAllTopics(t *testing.T) {
+	slots.Parallel(t)
+	const topics = report.MaxComparedTopics + 2
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme")
+	east.Runf("topics create $(seq -f @acme/topic-%%g %d) -p 1", topics)
+	west.copyAll(east)
+	west.Run("mirrors promote --link east --execute")
+	east.linkTo(west, "--tenants '.*'")
+	east.Run("mirrors reverse --link west --execute")
+	if reversed := strings.Count(east.Run("mirrors list --link west --wait"), "@acme/topic-"); reversed != topics {
+		t.Errorf("got %d mirrors, want %d", reversed, topics)
+	}
+	counter := regexp.MustCompile(`successful_authentication_total\{listener="SECURE"\} (\d+)`)
+	logins, err := strconv.Atoi(counter.FindStringSubmatch(testkit.Metrics(t, west.all.Admin))[1])
+	if err != nil || logins >= topics {
+		t.Errorf("got %d logins at the source (%v), want fewer than its %d topics", logins, err, topics)
+	}
+}
+
+func TestATenantsAdminNeedNotBeAtTheSource(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	west.addTenant("acme")
+	west.setUser("@acme/bob", "secret")
+	west.linkTo(east, "--tenant acme --topics '.*'")
+	west.awaitOutput("diagnose", "bob: of the link east", true)
+	wantIn(t, west.Shell().Run("chancery diagnose"), "!admin: of the link")
+	west.Run("links alter east --acls '.*'")
+	west.awaitOutput("diagnose", "admin: of the link east", true)
 }

@@ -197,11 +197,17 @@ func (c *Copy) Problem() string {
 
 // MirrorComparisons has a row for each partition of the one topic in Query.Topics. It compares the local log with the source of
 // the topic's link, and needs Describe on the topic. With Query.Link it compares any topic with that link's source, and needs the
-// rights of Links too. With Query.Positions it compares only those partitions.
+// rights of Links too. With Query.Positions it compares only those partitions. Since release 1.1, a query with a link and
+// without positions may have up to MaxComparedTopics topics.
 const MirrorComparisons Kind[Comparison] = "mirror-comparisons"
+
+// MaxComparedTopics is more than one report compares with a distant source.
+const MaxComparedTopics = 128
 
 // Comparison says what a partition and its source have in common.
 type Comparison struct {
+	// Topic is set if the query has several.
+	Topic       string `json:"topic,omitempty"`
 	Partition   int32  `json:"partition"`
 	SourceID    string `json:"source_id,omitempty"`
 	StartOffset int64  `json:"start_offset"`

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -25,26 +26,29 @@ import (
 const (
 	// reportTime leaves a second for the answer's way.
 	reportTime = reportrpc.Timeout - time.Second
-	// concurrentPartitions bounds the memory of one report, and concurrentReports that of all.
-	concurrentPartitions, concurrentReports = 8, 4
+	// concurrentChecks bounds the memory of one report, and concurrentReports that of all.
+	concurrentChecks, concurrentReports = 8, 4
+	// concurrentComparisons is higher, because those read single batches and mostly wait for round trips.
+	concurrentComparisons = 32
 )
 
 // reports answers report.MirrorComparisons and report.MirrorChecks for the partitions that this instance owns.
 type reports struct {
-	cluster *local.Cluster
-	codecs  *recordbatch.Codecs
-	turns   chan struct{}
-	keys    *keyChecks
+	cluster  *local.Cluster
+	codecs   *recordbatch.Codecs
+	turns    chan struct{}
+	keys     *keyChecks
+	sessions *source.Sessions
 }
 
 // Provide adds the reports.
-func Provide(sources *reportrpc.Sources, cluster *local.Cluster, codecs *recordbatch.Codecs) {
-	r := &reports{cluster, codecs, make(chan struct{}, concurrentReports), newKeyChecks()}
+func Provide(sources *reportrpc.Sources, cluster *local.Cluster, codecs *recordbatch.Codecs, sessions *source.Sessions) {
+	r := &reports{cluster, codecs, make(chan struct{}, concurrentReports), newKeyChecks(), sessions}
 	reportrpc.Provide(sources, report.MirrorComparisons, func(ctx context.Context, q report.Query) report.Result[report.Comparison] {
-		return answer(ctx, r, q, (*topic).comparisons)
+		return answer(ctx, r, q, comparisons)
 	})
 	reportrpc.Provide(sources, report.MirrorChecks, func(ctx context.Context, q report.Query) report.Result[report.Check] {
-		return answer(ctx, r, q, (*topic).checks)
+		return answer(ctx, r, q, func(ctx context.Context, topics []*topic) []report.Check { return topics[0].checks(ctx) })
 	})
 }
 
@@ -77,88 +81,52 @@ type topic struct {
 	here  *metadata.Topic
 	// state is empty for a topic that has none.
 	state mirror.Topic
-	link  *mirror.Link
 
 	// err says why the source's topic cannot be read. Otherwise the fields below are set.
-	err      error
-	metadata *kmsg.MetadataResponse
-	there    *kmsg.MetadataResponseTopic
-	brokers  map[int32]*source.Broker
+	err error
+	*contact
+	there *kmsg.MetadataResponseTopic
+	// past is read only to compare a topic that is no mirror.
+	past report.Mirror
 }
 
-func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(*topic, context.Context) []T) (result report.Result[T]) {
+func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(context.Context, []*topic) []T) (result report.Result[T]) {
 	ctx, cancel := context.WithTimeout(ctx, reportTime)
 	defer cancel()
-	t := &topic{reports: r, image: r.cluster.Metadata.Image(), query: q, began: time.Now(), brokers: map[int32]*source.Broker{}}
-	if len(q.Topics) == 1 && q.Tenant.Owns(q.Topics[0]) {
-		t.here = t.image.TopicByName(q.Topics[0])
-	}
-	if t.here == nil {
-		result.Missing = []string{fmt.Sprintf("mirroring instance %d wants one topic that exists", r.cluster.ID)}
+	topics := r.topicsOf(q)
+	if len(topics) == 0 || len(topics) < len(q.Topics) {
+		result.Missing = []string{fmt.Sprintf("mirroring instance %d wants topics that exist", r.cluster.ID)}
 		return result
-	}
-	if state := t.image.Mirrors().Topic(t.here.ID); state != nil {
-		t.state = *state
 	}
 	select {
 	case r.turns <- struct{}{}:
-		t.err = t.connect(ctx)
 		defer func() { <-r.turns }()
+		release := r.connect(ctx, topics...)
+		defer release()
 	case <-ctx.Done():
-		t.err = fmt.Errorf("mirroring instance %d is busy with other comparisons", r.cluster.ID)
+		failAll(topics, fmt.Errorf("mirroring instance %d is busy with other comparisons", r.cluster.ID))
 	}
-	result.Rows = rows(t, ctx)
-	t.close()
+	result.Rows = rows(ctx, topics)
 	return result
 }
 
-func (t *topic) close() {
-	for _, b := range t.brokers {
-		b.Close()
-	}
+// topicsOf leaves out the topics that do not exist.
+func (r *reports) topicsOf(q report.Query) []*topic {
+	image := r.cluster.Metadata.Image()
+	began := time.Now()
+	return lists.Pick(q.Topics, func(name string) (*topic, bool) {
+		t := &topic{reports: r, image: image, query: q, began: began, here: image.TopicByName(name)}
+		if t.here == nil || !q.Tenant.Owns(name) {
+			return nil, false
+		}
+		if state := image.Mirrors().Topic(t.here.ID); state != nil {
+			t.state = *state
+		}
+		return t, true
+	})
 }
 
-func (t *topic) connect(ctx context.Context) error {
-	name := t.state.Link
-	if t.query.Link != "" {
-		name = t.query.Link
-	}
-	t.link = t.image.Mirrors().Link(name)
-	if t.link == nil {
-		return errors.New("the topic has no link to compare it over")
-	}
-	if !t.link.Prefix.Owns(t.here.Name) {
-		return fmt.Errorf("the link %s leads into another tenant", name)
-	}
-	dir := configdef.MirroringCredentialsDir.Of(t.cluster.Node)
-	client, err := source.Open(dir, t.link)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	t.metadata, err = source.Metadata(ctx, client, t.link, source.MetadataRequest(t.link.Prefix.Cut(t.here.Name)))
-	if err != nil {
-		return fmt.Errorf("the source does not answer: %w", err)
-	}
-	if len(t.metadata.Topics) != 1 {
-		return errors.New("the source has left the topic out of its answer")
-	}
-	t.there = &t.metadata.Topics[0]
-	for _, b := range t.metadata.Brokers {
-		if t.brokers[b.NodeID] != nil {
-			continue
-		}
-		broker, err := source.OpenBroker(dir, t.link, source.Address(b))
-		if err != nil {
-			return err
-		}
-		t.brokers[b.NodeID] = broker
-	}
-	if errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition {
-		return errors.New("the source has no such topic, so this may be the last copy: fail over to keep it, or delete it")
-	}
-	return source.Refusal(t.there.ErrorCode)
-}
+func (t *topic) sourceName() string { return t.link.Prefix.Cut(t.here.Name) }
 
 // sourceID is empty if the source has no ids.
 func (t *topic) sourceID() string {
@@ -181,7 +149,7 @@ func (t *topic) pair(number int32) (*Pair, error) {
 		return nil, errors.New("the source's partition has no leader")
 	}
 	return NewPair(t.cluster, t.codecs, t.image, t.here, &source.Partition{
-		Leader: t.brokers[p.Leader], Topic: t.link.Prefix.Cut(t.here.Name), TopicID: t.there.TopicID, Number: number, LeaderEpoch: source.LeaderEpoch(t.metadata, p),
+		Leader: t.brokers[p.Leader], Topic: t.sourceName(), TopicID: t.there.TopicID, Number: number, LeaderEpoch: source.LeaderEpoch(t.metadata, p),
 	}), nil
 }
 
@@ -201,7 +169,7 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 			rows = append(rows, report.Check{Position: at})
 		}
 	}
-	workers.Each(len(rows), concurrentPartitions, func(i int) {
+	workers.Each(len(rows), concurrentChecks, func(i int) {
 		row := &rows[i]
 		if pair, err := t.pair(row.Partition); err != nil {
 			row.Error = err.Error()
@@ -222,11 +190,11 @@ func (t *topic) checkKeys(ctx context.Context, c *report.Check) {
 		return
 	}
 	number := c.Partition
-	// The comparison has its own connections, since this report closes its.
-	own := &topic{reports: t.reports, image: t.image, query: t.query, here: t.here, state: t.state, brokers: map[int32]*source.Broker{}}
+	// The comparison has its own connections, since this report gives its back.
+	own := &topic{reports: t.reports, image: t.image, query: t.query, here: t.here, state: t.state}
 	t.keys.complete(ctx, t.here.ID, c, func(ctx context.Context) (string, error) {
-		defer own.close()
-		own.err = own.connect(ctx)
+		release := own.connect(ctx, own)
+		defer release()
 		pair, err := own.pair(number)
 		if err != nil {
 			return "", err
@@ -238,48 +206,55 @@ func (t *topic) checkKeys(ctx context.Context, c *report.Check) {
 	}
 }
 
-func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
-	asked := map[int32]bool{}
-	for _, at := range t.query.Positions {
-		asked[at.Partition] = true
-	}
-	for number := range int32(len(t.here.Partitions)) {
-		if t.owns(number) && (len(asked) == 0 || asked[number]) {
-			rows = append(rows, report.Comparison{
-				Partition: number, SourceID: t.sourceID(), StartOffset: -1, EndOffset: -1, SourceStart: -1, SourceEnd: -1, CommonOffset: -1,
-				Absent: t.there != nil && errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition,
-			})
+func comparisons(ctx context.Context, topics []*topic) (rows []report.Comparison) {
+	var owners []*topic
+	for _, t := range topics {
+		for _, row := range t.emptyRows() {
+			rows = append(rows, row)
+			owners = append(owners, t)
 		}
 	}
-	var past report.Mirror
-	if t.err == nil && !t.state.IsMirror() {
-		past, t.err = t.sourcePast(ctx)
-		past.Overridden = t.differing(ctx, past.OwnRetention())
+	if reversed := lists.Filter(topics, func(t *topic) bool { return t.err == nil && !t.state.IsMirror() }); len(reversed) > 0 {
+		reversed[0].readPasts(ctx, reversed)
+		workers.Each(len(reversed), concurrentComparisons, func(i int) {
+			t := reversed[i]
+			t.past.Overridden = t.differing(ctx, t.past.OwnRetention())
+		})
 	}
-	workers.Each(len(rows), concurrentPartitions, func(i int) {
+	workers.Each(len(rows), concurrentComparisons, func(i int) {
 		row := &rows[i]
+		t := owners[i]
 		if t.err == nil && !t.hasTime() {
 			row.Error = report.NotCompared
-		} else if err := t.compare(ctx, row, &past); err != nil {
+			return
+		}
+		err := t.compare(ctx, row)
+		if err != nil && t.err == nil && ctx.Err() != nil && len(topics) > 1 { // The other topics may have taken its time.
+			row.Error = report.NotCompared
+		} else if err != nil {
 			row.Error = err.Error()
 		}
 	})
 	return rows
 }
 
-// sourcePast returns what a source that is Chancery remembers of its topic's time as a mirror.
-func (t *topic) sourcePast(ctx context.Context) (past report.Mirror, err error) {
-	for _, broker := range t.brokers {
-		var result report.Result[report.Mirror]
-		result, err = report.Mirrors.Get(ctx, broker, report.Query{Topics: []string{t.link.Prefix.Cut(t.here.Name)}})
-		if len(result.Rows) == 1 {
-			return result.Rows[0], nil
-		}
-		if err == nil || errors.Is(err, report.ErrUnsupported) || t.metadata.Version < firstMetadataOfChancery {
-			return past, nil
+// emptyRows has a row for each partition that this instance is to compare.
+func (t *topic) emptyRows() (rows []report.Comparison) {
+	asked := lists.Index(t.query.Positions, func(at report.Position) (int32, bool) { return at.Partition, true })
+	empty := report.Comparison{
+		SourceID: t.sourceID(), StartOffset: -1, EndOffset: -1, SourceStart: -1, SourceEnd: -1, CommonOffset: -1,
+		Absent: t.there != nil && errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition,
+	}
+	if len(t.query.Topics) > 1 {
+		empty.Topic = t.here.Name
+	}
+	for number := range int32(len(t.here.Partitions)) {
+		if t.owns(number) && (len(asked) == 0 || asked[number]) {
+			empty.Partition = number
+			rows = append(rows, empty)
 		}
 	}
-	return past, err
+	return rows
 }
 
 // differing leaves out the configs that are known to have the same value at the source as here. Otherwise an old primary that has
@@ -290,7 +265,7 @@ func (t *topic) differing(ctx context.Context, keys []string) []string {
 	}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.link.Prefix.Cut(t.here.Name), ConfigNames: keys},
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.sourceName(), ConfigNames: keys},
 	}
 	resp, err := req.RequestWith(ctx, t.brokers[t.metadata.Brokers[0].NodeID])
 	if err != nil || len(resp.Resources) != 1 {
@@ -305,9 +280,6 @@ func (t *topic) differing(ctx context.Context, keys []string) []string {
 		})
 	})
 }
-
-// firstMetadataOfChancery is a version that every release has. Brokers without it may not know the request that carries reports.
-const firstMetadataOfChancery = 12
 
 // unrelated says why the topic cannot follow the source's, whatever their records are.
 func (t *topic) unrelated(past *report.Mirror) string {
@@ -326,7 +298,8 @@ func (t *topic) unrelated(past *report.Mirror) string {
 	return ""
 }
 
-func (t *topic) compare(ctx context.Context, row *report.Comparison, past *report.Mirror) error {
+func (t *topic) compare(ctx context.Context, row *report.Comparison) error {
+	past := &t.past
 	row.Unrelated = t.unrelated(past)
 	if row.Unrelated != "" {
 		log, err := local.Partition{Cluster: t.cluster, TopicID: t.here.ID, Number: row.Partition}.Describe(ctx)

@@ -33,6 +33,8 @@ type Copier struct {
 	cluster *local.Cluster
 	codecs  *recordbatch.Codecs
 	memory  *memory
+	// sessions are those of the comparisons.
+	sessions source.Sessions
 	// open connects to the broker at an address, or without one to any.
 	open func(link *mirror.Link, address string) (connection, error)
 
@@ -75,6 +77,7 @@ func (c *Copier) dial(link *mirror.Link, address string) (connection, error) {
 
 // Run copies until the context ends.
 func (c *Copier) Run(ctx context.Context) {
+	defer c.sessions.Close()
 	var running sync.WaitGroup
 	defer running.Wait()
 	for {
@@ -113,9 +116,4 @@ func (c *Copier) running() []*link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Collect(maps.Values(c.links))
-}
-
-// sameSource reports whether connections that were made for one version of a link serve another.
-func sameSource(a, b *mirror.Link) bool {
-	return slices.Equal(a.Source, b.Source) && a.Credentials == b.Credentials && a.SourceClusterID == b.SourceClusterID
 }

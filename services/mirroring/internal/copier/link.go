@@ -185,7 +185,7 @@ func (l *link) tick() {
 // follow takes the partitions that an image gives to this instance, and gives up the others.
 func (l *link) follow(image *metadata.Image) {
 	settings := image.Mirrors().Link(l.settings.Name)
-	if !sameSource(settings, l.settings) {
+	if !source.Same(settings, l.settings) {
 		l.disconnect()
 	}
 	instances := source.Live(image)

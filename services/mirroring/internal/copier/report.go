@@ -33,7 +33,7 @@ func inspect[T any](ctx context.Context, c *Copier, look func(l *link) []T) (fou
 // Provide adds the reports about mirrors.
 func (c *Copier) Provide(sources *reportrpc.Sources) {
 	reportrpc.Provide(sources, report.Mirrors, c.mirrors)
-	compare.Provide(sources, c.cluster, c.codecs)
+	compare.Provide(sources, c.cluster, c.codecs, &c.sessions)
 }
 
 // mirrors has the names of the topics, and the copies of this instance's partitions.
