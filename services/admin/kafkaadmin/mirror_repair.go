@@ -299,6 +299,7 @@ func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
 // partition, and calls progress with the offsets that are left.
 func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left int64)) ([]report.Check, error) {
 	totals := make([]report.Check, len(m.Copies))
+	v := verification{totals: totals}
 	for i, c := range m.Copies {
 		totals[i].Position = report.Position{Partition: c.Number, EndOffset: -1}
 	}
@@ -317,7 +318,7 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		progress(left)
 		open = open[:min(len(open), checksAtOnce)]
 		checks, err := whole(report.MirrorChecks.Get(ctx, a.client, report.Query{Topics: []string{m.Name}, Positions: open}))
-		if err == nil && !addChecks(totals, checks) {
+		if err == nil && !v.goesOn(checks) {
 			err = fmt.Errorf("the comparison does not advance at offset %d of partition %d", open[0].Offset, open[0].Partition)
 		}
 		if err != nil {
@@ -328,6 +329,26 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 
 // checksAtOnce keeps a request far below the limit of reports.
 const checksAtOnce = 256
+
+// maxReportsInVain allows for a distant or busy source, where each login may take a whole report: one to find the leaders, one to
+// ask them for offsets, and one to fetch.
+const maxReportsInVain = 3
+
+// verification adds up the reports about one mirror.
+type verification struct {
+	totals []report.Check
+	// inVain counts the reports since one has advanced.
+	inVain int
+}
+
+// goesOn takes in a report, and says whether another is worth asking for.
+func (v *verification) goesOn(checks []report.Check) bool {
+	v.inVain++
+	if addChecks(v.totals, checks) {
+		v.inVain = 0
+	}
+	return v.inVain <= maxReportsInVain
+}
 
 // addChecks reports whether any partition has advanced.
 func addChecks(totals, checks []report.Check) (advanced bool) {
