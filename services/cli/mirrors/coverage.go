@@ -25,6 +25,8 @@ type coverage struct {
 	since time.Time
 	// gap is set by check. It names what the mirrors lack and will not get by waiting.
 	gap error
+	// unread says that the gap is a source that was not read.
+	unread bool
 }
 
 func leftOutOf(topics []report.SourceTopic) []report.SourceTopic {
@@ -52,6 +54,7 @@ func (c *coverage) await(ctx context.Context, s *session.Session) ([]kafkaadmin.
 func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) (pending string) {
 	c.since = cmp.Or(c.since, time.Now())
 	c.gap = nil
+	c.unread = false
 	waited := time.Since(c.since)
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
@@ -67,6 +70,7 @@ func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafk
 		case lack == "":
 		case lasting && waited >= settleTime, !fresh && waited >= s.Timeout:
 			c.gap = errors.Join(c.gap, errors.New(lack))
+			c.unread = c.unread || !fresh
 		default:
 			pending = lack
 		}

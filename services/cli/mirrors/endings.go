@@ -171,7 +171,9 @@ func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kaf
 		slices.ContainsFunc(n.whole, func(t report.MirroredTenant) bool { return t.Is(mirror.Mirroring) })
 	if covered.gap != nil && s.Execute && open && !begun {
 		others := "name '*' to promote the others"
-		if len(n.whole) > 0 {
+		if covered.unread {
+			others = "use 'chancery mirrors failover' if the source is lost"
+		} else if len(n.whole) > 0 {
 			others = "promote the other tenants with --tenant"
 		}
 		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or %s", covered.gap, others)
@@ -259,6 +261,7 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 			if slices.ContainsFunc(losses, func(l kafkaadmin.FailoverLoss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
 				defer s.Note("If a mirror has never caught up, groups may have no offsets here. They skip records unless they have auto.offset.reset=earliest.")
 			}
+			defer noteTotalLoss(s, losses)
 			aborted := output.Table{Header: "PARTITION ABORTED-PRODUCER FIRST-OFFSET"}
 			for _, l := range losses {
 				for _, t := range l.Aborted {
@@ -273,6 +276,27 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 			}), aborted)
 		},
 	})
+}
+
+// noteTotalLoss points at the rows that matter, since a link of many tenants has thousands.
+func noteTotalLoss(s *session.Session, losses []kafkaadmin.FailoverLoss) {
+	var offsets int64
+	var lacking []string
+	unknown := 0
+	for _, l := range losses {
+		if l.NotCopied == nil {
+			unknown++
+		} else if *l.NotCopied > 0 {
+			offsets += *l.NotCopied
+			lacking = append(lacking, l.Name())
+		}
+	}
+	if len(lacking) > 0 {
+		s.Note("Not copied: %s in %s, such as %s.", phrase.Count(offsets, "offset"), phrase.Count(len(lacking), "partition"), tenantname.Name(lacking[0]))
+	}
+	if unknown > 0 {
+		s.Note("The loss is not known for %s.", phrase.Count(unknown, "partition"))
+	}
 }
 
 // warnOfExpired names the archives that were told to keep less than their source does.

@@ -46,7 +46,7 @@ func linksList(*pflag.FlagSet) session.Command {
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			links, missing, err := s.Admin.Links(ctx)
 			s.WarnMissing(missing)
-			return session.List(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT | TENANTS CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) output.Row {
+			return session.List(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT TENANTS | CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) output.Row {
 				return output.Row{l.Name, l.Status(), l.Source, l.Topics, l.Tenant, l.Tenants, l.Credentials, ageOf(l.ContactMs), l.Error}
 			})
 		},
@@ -73,6 +73,7 @@ func linksDescribe(*pflag.FlagSet) session.Command {
 				return err
 			}
 			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
+			session.SortByShownName(s, mirrors, mirrorName)
 			rate := ""
 			if l.BytesPerSec > 0 {
 				rate = output.PerSecond(float64(l.BytesPerSec))
@@ -240,6 +241,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror
 		prefixes := lists.Index(out.Tenants, func(t report.SelectedTenant) (string, tenant.Prefix) { return t.Name, t.Prefix })
 		s.ShownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix { return prefixes })
 	}
+	session.SortByShownName(s, out.Topics, func(t report.SourceTopic) string { return t.Topic })
 	tenants := output.TableOf(out.Tenants, "TENANT TOPICS LEFT-OUT", func(t report.SelectedTenant) output.Row {
 		return output.Row{t.Name, t.Topics, t.Skipped}
 	})

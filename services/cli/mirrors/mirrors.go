@@ -154,7 +154,6 @@ func mirrorsList(f *pflag.FlagSet) session.Command {
 				scope.warnLeftOut(ctx, s, mirrors)
 			}
 			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
-			session.SortByShownName(s, mirrors, func(m kafkaadmin.Mirror) string { return m.Name })
 			switch {
 			case len(mirrors)+len(scope.whole) == 0:
 				s.Note("No mirrors.")

@@ -127,6 +127,7 @@ func (r *reversal) choose(ctx context.Context, s *session.Session) error {
 		return err
 	}
 	mirrors, _, err := s.Admin.Mirrors(step, link.Name)
+	session.SortByShownName(s, names, func(name string) string { return name })
 	reversed := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, m.IsMirror() })
 	r.topics = lists.Filter(names, func(topic string) bool { return !reversed[topic] && r.scope.prefix.Owns(topic) })
 	if err != nil || !r.scope.isWhole() || !link.CopiesTenants() {
@@ -259,7 +260,9 @@ func (r *reversal) note(s *session.Session, plans []kafkaadmin.RepairPlan) {
 				"'chancery schemas import FILE' there brings the schemas back.", tenantname.Name(topic))
 		}
 	}
-	for _, t := range r.tenants {
-		s.Note("Tenant %s follows the new primary, whose users, ACLs and settings replace those that it has here.", t.Name)
+	if len(r.tenants) == 1 {
+		s.Note("Tenant %s follows the new primary, whose users, ACLs and settings replace those that it has here.", r.tenants[0].Name)
+	} else if len(r.tenants) > 1 {
+		s.Note("%d tenants follow the new primary, whose users, ACLs and settings replace those that they have here.", len(r.tenants))
 	}
 }

@@ -73,6 +73,7 @@ func (m *mirrorScope) read(ctx context.Context, s *session.Session) (mirrors []k
 	defer cancel()
 	mirrors, missing, err = s.Admin.MirrorsOf(ctx, report.Query{Link: m.link, TenantName: m.tenant})
 	mirrors = slices.DeleteFunc(mirrors, func(x kafkaadmin.Mirror) bool { return !m.prefix.Owns(x.Name) || m.only != nil && !m.only[x.Name] })
+	session.SortByShownName(s, mirrors, mirrorName)
 	return session.Matching(s.ShownTenants, mirrors, m.topics, mirrorName), missing, err
 }
 
@@ -134,7 +135,8 @@ func (m *mirrorScope) leftOut(ctx context.Context, s *session.Session, mirrors [
 		return report.SourceTopic{Topic: k.Name, Skipped: k.Reason},
 			k.Kind == report.SkippedTopic && !mirrored[link.Prefix.Add(k.Name)] && m.prefix.Owns(link.Prefix.Add(k.Name))
 	})
-	copied := lists.Index(m.whole, func(t report.MirroredTenant) (string, bool) { return t.Name, t.IsCopied() })
+	// Without its source, a link still says what it had found before a failover.
+	copied := lists.Index(m.whole, func(t report.MirroredTenant) (string, bool) { return t.Name, t.IsCopied() || t.HasEnded() })
 	tenants := lists.Pick(link.Skipped, func(k report.Skipped) (report.SelectedTenant, bool) {
 		return report.SelectedTenant{Name: k.Name, Skipped: k.Reason}, k.Kind == report.SkippedTenant && !copied[k.Name] && m.tenant == ""
 	})

@@ -156,3 +156,44 @@ func TestATenantsAdminNeedNotBeAtTheSource(t *testing.T) {
 	west.Run("links alter east --acls '.*'")
 	west.awaitOutput("diagnose", "admin: of the link east", true)
 }
+
+func TestALinkToTheTenantsListenerIsExplained(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	west.refuses("chancery links create east --source "+east.shared+" --credentials east --tenants '.*'", "a listener for tenants")
+}
+
+func TestTablesOfMirrorsAreSortedByTenant(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	for _, name := range strings.Split("abcdef", "") {
+		east.addTenant(name, "orders")
+	}
+	const sorted = `(?s)@a/orders.*@b/orders.*@c/orders.*@d/orders.*@e/orders.*@f/orders`
+	wantOutput(t, west.linkTo(east, "--tenants '.*'"), sorted)
+	west.catchUp(east)
+	wantOutput(t, west.Run("links list"), `TENANTS\n.* \.\*`)
+	for _, command := range []string{"links describe east", "mirrors verify --link east", "mirrors promote --link east --execute"} {
+		wantOutput(t, west.Run(command), sorted)
+	}
+	east.linkTo(west, "--tenants '.*'")
+	wantOutput(t, east.Run("mirrors reverse --link west"), sorted)
+}
+
+func TestAFailoverIsRepeatedWithoutItsSource(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme", "orders")
+	east.addTenant("doomed")
+	west.copyAll(east)
+	west.awaitTenant("doomed", mirror.Mirroring)
+	east.Run("tenants delete doomed --delete-topics")
+	west.awaitOutput("links describe east", "the source has deleted it", true)
+	west.Run("mirrors pause --link east")
+	east.as("acme").write("orders", 0, "a", "b")
+	west.awaitOutput("mirrors failover --link east", "Not copied: 2 offsets in 1 partition, such as @acme/orders:0.", true)
+	east.all.Stop()
+	west.refuses("chancery mirrors promote --link east --tenant acme --execute", "if the source is lost")
+	west.Run("mirrors failover --link east --execute")
+	wantIn(t, west.Run("mirrors failover --link east --execute"), "!does not mirror")
+}

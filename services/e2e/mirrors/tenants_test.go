@@ -174,7 +174,7 @@ func TestTenantsFailOverAndBack(t *testing.T) {
 	west.refuses("chancery mirrors reverse --link east --tenant acme --execute", "old primary")
 
 	east.linkTo(west, "--tenants '.*'")
-	east.Run("mirrors reverse --link west --save surplus.jsonl --execute")
+	wantOutput(t, east.Run("mirrors reverse --link west --save surplus.jsonl --execute"), "2 tenants follow")
 	if saved, err := os.ReadFile(filepath.Join(east.Shell().Dir, "surplus.jsonl")); err != nil || strings.Count(string(saved), "\n") != 1 {
 		t.Errorf("got %s (%v), want the one lost record", saved, err)
 	}

@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"io"
 	"context"
 	"errors"
 	"strings"
@@ -38,7 +39,11 @@ func (s *Syncer) proposed(q report.Query) (*worker, error) {
 }
 
 func unusable[T any](err error) report.Result[T] {
-	return report.Result[T]{Missing: []string{"The source cannot be used: " + strings.TrimSuffix(err.Error(), ".") + "."}}
+	sentence := "The source cannot be used: " + strings.TrimSuffix(err.Error(), ".") + "."
+	if errors.Is(err, io.EOF) {
+		sentence += " It has hung up, as a listener for tenants does on the operator, or one with another security.protocol than the credentials'."
+	}
+	return report.Result[T]{Missing: []string{sentence}}
 }
 
 func (s *Syncer) check(ctx context.Context, q report.Query) report.Result[report.Round] {
