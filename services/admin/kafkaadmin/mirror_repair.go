@@ -98,26 +98,39 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 	if want := len(topics[0].Partitions); err == nil && len(rows) < want {
 		err = fmt.Errorf("only %d of %d partitions were compared with the source; try again", len(rows), want)
 	}
-	// A report is too short for many partitions of a distant source.
-	for left := len(rows); err == nil; {
-		q := report.Query{Topics: []string{topic}, Link: link}
-		q.Positions = lists.Pick(rows, func(row report.Comparison) (report.Position, bool) {
-			return report.Position{Partition: row.Partition}, row.Error == report.NotCompared
+	if err == nil {
+		err = completeComparisons(rows, func(left []report.Position) ([]report.Comparison, error) {
+			return whole(report.MirrorComparisons.Get(ctx, a.client, report.Query{Topics: []string{topic}, Link: link, Positions: left}))
 		})
-		if len(q.Positions) == 0 || len(q.Positions) >= left {
-			break
-		}
-		var more []report.Comparison
-		left = len(q.Positions)
-		q.Positions = q.Positions[:min(len(q.Positions), comparisonsAtOnce)]
-		more, err = whole(report.MirrorComparisons.Get(ctx, a.client, q))
-		for _, row := range more {
-			if row.Partition >= 0 && int(row.Partition) < len(rows) {
-				rows[row.Partition] = row
-			}
-		}
 	}
 	return rows, about("topic", topic, err)
+}
+
+// completeComparisons asks for the partitions that a report had no time for, as those of a distant or busy source.
+func completeComparisons(rows []report.Comparison, ask func([]report.Position) ([]report.Comparison, error)) error {
+	for inVain := 0; inVain < maxReportsInVain; {
+		left := lists.Pick(rows, func(row report.Comparison) (report.Position, bool) {
+			return report.Position{Partition: row.Partition}, row.IsLeft()
+		})
+		if len(left) == 0 {
+			break
+		}
+		more, err := ask(left[:min(len(left), comparisonsAtOnce)])
+		if err != nil {
+			return err
+		}
+		inVain++
+		for _, row := range more {
+			if row.Partition < 0 || int(row.Partition) >= len(rows) {
+				continue
+			}
+			if rows[row.Partition].IsLeft() && !row.IsLeft() {
+				inVain = 0
+			}
+			rows[row.Partition] = row
+		}
+	}
+	return nil
 }
 
 // PlanResync compares a mirror with its source, and plans the repair of its stopped partitions. With recreate, or if records of
@@ -204,6 +217,10 @@ func (a *Admin) PlanReversals(ctx context.Context, topics []string, link string)
 		if err != nil {
 			return plans, map[string]error{topics[0]: err}
 		}
+		if first := rows[0]; first.TimedOut && first.SourceID == "" { // The others would wait for the silent source just as long.
+			silent := func(topic string) (string, error) { return topic, about("topic", topic, errors.New(first.Error)) }
+			return plans, lists.Index(topics, silent)
+		}
 		compared = map[string][]report.Comparison{topics[0]: rows}
 	}
 	for topic, rows := range compared {
@@ -229,7 +246,7 @@ func (a *Admin) compareTogether(ctx context.Context, names []string, link string
 	}
 	compared := map[string][]report.Comparison{}
 	for _, t := range topics {
-		own := lists.Filter(rows, func(row report.Comparison) bool { return row.Topic == t.Name && row.Error != report.NotCompared })
+		own := lists.Filter(rows, func(row report.Comparison) bool { return row.Topic == t.Name && !row.IsLeft() })
 		if len(own) > 0 && len(own) == len(t.Partitions) {
 			compared[t.Name] = own
 		}

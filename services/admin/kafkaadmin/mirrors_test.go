@@ -115,3 +115,19 @@ func TestAVerificationOutlastsItsLogins(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }
+
+func TestComparisonsOutlastTheirLogins(t *testing.T) {
+	late := report.Comparison{Partition: 1, Error: "context deadline exceeded", TimedOut: true}
+	rows := []report.Comparison{{Error: report.NotCompared}, late, {Partition: 2, Error: "refused"}}
+	var asked []int
+	err := completeComparisons(rows, func(left []report.Position) ([]report.Comparison, error) {
+		asked = append(asked, len(left))
+		if len(asked) == 2 {
+			return []report.Comparison{{}, late}, nil
+		}
+		return []report.Comparison{late}, nil
+	})
+	if want := "[2 2 1 1 1]"; err != nil || fmt.Sprint(asked) != want || rows[0].Error != "" || rows[1].Error != late.Error {
+		t.Errorf("got %v, the rows %+v and questions for %v partitions, want %s", err, rows, asked, want)
+	}
+}

@@ -234,7 +234,12 @@ type Comparison struct {
 	// Error says why the logs could not be compared. Absent means that the source has no such topic.
 	Error  string `json:"error,omitempty"`
 	Absent bool   `json:"absent,omitempty"`
+	// TimedOut means that the Error came from the end of the report's time.
+	TimedOut bool `json:"timed_out,omitempty"`
 }
+
+// IsLeft reports whether another report may compare what this one had no time for.
+func (c *Comparison) IsLeft() bool { return c.TimedOut || c.Error == NotCompared }
 
 // NotCompared is the Error of a partition for which the report had no time left.
 const NotCompared = "there was no time left to compare it"

@@ -226,13 +226,9 @@ func comparisons(ctx context.Context, topics []*topic) (rows []report.Comparison
 		t := owners[i]
 		if t.err == nil && !t.hasTime() {
 			row.Error = report.NotCompared
-			return
-		}
-		err := t.compare(ctx, row)
-		if err != nil && t.err == nil && ctx.Err() != nil && len(topics) > 1 { // The other topics may have taken its time.
-			row.Error = report.NotCompared
-		} else if err != nil {
+		} else if err := t.compare(ctx, row); err != nil {
 			row.Error = err.Error()
+			row.TimedOut = ctx.Err() != nil
 		}
 	})
 	return rows
