@@ -100,7 +100,6 @@ func BenchmarkStandby(b *testing.B) {
 func startStandby(b *testing.B) *standby {
 	credentials := b.TempDir()
 	s := &standby{b: b, east: startStandbySide(b, credentials), west: startStandbySide(b, credentials), credentials: credentials}
-	s.east.playground.Stop("mirroring-1") // Only the reversal needs it.
 	s.distance = s.makeSource(s.east, "east")
 	s.east.join(b)
 	s.west.join(b)
@@ -139,7 +138,7 @@ func (c *standbySide) join(b *testing.B) {
 	testkit.Must(b, c.connect())
 	b.Cleanup(c.client.Close)
 	c.shell = testkit.NewShell(b, c.playground.Bootstrap[0])
-	c.pids = lists.Pick(c.playground.Processes(), func(p testkit.Process) (int, bool) { return p.PID, p.PID != 0 })
+	c.pids = lists.Map(c.playground.Processes(), func(p testkit.Process) int { return p.PID })
 }
 
 func (c *standbySide) run(command string) {
