@@ -161,6 +161,8 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 		"chancery_mirroring_group_offsets_age_seconds")
 	others += strings.Replace(documentedSeries(t, "chancery_mirroring_skipped"), "kind=", `kind="`+report.SkippedTenant+`"`, 1)
 	others += documentedSeries(t, "chancery_tiering_faulty_segments", "chancery_tiering_lost_offsets")
+	others += documentedSeries(t, "chancery_tiering_compaction_dirty_bytes", "chancery_tiering_compaction_overdue_seconds",
+		"chancery_tiering_compaction_errors_total")
 	createTenant(t, all)
 	wait.Until(t, "all series of the alerts and panels", func() error {
 		var lacks []string
