@@ -21,7 +21,7 @@ type RemoteCompaction struct {
 	KeylessRecords int64 `json:"keyless_records,omitempty"`
 }
 
-// CompactionWait completes "compaction waits for". The set is fixed, because it is a metric's attribute.
+// CompactionWait completes "compaction waits for". The set is fixed, so that diagnose can advise on each.
 type CompactionWait string
 
 // What compaction waits for.

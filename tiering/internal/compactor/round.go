@@ -81,7 +81,8 @@ func (r *round) mapKeys(ctx context.Context) (err error) {
 			if unspent < spendBytes {
 				return nil
 			}
-			bytes, unspent = unspent, 0
+			bytes = unspent
+			unspent = 0
 			return r.spend(ctx, bytes)
 		},
 	}

@@ -1,7 +1,6 @@
 package compactor
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +14,9 @@ type scratch struct {
 
 // newScratch creates one in a directory; empty for the system's temporary one.
 func newScratch(dir string) (*scratch, error) {
-	dir = cmp.Or(dir, os.TempDir())
+	if dir == "" {
+		dir = os.TempDir()
+	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, scratchError(err)
 	}
