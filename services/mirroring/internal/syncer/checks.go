@@ -1,9 +1,9 @@
 package syncer
 
 import (
-	"io"
 	"context"
 	"errors"
+	"io"
 	"strings"
 	"time"
 
