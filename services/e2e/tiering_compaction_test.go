@@ -115,15 +115,14 @@ func TestACompactedTopicIsTieredWhileItRuns(t *testing.T) {
 	c := testkit.Connect(t, o.Bootstrap, kgo.MetadataMinAge(quickMetadata))
 	onDisk := func(node, text string) []string { return testkit.FilesHolding(t, o.dataOf(node), text) }
 	o.RestartWith("storage-1", "log.cleaner.threads=0")
-	// The cleaner merges no more than a segment's size, so the logs keep several segments.
 	table := c.CreateTable(topic, 3, []string{
 		"cleanup.policy=compact", "internal.segment.bytes=4096", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=200",
 		"file.delete.delay.ms=200", "min.insync.replicas=2",
 	})
-	c.Must(table.Commit("early-leaver=1", "late-leaver=1", "stayer=1"))
-	for range 10 {
-		c.Must(table.Change())
-	}
+	// Two large values keep the cleaner from merging the first segment, so it ends at the same offset on all replicas.
+	large := strings.Repeat("x", 3000)
+	c.Must(table.Commit("early-leaver=1", "late-leaver=1", "first="+large))
+	c.Must(table.Commit("second=" + large))
 	c.Must(table.Commit("early-leaver"))
 	stopWriting := table.KeepChanging()
 	wait.For(t, "two replicas to drop a tombstone", func() bool {

@@ -187,10 +187,12 @@ func (s *Scan) Take(key, value []byte) (more bool) {
 // Err returns how the scan differs from the table.
 func (s *Scan) Err() error {
 	if s.want == nil {
-		return fmt.Errorf("%s ends too early, after %d records, with %v", s.table.Topic, s.Records, s.got)
+		return fmt.Errorf("%s ends too early, after %d records, with version %q", s.table.Topic, s.Records, s.got[versionKey])
 	}
-	if !maps.Equal(s.got, s.want) {
-		return fmt.Errorf("%s has %v, want %v", s.table.Topic, s.got, s.want)
+	for _, key := range slices.Concat(slices.Sorted(maps.Keys(s.got)), slices.Sorted(maps.Keys(s.want))) {
+		if s.got[key] != s.want[key] {
+			return fmt.Errorf("key %q of %s has the value %.40q, want %.40q", key, s.table.Topic, s.got[key], s.want[key])
+		}
 	}
 	return nil
 }
