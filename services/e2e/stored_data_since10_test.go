@@ -20,7 +20,7 @@ func writeDataSince10(t *testing.T, l storedListeners) {
 	}
 }
 
-func checkDataSince10(t *testing.T, l storedListeners) {
+func checkDataSince10(t *testing.T, l storedListeners, isOf10 bool) {
 	shell := testkit.NewShell(t, l.operator)
 	expect := func(topic, want string) {
 		t.Helper()
@@ -37,7 +37,11 @@ func checkDataSince10(t *testing.T, l storedListeners) {
 	shell.MustRun("chancery configs delete topic @initech/own retention.ms --execute")
 	expect("new", `50000d +cluster`)
 	expect("older", `40000d +cluster`)
-	expect("own", `forever`) // Release 1.0 has not kept its former value, and the cluster's is longer than the tenant's.
+	if isOf10 { // It has not kept the topic's former value, and the cluster's is longer than the tenant's.
+		expect("own", `forever`)
+	} else {
+		expect("own", `50000d +cluster`)
+	}
 	if got := shell.Run("chancery consume @initech/plain -o value"); got != "report\n" {
 		t.Errorf("got the records %q, want report", got)
 	}

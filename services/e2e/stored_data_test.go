@@ -51,7 +51,7 @@ func TestDataOfEachReleaseOpens(t *testing.T) {
 			if archive.Name() >= "0.9" {
 				listeners := openDataSince09(t, dir)
 				if archive.Name() >= "1.0" {
-					checkDataSince10(t, listeners)
+					checkDataSince10(t, listeners, archive.Name() < "1.1")
 				}
 				if archive.Name() >= "1.1" {
 					checkDataSince11(t, listeners)
@@ -116,7 +116,7 @@ func archiveData(t *testing.T, binary, archive string) {
 	dir := t.TempDir()
 	listeners := newStoredListeners(t)
 	adminAddress := testkit.FreeAddress(t)
-	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--set", "admin.listeners="+adminAddress)
+	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--set", "admin.listeners="+adminAddress, "--set", "console.listeners=")
 	for key, value := range listeners.properties() {
 		server.Args = append(server.Args, "--set", key+"="+value)
 	}
