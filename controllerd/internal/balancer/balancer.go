@@ -95,6 +95,7 @@ func (b *Balancer) Round(now time.Time, image *metadata.Image) (*rules.Balancing
 	d := planner.Decide(&r.cluster, r.settings, r.options)
 	r.notePlan(&d)
 	out := &rules.Balancing{Seen: image, Start: r.starts(d.Moves), Cancel: r.cancellations(), Unregister: r.left(d.Nodes), NearlyFull: r.nearlyFull()}
+	out.Room = r.room()
 	out.WithoutHistory = b.withoutHistory()
 	out.Ended = r.ended(out.Start)
 	out.Clear = r.obsolete(&d)

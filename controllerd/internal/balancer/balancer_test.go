@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
@@ -336,6 +337,24 @@ func TestNewPartitionsAvoidANodeOnlyIfNoDirectoryHasRoom(t *testing.T) {
 		if got := w.held(id); (got > 0) != hasRoom {
 			t.Errorf("node %d: got %d replicas, and it has room: %t", id, got, hasRoom)
 		}
+	}
+}
+
+func TestARoundTellsTheRoomForMirrors(t *testing.T) {
+	w := newWorld(t, 1, nil, "", "")
+	w.addDirectory(2, 0)
+	w.beat(2, kmsg.BrokerHeartbeatRequest{CordonedLogDirs: [][16]byte{w.nodes[2].dirs[1]}})
+	topic := w.create("t", 2, 2, 3*gib, 0)
+	id := topic.ID
+	state := mirror.Encode(&mirror.Topic{State: mirror.Mirroring, TableBytes: 9 * gib})
+	w.apply(rules.Decision{Records: []metarecord.Record{
+		&metarecord.ConfigRecord{ResourceType: mirror.ResourceType, ResourceName: mirror.TopicResource(id), Name: mirror.ValueKey, Value: &state},
+	}})
+	w.step()
+	round, _ := w.balancer.Round(w.now, w.image())
+	copied := int64(w.loads[key(topic, 0)].bytes) + int64(w.loads[key(topic, 1)].bytes)
+	if room := round.Room; room.CopiedBytes[id] != copied || room.FreeBytes[1] == 0 || room.FreeBytes[2] != room.FreeBytes[1] {
+		t.Errorf("got %+v, want %d bytes copied, and no room in the cordoned directory", room, copied)
 	}
 }
 

@@ -184,6 +184,27 @@ func fill(d planner.Dir) float64 {
 	return float64(d.TotalBytes-d.FreeBytes) / float64(max(d.TotalBytes, 1))
 }
 
+// room returns what decides whether a table can be mirrored.
+func (r *round) room() rules.Room {
+	room := rules.Room{FreeBytes: map[int32]int64{}, CopiedBytes: map[uuid.UUID]int64{}}
+	for _, n := range r.cluster.Nodes {
+		for _, d := range n.Dirs {
+			if !d.Cordoned && !n.Draining {
+				room.FreeBytes[n.ID] += d.FreeBytes
+			}
+		}
+	}
+	for id, state := range r.image.Mirrors().Topics() {
+		if state.TableBytes == 0 {
+			continue
+		}
+		for _, p := range r.topics[id] {
+			room.CopiedBytes[id] += p.sizeBytes
+		}
+	}
+	return room
+}
+
 // nearlyFull returns the nodes on which every directory that takes replicas has passed the high mark.
 func (r *round) nearlyFull() (ids []int32) {
 	for _, n := range r.cluster.Nodes {

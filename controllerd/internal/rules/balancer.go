@@ -27,6 +27,7 @@ type Balancing struct {
 	Unregister int32
 	// NearlyFull are the nodes that new partitions should avoid.
 	NearlyFull []int32
+	Room       Room
 	// WithoutHistory are the replicas that hold much less than their leaders, because they began after the remote part.
 	WithoutHistory map[kafka.TopicIDPartition][]int32
 }
@@ -63,6 +64,7 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	done := &Balanced{}
 	d := Decision{Atomic: true, Reply: done}
 	m.balancing.nearlyFull = b.NearlyFull
+	m.balancing.room = b.Room
 	m.balancing.withoutHistory = b.WithoutHistory
 	unchanged := func(kind metadata.ResourceType, name string) bool {
 		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))

@@ -25,7 +25,8 @@ type balancing struct {
 	held  map[int32]planner.Holding
 	// nearlyFull are the nodes that the balancer last found short of space.
 	nearlyFull []int32
-	// withoutHistory is Balancing.WithoutHistory of the last round.
+	// room and withoutHistory are those of the last round's Balancing.
+	room           Room
 	withoutHistory map[kafka.TopicIDPartition][]int32
 }
 

@@ -127,6 +127,12 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 	fitting := m.mirrorReplicas(c, configs)
 	replicas := cmp.Or(int(link.ReplicationFactor), fitting)
 	configs = m.withMinISR(c, replicas, configs)
+	if !configdef.RemoteStorageEnable.In(configs) {
+		state.TableBytes = max(c.TableBytes, 0)
+	}
+	if err := m.checkRoom(q, c, state, replicas); err != nil {
+		return nil, err
+	}
 	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: int16(replicas)}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
@@ -141,6 +147,7 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 		return nil, err
 	}
 	q.ids[result.TopicID] = true
+	q.claimedBytes[metadata.TopicPool(m.image, c.Topic)] += state.TableBytes * int64(replicas)
 	startPartitions(records, state, c)
 	return append(records, m.storeMirrorState(result.TopicID, state)...), nil
 }

@@ -435,6 +435,7 @@ func (e *mirrorEdit) reverse(link *mirror.Link, c *mirror.Change) error {
 	}
 	e.state.FollowedStart = false
 	e.state.Restore = nil
+	e.state.TableBytes = 0
 	e.enter(mirror.Mirroring)
 	e.state.BeganMs = e.state.SinceMs
 	e.state.Link = link.Name

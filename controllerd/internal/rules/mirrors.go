@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
@@ -28,12 +29,13 @@ import (
 // other requests, because a failover writes two records for each partition.
 const maxMirrorRecords = 10 * batchlimit.MaxRecords
 
-// mirrorRules decide on links and mirrors at one moment. All their state is in the image, and they see none of the Manager's.
+// mirrorRules decide on links and mirrors at one moment. All their state is in the image. Of the Manager's they see only the room.
 type mirrorRules struct {
 	topicRules
 	image  *metadata.Image
 	now    time.Time
 	logger Logger
+	room   Room
 }
 
 // topicRules are the rules that mirrors share with other topics.
@@ -59,7 +61,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 }
 
 func (m *Manager) mirrors() *mirrorRules {
-	return &mirrorRules{topicRules: m, image: m.image, now: m.now, logger: m.logger}
+	return &mirrorRules{topicRules: m, image: m.image, now: m.now, logger: m.logger, room: m.balancing.room}
 }
 
 // mirrorRequest is what the earlier changes of a request have claimed. All of them are decided on the same image.
@@ -69,6 +71,8 @@ type mirrorRequest struct {
 	planned map[string]string
 	ids     map[uuid.UUID]bool
 	deleted []uuid.UUID
+	// claimedBytes is the room that new mirrors take in each pool.
+	claimedBytes map[nodepool.Name]int64
 	// topics counts the changes that name each topic. links has the actions on each link.
 	topics   map[string]int
 	links    map[string][]mirror.Action
@@ -93,6 +97,7 @@ func (m *mirrorRules) newRequest(validateOnly bool) *mirrorRequest {
 	q := &mirrorRequest{
 		granted: m.newGrants(), planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
 		tenants: map[tenant.Prefix]int{}, outcomes: map[tenant.Prefix]mirror.TenantOutcome{}, validateOnly: validateOnly, logger: m.logger,
+		claimedBytes: map[nodepool.Name]int64{},
 	}
 	if validateOnly {
 		q.logger = silence{}

@@ -14,9 +14,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 const (
@@ -267,4 +269,68 @@ func TestAKeptPolicyDoesNotCompactATieredTopic(t *testing.T) {
 		w.mustMirror(onTopic(mirror.Fence), reverse)
 		w.wantConfigs("t", tieredTopic+"cleanup.policy=delete retention.ms=9 retention.bytes=-1")
 	})
+}
+
+func TestNoMirrorBecomesCompactedAndTiered(t *testing.T) {
+	w := newTableWorld(t)
+	both := testLink("both", func(l *mirror.Link) { l.Configs = following("", 1, pairsOf(table)...).Configs })
+	w.wantRefusal(mirror.Change{Action: mirror.CreateLink, Link: both}, errcode.InvalidConfig, "A mirror cannot be both")
+	for topic, first := range map[string]string{"t": compactedTopic, "tiered": tieredTopic + "cleanup.policy=delete "} {
+		w.mustMirror(following(topic, 1, pairsOf(first)...), following(topic, 1, pairsOf(table+"segment.ms=9")...))
+		w.wantConfigs(topic, first+"segment.ms=9")
+		w.answers(changing(topicResource, topic, table), "until its mirror or its restore has ended")
+	}
+	w.mustMirror(following("new", 1, pairsOf(table)...))
+	w.wantConfigs("new", compactedTopic)
+
+	w.mustMirror(onTopic(mirror.FailOver))
+	w.answers(changing(topicResource, "t", tieredTopic), "until its mirror or its restore has ended")
+	w.mustMirror(finished())
+	w.answers(changing(topicResource, "t", tieredTopic), "")
+}
+
+func TestAReversedTableStaysOneAndIsNotCopiedAgain(t *testing.T) {
+	w := newTableWorld(t)
+	const configs = table + "local.retention.ms=5 "
+	w.answers(creating("t", configs), "")
+	w.mustMirror(onTopic(mirror.Fence), onTopic(mirror.Reverse), following("t", 1, pairsOf(compactedTopic+"segment.ms=9")...))
+	w.answers(changing(topicResource, "t", "flush.ms=9"), "")
+	w.wantConfigs("t", configs+"segment.ms=9 flush.ms=9")
+	if !w.mirrorState("t").Partitions[0].Unproven {
+		t.Error("got a partition that is proven, want its keys to be compared")
+	}
+	w.wantRefusal(onTopic(mirror.Review, cutAt(0)), errcode.PolicyViolation, "cannot be copied again in place")
+}
+
+func TestATableIsMirroredOnlyIfTheDisksHoldIt(t *testing.T) {
+	w := linked(t, nil, func(l *mirror.Link) { l.ReplicationFactor = 2 })
+	sized := func(topic string, partitions int32, bytes int64) mirror.Change {
+		c := following(topic, partitions, pairsOf(compactedTopic)...)
+		c.TableBytes = bytes
+		return c
+	}
+	measure := func(room Room) { w.apply(w.m.ApplyBalancing(&Balancing{Seen: w.m.image, Unregister: -1, Room: room})) }
+	w.wantRefusal(sized("a", 1, 1), errcode.PolicyViolation, "yet to report")
+	measure(Room{FreeBytes: map[int32]int64{1: 800, 2: 100, 3: 100}})
+	w.wantRefusal(sized("a", 10, 501), errcode.PolicyViolation, "1000 B to spare")
+	w.wantRefusal(sized("a", 1, 101), errcode.PolicyViolation, "a partition of 101 B")
+
+	errs := w.mirror(sized("a", 10, 300), sized("b", 10, 300))
+	if errs[0] != nil {
+		t.Fatal(errs[0])
+	}
+	wantText(t, errs[1], "400 B to spare")
+	w.wantRefusal(sized("b", 10, 300), errcode.PolicyViolation, "400 B to spare")
+	measure(Room{FreeBytes: map[int32]int64{1: 400, 2: 200, 3: 200}, CopiedBytes: map[uuid.UUID]int64{w.m.image.TopicByName("a").ID: 200}})
+	w.mustMirror(sized("b", 10, 300))
+}
+
+func TestATableIsMirroredOnlyWithinItsTenantsLimit(t *testing.T) {
+	w := newTableWorld(t)
+	prefix := w.limitedTenant(map[string]string{tenant.LocalBytes.Key(): "100"})
+	w.mustMirror(mirror.Change{Action: mirror.CreateLink, Link: testLink("inside", func(l *mirror.Link) { l.Tenant = "acme" })})
+	c := following(prefix.Add("t"), 1, pairsOf(compactedTopic)...)
+	c.LinkName = "inside"
+	c.TableBytes = 101
+	w.wantRefusal(c, errcode.PolicyViolation, tenant.LocalBytes.Key())
 }

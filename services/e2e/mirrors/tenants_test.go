@@ -349,6 +349,33 @@ func TestALinkNeedsTLSToCopyTenants(t *testing.T) {
 	west.refuses(fmt.Sprintf("chancery links create east --source %s --credentials east --tenants '.*'", east.secure), "needs TLS")
 }
 
+func TestATableIsMirroredOnDisks(t *testing.T) {
+	slots.Parallel(t)
+	source := withTiering(t)
+	east, west := startPlatforms(t, source, map[string]string{"remote.log.storage.system.enable": "true", "balancer.interval.ms": "100"})
+	east.addTenant("acme")
+	east.Run("topics create @acme/table -p 1 cleanup.policy=compact remote.storage.enable=true local.retention.ms=1")
+	east.Run("produce @acme/table -k a b")
+	table := east.prefixOf("acme") + "table"
+	east.AwaitTiered(table)
+	north := startPlatform(t, "north", east.ca, map[string]string{"remote.log.storage.system.enable": "false", "balancer.interval.ms": "100"})
+	north.saveCredentials("east", "link", linkPassword)
+	for _, standby := range []*platform{west, north} {
+		standby.linkTo(east, "--tenants '.*'")
+		standby.awaitOutput("mirrors list -o json", "table_bytes", true)
+		standby.catchUp(east)
+		standby.awaitOutput("links describe east", "stays on the disks", true)
+		got := []string{standby.TopicConfig(table, "cleanup.policy"), standby.TopicConfig(table, "remote.storage.enable"), standby.TopicConfig(table, "local.retention.ms")}
+		if strings.Join(got, " ") != "compact false -2" {
+			t.Errorf("got %q, want a compacted topic without the source's tiering", got)
+		}
+	}
+	const tier = "configs set topic @acme/table remote.storage.enable=true"
+	west.refuses("chancery "+tier, "until its mirror")
+	west.Run("mirrors failover --link east --tenant acme --execute")
+	west.Run(tier)
+}
+
 func TestTheLinkTiersWhatTheSourceTiers(t *testing.T) {
 	slots.Parallel(t)
 	store := map[string]string{"remote.log.storage.system.enable": "true"}

@@ -106,6 +106,8 @@ type Change struct {
 	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.
 	SourceReplicas int `json:"source_replicas,omitempty"`
 	SourceMinISR   int `json:"source_min_isr,omitempty"`
+	// TableBytes is that of the Topic that Follow creates.
+	TableBytes int64 `json:"table_bytes,omitempty"`
 
 	// Tenant is the prefix of the tenant that the change is about, and Topics has parts of it by stored name.
 	Tenant tenant.Prefix     `json:"tenant,omitempty"`

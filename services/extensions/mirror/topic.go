@@ -63,6 +63,8 @@ type Topic struct {
 	Overridden []string `json:"overridden,omitempty"`
 	// FollowedStart says of a mirror that has ended that it was no archive then. Each partition's End says what it had.
 	FollowedStart bool `json:"followed_start,omitempty"`
+	// TableBytes is the size that a compacted and tiered source had when the mirror was created on disks, which keep that much room.
+	TableBytes int64 `json:"table_bytes,omitempty"`
 	// Restore is set if the source is a recovery point. There is no link then, and the mirror ends as FailedOver.
 	Restore *Restore `json:"restore,omitempty"`
 	// Partitions has only those with something to remember. They are stored apart, one in each record.

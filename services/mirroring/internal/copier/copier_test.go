@@ -478,6 +478,7 @@ func TestCompactionWhileBehind(t *testing.T) {
 		"deleted, another instance": {written: "a", restarts: true, recopies: 1},
 		"deleted, protected":        {written: "a", config: "deletion.protection.enable=true", stop: "protected"},
 		"deleted, archive":          {written: "a", config: "cleanup.policy=delete", stop: "history"},
+		"deleted, tiered":           {written: "a", config: "remote.storage.enable=true", stop: "is tiered"},
 		"compacted archive":         {written: "a", config: "retention.ms=-1", recopies: 1},
 		"with older records":        {written: "a", config: "retention.ms=-1", sourceStart: 1, stop: "history"},
 	} {

@@ -146,6 +146,8 @@ func (l *link) audited(p *partition, difference string, sourceStart int64, err e
 		stop("The topic is protected from deletion.")
 	case !t.followsStart && (!t.compacts || p.start < sourceStart):
 		stop("A new copy would lose the history that only this cluster has.")
+	case t.tiered: // A new copy would reuse the leader epochs of its remote segments.
+		stop("The topic is tiered, and cannot be copied again in place. A resync replaces it with a mirror on the disks.")
 	case p.recopyEnd > 0:
 		stop("A new copy was no better. Raise delete.retention.ms at the source above the time that a copy takes.")
 	default:

@@ -28,3 +28,24 @@ func TestAnArchiveInheritsNoLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTieringOfACompactedTopicFollowsOnlyToATieredMirror(t *testing.T) {
+	link := &mirror.Link{Tenants: mirror.Selection{Include: []string{".*"}}}
+	existing := Mirror{&metadata.Topic{Name: "t"}, &mirror.Topic{}}
+	for name, c := range map[string]struct {
+		m              Mirror
+		tiered, policy string
+		follows        bool
+	}{
+		"a new mirror of a history": {Mirror{}, "false", "delete", true}, "a new mirror of a table": {Mirror{}, "false", "compact", false},
+		"a mirror on disks": {existing, "false", "compact", false}, "a reversed table": {existing, "true", "compact", true},
+	} {
+		own := map[string]string{"cleanup.policy": c.policy, remoteStorageEnable: "true", "local.retention.ms": "5"}
+		image := imageOf(t, config(metadata.ResourceTopic, "t", remoteStorageEnable, c.tiered))
+		configs := map[string]string{}
+		c.m.AddTiering(image, link, configs, Described{Effective: own, Own: own})
+		if (len(configs) > 0) != c.follows {
+			t.Errorf("%s: got %v, want the tiering: %t", name, configs, c.follows)
+		}
+	}
+}

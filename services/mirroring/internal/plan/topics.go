@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -35,7 +36,12 @@ type SourceTopic struct {
 	Own map[string]string
 	// Denied has a bit for each acl.Operation that the link is known to lack.
 	Denied int32
+	// TableBytes is the size of a table that is about to be mirrored, once it is measured.
+	TableBytes int64
 }
+
+// IsTable reports whether the topic is compacted and tiered, once its configs are read.
+func (t SourceTopic) IsTable() bool { return configdef.AsksForRemoteCompaction(t.Own) }
 
 // Mirror is a local topic that is or was a link's mirror.
 type Mirror struct {
@@ -214,6 +220,7 @@ func Follow(
 	} else {
 		c.SourceReplicas = t.Replicas
 		c.SourceMinISR = t.MinISR
+		c.TableBytes = t.TableBytes
 	}
 	c.PartitionCount = int32(len(t.Epochs))
 	c.Configs = configs

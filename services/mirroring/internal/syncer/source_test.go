@@ -44,6 +44,8 @@ type fakeTopic struct {
 	lacks int32
 	// state is that of a Chancery.
 	state *report.Mirror
+	// remoteBytes is the size of each partition in a Chancery's store.
+	remoteBytes int64
 }
 
 // fakeSource is Apache Kafka 4.1 with an authorizer, or a Chancery. It is guarded by the world's lock.
@@ -177,6 +179,14 @@ func (s *fakeSource) report(q *kmsg.DescribeClusterRequest) kmsg.Response {
 		result = report.Result[string]{Rows: s.shared}
 	case string(report.TenantDirectory):
 		result = report.Result[report.Directory]{Rows: []report.Directory{{Inside: s.tenant}}}
+	case string(report.Tiering):
+		var rows []report.TierState
+		for _, name := range asked.Topics {
+			for n := range int32(len(s.topics[name].logs)) {
+				rows = append(rows, report.TierState{TopicPartition: report.TopicPartition{Topic: name, Partition: n}, RemoteBytes: s.topics[name].remoteBytes})
+			}
+		}
+		result = report.Result[report.TierState]{Rows: rows}
 	case string(report.Mirrors):
 		var rows []report.Mirror
 		for name, t := range s.topics {

@@ -76,6 +76,7 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 	} else { // The topics of a tenant that is being promoted follow one last time.
 		w.readConfigs(ctx, r, slices.Concat(r.fresh, intact.Released().Where(func(m plan.Mirror) bool { return m.WithTenant }).Names()))
 	}
+	w.measureTables(ctx, r)
 	starts, startErr := w.readStarts(ctx, r, existing)
 	image := w.home.Metadata.Image()
 	var changes []mirror.Change
@@ -175,7 +176,7 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 		t.Own = d.Own
 		configs, invalid := plan.Configs(d.Effective)
 		w.mirrors[name].AddChosen(configs, d)
-		plan.AddTiering(w.link, configs, d)
+		w.mirrors[name].AddTiering(w.home.Metadata.Image(), w.link, configs, d)
 		r.topics[name] = t
 		r.configs[name] = configs
 		for config, why := range invalid {

@@ -38,6 +38,9 @@ const (
 	aConfigRound = 30*time.Second + aRound
 )
 
+// diskBytes is the size of the largest table that the controller accepts.
+const diskBytes = 100
+
 // world is a source and a cluster with one link, in fake time. Records are copied in no time, unless a topic is held back.
 type world struct {
 	t  *testing.T
@@ -308,6 +311,8 @@ func (c fakeController) alter(r *kmsg.IncrementalAlterConfigsRequestResource, va
 	}
 	out.ErrorCode = c.codeOf(change.Topic)
 	switch {
+	case change.TableBytes > diskBytes:
+		out.ErrorCode, out.ErrorMessage = errcode.Fields(errcode.PolicyViolation.Errorf("no room for %d bytes", change.TableBytes))
 	case out.ErrorCode != 0:
 	case validateOnly:
 		out.ErrorMessage = new(mirror.Encode(mirror.Outcome{Replicas: 1, Configs: change.Configs, Followed: change.Configs}))
