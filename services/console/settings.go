@@ -187,7 +187,7 @@ func editSetting(r *request) (*page, error) {
 			return nil, err
 		}
 		alteration := kafkaadmin.Alteration{Resource: owner, ConfigChange: change}
-		if ask := r.askAboutLoss(alteration, verb, back); ask != nil {
+		if ask := r.askToConfirm(alteration, verb, back); ask != nil {
 			return ask, nil
 		}
 		warnings := r.remarks(alteration)
@@ -210,15 +210,25 @@ func (r *request) remarks(alterations ...kafkaadmin.Alteration) string {
 	return text.String()
 }
 
-// askAboutLoss returns the form that confirms a setting which destroys records, or nil if it destroys none or is confirmed.
-func (r *request) askAboutLoss(change kafkaadmin.Alteration, verb, back string) *page {
+// askToConfirm returns the form that confirms a setting which destroys records or cannot be undone. It is nil for any other, and once
+// it is confirmed.
+func (r *request) askToConfirm(change kafkaadmin.Alteration, verb, back string) *page {
 	const consequence = "With this change the cluster permanently deletes records that it has kept so far."
 	c := confirmation{verb, change.Name, consequence, "delete", back}
-	if strings.TrimSpace(r.PostFormValue("confirm")) == c.word {
+	isConfirmed := func() bool { return strings.TrimSpace(r.PostFormValue("confirm")) == c.word }
+	if isConfirmed() {
 		return nil
 	}
 	cost := r.admin.ConfigCost(r.Context(), change.Resource.Kind, []string{change.Resource.Name}, change.ConfigChange)
 	if !cost.NeedsConsent() {
+		lasting := r.admin.LastingTierings(r.Context(), []kafkaadmin.Alteration{change})
+		if len(lasting) == 0 {
+			return nil
+		}
+		c.consequence = lasting[0].Show(r.tenants)
+		c.word = "tier"
+	}
+	if isConfirmed() {
 		return nil
 	}
 	form := c.form(r)

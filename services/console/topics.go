@@ -157,7 +157,7 @@ func retentionLimit(values map[string]string, key string) (int64, bool) {
 
 // retention says how long a topic keeps records: a headline, and then qualifiers.
 func retention(configs []kafkaadmin.Config) []string {
-	values := kafkaadmin.Values(configs)
+	values := kafkaadmin.ValuesInForce(configs)
 	words := []string{"No time limit"}
 	if ms, ok := retentionLimit(values, "retention.ms"); ok {
 		words[0] = formatSeconds(float64(ms) / 1000)

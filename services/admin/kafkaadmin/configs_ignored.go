@@ -88,7 +88,7 @@ func (a *Admin) prerequisites(ctx context.Context, alterations []Alteration) map
 		byTopic[topic] = append(byTopic[topic], configdef.Alteration{Name: c.Name, Op: configdef.Op(c.Op), Value: &c.Value})
 		if needed, ok := configcheck.TopicPrerequisite(c.Name); ok {
 			names = append(names, topic)
-			keys = append(keys, needed.Key)
+			keys = append(keys, needed.Key, tieringKey, "local.retention.ms", "local.retention.bytes")
 		}
 	}
 	names = lists.Distinct(names)

@@ -138,7 +138,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 	a.Measure(ctx, topics)
 	wg.Wait()
 	allAnswered := err == nil && !slices.ContainsFunc(refused, func(err error) bool { return !errors.Is(err, kerr.UnknownTopicOrPartition) })
-	isCompacted := func(topic string) bool { return hasPolicy(Values(configs[topic]), "compact") }
+	isCompacted := func(topic string) bool { return hasPolicy(ValuesInForce(configs[topic]), "compact") }
 	measured := byTopic(a.fromFirstRecords(ctx, partitionsOf(topics), isCompacted))
 	positions := positionsByTopic(groups)
 	for _, l := range losses {

@@ -35,6 +35,10 @@ func TestWhichConfigsDestroyRecords(t *testing.T) {
 		{"topic cleanup.policy=compact", "topic delete.retention.ms=1s", "delete.retention.ms becomes 1s, which removes only tombstones"},
 		{"", "topic cleanup.policy=compact", "compaction keeps only the last record of each key"},
 		{"topic remote.storage.enable=true", "cluster log.cleanup.policy=compact", ""},
+		{"topic remote.storage.enable=true", "topic cleanup.policy=compact", "compaction keeps only the last record of each key"},
+		{"topic remote.storage.enable=true; cluster log.cleanup.policy=compact", "topic cleanup.policy=compact", "compaction keeps only the last record of each key"},
+		{"topic cleanup.policy=compact", "topic remote.storage.enable=true", ""},
+		{"topic remote.storage.enable=true; topic cleanup.policy=compact", "topic delete.retention.ms=1s", "delete.retention.ms becomes 1s, which removes only tombstones"},
 		{"topic remote.storage.enable=true", "topic remote.storage.enable=false", "its remote tier is deleted"},
 		{"", "cluster unclean.leader.election.enable=true", UncleanCause},
 	} {

@@ -222,7 +222,22 @@ func (l layers) alter(topic string, alterations []Alteration) map[string]string 
 	for key, sources := range l {
 		values[key] = effective(sources)
 	}
+	dropIgnoredPolicy(values, l[policyKey][TopicResource])
 	return values
+}
+
+// ValuesInForce is Values for a topic, without the compact that a tiered one inherits to no effect.
+func ValuesInForce(configs []Config) map[string]string {
+	values := Values(configs)
+	own := Values(lists.Filter(configs, func(c Config) bool { return c.Source == TopicResource }))
+	dropIgnoredPolicy(values, own[policyKey])
+	return values
+}
+
+func dropIgnoredPolicy(values map[string]string, ownPolicy string) {
+	if policy, known := values[policyKey]; known {
+		values[policyKey] = configdef.PolicyToKeep(policy, map[string]string{policyKey: ownPolicy, tieringKey: values[tieringKey]})
+	}
 }
 
 // ownRetention returns the mirror.RetentionKeys that the topic itself sets.
@@ -290,9 +305,6 @@ func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 const UncleanCause = "a replica that is out of sync may become the leader"
 
 func hasPolicy(configs map[string]string, policy string) bool {
-	if policy == "compact" && configdef.RemoteStorageEnable.In(configs) {
-		return false // A tiered topic may inherit it, to no effect.
-	}
 	return slices.Contains(configdef.SplitList(configs[policyKey]), policy)
 }
 

@@ -66,6 +66,7 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Obj
 	superseded := lists.Pick(m.declared.of(Schema), func(r *resource) (error, bool) { return r.superseded, r.superseded != nil })
 	v.Warnings = slices.Concat(v.Warnings, m.nameWarnings, superseded)
 	v.Warnings = append(v.Warnings, t.withoutEffect(ctx, m, changes)...)
+	v.Warnings = append(v.Warnings, t.lastingTierings(ctx, m, changes)...)
 	for _, objection := range t.unmatched(ctx, m, changes) {
 		if objection.Refusal != nil {
 			refusals = append(refusals, objection.Refusal)
@@ -159,6 +160,16 @@ func (t Target) withoutEffect(ctx context.Context, m *Manifest, changes []Change
 	}
 	return lists.Map(t.Admin.WithoutEffect(ctx, planned), func(c kafkaadmin.IgnoredConfig) error {
 		return m.declared[id{Kind(c.Resource.Kind), c.Resource.Name}].settings[c.Key].at.errorf("%s", c)
+	})
+}
+
+func (t Target) lastingTierings(ctx context.Context, m *Manifest, changes []Change) []error {
+	return lists.Map(t.Admin.LastingTierings(ctx, alterations(changes, everySetting)), func(topic kafkaadmin.LastingTiering) error {
+		var at Place
+		if r := m.declared[id{Topic, string(topic)}]; r != nil {
+			at = r.at
+		}
+		return at.errorf("%s", topic)
 	})
 }
 

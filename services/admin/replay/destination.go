@@ -29,7 +29,7 @@ type Destination struct {
 	// Unchecked means that the user may not read the topic's configs, so that nothing is known to be wrong with a record.
 	Unchecked bool
 
-	compacted bool
+	compacted, tiered bool
 	// These are how far a timestamp may be from now, in milliseconds.
 	retentionMs, beforeMs, afterMs int64
 }
@@ -51,7 +51,7 @@ func Describe(ctx context.Context, admin *kafkaadmin.Admin, topic string) (*Dest
 // configsOf returns the values of some configs of a topic, or of all.
 func configsOf(ctx context.Context, admin *kafkaadmin.Admin, topic string, keys ...string) (map[string]string, error) {
 	described, err := admin.ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic}, keys...)
-	return kafkaadmin.Values(described[topic]), err
+	return kafkaadmin.ValuesInForce(described[topic]), err
 }
 
 // NewDestination describes a topic with these configs. One that is missing sets no limit.
@@ -65,7 +65,8 @@ func NewDestination(topic string, partitions int, configs map[string]string) *De
 	policies := configdef.SplitList(configs["cleanup.policy"])
 	d := &Destination{
 		Topic: topic, Partitions: partitions, MaxBatchBytes: int(limit("max.message.bytes", defaultBatchBytes)),
-		compacted: slices.Contains(policies, "compact"), retentionMs: math.MaxInt64, beforeMs: math.MaxInt64, afterMs: math.MaxInt64,
+		compacted: slices.Contains(policies, "compact"), tiered: configdef.RemoteStorageEnable.In(configs),
+		retentionMs: math.MaxInt64, beforeMs: math.MaxInt64, afterMs: math.MaxInt64,
 	}
 	if configs["message.timestamp.type"] != "LogAppendTime" {
 		d.beforeMs = limit("message.timestamp.before.max.ms", d.beforeMs)

@@ -260,8 +260,8 @@ func (f *Fit) search(ctx context.Context) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, sparingTime)
 		defer cancel()
-		// Only a compacted topic is sure to have nothing in the remote tier.
-		if !f.topic.compacted || !f.admin.HasAtMost(ctx, f.topic.Topic, sparingBytes) {
+		// The disks show the size of a topic only if it is not tiered.
+		if !f.topic.compacted || f.topic.tiered || !f.admin.HasAtMost(ctx, f.topic.Topic, sparingBytes) {
 			return
 		}
 	}

@@ -102,3 +102,13 @@ func TestAScriptHardlyWaitsForTheRegistry(t *testing.T) {
 		})
 	}
 }
+
+func TestAScriptDoesNotSearchATieredTable(t *testing.T) {
+	topic := NewDestination("t", 2, map[string]string{"cleanup.policy": "compact", "remote.storage.enable": "true"})
+	f := NewFit(t.Context(), nil, nil, topic) // It has no cluster to ask.
+	f.Sparing = true
+	got := f.checkTombstone(t.Context(), &kgo.Record{Key: []byte("k"), Partition: browse.AnyPartition}, 0)
+	if len(got) != 1 || got[0].Kind != Unsearched {
+		t.Errorf("got %+v, want a tombstone that was not checked", got)
+	}
+}

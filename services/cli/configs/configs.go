@@ -283,8 +283,15 @@ func confirmConfigs(ctx context.Context, s *session.Session, r kafkaadmin.Resour
 	cost := s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		return s.Admin.ConfigCost(ctx, r.Kind, f.Names, changes...), nil
 	})
+	lasting := s.Admin.LastingTierings(ctx, kafkaadmin.Alterations(r.Kind, f.Names, changes))
+	for _, topic := range lasting {
+		s.Say("warning: %s", topic)
+	}
 	if err := s.Confirm(ctx); err != nil || s.OnlyPreview(f) {
 		return f, err
+	}
+	if len(lasting) > 0 && !cost.NeedsConsent() {
+		return f, s.ConfirmLasting(ctx, "tier")
 	}
 	return f, s.ConfirmLoss(ctx, cost)
 }

@@ -38,7 +38,7 @@ func (c *cluster) facts(ctx context.Context, target string) (*plan.Facts, error)
 		if err != nil {
 			return err
 		}
-		f.Newer, err = c.newerFeatures(ctx, target, processes.Rows)
+		f.Newer, err = c.newerFeatures(ctx, admin, target, processes.Rows)
 		return err
 	})
 	if err != nil {
@@ -91,7 +91,7 @@ func readPartitions(ctx context.Context, admin *kafkaadmin.Admin, f *plan.Facts)
 }
 
 // newerFeatures describes what the cluster uses, and a version lacks. A feature that a rollback must not drop gets its check here.
-func (c *cluster) newerFeatures(ctx context.Context, version string, processes []report.Process) (uses []string, _ error) {
+func (c *cluster) newerFeatures(ctx context.Context, admin *kafkaadmin.Admin, version string, processes []report.Process) (uses []string, _ error) {
 	for _, p := range processes {
 		if p.Demoted && clustersettings.Demotion.IsMissingIn(version) {
 			uses = append(uses, fmt.Sprintf("node %d is demoted: run 'chancery nodes undemote %[1]d'", p.ID))
@@ -99,7 +99,8 @@ func (c *cluster) newerFeatures(ctx context.Context, version string, processes [
 	}
 	claims, claimsErr := c.usesOfClaims(ctx, version)
 	pools, poolsErr := c.usesOfPools(ctx, version)
-	return slices.Concat(uses, claims, pools), errors.Join(claimsErr, poolsErr)
+	tables, tablesErr := usesOfRemoteCompaction(ctx, admin, version)
+	return slices.Concat(uses, claims, pools, tables), errors.Join(claimsErr, poolsErr, tablesErr)
 }
 
 func (c *cluster) usesOfPools(ctx context.Context, version string) (uses []string, _ error) {

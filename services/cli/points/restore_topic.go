@@ -58,7 +58,10 @@ func RestoreTopic(f *pflag.FlagSet) session.Command {
 		Use: "restore TOPIC", Short: "Bring a topic back from a recovery point, after a preview", Previews: true, Risky: true, Unbounded: true,
 		Long: "This undoes a deletion, a trim or a wrong retention. It creates a new topic with the old offsets and configs, and gives groups\n" +
 			"without members their offsets back. The cluster does the work; to follow it, repeat the command, without --at if that is relative.",
-		Examples: []string{"topics restore orders --execute", "topics restore orders --at -2h --as orders-before -c retention.ms=-1"},
+		Examples: []string{
+			"topics restore orders --execute", "topics restore orders --at -2h --as orders-before -c retention.ms=-1",
+			"topics restore customers --as customers-local -c remote.storage.enable=false",
+		},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if s.Cmd.Flags().Changed("as") && *as == "" {
 				return session.Usagef("--as is empty")

@@ -50,11 +50,19 @@ func (s *Session) HasPerson() bool {
 
 // ConfirmLoss asks a person before a config destroys records. It asks neither a script, nor someone who has confirmed the context.
 func (s *Session) ConfirmLoss(ctx context.Context, cost kafkaadmin.Cost) error {
-	if !s.HasPerson() || !cost.NeedsConsent() || s.DryRun || s.confirmed != "" {
+	if !cost.NeedsConsent() {
 		return nil
 	}
-	fmt.Fprint(s.Cmd.ErrOrStderr(), "This cannot be undone. Type delete to go on: ")
-	if strings.TrimSpace(readLine(ctx, s.Cmd.InOrStdin())) != "delete" {
+	return s.ConfirmLasting(ctx, "delete")
+}
+
+// ConfirmLasting has a person type a word before a change that cannot be undone.
+func (s *Session) ConfirmLasting(ctx context.Context, word string) error {
+	if !s.HasPerson() || s.DryRun || s.confirmed != "" {
+		return nil
+	}
+	fmt.Fprintf(s.Cmd.ErrOrStderr(), "This cannot be undone. Type %s to go on: ", word)
+	if strings.TrimSpace(readLine(ctx, s.Cmd.InOrStdin())) != word {
 		return errors.New("nothing was changed")
 	}
 	return nil

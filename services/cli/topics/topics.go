@@ -147,7 +147,10 @@ func topicsCreate(f *pflag.FlagSet) session.Command {
 	f.BoolVar(&spec.IfNotExists, "if-not-exists", false, "skip topics that exist")
 	return session.Command{
 		Use: "create TOPIC... [KEY=VALUE...]", Short: "Create topics", Risky: true,
-		Examples: []string{"topics create orders -p 6 retention.ms=30d", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists"},
+		Examples: []string{
+			"topics create orders -p 6 retention.ms=30d", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists",
+			"topics create customers cleanup.policy=compact remote.storage.enable=true local.retention.ms=6h",
+		},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			if given := s.Cmd.Flags().Changed; given("partitions") && spec.Partitions == 0 || given("replication-factor") && spec.ReplicationFactor == 0 {
 				return session.Usagef("a topic needs at least one partition and one replica")

@@ -45,6 +45,45 @@ func wrongConfig(topic, key, value string) mistake {
 	}
 }
 
+func TestTheGuardsOfCompactionInTheStore(t *testing.T) {
+	slots.Parallel(t)
+	c := start(t, testkit.CommandProperties(), properties{
+		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
+	})
+	shell := testkit.NewShell(t, c.Bootstrap)
+	shell.MustRun(`set -e
+chancery topics create events remote.storage.enable=true local.retention.ms=1h
+chancery topics create prices cleanup.policy=compact retention.ms=7d
+chancery topics create unbounded cleanup.policy=compact retention.ms=forever
+chancery produce events -k a b`)
+	v := visit(t, c.url, nil)
+	for _, row := range []struct {
+		mistake
+		want, absent string
+	}{
+		{wrongConfig("events", "cleanup.policy", "compact"), "only the last record of each key", "undone in place"},
+		{wrongConfig("prices", "remote.storage.enable", "true"), "cannot be undone in place", "Data loss"},
+		{wrongConfig("unbounded", "remote.storage.enable", "true"), "finite local retention", "undone in place"},
+	} {
+		for way, answer := range row.answers(shell, v) {
+			if !strings.Contains(answer, row.want) || strings.Contains(answer, row.absent) {
+				t.Errorf("%s: %s answers %q, want %q without %q", row.command, way, answer, row.want, row.absent)
+			}
+		}
+	}
+	tiering := wrongConfig("prices", "remote.storage.enable", "true").form
+	v.post(tiering[0], "value", "true", "confirm", "tier")
+	if got := shell.Run("chancery configs set topic prices remote.storage.enable=false"); !strings.Contains(got, "must keep remote.storage.enable=true") {
+		t.Errorf("got %q, want a topic that the console has tiered", got)
+	}
+	if got := shell.Run("chancery configs set topic prices retention.ms=6h"); strings.Contains(got, "no effect") {
+		t.Errorf("got %q, want no warning for the limit that the local retention follows", got)
+	}
+	if got := shell.Run("chancery produce prices -k a --tombstone --dry-run"); strings.Contains(got, "lacks compact") {
+		t.Errorf("got %q, want a topic that counts as compacted", got)
+	}
+}
+
 // withoutForm is for a mistake that the console refuses outright.
 func withoutForm(m mistake) mistake {
 	m.form = nil

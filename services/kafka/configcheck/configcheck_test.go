@@ -70,13 +70,15 @@ func TestDynamic(t *testing.T) {
 	checkReason(t, "balancer.mode of the cluster", Broker("balancer.mode", false), "")
 	checkReason(t, "a group", Group("streams.num.warmup.replicas"), "standby")
 	for text, want := range map[string]string{
-		"local.retention.ms=1":                            "remote.storage.enable=true",
-		"local.retention.ms=1 remote.storage.enable=TRUE": "",
-		"retention.ms=1 cleanup.policy=compact":           "cleanup.policy=delete",
-		"retention.ms=-1 cleanup.policy=compact":          "",
-		"retention.ms=1 cleanup.policy=compact,delete":    "",
-		"min.compaction.lag.ms=1":                         "",
-		"compression.zstd.level=1 compression.type=gzip":  "compression.type=zstd",
+		"local.retention.ms=1":                                                                  "remote.storage.enable=true",
+		"local.retention.ms=1 remote.storage.enable=TRUE":                                       "",
+		"retention.ms=1 cleanup.policy=compact":                                                 "cleanup.policy=delete",
+		"retention.ms=-1 cleanup.policy=compact":                                                "",
+		"retention.ms=1 cleanup.policy=compact,delete":                                          "",
+		"retention.ms=1 cleanup.policy=compact remote.storage.enable=true":                      "",
+		"retention.ms=2 cleanup.policy=compact remote.storage.enable=true local.retention.ms=1": "cleanup.policy=delete",
+		"min.compaction.lag.ms=1":                                                               "",
+		"compression.zstd.level=1 compression.type=gzip":                                        "compression.type=zstd",
 	} {
 		checkReason(t, text, Topic(settings(text)), want)
 	}

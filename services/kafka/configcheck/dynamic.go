@@ -63,6 +63,9 @@ func Topic(key string, values map[string]string) string {
 	if !ok || values[key] == "-1" { // "No limit" holds either way.
 		return ""
 	}
+	if local := values["local."+key]; needed.Value == "delete" && configdef.RemoteStorageEnable.In(values) && (local == "" || local == "-2") {
+		return "" // It is the local retention too, under any policy.
+	}
 	value, known := values[needed.Key]
 	inherited := len(configdef.Lookup(configdef.TopicResource, needed.Key).Synonyms) > 0
 	if !known && inherited || slices.Contains(configdef.SplitList(strings.ToLower(value)), needed.Value) {
