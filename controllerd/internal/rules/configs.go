@@ -171,6 +171,7 @@ func (m *Manager) alterResource(q *configRequest, r resourceName, alterations []
 	}
 	if kind == configdef.TopicResource {
 		q.altered[r.name] = is.Stored()
+		records = append(records, m.noteRemoteCompaction(is.Stored())...)
 		q.ofDefaults = append(q.ofDefaults, defaultRecords(r.name, m.image.TopicByName(r.name).ID, was, is)...)
 	}
 	return records, nil

@@ -26,7 +26,7 @@ func (m *Manager) resetPaths() {
 func (m *Manager) BeginTerm(epoch int32) Decision {
 	m.epoch = epoch
 	paths := metadata.ReachabilityRecords(m.image, m.image.Reachability(), epoch)
-	return Decision{Records: append(paths, repairInternalConfigs(m.image, m.logger)...)}
+	return Decision{Records: slices.Concat(paths, repairInternalConfigs(m.image, m.logger), m.dropUnchosenCompaction())}
 }
 
 // isRunning reports whether a member is in service, or would be if it were not avoided.

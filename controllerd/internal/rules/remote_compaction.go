@@ -8,6 +8,8 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 // This file decides which topics may be both compacted and tiered, and keeps the cluster's defaults from stopping their compaction.
@@ -35,6 +37,34 @@ func (m *Manager) checkChosenConfigs(topic string, after configdef.Layers, befor
 			"Run 'chancery tiering convert' first.")
 	}
 	return nil
+}
+
+// noteRemoteCompaction returns the record that must accompany the cluster's first topic that a user makes compacted and tiered.
+func (m *Manager) noteRemoteCompaction(stored map[string]string) []metarecord.Record {
+	if !configdef.AsksForRemoteCompaction(stored) || clustersettings.HasChosenRemoteCompaction(m.image) {
+		return nil
+	}
+	return []metarecord.Record{clustersettings.RemoteCompactionChosen()}
+}
+
+// dropUnchosenCompaction returns the records that take compact from the tiered topics of a cluster in which nobody has asked for both.
+// Release 1.0 ignores it there, and makes it a topic's own when a protection, a reversal or a restore keeps an inherited policy.
+func (m *Manager) dropUnchosenCompaction() (records []metarecord.Record) {
+	if clustersettings.HasChosenRemoteCompaction(m.image) {
+		return nil
+	}
+	for _, topic := range m.image.ConfigResources(metadata.ResourceTopic) {
+		stored := m.image.Config(metadata.ResourceTopic, topic)
+		if !configdef.AsksForRemoteCompaction(stored) || internaltopic.Is(topic) {
+			continue
+		}
+		const key = string(configdef.CleanupPolicy)
+		policy := configdef.WithoutCompact(stored[key])
+		m.logger.Warn("removing a policy that has never applied to a tiered topic, and would now compact it",
+			"topic", topic, "was", stored[key], "value", policy)
+		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: topic, Name: key, Value: &policy})
+	}
+	return records
 }
 
 // checkDefaultsKeepCompaction refuses a change of the cluster's or a node's defaults that leaves a compacted and tiered topic without

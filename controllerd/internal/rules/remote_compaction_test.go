@@ -334,3 +334,22 @@ func TestATableIsMirroredOnlyWithinItsTenantsLimit(t *testing.T) {
 	c.TableBytes = 101
 	w.wantRefusal(c, errcode.PolicyViolation, tenant.LocalBytes.Key())
 }
+
+func TestAnUpgradeCompactsNoTieredTopic(t *testing.T) {
+	for _, requests := range [][]kmsg.Request{
+		{creating("chosen", table)},
+		{creating("chosen", tieredTopic), changing(topicResource, "chosen", compactedTopic)},
+	} {
+		w := newTableWorld(t)
+		w.answers(creating("t", tieredTopic), "")
+		w.setTopicConfig("t", "cleanup.policy", new("compact,delete")) // Release 1.0 has kept an inherited policy.
+		w.apply(w.m.BeginTerm(2))
+		w.wantConfigs("t", tieredTopic+"cleanup.policy=delete")
+
+		for _, req := range requests {
+			w.answers(req, "")
+		}
+		w.apply(w.m.BeginTerm(3))
+		w.wantConfigs("chosen", table)
+	}
+}

@@ -179,6 +179,7 @@ func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, de
 		})
 	}
 	records = append(records, m.clearELR(records)...)
+	records = append(records, m.noteRemoteCompaction(configs)...)
 	for i, p := range partitions {
 		records = append(records, p.Record(id, int32(i)))
 	}

@@ -22,6 +22,11 @@ func PolicyToKeep(policy string, stored map[string]string) string {
 	if !RemoteStorageEnable.In(stored) || AsksForRemoteCompaction(stored) {
 		return policy
 	}
+	return WithoutCompact(policy)
+}
+
+// WithoutCompact returns the rest of a cleanup.policy.
+func WithoutCompact(policy string) string {
 	return strings.Join(slices.DeleteFunc(SplitList(policy), func(entry string) bool { return entry == "compact" }), ",")
 }
 
