@@ -13,9 +13,9 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/base/ratelimit"
 	"chancery.example/chancery.git/services/base/telemetry"
+	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -69,7 +69,7 @@ type Env struct {
 	// TimeInDoubt, if set, reports whether deletions by age must wait.
 	TimeInDoubt func() bool
 	// Nodes and Patience are needed only for compacted topics.
-	Nodes func(id int32) (storage.Tier, error)
+	Nodes    func(id int32) (storage.Tier, error)
 	Patience func() Patience
 }
 

@@ -28,8 +28,8 @@ type replica struct {
 	log       remotestate.Log
 	remoteEnd int64
 	// lastStable is the offset below which segments may be copied.
-	lastStable int64
-	segments   []Local
+	lastStable    int64
+	segments      []Local
 	highWatermark int64
 	// cleanedOffset is the offset below which the replica, or the one that it has copied, may have compacted the log.
 	cleanedOffset int64

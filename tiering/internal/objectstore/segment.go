@@ -3,9 +3,9 @@ package objectstore
 import (
 	"io"
 
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 

@@ -39,8 +39,8 @@ import (
 	"math"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
@@ -62,7 +62,7 @@ const (
 	kindTransactionIndex = 4
 	kindLeaderEpochs     = 5
 	kindBlockCRCs        = 6
-	kindStamp = 7
+	kindStamp            = 7
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
