@@ -8,6 +8,7 @@ import (
 	"time"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -88,5 +89,19 @@ func TestAnUploadWaitsForAtMostOneStepOfARound(t *testing.T) {
 		synctest.Wait()
 		w.round()
 		round.Wait()
+	})
+}
+
+// The controllers may be the last to be upgraded.
+func TestAPolicyThatNobodyHasChosenCompactsNothing(t *testing.T) {
+	copied(t, func(w *world) {
+		w.configure("cleanup.policy", "compact")
+		for _, want := range []bool{false, true} {
+			w.round()
+			if got := w.s.passes.Of(tiered).Lag.Compaction.Enabled; got != want {
+				w.t.Errorf("compacted: got %v, want %v", got, want)
+			}
+			w.push(clustersettings.RemoteCompactionChosen())
+		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -69,6 +70,10 @@ func (s *View) TopicConfig(image *metadata.Image, name string) *configdef.Topic 
 	c, _ := metadata.Configs(image, s.node).Topic(own)
 	if t := image.TopicByName(name); t != nil {
 		c = image.Mirrors().Topic(t.ID).Retaining(c, own)
+	}
+	// Release 1.0 may have stored an inherited policy as a topic's own. The first controller of this release removes that.
+	if c.CompactsRemotely() && !clustersettings.HasChosenRemoteCompaction(image) {
+		c.CleanupCompact = false
 	}
 	c.RemoteLogCopyDisable = c.RemoteLogCopyDisable || metadata.RestoreStage(image).IsPending()
 	return &c

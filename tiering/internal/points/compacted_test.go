@@ -53,3 +53,21 @@ func TestACutIsInDoubtIfARoundMayHaveUsedLaterRecords(t *testing.T) {
 		}
 	}
 }
+
+type fixedImage struct {
+	Metadata
+	image *metadata.Image
+}
+
+func (f fixedImage) Image() *metadata.Image { return f.image }
+
+func TestARestoreDoesNotCompactATieredTopicByAnInheritedPolicy(t *testing.T) {
+	e := &Env{Node: configdef.NewNode(nil), Metadata: fixedImage{image: metadata.Empty("cluster")}}
+	p := &Point{Defaults: map[string]string{"cleanup.policy": "compact,delete"}}
+	for tiered, want := range map[string]string{"true": "delete", "false": "compact,delete"} {
+		topic := &Topic{Name: "events", Configs: map[string]string{"remote.storage.enable": tiered}}
+		if got := e.configsOf(p, topic)["cleanup.policy"]; got != want {
+			t.Errorf("with remote.storage.enable=%s: got the policy %q, want %q", tiered, got, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
@@ -169,6 +170,9 @@ func (e *Env) configsOf(p *Point, t *Topic) map[string]string {
 		if then, ok := p.Defaults[key]; ok && then != value && !internaltopic.Is(t.Name) {
 			configs[key] = then
 		}
+	}
+	if policy, ok := configs[string(configdef.CleanupPolicy)]; ok {
+		configs[string(configdef.CleanupPolicy)] = configdef.PolicyToKeep(policy, t.Configs)
 	}
 	maps.Copy(configs, t.Configs)
 	// They name the nodes of moves that were running then.
