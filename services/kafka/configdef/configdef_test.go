@@ -338,7 +338,7 @@ func TestNode(t *testing.T) {
 	}
 }
 
-func TestATieredTopicIsNeverCompacted(t *testing.T) {
+func TestATieredTopicInheritsNoCompaction(t *testing.T) {
 	n := NewNode(map[string]string{"log.cleanup.policy": "compact", "remote.log.storage.system.enable": "true"})
 	configs := map[string]string{"remote.storage.enable": "true"}
 	if topic, err := n.Topic(configs); err != nil || topic.CleanupCompact || topic.CleanupDelete {
