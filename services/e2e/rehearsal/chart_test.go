@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -24,6 +25,8 @@ type workload struct {
 	stateful   bool
 	properties string
 	readyPath  string
+	// tempDir is the value of TMPDIR, if any.
+	tempDir string
 }
 
 // release has the workloads by the names of their services' commands.
@@ -39,6 +42,7 @@ type manifest struct {
 			Spec     struct {
 				Containers []struct {
 					Args  []string
+					Env   []variable
 					Probe struct {
 						Get struct{ Path string } `yaml:"httpGet"`
 					} `yaml:"readinessProbe"`
@@ -47,6 +51,8 @@ type manifest struct {
 		}
 	}
 }
+
+type variable struct{ Name, Value string }
 
 // currentRelease has a port for each broker, as the manual's commands set.
 func currentRelease(t testing.TB, helmArgs ...string) release {
@@ -83,12 +89,14 @@ func render(t testing.TB, chart, binary string, helmArgs ...string) release {
 			continue
 		}
 		container := m.Spec.Template.Spec.Containers[0]
+		env := lists.Index(container.Env, func(v variable) (string, string) { return v.Name, v.Value })
 		workloads[container.Args[0]] = workload{
 			binary:     binary,
 			replicas:   m.Spec.Replicas,
 			stateful:   m.Kind == "StatefulSet",
 			properties: m.Spec.Template.Metadata.Annotations["chancery/properties"],
 			readyPath:  container.Probe.Get.Path,
+			tempDir:    env["TMPDIR"],
 		}
 	}
 }

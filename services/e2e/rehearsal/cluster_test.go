@@ -36,6 +36,9 @@ const (
 	tenantRegistryPort = "9682"
 )
 
+// podData is where a pod has its volumes.
+const podData = "/var/lib/chancery"
+
 // brokerPorts is the length of each range in broker.ports.
 const brokerPorts = 4
 
@@ -143,7 +146,7 @@ func (c *kubernetes) properties(t testing.TB, p pod) string {
 		"localhost:"+registryPort, c.front(t, tenantRegistryPort),
 		"/etc/chancery/secrets/service.pem", c.secret(p.service+".pem"),
 		"/etc/chancery", filepath.Join(c.data, "etc"),
-		"/var/lib/chancery", filepath.Join(c.disks(), p.String()),
+		podData, filepath.Join(c.disks(), p.String()),
 	).Replace(text)
 	return regexp.MustCompile(`[a-z]+-\d+:\d+`).ReplaceAllStringFunc(text, func(address string) string {
 		host, port, _ := strings.Cut(address, ":")
@@ -158,6 +161,9 @@ func (c *kubernetes) command(t testing.TB, p pod, subcommand ...string) *exec.Cm
 	cmd := exec.Command(c.release[p.service].binary, args...)
 	// Like a pod, it gets a part of the machine.
 	cmd.Env = append(c.store.environment(), fmt.Sprint("GOMAXPROCS=", max(runtime.NumCPU()/2, 1)))
+	if dir, isOnVolume := strings.CutPrefix(c.release[p.service].tempDir, podData); isOnVolume {
+		cmd.Env = append(cmd.Env, "TMPDIR="+filepath.Join(c.disks(), p.String(), dir))
+	}
 	return cmd
 }
 

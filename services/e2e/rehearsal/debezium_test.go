@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -36,8 +37,9 @@ type capture struct {
 	// source names the source connector, its replication slot and its topics.
 	source, title, converter string
 	// sink and rows are guarded by the mutex of debezium. Each launch has a new sink, which reads from the beginning.
-	sink string
-	rows map[string]string
+	sink  string
+	sinks int
+	rows  map[string]string
 }
 
 func (c *capture) topics() []string {
@@ -48,6 +50,7 @@ func (c *capture) topics() []string {
 type debezium struct {
 	machine
 	login                       login
+	owner                       tenant
 	db                          postgres
 	classPath, url, registryURL string
 	captures                    []*capture
@@ -62,6 +65,7 @@ func newDebezium(t testing.TB, r *rehearsal) application {
 	d := &debezium{
 		machine:     r.machine,
 		login:       r.bank.app,
+		owner:       r.bank,
 		db:          startPostgres(t, r.machine),
 		url:         "http://" + testkit.FreeAddress(t),
 		registryURL: "https://" + r.cluster.front(t, tenantRegistryPort),
@@ -98,10 +102,6 @@ func (d *debezium) launch(t testing.TB) {
 		properties += d.login.properties(prefix)
 	}
 	d.launches++
-	for _, c := range d.captures {
-		c.sink = fmt.Sprintf("%s-sink-%d", c.source, d.launches)
-		c.rows = map[string]string{}
-	}
 	cmd := java(d.classPath, "org.apache.kafka.connect.cli.ConnectDistributed", d.write(t, "worker.properties", properties))
 	d.worker = d.start(t, "Connect", cmd, d.apply)
 	d.worker.awaitHealthy(t, d.url+"/health")
@@ -109,8 +109,18 @@ func (d *debezium) launch(t testing.TB) {
 		if d.launches == 1 {
 			d.put(t, c.source, c.converter, d.sourceConfig(c))
 		}
-		d.put(t, c.sink, c.converter, map[string]string{"connector.class": "RowSink", "topics": strings.Join(c.topics(), ",")})
+		d.startSink(t, c)
 	}
+}
+
+// startSink forgets the rows, and ignores earlier sinks from now on.
+func (d *debezium) startSink(t testing.TB, c *capture) {
+	d.mu.Lock()
+	c.sinks++
+	c.sink = fmt.Sprintf("%s-sink-%d", c.source, c.sinks)
+	c.rows = map[string]string{}
+	d.mu.Unlock()
+	d.put(t, c.sink, c.converter, map[string]string{"connector.class": "RowSink", "topics": strings.Join(c.topics(), ",")})
 }
 
 func (d *debezium) sourceConfig(c *capture) map[string]string {
@@ -232,6 +242,20 @@ func (d *debezium) settle(t testing.TB, c *capture) string {
 		return compareRows(tables, c.rows)
 	})
 	return fmt.Sprintf("%d rows", len(tables))
+}
+
+func (d *debezium) tables() (owner tenant, topics []string) {
+	return d.owner, lists.Flat(d.captures, (*capture).topics)
+}
+
+func (d *debezium) reread(t testing.TB) (summary string) {
+	for _, c := range d.captures {
+		d.startSink(t, c)
+	}
+	for _, c := range d.captures {
+		summary = d.settle(t, c)
+	}
+	return summary
 }
 
 func (d *debezium) kill() {

@@ -98,6 +98,7 @@ func (r *rehearsal) upgrade(t testing.TB) {
 	if chosen(historyName) {
 		r.step("the history is converted", r.convertHistory)
 	}
+	r.step(tierTablesStep, r.tierTables)
 }
 
 // tierByDefault concerns the topics that are created from now on. In a rehearsal without the upgrade, those are all.

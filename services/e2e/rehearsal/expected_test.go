@@ -4,6 +4,7 @@ package rehearsal
 const (
 	exact             = " is exact"
 	exactAfterRestore = " is exact after the restore"
+	tablesCheck       = " is compacted in the store, and exact for a new reader"
 	calmCheck         = " has no error and no rebalance while nothing changes"
 )
 

@@ -83,8 +83,13 @@ func TestRehearsal(t *testing.T) {
 		a.launch(t)
 		a.feed(t)
 	})
+	if !chosen(upgradeEvent) {
+		r.step(tierTablesStep, r.tierTables)
+	}
 	r.playEvents()
 	r.judge(exact)
+	var tables sync.WaitGroup
+	r.checkTables(&tables)
 	if chosen(historyName) {
 		r.check(historyName+exact, r.readHistory)
 	}
@@ -97,6 +102,7 @@ func TestRehearsal(t *testing.T) {
 		r.check("the archive's beginning is only in the store", a.checkTiered)
 		r.check(smallReaderCheck, a.checkSmallReader)
 	}
+	tables.Wait()
 	if chosen("restore") {
 		r.playRestores()
 	}
