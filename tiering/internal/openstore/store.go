@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storecheck"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/settings"
@@ -29,6 +30,8 @@ type Store struct {
 	Indexes *remoteindex.Cache
 	// Prefix and ClusterID begin the keys. Location names the store for people.
 	Prefix, ClusterID, Location string
+	// readDrawbacks is nil unless the store is a bucket.
+	readDrawbacks func(context.Context) storecheck.Drawbacks
 }
 
 // Deps are what a Holder uses.
@@ -47,6 +50,8 @@ type Holder struct {
 	// store stays after Close, for the requests that are still running.
 	store  atomic.Pointer[Store]
 	isOpen atomic.Bool
+
+	drawbacks drawbacks
 }
 
 // NewHolder returns a holder whose store is not open.
@@ -66,13 +71,18 @@ func (s *Holder) Open(ctx context.Context, hasSegments func(context.Context) (bo
 		return nil, fmt.Errorf("rsm.config.prefix is the original's, %q, but this cluster was restored from the copy under %q", config.Store.Prefix, to)
 	}
 	config.S3.Reread = s.deps.Reread
-	store, err := stores.Open(ctx, configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node), config, segmentstore.Deps{
+	name := configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node)
+	manager, err := stores.Open(ctx, name, config, segmentstore.Deps{
 		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: hasSegments, Moves: s.deps.View.Moves,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return s.Wrap(store, config)
+	store, err := s.Wrap(manager, config)
+	if err == nil && name != stores.Dir {
+		store.readDrawbacks = func(ctx context.Context) storecheck.Drawbacks { return storecheck.ReadDrawbacks(ctx, manager, config) }
+	}
+	return store, err
 }
 
 // Wrap gives a store its caches, and closes it if that fails.

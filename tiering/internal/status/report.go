@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
+	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/ownership"
@@ -62,7 +64,7 @@ func (s *Reporter) instanceLoad(context.Context, report.Query) report.Result[rep
 }
 
 // StoreState is the source of report.Stores.
-func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[report.Store] {
+func (s *Reporter) StoreState(ctx context.Context, q report.Query) report.Result[report.Store] {
 	if !s.deps.Settings.Enabled {
 		return report.Result[report.Store]{}
 	}
@@ -73,6 +75,11 @@ func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[r
 	row.BlockedShards = s.deps.Ownership.BlockedShards()
 	if s.deps.Store.IsOpen() {
 		row.Location = s.deps.Store.Current().Location
+	}
+	if s.compacts() {
+		drawbacks := s.deps.Store.Drawbacks(ctx)
+		row.ColdClass = drawbacks.ColdClass
+		row.LockDays = drawbacks.LockDays
 	}
 	if q.History {
 		row.History = s.traffic.recent()
@@ -85,4 +92,9 @@ func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[r
 		row.WrongStore = errors.Is(err, ownership.ErrWrongStore)
 	}
 	return report.Result[report.Store]{Rows: []report.Store{row}}
+}
+
+// compacts reports whether the instance has a compacted partition.
+func (s *Reporter) compacts() bool {
+	return slices.ContainsFunc(s.Partitions(), func(p tieringclient.PartitionStatus) bool { return p.Compaction.Enabled })
 }

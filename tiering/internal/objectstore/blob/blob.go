@@ -105,6 +105,11 @@ func IsReadableClass(class string) bool {
 	return slices.Contains([]string{"STANDARD", "STANDARD_IA", "ONEZONE_IA", "GLACIER_IR", IntelligentTiering, "NEARLINE", "COLDLINE"}, class)
 }
 
+// IsColdClass reports whether a storage class of Amazon or Google bills reads, and each object for a month or more.
+func IsColdClass(class string) bool {
+	return slices.Contains([]string{"STANDARD_IA", "ONEZONE_IA", "GLACIER_IR", "NEARLINE", "COLDLINE", "ARCHIVE"}, class)
+}
+
 // Page is a part of a listing; Next is empty at the end.
 type Page struct {
 	Objects []Info

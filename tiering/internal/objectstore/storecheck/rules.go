@@ -35,6 +35,10 @@ func (c *checker) readRules(ctx context.Context) {
 	for _, r := range rules {
 		c.judgeRule(r)
 	}
+	// This is no warning, because only a running cluster knows whether it has such topics.
+	if class := c.coldClass(rules); class != "" {
+		c.add("storage class", OK, class+" bills reads and replaced objects, so it does not suit compacted topics")
+	}
 
 	status := "Enabled"
 	known = true
@@ -55,7 +59,8 @@ func (c *checker) readRules(ctx context.Context) {
 	switch lock, known := read(ctx, c, "object lock", "s3:GetBucketObjectLockConfiguration", blob.Ruled.ObjectLock); {
 	case !known:
 	case lock.Days > 0:
-		c.add("object lock", Warning, fmt.Sprintf("%s mode keeps each version for %d days, and no purge ends sooner", lock.Mode, lock.Days))
+		c.add("object lock", Warning, fmt.Sprintf("%s mode keeps each version for %d days, and no purge ends sooner; "+
+			"what compaction replaces stays as long", lock.Mode, lock.Days))
 	case lock.Enabled:
 		c.add("object lock", OK, "enabled, without a default retention")
 	default:

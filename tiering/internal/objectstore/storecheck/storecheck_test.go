@@ -139,7 +139,7 @@ func TestEveryTransitionOfARuleForSomeClusterIsSeen(t *testing.T) {
 	})
 	settings := fmt.Sprintf("bucket=bucket endpoint=%s access.key=%s secret.key=%s", proxy.Endpoint, s3.AccessKey, s3.SecretKey)
 	for _, client := range []string{"s3", "minio"} {
-		expect(t, client, settings, false, `lifecycle warning  rule "save" moves objects to GLACIER`, "cluster.id=ID")
+		expect(t, client, settings, false, `lifecycle warning  rule "save" moves objects to GLACIER`, "cluster.id=ID", "STANDARD_IA bills reads")
 	}
 }
 
