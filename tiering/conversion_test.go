@@ -3,6 +3,7 @@ package tiering
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -61,6 +62,15 @@ func upgradedWithHistory(t *testing.T, play func(w *world)) {
 		}
 		play(w)
 	}, "remote.log.metadata.index.segments", "2")
+}
+
+func TestAnInstanceThatIsStartingDoesNotAskForAConversion(t *testing.T) {
+	run(t, func(w *world) {
+		w.notReady = errors.New("the cluster's metadata is not loaded yet")
+		if w.s.status.StoreState(w.t.Context(), report.Query{}).Rows[0].Unconverted {
+			w.t.Fatal("the cluster is reported as unconverted, want no word on it before the metadata is loaded")
+		}
+	})
 }
 
 func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {

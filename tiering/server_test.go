@@ -200,6 +200,8 @@ type world struct {
 	// A test may replace the storage nodes, and the controller that records markers.
 	nodes  func(id int32) (storage.Node, error)
 	record func(context.Context, clustersettings.StoreMarker) error
+	// notReady is what the follower of the metadata says.
+	notReady error
 }
 
 func (w *world) Image() *metadata.Image {
@@ -208,7 +210,7 @@ func (w *world) Image() *metadata.Image {
 	return w.image
 }
 
-func (w *world) Ready() error                             { return nil }
+func (w *world) Ready() error                             { return w.notReady }
 func (w *world) Await(ctx context.Context, _ int64) error { <-ctx.Done(); return ctx.Err() }
 func (w *world) Subscribe(metadata.Publisher)             {}
 

@@ -70,7 +70,8 @@ func (s *Reporter) StoreState(ctx context.Context, q report.Query) report.Result
 	}
 	isDir := configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node) == stores.Dir
 	row := report.Store{Instance: s.deps.Settings.NodeID, IgnoresBucket: isDir && settings.NamesBucket(s.deps.Settings.Properties)}
-	row.Unconverted = !clustersettings.IsConverted(s.deps.View.Newest())
+	isLoaded := s.deps.View.Follower().Ready() == nil
+	row.Unconverted = isLoaded && !clustersettings.IsConverted(s.deps.View.Newest())
 	row.Unencrypted = s.deps.Store.Unencrypted()
 	row.BlockedShards = s.deps.Ownership.BlockedShards()
 	if s.deps.Store.IsOpen() {
