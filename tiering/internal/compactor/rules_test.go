@@ -85,6 +85,17 @@ func TestRoundStaysBelowEveryDisk(t *testing.T) {
 	w.expect("a@1")
 }
 
+func TestASilentFollowerIsNotCalledTheLeader(t *testing.T) {
+	w := newWorld(t)
+	w.segment("a", "a")
+	w.disks[1].silent = true
+	wait, err := w.round()
+	w.must(err)
+	if !strings.Contains(wait.Detail, "the replica of") {
+		t.Fatalf("compaction waits because of %q, want it to name a replica", wait.Detail)
+	}
+}
+
 func TestRoundKeepsToTheMinimumLag(t *testing.T) {
 	w := newWorld(t)
 	w.config.MinCompactionLagMs = 100

@@ -19,7 +19,6 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -281,12 +280,4 @@ func SegmentMetadata(e *remotestate.Entry) *objectstore.SegmentMetadata {
 		MaxTimestampMs: e.MaxTimestampMs, SizeBytes: int64(e.SizeBytes), TxnIndexEmpty: e.TxnIndexEmpty, Custom: e.CustomMetadata,
 		LeaderEpochs: e.LeaderEpochs,
 	}
-}
-
-// leaderCode turns a leader's refusal into an error.
-func leaderCode(code errcode.Code, what string) error {
-	if code == errcode.None {
-		return nil
-	}
-	return fmt.Errorf("%w: %s: %w", ErrLeader, what, code.Err())
 }

@@ -43,6 +43,28 @@ type Local struct {
 	MaxTimestampMs int64
 }
 
+// anyReplicaError is ErrLeader for a node that may be a follower, and differs only in its text.
+type anyReplicaError struct{}
+
+func (anyReplicaError) Error() string { return "the replica" }
+func (anyReplicaError) Unwrap() error { return ErrLeader }
+
+// role begins the error of a request to the node.
+func (l *replica) role() error {
+	if l.anyRole {
+		return anyReplicaError{}
+	}
+	return ErrLeader
+}
+
+// refusal turns the node's error code into an error.
+func (l *replica) refusal(code errcode.Code, what string) error {
+	if code == errcode.None {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: %w", l.role(), what, code.Err())
+}
+
 // describe asks for the log and its segments that end after an offset.
 func (l *replica) describe(ctx context.Context, from int64) error { return l.ask(ctx, from, false) }
 
@@ -59,13 +81,13 @@ func (l *replica) ask(ctx context.Context, from int64, roll bool) error {
 		}},
 	})
 	if err != nil {
-		return fmt.Errorf("%w of %s has not answered: %w", ErrLeader, p.name(), err)
+		return fmt.Errorf("%w of %s has not answered: %w", l.role(), p.name(), err)
 	}
 	if len(resp.GetPartitions()) != 1 {
-		return fmt.Errorf("%w of %s described %d partitions", ErrLeader, p.name(), len(resp.GetPartitions()))
+		return fmt.Errorf("%w of %s described %d partitions", l.role(), p.name(), len(resp.GetPartitions()))
 	}
 	d := resp.GetPartitions()[0]
-	if err := leaderCode(errcode.Code(d.GetErrorCode()), "describe "+p.name()); err != nil {
+	if err := l.refusal(errcode.Code(d.GetErrorCode()), "describe "+p.name()); err != nil {
 		return err
 	}
 	l.epoch = d.GetLeaderEpoch()
@@ -116,5 +138,5 @@ func (l *replica) update(ctx context.Context, remoteEnd, logStart int64) (int64,
 		return 0, fmt.Errorf("%w of %s answered for %d partitions", ErrLeader, p.name(), len(resp.GetPartitions()))
 	}
 	r := resp.GetPartitions()[0]
-	return r.GetLogStartOffset(), leaderCode(errcode.Code(r.GetErrorCode()), "update "+p.name())
+	return r.GetLogStartOffset(), l.refusal(errcode.Code(r.GetErrorCode()), "update "+p.name())
 }
