@@ -323,8 +323,12 @@ func warnOfStaleCopies(s *session.Session, mirrors []kafkaadmin.Mirror) {
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Missing > 0 }); i >= 0 {
 			s.Say("warning: %s:%d lacks %d of the source's oldest offsets", tenantname.Name(m.Name), m.Copies[i].Number, m.Copies[i].Missing)
 		}
-		if slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven }) {
-			s.Say("warning: the keys of topic %q are not compared yet, and it may have some that the source has deleted", tenantname.Name(m.Name))
+		const keys = "warning: the keys of topic %q %s, so it may lack some, or have some that the source has deleted"
+		switch {
+		case slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil && c.Stop.Reason == mirror.Compacted }):
+			s.Say(keys, tenantname.Name(m.Name), "differ from the source's")
+		case slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven }):
+			s.Say(keys, tenantname.Name(m.Name), "are not compared yet")
 		}
 	}
 }
