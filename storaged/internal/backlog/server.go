@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -33,6 +34,8 @@ const (
 	// The cache keeps what was used in this generation or the last.
 	generation     = 5 * time.Minute
 	generationSize = 100_000
+	// remoteCountLifetime is long because each new count downloads up to maxInspectedBytes.
+	remoteCountLifetime = time.Hour
 )
 
 // Server implements reportv1.BacklogsServer.
@@ -51,8 +54,19 @@ type key struct {
 	leaderEpoch int32
 	offset      int64
 	uncommitted bool
-	// compactedBytes is the size of a compacted log, whose counts expire whenever it changes.
-	compactedBytes int64
+	// compacted is 0 unless the records may be compacted, and changes when their counts expire.
+	compacted int64
+}
+
+// compactedVersion returns a key's compacted. A node sees its own cleaner in the log's size, but does not learn of tiering's rounds.
+func compactedVersion(config *configdef.Topic, isRemote bool, localBytes func() int64, now time.Time) int64 {
+	switch {
+	case config.CompactsLocally():
+		return localBytes()
+	case config.CompactsRemotely() && isRemote:
+		return now.Truncate(remoteCountLifetime).Unix()
+	}
+	return 0
 }
 
 // New creates the server of a replica set that has not started yet.
@@ -142,9 +156,8 @@ func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
 
 func (m measurement) count(ctx context.Context, offset int64) count {
 	k := key{TopicIDPartition: m.replica.Key(), leaderEpoch: m.view.LeaderEpoch, offset: offset, uncommitted: m.uncommitted}
-	if log := m.replica.Log(); log.Compacted() {
-		k.compactedBytes = log.Size()
-	}
+	log := m.replica.Log()
+	k.compacted = compactedVersion(log.Config(), offset < m.view.LocalStart, log.Size, m.began)
 	c := m.cached(k)
 	c.sparse = c.sparse || c.next < m.end() && m.transactional()
 	buffer, _ := m.buffers.Get().(*[]byte)
@@ -208,7 +221,7 @@ func (s *Server) cached(k key) count {
 	if c, ok := s.stale[k]; ok {
 		return c
 	}
-	return count{next: k.offset, sparse: k.compactedBytes > 0}
+	return count{next: k.offset, sparse: k.compacted > 0}
 }
 
 func (s *Server) remember(k key, c count) {
