@@ -352,7 +352,7 @@ func TestARoundTellsTheRoomForMirrors(t *testing.T) {
 	}})
 	w.step()
 	round, _ := w.balancer.Round(w.now, w.image())
-	copied := int64(w.loads[key(topic, 0)].bytes) + int64(w.loads[key(topic, 1)].bytes)
+	copied := w.loads[key(topic, 0)].bytes + w.loads[key(topic, 1)].bytes
 	if room := round.Room; room.CopiedBytes[id] != copied || room.FreeBytes[1] == 0 || room.FreeBytes[2] != room.FreeBytes[1] {
 		t.Errorf("got %+v, want %d bytes copied, and no room in the cordoned directory", room, copied)
 	}
