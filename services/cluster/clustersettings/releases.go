@@ -116,8 +116,8 @@ func CompareReleases(a, b string) int {
 }
 
 // newKeys are the keys of files that the last release refuses.
-const newKeys = "cluster.name grpc.bulk.threshold.bytes internal.topics.pool node.pool " +
-	"remote.log.compaction.buffer.bytes remote.log.compaction.dir remote.log.compaction.max.bytes.per.second remote.log.compaction.threads"
+const newKeys = `cluster.name grpc.bulk.threshold.bytes internal.topics.pool node.pool
+	remote.log.compaction.buffer.bytes remote.log.compaction.dir remote.log.compaction.max.bytes.per.second remote.log.compaction.threads`
 
 // LacksKey reports whether a process of some version is known to refuse a key that this release has.
 func LacksKey(version, key string) bool {

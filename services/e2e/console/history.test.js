@@ -6,13 +6,12 @@ scenario("a tiered topic is created, and shown with its retention", async (page)
   await page.getByRole("textbox", { name: /^Name/ }).fill("audit");
   await page.getByLabel("Retention time").fill("180d");
   await page.getByLabel("Tiering").selectOption("On");
-  await page.getByLabel("Time on local disks").fill("6h");
-  await page.getByLabel("Cleanup policy").selectOption("compact");
+  await page.getByLabel("Time on local disks").fill("200d");
   await click(page, "Create topic");
   await shows(page, "INVALID_CONFIG");
   await inspect(page, "new-topic");
 
-  await page.getByLabel("Cleanup policy").selectOption("delete");
+  await page.getByLabel("Time on local disks").fill("6h");
   await click(page, "Create topic");
   await shows(page, "180 days tiered");
   await click(page, "Tiering");

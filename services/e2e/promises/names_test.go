@@ -46,8 +46,9 @@ func TestNewKeysAreListed(t *testing.T) {
 		return append(acceptedKeys(t, source), ofStore...)
 	}
 	const list = "services/cluster/clustersettings/releases.go"
-	_, listed, _ := strings.Cut(read(t, root, list), `const newKeys = "`)
-	listed, _, _ = strings.Cut(listed, `"`)
+	_, listed, _ := strings.Cut(read(t, root, list), "const newKeys = `")
+	listed, _, _ = strings.Cut(listed, "`")
+	listed = strings.Join(strings.Fields(listed), " ")
 	last, found := lists.Find(releases(t), func(r release) bool { return r.isLast(t) })
 	if !found {
 		t.Skip("COMPARED_RELEASES lacks the last release")
