@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"strings"
 	"cmp"
 	"maps"
 	"slices"
@@ -57,17 +58,26 @@ func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Foll
 	f.followUsers()
 	f.followACLs()
 	f.followShares()
-	for name, why := range source.Stays {
-		if at.Image.Config(metadata.ResourceTenant, source.Name)[name] == "" {
-			f.LeftOut[name] = why
-		}
-	}
+	f.nameWhatStays()
 	if len(f.configs) == 0 {
 		return f, nil
 	}
 	records, err := at.storeTenant(source.Name, f.configs)
 	f.Records = append(records, f.Records...)
 	return f, err
+}
+
+// nameWhatStays leaves out what the operator has given the tenant here.
+func (f *Following) nameWhatStays() {
+	configs := f.at.Image.Config(metadata.ResourceTenant, f.source.Name)
+	for name, why := range f.source.Stays {
+		isPassword := strings.HasPrefix(name, tenantcopy.PasswordOf)
+		if configs[name] != "" || isPassword && f.local.Stays[name] != "" {
+			continue
+		}
+		f.LeftOut[name] = why
+		f.LacksPassword = f.LacksPassword || isPassword
+	}
 }
 
 func (at *Rules) checkNewCopy(c *mirror.TenantCopy) error {

@@ -52,6 +52,8 @@ func Read(image metadata.Reader, tenants []*tenant.Tenant) Copies {
 const (
 	Listeners   = "listeners"
 	ServerNames = "server.names"
+	// PasswordOf is followed by a principal.
+	PasswordOf = "password of "
 )
 
 func ofTenant(image metadata.Reader, t *tenant.Tenant) *mirror.TenantCopy {
@@ -70,7 +72,7 @@ func ofTenant(image metadata.Reader, t *tenant.Tenant) *mirror.TenantCopy {
 	}
 	for _, member := range t.Principals {
 		if image.HasScramUser(strings.TrimPrefix(member, principal.User(""))) {
-			c.Stays["password of "+member] = "it is the operator's user; create it here, and add it to the tenant's principals"
+			c.Stays[PasswordOf+member] = "it is the operator's user; create it here, and add it to the tenant's principals"
 		}
 	}
 	for subject, rule := range image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix)) {

@@ -398,3 +398,16 @@ func TestTheLinkTiersWhatTheSourceTiers(t *testing.T) {
 	north.linkTo(east, "--tenants '.*' -c remote.storage.enable=false")
 	north.catchUp(east)
 }
+
+func TestAMissingPasswordOfTheOperatorsUserIsNamedUntilItIsSet(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startPlatforms(t, nil, nil)
+	east.addTenant("acme")
+	east.Run("tenants alter acme principals=User:app")
+	east.setUser("app", "secret")
+	west.linkTo(east, "--tenants '.*'")
+	const missing = "password of User:app"
+	west.awaitOutput("links describe east", missing, true)
+	west.setUser("app", "secret")
+	west.awaitOutput("links describe east", missing, false)
+}

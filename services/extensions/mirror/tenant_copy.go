@@ -125,12 +125,14 @@ type TenantOutcome struct {
 	Awaits map[string]string `json:"awaits,omitempty"`
 	// Pending means that some of it may follow once this cluster's mirrors or tenants have changed.
 	Pending bool `json:"pending,omitempty"`
+	// LacksPassword means that some of it ends with a new password here, which an instance's metadata does not show.
+	LacksPassword bool `json:"lacks_password,omitempty"`
 }
 
 // Message returns the JSON of as many reasons as fit into one of Kafka's strings.
 func (o TenantOutcome) Message() string {
 	const maxNameBytes, maxReasonBytes, room = 300, 600, MaxValueBytes - 1000
-	brief := TenantOutcome{LeftOut: map[string]string{}, Awaits: map[string]string{}, Pending: o.Pending}
+	brief := TenantOutcome{LeftOut: map[string]string{}, Awaits: map[string]string{}, Pending: o.Pending, LacksPassword: o.LacksPassword}
 	size := 0
 	for i, name := range slices.Sorted(maps.Keys(o.LeftOut)) {
 		entry := [2]string{name[:min(len(name), maxNameBytes)], o.LeftOut[name][:min(len(o.LeftOut[name]), maxReasonBytes)]}

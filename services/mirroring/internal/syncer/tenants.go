@@ -238,6 +238,8 @@ func (f *tenantFollower) isCurrent(image *metadata.Image, row *mirror.SourceTena
 		return false
 	case last.refusal != nil:
 		return last.state == nil && errcode.Of(last.refusal) != errcode.RequestTimedOut && time.Since(last.at) < f.configsInterval
+	case last.LacksPassword && time.Since(last.at) >= f.configsInterval:
+		return false
 	}
 	return !last.Pending || last.mirrors == image.Mirrors() && last.tenants == image.Tenants()
 }
