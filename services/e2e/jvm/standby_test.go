@@ -56,7 +56,7 @@ func startStandbyPair(t *testing.T) *standbyPair {
 		credentials := filepath.Join(other.Dir(), "credentials", p.name+".properties")
 		s.shell.MustRun(fmt.Sprintf("mkdir -p %s && cp %s %s", filepath.Dir(credentials), settings, credentials))
 		replacements = append(replacements,
-			"--source "+p.name+":9097", "--source "+p.Bootstrap[0], "-b "+p.name+":9097", "-b "+p.Bootstrap[0]+" --command-config "+settings)
+			"--source "+p.name+":9097", "--source "+p.Bootstrap[0], "--context "+p.name, "-b "+p.Bootstrap[0]+" --command-config "+settings)
 		ca, err := os.ReadFile(p.login.CAFile)
 		testkit.Must(t, err)
 		authorities = append(authorities, ca...)
@@ -109,7 +109,7 @@ func (s *standbyPair) settingsOf(tenant, user string) string {
 // onboard creates a tenant, which replaces its first password and gives its applications a user.
 func (s *standbyPair) onboard(name string, commands ...string) {
 	s.t.Helper()
-	s.operator(fmt.Sprintf("chancery tenants create %s --user admin -b east:9097 > first.properties", name))
+	s.operator(fmt.Sprintf("chancery tenants create %s --user admin --context east > first.properties", name))
 	s.shell.MustRun(fmt.Sprintf("echo %s | chancery users set admin --command-config first.properties -b %s", passwordOf(name, "admin"), s.east.tenants))
 	s.asTenant(name, s.east, fmt.Sprintf("echo %s | chancery users set app", passwordOf(name, "app")))
 	s.asTenant(name, s.east, "chancery acls add --principal app --operation all --topic '*' --group '*' --transactional-id '*'")
@@ -155,7 +155,7 @@ func TestTenantsFailOverReturnAndMove(t *testing.T) {
 	west := s.west
 	s.onboard("acme", "topics create lines counts -p 2 -r 2", "topics create orders -p 1 -c confluent.value.schema.validation=true")
 	s.onboard("globex")
-	s.operator("chancery tenants share @acme/lines --with globex -b east:9097")
+	s.operator("chancery tenants share @acme/lines --with globex --context east")
 	s.registerOrder(east, "first")
 	s.follow(s.guide("Set up the standby"))
 	s.onboard("initech", "topics create jobs -p 2 -r 2", "configs set group workers share.auto.offset.reset=earliest")
@@ -163,7 +163,7 @@ func TestTenantsFailOverReturnAndMove(t *testing.T) {
 	apps.start(east, allTenants...)
 	apps.awaitProgress()
 	wait.Until(t, "the groups to follow", func() error {
-		groups := s.shell.Run(s.addresses.Replace("chancery groups list -b west:9097"))
+		groups := s.shell.Run(s.addresses.Replace("chancery groups list --context west"))
 		if !strings.Contains(groups, "@acme/word-count") || !strings.Contains(groups, "@globex/audit") || !strings.Contains(groups, "@initech/workers") {
 			return fmt.Errorf("got %s", groups)
 		}
@@ -171,7 +171,7 @@ func TestTenantsFailOverReturnAndMove(t *testing.T) {
 	})
 
 	// Some records and a schema are certain to be lost. The new primary gives that schema's version to another one.
-	s.operator("chancery mirrors pause @acme/lines @acme/orders @acme/_schemas @initech/jobs -b west:9097")
+	s.operator("chancery mirrors pause @acme/lines @acme/orders @acme/_schemas @initech/jobs --context west")
 	s.registerOrder(east, "lost")
 	apps.awaitProgress()
 	for _, p := range east.Processes() {
@@ -211,7 +211,7 @@ func TestTenantsFailOverReturnAndMove(t *testing.T) {
 	s.follow(s.guide("Move one tenant"))
 	apps.stop("acme")
 	apps.start(west, "acme")
-	s.operator("chancery mirrors reverse --link west --tenant acme --execute -b east:9097").never(`^Saved`)
+	s.operator("chancery mirrors reverse --link west --tenant acme --execute --context east").never(`^Saved`)
 	apps.awaitProgress()
 
 	apps.check(saved)

@@ -38,7 +38,7 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 	east := eastern.linkSide
 	west := western.linkSide
 	addresses := strings.NewReplacer("--source east:9097", "--source "+eastern.secure, "--source west:9097", "--source "+western.secure,
-		"east:9097", east.address, "west:9097", west.address)
+		"--context east", "-b "+east.address, "--context west", "-b "+west.address)
 	eastern.addTenant("acme", "events")
 	eastern.as("acme").write("events", 0, "x")
 	east.CreateTopic("orders", 1, -1)

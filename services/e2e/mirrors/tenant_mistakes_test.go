@@ -68,7 +68,7 @@ func TestATrialIsDiscarded(t *testing.T) {
 	west.setUser("@acme/tester", "trial")
 	east.awaitTenant("acme", mirror.Fenced)
 
-	west.follow("tasks/disaster-recovery.md", "Try one tenant", strings.NewReplacer("east:9097", east.address, "west:9097", west.address))
+	west.follow("tasks/disaster-recovery.md", "Try one tenant", strings.NewReplacer("--context east", "-b "+east.address, "--context west", "-b "+west.address))
 	east.as("acme").write("orders", 0, "real")
 	west.catchUp(east)
 	west.as("acme").wantValues("orders", "real")
