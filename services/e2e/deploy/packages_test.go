@@ -47,10 +47,11 @@ func compareSBOM(t *testing.T, sbom, image string) {
 	}
 }
 
-// bareRoot has only what installation scripts need: a shell and systemd-sysusers.
+// bareRoot has only what installation scripts need: a shell, install and systemd-sysusers.
 func bareRoot(t *testing.T) string {
 	root := t.TempDir()
 	copyProgram(t, root, "/bin/sh", "/bin/sh")
+	copyProgram(t, root, "/usr/bin/install", "/usr/bin/install")
 	copyProgram(t, root, "/bin/systemd-sysusers", "/usr/bin/systemd-sysusers")
 	check(t, errors.Join(setHosts(root, ""), writeFile(root+"/dev/null", "", 0o666), writeFile(root+"/var/lib/dpkg/status", "", 0o644)))
 	return root
@@ -64,6 +65,7 @@ func TestPackages(t *testing.T) {
 		t.Run(c.extension, func(t *testing.T) {
 			root := bareRoot(t)
 			run(t, "sh", "-c", c.install, root, artifact(t, c.extension))
+			contains(t, "the mode of the working directory", run(t, "stat", "-c", "%a", root+"/var/lib/chancery"), "750")
 			settings := root + "/etc/chancery/all.properties"
 			check(t, writeFile(settings, readFile(t, settings)+"num.partitions=2\n", 0o644))
 			run(t, "sh", "-c", c.install, root, artifact(t, c.extension))
