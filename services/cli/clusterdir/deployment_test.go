@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -282,5 +283,51 @@ func TestALostFolderIsRebuiltFromTheMachines(t *testing.T) {
 	m.want(strings.Join(d.Changes, "\n"), "^replace certs/ca.pem [^\n]*$")
 	for _, name := range []string{"secrets/recovery.key", "secrets/admin.password", "secrets/console.key", "m5/storaged.properties"} {
 		m.want(string(m.files[name]), "^"+regexp.QuoteMeta(string(lost[name]))+"$")
+	}
+}
+
+func TestEachMachineWithMirroringGetsTheCredentialsOfLinks(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.edit(`(host: m2\n.*\n.*\[)`, "${1}mirroring, ")
+	wantOn := func(host, password string) {
+		t.Helper()
+		for _, other := range []string{"m1", host} {
+			got := string(m.site.Files[other+"/credentials/east.properties"])
+			if (got == password) != (other == host) {
+				t.Errorf("%s has the credentials %q, want %q only on %s", other, got, password, host)
+			}
+		}
+	}
+	m.files["credentials/east.properties"] = []byte("first")
+	m.deploy(plan.Request{}, plan.Wishes{})
+	wantOn("m2", "first")
+
+	m.files["credentials/east.properties"] = []byte("second")
+	if taken := m.deploy(plan.Request{}, plan.Wishes{}); strings.Contains(taken, "Restart") {
+		t.Errorf("a changed password takes the steps %s, want no restart", taken)
+	}
+	wantOn("m2", "second")
+
+	m.die("m2")
+	m.edit("m2", "m5")
+	m.deploy(plan.Request{}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m2"}})
+	wantOn("m5", "second")
+}
+
+func TestARestoreChecksItsPointUntilAControllerHasBegun(t *testing.T) {
+	f := newFolder(t)
+	f.edit("$", "  recovery.restore.nodes: 4")
+	m := bareMachines(f)
+	const check = "Check the recovery point on m1"
+	for _, c := range []struct {
+		upTo plan.Kind
+		due  bool
+	}{{plan.Copy, true}, {plan.PreviewRestore, true}, {plan.Start, false}} {
+		d := m.begin(plan.Request{}, upgrade)
+		m.take(d.Steps[:1+slices.IndexFunc(d.Steps, func(s plan.Step) bool { return s.Kind == c.upTo })], upgrade)
+		next := m.begin(plan.Request{}, upgrade).Steps
+		if got := next[0].String() == check; got != c.due {
+			t.Errorf("got the steps %v, want %q first: %t", next, check, c.due)
+		}
 	}
 }

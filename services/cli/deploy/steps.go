@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os/exec"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ import (
 // take carries a step out, and returns when the next may begin.
 func (r *run) take(ctx context.Context, s plan.Step) error {
 	return [...]func(context.Context, plan.Step) error{
-		plan.Check: r.check, plan.Backup: r.backup, plan.Copy: r.copy, plan.Install: r.install,
+		plan.Check: r.check, plan.Backup: r.backup, plan.Copy: r.copy, plan.Install: r.install, plan.PreviewRestore: r.previewRestore,
 		plan.Start: r.start, plan.Enable: r.enable, plan.Await: r.awaitOthers, plan.Restart: r.restart, plan.Remove: r.remove, plan.Verify: r.verify,
 		plan.Join: r.join, plan.RemoveVoter: r.removeVoter,
 		plan.Switch: r.switchProtocol, plan.Reload: r.reload, plan.Spread: r.spread,
@@ -71,6 +72,19 @@ func (r *run) copy(ctx context.Context, s plan.Step) error {
 
 func (r *run) install(ctx context.Context, s plan.Step) error {
 	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "install", nil, r.pkg.format, r.Package.Sum) })
+}
+
+// previewRestore has no limit of time, because it reads the whole point. It changes nothing, so it needs no turn.
+func (r *run) previewRestore(ctx context.Context, s plan.Step) error {
+	cmd := r.ssh.script(ctx, s.Hosts[0], []string{"exec"}, strings.Fields(plan.PreviewRestoreCommand)...)
+	var stderr strings.Builder
+	cmd.Stdout = r.Out
+	cmd.Stderr = &stderr
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return fmt.Errorf("%s: %w", s.Hosts[0], explain(err, stderr.String()))
+	}
+	_, err := io.WriteString(r.Warnings, stderr.String())
+	return err
 }
 
 // filesOf returns a machine's files by their names there.

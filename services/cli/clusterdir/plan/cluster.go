@@ -193,7 +193,7 @@ func (m Machine) validate(earlier []Machine) error {
 	}
 	sameName := func(name string) bool { return canonicalHost(name) == canonicalHost(m.Host) }
 	switch {
-	case slices.ContainsFunc([]string{ClusterFile, secretsDir, filesDir, ClientFile}, sameName), anyHAProxyFile.MatchString(canonicalHost(m.Host)):
+	case slices.ContainsFunc([]string{ClusterFile, secretsDir, filesDir, credentialsDir, ClientFile}, sameName), anyHAProxyFile.MatchString(canonicalHost(m.Host)):
 		return errors.New("the folder needs that name itself; use the machine's full name or its IP address")
 	case slices.ContainsFunc(earlier, func(other Machine) bool { return sameName(other.Host) }):
 		return errors.New("it is listed twice")

@@ -41,6 +41,8 @@ func (p *planner) byHand(s Step) instruction {
 	switch s.Kind {
 	case Copy:
 		return instruction{"Copy each folder to its machine, which must have the package installed", lists.Map(s.Hosts, p.copyCommand)}
+	case PreviewRestore:
+		return instruction{"Check the recovery point", []string{ssh(s.Hosts[0], PreviewRestoreCommand)}}
 	case Start:
 		return p.startByHand(s.Processes)
 	case Join:

@@ -70,6 +70,11 @@ func (p *planner) addProcess(process process, settings Settings) error {
 		}
 		p.generated[dir+path] = p.folder[path]
 	}
+	if process.name == mirroring {
+		for _, path := range p.credentials() {
+			p.generated[dir+path] = p.folder[path]
+		}
+	}
 	if process.name == controllerd {
 		p.generated[dir+usersFile] = fmt.Appendf(nil, "SCRAM-SHA-512=[name=%s,password=%s]\n", superUser, p.keys.password)
 		if p.next.Cluster.hasBucket() {
@@ -82,6 +87,10 @@ func (p *planner) addProcess(process process, settings Settings) error {
 		}
 	}
 	return p.addKeyStore(dir+keyStoreOf(process.name), certs.ForRole(mtls.Role(process.name), []string{process.Host}))
+}
+
+func (p *planner) credentials() []string {
+	return lists.Filter(sortedKeys(p.folder), func(path string) bool { return strings.HasPrefix(path, credentialsDir+"/") })
 }
 
 // Relocate returns a properties file whose paths lead into another directory than InstallDir, so that it can be tried there.

@@ -23,10 +23,12 @@ const (
 	BackupDir = secretsDir + "/backups"
 
 	// filesDir has the operator's own files, to which settings refer.
-	filesDir   = "files"
-	ownCAFile  = filesDir + "/ca.pem"
-	secretsDir = "secrets"
-	stateFile  = secretsDir + "/state.json"
+	filesDir  = "files"
+	ownCAFile = filesDir + "/ca.pem"
+	// credentialsDir has the client settings of links. Any instance of mirroring may get any link.
+	credentialsDir = "credentials"
+	secretsDir     = "secrets"
+	stateFile      = secretsDir + "/state.json"
 )
 
 // Files are contents by their paths in the folder, with slashes.
@@ -113,6 +115,7 @@ func Make(r Request, folder Files, now time.Time, source KeySource) (*Plan, erro
 		plan.Processes[process.file()] = process.name
 	}
 	plan.Private = append(sortedKeys(p.generated), ClusterFile, caKeyFile, PasswordFile, consoleKeyFile)
+	plan.Private = append(plan.Private, p.credentials()...)
 	if p.next.Cluster.hasBucket() {
 		plan.Private = append(plan.Private, recoveryKeyFile)
 	}

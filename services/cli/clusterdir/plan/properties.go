@@ -123,7 +123,7 @@ func (c Cluster) defaults(consoleSecret string) Settings {
 		"console.session.secret":     consoleSecret,
 		"metadata.log.dir":           "data/controllerd",
 		"log.dirs":                   "data/storaged",
-		"mirroring.credentials.dir":  InstallDir + "credentials",
+		"mirroring.credentials.dir":  InstallDir + credentialsDir,
 	}
 	if c.hasBucket() {
 		s["remote.log.storage.system.enable"] = "true"

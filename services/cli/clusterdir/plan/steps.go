@@ -21,6 +21,8 @@ const (
 	Backup
 	Copy
 	Install
+	// PreviewRestore lets a controller's machine read the recovery point, because the restore itself does not look for remote segments.
+	PreviewRestore
 	// Start starts processes together, or restarts them if they serve nobody.
 	Start
 	// Enable makes running processes start at a boot.
@@ -49,7 +51,7 @@ const (
 type Step struct {
 	Kind      Kind
 	Processes []Process
-	// Hosts are the machines of Check, Copy and Install, and the load balancers of Switch, Reload and Spread.
+	// Hosts are the machines of Check, Copy, Install and PreviewRestore, and the load balancers of Switch, Reload and Spread.
 	Hosts []string
 	// Pool is that of those load balancers.
 	Pool nodepool.Name
@@ -68,7 +70,8 @@ func (s Step) String() string {
 	hosts := strings.Join(s.Hosts, ", ")
 	text := [...]string{
 		Check: "Check the files on %[2]s", Backup: "Back up the metadata%.0[1]s", Copy: "Copy the changed files to %[2]s",
-		Install: "Install the package on %[2]s", Start: "Start %[1]s", Enable: "Enable %[1]s", Await: "Wait for %[1]s",
+		Install: "Install the package on %[2]s", PreviewRestore: "Check the recovery point on %[2]s",
+		Start: "Start %[1]s", Enable: "Enable %[1]s", Await: "Wait for %[1]s",
 		Join: "Make %[1]s a voter", RemoveVoter: "Remove %[1]s from the voters", Restart: "Restart %[1]s",
 		Switch: "Restart %[1]s, and change its line in HAProxy", Reload: "Reload HAProxy on %[2]s",
 		Spread: "Let the clients reconnect, one gateway after another%.0[1]s", Drain: "Drain %[1]s", Undrain: "End the drain of %[1]s",
@@ -122,6 +125,7 @@ func (r *rollout) steps() []Step {
 	restarts := r.restarts(r.isStale)
 	steps := slices.Concat(
 		r.preparations(),
+		r.previewRestore(),
 		r.starts(),
 		each(RemoveVoter, lists.Filter(dead, r.mayVote)),
 		r.joins(),
@@ -177,6 +181,20 @@ func (r *rollout) preparations() (steps []Step) {
 	}
 	return steps
 }
+
+// previewRestore is due until a controller has begun with the point.
+func (r *rollout) previewRestore() []Step {
+	controllers := lists.Filter(r.wanted, Process.IsController)
+	hasBegun := func(p Process) bool { return r.hasData(p) || r.unit(p).State != Down }
+	if !r.next.Cluster.isRestored() || len(controllers) == 0 || r.hasRun() || slices.ContainsFunc(controllers, hasBegun) {
+		return nil
+	}
+	return []Step{{Kind: PreviewRestore, Hosts: hostsOf(controllers[:1])}}
+}
+
+// PreviewRestoreCommand is what root runs for that step. The service's user may have the credentials for the store, and only
+// the packages create its working directory before the first start.
+const PreviewRestoreCommand = "runuser -u chancery -- env -C / chancery controllerd preview-restore --config " + InstallDir + "controllerd.properties"
 
 func (r *rollout) needsPackage(host string) bool {
 	return r.Package != nil && r.site.Binaries[host].Sum != r.Package.Sum

@@ -1,0 +1,2 @@
+# exec PROGRAM ARGUMENT... runs it, with its output as it is.
+exec "$@"
