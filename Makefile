@@ -15,7 +15,7 @@ COMMA   := ,
 # Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.
 STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 
-include .ci/tools.mk .ci/checks.mk .ci/tests.mk .ci/deploy.mk .ci/bench.mk
+include .ci/tools.mk .ci/checks.mk .ci/deploy.mk .ci/tests.mk .ci/bench.mk
 .DEFAULT_GOAL := build
 
 build: ## the binary

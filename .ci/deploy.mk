@@ -40,13 +40,19 @@ deb = out=$$(mktemp -d) && $(STATIC) go -C $(1)/deploy/dist run . -archs $$(go e
 $(TOOLS)/%.deb:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && $(call deb,$$old,$@)
 
-MACHINES_TOOLS = $(addprefix $(TOOLS)/,kafka serializers minio-$(MINIO_VERSION) $(LAST_RELEASE).deb)
-test-machines: build $(MACHINES_TOOLS) ## a cluster's life with chancery deploy, on machines with systemd, sshd and HAProxy; takes SHORT=1 and SEED; needs Debian, root and micromamba
+# A test that makes machines with services/testkit/site has these prerequisites, flags of go test, and flags of its own.
+SITE       = site-packages bin/chancery.deb $(TOOLS)/$(LAST_RELEASE).deb
+SITE_EXEC  = -exec 'unshare --net --mount --pid --mount-proc --kill-child'
+SITE_FLAGS = -package $(CURDIR)/bin/chancery.deb -last-package $(TOOLS)/$(LAST_RELEASE).deb
+site-packages:
 	@PATH="$$PATH:/usr/sbin" .ci/install systemd-nspawn:systemd-container sshd:openssh-server ssh:openssh-client haproxy:haproxy sudo:sudo ip:iproute2 java:default-jdk-headless
-	@$(call deb,$(CURDIR),$(CURDIR)/bin/chancery.deb,-only deb)
+
+bin/chancery.deb: build
+	@$(call deb,$(CURDIR),$(CURDIR)/$@,-only deb)
+
+test-machines: $(SITE) $(addprefix $(TOOLS)/,kafka serializers minio-$(MINIO_VERSION)) ## a cluster's life with chancery deploy, on machines with systemd, sshd and HAProxy; takes SHORT=1 and SEED; needs Debian, root and micromamba
 	PATH="$$PATH:/usr/sbin" $(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),machines -v -timeout $(OPEN_TIMEOUT) $(if $(filter 1,$(SHORT)),-short) \
-		-exec 'unshare --net --mount --pid --mount-proc --kill-child' ./services/e2e/machines \
-		-args -tools $(TOOLS) -package $(CURDIR)/bin/chancery.deb -last-package $(TOOLS)/$(LAST_RELEASE).deb $(if $(SEED),-seed $(SEED))
+		$(SITE_EXEC) ./services/e2e/machines -args -tools $(TOOLS) $(SITE_FLAGS) $(if $(SEED),-seed $(SEED))
 
 test-machines-short: ## CI's part of test-machines
 	@$(MAKE) --no-print-directory test-machines SHORT=1 CI_STEPS=test-machines
@@ -54,4 +60,4 @@ test-machines-short: ## CI's part of test-machines
 test-alerts: ## every alert rule, a rolling restart, and the recording rules; needs Prometheus and its promtool
 	$(STATIC) $(GO_TEST) -count=1 -tags $(PURE_GO),promtool ./deploy/monitoring
 
-.PHONY: test-machines test-machines-short dist test-deploy test-chart test-kubelet guest-packages test-alerts
+.PHONY: site-packages test-machines test-machines-short dist test-deploy test-chart test-kubelet guest-packages test-alerts

@@ -157,11 +157,13 @@ DISK ?= /var/tmp
 # Debian keeps HAProxy and PostgreSQL's server off a user's PATH.
 REHEARSAL_PATH = $(TOOLS)/minio-$(MINIO_VERSION)/bin:$$(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | tail -1):$$PATH:/usr/sbin
 REHEARSAL_TOOLS = $(addprefix $(TOOLS)/,kafka debezium serializers old-librdkafka helm minio-$(MINIO_VERSION) chancery-$(REHEARSAL_RELEASE))
-rehearsal: rehearsal-packages build $(REHEARSAL_TOOLS) ## real applications through faults, an upgrade and a restore; takes SHORT=1, SEED, RESTORES and WITHOUT; needs Linux and micromamba
+# Only the full form has the part with chancery deploy, which needs root.
+if_deployed = $(if $(filter 1,$(SHORT))$(filter deploy,$(subst $(COMMA), ,$(WITHOUT))),,$(1))
+rehearsal: rehearsal-packages build $(REHEARSAL_TOOLS) $(call if_deployed,$(SITE) $(TOOLS)/garage) ## real applications through faults, upgrades, a failover and restores; takes SHORT=1, SEED, RESTORES and WITHOUT; needs Debian, root and micromamba
 	@dir=$$(mktemp -d $(abspath $(DISK))/chancery-rehearsal-data.XXXXXX) && trap 'rm -rf $$dir' EXIT INT TERM && chmod 711 $$dir && \
-	PATH="$(REHEARSAL_PATH)" $(STATIC) $(UNDER_TEST) go test -count=1 -v -timeout $(OPEN_TIMEOUT) $(if $(filter 1,$(SHORT)),-short) -run '^TestRehearsal$$' \
-		./services/e2e/rehearsal -args -tools $(TOOLS) -data $$dir -from $(REHEARSAL_RELEASE) -without '$(WITHOUT)' \
-		$(if $(SEED),-seed $(SEED)) $(if $(RESTORES),-restores $(RESTORES))
+	PATH="$(TOOLS)/garage/bin:$(REHEARSAL_PATH)" $(STATIC) $(UNDER_TEST) go test -count=1 -v -timeout $(OPEN_TIMEOUT) $(if $(filter 1,$(SHORT)),-short) -run '^TestRehearsal$$' \
+		$(call if_deployed,$(SITE_EXEC)) ./services/e2e/rehearsal -args -tools $(TOOLS) -data $$dir -from $(REHEARSAL_RELEASE) -without '$(WITHOUT)' \
+		$(SITE_FLAGS) $(if $(SEED),-seed $(SEED)) $(if $(RESTORES),-restores $(RESTORES))
 
 rehearsal-packages:
 	@PATH="$(REHEARSAL_PATH)" .ci/install haproxy:haproxy initdb:postgresql javac:default-jdk-headless mvn:maven

@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/site"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -29,8 +30,8 @@ var outputs = []string{"by-java", "by-librdkafka", "by-franz-go"}
 
 // applications write numbered records, copy them in transactions, and read the copies.
 type applications struct {
-	*site
-	programs []*process
+	*site.Site
+	programs []*site.Process
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 	client   *kgo.Client
@@ -42,13 +43,13 @@ type applications struct {
 	failure            error
 }
 
-func (s *site) startApplications() *applications {
-	s.run("chancery topics create input " + strings.Join(outputs, " ") + " -p 6")
+func startApplications(s *site.Site) *applications {
+	s.Run("chancery topics create input " + strings.Join(outputs, " ") + " -p 6")
 	ctx, stop := context.WithCancel(context.Background())
-	a := &applications{site: s, stop: stop, copies: map[string]map[int]int{}}
-	password := strings.TrimSpace(s.read("cluster/secrets/admin.password"))
+	a := &applications{Site: s, stop: stop, copies: map[string]map[int]int{}}
+	password := strings.TrimSpace(s.Read("cluster/secrets/admin.password"))
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(s.read("cluster/secrets/ca.pem")))
+	roots.AppendCertsFromPEM([]byte(s.Read("cluster/secrets/ca.pem")))
 	options := []kgo.Opt{
 		kgo.SeedBrokers(balancerHost + ":9097"), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(scram.Auth{User: "admin", Pass: password}.AsSha512Mechanism()),
 		kgo.AlwaysRetryEOF(), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
@@ -70,16 +71,16 @@ func (s *site) startApplications() *applications {
 
 	librdkafka, _ := json.Marshal(map[string]string{
 		"bootstrap.servers": balancerHost + ":9097", "security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512",
-		"sasl.username": "admin", "sasl.password": password, "ssl.ca.pem": s.read("cluster/secrets/ca.pem"),
+		"sasl.username": "admin", "sasl.password": password, "ssl.ca.pem": s.Read("cluster/secrets/ca.pem"),
 	})
-	s.write("librdkafka.json", string(librdkafka))
-	s.run("cp cluster/admin.properties java.properties")
+	s.Write("librdkafka.json", string(librdkafka))
+	s.Run("cp cluster/admin.properties java.properties")
 	testdata := filepath.Join(testkit.Root(s), "services/e2e/machines/testdata")
-	a.programs = []*process{
-		s.background("java", fmt.Sprintf("exec java -Xmx256m -XX:TieredStopAtLevel=1 -cp '%s/kafka/*' %s/Copier.java java.properties %s", *tools, testdata, outputs[0])),
-		s.background("librdkafka", fmt.Sprintf("exec %s/serializers/bin/python %s/copier.py librdkafka.json %s", *tools, testdata, outputs[1])),
+	a.programs = []*site.Process{
+		s.Background("java", fmt.Sprintf("exec java -Xmx256m -XX:TieredStopAtLevel=1 -cp '%s/kafka/*' %s/Copier.java java.properties %s", *tools, testdata, outputs[0])),
+		s.Background("librdkafka", fmt.Sprintf("exec %s/serializers/bin/python %s/copier.py librdkafka.json %s", *tools, testdata, outputs[1])),
 	}
-	s.Cleanup(func() { s.Logf("librdkafka has hung %d times", strings.Count(s.read("librdkafka.log"), "hangs")) })
+	s.Cleanup(func() { s.Logf("librdkafka has hung %d times", strings.Count(s.Read("librdkafka.log"), "hangs")) })
 	a.awaitExact()
 	return a
 }
@@ -155,8 +156,8 @@ func (a *applications) awaitExact() {
 	a.mu.Unlock()
 	wait.Until(a, "the copies", func() error {
 		for _, p := range a.programs {
-			if p.hasEnded() {
-				a.Fatalf("an application has ended with %v: %s", p.err, a.site.read(p.log))
+			if p.HasEnded() {
+				a.Fatalf("an application has ended with %v: %s", p.Err, a.Read(p.Log))
 			}
 		}
 		lacking, wrong := a.compare(goal)

@@ -14,11 +14,11 @@ import (
 
 // giveExpiringCertificates stands for a year that passes. Each process loads a certificate that ends within a minute.
 func (l *life) giveExpiringCertificates() {
-	authority := []byte(l.read("cluster/secrets/ca-key.pem"))
+	authority := []byte(l.Read("cluster/secrets/ca-key.pem"))
 	ca, err := tls.X509KeyPair(authority, authority)
 	testkit.Must(l, err)
-	for host := range l.machines {
-		stores, _ := filepath.Glob(filepath.Join(l.dir, l.etc(host), "certs", "*.pem"))
+	for _, host := range l.Hosts() {
+		stores, _ := filepath.Glob(filepath.Join(l.Dir, l.etc(host), "certs", "*.pem"))
 		for _, store := range stores {
 			if current, err := tls.LoadX509KeyPair(store, store); err == nil { // ca.pem has no key.
 				current.Leaf.PublicKey = nil

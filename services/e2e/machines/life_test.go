@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/site"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -29,7 +30,7 @@ const (
 
 // life is a cluster with its applications.
 type life struct {
-	*site
+	*site.Site
 	applications *applications
 	random       *rand.Rand
 }
@@ -38,9 +39,9 @@ func TestAClustersLife(t *testing.T) {
 	drawn := rand.Uint64()
 	chosen := cmp.Or(*seed, drawn)
 	t.Logf("SEED=%d", chosen)
-	l := &life{site: newSite(t), random: rand.New(rand.NewPCG(chosen, 0))}
+	l := &life{Site: newSite(t), random: rand.New(rand.NewPCG(chosen, 0))}
 	for _, host := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3", balancerHost} {
-		l.addMachine(host)
+		l.AddMachine(host)
 	}
 	for _, job := range []struct {
 		name    string
@@ -65,7 +66,7 @@ func TestAClustersLife(t *testing.T) {
 		if job.isShort || !testing.Short() {
 			began := time.Now()
 			job.do()
-			l.want(l.run(preview), allMatch, `!(?m)^ ?\d+\. `)
+			l.Want(l.Run(preview), allMatch, `!(?m)^ ?\d+\. `)
 			l.applications.awaitExact()
 			t.Logf("%s: %s", job.name, time.Since(began).Round(time.Second))
 		}
@@ -79,12 +80,15 @@ func (l *life) manual(page, heading string) []string { return testkit.ManualComm
 
 func (l *life) edit(script string) {
 	l.Helper()
-	before := l.read("cluster/cluster.yaml")
-	l.run("sed -i -E '" + script + "' cluster/cluster.yaml")
-	if l.read("cluster/cluster.yaml") == before {
+	before := l.Read("cluster/cluster.yaml")
+	l.Run("sed -i -E '" + script + "' cluster/cluster.yaml")
+	if l.Read("cluster/cluster.yaml") == before {
 		l.Fatalf("%s has not changed %s", script, before)
 	}
 }
+
+// etc is where the operator's shell finds a machine's settings.
+func (l *life) etc(host string) string { return l.Root(host) + "/etc/chancery" }
 
 func (l *life) set(line string) { l.edit(`/^settings:/a\  ` + line) }
 
@@ -100,144 +104,144 @@ var stepLine = regexp.MustCompile(`(?m)^\[(\d+)/(\d+)\] `)
 func (l *life) despiteKills(line string) (all string) {
 	l.Helper()
 	for _, withSSH := range []bool{true, false} {
-		p := l.background("deploy", "exec "+line)
+		p := l.Background("deploy", "exec "+line)
 		share := l.random.Float64()
 		delay := time.Duration(l.random.Int64N(int64(2 * time.Second)))
 		hasReachedItsStep := func() bool {
-			steps := stepLine.FindAllStringSubmatch(l.read(p.log), -1)
+			steps := stepLine.FindAllStringSubmatch(l.Read(p.Log), -1)
 			if len(steps) == 0 {
 				return false
 			}
 			total, _ := strconv.Atoi(steps[0][2])
 			return len(steps) > int(share*float64(total))
 		}
-		for shown := ""; !p.hasEnded() && !hasReachedItsStep(); shown = l.read(p.log) {
-			wait.For(l, "deploy to go on", func() bool { return p.hasEnded() || l.read(p.log) != shown })
+		for shown := ""; !p.HasEnded() && !hasReachedItsStep(); shown = l.Read(p.Log) {
+			wait.For(l, "deploy to go on", func() bool { return p.HasEnded() || l.Read(p.Log) != shown })
 		}
 		select {
-		case <-p.done:
-			if p.err != nil {
-				l.Fatalf("%s: %v\n%s%s", line, p.err, all, l.read(p.log))
+		case <-p.Done:
+			if p.Err != nil {
+				l.Fatalf("%s: %v\n%s%s", line, p.Err, all, l.Read(p.Log))
 			}
 		case <-time.After(delay):
 		}
 		if !withSSH {
-			_ = p.cmd.Process.Kill() // It may have ended.
-			<-p.done
+			_ = p.Cmd.Process.Kill() // It may have ended.
+			<-p.Done
 		}
-		p.killGroup()
-		all += l.read(p.log) + "(killed)\n"
+		p.KillGroup()
+		all += l.Read(p.Log) + "(killed)\n"
 	}
-	out, err := l.try(line)
+	out, err := l.Try(line)
 	all += out
 	if err != nil {
 		l.Fatalf("%s%v", strings.TrimSuffix(all, out), err)
 	}
 	l.Log(strings.Join(regexp.MustCompile(`(?m)^(\[.*|\(killed.*| +(warning|waiting).*)`).FindAllString(all, -1), "\n"))
-	l.want(all, "!"+strings.TrimSpace(l.read("cluster/secrets/admin.password")), "!"+storeKey)
+	l.Want(all, "!"+strings.TrimSpace(l.Read("cluster/secrets/admin.password")), "!"+storeKey)
 	return all
 }
 
 // startWithTheLastRelease follows the guide, but for the key that that release lacks.
 func (l *life) startWithTheLastRelease() {
-	l.run(strings.Join([]string{
+	l.Run(strings.Join([]string{
 		l.manual(deployPage, "1. Write the files")[0] + " --endpoint http://" + storeAddress, "rsm.config.access.key=" + storeKey, "rsm.config.secret.key=" + storeKey,
 		"shutdown.delay.ms=6000", "offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6", "rlmm.config.remote.log.metadata.topic.num.partitions=6",
 	}, " --set "))
 	l.edit("/^#/d") // Later edits must not match the comments.
-	l.refused(execute, "not installed on 10.0.0.1: add --package")
+	l.Refused(execute, "not installed on 10.0.0.1: add --package")
 	commands := l.manual(deployPage, "2. Deploy them")
 	const everything = "find cluster m*/usr m*/etc m*/rootfs/var/lib -printf '%p %C@\n' | grep -v /var/lib/systemd | grep -v /var/lib/sudo | sort"
-	before := l.run(everything)
-	l.want(l.run(commands[0]), "Install the package on 10.0.0.1, 10.0.0.2, 10.0.0.3", "Reload HAProxy", "preview")
-	if after := l.run(everything); after != before {
+	before := l.Run(everything)
+	l.Want(l.Run(commands[0]), "Install the package on 10.0.0.1, 10.0.0.2, 10.0.0.3", "Reload HAProxy", "preview")
+	if after := l.Run(everything); after != before {
 		l.Fatalf("the preview has changed the files from %s to %s", before, after)
 	}
 	withLast := strings.Replace(commands[1], "chancery.deb", "chancery-previous.deb", 1)
-	l.refused(withLast, "sets cluster.name")
+	l.Refused(withLast, "sets cluster.name")
 	l.edit("/cluster.name/d")
 	l.despiteKills(withLast)
 	wants := []string{"", `(.+\n){16}`, "(?i)no problems", "", "hello"}
 	for i, line := range l.manual(deployPage, "3. Verify the cluster") {
-		l.await(line, wants[i])
+		l.Await(line, wants[i])
 	}
-	l.want(l.run(l.on(balancerHost, "ps -o user= -C haproxy")), "haproxy")
-	l.want(l.run("find m*/rootfs/etc/chancery/* -perm /077 -print -o -prune"), `!storaged|gateway|certs|replaced|\.key|scram`)
-	l.applications = l.startApplications()
+	l.Want(l.Run(l.On(balancerHost, "ps -o user= -C haproxy")), "haproxy")
+	l.Want(l.Run("find m*/rootfs/etc/chancery/* -perm /077 -print -o -prune"), `!storaged|gateway|certs|replaced|\.key|scram`)
+	l.applications = startApplications(l.Site)
 }
 
 func (l *life) wantVersion(pattern string) {
 	l.Helper()
-	l.await("chancery nodes processes", `^ID .*\n(.* `+pattern+` .*\n)+$`)
+	l.Await("chancery nodes processes", `^ID .*\n(.* `+pattern+` .*\n)+$`)
 }
 
 // upgrade adds a key in the same run that the running release would refuse.
 func (l *life) upgrade() {
 	l.set("cluster.name: production")
 	commands := l.manual(upgradePage, "Steps")
-	l.want(l.run(commands[0]), "The changelog has these steps", `(?s)Check the files.*Back up.*Install.*Restart controllerd.*Restart gateway.*Copy.*Restart gateway`)
+	l.Want(l.Run(commands[0]), "The changelog has these steps", `(?s)Check the files.*Back up.*Install.*Restart controllerd.*Restart gateway.*Copy.*Restart gateway`)
 	l.despiteKills(commands[1])
-	l.wantVersion(regexp.QuoteMeta(strings.Fields(l.run("chancery version"))[1]))
-	l.want(l.run("ls cluster/secrets/backups"), "metadata")
-	l.await("curl -sSL --cacert cluster/secrets/ca.pem https://"+balancerHost+":9680/", "production")
-	l.await("chancery clients connections", operatorIP)
+	l.wantVersion(regexp.QuoteMeta(strings.Fields(l.Run("chancery version"))[1]))
+	l.Want(l.Run("ls cluster/secrets/backups"), "metadata")
+	l.Await("curl -sSL --cacert cluster/secrets/ca.pem https://"+balancerHost+":9680/", "production")
+	l.Await("chancery clients connections", site.OperatorIP)
 }
 
 func (l *life) makeMistakes() {
-	l.run("cp cluster/cluster.yaml good.yaml")
-	undo := func() { l.run("cp good.yaml cluster/cluster.yaml") }
+	l.Run("cp cluster/cluster.yaml good.yaml")
+	undo := func() { l.Run("cp good.yaml cluster/cluster.yaml") }
 
-	l.run("mkdir other", "cp good.yaml other/cluster.yaml")
-	l.refused("chancery deploy --dir other --execute", "10.0.0.1 belongs to another cluster")
+	l.Run("mkdir other", "cp good.yaml other/cluster.yaml")
+	l.Refused("chancery deploy --dir other --execute", "10.0.0.1 belongs to another cluster")
 
 	l.edit("s/log.retention.ms: 7d/log.retention.ms: 1d/")
-	l.run("chancery init --dir cluster")
-	l.refused(execute, "nothing was changed.*deletes data.*--shorten-retention")
+	l.Run("chancery init --dir cluster")
+	l.Refused(execute, "nothing was changed.*deletes data.*--shorten-retention")
 	undo()
 
-	l.run("chancery topics create fragile -p 3 -r 1")
-	l.refused(execute+" --restart", "too few replicas.*fragile", "--accept-outage", `!\[1/`)
-	l.run("chancery topics delete fragile")
+	l.Run("chancery topics create fragile -p 3 -r 1")
+	l.Refused(execute+" --restart", "too few replicas.*fragile", "--accept-outage", `!\[1/`)
+	l.Run("chancery topics delete fragile")
 
 	// The name is text to every shell on the way. The service cannot enter /home, which no check of a file can know.
 	const dir = `/home/it'"'"'s $(touch pwned) a disk`
 	l.edit(`s#^  - host: 10.0.0.1#&\n    settings: {log.dirs: "data/storaged,` + dir + `"}#`)
-	l.run("cp -a cluster colleague")
-	failing := l.background("deploy", "exec "+execute)
-	l.await("cat deploy.log", `\[1/`)
-	testkit.Must(l, failing.cmd.Process.Signal(syscall.SIGSTOP))
-	l.refused("chancery deploy --dir colleague --execute", "another 'chancery deploy' is changing this machine")
-	l.refused(execute, "another .* is using cluster")
-	testkit.Must(l, failing.cmd.Process.Signal(syscall.SIGCONT))
-	<-failing.done
-	l.want(l.read(failing.log), `storaged on 10.0.0.1 runs without its directory /home/it's \$\(touch pwned\) a disk`, "!"+allMatch)
-	l.want(l.run("find m*/rootfs -maxdepth 2 -name pwned"), "^$")
+	l.Run("cp -a cluster colleague")
+	failing := l.Background("deploy", "exec "+execute)
+	l.Await("cat deploy.log", `\[1/`)
+	testkit.Must(l, failing.Cmd.Process.Signal(syscall.SIGSTOP))
+	l.Refused("chancery deploy --dir colleague --execute", "another 'chancery deploy' is changing this machine")
+	l.Refused(execute, "another .* is using cluster")
+	testkit.Must(l, failing.Cmd.Process.Signal(syscall.SIGCONT))
+	<-failing.Done
+	l.Want(l.Read(failing.Log), `storaged on 10.0.0.1 runs without its directory /home/it's \$\(touch pwned\) a disk`, "!"+allMatch)
+	l.Want(l.Run("find m*/rootfs -maxdepth 2 -name pwned"), "^$")
 	undo()
-	l.refused(execute, "--moved 10.0.0.1")
-	l.run(execute + " --moved 10.0.0.1")
+	l.Refused(execute, "--moved 10.0.0.1")
+	l.Run(execute + " --moved 10.0.0.1")
 
-	l.run(l.on("10.0.0.1", "setsid -f systemd-socket-activate -l 9096 true >/dev/null 2>&1"))
+	l.Run(l.On("10.0.0.1", "setsid -f systemd-socket-activate -l 9096 true >/dev/null 2>&1"))
 	l.edit("0,/tiering/s//tiering, mirroring/")
-	l.refused(execute, "has failed", `(?s)mirroring on 10.0.0.1 has exited.*journalctl.*address already in use`)
+	l.Refused(execute, "has failed", `(?s)mirroring on 10.0.0.1 has exited.*journalctl.*address already in use`)
 	undo()
-	l.want(l.run(execute), "Stop mirroring on 10.0.0.1")
+	l.Want(l.Run(execute), "Stop mirroring on 10.0.0.1")
 }
 
 // replaceElsewhere renews the certificates while the machine is only unreachable.
 func (l *life) replaceElsewhere() {
-	l.destroy("10.0.0.2")
-	l.await("chancery nodes list", `(?m)^2 +fenced`)
-	l.refused(l.manual(jobsPage, "Renew the certificates")[0], "Copy the changed files to 10.0.0.1, 10.0.0.3", "10.0.0.2 is left as it is", "!Restart|Drain")
-	l.run("cmp cluster/10.0.0.1/certs/storaged.pem " + l.etc("10.0.0.1") + "/certs/storaged.pem")
-	l.want(l.run("find "+l.etc("10.0.0.1")+"/replaced"), "certs/storaged.pem")
-	l.refused(execute+" --restart", "no quorum.*--accept-outage")
-	l.addMachine("10.0.0.5")
+	l.Destroy("10.0.0.2")
+	l.Await("chancery nodes list", `(?m)^2 +fenced`)
+	l.Refused(l.manual(jobsPage, "Renew the certificates")[0], "Copy the changed files to 10.0.0.1, 10.0.0.3", "10.0.0.2 is left as it is", "!Restart|Drain")
+	l.Run("cmp cluster/10.0.0.1/certs/storaged.pem " + l.etc("10.0.0.1") + "/certs/storaged.pem")
+	l.Want(l.Run("find "+l.etc("10.0.0.1")+"/replaced"), "certs/storaged.pem")
+	l.Refused(execute+" --restart", "no quorum.*--accept-outage")
+	l.AddMachine("10.0.0.5")
 	l.edit("s/host: 10.0.0.2/host: 10.0.0.5/")
-	l.want(l.run(preview+" --package chancery.deb"), "10.0.0.2 is left as it is", "!Drain|Remove")
+	l.Want(l.Run(preview+" --package chancery.deb"), "10.0.0.2 is left as it is", "!Drain|Remove")
 	l.job("Replace a dead machine")
-	l.await("chancery nodes list", `^NODE .*\n([134] +live .*\n){3}$`)
+	l.Await("chancery nodes list", `^NODE .*\n([134] +live .*\n){3}$`)
 	l.wantVoters(1, 3, 4)
-	l.await("chancery diagnose", "(?i)no problems|service-missing")
+	l.Await("chancery diagnose", "(?i)no problems|service-missing")
 }
 
 func (l *life) wantVoters(ids ...int) {
@@ -246,39 +250,39 @@ func (l *life) wantVoters(ids ...int) {
 	for _, id := range ids {
 		rows += fmt.Sprintf(`%d\n`, id)
 	}
-	l.await(`chancery nodes quorum | awk '$2 == "leader" || $2 == "follower" {print $1}' | sort`, "^"+rows+"$")
+	l.Await(`chancery nodes quorum | awk '$2 == "leader" || $2 == "follower" {print $1}' | sort`, "^"+rows+"$")
 }
 
 func (l *life) changeSettings() {
 	l.edit("s/log.retention.ms: 7d/log.retention.ms: 30d/")
 	l.job("Change a setting")
-	l.await("chancery configs get cluster", `log.retention.ms +30d `)
+	l.Await("chancery configs get cluster", `log.retention.ms +30d `)
 }
 
 func (l *life) addAndRemoveMachine() {
-	l.addMachine("10.0.0.4")
+	l.AddMachine("10.0.0.4")
 	l.edit(`/^machines:/a\  - {host: 10.0.0.4, zone: a, services: [storaged, coordinatord, gateway], settings: {log.dirs: /mnt/disk}}`)
-	l.want(l.job("Add a machine"), "!Restart")
-	l.run("chancery nodes balance --execute")
-	l.await("chancery nodes log-dirs 5 --replicas", "/mnt/disk")
+	l.Want(l.job("Add a machine"), "!Restart")
+	l.Run("chancery nodes balance --execute")
+	l.Await("chancery nodes log-dirs 5 --replicas", "/mnt/disk")
 	l.edit("/10.0.0.4/d")
-	l.want(l.job("Remove a machine"), "!Restart")
-	l.want(l.run(l.on("10.0.0.4", "ls /mnt/*; pgrep -l chancery; ls /etc/systemd/system/*.wants")), "meta.properties", "!chancery")
-	l.want(l.run("ls "+l.machines["10.0.0.4"].name+"/rootfs/mnt"), `^disk.removed-\w+\n$`)
-	l.await("chancery nodes list", `^NODE .*\n([134] +live .*\n){3}$`)
+	l.Want(l.job("Remove a machine"), "!Restart")
+	l.Want(l.Run(l.On("10.0.0.4", "ls /mnt/*; pgrep -l chancery; ls /etc/systemd/system/*.wants")), "meta.properties", "!chancery")
+	l.Want(l.Run("ls "+l.Root("10.0.0.4")+"/mnt"), `^disk.removed-\w+\n$`)
+	l.Await("chancery nodes list", `^NODE .*\n([134] +live .*\n){3}$`)
 }
 
 func (l *life) removeAndAddGateway() {
 	const gateways = `^NAME .*\n(.* running .*\n){%d}$`
 	l.edit("0,/, gateway/s///")
 	l.job("Add or remove a gateway")
-	l.await("chancery gateways list", fmt.Sprintf(gateways, 2))
+	l.Await("chancery gateways list", fmt.Sprintf(gateways, 2))
 	l.edit("0,/coordinatord, tiering/s//coordinatord, gateway, tiering/")
 	l.job("Add or remove a gateway")
-	l.await("chancery gateways list", fmt.Sprintf(gateways, 3))
+	l.Await("chancery gateways list", fmt.Sprintf(gateways, 3))
 	// A gateway spares a connection until its first request, so HAProxy's former processes may keep some that are silent.
-	ofFormer := "ss -HtnpiO state established dst " + operatorIP + ` | grep haproxy | grep -v "pid=$(pgrep -n haproxy),"`
-	l.await(l.on(balancerHost, ofFormer), `^(.* lastrcv:\d{5,} .*\n)*$`)
+	ofFormer := "ss -HtnpiO state established dst " + site.OperatorIP + ` | grep haproxy | grep -v "pid=$(pgrep -n haproxy),"`
+	l.Await(l.On(balancerHost, ofFormer), `^(.* lastrcv:\d{5,} .*\n)*$`)
 }
 
 func (l *life) moveController() {
@@ -288,56 +292,56 @@ func (l *life) moveController() {
 }
 
 func (l *life) replaceInPlace() {
-	l.destroy("10.0.0.3")
-	l.await("chancery nodes list", `(?m)^3 +fenced`)
-	l.addMachine("10.0.0.3")
-	l.refused(execute+" --package chancery.deb", "storaged on 10.0.0.3 has lost its data.*--gone 10.0.0.3")
+	l.Destroy("10.0.0.3")
+	l.Await("chancery nodes list", `(?m)^3 +fenced`)
+	l.AddMachine("10.0.0.3")
+	l.Refused(execute+" --package chancery.deb", "storaged on 10.0.0.3 has lost its data.*--gone 10.0.0.3")
 	l.despiteKills(strings.Replace(l.manual(jobsPage, "Replace a dead machine")[0], "10.0.0.2", "10.0.0.3", 1))
 	l.wantVoters(3, 4, 5)
-	l.await("chancery topics list --internal -o json", `^(?s:.)*"under_replicated_partitions": 0`)
+	l.Await("chancery topics list --internal -o json", `^(?s:.)*"under_replicated_partitions": 0`)
 }
 
 func (l *life) rebootMachine() {
-	l.reboot("10.0.0.5")
-	l.want(l.run(l.manual(jobsPage, "Reboot a machine")...), "!Restart|Copy")
+	l.Reboot("10.0.0.5")
+	l.Want(l.Run(l.manual(jobsPage, "Reboot a machine")...), "!Restart|Copy")
 }
 
 func (l *life) switchProtocol() {
 	l.edit("/proxy.protocol.sources/d")
 	l.despiteKills(execute)
-	l.refused("chancery acls add --deny --principal User:x --host 10.0.0.0/24 --operation all --topic input", "would not hold")
+	l.Refused("chancery acls add --deny --principal User:x --host 10.0.0.0/24 --operation all --topic input", "would not hold")
 	l.applications.awaitExact()
 	l.set("proxy.protocol.sources: " + balancerIP)
 	l.job("Show the clients' addresses")
-	l.await("chancery clients connections", operatorIP)
+	l.Await("chancery clients connections", site.OperatorIP)
 }
 
 func (l *life) rollBack() {
 	back := l.manual(upgradePage, "Roll back")[0]
-	l.run("chancery tenants create acme 'principals=User:alice;User:bob'", "chancery tenants alter acme principals=User:bob")
-	l.refused(back, "sets cluster.name", "acme keeps out User:alice")
+	l.Run("chancery tenants create acme 'principals=User:alice;User:bob'", "chancery tenants alter acme principals=User:bob")
+	l.Refused(back, "sets cluster.name", "acme keeps out User:alice")
 	l.edit("/cluster.name/d")
-	l.run("chancery tenants release acme principals=User:alice")
-	l.want(l.despiteKills(back), "The changelog has these steps")
+	l.Run("chancery tenants release acme principals=User:alice")
+	l.Want(l.despiteKills(back), "The changelog has these steps")
 	l.wantVersion(`1\.0\.\d+`)
 }
 
 func (l *life) adopt() {
-	l.run("mv cluster lost", "mkdir cluster", "cp lost/cluster.yaml cluster")
+	l.Run("mv cluster lost", "mkdir cluster", "cp lost/cluster.yaml cluster")
 	commands := l.manual("docs/runbooks/lost-folder.md", "Rebuild the folder")
-	l.want(l.run(commands[0]), `lack these changes:\n  replace certs/ca.pem .*\n\n`)
-	l.run(commands[1], "cmp lost/secrets/recovery.key cluster/secrets/recovery.key")
+	l.Want(l.Run(commands[0]), `lack these changes:\n  replace certs/ca.pem .*\n\n`)
+	l.Run(commands[1], "cmp lost/secrets/recovery.key cluster/secrets/recovery.key")
 }
 
 // changeCAAndOutliveIt comes last, because the applications trust only the first CA. It then gives the machines certificates that expire.
 func (l *life) changeCAAndOutliveIt() {
 	l.applications.stop()
-	l.run(l.manual("docs/runbooks/lost-folder.md", "Change to the new CA")...)
-	l.await("chancery consume smoke-test -n 1", "hello")
+	l.Run(l.manual("docs/runbooks/lost-folder.md", "Change to the new CA")...)
+	l.Await("chancery consume smoke-test -n 1", "hello")
 
 	l.giveExpiringCertificates()
-	l.await("! chancery topics list --timeout 5s", "")
-	l.run(l.manual(jobsPage, "Renew the certificates")...)
-	l.await("chancery produce smoke-test again", "")
-	l.want(l.run(preview), allMatch)
+	l.Await("! chancery topics list --timeout 5s", "")
+	l.Run(l.manual(jobsPage, "Renew the certificates")...)
+	l.Await("chancery produce smoke-test again", "")
+	l.Want(l.Run(preview), allMatch)
 }

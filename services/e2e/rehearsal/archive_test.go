@@ -28,6 +28,12 @@ const (
 	lateAfter = 5 * time.Second
 )
 
+// archiveSize counts bytes before compression. The writer keeps its rate per second until the archive has them.
+type archiveSize struct {
+	partitions  int
+	bytes, rate int64
+}
+
 // archiveTask is the argument of testdata/archive.py.
 type archiveTask struct {
 	// Action is "write" or "read".
@@ -87,6 +93,7 @@ func (c *archiveClient) awaitNoBacklog(t testing.TB) {
 type archive struct {
 	machine
 	tenant           tenant
+	size             archiveSize
 	writing, reading progress
 	// ends is where the next writer begins.
 	ends           offsets
@@ -94,10 +101,10 @@ type archive struct {
 }
 
 func newArchive(t testing.TB, r *rehearsal) application {
-	s := chosenScale()
+	size := r.archiveSize
 	r.media.admin.run(t, "topics create %s -p %d -c remote.storage.enable=true -c segment.bytes=16777216 -c local.retention.ms=%d",
-		archiveTopic, s.partitions, s.localRetention.Milliseconds())
-	return &archive{machine: r.machine, tenant: r.media, ends: offsets{archiveTopic: make([]int64, s.partitions)}}
+		archiveTopic, size.partitions, chosenScale().localRetention.Milliseconds())
+	return &archive{machine: r.machine, tenant: r.media, size: size, ends: offsets{archiveTopic: make([]int64, size.partitions)}}
 }
 
 func (a *archive) startClient(t testing.TB, name string, task archiveTask, p *progress) *archiveClient {
@@ -148,19 +155,18 @@ func (a *archive) launch(t testing.TB) {
 }
 
 func (a *archive) feed(t testing.TB) {
-	task := writeTask(a.ends, chosenScale().archiveBytes, chosenScale().archiveRate)
+	task := writeTask(a.ends, a.size.bytes, a.size.rate)
 	task.LaterRate = slowRate
 	a.writer = a.startClient(t, "archive-writer", task, &a.writing)
 	a.writing.awaitMore(t, a.writer.ended)
 }
 
-// awaitSize waits until the archive is as large as the scale demands.
+// awaitSize waits until the archive is as large as it should be.
 func (a *archive) awaitSize(t testing.TB) {
-	s := chosenScale()
-	awaitWithin(t, time.Duration(s.archiveBytes/s.archiveRate)*time.Second+s.patience, "the archive to fill", func() error {
+	awaitWithin(t, time.Duration(a.size.bytes/a.size.rate)*time.Second+chosenScale().patience, "the archive to fill", func() error {
 		testkit.Must(t, a.writer.ended())
-		if size := int64(a.writing.count()) * recordBytes; size < s.archiveBytes {
-			return fmt.Errorf("got %d bytes, want %d", size, s.archiveBytes)
+		if size := int64(a.writing.count()) * recordBytes; size < a.size.bytes {
+			return fmt.Errorf("got %d bytes, want %d", size, a.size.bytes)
 		}
 		return nil
 	})

@@ -240,7 +240,6 @@ func (c *kubernetes) killAll(t testing.TB) {
 	together(t, c.pods(c.services()...), func(_ testing.TB, p pod) { c.remove(p).kill() })
 }
 
-// goroutines adds up those of a service's pods.
 // total adds up a metric without labels over the pods of a service.
 func (c *kubernetes) total(t testing.TB, service, metric string) (sum int) {
 	for _, p := range c.pods(service) {

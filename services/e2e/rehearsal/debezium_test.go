@@ -49,11 +49,11 @@ func (c *capture) topics() []string {
 // debezium is a worker of Kafka Connect that captures the changes of a bank's database.
 type debezium struct {
 	machine
-	login                       login
-	owner                       tenant
-	db                          postgres
-	classPath, url, registryURL string
-	captures                    []*capture
+	login          login
+	owner          tenant
+	db             postgres
+	classPath, url string
+	captures       []*capture
 
 	worker    *process
 	launches  int
@@ -63,13 +63,12 @@ type debezium struct {
 
 func newDebezium(t testing.TB, r *rehearsal) application {
 	d := &debezium{
-		machine:     r.machine,
-		login:       r.bank.app,
-		owner:       r.bank,
-		db:          startPostgres(t, r.machine),
-		url:         "http://" + testkit.FreeAddress(t),
-		registryURL: "https://" + r.cluster.front(t, tenantRegistryPort),
-		captures:    []*capture{{source: "json", title: "Connect's JSON, no registry", converter: "org.apache.kafka.connect.json.JsonConverter"}},
+		machine:  r.machine,
+		login:    r.bank.app,
+		owner:    r.bank,
+		db:       startPostgres(t, r.machine),
+		url:      "http://" + testkit.FreeAddress(t),
+		captures: []*capture{{source: "json", title: "Connect's JSON, no registry", converter: "org.apache.kafka.connect.json.JsonConverter"}},
 	}
 	jars := tool("debezium/*")
 	d.classPath = d.compile(t, "RowSink", jars) + ":" + jars
@@ -141,7 +140,7 @@ func (d *debezium) sourceConfig(c *capture) map[string]string {
 func (d *debezium) put(t testing.TB, name, converter string, config map[string]string) {
 	for _, prefix := range []string{"key.converter", "value.converter"} {
 		config[prefix] = converter
-		config[prefix+".schema.registry.url"] = d.registryURL
+		config[prefix+".schema.registry.url"] = "https://" + d.login.registry
 		config[prefix+".schema.registry.ssl.truststore.type"] = "PEM"
 		config[prefix+".schema.registry.ssl.truststore.location"] = d.login.caFile
 		config[prefix+".basic.auth.credentials.source"] = "USER_INFO"

@@ -1,5 +1,5 @@
-// Package rehearsal runs Kafka Streams, Debezium, a queue and an archive on a cluster with the Helm chart's settings, while that cluster is
-// scaled, damaged, upgraded, lost and restored. It judges the cluster by the applications' own results.
+// Package rehearsal runs Kafka Streams, Debezium, a queue and an archive on a cluster with the Helm chart's settings, and on one from
+// `chancery deploy`. Meanwhile the cluster is scaled, damaged, upgraded, failed over, lost and restored. The applications' own results judge it.
 //
 // It must never know how a cluster works inside. `make rehearsal` runs it, and docs/architecture/tests.md describes it.
 package rehearsal

@@ -22,7 +22,7 @@ import (
 // event is something that happens to the cluster while the applications run.
 type event struct {
 	name, title string
-	run         func(*rehearsal, testing.TB)
+	run         func(*onChart, testing.TB)
 	// judged events have checks of their own, which the earlier release need not pass. They come after the upgrade.
 	judged bool
 	// keepsLocks is set if the event gives a queue no reason to deliver a job again.
@@ -33,12 +33,12 @@ const upgradeEvent = "upgrade"
 
 func allEvents() []event {
 	return []event{
-		{name: "gateways", title: "gateways are added and removed", run: (*rehearsal).scaleGateways, judged: true, keepsLocks: true},
-		{name: "kill", title: "a storage node is killed", run: (*rehearsal).killNode},
-		{name: "drain", title: "the drain of a storage node begins", run: (*rehearsal).beginDrain},
-		{name: upgradeEvent, title: "the cluster is upgraded", run: (*rehearsal).upgrade},
-		{name: "flood", title: "a tenant floods the cluster", run: (*rehearsal).flood, judged: true},
-		{name: "throttle", title: "the store answers 503", run: (*rehearsal).throttleStore, judged: true, keepsLocks: true},
+		{name: "gateways", title: "gateways are added and removed", run: (*onChart).scaleGateways, judged: true, keepsLocks: true},
+		{name: "kill", title: "a storage node is killed", run: (*onChart).killNode},
+		{name: "drain", title: "the drain of a storage node begins", run: (*onChart).beginDrain},
+		{name: upgradeEvent, title: "the cluster is upgraded", run: (*onChart).upgrade},
+		{name: "flood", title: "a tenant floods the cluster", run: (*onChart).flood, judged: true},
+		{name: "throttle", title: "the store answers 503", run: (*onChart).throttleStore, judged: true, keepsLocks: true},
 	}
 }
 
@@ -56,7 +56,7 @@ func schedule(seed uint64) []event {
 }
 
 // scaleGateways doubles the gateways, and removes those that have the clients.
-func (r *rehearsal) scaleGateways(t testing.TB) {
+func (r *onChart) scaleGateways(t testing.TB) {
 	old := r.cluster.pods(gateway)
 	for range old {
 		r.cluster.addPod(t, gateway)
@@ -65,21 +65,21 @@ func (r *rehearsal) scaleGateways(t testing.TB) {
 }
 
 // killNode spares the last node, which is the one to be drained.
-func (r *rehearsal) killNode(t testing.TB) {
+func (r *onChart) killNode(t testing.TB) {
 	victim := pod{storage, int(*seedFlag % uint64(r.lastNode().index))}
 	r.cluster.remove(victim).kill()
 	time.Sleep(chosenScale().outage)
 	r.cluster.startPod(t, victim)
 }
 
-func (r *rehearsal) lastNode() pod { return pod{storage, r.cluster.release[storage].replicas - 1} }
+func (r *onChart) lastNode() pod { return pod{storage, r.cluster.release[storage].replicas - 1} }
 
 // beginDrain does not wait. A drain of thousands of replicas takes long, and the later events happen meanwhile.
-func (r *rehearsal) beginDrain(t testing.TB) {
+func (r *onChart) beginDrain(t testing.TB) {
 	r.operator.run(t, "nodes drain %d --execute --no-wait", r.lastNode().index)
 }
 
-func (r *rehearsal) finishDrain(t testing.TB) {
+func (r *onChart) finishDrain(t testing.TB) {
 	last := r.lastNode()
 	r.operator.run(t, "nodes drain %d --execute", last.index)
 	r.cluster.stopPod(t, last)
@@ -87,12 +87,12 @@ func (r *rehearsal) finishDrain(t testing.TB) {
 }
 
 // upgrade rolls all services at the same time, as helm upgrade does.
-func (r *rehearsal) upgrade(t testing.TB) {
+func (r *onChart) upgrade(t testing.TB) {
 	r.cluster.release = currentRelease(t)
 	together(t, r.cluster.services(), r.cluster.roll)
 	r.disturbances.addSince(r.began) // What the earlier release did to jobs says nothing about this one.
 	r.tierByDefault(t)
-	if d, runs := running[*debezium](r); runs {
+	if d, runs := running[*debezium](r.rehearsal); runs {
 		d.restartRefused(t)
 	}
 	if chosen(historyName) {
@@ -102,7 +102,7 @@ func (r *rehearsal) upgrade(t testing.TB) {
 }
 
 // tierByDefault concerns the topics that are created from now on. In a rehearsal without the upgrade, those are all.
-func (r *rehearsal) tierByDefault(t testing.TB) {
+func (r *onChart) tierByDefault(t testing.TB) {
 	r.operator.run(t, "configs set cluster log.remote.storage.enable=true log.local.retention.ms=2m")
 }
 
@@ -110,7 +110,7 @@ func (r *rehearsal) tierByDefault(t testing.TB) {
 const linkedNode = 0
 
 // flood lets the shop send all it can to the node behind the link. The archive of another tenant wants less than half of that link.
-func (r *rehearsal) flood(t testing.TB) {
+func (r *onChart) flood(t testing.TB) {
 	const (
 		topic     = "shop.import"
 		producers = 8
@@ -123,11 +123,11 @@ func (r *rehearsal) flood(t testing.TB) {
 	r.shop.admin.run(t, "topics create %s -p %d", topic, 4*producers)
 	partitions := r.ledByLinkedNode(t, topic)
 	// A thousand elections at once hold writes up for seconds. That counts as the archive's pause, and is not the flood's doing.
-	a, archiveRuns := running[*archive](r)
+	a, archiveRuns := running[*archive](r.rehearsal)
 	if archiveRuns {
 		a.writer.awaitNoBacklog(t)
 	}
-	r.say("the flood begins")
+	say("the flood begins")
 	r.cluster.link.In.Limit(s.linkRate)
 	defer r.cluster.link.In.Limit(0)
 
@@ -176,7 +176,7 @@ func (r *rehearsal) flood(t testing.TB) {
 	r.shop.admin.run(t, "topics delete %s", topic)
 }
 
-func (r *rehearsal) ledByLinkedNode(t testing.TB, topic string) (partitions []int32) {
+func (r *onChart) ledByLinkedNode(t testing.TB, topic string) (partitions []int32) {
 	admin := kadm.NewClient(r.shop.app.client(t))
 	defer admin.Close()
 	await(t, "the leaders of "+topic, func() error {
@@ -195,7 +195,7 @@ func (r *rehearsal) ledByLinkedNode(t testing.TB, topic string) (partitions []in
 }
 
 // throttleStore refuses everything for a while. After that the store has brief spells, which leave it several times the rate of the archive.
-func (r *rehearsal) throttleStore(t testing.TB) {
+func (r *onChart) throttleStore(t testing.TB) {
 	s := chosenScale()
 	r.cluster.store.throttle(s.outage, s.allowance)
 	time.Sleep(s.outage)
@@ -210,7 +210,7 @@ func (r *rehearsal) throttleStore(t testing.TB) {
 }
 
 // stayCalm lasts until the groups' connections have passed their greatest age, and looks for leaks meanwhile.
-func (r *rehearsal) stayCalm(t testing.TB) {
+func (r *onChart) stayCalm(t testing.TB) {
 	const samples = 9
 	var groups []*group
 	for _, a := range r.applications {

@@ -118,11 +118,11 @@ func (g *group) checkCalm(t testing.TB) string {
 // newAsyncCommits runs testdata/commits.py.
 func newAsyncCommits(t testing.TB, r *rehearsal) application {
 	g := newGroup(t, r, "librdkafka")
-	task, err := json.Marshal(map[string]any{
-		"Config": g.login.librdkafka(), "Group": g.id, "Members": groupMembers, "Jobs": g.inputTopic, "Results": g.outputTopic,
-	})
-	testkit.Must(t, err)
 	g.run = func(t testing.TB) program {
+		task, err := json.Marshal(map[string]any{
+			"Config": g.login.librdkafka(), "Group": g.id, "Members": groupMembers, "Jobs": g.inputTopic, "Results": g.outputTopic,
+		})
+		testkit.Must(t, err)
 		p := g.start(t, "commits", exec.Command(tool("serializers/bin/python"), "testdata/commits.py", string(task)), g.say)
 		g.stop = func(t testing.TB) { p.stop(t, syscall.SIGTERM) }
 		return p
@@ -135,7 +135,9 @@ func newKafkaGo(t testing.TB, r *rehearsal) application {
 	return withKafkaGo(newGroup(t, r, "kafka-go"))
 }
 
-// shareTopic starts an application of the bank on a topic of the shop, which a release before 0.9 cannot share.
+const shareStep = "a tenant's application begins to read another tenant's topic"
+
+// shareTopic starts an application of the bank on a topic of the shop.
 func (r *rehearsal) shareTopic(t testing.TB) {
 	g := withKafkaGo(newGroup(t, r, "shared"))
 	g.reader = r.bank.app

@@ -35,6 +35,10 @@ backend gateways
 // front returns the address at which HAProxy serves a port of the gateways.
 func (c *kubernetes) front(t testing.TB, port string) string { return c.address(t, haproxyHost, port) }
 
+func (c *kubernetes) entrance(t testing.TB, port, registryPort string) *entrance {
+	return &entrance{machine: c.machine, bootstrap: c.front(t, port), registry: c.front(t, registryPort), caFile: c.secret("ca.pem")}
+}
+
 func (c *kubernetes) startHAProxy(t testing.TB) {
 	config := fmt.Sprintf(haproxyDefaults, c.front(t, adminPort))
 	for index := range maxGateways {

@@ -26,7 +26,7 @@ func historyValue(partition int32, hour int64) string {
 }
 
 // ageHistory returns when all but the last hour are only in the store.
-func (r *rehearsal) ageHistory(t testing.TB) {
+func (r *onChart) ageHistory(t testing.TB) {
 	hours := chosenScale().historyHours
 	r.operator.run(t, "topics create %s -p %d -c remote.storage.enable=true -c retention.ms=-1 -c local.retention.ms=1000 -c segment.ms=1800000",
 		historyTopic, historyPartitions)
@@ -55,7 +55,7 @@ func (r *rehearsal) ageHistory(t testing.TB) {
 }
 
 // convertHistory gives the command for an unconverted cluster, which must be harmless in this one, and waits for the index objects.
-func (r *rehearsal) convertHistory(t testing.TB) {
+func (r *onChart) convertHistory(t testing.TB) {
 	await(t, "the conversion to begin", func() error {
 		admin := r.cluster.address(t, r.cluster.pods("tiering")[0].String(), adminPort)
 		_, err := output(exec.Command(testkit.Binary(t), "tiering", "convert", "--admin", admin,
@@ -71,7 +71,7 @@ func (r *rehearsal) convertHistory(t testing.TB) {
 }
 
 // readHistory demands each hour at its offset.
-func (r *rehearsal) readHistory(t testing.TB) string {
+func (r *onChart) readHistory(t testing.TB) string {
 	s := chosenScale()
 	client := r.operator.client(t, kgo.ConsumeTopics(historyTopic))
 	defer client.Close()

@@ -53,7 +53,7 @@ func (l login) wantRefusal(t testing.TB) {
 }
 
 // checkPorts looks at the listener of the tenants.
-func (r *rehearsal) checkPorts(t testing.TB) string {
+func (r *onChart) checkPorts(t testing.TB) string {
 	admin := kadm.NewClient(r.shop.admin.client(t))
 	defer admin.Close()
 	brokers, err := admin.ListBrokers(t.Context())

@@ -19,19 +19,47 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
-// operator is the chart's super user.
+// operator is the super user.
 const operator = "admin"
 
-// login is how a user reaches the cluster: through HAProxy, with TLS and SCRAM.
+// entrance is where the users of a listener reach their cluster: through HAProxy, with TLS and SCRAM.
+type entrance struct {
+	machine
+	bootstrap, registry, caFile string
+	logins                      []login
+}
+
+// moveTo gives all users another cluster's address, and changes nothing else. Their programs must not run.
+func (e *entrance) moveTo(t testing.TB, bootstrap, registry string) {
+	e.bootstrap = bootstrap
+	e.registry = registry
+	for _, l := range e.logins {
+		l.save(t)
+	}
+}
+
+// login is a user at an entrance.
 type login struct {
-	user, bootstrap, caFile string
+	*entrance
+	user string
 	// file has the properties, for Java's clients and the commands.
 	file string
 }
 
-func (c *kubernetes) login(t testing.TB, user, port string) login {
-	l := login{user: user, bootstrap: c.front(t, port), caFile: c.secret("ca.pem")}
-	l.file = c.write(t, "logins/"+user+".properties", l.properties(""))
+func (e *entrance) login(t testing.TB, user string) login {
+	l := login{entrance: e, user: user}
+	l.file = l.save(t)
+	e.logins = append(e.logins, l)
+	return l
+}
+
+func (l login) save(t testing.TB) (file string) {
+	return l.write(t, "logins/"+l.user+".properties", l.properties(""))
+}
+
+// at returns the same user at another address. Its file keeps the first.
+func (l login) at(bootstrap string) login {
+	l.entrance = &entrance{bootstrap: bootstrap, caFile: l.caFile}
 	return l
 }
 
@@ -106,15 +134,31 @@ type tenant struct {
 	admin, app login
 }
 
-func (r *rehearsal) createTenant(t testing.TB, name string) tenant {
-	admin := r.cluster.login(t, name+"-admin", tenantPort)
-	app := r.cluster.login(t, name+"-app", tenantPort)
-	r.operator.run(t, "tenants create %s principals=User:%s;User:%s super.users=User:%[2]s schema.registry.producers.register=true", name, admin.user, app.user)
+// users says who has a tenant's users.
+type users int
+
+const (
+	ownUsers users = iota
+	operatorsUsers
+)
+
+func (r *rehearsal) createTenant(t testing.TB, name string, kind users) tenant {
+	adminName := name + "-admin"
+	appName := name + "-app"
+	qualifier := "@" + name + "/"
+	settings := "schema.registry.producers.register=true super.users=User:" + adminName
+	if kind == operatorsUsers {
+		qualifier = ""
+		settings += fmt.Sprintf(" principals=User:%s;User:%s", adminName, appName)
+	}
+	admin := r.tenants.login(t, qualifier+adminName)
+	app := r.tenants.login(t, qualifier+appName)
+	r.operator.run(t, "tenants create %s %s", name, settings)
 	r.operator.run(t, "users set %s", admin.user)
 	r.operator.run(t, "users set %s", app.user)
-	admin.run(t, "acls add --principal %s --operation read,write,create,delete,describe-configs --pattern prefixed --topic %s.", app.user, name)
-	admin.run(t, "acls add --principal %s --operation read --pattern prefixed --group %s.", app.user, name)
-	admin.run(t, "acls add --principal %s --operation write --pattern prefixed --transactional-id %s.", app.user, name)
+	admin.run(t, "acls add --principal %s --operation read,write,create,delete,describe-configs --pattern prefixed --topic %s.", appName, name)
+	admin.run(t, "acls add --principal %s --operation read --pattern prefixed --group %s.", appName, name)
+	admin.run(t, "acls add --principal %s --operation write --pattern prefixed --transactional-id %s.", appName, name)
 	admin.run(t, "topics create %s -p 1", forbiddenTopic)
 	return tenant{name, admin, app}
 }

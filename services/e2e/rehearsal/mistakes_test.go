@@ -16,11 +16,11 @@ import (
 // mistakes come after the calm, in which a cluster from before 0.9 stores its settings.
 func mistakes() []event {
 	return []event{
-		{name: "vanish", title: "objects are deleted before local retention", run: (*rehearsal).deleteObjects},
-		{name: "share", title: "a tenant's application begins to read another tenant's topic", run: (*rehearsal).shareTopic},
-		{name: "example", title: "processes join with the packaged example files", run: (*rehearsal).joinFromExamples},
-		{name: "clock", title: "a tiering instance joins with a clock that is a month ahead", run: (*rehearsal).joinWithWrongClock},
-		{name: "suspend", title: "a tenant that has not paid is suspended and resumed, with exact results", run: (*rehearsal).suspendTenant},
+		{name: "vanish", title: "objects are deleted before local retention", run: (*onChart).deleteObjects},
+		{name: "share", title: shareStep, run: (*onChart).shareTopic},
+		{name: "example", title: "processes join with the packaged example files", run: (*onChart).joinFromExamples},
+		{name: "clock", title: "a tiering instance joins with a clock that is a month ahead", run: (*onChart).joinWithWrongClock},
+		{name: "suspend", title: "a tenant that has not paid is suspended and resumed, with exact results", run: (*onChart).suspendTenant},
 	}
 }
 
@@ -35,7 +35,7 @@ func (c *kubernetes) addOddPod(t testing.TB, service string, change func(*worklo
 }
 
 // awaitDiagnosis waits until diagnose has, or lacks, a finding whose name begins with a text.
-func (r *rehearsal) awaitDiagnosis(t testing.TB, check string, want bool) {
+func (r *onChart) awaitDiagnosis(t testing.TB, check string, want bool) {
 	await(t, "the findings about "+check, func() error {
 		out, err := r.operator.command(t.Context(), t, "diagnose -o json").Output()
 		if !strings.Contains(string(out), `"findings"`) || strings.Contains(string(out), `"check": "`+check) != want {
@@ -45,7 +45,7 @@ func (r *rehearsal) awaitDiagnosis(t testing.TB, check string, want bool) {
 	})
 }
 
-func (r *rehearsal) joinFromExamples(t testing.TB) {
+func (r *onChart) joinFromExamples(t testing.TB) {
 	r.awaitDiagnosis(t, "setting", false)
 	var added []pod
 	for _, service := range []string{gateway, "coordinatord", "tiering"} {
@@ -53,9 +53,7 @@ func (r *rehearsal) joinFromExamples(t testing.TB) {
 	}
 	defer together(t, added, r.cluster.stopPod)
 
-	direct := r.shop.app
-	direct.bootstrap = r.cluster.address(t, added[0].String(), tenantPort)
-	client := direct.client(t)
+	client := r.shop.app.at(r.cluster.address(t, added[0].String(), tenantPort)).client(t)
 	defer client.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(forbiddenTopic)}}
@@ -68,7 +66,7 @@ func (r *rehearsal) joinFromExamples(t testing.TB) {
 }
 
 // joinWithWrongClock endangers the archive, which has the default retention of a week.
-func (r *rehearsal) joinWithWrongClock(t testing.TB) {
+func (r *onChart) joinWithWrongClock(t testing.TB) {
 	if !testkit.CanShiftClocks {
 		t.Fatal("a clock can be shifted only on amd64; add WITHOUT=clock")
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -20,14 +21,19 @@ var (
 	fromFlag     = flag.String("from", "", "the git revision of the release that is upgraded")
 	seedFlag     = flag.Uint64("seed", 1, "chooses the order of the events, the node that is killed, and the moments of the restores")
 	restoresFlag = flag.Int("restores", 1, "how often the cluster is destroyed and restored")
-	skipFlag     = flag.String("without", "", "applications and events to leave out, separated by commas")
+	skipFlag     = flag.String("without", "", "parts, applications and events to leave out, separated by commas")
+
+	packageFlag     = flag.String("package", "", "the .deb of this tree")
+	lastPackageFlag = flag.String("last-package", "", "the .deb of the last release")
 )
 
 func tool(path string) string { return filepath.Join(*toolsFlag, path) }
 
 func leftOut() []string { return strings.FieldsFunc(*skipFlag, func(r rune) bool { return r == ',' }) }
 
-func chosen(name string) bool { return !slices.Contains(leftOut(), name) }
+func chosen(name string) bool {
+	return !slices.Contains(leftOut(), name) && (name != deployPart || !testing.Short())
+}
 
 func checkOptions(t testing.TB) {
 	if *restoresFlag < 1 {
@@ -37,13 +43,18 @@ func checkOptions(t testing.TB) {
 	if !slices.ContainsFunc(names, chosen) {
 		t.Fatalf("nothing is left to judge; keep one of %s", strings.Join(names, ", "))
 	}
+	partNames := lists.Map(parts(), func(p part) string { return p.name })
+	if !slices.ContainsFunc(partNames, chosen) {
+		t.Fatalf("no part is left; keep one of %s, of which the short run has only the first", strings.Join(partNames, ", "))
+	}
+	names = append(names, partNames...)
 	for _, e := range slices.Concat(allEvents(), mistakes()) {
 		names = append(names, e.name)
 	}
-	names = append(names, historyName, "calm", "restore")
+	names = append(names, historyName, "calm", failoverName, restoreName)
 	for _, name := range leftOut() {
 		if !slices.Contains(names, name) {
-			t.Fatalf("cannot leave out %q: the applications and events are %s", name, strings.Join(names, ", "))
+			t.Fatalf("cannot leave out %q: the applications, parts and events are %s", name, strings.Join(names, ", "))
 		}
 	}
 }
@@ -55,10 +66,8 @@ type scale struct {
 	values    []string
 	diskBytes uint64
 
-	// These describe the archive. Bytes are counted before compression, and rates are per second.
-	partitions                int
-	archiveBytes, archiveRate int64
-	localRetention            time.Duration
+	archive        archiveSize
+	localRetention time.Duration
 
 	// historyHours is how many segments each partition of the history has.
 	historyHours int64
@@ -81,9 +90,7 @@ func chosenScale() scale {
 			name:           "short",
 			values:         []string{"values.yaml", "values-short.yaml"},
 			diskBytes:      3 << 30,
-			partitions:     24,
-			archiveBytes:   16 << 20,
-			archiveRate:    slowRate,
+			archive:        archiveSize{partitions: 24, bytes: 16 << 20, rate: slowRate},
 			localRetention: 10 * time.Second,
 			historyHours:   72,
 			linkRate:       2 << 20,
@@ -97,9 +104,7 @@ func chosenScale() scale {
 		name:           "full",
 		values:         []string{"values.yaml"},
 		diskBytes:      25 << 30,
-		partitions:     2000,
-		archiveBytes:   10 << 30,
-		archiveRate:    8 << 20,
+		archive:        archiveSize{partitions: 2000, bytes: 10 << 30, rate: 8 << 20},
 		localRetention: time.Minute,
 		historyHours:   100 * 24,
 		linkRate:       4 << 20,

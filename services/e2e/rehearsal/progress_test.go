@@ -57,6 +57,9 @@ func (p *progress) String() string {
 	if p.results == 0 {
 		return "no results"
 	}
+	if p.longest == 0 {
+		return "not measured"
+	}
 	return fmt.Sprintf("%.1f s", p.longest.Seconds())
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/site"
 )
 
 // application is a tenant's program together with its input.
@@ -25,7 +26,7 @@ type application interface {
 	results() []result
 	// kill ends the program and the input at once.
 	kill()
-	// rewind tells it that the cluster has gone back to a recovery point, and may lack the input that was acknowledged later.
+	// rewind tells it that the cluster has gone back to a point in time, and may lack the input that was acknowledged later.
 	rewind(t testing.TB, point time.Time)
 }
 
@@ -44,14 +45,18 @@ func allApplications() map[string]func(testing.TB, *rehearsal) application {
 	}
 }
 
+// rehearsal is what its parts have in common: the applications, and the checks of their results.
 type rehearsal struct {
 	machine
-	t                 *testing.T
-	began             time.Time
-	cluster           *kubernetes
-	operator          login
+	t        *testing.T
+	began    time.Time
+	operator login
+	// tenants is where their users log in.
+	tenants           *entrance
 	shop, bank, media tenant
+	archiveSize       archiveSize
 	disturbances      disturbances
+	figures           []string
 
 	mu sync.Mutex
 	// applications are those that still take part, and results those of all that were set up.
@@ -60,68 +65,60 @@ type rehearsal struct {
 	outcomes     []outcome
 }
 
+// part is a way to run a cluster. Each gets new applications.
+type part struct {
+	name string
+	play func(*rehearsal)
+}
+
+const deployPart = "deploy"
+
+func parts() []part { return []part{{"chart", playOnChart}, {deployPart, playDeployed}} }
+
 func TestRehearsal(t *testing.T) {
 	if *toolsFlag == "" {
 		t.Skip("run make rehearsal")
 	}
 	checkOptions(t)
 	checkDisk(t, *dataFlag)
+	if chosen(deployPart) {
+		site.PrepareNamespaces(t)
+	}
 	logs, err := os.MkdirTemp("", "chancery-rehearsal-")
 	testkit.Must(t, err)
-	r := &rehearsal{machine: machine{data: *dataFlag, logs: logs}, t: t, began: time.Now(), applications: map[string]application{}}
-	r.say("the logs are in %s", logs)
-	r.cluster = newKubernetes(t, r.machine)
-	defer r.conclude()
-
-	if !r.step("the cluster and its tenants are set up", r.setUp) {
-		return
+	say("the logs are in %s", logs)
+	began := time.Now()
+	var tables string
+	for _, p := range parts() {
+		if chosen(p.name) {
+			t.Run(p.name, func(t *testing.T) {
+				r := newRehearsal(t, machine{data: filepath.Join(*dataFlag, p.name), logs: filepath.Join(logs, p.name)})
+				defer func() { tables += fmt.Sprintf("\n== %s\n%s", p.name, r.verdict()) }()
+				p.play(r)
+			})
+		}
 	}
-	if chosen(historyName) && !r.step("a topic gets a long history", r.ageHistory) {
-		return
+	text := fmt.Sprintf("\nThe %s rehearsal with seed %d took %s. Its logs are in %s.\n%s",
+		chosenScale().name, *seedFlag, time.Since(began).Round(time.Second), logs, tables)
+	if *skipFlag != "" {
+		text += "\nIt has left out: " + *skipFlag + "\n"
 	}
-	r.eachApplication("starts", func(t testing.TB, a application) {
-		a.launch(t)
-		a.feed(t)
-	})
-	if !chosen(upgradeEvent) {
-		r.step(tierTablesStep, r.tierTables)
-	}
-	r.playEvents()
-	r.judge(exact)
-	var tables sync.WaitGroup
-	r.checkTables(&tables)
-	if chosen(historyName) {
-		r.check(historyName+exact, r.readHistory)
-	}
-	r.check("tenants and ACLs hold", r.checkIsolation)
-	r.check("each broker has a port of its own", r.checkPorts)
-	if q, runs := running[*queue](r); runs && chosen("calm") {
-		r.check(repeatsCheck, q.checkRepeats)
-	}
-	if a, runs := running[*archive](r); runs {
-		r.check("the archive's beginning is only in the store", a.checkTiered)
-		r.check(smallReaderCheck, a.checkSmallReader)
-	}
-	tables.Wait()
-	if chosen("restore") {
-		r.playRestores()
-	}
+	fmt.Println(text)
+	testkit.Must(t, os.WriteFile(filepath.Join(logs, "verdict.txt"), []byte(text), 0o644))
 }
 
-func (r *rehearsal) setUp(t testing.TB) {
-	if chosen(upgradeEvent) {
-		r.cluster.release = earlierRelease(t, r.machine)
-	} else {
-		r.cluster.release = currentRelease(t)
-	}
-	r.cluster.install(t)
-	r.operator = r.cluster.login(t, operator, operatorPort)
-	if !chosen(upgradeEvent) {
-		r.tierByDefault(t)
-	}
-	r.shop = r.createTenant(t, "shop")
-	r.bank = r.createTenant(t, "bank")
-	r.media = r.createTenant(t, "media")
+func newRehearsal(t *testing.T, m machine) *rehearsal {
+	testkit.Must(t, errors.Join(os.Mkdir(m.data, 0o711), os.Mkdir(m.logs, 0o755)))
+	t.Cleanup(func() { testkit.Must(t, os.RemoveAll(m.data)) })
+	return &rehearsal{machine: m, t: t, began: time.Now(), applications: map[string]application{}}
+}
+
+// setUpApplications begins with their tenants.
+func (r *rehearsal) setUpApplications(t testing.TB, size archiveSize) {
+	r.archiveSize = size
+	r.shop = r.createTenant(t, "shop", ownUsers)
+	r.bank = r.createTenant(t, "bank", operatorsUsers)
+	r.media = r.createTenant(t, "media", ownUsers)
 	together(t, slices.Collect(maps.Keys(allApplications())), func(t testing.TB, name string) {
 		if !chosen(name) {
 			return
@@ -134,37 +131,40 @@ func (r *rehearsal) setUp(t testing.TB) {
 	})
 }
 
-func (r *rehearsal) playEvents() {
-	for _, result := range r.results {
+func (r *rehearsal) startApplications() {
+	r.eachApplication("starts", func(t testing.TB, a application) {
+		a.launch(t)
+		a.feed(t)
+	})
+}
+
+func (r *rehearsal) feedApplications() {
+	r.eachApplication("goes on", func(t testing.TB, a application) { a.feed(t) })
+}
+
+func (r *rehearsal) killApplications() {
+	r.eachApplication("is killed", func(_ testing.TB, a application) { a.kill() })
+}
+
+// restartApplications is for a cluster that has all that was acknowledged until a time.
+func (r *rehearsal) restartApplications(when string, point time.Time) {
+	r.eachApplication("starts"+when, func(t testing.TB, a application) {
+		a.rewind(t, point)
+		a.launch(t)
+		a.feed(t)
+	})
+}
+
+// timePauses measures those of the results until stop is called.
+func (r *rehearsal) timePauses() (stop func()) {
+	timed := r.results
+	for _, result := range timed {
 		result.progress.setTiming(true)
-		defer result.progress.setTiming(false)
 	}
-	r.disturbances.addSince(r.began)
-	for _, e := range schedule(*seedFlag) {
-		if !chosen(e.name) {
-			continue
+	return func() {
+		for _, result := range timed {
+			result.progress.setTiming(false)
 		}
-		began := time.Now()
-		r.step(e.title, func(t testing.TB) { e.run(r, t) })
-		if !e.keepsLocks {
-			r.disturbances.addSince(began)
-		}
-	}
-	if chosen("calm") {
-		r.step("connections age, and no service leaks goroutines", r.stayCalm)
-	}
-	if a, runs := running[*archive](r); runs {
-		r.step("the archive reaches its size", a.awaitSize)
-	}
-	for _, e := range mistakes() {
-		if chosen(e.name) {
-			began := time.Now()
-			r.step(e.title, func(t testing.TB) { e.run(r, t) })
-			r.disturbances.addSince(began)
-		}
-	}
-	if chosen("drain") {
-		r.step("the drained node is removed", r.finishDrain)
 	}
 }
 
@@ -217,7 +217,7 @@ func (r *rehearsal) check(name string, run func(testing.TB) string) (passed bool
 
 // step is a check whose summary is the time that it took.
 func (r *rehearsal) step(name string, run func(testing.TB)) (passed bool) {
-	r.say("%s ...", name)
+	say("%s ...", name)
 	began := time.Now()
 	return r.check(name, func(t testing.TB) string {
 		run(t)
@@ -226,42 +226,26 @@ func (r *rehearsal) step(name string, run func(testing.TB)) (passed bool) {
 }
 
 func (r *rehearsal) record(o outcome) {
-	r.say("%s: %s", o.check, o.details())
+	say("%s: %s", o.check, o.details())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.outcomes = append(r.outcomes, o)
 }
 
 // say prints a line with the time of day, by which it can be found in the logs.
-func (r *rehearsal) say(format string, args ...any) {
+func say(format string, args ...any) {
 	fmt.Println(time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// conclude prints the verdict, and keeps it with the logs.
-func (r *rehearsal) conclude() {
-	r.cluster.killAll(r.t)
-	r.record(outcome{check: "no service has ended unasked", err: errors.Join(r.cluster.crashes...)})
+// verdict returns the tables of the checks and the figures, and fails the test unless each check has ended as it should.
+func (r *rehearsal) verdict() string {
 	table, passed := verdict(r.outcomes, expectedFailures())
-	text := fmt.Sprintf("\nThe %s rehearsal with seed %d took %s. Its logs are in %s.\n\n%s\n%s",
-		chosenScale().name, *seedFlag, time.Since(r.began).Round(time.Second), r.logs, table, r.figures())
-	if *skipFlag != "" {
-		text += "\nIt has left out: " + *skipFlag + "\n"
-	}
-	fmt.Println(text)
-	testkit.Must(r.t, os.WriteFile(filepath.Join(r.logs, "verdict.txt"), []byte(text), 0o644))
 	if !passed {
 		r.t.Error("the rehearsal has failed: see the rows in capitals")
 	}
-}
-
-func (r *rehearsal) figures() string {
-	var rows []string
 	for _, result := range r.results {
-		rows = append(rows, fmt.Sprintf("longest pause\t%s\t%s", result.name, result.progress))
+		r.figures = append(r.figures, fmt.Sprintf("longest pause\t%s\t%s", result.name, result.progress))
 	}
-	for service, peak := range r.cluster.peaks {
-		rows = append(rows, fmt.Sprintf("peak memory\t%s\t%d MiB", service, peak>>20))
-	}
-	slices.Sort(rows)
-	return align(append(rows, fmt.Sprintf("traffic\tobject store\t%s", r.cluster.store)))
+	slices.Sort(r.figures)
+	return table + "\n" + align(r.figures)
 }

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"testing"
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/report"
-	"chancery.example/chancery.git/services/testkit"
 )
 
 // awaitRecovery waits until the state of the recovery points meets a condition.
@@ -35,11 +33,24 @@ func (r *rehearsal) awaitPoint(t testing.TB, limit time.Duration, after time.Tim
 	return r.awaitRecovery(t, limit, "a recovery point", func(s report.RecoveryState) bool { return s.NewestAtomic.After(after) }).NewestAtomic
 }
 
+const restoreName = "restore"
+
+// restorable is a cluster that can be lost.
+type restorable interface {
+	// stopAll ends all its processes at once.
+	stopAll(t testing.TB)
+	loseDisks(t testing.TB)
+	// restore returns when a new cluster serves what the old one had at a recovery point.
+	restore(t testing.TB, point time.Time)
+	// checkRestored judges what is particular to this cluster.
+	checkRestored()
+}
+
 // playRestores restores the cluster as often as asked, each time from a point of the cluster that was restored before.
-func (r *rehearsal) playRestores() {
+func (r *rehearsal) playRestores(c restorable) {
 	random := rand.New(rand.NewPCG(*seedFlag, 1))
 	for range *restoresFlag {
-		if !r.loseAndRestore(time.Duration(random.Int64N(int64(chosenScale().outage)))) {
+		if !r.loseAndRestore(c, time.Duration(random.Int64N(int64(chosenScale().outage)))) {
 			return
 		}
 	}
@@ -47,36 +58,26 @@ func (r *rehearsal) playRestores() {
 
 // loseAndRestore destroys all disks while the applications work, and follows docs/runbooks/restore-cluster.md. The loss
 // comes at a delay after a point, in which the applications get ahead, and the next point may begin or end.
-func (r *rehearsal) loseAndRestore(delay time.Duration) (restored bool) {
+func (r *rehearsal) loseAndRestore(c restorable, delay time.Duration) (restored bool) {
 	patience := chosenScale().patience
-	r.eachApplication("goes on", func(t testing.TB, a application) { a.feed(t) })
+	r.feedApplications()
 	var point time.Time
 	lost := r.step("all disks are destroyed after a recovery point", func(t testing.TB) {
 		fed := time.Now()
 		r.awaitPoint(t, patience, fed)
 		time.Sleep(delay)
 		point = r.awaitPoint(t, patience, fed)
-		r.cluster.killAll(t)
-		r.eachApplication("is killed", func(_ testing.TB, a application) { a.kill() })
-		testkit.Must(t, os.RemoveAll(r.cluster.disks()))
+		c.stopAll(t)
+		r.killApplications()
+		c.loseDisks(t)
 	})
 	if !lost {
 		return false
 	}
-	restored = r.step("the cluster is restored from the bucket", func(t testing.TB) {
-		r.cluster.release = currentRelease(t, "--set", "recovery.restore.enabled=true", "--set", "storage.replicas=3",
-			"--set-string", "recovery.restore.at="+point.UTC().Format(time.RFC3339Nano))
-		r.start(t, "preview-restore", r.cluster.command(t, pod{controller, 0}, "preview-restore"), nil).awaitSuccess(t)
-		r.cluster.install(t)
-	})
-	if !restored {
+	if !r.step("the cluster is restored from the bucket", func(t testing.TB) { c.restore(t, point) }) {
 		return false
 	}
-	r.eachApplication("starts after the restore", func(t testing.TB, a application) {
-		a.rewind(t, point)
-		a.launch(t)
-		a.feed(t)
-	})
+	r.restartApplications(afterRestore, point)
 	r.step("the restore is confirmed, and points go on", func(t testing.TB) {
 		r.awaitRecovery(t, patience, "the lost cluster's silence", func(s report.RecoveryState) bool { return s.IsOld(s.SilenceSeconds) })
 		confirmed := time.Now()
@@ -84,9 +85,7 @@ func (r *rehearsal) loseAndRestore(delay time.Duration) (restored bool) {
 		r.awaitPoint(t, patience, confirmed)
 	})
 	r.judge(exactAfterRestore)
-	if chosen(historyName) {
-		r.check(historyName+exactAfterRestore, r.readHistory)
-	}
-	r.check("tenants and ACLs hold after the restore", r.checkIsolation)
+	c.checkRestored()
+	r.check("tenants and ACLs hold"+afterRestore, r.checkIsolation)
 	return true
 }

@@ -9,7 +9,7 @@ import (
 
 // suspendTenant has a tenant of its own, because Java's applications end when a login is refused. The others must not notice.
 func (r *rehearsal) suspendTenant(t testing.TB) {
-	debtor := r.createTenant(t, "debtor")
+	debtor := r.createTenant(t, "debtor", operatorsUsers)
 	debtor.admin.run(t, "topics create debtor.jobs debtor.results -p 1")
 	client := debtor.app.client(t)
 	defer client.Close()

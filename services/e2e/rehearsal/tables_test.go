@@ -37,11 +37,11 @@ func (r *rehearsal) tierTables(t testing.TB) {
 }
 
 // checkTables has each application's tables read again, after compaction has run in the store. That goes on beside the other checks.
-func (r *rehearsal) checkTables(checks *sync.WaitGroup) {
+func (r *rehearsal) checkTables(checks *sync.WaitGroup, when string) {
 	for name, a := range r.applications {
 		if a, is := a.(tabled); is {
 			checks.Go(func() {
-				r.check(name+tablesCheck, func(t testing.TB) string { return awaitCompacted(t, a) + "; " + a.reread(t) })
+				r.check(name+tablesCheck+when, func(t testing.TB) string { return awaitCompacted(t, a) + "; " + a.reread(t) })
 			})
 		}
 	}

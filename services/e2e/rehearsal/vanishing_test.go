@@ -35,10 +35,10 @@ type closedSegment struct {
 //
 // Local retention closes the archive's segments, and would delete each right after its upload. So the store refuses some uploads
 // until that retention has been raised.
-func (r *rehearsal) deleteObjects(t testing.TB) {
-	a, runs := running[*archive](r)
+func (r *onChart) deleteObjects(t testing.TB) {
+	a, runs := running[*archive](r.rehearsal)
 	if !runs {
-		r.say("without the archive, no object is deleted")
+		say("without the archive, no object is deleted")
 		return
 	}
 	keepLocally := func(d time.Duration) {

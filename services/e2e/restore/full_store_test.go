@@ -19,7 +19,7 @@ func TestTheRunbookFreesAFullGarage(t *testing.T) {
 		t.Skip("run make test-stores")
 	}
 	slots.Parallel(t)
-	b := bucketOf(t, s3.StartGarage(t, 4<<20))
+	b := bucketOf(t, s3.Garage{QuotaBytes: 4 << 20}.Start(t))
 	s, _, all := b.single()
 	s.create("clicks", 1, tiered...)
 	write := func(records int) {

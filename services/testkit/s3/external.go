@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -30,7 +31,7 @@ func External(t testing.TB) map[string]string {
 	case "":
 		return nil
 	case "garage":
-		return StartGarage(t, 0)
+		return Garage{}.Start(t)
 	case "seaweedfs":
 		return startSeaweedFS(t)
 	case "ceph":
@@ -51,6 +52,7 @@ func External(t testing.TB) map[string]string {
 type machine struct {
 	t    testing.TB
 	dir  string
+	host string
 	port int
 	env  []string
 }
@@ -69,10 +71,10 @@ func newMachine(t testing.TB, program string, portCount int) *machine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return &machine{t: t, dir: dir, port: port, env: []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH")}}
+	return &machine{t: t, dir: dir, host: "127.0.0.1", port: port, env: []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH")}}
 }
 
-func (m *machine) address(nth int) string { return fmt.Sprint("127.0.0.1:", m.port+nth) }
+func (m *machine) address(nth int) string { return fmt.Sprintf("%s:%d", m.host, m.port+nth) }
 
 func (m *machine) write(name, text string) string {
 	m.t.Helper()
@@ -136,10 +138,19 @@ func (m *machine) createBucket(accessKey, secretKey string) *minio.Client {
 // startTime is how long a store may take to start.
 const startTime = 2 * time.Minute
 
-// StartGarage starts one node of Garage, and returns settings as External does. The bucket has a quota unless that is 0.
-func StartGarage(t testing.TB, quotaBytes int64) map[string]string {
+// Garage is one node of that store.
+type Garage struct {
+	// Host is its IP address, if that is not 127.0.0.1.
+	Host string
+	// QuotaBytes is the bucket's, unless it is 0.
+	QuotaBytes int64
+}
+
+// Start returns settings as External does.
+func (g Garage) Start(t testing.TB) map[string]string {
 	t.Helper()
 	m := newMachine(t, "garage", 2)
+	m.host = cmp.Or(g.Host, m.host)
 	secret := strings.Repeat("ab", 32)
 	accessKey := "GK" + secret[:24]
 	m.env = append(m.env, "RUST_LOG=warn", "GARAGE_CONFIG_FILE="+m.write("garage.toml", fmt.Sprintf(`
@@ -159,8 +170,8 @@ s3_api = { api_bind_addr = %q, s3_region = %q }
 	m.do("garage bucket create %s", scratchBucket)
 	m.do("garage key import --yes %s %s", accessKey, secret)
 	m.do("garage bucket allow --key %s --read --write %s", accessKey, scratchBucket)
-	if quotaBytes > 0 {
-		m.do("garage bucket set-quotas --max-size %d %s", quotaBytes, scratchBucket)
+	if g.QuotaBytes > 0 {
+		m.do("garage bucket set-quotas --max-size %d %s", g.QuotaBytes, scratchBucket)
 	}
 	return m.settings(accessKey, secret)
 }

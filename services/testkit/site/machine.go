@@ -1,10 +1,11 @@
-//go:build machines && linux
-
-package machines
+package site
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,7 +20,7 @@ const sudoer = "engineer"
 // machine is a container with the programs of this system, its own /etc and an empty /var.
 type machine struct {
 	name, ip, host string
-	process        *process
+	process        *Process
 }
 
 // prepareRoot runs in the operator's directory, with the machine's name as $0.
@@ -48,42 +49,44 @@ chown -R 4242 home/engineer
 systemctl --quiet --root=. enable ssh.service
 `
 
-// addMachine boots a new machine, whose host key the operator accepts.
-func (s *site) addMachine(host string) {
-	s.made++
-	m := &machine{name: fmt.Sprint("m", s.made), ip: strings.Replace(host, balancerHost, balancerIP, 1), host: host}
+// AddMachine boots a new machine, whose host key the operator accepts.
+func (s *Site) AddMachine(host string) {
+	m := &machine{name: fmt.Sprint("m", len(s.made)+1), ip: cmp.Or(s.Balancers[host], host), host: host}
 	s.machines[host] = m
-	s.run("sh -ec " + shell.Word(prepareRoot) + " " + m.name)
-	s.Cleanup(func() { s.run(fmt.Sprintf("umount -l %[1]s/rootfs/usr %[1]s/rootfs/etc", m.name)) })
-	if host == balancerHost { // as its package leaves it
-		s.run("systemctl --quiet --root=" + m.name + "/rootfs enable haproxy.service")
+	s.made = append(s.made, m)
+	s.Run("sh -ec " + shell.Word(prepareRoot) + " " + m.name)
+	s.Cleanup(func() { s.Run(fmt.Sprintf("umount -l %[1]s/rootfs/usr %[1]s/rootfs/etc", m.name)) })
+	if s.Balancers[host] != "" { // as its package leaves it
+		s.Run("systemctl --quiet --root=" + m.name + "/rootfs enable haproxy.service")
 	}
 	in := "ip -n " + m.name + " "
-	s.run("ip netns add "+m.name, fmt.Sprintf("ip link add %[1]s type veth peer name eth0 netns %[1]s", m.name), "ip link set "+m.name+" master site up",
+	s.Run("ip netns add "+m.name, fmt.Sprintf("ip link add %[1]s type veth peer name eth0 netns %[1]s", m.name), "ip link set "+m.name+" master site up",
 		in+"link set lo up", in+"link set eth0 address 02:00:00:00:00:"+fmt.Sprintf("%02s", m.ip[len("10.0.0."):]), in+"address add "+m.ip+"/24 dev eth0", in+"link set eth0 up")
-	s.run("ssh-keygen -q -f known_hosts -R "+host+" 2>/dev/null || :", fmt.Sprintf("echo %s $(cat %s/rootfs/etc/ssh/ssh_host_ed25519_key.pub) >>known_hosts", host, m.name))
-	s.boot(m)
+	s.Run("ssh-keygen -q -f known_hosts -R "+host+" 2>/dev/null || :", fmt.Sprintf("echo %s $(cat %s/rootfs/etc/ssh/ssh_host_ed25519_key.pub) >>known_hosts", host, m.name))
+	s.Boot(host)
 }
 
-func (s *site) boot(m *machine) {
-	groups := s.controlGroups(m.name + "-" + strconv.Itoa(os.Getpid()) + "-" + s.run("printf %s $(date +%N)"))
+// Boot returns when a machine that was off answers ssh.
+func (s *Site) Boot(host string) {
+	m := s.machines[host]
+	groups := s.controlGroups(m.name + "-" + strconv.Itoa(os.Getpid()) + "-" + s.Run("printf %s $(date +%N)"))
 	var enter strings.Builder
 	for _, group := range groups {
 		fmt.Fprintf(&enter, "mkdir %[1]s; echo $$ >%[1]s/cgroup.procs; ", group)
 	}
 	s.Cleanup(func() {
 		for _, group := range groups { // The kernel may have let systemd remove it.
-			s.await(fmt.Sprintf("[ ! -e %[1]s ] || find %[1]s -depth -type d -exec rmdir {} +", group), "")
+			s.Await(fmt.Sprintf("[ ! -e %[1]s ] || find %[1]s -depth -type d -exec rmdir {} +", group), "")
 		}
 	})
-	m.process = s.background(m.name, enter.String()+"SYSTEMD_NSPAWN_LOCK=0 SYSTEMD_SECCOMP=0 exec systemd-nspawn --quiet --boot --register=no --keep-unit --console=passive "+
+	m.process = s.Background(m.name, enter.String()+"SYSTEMD_NSPAWN_LOCK=0 SYSTEMD_SECCOMP=0 exec systemd-nspawn --quiet --boot --register=no --keep-unit --console=passive "+
 		fmt.Sprintf("--resolv-conf=off --timezone=off --link-journal=no --machine=%[1]s --directory=%[1]s/rootfs --network-namespace-path=/run/netns/%[1]s", m.name))
-	s.Cleanup(func() { s.cutPower(m) })
-	s.await(fmt.Sprintf("ssh -o ConnectTimeout=2 %s true || { cat %s.log; false; }", m.host, m.name), "")
+	s.Cleanup(m.cutPower)
+	s.Await(fmt.Sprintf("ssh -o ConnectTimeout=2 %s true || { cat %s.log; false; }", m.host, m.name), "")
 }
 
 // controlGroups returns new ones below the test's own, in the hierarchies that systemd uses. Each systemd needs its own.
-func (s *site) controlGroups(name string) (groups []string) {
+func (s *Site) controlGroups(name string) (groups []string) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	testkit.Must(s, err)
 	mounts := map[string]string{"": "/sys/fs/cgroup"}
@@ -98,39 +101,53 @@ func (s *site) controlGroups(name string) (groups []string) {
 	return groups
 }
 
+// CutPower switches a machine off, which keeps its disks.
+func (s *Site) CutPower(host string) { s.machines[host].cutPower() }
+
 // cutPower ends a machine's first process, and with it all the others.
-func (s *site) cutPower(m *machine) {
-	if m.process.hasEnded() {
+func (m *machine) cutPower() {
+	if m.process.HasEnded() {
 		return
 	}
-	pid := m.process.cmd.Process.Pid
+	pid := m.process.Cmd.Process.Pid
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", pid))
 	for child := range strings.FieldsSeq(string(children)) {
 		first, _ := strconv.Atoi(child)
 		_ = syscall.Kill(first, syscall.SIGKILL) // It may just have ended.
 	}
-	m.process.killGroup()
+	m.process.KillGroup()
 }
 
-// destroy pulls the cable first, so that nobody gets a reset.
-func (s *site) destroy(host string) {
+// Destroy pulls the cable first, so that nobody gets a reset.
+func (s *Site) Destroy(host string) {
 	m := s.machines[host]
-	s.run("ip link delete " + m.name)
-	s.cutPower(m)
+	s.Run("ip link delete " + m.name)
+	m.cutPower()
 	delete(s.machines, host)
 }
 
-func (s *site) reboot(host string) {
+// Reboot lets the services stop in good order.
+func (s *Site) Reboot(host string) {
 	m := s.machines[host]
-	_, _ = s.try(s.on(host, "systemctl poweroff")) // It may end the connection.
-	<-m.process.done
-	s.boot(m)
+	_, _ = s.Try(s.On(host, "systemctl poweroff")) // It may end the connection.
+	<-m.process.Done
+	s.Boot(host)
 }
 
-// on returns the operator's line that runs a command on a machine.
-func (s *site) on(host, command string) string {
+// On returns the operator's line that runs a command on a machine.
+func (s *Site) On(host, command string) string {
 	return "ssh -l root " + host + " " + shell.Word(command) + " | sed 1d" // without the greeting
 }
 
-// etc is where the operator's shell finds a machine's settings.
-func (s *site) etc(host string) string { return s.machines[host].name + "/rootfs/etc/chancery" }
+// Hosts returns the machines that exist.
+func (s *Site) Hosts() []string { return slices.Sorted(maps.Keys(s.machines)) }
+
+// Root is where the operator's shell finds a machine's files.
+func (s *Site) Root(host string) string { return s.machines[host].name + "/rootfs" }
+
+// SaveJournals writes what the services have logged on each machine to a directory.
+func (s *Site) SaveJournals(dir string) {
+	for _, m := range s.made {
+		s.Run(fmt.Sprintf("journalctl -q -D %[1]s/rootfs/var/log/journal -o with-unit >%[2]s/%[3]s-%[1]s.log", m.name, shell.Word(dir), m.host))
+	}
+}
