@@ -72,7 +72,7 @@ func ofTenant(image metadata.Reader, t *tenant.Tenant) *mirror.TenantCopy {
 	}
 	for _, member := range t.Principals {
 		if image.HasScramUser(strings.TrimPrefix(member, principal.User(""))) {
-			c.Stays[PasswordOf+member] = "it is the operator's user; create it here, and add it to the tenant's principals"
+			c.Stays[PasswordOf+member] = "it is the operator's user; create it here, and see that the tenant's principals have it"
 		}
 	}
 	for subject, rule := range image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix)) {

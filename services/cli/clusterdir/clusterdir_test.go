@@ -356,3 +356,39 @@ func TestASecretThatYAMLMisreadsIsNotShown(t *testing.T) {
 	f.edit("hush", "*hush")
 	f.wantRefusal(`^cluster.yaml: a value begins with \*: put it in quotes$`)
 }
+
+func TestCredentialsThatNoMachineCanTake(t *testing.T) {
+	for _, name := range []string{"credentials/east - Copy.properties", "credentials/east/ca.pem", "credentials/*.properties"} {
+		f := newFolder(t)
+		f.edit("tiering]", "tiering, mirroring]")
+		f.files[name] = []byte("secret")
+		f.wantRefusal(regexp.QuoteMeta(name) + ".*expected")
+	}
+}
+
+func TestAnEditorsBackupOfCredentialsStaysInTheFolder(t *testing.T) {
+	f := newFolder(t)
+	f.edit("tiering]", "tiering, mirroring]")
+	f.files["credentials/east.properties"] = []byte("new")
+	f.files["credentials/east.properties~"] = []byte("old")
+	if report := f.run(plan.Request{}); !strings.Contains(report, "east.properties") || strings.Contains(report, "properties~") {
+		t.Errorf("got %s\nwant only east.properties", report)
+	}
+}
+
+func TestMistakesInAFolderForARestore(t *testing.T) {
+	lost := newFolder(t)
+	folderWith := func(nodes string, names ...string) folder {
+		f := folder{t, plan.Files{}, lost.now}
+		for _, name := range append(names, plan.ClusterFile) {
+			f.files[name] = lost.files[name]
+		}
+		f.edit("$", "  recovery.restore.nodes: "+nodes)
+		return f
+	}
+	folderWith("4").wantRefusal("recovery.key is missing")
+	folderWith("5", "secrets/recovery.key").wantRefusal("recovery.restore.nodes is 5.*4 storage nodes")
+	if report := folderWith("0").run(plan.Request{}); strings.Contains(report, "preview-restore") {
+		t.Errorf("got %s\nwant no restore for the default value", report)
+	}
+}

@@ -130,7 +130,15 @@ func parseCluster(text []byte) (c Cluster, err error) {
 
 func (c Cluster) hasBucket() bool { return c.Settings[BucketKey] != "" }
 
-func (c Cluster) isRestored() bool { return c.Settings["recovery.restore.nodes"] != "" }
+const restoreNodesKey = "recovery.restore.nodes"
+
+// restoreNodes is 0 for a value that is no number, which the check of the files refuses.
+func (c Cluster) restoreNodes() int {
+	nodes, _ := strconv.Atoi(c.Settings[restoreNodesKey])
+	return nodes
+}
+
+func (c Cluster) isRestored() bool { return c.restoreNodes() > 0 }
 
 func (m Machine) runs(service string) bool { return slices.Contains(m.Services, service) }
 

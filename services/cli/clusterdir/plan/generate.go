@@ -23,7 +23,13 @@ const (
 
 func keyStoreOf(service string) string { return "certs/" + service + ".pem" }
 
-var ownFile = regexp.MustCompile(InstallDir + "(" + filesDir + `/[\w.@+-]+)`)
+// fileName is one that every script on the way to a machine takes as it is.
+const fileName = `[\w.@+-]+`
+
+var (
+	ownFile         = regexp.MustCompile(InstallDir + "(" + filesDir + "/" + fileName + ")")
+	credentialsFile = regexp.MustCompile("^" + credentialsDir + "/" + fileName + "$")
+)
 
 // ownFiles returns the operator's files to which the settings refer.
 func (s Settings) ownFiles() (paths []string) {
@@ -71,8 +77,8 @@ func (p *planner) addProcess(process process, settings Settings) error {
 		p.generated[dir+path] = p.folder[path]
 	}
 	if process.name == mirroring {
-		for _, path := range p.credentials() {
-			p.generated[dir+path] = p.folder[path]
+		if err := p.addCredentials(dir); err != nil {
+			return err
 		}
 	}
 	if process.name == controllerd {
@@ -89,8 +95,21 @@ func (p *planner) addProcess(process process, settings Settings) error {
 	return p.addKeyStore(dir+keyStoreOf(process.name), certs.ForRole(mtls.Role(process.name), []string{process.Host}))
 }
 
+// credentials leaves out the backups of editors, which have former passwords.
 func (p *planner) credentials() []string {
-	return lists.Filter(sortedKeys(p.folder), func(path string) bool { return strings.HasPrefix(path, credentialsDir+"/") })
+	return lists.Filter(sortedKeys(p.folder), func(path string) bool {
+		return strings.HasPrefix(path, credentialsDir+"/") && !strings.HasSuffix(path, "~")
+	})
+}
+
+func (p *planner) addCredentials(dir string) error {
+	for _, path := range p.credentials() {
+		if !credentialsFile.MatchString(path) {
+			return fmt.Errorf("%q cannot go to the machines: expected a file directly in %s, whose name has only letters, digits and _.@+-", p.shown(path), credentialsDir)
+		}
+		p.generated[dir+path] = p.folder[path]
+	}
+	return nil
 }
 
 // Relocate returns a properties file whose paths lead into another directory than InstallDir, so that it can be tried there.

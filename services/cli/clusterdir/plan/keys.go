@@ -78,7 +78,7 @@ func (p *planner) loadKeys() (err error) {
 
 func (p *planner) loadRecoveryKeys() (err error) {
 	inUse := p.last.RecoveryKeySum != ""
-	p.keys.recovery, err = p.key(recoveryKeyFile, inUse, p.source.Secret)
+	p.keys.recovery, err = p.key(recoveryKeyFile, inUse || p.next.Cluster.isRestored(), p.source.Secret)
 	if err != nil {
 		return err
 	}

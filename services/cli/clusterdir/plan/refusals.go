@@ -13,11 +13,22 @@ const initPage = "docs/production/init.md"
 var dataDirKeys = []string{"log.dirs", "metadata.log.dir"}
 
 func (p *planner) refuse() error {
-	if err := p.refuseEdits(); err != nil || p.last.isNew() {
+	if err := p.refuseEdits(); err != nil {
 		return err
+	}
+	if p.last.isNew() {
+		return p.refuseEndlessRestore()
 	}
 	if err := errors.Join(p.refuseOtherBucket(p.last.Cluster.Settings, p.next.Cluster.Settings), p.refuseOtherControllers(), p.refuseLostData()); err != nil {
 		return fmt.Errorf("%w\nFor a cluster that has never started, copy %s into an empty folder instead", err, ClusterFile)
+	}
+	return nil
+}
+
+func (p *planner) refuseEndlessRestore() error {
+	c := p.next.Cluster
+	if nodes := len(c.hostsOf(storaged)); c.restoreNodes() > nodes {
+		return fmt.Errorf("%s is %d, so the restore would wait for ever: expected at most the %d storage nodes of %s", restoreNodesKey, c.restoreNodes(), nodes, ClusterFile)
 	}
 	return nil
 }
