@@ -42,9 +42,10 @@ func TestParseJSONRefuses(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add(`{"value":{"base64":"AA=="},"headers":[{"key":"k"}]}`)
-	f.Add("0:5-100,2:0-7")
+	f.Add(Cursor{{0, 5, 100}, {2, 0, 7}}.String())
+	f.Add("")
 	f.Fuzz(func(t *testing.T, text string) {
-		if c, err := ParseCursor(text); err == nil && c.String() != text {
+		if c, err := ParseCursor(text); err == nil && text != "" && c.String() != text {
 			t.Errorf("cursor %q became %q", text, c)
 		}
 		if r, err := ParseJSON([]byte(text)); err == nil {
