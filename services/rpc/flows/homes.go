@@ -52,6 +52,15 @@ func (h *Homes) Add(key kafka.TopicIDPartition, bytes int, now time.Time) int {
 	return at.flow
 }
 
+// Move gives a partition that has a home another one.
+func (h *Homes) Move(key kafka.TopicIDPartition, flow int) { h.move(h.of[key], flow) }
+
+func (h *Homes) move(at *home, flow int) {
+	h.bytes[at.flow] -= at.bytes
+	h.bytes[flow] += at.bytes
+	at.flow = flow
+}
+
 // Deal moves partitions away from the flows that have had clearly more than their part.
 func (h *Homes) Deal() {
 	mean := sum(h.bytes) / len(h.bytes)
@@ -60,9 +69,7 @@ func (h *Homes) Deal() {
 		to := least(h.bytes)
 		// A move costs its partition a round trip, so it must do more than swap the places of the two flows.
 		if at.bytes > 0 && from > mean+mean/8 && h.bytes[to]+at.bytes < from-at.bytes/2 {
-			h.bytes[at.flow] -= at.bytes
-			h.bytes[to] += at.bytes
-			at.flow = to
+			h.move(at, to)
 		}
 	}
 	clear(h.bytes)

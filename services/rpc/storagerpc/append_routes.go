@@ -59,7 +59,25 @@ func (a *appender) wantedLane(key kafka.TopicIDPartition, p *pin, whole *part, b
 	if !a.rule.Busy(a.bytes) {
 		return home
 	}
-	return a.lanes[1+a.homes.Add(key, bytes, now)]
+	flow := a.homes.Add(key, bytes, now)
+	// A move costs nothing while no append is unanswered. Behind another's large batch, this one would hold up all later answers to its
+	// client, while other lanes run dry.
+	if p.lane == nil && !whole.small && len(whole.req.Partitions) == 1 {
+		flow = a.shortestQueue(flow)
+		a.homes.Move(key, flow)
+	}
+	return a.lanes[1+flow]
+}
+
+// shortestQueue returns the bulk flow that has the least on its way. Among equals, it prefers the given one.
+func (a *appender) shortestQueue(flow int) int {
+	bulk := a.lanes[1:]
+	for other, lane := range bulk {
+		if lane.bytes < bulk[flow].bytes {
+			flow = other
+		}
+	}
+	return flow
 }
 
 // follow returns the lane on which an append keeps its partition's order, or nil if the partition moves first.

@@ -106,6 +106,23 @@ func TestBusyProducersFillAllLanes(t *testing.T) {
 	}
 }
 
+func TestAnIdlePartitionDoesNotQueueBehindAnothersBatch(t *testing.T) {
+	withRouting(t, func(r *routing) {
+		for p := range int32(8) {
+			r.write(256*kib, p, p+8)
+		}
+		r.answer(1, 2, 3, 4)
+		r.write(1024*kib, 0)
+		flooded := r.pins[kafka.TopicIDPartition{}].lane
+		for p := range int32(15) {
+			r.write(128*kib, p+1)
+		}
+		if got := flooded.bytes / kib; got != 1024 {
+			t.Errorf("the lane of the large batch has %d KiB, want only that batch", got)
+		}
+	})
+}
+
 func TestSmallAppendsLeaveABulkLane(t *testing.T) {
 	withRouting(t, func(r *routing) {
 		r.write(100*kib, 0)
