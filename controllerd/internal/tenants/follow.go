@@ -1,10 +1,10 @@
 package tenants
 
 import (
-	"strings"
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/controllerd/internal/past"
 	"chancery.example/chancery.git/controllerd/internal/shares"
