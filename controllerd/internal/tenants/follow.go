@@ -67,7 +67,7 @@ func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Foll
 	return f, err
 }
 
-// nameWhatStays leaves out what the operator has given the tenant here.
+// nameWhatStays reports what cannot follow, unless the operator has given it to the tenant here.
 func (f *Following) nameWhatStays() {
 	configs := f.at.Image.Config(metadata.ResourceTenant, f.source.Name)
 	for name, why := range f.source.Stays {

@@ -74,7 +74,7 @@ func (r *run) install(ctx context.Context, s plan.Step) error {
 	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "install", nil, r.pkg.format, r.Package.Sum) })
 }
 
-// previewRestore has no limit of time, because it reads the whole point. It changes nothing, so it needs no turn.
+// previewRestore has no limit of time, because it reads the whole point. It changes nothing, so it does not check the machine's lock.
 func (r *run) previewRestore(ctx context.Context, s plan.Step) error {
 	cmd := r.ssh.script(ctx, s.Hosts[0], []string{"exec"}, strings.Fields(plan.PreviewRestoreCommand)...)
 	var stderr strings.Builder

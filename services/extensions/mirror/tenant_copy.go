@@ -125,7 +125,7 @@ type TenantOutcome struct {
 	Awaits map[string]string `json:"awaits,omitempty"`
 	// Pending means that some of it may follow once this cluster's mirrors or tenants have changed.
 	Pending bool `json:"pending,omitempty"`
-	// LacksPassword means that some of it ends with a new password here, which an instance's metadata does not show.
+	// LacksPassword means that a principal has no password here. A mirroring instance cannot see when one is set, so it asks again.
 	LacksPassword bool `json:"lacks_password,omitempty"`
 }
 
