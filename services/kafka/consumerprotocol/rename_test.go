@@ -76,14 +76,18 @@ func TestWhatCannotBeRenamedStays(t *testing.T) {
 // Members choose these bytes, so any of them must be renamed or left alone.
 func FuzzRename(f *testing.F) {
 	for version := range int16(4) {
-		subscription, assignment := encode(version, "orders")
-		f.Add(subscription)
-		f.Add(assignment)
+		for _, topic := range []string{"orders", ""} {
+			subscription, assignment := encode(version, topic)
+			f.Add(subscription)
+			f.Add(assignment)
+		}
 	}
-	unprefixed := func(name string) string { return strings.TrimPrefix(name, "p-") }
+	// The way back keeps a part of the prefix, because an empty name would leave the topic out.
+	shortened := func(name string) string { return strings.TrimPrefix(name, "p") }
+	restored := func(name string) string { return "p" + name }
 	f.Fuzz(func(t *testing.T, data []byte) {
 		renamed := RenameSubscription(data, prefixed)
-		if again := RenameSubscription(RenameSubscription(renamed, unprefixed), prefixed); !bytes.Equal(again, renamed) {
+		if again := RenameSubscription(RenameSubscription(renamed, shortened), restored); !bytes.Equal(again, renamed) {
 			t.Errorf("got the subscription %q after the way back, want %q", again, renamed)
 		}
 		renamed = RenameAssignment(data, prefixed)
