@@ -42,6 +42,7 @@ const (
 	excuseVerifyCompacted = excuse("verify found what compaction had removed on one side")
 	excuseVerifyOlder     = excuse("verify found that a mirror's own retention was ahead")
 	excuseArchiveResync   = excuse("an archive was resynced after its source had outrun it")
+	excuseProtectedResync = excuse("a protected mirror was resynced after its source had outrun it")
 	excuseSchemasResync   = excuse("the registry's mirror was resynced after missing a purge")
 	excuseSchemaMissing   = excuse("a gateway lacked an id that was purged or left behind")
 )

@@ -220,7 +220,7 @@ func (l *life) reverse() {
 	l.must("in "+s.name, reversal.want(0))
 	saved := l.readSaved(file)
 	for _, t := range l.allTopics() {
-		if strings.Contains(reversal.errors, fmt.Sprintf("Topic %q has older records than its new source", s.stored(t))) {
+		if strings.Contains(reversal.errors, fmt.Sprintf("Topic %q has older records than its new source", l.shown(t))) {
 			t.keptHistory = true
 		}
 		t.allowRemovals()
@@ -278,8 +278,8 @@ func (l *life) readSaved(file string) map[int]bool {
 	}
 }
 
-// awaitMirrors waits until the standby follows. Only an archive or the registry's protected topic may need a command, if
-// the source has removed records first.
+// awaitMirrors waits until the standby follows. Only an archive or a protected topic may need a command, if the source has
+// removed records first.
 func (l *life) awaitMirrors() {
 	s := l.standby
 	l.excuseHistory()
@@ -297,7 +297,7 @@ func (l *life) awaitMirrors() {
 	l.await(ruleStuck, "the standby to catch up", func() error {
 		listed := s.run("mirrors", "list", "--link", l.primary.name, "--wait")
 		switch {
-		case listed.code == 0 || l.resyncSchemas():
+		case listed.code == 0 || l.resyncSchemas() || l.resyncProtected():
 		case l.mayHaveOutrunTheArchive():
 			command := []string{"mirrors", "resync", "--link", l.primary.name, "--discard", "--execute"}
 			for _, t := range l.allTopics() {
@@ -317,13 +317,33 @@ func (l *life) awaitMirrors() {
 func (l *life) isArchived(t *topic) bool { return l.link.has(archive) || t.keptHistory }
 
 func (l *life) mayHaveOutrunTheArchive() bool {
-	for _, t := range l.allTopics() {
-		t.allowRemovals()
-		for _, p := range t.partitions {
-			if l.isArchived(t) && slices.ContainsFunc(p.records, func(r *record) bool { return r.expired && !r.mirrored }) {
-				return true
-			}
+	return slices.ContainsFunc(l.allTopics(), func(t *topic) bool { return l.isArchived(t) && t.mayHaveOutrunItsMirror() })
+}
+
+func (t *topic) mayHaveOutrunItsMirror() bool {
+	t.allowRemovals()
+	for _, p := range t.partitions {
+		if slices.ContainsFunc(p.records, func(r *record) bool { return r.expired && !r.mirrored }) {
+			return true
 		}
 	}
 	return false
+}
+
+// resyncProtected follows the runbook for a protected mirror, which stops rather than drop the records before a gap.
+func (l *life) resyncProtected() (resynced bool) {
+	s := l.standby
+	for _, t := range l.allTopics() {
+		if !t.wasProtected || l.isArchived(t) || !t.mayHaveOutrunItsMirror() {
+			continue
+		}
+		name := s.stored(t)
+		if strings.Contains(s.run("mirrors", "list", name, "--partitions").out, "overtaken") {
+			s.mustRun("configs", "set", "topic", name, "deletion.protection.enable=false")
+			s.mustRun("mirrors", "resync", name, "--discard", "--execute")
+			l.excuses.add(excuseProtectedResync)
+			resynced = true
+		}
+	}
+	return resynced
 }

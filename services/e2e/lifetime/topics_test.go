@@ -44,6 +44,8 @@ type topic struct {
 	relayedAt map[string]bool
 	// wasCompacted is set if an earlier policy has compacted it.
 	wasCompacted bool
+	// wasProtected is set once it has been protected from deletion, which its mirror follows.
+	wasProtected bool
 	// rewritten is set once compaction may have replaced its objects.
 	rewritten bool
 	// shrunk is set once anything may have removed objects or their offsets, other than a fault.
@@ -266,7 +268,16 @@ func (l *life) switchHarmless(t *topic, n int) {
 	if key == "relay.enable" {
 		t.relayedAt[l.primary.name] = on == "true"
 	}
+	t.wasProtected = t.wasProtected || key == "deletion.protection.enable"
 	l.whileWriting(t, n, false, func() { l.must("set "+key, l.configure(t, map[string]string{key: on})) })
+}
+
+// shown returns the name that the operator's commands print.
+func (l *life) shown(t *topic) string {
+	if l.primary.prefix == "" {
+		return t.name
+	}
+	return "@" + tenant + "/" + t.name
 }
 
 // liftProtection precedes a deletion or a trim, since switchHarmless may have protected the topic.
