@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/simulation"
 )
 
@@ -230,11 +231,24 @@ func (w *World) disksMissing(k kafka.TopicIDPartition) string {
 	}
 	first, err := w.nodeOf(replicas[0]).core.Records(k, start)
 	for _, id := range replicas[1:] {
-		if records, otherErr := w.nodeOf(id).core.Records(k, start); err != nil || otherErr != nil || !bytes.Equal(records, first) {
+		if records, otherErr := w.nodeOf(id).core.Records(k, start); err != nil || otherErr != nil || !bytes.Equal(fromStart(records, start), fromStart(first, start)) {
 			return fmt.Sprintf("nodes %d and %d have different bytes (%v, %v)", replicas[0], id, err, otherErr)
 		}
 	}
 	return ""
+}
+
+// fromStart shortens a first batch without records that begins before the log's start, as the repair of its segment does.
+func fromStart(records []byte, start int64) []byte {
+	it := recordbatch.Iterate(records)
+	if !it.Next() {
+		return records
+	}
+	h := it.Header()
+	if h.Count() > 0 || h.HasProducerID() || h.BaseOffset() >= start {
+		return records
+	}
+	return append(recordbatch.EmptyBatch(start, h.LastOffset(), h.LeaderEpoch()), records[h.Size():]...)
 }
 
 // checkDiskMoves fails if disks alone have moved leaders more often than away and back.
