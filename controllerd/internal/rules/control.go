@@ -80,7 +80,6 @@ type Manager struct {
 	epoch int32
 
 	sessions  *sessions.Table
-	unopened  unopened
 	outages   map[kafka.TopicIDPartition]outage
 	balancing balancing
 	handOvers handOvers
@@ -139,7 +138,6 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.electionsWait = true
 	m.handOvers = handOvers{}
 	m.undemoted = map[int32]bool{}
-	m.unopened = unopened{}
 	m.minISRChanged = image.Offset()
 	m.notices = resumeNotices(image, now)
 	m.removals = nil
@@ -177,7 +175,6 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 			m.balancing.countHeld(p.New, 1)
 		}
 		m.removals.note(change)
-		m.unopened.note(m.image, change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())
 	}
 	m.shardsChanged = m.shardsChanged || metadata.RestoreStage(delta.Base()) != metadata.RestoreStage(m.image)

@@ -95,7 +95,6 @@ func (m *Manager) noteHeartbeat(s *sessions.Session, req *kmsg.BrokerHeartbeatRe
 	s.WantsShutdown = req.WantShutdown
 	s.Applied = max(s.Applied, req.CurrentMetadataOffset)
 	s.FullDirs = heartbeat.FullDirs(req)
-	m.unopened.hear(m.image, req.BrokerID, req.CurrentMetadataOffset)
 	m.noteDisks(req.BrokerID, s, heartbeat.DisksOf(req))
 	m.notices.confirm(heartbeat.Heeded(req))
 }

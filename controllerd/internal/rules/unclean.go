@@ -212,14 +212,11 @@ func (s *survey) isConclusive(kind election) bool {
 }
 
 // vouchesForLeader reports whether a tiered partition's election out of sync can expect no more complete log than the one that it
-// chooses: that was compared with one that had every record, or with all, or the partition has never had a record.
-// A last leader proves nothing if it was itself still recovering.
+// chooses: that was compared with one that had every record, or with all. A last leader proves nothing if it was itself still
+// recovering. Nor does a partition's youth: a leader can take and upload records before its next heartbeat.
 func (c *change) vouchesForLeader() bool {
 	if !c.m.topicConfig(c.m.image.Topic(c.topicID).Name).RemoteStorageEnable {
 		return false
-	}
-	if _, isNew := c.m.unopened[c.key()]; isNew {
-		return true
 	}
 	if len(c.replicas) == 1 {
 		return false // Its node needs no word.

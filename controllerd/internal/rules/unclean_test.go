@@ -73,8 +73,8 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 		back   []comeback
 		// again crashes the leader once more before it has recovered.
 		again, plain, want bool
-		// unheard is set if no node has heard of the topic before it failed.
-		unheard bool
+		// sudden fails the nodes before their next heartbeat. They may have taken and uploaded records all the same.
+		sudden bool
 	}{
 		"all return":                         {minISR: "2", back: []comeback{full(1), full(2), full(3)}, want: true},
 		"the last leader has not waited":     {minISR: "1", back: []comeback{full(1)}, want: true},
@@ -84,7 +84,7 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 		"a stale replica and a new disk":     {minISR: "1", back: []comeback{wiped, full(2), full(3)}},
 		"the last leader has nothing left":   {minISR: "1", back: []comeback{{node: 1}}},
 		"all disks are new":                  {minISR: "1", back: allWiped},
-		"the topic is new":                   {minISR: "1", back: allWiped, unheard: true, want: true},
+		"all disks and the topic are new":    {minISR: "1", back: allWiped, sudden: true},
 		"the topic is not tiered":            {minISR: "1", back: []comeback{full(1)}, plain: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 			w.apply(Decision{Records: []metarecord.Record{&metarecord.ConfigRecord{
 				ResourceType: int8(metadata.ResourceTopic), ResourceName: "a", Name: remoteStorageEnable, Value: new(strconv.FormatBool(!c.plain)),
 			}}})
-			if c.unheard {
+			if c.sudden {
 				w.advance(time.Minute)
 				w.fence()
 			} else {

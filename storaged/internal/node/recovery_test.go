@@ -195,14 +195,20 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 				t.Errorf("want the loss to be reported, and the recovery to end; it goes on: %v", recovering)
 			}
 		},
-		"waits a minute for tiering if its log is missing because the partition is new": func(t *testing.T, h history) {
+		"waits for tiering without a limit if it has lost its log, whatever the election says": func(t *testing.T, h history) {
+			intact := h.intactTo(t, remoteEnd)
 			h.electLost(t)
 			change := metarecord.NewPartitionChange(h.id, 0)
 			change.LastKnownELR = []int32{2}
 			h.commit(change)
-			pass(58 * time.Second)
+			pass(3 * time.Minute)
 			h.wantNext(t, 2, waits)
-			pass(4 * time.Second)
+			h.answer(intact)
+			h.wantNext(t, 2, remoteEnd+1)
+		},
+		"begins at offset 0 without its log once tiering knows no segment": func(t *testing.T, h history) {
+			h.electLost(t)
+			h.answer(&tieringv1.FindEndResponse{})
 			h.wantNext(t, 2, 0)
 		},
 		"gives up a lost log's history only for the wait that the operator names": func(t *testing.T, h history) {

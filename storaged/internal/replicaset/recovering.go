@@ -111,8 +111,9 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 	case err == nil && !listed, !r.Tiered():
 	case listed && s.isGivenUp(r, at, req, w.awaited.End):
 		s.o.Logger.Warn("leaving remote records behind, as log.accepted.losses allows", "partition", r.String(), "offsets", w.awaited.String())
-	case !listed && hasLostLog(r, recovery):
-		// It would begin at offset 0, and its first record would make the whole remote history unreadable.
+	case !listed && r.Log().Losses().Lost():
+		// It would begin at offset 0, and its first record would make the whole remote history unreadable. A partition that was
+		// created while this node was dead has the same marker, and only tiering can tell the two apart.
 		if !s.givesUpUnknown(r, w) {
 			s.pauseRecovery()
 			return
@@ -203,12 +204,6 @@ func (s *Set) isAccepted(loss configdef.Loss) bool {
 	return slices.ContainsFunc(s.Config().AcceptedLosses(), func(l configdef.Loss) bool { return l.Covers(loss) })
 }
 
-// hasLostLog is false for the empty log of a partition that was created while this node was dead, which has the same marker.
-func hasLostLog(r *replica.Replica, recovery *replica.Recovery) bool {
-	isNew := replica.IsVouchedFor(recovery.Partition) && r.View().LogEnd == 0
-	return r.Log().Losses().Lost() && !isNew
-}
-
 // recoveryTimeout is how long a leader that has kept its log waits for tiering's first answer.
 func (s *Set) recoveryTimeout(r *replica.Replica, recovery *replica.Recovery) time.Duration {
 	// A crash of all replicas leads to an unclean election, although the best of their logs is hardly ever behind the uploads.
@@ -225,11 +220,10 @@ func (s *Set) RecoveringLeaders() (waits []report.TierWait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for r, w := range c.waiting {
-		recovery := r.Recovery()
-		if waited := time.Since(w.since); waited >= recoveryPause && recovery != nil {
+		if waited := time.Since(w.since); waited >= recoveryPause && r.Recovery() != nil {
 			waits = append(waits, report.TierWait{
 				TopicPartition: report.TopicPartition(r.Name()), Node: s.o.ID, Recovering: true,
-				LogLost: hasLostLog(r, recovery), BeganMs: w.since.UnixMilli(),
+				LogLost: r.Log().Losses().Lost(), BeganMs: w.since.UnixMilli(),
 				Offsets: w.awaited, Seconds: waited.Seconds(), Reason: w.reason,
 			})
 		}
