@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 // A request that is not flexible, on a connection without a software name, comes from a client that is shown one broker.
@@ -16,20 +17,26 @@ const oneBrokerVersion = 7
 func TestAPartitionWithoutALeaderStallsNoOthers(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct {
-		version    int16
-		leaderless bool
+		version                int16
+		leaderless, recovering bool
 	}{
-		"no leader":                         {9, true},
-		"no leader, one broker":             {oneBrokerVersion, true},
-		"an unreachable leader, one broker": {oneBrokerVersion, false},
+		"no leader":                         {version: 9, leaderless: true},
+		"no leader, one broker":             {version: oneBrokerVersion, leaderless: true},
+		"a recovering leader":               {version: 9, recovering: true},
+		"an unreachable leader, one broker": {version: oneBrokerVersion},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := fake.NewCluster(1, 2)
-			c.AddTopic("a", 1, 2)
+			id := c.AddTopic("a", 1, 2)
 			refuse(c.Node(2), 1<<30, errcode.NetworkException, false)
 			if x.leaderless {
 				c.Lead("a", 1, -1)
+			}
+			if x.recovering {
+				change := metarecord.NewPartitionChange(id, 1)
+				change.LeaderRecoveryState = metarecord.Recovering
+				c.Apply(change)
 			}
 			k := dial(t, serve(t, c, nil))
 			healthy := produce(x.version, "a", 0, batchOf(t, 1, 10, -1))

@@ -39,6 +39,8 @@ type leaderCall[Q any, R leaderResult] struct {
 	// topicID and leader are where the call went last.
 	topicID uuid.UUID
 	leader  int32
+	// recovering means that the leader was elected out of sync, and may refuse for long.
+	recovering bool
 	// code is the outcome; pending says that there is none yet.
 	code    errcode.Code
 	pending bool
@@ -76,7 +78,7 @@ func callLeaders[Q any, R leaderResult](ctx context.Context, h *Handlers, r *Req
 		if h.Now().Sub(began) >= inbound.HandoverWait {
 			folded := h.Folded(img, r)
 			for i := range calls {
-				calls[i].pending = calls[i].pending && !folded && calls[i].leader >= 0
+				calls[i].pending = calls[i].pending && !folded && calls[i].leader >= 0 && !calls[i].recovering
 			}
 		}
 		if !slices.ContainsFunc(calls, func(c leaderCall[Q, R]) bool { return c.pending }) {
@@ -117,6 +119,7 @@ func routeCalls[Q any, R leaderResult](img metadata.Reader, conn *inbound.Conn, 
 			c.leader = metadata.NoLeader
 		default:
 			c.topicID, c.leader = topic.ID, c.nodeOf(conn, partition)
+			c.recovering = partition.RecoveringUnclean
 			routes[c.leader] = append(routes[c.leader], c)
 		}
 	}

@@ -62,7 +62,7 @@ func (i *lookUpImage) TopicByName(name string) *metadata.Topic {
 	}
 	t := &metadata.Topic{ID: topicIDOf(name), Name: name}
 	for _, l := range leaders {
-		t.Partitions = append(t.Partitions, &metadata.Partition{Leader: l})
+		t.Partitions = append(t.Partitions, &metadata.Partition{Leader: l, RecoveringUnclean: name == "recovering"})
 	}
 	return t
 }
@@ -379,7 +379,8 @@ func TestLookUpsFollowTheLeader(t *testing.T) {
 
 func TestRequestsDoNotHoldUpOtherPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newLookUpCluster(map[string][]int32{"leaderless": {-1}, "unreachable": {3}, "__consumer_offsets": {-1}})
+		c := newLookUpCluster(map[string][]int32{"leaderless": {-1}, "recovering": {1}, "unreachable": {3}, "__consumer_offsets": {-1}})
+		c.nodes[1].code = errcode.NotLeaderOrFollower
 		c.coordinator = func(int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 			time.Sleep(leaderWait)
 			return nil, errcode.RequestTimedOut.Err()
@@ -389,6 +390,7 @@ func TestRequestsDoNotHoldUpOtherPartitions(t *testing.T) {
 			req      kmsg.Request
 		}{
 			{"apache-kafka-java", listOffsetsOf(-1, map[string][]int32{"leaderless": {0}})},
+			{"apache-kafka-java", listOffsetsOf(-1, map[string][]int32{"recovering": {0}})},
 			{"kafkajs", listOffsetsOf(-1, map[string][]int32{"unreachable": {0}})},
 			{"kafkajs", filled(kmsg.NewPtrOffsetCommitRequest())},
 		} {

@@ -66,7 +66,7 @@ func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
 		p.failedAt = now
 	}
 	img := p.h.Image()
-	holdsOthers := p.leaderless(img, part) || p.h.Folded(img, p.r)
+	holdsOthers := p.leaderless(img, part) || p.recovering(img, part) || p.h.Folded(img, p.r)
 	if limit := p.failedAt.Add(inbound.HandoverWait); holdsOthers && limit.Before(p.deadline) {
 		return limit
 	}
@@ -76,4 +76,10 @@ func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
 func (p *produce) leaderless(img metadata.Reader, part *producePart) bool {
 	_, partition := p.find(img, part)
 	return partition != nil && partition.Leader < 0
+}
+
+// recovering reports whether the leader was elected out of sync. It may refuse this partition for hours, and serve its others.
+func (p *produce) recovering(img metadata.Reader, part *producePart) bool {
+	_, partition := p.find(img, part)
+	return partition != nil && partition.RecoveringUnclean
 }
