@@ -35,8 +35,9 @@ func unlessMissing(err error) error {
 }
 
 // load opens or creates the files and runs recovery where needed.
-func (l *Log) load(clean, verified bool) error {
-	entries, err := l.prepareDir(clean, verified)
+func (l *Log) load(o *Options) error {
+	clean := o.CleanShutdown
+	entries, err := l.prepareDir(clean, o.Verified)
 	if err != nil {
 		return err
 	}
@@ -53,6 +54,11 @@ func (l *Log) load(clean, verified bool) error {
 	epochsKnown, err := l.loadEpochs()
 	if err != nil {
 		return err
+	}
+	if len(l.segments) == 0 && o.MayHaveLost {
+		if err := l.beginAsLost(); err != nil {
+			return err
+		}
 	}
 	if len(l.segments) == 0 {
 		if err := l.firstSegment(); err != nil {

@@ -50,8 +50,10 @@ type Options struct {
 	// Verified means that the caller has just read TopicID from the directory.
 	Verified bool
 	// Lost means that the log is new, and replaces one whose files are gone.
-	Lost   bool
-	Config *configdef.Topic
+	Lost bool
+	// MayHaveLost means that the log directories show signs of a loss. A log whose directory has no segment then counts as lost too.
+	MayHaveLost bool
+	Config      *configdef.Topic
 	// LogStartOffset and RecoveryPoint are from the checkpoints; 0 when there is none.
 	LogStartOffset int64
 	RecoveryPoint  int64
@@ -270,7 +272,7 @@ func Open(o Options) (*Log, error) {
 		err = l.losses.markLost()
 	}
 	if err == nil {
-		err = l.load(o.CleanShutdown, o.Verified)
+		err = l.load(&o)
 	}
 	if err == nil {
 		err = l.SyncIfDue() // What a crashed process had written is about to count as this replica's.

@@ -34,6 +34,16 @@ func (l *Losses) markLost() error {
 	return withFile(l.dir.fs, l.dir.file(lostMarkerName), os.O_CREATE|os.O_WRONLY, func(vfs.File) error { return nil })
 }
 
+// beginAsLost treats a directory without segments as a missing one. The log begins at offset 0 whatever the checkpoints say, because
+// elections take any later end for records. The marker precedes the first segment, which would hide the loss from the next start.
+func (l *Log) beginAsLost() error {
+	l.logger.Warn("the log has no segment, and counts as lost")
+	l.logStart = 0
+	l.recoveryPoint = 0
+	l.cleanedTo = 0
+	return l.losses.MarkLost()
+}
+
 // MarkLost records that the log is incomplete from now on. Writer only.
 func (l *Losses) MarkLost() error {
 	l.lost.Store(true)

@@ -184,7 +184,7 @@ func (s *Set) PreviousEpoch() int64 {
 	return epoch
 }
 
-// MayHaveLost reports whether a replica that was not found may have existed: a directory is blank, or has a checkpoint for it.
+// MayHaveLost reports whether a replica that has no files may have had records: a directory is blank, or has a checkpoint for it.
 func (s *Set) MayHaveLost(r kafka.TopicPartition) bool {
 	return slices.ContainsFunc(s.dirs, func(d *Dir) bool { return d.blank || d.checkpoints[HighWatermarkFile][r] > 0 })
 }

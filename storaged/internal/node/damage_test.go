@@ -257,3 +257,43 @@ func TestScrubberGoesOnWhereItStopped(t *testing.T) {
 		}
 	})
 }
+
+// Its node's word is all that keeps the controller from electing such a replica, and the others from cutting their logs back to it.
+func TestAReplicaWithoutSegmentsIsLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		removed string
+		want    bool
+	}{
+		"the directory":     {"a-0", true},
+		"its files":         {"a-0/*", true},
+		"only the segments": {"a-0/*.log", true},
+		"only the indexes":  {"a-0/*index", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newRottingCluster(t, nil)
+				first := cluster.replica(1)
+				if err := first.Write(func() error { return first.Log().SetLogStartOffset(5) }); err != nil {
+					t.Fatal(err)
+				}
+				cluster.stop(1)
+				cluster.elect(cluster.id, metadata.NoLeader, 1)
+				paths, _ := filepath.Glob(filepath.Join(cluster.dirs[1], c.removed))
+				for _, path := range paths {
+					if err := os.RemoveAll(path); err != nil {
+						t.Fatal(err)
+					}
+				}
+				// The second start finds the segment that the first has made.
+				for range 2 {
+					cluster.start(1)
+					synctest.Wait()
+					if got, _ := cluster.replica(1).ReportLog(cluster.node(1).Replicas().Newest()); got.Lost != c.want {
+						t.Errorf("got the report %+v, want it lost: %t", got, c.want)
+					}
+					cluster.stop(1)
+				}
+			})
+		})
+	}
+}

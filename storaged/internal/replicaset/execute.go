@@ -232,6 +232,7 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 	} else {
 		highWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
 		o.CleanedTo = dir.CleanedTo(p.Name)
+		o.MayHaveLost = s.dirs.MayHaveLost(p.Name)
 	}
 	// A log rolls only when its replica writes to it, so r is set by then.
 	var r *replica.Replica
