@@ -27,10 +27,10 @@ func checkTierWaits(f *facts, c *findings) {
 				Next:  "Remove the failure that the proof names; the segments then go by themselves." + outlook,
 			}, "replica", "%s:%d: node %d has kept offsets %s for %s: %s",
 				tenantname.Name(w.Topic), w.Partition, w.Node, w.Offsets.String(), waited, reason).about(w.Topic)
-		case w.Offsets.End == 0 && w.LogLost:
+		case w.Offsets.End == 0 && w.NoTimeout:
 			c.partition(Finding{
-				Severity: Critical, Check: "lost-log-awaits-tiering", Summary: "whose leader has lost its log and waits for tiering",
-				Cause: "The history may be intact in the object store, and only tiering can say where it ends.",
+				Severity: Critical, Check: "lost-log-awaits-tiering", Summary: "whose leader may lack the history, and waits for tiering",
+				Cause: "The leader has no log, or was out of sync. The history may be intact in the object store, and only tiering can say where it ends.",
 				Next: "Start a tiering instance, and the nodes of __remote_log_metadata. Only if you cannot wait for that, give the history up; " +
 					"the first new record then makes it unreadable for good.",
 			}, w.TopicPartition, "node %d has waited for %s: %s", w.Node, waited, reason)

@@ -18,7 +18,7 @@ func TestFindingsAboutWaitsForTheRemoteTier(t *testing.T) {
 		"info remote-left-behind []":        {tiers: []report.TierState{{TopicPartition: name, LeftBehind: offsets}}},
 		"critical leader-awaits-tiering []": {tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true}}},
 		"critical lost-log-awaits-tiering [chancery configs set cluster log.accepted.losses+=lost-logs/t/node:0:7-7]": {
-			tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, LogLost: true, BeganMs: 7}},
+			tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, NoTimeout: true, BeganMs: 7}},
 		},
 		"critical leader-awaits-store [chancery configs set cluster log.accepted.losses+=t:0:4-8]": {
 			tierWaits: []report.TierWait{{TopicPartition: name, Recovering: true, Offsets: offsets}},
@@ -49,7 +49,7 @@ func TestOneShortCommandEndsTheWaitsOfManyLostLogs(t *testing.T) {
 		for i := range 3000 {
 			f.tierWaits = append(f.tierWaits, report.TierWait{
 				TopicPartition: topicPartition{Topic: f.topics[i%c.topics].Name, Partition: int32(i / c.topics)},
-				Node:           int32(i % 2), Recovering: true, LogLost: true, BeganMs: int64(i),
+				Node:           int32(i % 2), Recovering: true, NoTimeout: true, BeganMs: int64(i),
 			})
 		}
 		got := judge(f)[0].Commands

@@ -12,9 +12,10 @@ type TierWait struct {
 	Node int32 `json:"node"`
 	// Recovering means that it was elected out of sync, and serves nothing yet. Otherwise it keeps segments past local retention.
 	Recovering bool `json:"recovering,omitempty"`
-	// LogLost means that no timeout ends the wait, because the replica has lost its log. BeganMs is by the node's clock.
-	LogLost bool  `json:"log_lost,omitempty"`
-	BeganMs int64 `json:"began_ms,omitempty"`
+	// NoTimeout means that the replica may lack the remote history, so that only tiering or an operator ends the wait. BeganMs is by
+	// the node's clock.
+	NoTimeout bool  `json:"no_timeout,omitempty"`
+	BeganMs   int64 `json:"began_ms,omitempty"`
 	// Offsets are those that the store has yet to answer for. They are zero while tiering has not answered a recovering leader.
 	Offsets OffsetRange `json:"offsets,omitzero"`
 	Seconds float64     `json:"seconds"`

@@ -81,7 +81,8 @@ var logConfigs = table{
 		Doc: "Storage node: checks records for damage before they are sent, unless they were written in the last two seconds."},
 	{Name: "log.recovery.tiering.timeout.ms", Type: Long, Default: "60000", Valid: atLeast(0), Importance: Low, Mode: ClusterWide, Own: true,
 		Doc: "Storage node: how long a tiered partition waits for an answer from tiering after an unclean election. " +
-			"It then goes on without any later remote segments. A leader that has lost its log waits without a limit."},
+			"It then goes on without any later remote segments. " +
+			"A leader waits without a limit if it has lost its log, or if it was out of sync and its topic lacks unclean.leader.election.enable."},
 	{Name: "log.retention.bytes", Type: Long, Default: "-1", Importance: High, Mode: ClusterWide,
 		Doc: "Server default of retention.bytes."},
 	{Name: "log.retention.check.interval.ms", Type: Long, Default: "300000", Valid: atLeast(1), Importance: Medium, Mode: ReadOnly,

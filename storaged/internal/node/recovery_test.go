@@ -215,7 +215,7 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 			h.electLost(t)
 			pass(3 * time.Second)
 			got := h.node(2).Replicas().RecoveringLeaders()
-			if len(got) != 1 || !got[0].LogLost {
+			if len(got) != 1 || !got[0].NoTimeout {
 				t.Fatalf("got the report %+v, want the wait of a lost log", got)
 			}
 			began := got[0].BeganMs
@@ -244,7 +244,22 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 				}
 			}
 		},
-		"asks once if the election vouches for it, and waits a minute if it may be stale": func(t *testing.T, h history) {
+		"waits for tiering without a limit if it has missed what the lost disks had": func(t *testing.T, h history) {
+			intact := h.intactTo(t, remoteEnd)
+			h.stop(1)
+			h.electUnclean(2, 1)
+			pass(3 * time.Minute)
+			h.wantNext(t, 2, waits)
+			if got := h.node(2).Replicas().RecoveringLeaders(); len(got) != 1 || !got[0].NoTimeout {
+				t.Errorf("got the report %+v, want a wait without a timeout", got)
+			}
+			h.answer(intact)
+			if got := h.logOf(2).LogEndOffset(); got != remoteEnd+1 {
+				t.Errorf("the log ends at %d, want it to go on behind the remote segments", got)
+			}
+		},
+		"asks once if the election vouches for it, and waits a minute if its topic allows stale leaders": func(t *testing.T, h history) {
+			h.setTopic("a", map[string]string{"unclean.leader.election.enable": "true"})
 			h.electUnclean(1, 2)
 			pass(58 * time.Second)
 			h.wantNext(t, 1, waits)

@@ -111,9 +111,7 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 	case err == nil && !listed, !r.Tiered():
 	case listed && s.isGivenUp(r, at, req, w.awaited.End):
 		s.o.Logger.Warn("leaving remote records behind, as log.accepted.losses allows", "partition", r.String(), "offsets", w.awaited.String())
-	case !listed && r.Log().Losses().Lost():
-		// It would begin at offset 0, and its first record would make the whole remote history unreadable. A partition that was
-		// created while this node was dead has the same marker, and only tiering can tell the two apart.
+	case !listed && needsAnswer(r, recovery):
 		if !s.givesUpUnknown(r, w) {
 			s.pauseRecovery()
 			return
@@ -138,7 +136,7 @@ func (s *Set) pauseRecovery() {
 	_ = lifecycle.Sleep(s.ctx, backoff.Jitter(recoveryPause)) // The end of the set ends the wait.
 }
 
-// givesUpUnknown reports whether the operator lets a lost log lead without tiering's answer, and logs either outcome once.
+// givesUpUnknown reports whether the operator lets a replica lead without tiering's answer, and logs either outcome once.
 func (s *Set) givesUpUnknown(r *replica.Replica, w *recoveryWait) bool {
 	began := w.since.UnixMilli()
 	loss := configdef.LossOfUnknown(r.Topic(), s.o.ID, began, began)
@@ -148,7 +146,7 @@ func (s *Set) givesUpUnknown(r *replica.Replica, w *recoveryWait) bool {
 	}
 	if !w.offered {
 		w.offered = true
-		s.o.Logger.Error("a new leader has lost its log, and waits for tiering; see docs/runbooks/lost-records.md",
+		s.o.Logger.Error("a new leader may lack the remote history, and waits for tiering; see docs/runbooks/lost-records.md",
 			"partition", r.String(), "reason", w.reason, "entry_to_give_up", loss.String())
 	}
 	return false
@@ -204,11 +202,22 @@ func (s *Set) isAccepted(loss configdef.Loss) bool {
 	return slices.ContainsFunc(s.Config().AcceptedLosses(), func(l configdef.Loss) bool { return l.Covers(loss) })
 }
 
-// recoveryTimeout is how long a leader that has kept its log waits for tiering's first answer.
+// needsAnswer reports whether no timeout ends a leader's wait, because its first record would make unreadable what it lacks of the
+// remote history. It has lost its log, or it may have missed records that only lost disks had, and its topic does not accept that.
+// A partition that was created while this node was dead looks like a lost one, and only tiering can tell the two apart.
+func needsAnswer(r *replica.Replica, recovery *replica.Recovery) bool {
+	return r.Log().Losses().Lost() || !hasOnlyCrashed(recovery) && !r.Log().Config().UncleanLeaderElectionEnable
+}
+
+// hasOnlyCrashed reports whether an election is unclean only because all replicas have crashed. The best of their logs is hardly ever
+// behind the uploads.
+func hasOnlyCrashed(recovery *replica.Recovery) bool {
+	return len(recovery.Replicas) == 1 || replica.IsVouchedFor(recovery.Partition)
+}
+
+// recoveryTimeout is how long any other leader waits for tiering's first answer.
 func (s *Set) recoveryTimeout(r *replica.Replica, recovery *replica.Recovery) time.Duration {
-	// A crash of all replicas leads to an unclean election, although the best of their logs is hardly ever behind the uploads.
-	onlyCrashed := len(recovery.Replicas) == 1 || replica.IsVouchedFor(recovery.Partition)
-	if onlyCrashed && r.View().LogEnd > 0 {
+	if hasOnlyCrashed(recovery) && r.View().LogEnd > 0 {
 		return 0
 	}
 	return configdef.LogRecoveryTieringTimeoutMs.Duration(s.Config())
@@ -220,10 +229,11 @@ func (s *Set) RecoveringLeaders() (waits []report.TierWait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for r, w := range c.waiting {
-		if waited := time.Since(w.since); waited >= recoveryPause && r.Recovery() != nil {
+		recovery := r.Recovery()
+		if waited := time.Since(w.since); waited >= recoveryPause && recovery != nil {
 			waits = append(waits, report.TierWait{
 				TopicPartition: report.TopicPartition(r.Name()), Node: s.o.ID, Recovering: true,
-				LogLost: r.Log().Losses().Lost(), BeganMs: w.since.UnixMilli(),
+				NoTimeout: needsAnswer(r, recovery), BeganMs: w.since.UnixMilli(),
 				Offsets: w.awaited, Seconds: waited.Seconds(), Reason: w.reason,
 			})
 		}
