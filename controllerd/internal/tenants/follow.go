@@ -123,7 +123,7 @@ func (f *Following) followACLs() {
 		case isACL && tenant.PrefixOfPrincipal(b.Principal) != f.source.Prefix:
 			f.LeftOut["ACL "+b.String()] = "it is not the tenant's"
 		case !isACL || err != nil:
-			f.LeftOut["ACL "+b.String()] = errcode.Text(cmp.Or(err, errUnknownSetting))
+			f.LeftOut["ACL "+b.String()] = reason(cmp.Or(err, errUnknownSetting))
 			lacksDenial = lacksDenial || b.Permission != acl.Allow
 		case !wanted[b]:
 			wanted[b] = true

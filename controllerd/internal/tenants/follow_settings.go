@@ -27,6 +27,14 @@ import (
 
 var errNotTenants = errors.New("it is not the tenant's")
 
+// reason is for the operator, who also gets the text of an error that has no code.
+func reason(err error) string {
+	if errcode.Of(err) == errcode.UnknownServerError {
+		return err.Error()
+	}
+	return errcode.Text(err)
+}
+
 func byName(settings []mirror.Setting) map[mirror.SettingName]mirror.Setting {
 	all := make(map[mirror.SettingName]mirror.Setting, len(settings))
 	for _, s := range settings {
@@ -62,7 +70,7 @@ func (f *Following) followSettings(leadsBack bool) {
 			if err := f.set(name, &wanted.Value); err == nil {
 				f.Ledger.SetFollowed(name, wanted.Value)
 			} else {
-				f.LeftOut[f.describe(name)] = errcode.Text(err)
+				f.LeftOut[f.describe(name)] = reason(err)
 				lacksPrincipal = lacksPrincipal || name.Kind == mirror.TenantMember && name.Key == tenantcopy.PrincipalsKey
 				if isHere {
 					f.Ledger.SetFollowed(name, local.Value)

@@ -293,7 +293,9 @@ func TestTheLinkLeavesTheStandbysOwnAlone(t *testing.T) {
 	west.refuses(fmt.Sprintf("chancery links create east --source %s --credentials east --tenants '.*' --dry-run", east.secure), "another tenant has its name")
 	west.linkTo(east, "--tenants '.*'")
 	west.awaitOutput("tenants describe acme -o json", `"principals": "User:app"`, true)
-	for _, text := range []string{"User:ops in principals", "User:auditor in principals", "here is not the source's", "another tenant has its name"} {
+	for _, text := range []string{
+		"User:ops in principals", "User:auditor in principals", "this cluster has a user of that name", "here is not the source's", "another tenant has its name",
+	} {
 		west.awaitOutput("links describe east", text, true)
 	}
 	west.awaitOutput("tenants shares", "prices", false)
