@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 )
 
@@ -228,14 +229,26 @@ func (m Mirror) Seal(t SourceTopic) mirror.Change {
 	return c
 }
 
-// Growth returns how many offsets the source has written to a topic since its mirror ended.
-func (m Mirror) Growth(name string, ends map[kafka.TopicPartition]int64, partitions int) (offsets int64) {
+// Growth returns how many offsets the source has written to a topic since its mirror ended. source is the topic's state there, or nil.
+// A source that was reversed grows by what it copies from here, and that does not count, also after its own mirror has ended.
+func (m Mirror) Growth(name string, ends map[kafka.TopicPartition]int64, partitions int, source *report.Mirror) (offsets int64) {
+	if source != nil && (source.IsMirror() || source.HoldsClients()) {
+		return 0
+	}
 	for _, p := range PartitionsOf(name, 0, partitions) {
-		var mirrored int64
-		if end := m.Partitions[p.Partition].End; end != nil {
-			mirrored = max(end.Offset, 0)
+		mirrored := endOffset(m.Partitions[p.Partition])
+		if source != nil && int(p.Partition) < len(source.Copies) {
+			mirrored = max(mirrored, endOffset(source.Copies[p.Partition].Partition))
 		}
 		offsets += max(ends[p]-mirrored, 0)
 	}
 	return offsets
+}
+
+// endOffset is where a partition's mirror ended; 0 if it has not.
+func endOffset(p mirror.Partition) int64 {
+	if p.End == nil {
+		return 0
+	}
+	return max(p.End.Offset, 0)
 }

@@ -170,21 +170,18 @@ func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
 	growth := map[string]int64{}
 	var grown []string
 	for name, m := range watched {
-		growth[name] = m.Growth(name, ends, len(topics[name].Epochs))
+		growth[name] = m.Growth(name, ends, len(topics[name].Epochs), nil)
 		if growth[name] > 0 {
 			grown = append(grown, name)
 		}
 	}
 	if len(grown) > 0 {
-		// A source that was reversed grows by what it copies from here.
 		states, _, err := w.remote.mirrors(ctx, grown)
 		if err != nil {
 			return err
 		}
-		for name, state := range states {
-			if state.IsMirror() || state.HoldsClients() {
-				delete(growth, name)
-			}
+		for _, name := range grown {
+			growth[name] = watched[name].Growth(name, ends, len(topics[name].Epochs), states[name])
 		}
 	}
 	w.status.setGrowth(growth)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -47,6 +48,13 @@ func TestAPromotionEndsWithAllRecordsPartitionsAndOffsets(t *testing.T) {
 			w.source.log("orders").end = 15
 		})
 		w.want("the source's growth", w.report().Endings[0].SourceGrewBy, 3)
+
+		// The source has been a mirror of this cluster meanwhile, and was then failed over for a trial.
+		w.after(aRound, func() {
+			copied := report.Copy{Partition: mirror.Partition{End: &mirror.End{Offset: 14}}}
+			w.source.topics["orders"].state = &report.Mirror{Topic: mirror.Topic{State: mirror.FailedOver}, Copies: []report.Copy{copied}}
+		})
+		w.want("the growth beyond what the source has copied", w.report().Endings[0].SourceGrewBy, 1)
 	})
 }
 
