@@ -137,7 +137,7 @@ func read(root, dir string, into plan.Files) error {
 		case err != nil:
 		case info.IsDir() && strings.Count(name, "/") < maxDepth:
 			err = read(root, name, into)
-		case name == plan.PasswordFile: // The operator writes it, perhaps with a Windows editor.
+		case plan.IsKey(name): // The operator edits those, perhaps with a Windows editor.
 			var text string
 			text, err = config.ReadText(filepath.Join(root, name))
 			into[name] = []byte(text)

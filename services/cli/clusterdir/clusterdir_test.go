@@ -273,7 +273,11 @@ func TestAFolderForARestoreKeepsTheKeys(t *testing.T) {
 		f.files[name] = lost.files[name]
 	}
 	f.edit("$", "  recovery.restore.nodes: 4")
-	f.want(f.run(plan.Request{}), "--no-block chancery@storaged")
+	report := f.run(plan.Request{})
+	f.want(report, "--no-block chancery@storaged")
+	if strings.Contains(report, "Warning") {
+		t.Errorf("got %s\nwant no warning", report)
+	}
 	f.want(string(f.files["m1/controllerd.properties"]), "rsm.config.bucket=segments")
 	for _, name := range []string{"admin.properties", "m1/recovery.key"} {
 		f.want(string(f.files[name]), regexp.QuoteMeta(string(lost.files[name])))
@@ -339,14 +343,16 @@ func TestRunOnDisk(t *testing.T) {
 	}
 }
 
-func TestAPasswordFromAWindowsEditor(t *testing.T) {
+func TestKeysFromAWindowsEditor(t *testing.T) {
 	dir := t.TempDir()
-	for _, text := range []string{"\ufeffpw", "\xff\xfep\x00w\x00"} {
-		must(t, Apply(dir, plan.Write{Path: plan.PasswordFile, Data: []byte(text)}))
-		files, err := Read(dir)
-		must(t, err)
-		if got := string(files[plan.PasswordFile]); got != "pw" {
-			t.Errorf("%q: got %q, want pw", text, got)
+	for _, name := range []string{plan.PasswordFile, plan.CAFile, "secrets/ca-key.pem", "secrets/recovery.key", "secrets/console.key"} {
+		for _, text := range []string{"\ufeffpw", "\xff\xfep\x00w\x00"} {
+			must(t, Apply(dir, plan.Write{Path: name, Data: []byte(text)}))
+			files, err := Read(dir)
+			must(t, err)
+			if got := string(files[name]); got != "pw" {
+				t.Errorf("%s with %q: got %q, want pw", name, text, got)
+			}
 		}
 	}
 }
@@ -387,8 +393,32 @@ func TestMistakesInAFolderForARestore(t *testing.T) {
 		return f
 	}
 	folderWith("4").wantRefusal("recovery.key is missing")
+	folderWith(`"4 "`).wantRefusal("recovery.key is missing")
 	folderWith("5", "secrets/recovery.key").wantRefusal("recovery.restore.nodes is 5.*4 storage nodes")
+
+	onlyTheKey := folderWith("4", "secrets/recovery.key")
+	report := onlyTheKey.run(plan.Request{})
+	onlyTheKey.want(report, "Warning: .*admin.password is new.*lost-password")
+	onlyTheKey.want(report, "Warning: the CA .* is new")
+	onlyTheKey.edit("restore.nodes: 4", "restore.nodes: 5")
+	onlyTheKey.wantRefusal("recovery.restore.nodes is 5.*4 storage nodes")
+
+	ofAMachine := folderWith("0")
+	ofAMachine.edit("(host: m1\n)", "${1}    settings: {recovery.restore.nodes: 4}\n")
+	ofAMachine.wantRefusal("recovery.restore.nodes must be the same everywhere")
 	if report := folderWith("0").run(plan.Request{}); strings.Contains(report, "preview-restore") {
 		t.Errorf("got %s\nwant no restore for the default value", report)
 	}
+}
+
+func TestARecoveryKeyThatWasSummedWithItsByteOrderMark(t *testing.T) {
+	const name = "secrets/recovery.key"
+	f := newFolder(t)
+	keys := strings.Repeat("k", 44) + "\n" + string(f.files[name])
+	f.files[name] = []byte("\ufeff" + keys)
+	f.run(plan.Request{})
+	f.files[name] = []byte(keys)
+	f.run(plan.Request{})
+	f.files[name] = []byte(strings.Repeat("x", 44))
+	f.wantRefusal("lacks the key of the existing recovery points")
 }

@@ -134,7 +134,7 @@ const restoreNodesKey = "recovery.restore.nodes"
 
 // restoreNodes is 0 for a value that is no number, which the check of the files refuses.
 func (c Cluster) restoreNodes() int {
-	nodes, _ := strconv.Atoi(c.Settings[restoreNodesKey])
+	nodes, _ := strconv.Atoi(strings.TrimSpace(c.Settings[restoreNodesKey]))
 	return nodes
 }
 
@@ -217,7 +217,7 @@ func (m Machine) validate(earlier []Machine) error {
 	}
 	for _, key := range sortedKeys(m.Settings) {
 		kind := configdef.ScopeOf(key).Kind
-		if kind == configdef.ClusterScope || kind == configdef.ComparedScope || key == EndpointKey {
+		if kind == configdef.ClusterScope || kind == configdef.ComparedScope || key == EndpointKey || key == restoreNodesKey {
 			return fmt.Errorf("%s must be the same everywhere: move it to the cluster's settings", key)
 		}
 	}

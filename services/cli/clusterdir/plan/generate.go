@@ -105,7 +105,7 @@ func (p *planner) credentials() []string {
 func (p *planner) addCredentials(dir string) error {
 	for _, path := range p.credentials() {
 		if !credentialsFile.MatchString(path) {
-			return fmt.Errorf("%q cannot go to the machines: expected a file directly in %s, whose name has only letters, digits and _.@+-", p.shown(path), credentialsDir)
+			return fmt.Errorf("%s cannot go to the machines: expected a file directly in %s, whose name has only letters, digits and _.@+-", p.shown(path), credentialsDir)
 		}
 		p.generated[dir+path] = p.folder[path]
 	}

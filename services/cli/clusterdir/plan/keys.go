@@ -30,6 +30,11 @@ const (
 	renewalTime = 90 * 24 * time.Hour
 )
 
+// IsKey reports whether a file of the folder is one of the keys, which are created once.
+func IsKey(path string) bool {
+	return slices.Contains([]string{CAFile, caKeyFile, PasswordFile, consoleKeyFile, recoveryKeyFile}, path)
+}
+
 // plainPassword needs no quoting in a JAAS line or in the file of SCRAM users.
 var plainPassword = regexp.MustCompile(`^[^\s,"\\\[\]]+$`)
 
@@ -84,7 +89,9 @@ func (p *planner) loadRecoveryKeys() (err error) {
 	}
 	var sums []string
 	for line := range strings.Lines(p.keys.recovery) {
-		sums = append(sums, sum([]byte(strings.TrimSpace(line))))
+		key := strings.TrimSpace(line)
+		// The sum in a folder of release 1.0 includes the file's byte order mark.
+		sums = append(sums, sum([]byte(key)), sum([]byte("\ufeff"+key)))
 	}
 	if inUse && !slices.Contains(sums, p.last.RecoveryKeySum) {
 		return fmt.Errorf("%s lacks the key of the existing recovery points: keep it on a line below the new one", recoveryKeyFile)

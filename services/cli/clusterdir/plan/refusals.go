@@ -16,8 +16,8 @@ func (p *planner) refuse() error {
 	if err := p.refuseEdits(); err != nil {
 		return err
 	}
-	if p.last.isNew() {
-		return p.refuseEndlessRestore()
+	if err := p.refuseEndlessRestore(); err != nil || p.last.isNew() {
+		return err
 	}
 	if err := errors.Join(p.refuseOtherBucket(p.last.Cluster.Settings, p.next.Cluster.Settings), p.refuseOtherControllers(), p.refuseLostData()); err != nil {
 		return fmt.Errorf("%w\nFor a cluster that has never started, copy %s into an empty folder instead", err, ClusterFile)
@@ -25,9 +25,11 @@ func (p *planner) refuse() error {
 	return nil
 }
 
+// refuseEndlessRestore judges only a new value, because the setting may outlast the restore and some of its nodes.
 func (p *planner) refuseEndlessRestore() error {
 	c := p.next.Cluster
-	if nodes := len(c.hostsOf(storaged)); c.restoreNodes() > nodes {
+	isChanged := c.restoreNodes() != p.last.Cluster.restoreNodes()
+	if nodes := len(c.hostsOf(storaged)); isChanged && c.restoreNodes() > nodes {
 		return fmt.Errorf("%s is %d, so the restore would wait for ever: expected at most the %d storage nodes of %s", restoreNodesKey, c.restoreNodes(), nodes, ClusterFile)
 	}
 	return nil

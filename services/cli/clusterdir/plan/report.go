@@ -220,6 +220,7 @@ func (p *planner) keyNotes() (notes []string) {
 			notes = append(notes, "Without "+recoveryKeyFile+", no cluster can be restored from the bucket.")
 		}
 	}
+	notes = append(notes, p.restoreNotes()...)
 	if p.changesCA {
 		notes = append(notes, "Warning: before you copy the folders, every client must trust the new CA in "+CAFile+". The tenants' files have only the former one.")
 	}
@@ -230,4 +231,21 @@ func (p *planner) keyNotes() (notes []string) {
 		return append(notes, fmt.Sprintf("Warning: the CA, and with it every certificate, is valid only until %s. Change it (%s#change-the-ca).", end.Format(time.DateOnly), initPage))
 	}
 	return append(notes, fmt.Sprintf("The certificates are valid until %s. Renew them with --renew.", p.expiry.Format(time.DateOnly)))
+}
+
+// restoreNotes are no refusals, because the keys may be lost with the cluster, and only the recovery key is indispensable.
+func (p *planner) restoreNotes() (notes []string) {
+	if !p.next.Cluster.isRestored() {
+		return nil
+	}
+	for _, w := range p.created {
+		switch w.Path {
+		case PasswordFile:
+			notes = append(notes, fmt.Sprintf("Warning: %s is new, but the restored user %s has its former password. "+
+				"Put that into the file, or set the new one once the controllers run (docs/runbooks/lost-password.md).", PasswordFile, superUser))
+		case caKeyFile:
+			notes = append(notes, "Warning: the CA in "+CAFile+" is new, so the lost cluster's clients must be told to trust it.")
+		}
+	}
+	return notes
 }
