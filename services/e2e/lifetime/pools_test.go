@@ -22,6 +22,9 @@ func (p plan) withPool(seed uint64) plan {
 
 // checkOtherPool runs after every step. The disk still shows a replica that has just left.
 func (s *site) checkOtherPool() {
+	if len(s.away) == len(s.Processes()) { // A failover has left it dead. It is checked again when it is back.
+		return
+	}
 	for _, p := range slices.DeleteFunc(s.Processes(), func(p testkit.Process) bool { return p.Pool != otherPool }) {
 		for name, t := range s.metadata() {
 			for _, partition := range t.Partitions {
