@@ -288,7 +288,7 @@ func (c *change) setLastKnownELR(r *metarecord.PartitionChangeRecord) {
 	switch {
 	case losesLeader && !hasLastKnown:
 		r.LastKnownELR = []int32{c.was.Leader}
-	case c.vouched:
+	case c.vouched || c.keepsVouch(r.Leader):
 		r.LastKnownELR = []int32{r.Leader}
 	case hasLastKnown && (getsLeader || endsRecovery):
 		r.LastKnownELR = []int32{}

@@ -173,6 +173,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 		for p := range change.Partitions() {
 			m.balancing.countHeld(p.Old, -1)
 			m.balancing.countHeld(p.New, 1)
+			m.noteVouched(change.New, p)
 		}
 		m.removals.note(change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())

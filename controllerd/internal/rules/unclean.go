@@ -20,6 +20,19 @@ type outage struct {
 	crashed []int32
 	// lost have a new, empty log.
 	lost []int32
+	// vouched means that the last leader was still recovering, and that its election had vouched for it.
+	vouched bool
+}
+
+// noteVouched keeps what the metadata cannot say of a partition without a leader, where any last leader is the last known ELR.
+func (m *Manager) noteVouched(topic *metadata.Topic, p metadata.PartitionChange) {
+	if p.Old == nil || p.New == nil || !p.Old.HasVouchedLeader() || !leaderless(p.New) {
+		return
+	}
+	k := kafka.TopicIDPartition{TopicID: topic.ID, Partition: p.Partition}
+	o := m.outages[k]
+	o.vouched = true
+	m.outages[k] = o
 }
 
 // forgetOutages drops what is known about partitions that have a leader again, or are gone.
@@ -213,7 +226,7 @@ func (s *survey) isConclusive(kind election) bool {
 
 // vouchesForLeader reports whether a tiered partition's election out of sync can expect no more complete log than the one that it
 // chooses: that was compared with one that had every record, or with all. A last leader proves nothing if it was itself still
-// recovering. Nor does a partition's youth: a leader can take and upload records before its next heartbeat.
+// recovering without that word. Nor does a partition's youth: a leader can take and upload records before its next heartbeat.
 func (c *change) vouchesForLeader() bool {
 	if !c.m.topicConfig(c.m.image.Topic(c.topicID).Name).RemoteStorageEnable {
 		return false
@@ -222,9 +235,21 @@ func (c *change) vouchesForLeader() bool {
 		return false // Its node needs no word.
 	}
 	s := c.survey()
-	comparedWithTrusted := s.trustedWithRecords && !c.was.RecoveringUnclean
+	// A trusted log that is empty where another has records has lost them.
+	trustedIsIntact := s.trustedWithRecords || s.trusted && s.best.contents == emptyLog
+	comparedWithTrusted := trustedIsIntact && (!c.was.RecoveringUnclean || c.wasVouched())
 	comparedWithAll := !s.cannotLead && !s.awaitsReport && !s.lostItsLog
 	return comparedWithTrusted || comparedWithAll
+}
+
+// wasVouched reports whether an earlier election has vouched for the recovering leader that the partition has, or had last.
+func (c *change) wasVouched() bool {
+	return c.was.HasVouchedLeader() || c.m.outages[c.key()].vouched
+}
+
+// keepsVouch reports whether a change names a leader that is vouched for already, as after its restart or a reassignment.
+func (c *change) keepsVouch(leader int32) bool {
+	return c.recovering && c.wasVouched() && slices.Contains(c.lastKnown, leader)
 }
 
 // logOf returns a node's report on a partition, if it was made while the partition had no leader. expected means that the node

@@ -68,11 +68,26 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 	wiped := comeback{node: 1, newDir: true}
 	full := func(node int32) comeback { return comeback{node: node, end: 100} }
 	allWiped := []comeback{wiped, {node: 2, emptied: true}, {node: 3, emptied: true}}
+	restarts := func(node comeback) func(*world) {
+		return func(w *world) {
+			w.silence(node.node)
+			w.comeBack(node)
+		}
+	}
+	staysAlone := func(w *world) {
+		w.outcomeFor("User:admin", &kmsg.AlterPartitionAssignmentsRequest{AllowReplicationFactorChange: true, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
+			Topic: "a", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: w.partition("a", 0).ISR}},
+		}}})
+		if p := w.partition("a", 0); len(p.Replicas) != 1 {
+			w.t.Fatalf("got %+v, want only the leader", p)
+		}
+	}
 	for name, c := range map[string]struct {
 		minISR string
 		back   []comeback
-		// again crashes the leader once more before it has recovered.
-		again, plain, want bool
+		// then happens before the leader has recovered.
+		then        func(*world)
+		plain, want bool
 		// sudden fails the nodes before their next heartbeat. They may have taken and uploaded records all the same.
 		sudden bool
 	}{
@@ -80,12 +95,22 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 		"the last leader has not waited":     {minISR: "1", back: []comeback{full(1)}, want: true},
 		"an eligible replica and a new disk": {minISR: "2", back: []comeback{wiped, full(2)}, want: true},
 		"a stale replica":                    {minISR: "1", back: []comeback{full(3)}},
-		"a stale replica that crashes again": {minISR: "1", back: []comeback{full(3)}, again: true},
-		"a stale replica and a new disk":     {minISR: "1", back: []comeback{wiped, full(2), full(3)}},
-		"the last leader has nothing left":   {minISR: "1", back: []comeback{{node: 1}}},
-		"all disks are new":                  {minISR: "1", back: allWiped},
-		"all disks and the topic are new":    {minISR: "1", back: allWiped, sudden: true},
-		"the topic is not tiered":            {minISR: "1", back: []comeback{full(1)}, plain: true},
+		"a stale replica that crashes again": {minISR: "1", back: []comeback{full(3)}, then: restarts(full(3))},
+		"a stale replica that restarts":      {minISR: "1", back: []comeback{full(3)}, then: restarts(comeback{node: 3, end: 100, clean: true})},
+		"a stale replica that stays alone":   {minISR: "1", back: []comeback{full(3)}, then: staysAlone},
+		"the last leader crashes again":      {minISR: "1", back: []comeback{full(1)}, then: restarts(full(1)), want: true},
+		"the last leader restarts":           {minISR: "1", back: []comeback{full(1)}, then: restarts(comeback{node: 1, end: 100, clean: true}), want: true},
+		"the last leader stays alone":        {minISR: "1", back: []comeback{full(1)}, then: staysAlone, want: true},
+		"the last leader then loses its disk": {minISR: "1", back: []comeback{full(1)}, then: func(w *world) {
+			restarts(wiped)(w)
+			w.comeBack(full(3))
+		}},
+		"a stale replica and a new disk":   {minISR: "1", back: []comeback{wiped, full(2), full(3)}},
+		"the last leader has an empty log": {minISR: "1", back: []comeback{{node: 1}}, want: true},
+		"a stale replica has an empty log": {minISR: "1", back: []comeback{{node: 3}}},
+		"all disks are new":                {minISR: "1", back: allWiped},
+		"all disks and the topic are new":  {minISR: "1", back: allWiped, sudden: true},
+		"the topic is not tiered":          {minISR: "1", back: []comeback{full(1)}, plain: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, map[string]string{"min.insync.replicas": c.minISR, "unclean.leader.election.enable": "true"})
@@ -105,9 +130,8 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 			for _, node := range c.back {
 				w.comeBack(node)
 			}
-			if c.again {
-				w.silence(3)
-				w.comeBack(full(3))
+			if c.then != nil {
+				c.then(w)
 			}
 			p := w.partition("a", 0)
 			if !p.RecoveringUnclean || p.Leader == metadata.NoLeader || slices.Contains(p.LastKnownELR, p.Leader) != c.want {

@@ -8,6 +8,7 @@ package metadata
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -101,6 +102,11 @@ type Partition struct {
 	PartitionEpoch int32
 	// RecoveringUnclean means that the leader was elected out of the ISR and must say when it has recovered.
 	RecoveringUnclean bool
+}
+
+// HasVouchedLeader reports whether the controller expects no more complete log than that of the recovering leader.
+func (p *Partition) HasVouchedLeader() bool {
+	return p.RecoveringUnclean && slices.Contains(p.LastKnownELR, p.Leader)
 }
 
 // Endpoint is an address of a member. Its name is "GRPC" for the address that other services dial, otherwise that of a Kafka listener.
