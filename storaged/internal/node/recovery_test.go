@@ -258,6 +258,20 @@ func TestAnUncleanLeaderOfATieredPartition(t *testing.T) {
 				t.Errorf("the log ends at %d, want it to go on behind the remote segments", got)
 			}
 		},
+		"goes on waiting, also after a restart, if a reassignment removes the lost replicas": func(t *testing.T, h history) {
+			intact := h.intactTo(t, remoteEnd)
+			h.stop(1)
+			h.electUnclean(2, 1)
+			h.commit(h.uncleanElection(2))
+			pass(3 * time.Minute)
+			h.wantNext(t, 2, waits)
+			h.stop(2)
+			h.start(2)
+			pass(3 * time.Minute)
+			h.wantNext(t, 2, waits)
+			h.answer(intact)
+			h.wantNext(t, 2, remoteEnd+1)
+		},
 		"asks once if the election vouches for it, and waits a minute if its topic allows stale leaders": func(t *testing.T, h history) {
 			h.setTopic("a", map[string]string{"unclean.leader.election.enable": "true"})
 			h.electUnclean(1, 2)

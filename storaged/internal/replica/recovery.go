@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -24,23 +25,27 @@ type Recovery struct {
 // Recovery returns nil unless the replica waits to lead.
 func (r *Replica) Recovery() *Recovery { return r.recovery.Load() }
 
-// noteAdded marks the log as lost if a replica is elected that a move was still adding, since it never had the history either. The
-// registration before counts too, because the election lets the move end. An earlier mark would make a loss of each empty partition's move.
-func (r *Replica) noteAdded(self int32, reg *metadata.Partition) {
-	wasAdded := r.added
-	r.added = slices.Contains(reg.AddingReplicas, self)
+// noteReassignment marks the log of a new leader as lost where a reassignment would hide that it may lack the history:
+//
+//   - The replica was still being added, so it never had the history. The registration before counts too, because the election lets
+//     the move end. An earlier mark would make a loss of each empty partition's move.
+//   - The other replicas are removed while it waits. It would then pass for an only replica that has merely crashed.
+func (r *Replica) noteReassignment(self int32, reg *metadata.Partition) {
+	before := cmp.Or(r.registration, reg)
+	r.registration = reg
 	elected := reg.Leader == self && reg.RecoveringUnclean && r.machine.Role() != partition.Leading
-	if !wasAdded && !r.added || !elected || !r.usable() || !r.Tiered() || IsVouchedFor(reg) {
+	if !elected || !r.usable() || !r.Tiered() || reg.HasVouchedLeader() {
+		return
+	}
+	added := slices.Contains(before.AddingReplicas, self) || slices.Contains(reg.AddingReplicas, self)
+	leftAlone := len(before.Replicas) > 1 && len(reg.Replicas) == 1 && !r.Log().Config().UncleanLeaderElectionEnable
+	if !added && !leftAlone {
 		return
 	}
 	if err := r.Log().Losses().MarkLost(); err != nil {
 		r.fail(err)
 	}
 }
-
-// IsVouchedFor reports whether the controller expects no more complete log than a recovering leader's. It says so by listing the leader
-// as last known to be eligible.
-func IsVouchedFor(reg *metadata.Partition) bool { return slices.Contains(reg.LastKnownELR, reg.Leader) }
 
 // mustRecover decides about a registration that names this replica the leader.
 func (r *Replica) mustRecover(reg *metadata.Partition, state *mirror.Topic) bool {

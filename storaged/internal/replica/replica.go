@@ -63,8 +63,8 @@ type Replica struct {
 	changed atomic.Bool
 	// recovery is set while the replica is elected, but does not lead yet.
 	recovery atomic.Pointer[Recovery]
-	// added is set if a move was adding the replica in the last registration. Loop only.
-	added bool
+	// registration is the one that was applied last. Loop only.
+	registration *metadata.Partition
 
 	// scratch is set, under the mailbox's mutex, while the loop runs.
 	*scratch
@@ -171,7 +171,7 @@ func (r *Replica) LogValue() slog.Value { return slog.StringValue(r.String()) }
 func (r *Replica) Apply(self int32, reg *metadata.Partition, state *mirror.Topic, done func()) {
 	r.post(event{do: func() {
 		defer done()
-		r.noteAdded(self, reg)
+		r.noteReassignment(self, reg)
 		switch {
 		case r.closed || r.failed:
 		case reg.Leader == self && r.mustRecover(reg, state):

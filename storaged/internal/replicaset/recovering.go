@@ -212,7 +212,7 @@ func needsAnswer(r *replica.Replica, recovery *replica.Recovery) bool {
 // hasOnlyCrashed reports whether an election is unclean only because all replicas have crashed. The best of their logs is hardly ever
 // behind the uploads.
 func hasOnlyCrashed(recovery *replica.Recovery) bool {
-	return len(recovery.Replicas) == 1 || replica.IsVouchedFor(recovery.Partition)
+	return len(recovery.Replicas) == 1 || recovery.HasVouchedLeader()
 }
 
 // recoveryTimeout is how long any other leader waits for tiering's first answer.
