@@ -282,7 +282,8 @@ func (c *conn) populate(partitions int32) [16]byte {
 			kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: new(strings.Repeat("m", 4000))})
 	}
 	c.must(commit)
-	join := &kmsg.JoinGroupRequest{Version: 3, Group: group, SessionTimeoutMillis: 1_800_000, RebalanceTimeoutMillis: 1000, ProtocolType: "test",
+	// A member that takes longer than its rebalance timeout to sync is removed.
+	join := &kmsg.JoinGroupRequest{Version: 3, Group: group, SessionTimeoutMillis: 1_800_000, RebalanceTimeoutMillis: 1_800_000, ProtocolType: "test",
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "test", Metadata: make([]byte, 200<<10)}}}
 	joined := c.must(join).(*kmsg.JoinGroupResponse)
 	c.must(&kmsg.SyncGroupRequest{Version: 3, Group: group, MemberID: joined.MemberID, Generation: joined.Generation})
