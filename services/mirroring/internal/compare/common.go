@@ -25,7 +25,15 @@ type Finding struct {
 //
 // PromotedAt is where the source's own records begin, if it was a mirror of this log; otherwise -1. Beyond it the clusters count
 // epochs independently, so that an equal epoch proves nothing.
-func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
+func (p *Pair) Common(ctx context.Context, promotedAt int64) (f Finding, err error) {
+	err = p.despiteDeletions(ctx, func() error {
+		f, err = p.common(ctx, promotedAt)
+		return err
+	})
+	return f, err
+}
+
+func (p *Pair) common(ctx context.Context, promotedAt int64) (Finding, error) {
 	log, err := p.Local.Describe(ctx)
 	if err != nil {
 		return Finding{}, err

@@ -9,6 +9,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -21,6 +22,8 @@ type log struct {
 	err        error
 	// aborted has the first and the last offset of each aborted transaction.
 	aborted [][2]int64
+	// laterStarts are where deletions move the start, one just before each read.
+	laterStarts []int64
 }
 
 func parse(text string) *log {
@@ -66,6 +69,13 @@ func (l *log) Describe(context.Context) (*storagev1.MirrorLog, error) {
 }
 
 func (l *log) Read(_ context.Context, offset int64, _ int32) ([]byte, error) {
+	if len(l.laterStarts) > 0 {
+		l.start = l.laterStarts[0]
+		l.laterStarts = l.laterStarts[1:]
+	}
+	if offset < l.start {
+		return nil, errcode.OffsetOutOfRange.Err()
+	}
 	for _, h := range l.batches {
 		if h.LastOffset() >= offset {
 			return h, l.err

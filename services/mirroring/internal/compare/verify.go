@@ -2,12 +2,10 @@ package compare
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/report"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
@@ -22,10 +20,7 @@ const (
 // position says what is left.
 func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 	check := report.Check{Position: at}
-	err := p.verify(ctx, &check)
-	if errors.Is(err, errcode.OffsetOutOfRange.Err()) { // Retention has moved a start meanwhile.
-		err = p.verify(ctx, &check)
-	}
+	err := p.despiteDeletions(ctx, func() error { return p.verify(ctx, &check) })
 	if err != nil && ctx.Err() == nil {
 		check.Error = err.Error()
 	}
