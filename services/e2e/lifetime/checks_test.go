@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -51,6 +50,7 @@ func (l *life) check() {
 	}
 	for _, s := range l.sites() {
 		s.checkEndings()
+		s.deleteUnidentifiedStrays()
 		l.await(ruleLeftOver, "the disks of "+s.name+" to hold only their replicas", s.leftOverReplicas)
 		l.await(ruleReport, "fsck to find the store of "+s.name+" in order", func() error {
 			if s.fsck("--verify").code == 0 {
@@ -224,30 +224,6 @@ func (l *life) checkSite(s *site) map[*partition][]sighting {
 		}
 	})
 	return last
-}
-
-// leftOverReplicas returns an error for a directory that belongs to no replica of its node.
-func (s *site) leftOverReplicas() error {
-	assigned := map[string]bool{}
-	for name, t := range s.metadata() {
-		for _, p := range t.Partitions {
-			for _, node := range p.Replicas {
-				assigned[fmt.Sprint(node, "/", name, "-", p.Partition)] = true
-			}
-		}
-	}
-	for _, node := range s.nodes() {
-		entries, err := os.ReadDir(s.disk(node))
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if e.IsDir() && !assigned[fmt.Sprint(node, "/", e.Name())] {
-				return fmt.Errorf("%s has %s", nodeName(node), e.Name())
-			}
-		}
-	}
-	return nil
 }
 
 // aftermath are the findings that cover the last minutes, and so rightly outlast a fault.

@@ -30,6 +30,7 @@ const (
 
 	excuseRuined    = excuse("a topic lost its only copy of some records")
 	excuseSweep     = excuse("fsck needed a sweep after a fault")
+	excuseStray     = excuse("a replica that was moved away while its topic id was damaged had to be deleted by hand")
 	excuseFinding   = excuse("diagnose reported the aftermath of a fault or a refusal")
 	excuseLate      = excuse("a restore lost a record from after its point")
 	excuseNotAtomic = excuse("the last recovery point was not atomic")

@@ -206,6 +206,9 @@ func damaging(suffixes ...string) func(*life, *topic, int) {
 			l.t.Log(how, strings.TrimPrefix(path, s.Dir()))
 			l.must("damage a file", os.WriteFile(path, data, 0o644))
 			s.damagedSegment = s.damagedSegment || suffix == ".log"
+			if suffix == topicIDFile {
+				s.damagedIDs[filepath.Dir(path)] = data
+			}
 		}
 		s.Restart(nodeName(node))
 	}

@@ -70,6 +70,8 @@ type site struct {
 	addedNodes int
 	// damagedSegment is set once a fault may have taken committed records from a disk, which its node then reports for a day.
 	damagedSegment bool
+	// damagedIDs has what a fault has left in a topicIDFile, by the replica's directory.
+	damagedIDs map[string][]byte
 	// backup is a directory with earlier copies of all disks.
 	backup string
 }
@@ -77,6 +79,7 @@ type site struct {
 func startSite(l *life, name string) *site {
 	dir := l.t.TempDir()
 	s := &site{l: l, name: name, mount: filepath.Join(dir, "mount"), gateways: map[string]*kgo.Client{}, away: map[string]func(){}}
+	s.damagedIDs = map[string][]byte{}
 	for _, volume := range []string{mounted, unmounted} {
 		l.must("create the store", os.MkdirAll(filepath.Join(dir, volume, "store"), 0o755))
 	}

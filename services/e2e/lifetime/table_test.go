@@ -104,7 +104,7 @@ func actions() []action {
 		{name: "damage-segment", class: fault, run: damaging(".log")},
 		{name: "damage-index", class: fault, run: damaging(".index", ".timeindex", ".txnindex")},
 		{name: "damage-snapshot", class: fault, run: damaging(".snapshot")},
-		{name: "damage-checkpoint", class: fault, run: damaging("leader-epoch-checkpoint", "partition.metadata", "-offset-checkpoint")},
+		{name: "damage-checkpoint", class: fault, run: damaging("leader-epoch-checkpoint", topicIDFile, "-offset-checkpoint")},
 		{name: "two-nodes-away", class: fault, overlaps: true, run: (*life).twoNodesAway},
 		{name: "crash-service", class: fault, overlaps: true, run: (*life).crashService},
 		{name: "outage", class: fault, overlaps: true, run: (*life).outage},
