@@ -114,6 +114,8 @@ func TestJudgeFindsWhatMustGo(t *testing.T) {
 		"a local copy stays":         {locally, remains{replicas: behind, objects: old}, ruleKept},
 		"over the size by a segment": {bySize, remains{bytes: 1200, replicas: current}, ""},
 		"over the size by more":      {bySize, remains{bytes: 1201, replicas: current}, ruleKept},
+		"as large as its source":     {bySize, remains{bytes: 1500, replicas: current, sourceBytes: 1500}, ""},
+		"larger than its source":     {bySize, remains{bytes: 1501, replicas: current, sourceBytes: 1500}, ruleKept},
 		"compacted":                  {byKey, inOneZone(4, 5, 6), ""},
 		"a replaced value stays":     {byKey, inOneZone(1, 4), ruleKept},
 		"an aborted record stays":    {byKey, inOneZone(2, 4), ruleKept},

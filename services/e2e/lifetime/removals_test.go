@@ -21,6 +21,8 @@ type remains struct {
 	bytes    int64
 	replicas map[int32][]segment
 	objects  []segment
+	// sourceBytes is the size of a mirror's source. The mirror follows its start, whose steps are the source's segments.
+	sourceBytes int64
 }
 
 // demand is what must go of a partition, given time.
@@ -46,7 +48,7 @@ func (p *partition) judgeRemovals(left remains, d demand) *violation {
 				node, segments[0].base, d.below)
 		}
 	}
-	if limit := left.sizeLimit(d); d.retentionBytes > 0 && left.bytes > limit {
+	if limit := max(left.sizeLimit(d), left.sourceBytes); d.retentionBytes > 0 && left.bytes > limit {
 		return violated(ruleKept, "the log has %d bytes, want at most %d with retention.bytes=%d", left.bytes, limit, d.retentionBytes)
 	}
 	if !d.compact {
@@ -170,6 +172,9 @@ func (s *site) remains(t *topic, number int32) remains {
 	})
 	if t.policy().retentionBytes > 0 {
 		_, left.bytes = whole.readWithSize()
+		if s == s.l.standby {
+			left.sourceBytes = s.l.primary.remains(t, number).bytes
+		}
 	}
 	if t.policy().compact {
 		for _, whole.zone = range zones {
