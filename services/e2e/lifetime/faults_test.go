@@ -234,6 +234,7 @@ func (l *life) crashService(t *topic, n int) {
 }
 
 func (s *site) killAll() {
+	s.crashed = true
 	for _, p := range s.Processes() {
 		s.kill(p.Name)
 	}

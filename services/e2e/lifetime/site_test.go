@@ -68,6 +68,8 @@ type site struct {
 	// away has the processes and things that a fault has taken away, and what brings each back.
 	away       map[string]func()
 	addedNodes int
+	// crashed is set once all its processes were killed at once.
+	crashed bool
 	// damagedSegment is set once a fault may have taken committed records from a disk, which its node then reports for a day.
 	damagedSegment bool
 	// damagedIDs has what a fault has left in a topicIDFile, by the replica's directory.
