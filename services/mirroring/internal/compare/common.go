@@ -26,7 +26,7 @@ type Finding struct {
 // PromotedAt is where the source's own records begin, if it was a mirror of this log; otherwise -1. Beyond it the clusters count
 // epochs independently, so that an equal epoch proves nothing.
 func (p *Pair) Common(ctx context.Context, promotedAt int64) (f Finding, err error) {
-	err = p.despiteDeletions(ctx, func() error {
+	err = p.despiteDeletions(ctx, func(starts) error {
 		f, err = p.common(ctx, promotedAt)
 		return err
 	})
@@ -115,6 +115,12 @@ func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
 			return nil
 		}
 	}
+	// The start may have moved during the questions to the source.
+	log, err := p.Local.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	f.Start = log.GetStartOffset()
 	here, _ := p.cursors(1)
 	for offset := max(f.Common, f.Start); offset < f.End; {
 		next, err := here.from(ctx, offset)

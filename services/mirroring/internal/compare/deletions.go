@@ -8,9 +8,14 @@ import (
 
 // despiteDeletions repeats a comparison for as long as a log's start passes what it is about to read. Retention and DeleteRecords
 // go on meanwhile, and Kafka Streams deletes records as soon as it has processed them.
-func (p *Pair) despiteDeletions(ctx context.Context, compare func() error) error {
-	for last := (starts{-1, -1}); ; {
-		refusal := compare()
+//
+// From the third try on, expected says how far the starts will come during it, judged generously by their last step. A comparison
+// that reads a distant log at its very start would otherwise always come too late.
+func (p *Pair) despiteDeletions(ctx context.Context, compare func(expected starts) error) error {
+	var expected starts
+	var last *starts
+	for {
+		refusal := compare(expected)
 		if errcode.Of(refusal) != errcode.OffsetOutOfRange {
 			return refusal
 		}
@@ -18,10 +23,13 @@ func (p *Pair) despiteDeletions(ctx context.Context, compare func() error) error
 		if err != nil {
 			return err
 		}
-		if now == last {
-			return refusal
+		if last != nil {
+			if now == *last {
+				return refusal
+			}
+			expected = starts{now.here + 2*(now.here-last.here), now.there + 2*(now.there-last.there)}
 		}
-		last = now
+		last = &now
 	}
 }
 

@@ -1,17 +1,21 @@
 package compare
 
 import (
+	"context"
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+var sides = map[string]func(*Pair) *log{
+	"here":  func(p *Pair) *log { return p.Local.(*log) },
+	"there": func(p *Pair) *log { return p.Source.(sourceLog).log },
+}
+
 func TestComparisonsOutlastDeletions(t *testing.T) {
-	sides := map[string]func(*Pair) *log{
-		"here":  func(p *Pair) *log { return p.Local.(*log) },
-		"there": func(p *Pair) *log { return p.Source.(sourceLog).log },
-	}
 	for name, side := range sides {
 		t.Run(name, func(t *testing.T) {
 			trimmed := func(there string, starts ...int64) *Pair {
@@ -25,7 +29,7 @@ func TestComparisonsOutlastDeletions(t *testing.T) {
 			if err != nil || found.Mismatch != "" || max(found.Start, found.SourceStart) != 4 || found.Common != 4 {
 				t.Errorf("Common: got %+v (%v), want the new start, and the logs to part at the promotion", found, err)
 			}
-			p = trimmed("0a 0b 0c 0x", 1, 2, 3)
+			p = trimmed("0a 0b 0c 0x", 3)
 			if got := p.Verify(t.Context(), report.Position{EndOffset: -1}); got.Error != "" || got.Offset != 3 || got.Difference == "" {
 				t.Errorf("Verify: got %+v, want the difference at offset 3", got)
 			}
@@ -42,5 +46,42 @@ func TestARefusalThatNoDeletionExplainsEndsAComparison(t *testing.T) {
 	p.Source.(sourceLog).err = errcode.OffsetOutOfRange.Err()
 	if _, err := p.Common(t.Context(), -1); errcode.Of(err) != errcode.OffsetOutOfRange {
 		t.Errorf("got %v, want the refusal", err)
+	}
+}
+
+func TestVerifyGetsAheadOfSteadyDeletions(t *testing.T) {
+	for name, side := range sides {
+		t.Run(name, func(t *testing.T) {
+			same := strings.Repeat("0a ", 19)
+			p := pairOf(same+"0b", same+"0x")
+			p.SkippedBelow = 20
+			for start := range int64(20) {
+				side(p).laterStarts = append(side(p).laterStarts, start+1)
+			}
+			got := p.Verify(t.Context(), report.Position{EndOffset: -1})
+			if got.Error != "" || got.Offset != 19 || got.Difference == "" || got.Batches != 15 || got.Uncompared != 4 {
+				t.Errorf("got %+v, want 4 offsets passed over, 15 equal batches, and the difference at offset 19", got)
+			}
+		})
+	}
+}
+
+// distantSource takes so long to answer that the local start moves meanwhile.
+type distantSource struct {
+	sourceLog
+	here *log
+}
+
+func (s distantSource) EpochEnd(ctx context.Context, epoch int32) (int32, int64, error) {
+	s.here.start = min(s.here.start+2, s.here.end)
+	return s.sourceLog.EpochEnd(ctx, epoch)
+}
+
+func TestCommonDoesNotChaseTheLocalStart(t *testing.T) {
+	here := parse(strings.Repeat("0a ", 20))
+	p := &Pair{Local: here, Source: distantSource{sourceLog{parse("0a 1x")}, here}, Codecs: recordbatch.NewCodecs()}
+	got, err := p.Common(t.Context(), 1)
+	if err != nil || got.Common != 1 || got.Start != 2 {
+		t.Errorf("got %+v (%v), want the logs to part at offset 1, found in one round", got, err)
 	}
 }

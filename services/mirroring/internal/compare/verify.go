@@ -20,7 +20,7 @@ const (
 // position says what is left.
 func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 	check := report.Check{Position: at}
-	err := p.despiteDeletions(ctx, func() error { return p.verify(ctx, &check) })
+	err := p.despiteDeletions(ctx, func(expected starts) error { return p.verify(ctx, &check, expected) })
 	if err != nil && ctx.Err() == nil {
 		check.Error = err.Error()
 	}
@@ -29,7 +29,8 @@ func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 
 func isDone(c *report.Check) bool { return c.Offset == c.EndOffset && c.Difference+c.Error == "" }
 
-func (p *Pair) verify(ctx context.Context, c *report.Check) error {
+// verify passes over the offsets that are expected to be deleted, and counts them as not compared.
+func (p *Pair) verify(ctx context.Context, c *report.Check, expected starts) error {
 	// In this order, a start that follows the source's is never found ahead of it.
 	log, err := p.Local.Describe(ctx)
 	if err != nil {
@@ -51,7 +52,7 @@ func (p *Pair) verify(ctx context.Context, c *report.Check) error {
 		}
 	}
 	c.Offset = min(max(c.Offset, min(start, log.GetStartOffset())), c.EndOffset)
-	skipTo(max(start, min(p.SkippedBelow, log.GetStartOffset())))
+	skipTo(max(start, expected.there, min(p.SkippedBelow, log.GetStartOffset())))
 	if first := min(log.GetStartOffset(), c.EndOffset); c.Offset < min(first, end) {
 		_, there := p.cursors(1)
 		b, err := there.from(ctx, c.Offset)
@@ -63,7 +64,7 @@ func (p *Pair) verify(ctx context.Context, c *report.Check) error {
 			return nil
 		}
 	}
-	skipTo(log.GetStartOffset())
+	skipTo(max(log.GetStartOffset(), expected.here))
 	if err := p.verifyTo(ctx, c, min(copied, c.EndOffset), end); err != nil || c.Difference != "" || c.Offset == c.EndOffset {
 		return err
 	}
