@@ -154,6 +154,8 @@ type difference struct {
 	Error     string
 }
 
+const olderRecords = "the source has older records"
+
 // verifyMirror returns an error unless the model explains each difference that verify finds.
 func (l *life) verifyMirror(t *topic) error {
 	r := l.standby.run("mirrors", "verify", l.standby.stored(t), "-o", "json")
@@ -167,6 +169,9 @@ func (l *life) verifyMirror(t *topic) error {
 			continue
 		}
 		e := t.explain(d)
+		if e == "" && strings.HasPrefix(d.Text, olderRecords) && l.mayLackOlderRecords(t, d.Partition) {
+			e = excuseVerifyOlder
+		}
 		if e == "" {
 			return fmt.Errorf("it finds %+v", d)
 		}
@@ -183,7 +188,7 @@ func (t *topic) explain(d difference) excuse {
 	if oneSided && !t.policy().compact && p.mayBeCompacted(d.Offset) {
 		return excuseVerifyCompacted // While a topic is compacted, verify knows that itself.
 	}
-	if t.keptHistory && t.shrunk && strings.HasPrefix(d.Text, "the source has older records") {
+	if t.keptHistory && t.shrunk && strings.HasPrefix(d.Text, olderRecords) {
 		return excuseVerifyOlder
 	}
 	return ""

@@ -44,7 +44,7 @@ const (
 	excuseVerifyOlder     = excuse("verify found that a mirror's own retention was ahead")
 	excuseArchiveResync   = excuse("an archive was resynced after its source had outrun it")
 	excuseProtectedResync = excuse("a protected mirror was resynced after its source had outrun it")
-	excuseStartResync     = excuse("a mirror was copied again after a crash had brought back its source's deleted records")
+	excuseStartResync     = excuse("a mirror was copied again because its source had records that were allowed to go")
 	excuseSchemasResync   = excuse("the registry's mirror was resynced after missing a purge")
 	excuseSchemaMissing   = excuse("a gateway lacked an id that was purged or left behind")
 )

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -279,8 +278,7 @@ func (l *life) readSaved(file string) map[int]bool {
 	}
 }
 
-// awaitMirrors waits until the standby follows. Only an archive or a protected topic may need a command, if the source has
-// removed records first.
+// awaitMirrors waits until the standby follows. A mirror may need a command only if one side has removed records first.
 func (l *life) awaitMirrors() {
 	s := l.standby
 	l.excuseHistory()
@@ -298,7 +296,7 @@ func (l *life) awaitMirrors() {
 	l.await(ruleStuck, "the standby to catch up", func() error {
 		listed := s.run("mirrors", "list", "--link", l.primary.name, "--wait")
 		switch {
-		case listed.code == 0 || l.resyncSchemas() || l.resyncProtected() || l.resyncAfterCrash(listed):
+		case listed.code == 0 || l.resyncSchemas() || l.resyncProtected() || l.resyncIncomplete(listed):
 		case l.mayHaveOutrunTheArchive():
 			command := []string{"mirrors", "resync", "--link", l.primary.name, "--discard", "--execute"}
 			for _, t := range l.allTopics() {
@@ -347,35 +345,4 @@ func (l *life) resyncProtected() (resynced bool) {
 		}
 	}
 	return resynced
-}
-
-var incompleteMirror = regexp.MustCompile(`(\S+):(\d+) lacks \d+ of the source's oldest offsets`)
-
-// resyncAfterCrash follows the runbook for a mirror whose source has got deleted records back. As in Kafka, a start within a segment
-// is stored only by a periodic checkpoint, so it falls back if all replicas crash before that.
-func (l *life) resyncAfterCrash(listed result) bool {
-	found := incompleteMirror.FindStringSubmatch(listed.errors)
-	if found == nil || !l.primary.crashed {
-		return false
-	}
-	s := l.standby
-	topics := l.allTopics()
-	i := slices.IndexFunc(topics, func(t *topic) bool { return s.stored(t) == found[1] })
-	if i < 0 {
-		return false
-	}
-	t := topics[i]
-	number, _ := strconv.Atoi(found[2])
-	start, err := scan{s, zones[0], t, s.describe(t).TopicID, int32(number), kgo.ReadUncommitted(), 0}.start()
-	t.allowRemovals()
-	isOwed := func(r *record) bool { return r.offset < start && r.outcome == committed && !r.expired && !r.compacted }
-	if err != nil || slices.ContainsFunc(t.partitions[number].records, isOwed) {
-		return false
-	}
-	if t.wasProtected {
-		s.mustRun("configs", "set", "topic", found[1], "deletion.protection.enable=false")
-	}
-	s.mustRun("mirrors", "resync", found[1], "--recreate", "--discard", "--execute")
-	l.excuses.add(excuseStartResync)
-	return true
 }
