@@ -2,11 +2,15 @@ package compare
 
 import (
 	"context"
+	"errors"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// despiteDeletions repeats a comparison for as long as a log's start passes what it is about to read. Retention and DeleteRecords
+// maxTries ends a comparison that cannot get ahead of the deletions.
+const maxTries = 10
+
+// despiteDeletions repeats a comparison if a log's start passes what it is about to read. Retention and DeleteRecords
 // go on meanwhile, and Kafka Streams deletes records as soon as it has processed them.
 //
 // From the third try on, expected says how far the starts will come during it, judged generously by their last step. A comparison
@@ -14,7 +18,7 @@ import (
 func (p *Pair) despiteDeletions(ctx context.Context, compare func(expected starts) error) error {
 	var expected starts
 	var last *starts
-	for {
+	for range maxTries {
 		refusal := compare(expected)
 		if errcode.Of(refusal) != errcode.OffsetOutOfRange {
 			return refusal
@@ -31,6 +35,7 @@ func (p *Pair) despiteDeletions(ctx context.Context, compare func(expected start
 		}
 		last = &now
 	}
+	return errors.New("records are deleted faster than they can be compared; try again while the topic's applications delete less often")
 }
 
 type starts struct{ here, there int64 }

@@ -85,3 +85,14 @@ func TestCommonDoesNotChaseTheLocalStart(t *testing.T) {
 		t.Errorf("got %+v (%v), want the logs to part at offset 1, found in one round", got, err)
 	}
 }
+
+func TestKeysThatAreDeletedFasterThanTheyAreReadAreNotCalledEqual(t *testing.T) {
+	same := strings.Repeat("0a ", 40)
+	p := pairOf(same, same)
+	for start := range int64(40) {
+		p.Source.(sourceLog).laterStarts = append(p.Source.(sourceLog).laterStarts, start+1)
+	}
+	if _, err := p.Keys(t.Context()); err == nil || !strings.Contains(err.Error(), "deleted faster") {
+		t.Errorf("got %v, want an error that names the deletions", err)
+	}
+}
