@@ -35,6 +35,8 @@ const (
 	excuseLate      = excuse("a restore lost a record from after its point")
 	excuseNotAtomic = excuse("the last recovery point was not atomic")
 
+	excuseOpenInArchive = excuse("a transaction that may have expired at an archive's source was aborted before a restore")
+
 	excuseStranded        = excuse("a failover left a record behind")
 	excuseConfigs         = excuse("a topic's configs had not followed before a switch")
 	excuseSaved           = excuse("a reversal saved history or an expired transaction's record")
@@ -45,6 +47,7 @@ const (
 	excuseArchiveResync   = excuse("an archive was resynced after its source had outrun it")
 	excuseProtectedResync = excuse("a protected mirror was resynced after its source had outrun it")
 	excuseStartResync     = excuse("a mirror was copied again because its source had records that were allowed to go")
+	excuseTombstoneResync = excuse("an archive was copied again after missing a tombstone")
 	excuseSchemasResync   = excuse("the registry's mirror was resynced after missing a purge")
 	excuseSchemaMissing   = excuse("a gateway lacked an id that was purged or left behind")
 )

@@ -296,7 +296,7 @@ func (l *life) awaitMirrors() {
 	l.await(ruleStuck, "the standby to catch up", func() error {
 		listed := s.run("mirrors", "list", "--link", l.primary.name, "--wait")
 		switch {
-		case listed.code == 0 || l.resyncSchemas() || l.resyncProtected() || l.resyncIncomplete(listed):
+		case listed.code == 0 || l.resyncSchemas() || l.resyncProtected() || l.resyncIncomplete(listed) || l.resyncCompactedArchives():
 		case l.mayHaveOutrunTheArchive():
 			command := []string{"mirrors", "resync", "--link", l.primary.name, "--discard", "--execute"}
 			for _, t := range l.allTopics() {
@@ -327,22 +327,4 @@ func (t *topic) mayHaveOutrunItsMirror() bool {
 		}
 	}
 	return false
-}
-
-// resyncProtected follows the runbook for a protected mirror, which stops rather than drop the records before a gap.
-func (l *life) resyncProtected() (resynced bool) {
-	s := l.standby
-	for _, t := range l.allTopics() {
-		if !t.wasProtected || l.isArchived(t) || !t.mayHaveOutrunItsMirror() {
-			continue
-		}
-		name := s.stored(t)
-		if strings.Contains(s.run("mirrors", "list", name, "--partitions").out, "overtaken") {
-			s.mustRun("configs", "set", "topic", name, "deletion.protection.enable=false")
-			s.mustRun("mirrors", "resync", name, "--discard", "--execute")
-			l.excuses.add(excuseProtectedResync)
-			resynced = true
-		}
-	}
-	return resynced
 }

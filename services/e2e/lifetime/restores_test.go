@@ -81,6 +81,9 @@ func (l *life) restoreCluster(t *topic, n int) {
 	}
 	l.faulted = true
 	s.awaitInSync()
+	if s == l.primary && l.link != nil {
+		l.abortWhatAnArchiveWouldKeepOpen()
+	}
 	hasPipeline := s == l.pipeline.site
 	var plainOffsets [inputPartitions]int64
 	if hasPipeline { // It must be at work during the cut.
@@ -125,6 +128,18 @@ func (l *life) restoreCluster(t *topic, n int) {
 	l.await(ruleLeftOver, "the segments from after the point to be given up", func() error {
 		return s.fsck("--repair", "--forget-orphans", "--older-than", "1s").want(0)
 	})
+}
+
+// abortWhatAnArchiveWouldKeepOpen stays within a limit: a restored source writes no marker for a transaction whose records have all
+// expired there, so it stays open in an archive that has them.
+func (l *life) abortWhatAnArchiveWouldKeepOpen() {
+	for _, t := range l.allTopics() {
+		mayExpire := t.policy().expires() || t.mayHaveLostAnOpenRecord()
+		if t.transaction != nil && l.isArchived(t) && mayExpire {
+			l.excuses.add(excuseOpenInArchive)
+			l.endTransaction(t, aborted)
+		}
+	}
 }
 
 // forgetLateRecords takes the records out of the model that were written after a point, and are beyond the restored ends.

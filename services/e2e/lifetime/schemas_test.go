@@ -199,7 +199,7 @@ func (l *life) resyncSchemas() bool {
 	s := l.standby
 	name := s.prefix + schemasTopic
 	state := s.run("mirrors", "list", name, "--partitions").out
-	if !strings.Contains(state, "Compaction has left other keys") || !l.standbyHasMissedAPurge() {
+	if !strings.Contains(state, otherKeys) || !l.standbyHasMissedAPurge() {
 		return false
 	}
 	l.excuses.add(excuseSchemasResync)
