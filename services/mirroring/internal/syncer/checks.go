@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"syscall"
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -40,7 +41,8 @@ func (s *Syncer) proposed(q report.Query) (*worker, error) {
 
 func unusable[T any](err error) report.Result[T] {
 	sentence := "The source cannot be used: " + strings.TrimSuffix(err.Error(), ".") + "."
-	if errors.Is(err, io.EOF) {
+	// A connection is reset if a request reaches it just as it is closed.
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 		sentence += " It has hung up, as a listener for tenants does on the operator, or one with another security.protocol than the credentials'."
 	}
 	return report.Result[T]{Missing: []string{sentence}}
