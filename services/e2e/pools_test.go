@@ -305,6 +305,11 @@ type libraryLoad struct {
 // joins again, and reads again what it had not committed.
 func reportsCloses(cl client) bool { return cl == client(saramaClient{}) || cl == client(kafkaGo{}) }
 
+// rulesFor allows duplicates only of kafka-go, which has no idempotence. It sends a batch again if the leader moves before its answer.
+func rulesFor(cl client) rules {
+	return rules{reread: reportsCloses(cl), duplicates: cl == client(kafkaGo{})}
+}
+
 func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
 	l := &libraryLoad{t: t, bootstrap: bootstrap, clients: []client{franz{}, saramaClient{}, kafkaGo{}}}
 	if confluent, err := newConfluent(); err == nil {
@@ -349,7 +354,7 @@ func (l *libraryLoad) round() {
 		acked := func(seq int, at position) { h.acked(s, seq, at) }
 		testkit.Must(l.t, cl.produce(ctx, produceJob{bootstrap: l.bootstrap, source: s, n: records, codec: "none", acks: -1, acked: acked}))
 		wait.Within(ctx, l.t, "the member of "+cl.name()+" to have read everything", func() (bool, error) {
-			complaints := h.check(rules{reread: reportsCloses(cl)})
+			complaints := h.check(rulesFor(cl))
 			return len(complaints) == 0, fmt.Errorf("%q", complaints)
 		})
 	}
@@ -359,7 +364,7 @@ func (l *libraryLoad) finish() {
 	l.stop()
 	testkit.Must(l.t, l.members.Wait())
 	for i, h := range l.read {
-		h.mustHold(l.t, rules{reread: reportsCloses(l.clients[i])})
+		h.mustHold(l.t, rulesFor(l.clients[i]))
 	}
 }
 
