@@ -91,7 +91,8 @@ type tourReader struct {
 }
 
 func newTourReader(t *testing.T, heading string) *tourReader {
-	const playgroundPorts = 60
+	// The tenants' part takes the most, 72, once it has added a node and a gateway.
+	const playgroundPorts = 100
 	text, err := os.ReadFile(filepath.Join(testkit.Root(t), tourPage))
 	check(t, err)
 	r := &tourReader{
