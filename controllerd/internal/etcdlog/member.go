@@ -130,7 +130,9 @@ type Member struct {
 	removed   atomic.Bool
 	closeOnce sync.Once
 	closing   atomic.Bool
-	watchers  sync.WaitGroup
+	// left is set once a closing member has handed its leadership over, and needs its peers no more.
+	left     atomic.Bool
+	watchers sync.WaitGroup
 }
 
 var _ metalog.Log = (*Member)(nil)
@@ -374,6 +376,7 @@ func (m *Member) close(ctx context.Context) error {
 		m.watchers.Wait()
 		_ = m.client.Close()
 		m.leave()
+		m.left.Store(true)
 		m.etcd.Server.HardStop()
 		m.etcd.Close()
 	}()

@@ -105,7 +105,7 @@ func (m *Member) servePeers(c Config, advertised string) error {
 	}
 	l = c.Identity.Listener(l, mtls.Port{Clients: []mtls.Role{mtls.Controller}})
 	m.peers = &http.Server{
-		Handler:     closingPosts(etcdhttp.NewPeerHandler(m.etcd.GetLogger(), m.etcd.Server)),
+		Handler:     closingPosts(m.untilLeft(etcdhttp.NewPeerHandler(m.etcd.GetLogger(), m.etcd.Server))),
 		ReadTimeout: peerReadTimeout,
 		ErrorLog:    slog.NewLogLogger(m.logger.Handler(), slog.LevelDebug),
 	}
@@ -115,6 +115,17 @@ func (m *Member) servePeers(c Config, advertised string) error {
 		}
 	}()
 	return nil
+}
+
+// untilLeft refuses requests while etcd stops. One that reads the closed database panics, and keeps a lock that the next one waits for.
+func (m *Member) untilLeft(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if m.left.Load() {
+			http.Error(w, "this controller is stopping", http.StatusServiceUnavailable)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // closingPosts ends a connection after each POST. etcd refuses what is meant for another cluster or member, but a sender that has

@@ -2,6 +2,7 @@ package etcdlog
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/version"
@@ -31,5 +32,16 @@ func TestMessageForAnotherMemberEndsItsConnection(t *testing.T) {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusInternalServerError || !resp.Close {
 		t.Errorf("got %s, connection closed: %t; want 500 and a closed connection", resp.Status, resp.Close)
+	}
+}
+
+func TestAStoppedMemberKeepsPeersFromItsClosedDatabase(t *testing.T) {
+	t.Parallel()
+	members, _ := startThree(t)
+	closeMember(t, members[0])
+	answer := httptest.NewRecorder()
+	members[0].peers.Handler.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/version", http.NoBody))
+	if answer.Code != http.StatusServiceUnavailable {
+		t.Errorf("got status %d, want 503", answer.Code)
 	}
 }
