@@ -155,7 +155,7 @@ const maxComplaints = 10
 func (h *history) check(r rules) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := &checker{rules: r, history: h, places: map[place]bool{}, copies: map[recordID]int{}, last: map[partition]int64{},
+	c := &checker{rules: r, history: h, places: map[place]bool{}, copies: map[recordID][]place{}, last: map[partition]int64{},
 		lastSeq: map[line]int{}, keys: map[keyID]int32{}}
 	for _, read := range h.reads {
 		c.look(read)
@@ -172,9 +172,9 @@ type checker struct {
 	rules      rules
 	history    *history
 	complaints []string
-	// places are those that were read; copies counts the places of each record.
+	// places are those that were read; copies has the places of each record.
 	places map[place]bool
-	copies map[recordID]int
+	copies map[recordID][]place
 	// last is the last offset of each partition, lastSeq the last sequence number of each producer in each partition.
 	last    map[partition]int64
 	lastSeq map[line]int
@@ -249,12 +249,9 @@ func (c *checker) look(read consumed) {
 	c.last[partition] = read.offset
 	c.lookAtOrder(partition, producer, seq, read)
 	id := recordID{read.topic, producer, seq}
-	c.copies[id]++
-	if c.copies[id] == 2 && !c.rules.duplicates {
+	c.copies[id] = append(c.copies[id], here)
+	if len(c.copies[id]) == 2 && !c.rules.duplicates {
 		c.complain("%s: record %d of producer %d is in the log twice, again at offset %d", partition, seq, producer, read.offset)
-	}
-	if ack, ok := sh.acked[seq]; ok && ack.offset >= 0 && ack != (position{read.partition, read.offset}) && !c.rules.duplicates {
-		c.complain("record %d of producer %d was acknowledged at %s-%d offset %d and read at %s offset %d", seq, producer, read.topic, ack.partition, ack.offset, partition, read.offset)
 	}
 }
 
@@ -280,7 +277,13 @@ func (c *checker) lookForLost(topic string, sh *sourceHistory) {
 		if !ok {
 			continue
 		}
-		if c.copies[recordID{topic, sh.source.producer, seq}] == 0 {
+		copies := c.copies[recordID{topic, sh.source.producer, seq}]
+		acked := place{partition{topic, ack.partition}, ack.offset}
+		if len(copies) > 0 && ack.offset >= 0 && !slices.Contains(copies, acked) {
+			c.complain("record %d of producer %d was acknowledged at %s offset %d and read at %s offset %d",
+				seq, sh.source.producer, acked.partition, acked.offset, copies[0].partition, copies[0].offset)
+		}
+		if len(copies) == 0 {
 			c.complain("%s: record %d of producer %d was acknowledged (partition %d, offset %d) and is lost", topic, seq, sh.source.producer, ack.partition, ack.offset)
 		}
 	}
@@ -317,6 +320,10 @@ func TestHistory(t *testing.T) {
 		{name: "lost", acked: map[int]position{0: {0, 0}, 1: {1, 0}}, reads: []consumed{record(0, 0, 0)}, want: "record 1 of producer 1 was acknowledged"},
 		{name: "duplicate", reads: []consumed{record(0, 0, 0), record(0, 1, 0)}, want: "in the log twice"},
 		{name: "duplicate allowed", reads: []consumed{record(0, 0, 0), record(0, 1, 0)}, rules: rules{duplicates: true}},
+		{name: "a duplicate at the acknowledged offset", acked: map[int]position{0: {0, 1}}, reads: []consumed{record(0, 0, 0), record(0, 1, 0)},
+			rules: rules{duplicates: true}},
+		{name: "no duplicate at the acknowledged offset", acked: map[int]position{0: {0, 1}}, reads: []consumed{record(0, 0, 0), record(0, 1, 3)},
+			rules: rules{duplicates: true}, want: "acknowledged at t-0 offset 1 and read at t-0 offset 0"},
 		{name: "elsewhere", acked: map[int]position{0: {0, 7}}, reads: []consumed{record(0, 0, 0)}, want: "acknowledged at t-0 offset 7 and read at t-0 offset 0"},
 		{name: "reordered", reads: []consumed{record(0, 0, 3), record(0, 1, 0)}, want: "record 0 of producer 1 comes after its record 3"},
 		{name: "reordered allowed", reads: []consumed{record(0, 0, 3), record(0, 1, 0)}, rules: rules{reordered: true}},
