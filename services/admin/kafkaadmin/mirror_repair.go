@@ -336,7 +336,8 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		open = open[:min(len(open), checksAtOnce)]
 		checks, err := whole(report.MirrorChecks.Get(ctx, a.client, report.Query{Topics: []string{m.Name}, Positions: open}))
 		if err == nil && !v.goesOn(checks) {
-			err = fmt.Errorf("the comparison does not advance at offset %d of partition %d", open[0].Offset, open[0].Partition)
+			err = fmt.Errorf("the comparison does not advance at offset %d of partition %d: the source answers too slowly, "+
+				"or records are deleted faster than they can be compared", open[0].Offset, open[0].Partition)
 		}
 		if err != nil {
 			return nil, about("topic", m.Name, err)

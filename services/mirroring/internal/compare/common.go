@@ -26,7 +26,7 @@ type Finding struct {
 // PromotedAt is where the source's own records begin, if it was a mirror of this log; otherwise -1. Beyond it the clusters count
 // epochs independently, so that an equal epoch proves nothing.
 func (p *Pair) Common(ctx context.Context, promotedAt int64) (f Finding, err error) {
-	err = p.despiteDeletions(ctx, func(starts) error {
+	err = p.despiteDeletions(ctx, func() error {
 		f, err = p.common(ctx, promotedAt)
 		return err
 	})

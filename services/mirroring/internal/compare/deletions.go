@@ -12,14 +12,10 @@ const maxTries = 10
 
 // despiteDeletions repeats a comparison if a log's start passes what it is about to read. Retention and DeleteRecords
 // go on meanwhile, and Kafka Streams deletes records as soon as it has processed them.
-//
-// From the third try on, expected says how far the starts will come during it, judged generously by their last step. A comparison
-// that reads a distant log at its very start would otherwise always come too late.
-func (p *Pair) despiteDeletions(ctx context.Context, compare func(expected starts) error) error {
-	var expected starts
-	var last *starts
+func (p *Pair) despiteDeletions(ctx context.Context, compare func() error) error {
+	last := starts{-1, -1}
 	for range maxTries {
-		refusal := compare(expected)
+		refusal := compare()
 		if errcode.Of(refusal) != errcode.OffsetOutOfRange {
 			return refusal
 		}
@@ -27,13 +23,10 @@ func (p *Pair) despiteDeletions(ctx context.Context, compare func(expected start
 		if err != nil {
 			return err
 		}
-		if last != nil {
-			if now == *last {
-				return refusal
-			}
-			expected = starts{now.here + 2*(now.here-last.here), now.there + 2*(now.there-last.there)}
+		if now == last {
+			return refusal
 		}
-		last = &now
+		last = now
 	}
 	return errors.New("records are deleted faster than they can be compared; try again while the topic's applications delete less often")
 }

@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
 var sides = map[string]func(*Pair) *log{
@@ -49,20 +50,37 @@ func TestARefusalThatNoDeletionExplainsEndsAComparison(t *testing.T) {
 	}
 }
 
-func TestVerifyGetsAheadOfSteadyDeletions(t *testing.T) {
+func TestVerifyPassesOverNothingThatBothLogsStillHave(t *testing.T) {
 	for name, side := range sides {
 		t.Run(name, func(t *testing.T) {
-			same := strings.Repeat("0a ", 19)
-			p := pairOf(same+"0b", same+"0x")
+			before := strings.Repeat("0a ", 12)
+			after := strings.Repeat(" 0a", 7)
+			p := pairOf(before+"0b"+after, before+"0x"+after)
 			p.SkippedBelow = 20
-			for start := range int64(20) {
-				side(p).laterStarts = append(side(p).laterStarts, start+1)
-			}
-			got := p.Verify(t.Context(), report.Position{EndOffset: -1})
-			if got.Error != "" || got.Offset != 19 || got.Difference == "" || got.Batches != 15 || got.Uncompared != 4 {
-				t.Errorf("got %+v, want 4 offsets passed over, 15 equal batches, and the difference at offset 19", got)
+			side(p).laterStarts = []int64{5, 10}
+			if got := p.Verify(t.Context(), report.Position{EndOffset: -1}); got.Error != "" || got.Offset != 12 || got.Difference == "" {
+				t.Errorf("got %+v, want the difference at offset 12", got)
 			}
 		})
+	}
+}
+
+// lateSource answers no read before the report's time is up.
+type lateSource struct{ sourceLog }
+
+func (lateSource) Read(ctx context.Context, _ int64, _ int32) (source.Chunk, error) {
+	return source.Chunk{}, ctx.Err()
+}
+
+func TestFollowingTheStartIsNoProgress(t *testing.T) {
+	there := parse("0a 0b 0c 0d")
+	there.start = 3
+	p := &Pair{Local: parse("0a 0b 0c 0d"), Source: lateSource{sourceLog{there}}, Codecs: recordbatch.NewCodecs()}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	at := report.Position{Offset: 1, EndOffset: 4}
+	if got := p.Verify(ctx, at); got != (report.Check{Position: at}) {
+		t.Errorf("got %+v, want the position unchanged", got)
 	}
 }
 

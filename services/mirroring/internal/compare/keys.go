@@ -27,7 +27,7 @@ const (
 // Keys reads both logs, and describes a record by which they restore different keys or values. The text is empty if there is none.
 // It waits for the copying, because only a record that is not here yet may explain what the source has removed.
 func (p *Pair) Keys(ctx context.Context) (difference string, err error) {
-	err = p.despiteDeletions(ctx, func(starts) error {
+	err = p.despiteDeletions(ctx, func() error {
 		difference, err = p.keys(ctx, maxLoneKeys)
 		return err
 	})

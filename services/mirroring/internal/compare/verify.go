@@ -20,7 +20,7 @@ const (
 // position says what is left.
 func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 	check := report.Check{Position: at}
-	err := p.despiteDeletions(ctx, func(expected starts) error { return p.verify(ctx, &check, expected) })
+	err := p.despiteDeletions(ctx, func() error { return p.verify(ctx, &check) })
 	if err != nil && ctx.Err() == nil {
 		check.Error = err.Error()
 	}
@@ -29,8 +29,7 @@ func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 
 func isDone(c *report.Check) bool { return c.Offset == c.EndOffset && c.Difference+c.Error == "" }
 
-// verify passes over the offsets that are expected to be deleted, and counts them as not compared.
-func (p *Pair) verify(ctx context.Context, c *report.Check, expected starts) error {
+func (p *Pair) verify(ctx context.Context, c *report.Check) (err error) {
 	// In this order, a start that follows the source's is never found ahead of it.
 	log, err := p.Local.Describe(ctx)
 	if err != nil {
@@ -44,15 +43,24 @@ func (p *Pair) verify(ctx context.Context, c *report.Check, expected starts) err
 	if c.EndOffset < 0 {
 		c.EndOffset = max(copied, end)
 	}
+	before := *c
+	c.Offset = min(max(c.Offset, min(start, log.GetStartOffset())), c.EndOffset)
+	skippedTo := c.Offset
 	skipTo := func(offset int64) {
 		offset = min(offset, c.EndOffset)
 		if offset > c.Offset {
 			c.Uncompared = c.Uncompared + offset - c.Offset
 			c.Offset = offset
+			skippedTo = offset
 		}
 	}
-	c.Offset = min(max(c.Offset, min(start, log.GetStartOffset())), c.EndOffset)
-	skipTo(max(start, expected.there, min(p.SkippedBelow, log.GetStartOffset())))
+	// A try that only follows a moving start is no progress. Otherwise a command would follow it until nothing is left to compare.
+	defer func() {
+		if err != nil && c.Offset == skippedTo {
+			*c = before
+		}
+	}()
+	skipTo(max(start, min(p.SkippedBelow, log.GetStartOffset())))
 	if first := min(log.GetStartOffset(), c.EndOffset); c.Offset < min(first, end) {
 		_, there := p.cursors(1)
 		b, err := there.from(ctx, c.Offset)
@@ -64,7 +72,7 @@ func (p *Pair) verify(ctx context.Context, c *report.Check, expected starts) err
 			return nil
 		}
 	}
-	skipTo(max(log.GetStartOffset(), expected.here))
+	skipTo(log.GetStartOffset())
 	if err := p.verifyTo(ctx, c, min(copied, c.EndOffset), end); err != nil || c.Difference != "" || c.Offset == c.EndOffset {
 		return err
 	}
