@@ -72,6 +72,8 @@ type Controller struct {
 	Metrics  *Metrics
 	manager  *rules.Manager
 	requests chan *operation
+	// stopped is closed when Run has ended. Every request that the loop has taken has its answer by then.
+	stopped chan struct{}
 	// term is the current term while this controller is the active one and ready, else nil.
 	term atomic.Pointer[activeTerm]
 	// wait tracks the goroutines of appends, replies and snapshots. Their context, work, outlives that of Run by grace.
@@ -87,11 +89,13 @@ func New(o Options) *Controller {
 		Metrics:  NewMetrics(),
 		manager:  rules.New(o.Control, random, uuid.Random, o.Logger),
 		requests: make(chan *operation, queueDepth),
+		stopped:  make(chan struct{}),
 	}
 }
 
 // Run works until the context is done.
 func (c *Controller) Run(ctx context.Context) {
+	defer close(c.stopped)
 	work, stopWork := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWork()
 	c.work = work
@@ -165,11 +169,16 @@ func (c *Controller) Do(ctx context.Context, maxWait time.Duration, decide func(
 	}
 	select {
 	case c.requests <- op:
+	case <-c.stopped:
 	case <-ctx.Done():
 		return Answer{}, errcode.RequestTimedOut.Wrap(ctx.Err())
 	}
 	select {
 	case r := <-op.done:
+		return r.answer, r.err
+	case <-c.stopped:
+		op.finish(Answer{}, c.notActive())
+		r := <-op.done
 		return r.answer, r.err
 	case <-ctx.Done():
 		return Answer{}, errcode.RequestTimedOut.Wrap(ctx.Err())

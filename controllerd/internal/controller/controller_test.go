@@ -393,3 +393,20 @@ func TestAnAnswerMayComeBeforeItsPartitionsAreOpen(t *testing.T) {
 		}
 	})
 }
+
+func TestARequestThatIsQueuedAsTheControllerStopsIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memlog.NewStore()
+		c := start(t, store, 1)
+		store.Elect(1)
+		wait.For(t, "active", c.IsActive)
+		term := c.term.Load()
+		c.stop()
+		c.term.Store(term) // The request has found it active, and reaches the queue after the loop's end.
+		ctx, cancel := context.WithTimeout(t.Context(), maxWait)
+		defer cancel()
+		if _, err := c.Do(ctx, 0, registration(1)); errcode.Of(err) != errcode.NotController {
+			t.Errorf("got %v, want NOT_CONTROLLER", err)
+		}
+	})
+}
