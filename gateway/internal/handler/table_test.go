@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -85,7 +86,10 @@ func serve(ctx context.Context, h *Handlers, rs ...*Request) {
 	unanswered.Wait()
 }
 
-func TestEveryVersionIsAnsweredInThatVersion(t *testing.T) {
+// The clock is fake, so that the timeout of call ends only requests that wait, and none that the machine has delayed.
+func TestEveryVersionIsAnsweredInThatVersion(t *testing.T) { synctest.Test(t, answerEveryVersion) }
+
+func answerEveryVersion(t *testing.T) {
 	c := fake.NewCluster(1)
 	c.AddTopic("a", 1)
 	c.Controller = func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
