@@ -48,7 +48,7 @@ const (
 	excuseProtectedResync = excuse("a protected mirror was resynced after its source had outrun it")
 	excuseStartResync     = excuse("a mirror was copied again because its source had records that were allowed to go")
 	excuseTombstoneResync = excuse("an archive was copied again after missing a tombstone")
-	excuseSchemasResync   = excuse("the registry's mirror was resynced after missing a purge")
+	excuseSchemasResync   = excuse("the registry's mirror was resynced after one site had missed a purge")
 	excuseSchemaMissing   = excuse("a gateway lacked an id that was purged or left behind")
 )
 

@@ -194,12 +194,12 @@ func (l *life) reverseSchemas() {
 	s.mustRun("mirrors", "reverse", s.prefix+schemasTopic, "--link", l.primary.name, "--save", filepath.Join(l.t.TempDir(), "schemas.jsonl"), "--execute")
 }
 
-// resyncSchemas follows the runbook if the registry's mirror has stopped because it has missed a purge, and reports whether it has.
+// resyncSchemas follows the runbook if the registry's mirror has stopped because only one site has seen a purge, and reports whether it has.
 func (l *life) resyncSchemas() bool {
 	s := l.standby
 	name := s.prefix + schemasTopic
 	state := s.run("mirrors", "list", name, "--partitions").out
-	if !strings.Contains(state, otherKeys) || !l.standbyHasMissedAPurge() {
+	if !strings.Contains(state, otherKeys) || !l.oneSiteHasMissedAPurge() {
 		return false
 	}
 	l.excuses.add(excuseSchemasResync)
@@ -209,10 +209,11 @@ func (l *life) resyncSchemas() bool {
 	return true
 }
 
-// standbyHasMissedAPurge reports whether the standby still serves an id that the primary has deleted for good.
-func (l *life) standbyHasMissedAPurge() bool {
+// oneSiteHasMissedAPurge reports whether a site still serves an id that the other has deleted for good. That is the primary if a
+// failover has left the purge behind.
+func (l *life) oneSiteHasMissedAPurge() bool {
 	for id, schema := range l.schemas {
-		if schema.optional && l.checkID(l.standby, 0, id) && !l.checkID(l.primary, 0, id) {
+		if schema.optional && l.checkID(l.standby, 0, id) != l.checkID(l.primary, 0, id) {
 			return true
 		}
 	}
