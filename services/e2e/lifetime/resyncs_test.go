@@ -9,13 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+func (l *life) standbyWasPrimary() bool { return l.link.createdAt[l.primary.name] }
+
 // mayLackOlderRecords reports whether a mirror may start after its source, which has records that were allowed to go. As in Kafka:
 //   - A start within a segment is stored only by a periodic checkpoint, so it falls back if all the source's replicas crash before that.
 //   - Each replica applies retention to its own segments, so a follower of an old primary may have deleted more than its leader.
 func (l *life) mayLackOlderRecords(t *topic, number int) bool {
 	s := l.standby
-	wasPrimary := l.link.createdAt[l.primary.name]
-	if !l.primary.crashed && !wasPrimary {
+	if !l.primary.crashed && !l.standbyWasPrimary() {
 		return false
 	}
 	start, err := scan{s, zones[0], t, s.describe(t).TopicID, int32(number), kgo.ReadUncommitted(), 0}.start()

@@ -213,7 +213,12 @@ func (l *life) resyncSchemas() bool {
 // failover has left the purge behind.
 func (l *life) oneSiteHasMissedAPurge() bool {
 	for id, schema := range l.schemas {
-		if schema.optional && l.checkID(l.standby, 0, id) != l.checkID(l.primary, 0, id) {
+		if !schema.optional {
+			continue
+		}
+		inStandby := l.checkID(l.standby, 0, id)
+		inPrimary := l.checkID(l.primary, 0, id)
+		if inStandby && !inPrimary || inPrimary && !inStandby && l.standbyWasPrimary() {
 			return true
 		}
 	}
