@@ -45,7 +45,6 @@ import (
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/telemetry"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/processload"
 	"chancery.example/chancery.git/services/cluster/storage"
@@ -288,7 +287,6 @@ func (g *Gateway) Start(ctx context.Context) error {
 	g.member = g.deps.NewMember(controllerclient.MemberConfig{
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, ID: g.config.NodeID, ClusterID: g.deps.Image().ClusterID(),
 		Rack: configdef.BrokerRack.Of(g.settings.node), Endpoints: endpoints, Version: g.config.Version, Host: host,
-		MayRegister:       func() error { return clustersettings.MayRegisterIn(g.deps.Image(), g.pool()) },
 		HeartbeatInterval: configdef.BrokerHeartbeatIntervalMs.Duration(g.settings.node),
 		AppliedOffset:     func() int64 { return g.deps.Image().Offset() }, Logger: g.deps.Logger,
 	})

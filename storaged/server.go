@@ -13,7 +13,6 @@ import (
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/vfs"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
@@ -159,7 +158,6 @@ func (s *Server) membership() registration.Config {
 		ClusterID:   s.clusterID,
 		Incarnation: heartbeat.Incarnation(uuid.Random(), s.dirs.LockID()),
 		Endpoints:   s.config.Endpoints,
-		MayRegister: func() error { return clustersettings.MayRegisterIn(s.deps.Metadata.Image(), s.pool()) },
 		Rack:        s.config.Rack,
 		LogDirs: func() []uuid.UUID {
 			var ids []uuid.UUID

@@ -17,7 +17,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 const gold nodepool.Name = "gold"
@@ -25,9 +24,6 @@ const gold nodepool.Name = "gold"
 // twoPools has the nodes 1 to 3 in the default pool, 4 to 7 in gold, and the tenant acme with the topic whose name it returns.
 func twoPools(t *testing.T) (*world, string) {
 	w := newWorld(t, 1, nil, "a", "b", "c")
-	for id := int32(1); id <= 3; id++ {
-		w.declare(id, "1.1.0")
-	}
 	for _, rack := range []string{"a", "b", "c", "a"} {
 		w.joinPool(rack, gold)
 	}
@@ -36,16 +32,6 @@ func twoPools(t *testing.T) (*world, string) {
 	w.create(topic, 12, 3, gib, mib)
 	w.create("plain", 12, 3, gib, mib)
 	return w, topic
-}
-
-func (w *world) declare(id int32, version string) {
-	w.t.Helper()
-	d, err := w.manager.DeclareSettings(&controllerv1.DeclareSettingsRequest{
-		Kind: controllerv1.ServiceKind(metadata.Storage), Id: id, IncarnationId: w.image().Broker(id).IncarnationID[:],
-		File: []byte(`{"setup":{"version":"` + version + `"}}`),
-	})
-	w.mustBe(err, "")
-	w.apply(d)
 }
 
 // mustBe wants an error that has some text, or none for the empty one.
@@ -199,22 +185,6 @@ func TestALostLineMovesNoNodeToAnotherPool(t *testing.T) {
 	w.handle(&kmsg.UnregisterBrokerRequest{BrokerID: 4})
 	w.mustBe(w.registerIn(1, gold), "node 1 has replicas of pool default")
 	w.mustBe(w.registerIn(4, nodepool.Default), "")
-}
-
-func TestPoolsAndRelease10ExcludeEachOther(t *testing.T) {
-	w := newWorld(t, 1, nil, "a")
-	w.declare(1, "1.0.3")
-	w.nodes[2] = &node{dirs: []uuid.UUID{w.newID()}}
-	w.mustBe(w.registerIn(2, gold), "node 1 has the version 1.0.3")
-	w.mustBe(w.changeTenant(tenant.Create, tenant.StoragePoolKey, "gold"), "it takes release 1.1")
-	w.declare(1, "1.1.0")
-	w.mustBe(w.registerIn(2, gold), "")
-
-	w.stop(1)
-	older := w.registration(1)
-	older.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: metadata.GRPCEndpoint}, {Name: string(metadata.SharesTopics)}}
-	w.mustBe(heartbeat.Refusal(w.handle(older).(*kmsg.BrokerRegistrationResponse)), "too old to keep tenants in their pools")
-	w.mustBe(w.registerGateway(1, "1.0.3", nodepool.Default), "too old to keep tenants in their pools")
 }
 
 func (w *world) registerGateway(id int32, version string, pool nodepool.Name) error {

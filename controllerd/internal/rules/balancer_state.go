@@ -49,10 +49,7 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
-	demotions, err := m.demotionRecords(c)
-	if err != nil {
-		return Decision{}, err
-	}
+	demotions := m.demotionRecords(c)
 	records = append(records, demotions...)
 	for _, node := range c.Drain {
 		by, isDraining := metadata.LeavingBy(m.image, node)

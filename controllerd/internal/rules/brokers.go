@@ -55,6 +55,9 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 			Name: l.Name, Host: l.Host, Port: l.Port, SecurityProtocol: l.SecurityProtocol,
 		})
 	}
+	if err := checkRelease(req.BrokerID, record.EndPoints); err != nil {
+		return nil, 0, err
+	}
 	if err := m.checkNodePool(req.BrokerID, record.EndPoints, old); err != nil {
 		return nil, 0, err
 	}
@@ -101,9 +104,6 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 	if old != nil && old.IncarnationID != req.IncarnationID && !heartbeat.SameLock(old.IncarnationID, req.IncarnationID) &&
 		m.holdsID(metadata.StorageNode(req.BrokerID), old.Epoch) {
 		return errcode.DuplicateBrokerRegistration.Errorf("Another broker is registered with that broker id.")
-	}
-	if err := checkListeners(req); err != nil {
-		return err
 	}
 	if req.IsMigratingZkBroker {
 		return errcode.BrokerIdNotRegistered.Errorf("Controller does not support registering ZK brokers.")

@@ -3,7 +3,6 @@ package rules
 import (
 	"slices"
 
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -12,12 +11,7 @@ import (
 // This file moves leaderships off a node that an operator has demoted, and back. The node works, so each move begins with a notice.
 
 // demotionRecords returns the records that set and clear the marks.
-func (m *Manager) demotionRecords(c *balance.Change) (records []metarecord.Record, _ error) {
-	if len(c.Demote) > 0 {
-		if err := clustersettings.Require(m.image, clustersettings.Demotion); err != nil {
-			return nil, err
-		}
-	}
+func (m *Manager) demotionRecords(c *balance.Change) (records []metarecord.Record) {
 	for _, node := range c.Demote {
 		records = append(records, nodeRecord(balance.DemotedPrefix, node, new("")))
 	}
@@ -27,7 +21,7 @@ func (m *Manager) demotionRecords(c *balance.Change) (records []metarecord.Recor
 		}
 		records = append(records, nodeRecord(balance.DemotedPrefix, node, nil))
 	}
-	return records, nil
+	return records
 }
 
 // followDemotion begins the handovers that a node's mark, or the end of it, calls for.

@@ -1,19 +1,13 @@
 package rules
 
 import (
-	"encoding/json"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func (w *world) mustChangeBalancer(change balance.Change) {
@@ -81,21 +75,4 @@ func TestADemotedNodeLeadsWhereNoOtherCan(t *testing.T) {
 	w.beat(1, nil)
 	w.finishHandovers()
 	w.wantPartition("t", 0, 1, []int32{1, 2}, nil)
-}
-
-func TestAnOlderControllerPreventsADemotion(t *testing.T) {
-	w := worldOfThree(t)
-	file, _ := json.Marshal(clustersettings.File{Setup: &report.Setup{Version: "1.0.0"}})
-	incarnation := uuid.Random()
-	w.apply(Decision{Records: []metarecord.Record{&metarecord.RegisterControllerRecord{ControllerID: 100, IncarnationID: incarnation}}})
-	d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
-		Kind: controllerv1.ServiceKind_SERVICE_KIND_CONTROLLER, Id: 100, IncarnationId: incarnation[:], File: file,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.apply(d)
-	_, err = w.m.ChangeBalancer(&balance.Change{Demote: []int32{1}})
-	wantText(t, err, "controller 100 has the version 1.0.0")
-	w.mustChangeBalancer(balance.Change{Undemote: []int32{1}})
 }

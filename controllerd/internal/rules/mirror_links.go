@@ -8,7 +8,6 @@ import (
 
 	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -60,11 +59,6 @@ func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
 			return errcode.ResourceNotFound.Errorf("There is no tenant %.100q.", link.Tenant)
 		}
 		link.Prefix = t.Prefix
-	}
-	if link.CopiesTenants() && (old == nil || !old.CopiesTenants()) {
-		if err := clustersettings.Require(m.image, clustersettings.TenantLinks); err != nil {
-			return err
-		}
 	}
 	nodes := len(m.image.Brokers()) // Whole tenants may go to any pool.
 	if !link.CopiesTenants() {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/access/tenantcopy"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -220,9 +219,6 @@ func (e *tenantEdit) fence(c *mirror.Change) error {
 		return nil
 	case c.By != "" && c.Epoch <= e.state.Epoch:
 		return errcode.PolicyViolation.Errorf("Tenant %s has been taken over or resumed here since.", e.name)
-	}
-	if err := clustersettings.Require(e.m.image, clustersettings.TenantLinks); err != nil {
-		return err
 	}
 	e.enter(mirror.Fenced)
 	e.state.Epoch = max(e.state.Epoch, c.Epoch)

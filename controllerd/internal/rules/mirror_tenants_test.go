@@ -9,7 +9,6 @@ import (
 	"chancery.example/chancery.git/services/access/tenantcopy"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/scram"
@@ -23,11 +22,6 @@ func standby(t *testing.T) *world {
 	w := newWorld(t, nil)
 	w.up(1, 2, 3)
 	create := mirror.Change{Action: mirror.CreateLink, Link: testLink("old", func(l *mirror.Link) { l.Tenants.Include = []string{".*"} })}
-	w.declareSetup(1, &report.Setup{Version: "1.1.0"})
-	w.declareSetup(2, &report.Setup{Version: "1.1.0"})
-	w.declareSetup(3, &report.Setup{Version: "1.0.0"})
-	w.wantRefusal(create, errcode.PolicyViolation, "node 3 has the version 1.0.0")
-	w.declareSetup(3, &report.Setup{Version: "1.1.0"})
 	w.mustMirror(create, mirror.Change{Action: mirror.Identify, Link: &mirror.Link{Name: "old", SourceClusterID: "source"}})
 	return w
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/controllerd/internal/tenants"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -18,19 +17,9 @@ import (
 
 // This file decides who may join a pool, and which topics may be given to one. planner.CheckEligible keeps their replicas there.
 
-// releaseWithoutPools is that of a storage node that announces no pool, and is not too old for other reasons.
-const releaseWithoutPools = "1.0"
-
 // checkNodePool refuses a registration that would move data only because a line of the node's file is lost or misspelt.
 func (m *Manager) checkNodePool(id int32, endpoints []metadata.Endpoint, old *metadata.Broker) error {
-	node := metadata.StorageNode(id)
-	pool, announced := metadata.AnnouncedPool(endpoints)
-	servesGRPC := slices.ContainsFunc(endpoints, func(e metadata.Endpoint) bool { return e.Name == metadata.GRPCEndpoint })
-	if servesGRPC && !announced {
-		if err := clustersettings.CheckMemberOf(m.image, node.String(), releaseWithoutPools); err != nil {
-			return err
-		}
-	}
+	pool, _ := metadata.AnnouncedPool(endpoints)
 	if old != nil && old.Pool == pool {
 		return nil
 	}
@@ -43,7 +32,7 @@ func (m *Manager) checkNodePool(id int32, endpoints []metadata.Endpoint, old *me
 		return errcode.PolicyViolation.Errorf("node %d has replicas of pool %s, but has started in pool %s; set node.pool=%[2]s, or run "+
 			"'chancery nodes drain %[1]d --execute' first", id, other, pool)
 	}
-	return clustersettings.AdmitToPool(m.image, node, pool)
+	return nil
 }
 
 // holdsOtherPool finds a replica on a node whose topic belongs elsewhere.
@@ -76,13 +65,13 @@ func (m *Manager) checkGatewayPool(id int32, endpoints []metadata.Endpoint) erro
 			}
 		}
 	}
-	return clustersettings.AdmitToPool(m.image, metadata.Member{Kind: metadata.Gateway, ID: id}, pool)
+	return nil
 }
 
 // checkStoragePool refuses to give topics to a pool that cannot hold them. It must also hold partitions with least replicas.
 func (m *Manager) checkStoragePool(pool nodepool.Name, topics iter.Seq[*metadata.Topic], least int) error {
 	if pool != nodepool.Default && len(metadata.NodesIn(m.image, pool)) == 0 {
-		return tenants.ErrEmptyPool(m.image, "storage node", pool)
+		return tenants.ErrEmptyPool("storage node", pool)
 	}
 	needsMoves := false
 	for t := range topics {

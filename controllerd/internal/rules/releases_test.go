@@ -16,7 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-const wayToUpgrade = "upgrade all processes to 1.0 first, or stop the whole cluster"
+const wayToUpgrade = "upgrade all processes to 1.1 first, or stop the whole cluster"
 
 func (w *world) registerVersion(id int32, version string) error {
 	incarnation := uuid.Random()
@@ -47,9 +47,9 @@ func wantText(t *testing.T, got any, want string) {
 
 func TestAnOlderServiceIsRefused(t *testing.T) {
 	w := newWorld(t, nil)
-	wantText(t, w.registerVersion(1, "0.9.0"), wayToUpgrade)
+	wantText(t, w.registerVersion(1, "1.0.0"), wayToUpgrade)
 
-	w.apply(Decision{Records: []metarecord.Record{&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 1, Epoch: 7, Version: "0.9.0"}}})
+	w.apply(Decision{Records: []metarecord.Record{&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 1, Epoch: 7, Version: "1.0.0"}}})
 	_, err := w.m.ServiceHeartbeat(&controllerv1.ServiceHeartbeatRequest{Kind: gatewayKind, Id: 1, Epoch: 7})
 	wantText(t, err, wayToUpgrade)
 }
@@ -59,7 +59,7 @@ func TestOnlyAnOlderNodeIsRefusedForItsListeners(t *testing.T) {
 	for i, c := range []struct {
 		listeners string
 		want      errcode.Code
-	}{{"GRPC MIRROR", errcode.PolicyViolation}, {"GRPC MIRROR can/share", errcode.None}, {"PLAINTEXT", errcode.None}} {
+	}{{"GRPC can/share", errcode.PolicyViolation}, {"GRPC can/pool=default", errcode.None}, {"PLAINTEXT", errcode.None}} {
 		req := w.registration(int32(i), "")
 		req.Listeners = nil
 		for name := range strings.FieldsSeq(c.listeners) {
@@ -71,10 +71,14 @@ func TestOnlyAnOlderNodeIsRefusedForItsListeners(t *testing.T) {
 	}
 }
 
-func TestANodeWithoutASetupIsFencedUntilItStartsAgain(t *testing.T) {
+func TestAnOlderNodeThatWasAdmittedIsFencedUntilItStartsAgain(t *testing.T) {
 	w := newWorld(t, nil)
 	w.up(1)
-	wantText(t, w.declareSetup(1, nil), wayToUpgrade)
+	b := w.m.image.Broker(1)
+	w.apply(Decision{Records: []metarecord.Record{&metarecord.RegisterBrokerRecord{
+		BrokerID: 1, IncarnationID: b.IncarnationID, BrokerEpoch: b.Epoch, LogDirs: b.Directories,
+		EndPoints: []metarecord.Endpoint{{Name: metadata.GRPCEndpoint}},
+	}}})
 	for range 2 {
 		if !w.beat(1, nil).IsFenced || !w.m.image.Broker(1).Fenced {
 			t.Fatal("the node is not fenced")
@@ -83,7 +87,7 @@ func TestANodeWithoutASetupIsFencedUntilItStartsAgain(t *testing.T) {
 	w.silence(1)
 	w.up(1)
 	if w.m.image.Broker(1).Fenced {
-		t.Error("the declaration of its last run keeps the node fenced")
+		t.Error("the registration of its last run keeps the node fenced")
 	}
 }
 
@@ -95,8 +99,8 @@ func TestAFeatureNeedsEveryRelease(t *testing.T) {
 	if errcode.Of(err) != errcode.RequestTimedOut {
 		t.Errorf("got %v for an unknown release, want a code that clients retry", err)
 	}
-	w.declareSetup(1, &report.Setup{Version: "1.0.0"})
-	for id, version := range []string{"1.1.0", "1.0.0"} {
+	w.declareSetup(1, &report.Setup{Version: "1.1.0"})
+	for id, version := range []string{"1.2.0", "1.1.0"} {
 		if err := w.registerVersion(int32(id), version); err != nil {
 			t.Fatal(err)
 		}
@@ -104,5 +108,5 @@ func TestAFeatureNeedsEveryRelease(t *testing.T) {
 	if err := clustersettings.Require(w.m.image, clustersettings.Membership); err != nil {
 		t.Error(err)
 	}
-	wantText(t, clustersettings.Require(w.m.image, clustersettings.FormerClaims), "but gateway 1 has the version 1.0.0")
+	wantText(t, clustersettings.Require(w.m.image, clustersettings.NewKeys), "gateway 1 has the version 1.1.0")
 }

@@ -29,9 +29,6 @@ func (m *Manager) checkChosenConfigs(topic string, after configdef.Layers, befor
 	if err := m.node().CheckChosenTopic(after, before); err != nil {
 		return err
 	}
-	if err := clustersettings.Require(m.image, clustersettings.RemoteCompaction); err != nil {
-		return err
-	}
 	if !clustersettings.IsConverted(m.image) {
 		return errcode.PolicyViolation.Errorf("A topic can be both compacted and tiered only once tiering's metadata is converted. " +
 			"Run 'chancery tiering convert' first.")

@@ -11,7 +11,6 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/recovery"
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -40,7 +39,6 @@ func pairsOf(words string) (pairs []string) {
 func newTableWorld(t *testing.T) *world {
 	w := newWorld(t, map[string]string{"remote.log.storage.system.enable": "true"})
 	w.up(1)
-	w.declareSetup(1, &report.Setup{Version: "1.1.0"})
 	w.mustMirror(mirror.Change{Action: mirror.CreateLink, Link: testLink("old")})
 	return w
 }
@@ -203,7 +201,6 @@ func TestInternalTopicsAndPoliciesAndCompactionInTheStore(t *testing.T) {
 
 func TestCompactionInTheStoreBeginsOnlyInAClusterThatIsReady(t *testing.T) {
 	for refusal, spoil := range map[string]func(*world){
-		"gateway 1 has the version 1.0.0": func(w *world) { _ = w.registerVersion(1, "1.0.0") },
 		"chancery tiering convert": func(w *world) {
 			unconverted := clustersettings.Converted().(*metarecord.ConfigRecord)
 			unconverted.Value = nil

@@ -33,7 +33,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 		return Decision{}, errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s",
 			m.image.ClusterID(), req.GetClusterId())
 	}
-	if err := clustersettings.CheckMemberOf(m.image, metadata.Member{Kind: kind, ID: req.GetId()}.String(), req.GetVersion()); err != nil {
+	if err := clustersettings.CheckMember(metadata.Member{Kind: kind, ID: req.GetId()}.String(), req.GetVersion()); err != nil {
 		return Decision{}, err
 	}
 	old := m.image.Service(kind, req.GetId())
@@ -94,7 +94,7 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, epoch)
 	}
 	member := metadata.Member{Kind: service.Kind, ID: service.ID}
-	if err := clustersettings.CheckMemberOf(m.image, member.String(), service.Version); err != nil && !req.GetWantShutdown() {
+	if err := clustersettings.CheckMember(member.String(), service.Version); err != nil && !req.GetWantShutdown() {
 		return Decision{}, err // An earlier controller has admitted it. Its session now expires.
 	}
 	s := m.sessions.Of(member)

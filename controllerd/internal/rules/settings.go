@@ -76,7 +76,7 @@ func (m *Manager) DeclareSettings(req *controllerv1.DeclareSettingsRequest) (Dec
 		m.HearController(member.ID)
 	}
 	records := append(m.settingRecords(cluster), declaration)
-	if err := clustersettings.CheckMemberOf(m.image, member.String(), file.Version()); err != nil {
+	if err := clustersettings.CheckMember(member.String(), file.Version()); err != nil {
 		// The declaration is stored all the same, so that every later controller keeps such a node fenced.
 		return Decision{Records: records, Atomic: true, Reply: err}, nil //nolint:nilerr // The reply is the refusal.
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/controllerd/internal/past"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -25,7 +24,7 @@ func confined(t *tenant.Tenant) []string {
 }
 
 // changeClaims returns what metadata.ChooseTenant must know of a change. Before is nil for a new tenant, and after for a deleted one.
-func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record, _ error) {
+func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record) {
 	former := at.Image.Config(metadata.ResourcePast, metadata.FormerClaims)
 	claimed := map[string]bool{}
 	for _, claim := range confined(after) {
@@ -35,7 +34,7 @@ func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecor
 		}
 	}
 	if before == nil {
-		return records, nil
+		return records
 	}
 	isEnded := func(claim string) bool { return !claimed[claim] }
 	for _, claim := range confined(before) {
@@ -43,13 +42,10 @@ func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecor
 			records = append(records, formerClaimRecord(claim, &before.Name))
 		}
 	}
-	if !slices.ContainsFunc(before.Principals, isEnded) {
-		return records, nil
-	}
-	if after != nil && len(after.Principals) == 0 {
+	if len(before.Principals) > 0 && after != nil && len(after.Principals) == 0 {
 		records = append(records, past.Record(after.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
-	return records, clustersettings.Require(at.Image, clustersettings.FormerClaims)
+	return records
 }
 
 // releaseClaims decides on tenant.Release. The tenant may have been deleted.

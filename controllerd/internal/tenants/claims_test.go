@@ -137,9 +137,6 @@ func TestWhatAdmitsAClientAgain(t *testing.T) {
 
 func TestRefusedChangesOfClaims(t *testing.T) {
 	w := withClaims(t, "delete initech")
-	if err := w.apply(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 1, Version: "1.0.0", Fenced: true}); err != nil {
-		t.Fatal(err)
-	}
 	for command, want := range map[string]string{
 		"release acme principals=User:alice":  "still belongs",
 		"release acme principals=User:carol":  "tenant initech",
@@ -148,17 +145,11 @@ func TestRefusedChangesOfClaims(t *testing.T) {
 		"release initech super.users=User:me": "principals or listeners",
 		"release initech":                     "principals or listeners",
 		"open acme":                           "first remove them",
-		"alter acme principals=User:bob":      "gateway 1 has the version 1.0.0",
-		"alter globex closed=true":            "gateway 1 has the version 1.0.0",
 		"alter globex closed=":                "tenants open",
 		"alter globex closed=false":           "tenants open",
-		"delete acme":                         "gateway 1 has the version 1.0.0",
 	} {
 		if err := w.tryTenants(command); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", command, err, want)
 		}
-	}
-	if err := w.tryTenants("alter acme principals=User:alice;User:bob;User:dave", "delete globex"); err != nil {
-		t.Errorf("beside an older gateway: got %v, want changes that remove no principal to work", err)
 	}
 }

@@ -42,7 +42,7 @@ func (at *Rules) checkGatewayPool(t, old *tenant.Tenant) error {
 	pool := t.Pools.Gateway
 	offered := listenersOf(at.Image, pool)
 	if len(offered) == 0 {
-		return ErrEmptyPool(at.Image, "gateway", pool)
+		return ErrEmptyPool("gateway", pool)
 	}
 	needed := t.Listeners
 	if len(needed) == 0 {
@@ -73,11 +73,8 @@ func (at *Rules) sharedListeners(offered []string, old *tenant.Tenant) []string 
 	return slices.DeleteFunc(shared, func(name string) bool { return !slices.Contains(used, name) })
 }
 
-// ErrEmptyPool refuses a pool that has no member of some kind. The reason may be that none is admitted before an upgrade has ended.
-func ErrEmptyPool(image metadata.Reader, kind string, pool nodepool.Name) error {
-	if err := clustersettings.Require(image, clustersettings.Pools); err != nil && !metadata.HasPools(image) {
-		return err
-	}
+// ErrEmptyPool refuses a pool that has no member of some kind.
+func ErrEmptyPool(kind string, pool nodepool.Name) error {
 	return errcode.InvalidConfig.Errorf("no %s has node.pool=%s; 'chancery pools list' shows the pools", kind, pool)
 }
 

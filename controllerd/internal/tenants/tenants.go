@@ -18,7 +18,6 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/policies"
 	"chancery.example/chancery.git/controllerd/internal/shares"
 	"chancery.example/chancery.git/services/access/naming"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
@@ -156,14 +155,8 @@ func (at *Rules) storeTenant(name string, changes map[string]string) (records []
 		return nil, err
 	}
 	records = append(records, moves...)
-	claims, err := at.changeClaims(at.Image.Tenants().Named(name), t)
-	if err != nil {
-		return nil, err
-	}
+	claims := at.changeClaims(at.Image.Tenants().Named(name), t)
 	if isClosing {
-		if err := clustersettings.Require(at.Image, clustersettings.FormerClaims); err != nil {
-			return nil, err
-		}
 		claims = append(claims, past.Record(t.Prefix, metadata.HadPrincipalsKey, new("true")))
 	}
 	return slices.Concat(records, claims, at.noteResumption(t)), nil
@@ -236,10 +229,7 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) ([]metarecord.R
 	if err != nil {
 		return nil, err
 	}
-	claims, err := at.changeClaims(t, nil)
-	if err != nil {
-		return nil, err
-	}
+	claims := at.changeClaims(t, nil)
 	var deleted []uuid.UUID
 	for r := range at.Image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -26,9 +25,6 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		}
 		if err == nil {
 			err = h.authorizeMirrorChange(r, &c)
-		}
-		if err == nil {
-			err = checkNewTenantLink(h.Image(), &c)
 		}
 		if err == nil && c.Action == mirror.Promote && h.CheckPromotion != nil {
 			err = h.CheckPromotion(ctx, c.Topic)
@@ -104,17 +100,6 @@ func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 	default:
 		return errcode.ClusterAuthorizationFailed.Errorf("Only mirroring instances may ask for the action %s.", c.Action)
 	}
-}
-
-// checkNewTenantLink does not leave the check of the releases to the controller: one of release 1.0 would drop the link's tenants.
-func checkNewTenantLink(image metadata.Reader, c *mirror.Change) error {
-	if c.Link == nil || !c.Link.CopiesTenants() {
-		return nil
-	}
-	if old := image.Mirrors().Link(c.Link.Name); old != nil && old.CopiesTenants() {
-		return nil
-	}
-	return clustersettings.Require(image, clustersettings.TenantLinks)
 }
 
 // checkTenantsPromotion keeps a tenant from stopping the writes of others in this cluster: a promotion fences the source's topic,

@@ -6,10 +6,8 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -61,10 +59,6 @@ func sortByConnections(clients []report.Client) {
 func unsupportedClients(ctx context.Context, r request) (report.Result[report.UnsupportedClient], error) {
 	type row = report.UnsupportedClient
 	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.UnsupportedClients, r.query)
-	for _, older := range clustersettings.Read(r.from.Image()).Lacking(clustersettings.UnsupportedClients) {
-		// It has nothing to add, so it is not missed.
-		out.Missing = slices.DeleteFunc(out.Missing, func(sentence string) bool { return strings.HasPrefix(sentence, older.String()+" ") })
-	}
 	seesAll := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
 	out.Rows = merge(out.Rows, func(c *row) row { return *c }, func(_, _ *row) {})
 	out.Rows = keep(out.Rows, func(c *row) bool { return (seesAll || c.Principal == r.Principal) && r.revealClient(&c.Identity) })

@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/services/access/tenantcopy"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -34,11 +33,6 @@ func tenantCopies(_ context.Context, r request) (out report.Result[mirror.Source
 	image := r.from.Image()
 	if q.ClusterID != "" && q.ClusterID != image.ClusterID() {
 		return out, errcode.InconsistentClusterId.Errorf("This is the cluster %s, and not %.60s.", image.ClusterID(), q.ClusterID)
-	}
-	if q.DryRun {
-		if err := clustersettings.Require(image, clustersettings.TenantLinks); err != nil {
-			return out, err
-		}
 	}
 	out.Rows = tenantcopy.Answer(image, q)
 	for _, row := range out.Rows {

@@ -126,9 +126,10 @@ func TestRefusedDeployments(t *testing.T) {
 		{"m2 belongs to another cluster.*theirs", func(m *machines) { m.site.Data["m2/storaged.properties"][0].ClusterID = "theirs" }, plan.Wishes{}, nil},
 		{"has the data of node 9", func(m *machines) { m.site.Data["m2/storaged.properties"][0].NodeID = "9" }, plan.Wishes{}, nil},
 		{"not installed on m5", func(m *machines) { m.edit("machines:\n", addMachine) }, plan.Wishes{}, &upgrade},
-		{"m2 has chancery 1.0.0 installed", func(m *machines) { m.site.Binaries["m2"] = *packageOf(lastVersion) }, plan.Wishes{}, &upgrade},
-		{"cannot write the files of 1.2.0", func(*machines) {}, plan.Wishes{Package: packageOf("1.2.0")}, nil},
-		{"skip-releases", func(*machines) {}, plan.Wishes{Package: packageOf("0.9.0")}, nil},
+		{"m2 has chancery 1.1.0 installed", func(m *machines) { m.site.Binaries["m2"] = *packageOf(lastVersion) }, plan.Wishes{}, &upgrade},
+		{"cannot write the files of 1.3.0", func(*machines) {}, plan.Wishes{Package: packageOf("1.3.0")}, nil},
+		{"1.0.0 is too old to take over", func(*machines) {}, plan.Wishes{Package: packageOf("1.0.0")}, nil},
+		{"skip-releases", func(m *machines) { m.site.Binaries["m2"] = *packageOf("1.0.0") }, upgrade, nil},
 		{"sets cluster.name", func(m *machines) { m.edit("$", "  cluster.name: x\n") }, plan.Wishes{Package: packageOf(lastVersion)}, nil},
 		{"acme is closed", func(m *machines) { m.site.Cluster.Newer = []string{"acme is closed"} }, plan.Wishes{Package: packageOf(lastVersion)}, nil},
 		{"deletes data.*--shorten-retention", func(m *machines) {

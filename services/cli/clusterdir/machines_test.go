@@ -9,13 +9,12 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
 const (
-	lastVersion = "1.0.0"
-	thisVersion = "1.1.0"
+	lastVersion = "1.1.0"
+	thisVersion = "1.2.0"
 	balancer    = "kafka.test"
 )
 
@@ -27,6 +26,9 @@ type machines struct {
 	holding map[int]bool
 	clock   time.Time
 }
+
+// lacksKey pretends that cluster.name is new, because not every release adds a key.
+func lacksKey(version, key string) bool { return version == lastVersion && key == "cluster.name" }
 
 func packageOf(version string) *plan.Binary { return &plan.Binary{Version: version, Sum: version} }
 
@@ -48,6 +50,7 @@ func (m *machines) preview(r plan.Request, w plan.Wishes) (*plan.Plan, *plan.Dep
 	m.Helper()
 	r.Deploys = true
 	w.Version = thisVersion
+	w.LacksKey = lacksKey
 	p, err := m.plan(r)
 	must(m.T, err)
 	d, err := p.Deploy(m.site, w)
@@ -200,7 +203,7 @@ func (m *machines) checkKeys(after plan.Step) {
 	versions = lists.Distinct(versions)
 	for file := range after.Files {
 		for key := range m.site.Settings[file] {
-			if slices.ContainsFunc(versions, func(version string) bool { return clustersettings.LacksKey(version, key) }) {
+			if slices.ContainsFunc(versions, func(version string) bool { return lacksKey(version, key) }) {
 				m.Fatalf("%s: %s gets %s, which one of %v lacks", after, file, key, versions)
 			}
 		}

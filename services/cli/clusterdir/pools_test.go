@@ -103,14 +103,6 @@ func TestTheMachinesKeepTheirPools(t *testing.T) {
 	m.wantRefusedPreview(plan.Wishes{}, "storaged on g3 is in the pool silver")
 }
 
-func TestPoolsAndTheLastReleaseExcludeEachOther(t *testing.T) {
-	m := runningMachines(newFolder(t), lastVersion)
-	m.edit("machines:\n", addGold)
-	m.wantRefusedPreview(upgrade, "has pools, which chancery 1.0.0 lacks")
-	m, _ = machinesWithGold(newFolder(t))
-	m.wantRefusedPreview(plan.Wishes{Package: packageOf(lastVersion)}, "has pools, which chancery 1.0.0 lacks")
-}
-
 func TestARestartKeepsEachPoolAvailable(t *testing.T) {
 	m, _ := machinesWithGold(newFolder(t))
 	m.edit("$", "  proxy.protocol.sources: 10.0.0.9,10.0.0.10\n")

@@ -4,17 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
-	"chancery.example/chancery.git/services/kafka/nodepool"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // drainMark tells the drains of this command from those that an operator has begun, which it never ends.
@@ -38,7 +34,7 @@ func (c *cluster) facts(ctx context.Context, target string) (*plan.Facts, error)
 		if err != nil {
 			return err
 		}
-		f.Newer, err = c.newerFeatures(ctx, admin, target, processes.Rows)
+		f.Newer, err = c.newerFeatures(ctx, admin, target)
 		return err
 	})
 	if err != nil {
@@ -90,50 +86,28 @@ func readPartitions(ctx context.Context, admin *kafkaadmin.Admin, f *plan.Facts)
 	return nil
 }
 
-// newerFeatures describes what the cluster uses, and a version lacks. A feature that a rollback must not drop gets its check here.
-func (c *cluster) newerFeatures(ctx context.Context, admin *kafkaadmin.Admin, version string, processes []report.Process) (uses []string, _ error) {
-	for _, p := range processes {
-		if p.Demoted && clustersettings.Demotion.IsMissingIn(version) {
-			uses = append(uses, fmt.Sprintf("node %d is demoted: run 'chancery nodes undemote %[1]d'", p.ID))
-		}
-	}
-	claims, claimsErr := c.usesOfClaims(ctx, version)
-	pools, poolsErr := c.usesOfPools(ctx, version)
-	tables, tablesErr := usesOfRemoteCompaction(ctx, admin, version)
-	return slices.Concat(uses, claims, pools, tables), errors.Join(claimsErr, poolsErr, tablesErr)
+// rollbackCheck describes how the cluster uses a feature that a rollback must not drop, and how to end each use.
+type rollbackCheck struct {
+	feature clustersettings.Feature
+	uses    func(context.Context, *kafkaadmin.Admin) ([]string, error)
 }
 
-func (c *cluster) usesOfPools(ctx context.Context, version string) (uses []string, _ error) {
-	if !clustersettings.Pools.IsMissingIn(version) {
-		return nil, nil
-	}
-	pools, err := report.Pools.Get(ctx, c.client, report.Query{})
-	if errors.Is(err, report.ErrUnsupported) { // The gateway has been rolled back already.
-		return nil, nil
-	}
-	for _, p := range pools.Rows {
-		if p.Name != nodepool.Default {
-			uses = append(uses, fmt.Sprintf("the pool %s exists: assign its tenants and the internal topics to default, and remove its nodes and gateways", p.Name))
-		}
-	}
-	return uses, err
+// rollbackChecks has a row for each such feature that the last release lacks.
+func (c *cluster) rollbackChecks() []rollbackCheck {
+	return []rollbackCheck{}
 }
 
-func (c *cluster) usesOfClaims(ctx context.Context, version string) (uses []string, _ error) {
-	if !clustersettings.FormerClaims.IsMissingIn(version) {
-		return nil, nil
-	}
-	tenants, err := report.Tenants.Get(ctx, c.client, report.Query{})
-	if err == nil && clustersettings.TenantLinks.IsMissingIn(version) {
-		uses, err = c.tenantLinkUses(ctx, tenants.Rows)
-	}
-	for _, t := range tenants.Rows {
-		if lost := slices.Concat(t.FormerPrincipals, t.FormerListeners); len(lost) > 0 {
-			uses = append(uses, fmt.Sprintf("the tenant %s keeps out %s: revoke their credentials, and run 'chancery tenants release'", t.Name, strings.Join(lost, ", ")))
+// newerFeatures describes what the cluster uses, and a version lacks.
+func (c *cluster) newerFeatures(ctx context.Context, admin *kafkaadmin.Admin, version string) (all []string, _ error) {
+	for _, check := range c.rollbackChecks() {
+		if !check.feature.IsMissingIn(version) {
+			continue
 		}
-		if t.Configs[tenant.ClosedKey] == "true" {
-			uses = append(uses, fmt.Sprintf("the tenant %s is closed: give it a principal, and run 'chancery tenants open %[1]s'", t.Name))
+		uses, err := check.uses(ctx, admin)
+		if err != nil {
+			return nil, err
 		}
+		all = append(all, uses...)
 	}
-	return uses, err
+	return all, nil
 }

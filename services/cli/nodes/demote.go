@@ -14,8 +14,6 @@ import (
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
-	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -66,13 +64,6 @@ func changeDemotion(ctx context.Context, s *session.Session, change balance.Chan
 	defer cancel()
 	if _, err := s.Admin.Balancer(ctx, nil, 1); errors.Is(err, report.ErrUnsupported) {
 		return errors.New("only Chancery can demote a node; here, put it last in its partitions' replicas with 'chancery nodes reassign'")
-	}
-	// A gateway or controller of 1.0 drops the new fields from a preview, and calls a request with them malformed.
-	for _, p := range s.Admin.Processes(ctx) {
-		takesPart := p.Kind == report.ControllerKind || p.Kind == metadata.Gateway.String()
-		if len(change.Demote) > 0 && takesPart && clustersettings.Demotion.IsMissingIn(p.Version) {
-			return fmt.Errorf("%s %d has the version %s, which cannot demote a node: upgrade it first", p.Kind, p.ID, p.Version)
-		}
 	}
 	_, err := changeBalancer(ctx, s, change)
 	return err

@@ -22,20 +22,8 @@ type Feature int
 const (
 	// Membership is to run in one cluster with this release.
 	Membership Feature = iota
-	// FormerClaims is to refuse the users that a tenant has lost, and the clients of a closed tenant.
-	FormerClaims
-	// UnsupportedClients is to report the clients whose requests are too old.
-	UnsupportedClients
-	// Demotion is to keep leaderships off a demoted node.
-	Demotion
 	// NewKeys is to accept the keys that this release has added.
 	NewKeys
-	// Pools is to keep replicas and clients in their pools.
-	Pools
-	// TenantLinks is to copy whole tenants with a link, and to fence them.
-	TenantLinks
-	// RemoteCompaction is to compact a tiered topic.
-	RemoteCompaction
 )
 
 // need says who must have a feature, and its first release.
@@ -48,14 +36,8 @@ type need struct {
 
 func (f Feature) need() need {
 	return [...]need{
-		Membership:         {release{1, 0}, configdef.AllServices, "run beside this release"},
-		FormerClaims:       {release{1, 1}, configdef.Gateway, "keep out those whom a tenant no longer admits"},
-		UnsupportedClients: {release{1, 1}, configdef.Gateway, "report unsupported clients"},
-		Demotion:           {release{1, 1}, configdef.Controllerd | configdef.Gateway, "demote a node"},
-		NewKeys:            {release{1, 1}, configdef.AllServices, "read this release's keys"},
-		Pools:              {release{1, 1}, configdef.AllServices, "keep tenants in their pools"},
-		TenantLinks:        {release{1, 1}, configdef.AllServices, "copy whole tenants"},
-		RemoteCompaction:   {release{1, 1}, configdef.AllServices, "compact a tiered topic"},
+		Membership: {release{1, 1}, configdef.AllServices, "run beside this release"},
+		NewKeys:    {release{1, 2}, configdef.AllServices, "read this release's keys"},
 	}[f]
 }
 
@@ -116,8 +98,7 @@ func CompareReleases(a, b string) int {
 }
 
 // newKeys are the keys of files that the last release refuses.
-const newKeys = `cluster.name grpc.bulk.threshold.bytes internal.topics.pool node.pool
-	remote.log.compaction.buffer.bytes remote.log.compaction.dir remote.log.compaction.max.bytes.per.second remote.log.compaction.threads`
+const newKeys = ``
 
 // LacksKey reports whether a process of some version is known to refuse a key that this release has.
 func LacksKey(version, key string) bool {
@@ -186,9 +167,8 @@ func DeclaredVersion(image metadata.Reader, m metadata.Member, incarnation uuid.
 }
 
 // Require refuses a change unless all processes have a feature. The refusal names each of the others, and what to do about it.
-func Require(image metadata.Reader, f Feature) error { return f.refusal(Read(image).Lacking(f)) }
-
-func (f Feature) refusal(lacking []Lack) error {
+func Require(image metadata.Reader, f Feature) error {
+	lacking := Read(image).Lacking(f)
 	if len(lacking) == 0 {
 		return nil
 	}

@@ -113,18 +113,6 @@ func TestAFailoverInTheMiddleOfAPromotion(t *testing.T) {
 	east.awaitTenant("acme", mirror.Fenced)
 }
 
-// Release 1.0 ignores what it does not know of a link.
-func TestUpgradeComesBeforeALinkOfTenants(t *testing.T) {
-	testkit.FromEachRelease(t, func(t *testing.T, released string) {
-		p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Binary: released})
-		c := &platform{linkSide: connectTo(t, p.Bootstrap[0]), name: "a cluster of the last release"}
-		create := "chancery links create east --tenants '.*' --unchecked --source " + testkit.FreeAddress(t)
-		c.refuses(create, "it takes release 1.1")
-		c.Runf("playground roll gateway-1 --data %s --binary %s", p.Dir(), testkit.Binary(t))
-		c.refuses(create, "it takes release 1.1")
-	})
-}
-
 func TestAReversalLogsInOnceForAllTopics(t *testing.T) {
 	slots.Parallel(t)
 	const topics = report.MaxComparedTopics + 2

@@ -41,8 +41,6 @@ type MemberConfig struct {
 	Version   string
 	// Host is the name of a gateway's host or pod.
 	Host string
-	// MayRegister, if set, says why the instance must not ask the controller yet.
-	MayRegister func() error
 	// AppliedOffset returns the instance's metadata offset; it is unfenced once it has caught up.
 	AppliedOffset func() int64
 	// HeartbeatInterval is 2 s when it is 0.
@@ -220,11 +218,6 @@ func (m *Member) run(ctx context.Context) {
 
 // register asks the controller once. For a member that it knows, it replaces the endpoints and keeps the epoch.
 func (m *Member) register(ctx context.Context) error {
-	if m.config.MayRegister != nil {
-		if err := m.config.MayRegister(); err != nil {
-			return err
-		}
-	}
 	req := &controllerv1.RegisterServiceRequest{
 		Kind:          m.config.Kind,
 		Id:            m.config.ID,

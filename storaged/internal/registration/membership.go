@@ -43,8 +43,6 @@ type Config struct {
 	ClusterID   func() string
 	Incarnation uuid.UUID
 	Endpoints   []metadata.Endpoint
-	// MayRegister, if set, says why the node must not ask the controller yet.
-	MayRegister func() error
 	// Rack is empty for none.
 	Rack string
 	// LogDirs and OfflineDirs are the directories that work and those that have failed; Cordoned those that take no new
@@ -247,11 +245,6 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 	cluster := m.config.ClusterID()
 	if cluster == "" {
 		return -1, errors.New("the cluster's id is not known yet")
-	}
-	if m.config.MayRegister != nil {
-		if err := m.config.MayRegister(); err != nil {
-			return -1, err
-		}
 	}
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = registrationVersion

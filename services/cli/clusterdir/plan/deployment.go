@@ -16,6 +16,8 @@ import (
 type Wishes struct {
 	// Version is that of the command.
 	Version string
+	// LacksKey reports whether a version refuses a key that the command knows. If it is nil, the list of new keys decides.
+	LacksKey func(version, key string) bool
 	// Package is the binary in the package to install, if there is one.
 	Package    *Binary
 	RestartAll bool
@@ -48,7 +50,7 @@ type Deployment struct {
 // Deploy plans the steps for a site, or refuses it.
 func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	r := p.planner.newRollout(site, w)
-	if err := errors.Join(r.refuseMachines(), r.refuseVersions(), r.refuseEarlyPools(), r.refuseAbandonedPools()); err != nil {
+	if err := errors.Join(r.refuseMachines(), r.refuseVersions(), r.refuseAbandonedPools()); err != nil {
 		return nil, err
 	}
 	d := &Deployment{Changes: r.changes(), To: r.target(), Steps: r.steps(), Incomplete: r.incomplete(), rollout: r}
@@ -63,12 +65,15 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 }
 
 func (p *planner) newRollout(site *Site, w Wishes) *rollout {
+	if w.LacksKey == nil {
+		w.LacksKey = clustersettings.LacksKey
+	}
 	r := &rollout{planner: p, Wishes: w, site: site}
 	r.wanted = lists.Filter(p.next.members(), func(process Process) bool { return r.answers(process.Host) })
 	r.leaving = lists.Filter(p.next.Leaving, func(process Process) bool { return r.answers(process.Host) || r.isGone(process.Host) })
 	r.leaving = append(r.leaving, lists.Filter(r.strangers(), func(process Process) bool { return !keepsData(process.Service) })...)
-	r.first = p.filesFor(append(r.otherVersions(), r.lingeringVersions()...))
-	r.final = p.filesFor(r.lingeringVersions())
+	r.first = r.filesFor(append(r.otherVersions(), r.lingeringVersions()...))
+	r.final = r.filesFor(r.lingeringVersions())
 	return r
 }
 
@@ -137,12 +142,12 @@ func (r *rollout) lingeringVersions() []string {
 }
 
 // filesFor leaves out the keys that one of some versions would refuse.
-func (p *planner) filesFor(versions []string) fileSet {
-	set := fileSet{contents{Settings: maps.Clone(p.next.Settings), Sums: maps.Clone(p.next.Sums)}, maps.Clone(p.generated)}
-	for file, all := range p.next.Settings {
+func (r *rollout) filesFor(versions []string) fileSet {
+	set := fileSet{contents{Settings: maps.Clone(r.next.Settings), Sums: maps.Clone(r.next.Sums)}, maps.Clone(r.generated)}
+	for file, all := range r.next.Settings {
 		known := maps.Clone(all)
 		maps.DeleteFunc(known, func(key, _ string) bool {
-			return slices.ContainsFunc(versions, func(version string) bool { return clustersettings.LacksKey(version, key) })
+			return slices.ContainsFunc(versions, func(version string) bool { return r.LacksKey(version, key) })
 		})
 		set.Settings[file] = known
 		set.data[file] = known.encode()

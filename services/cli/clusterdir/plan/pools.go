@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
@@ -100,16 +99,6 @@ func (p *planner) refuseOtherPool(process Process, before Settings) error {
 	}
 	return fmt.Errorf("%s is in the pool %s, and %s puts it into %s: write 'pool: %[2]s' for that machine; to move it, "+
 		"remove %[5]s from its services in one run, and add it with the new pool in the next", process, was, ClusterFile, is, process.Service)
-}
-
-// refuseEarlyPools waits for the upgrade. A node whose file had to leave the key out would be filled as one of the default pool.
-func (r *rollout) refuseEarlyPools() error {
-	versions := slices.Concat(r.otherVersions(), r.lingeringVersions())
-	old, found := lists.Find(versions, func(version string) bool { return clustersettings.LacksKey(version, poolKey) })
-	if !found || len(r.next.Cluster.Pools) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s has pools, which chancery %s lacks: add them only after an upgrade, and remove them before a rollback, each in a run of its own", ClusterFile, old)
 }
 
 // refuseAbandonedPools keeps the last storage node or gateway of a pool that is in use.

@@ -148,6 +148,10 @@ func (r *rollout) refuseVersions() error {
 			return fmt.Errorf("%s has chancery %s installed, and another machine has %s: add --package with the one that all are to have", host, installed, target)
 		}
 	}
+	if r.rollsBack() && clustersettings.Membership.IsMissingIn(target) {
+		return fmt.Errorf("chancery %s is too old to take over this cluster: a rollback goes back by one release at most "+
+			"(docs/production/upgrade.md#roll-back)", target)
+	}
 	for _, version := range append(r.otherVersions(), target) {
 		if clustersettings.CompareReleases(version, r.Version) > 0 {
 			return fmt.Errorf("this command has the version %s, and cannot write the files of %s: use the command of that release", r.Version, version)
@@ -156,7 +160,7 @@ func (r *rollout) refuseVersions() error {
 			return errors.New(err.Error() + " (docs/production/upgrade.md#skip-releases)")
 		}
 	}
-	lacking := lists.Filter(r.ownKeys(), func(key string) bool { return clustersettings.LacksKey(target, key) })
+	lacking := lists.Filter(r.ownKeys(), func(key string) bool { return r.LacksKey(target, key) })
 	uses := lists.Map(lacking, func(key string) string { return fmt.Sprintf("%s sets %s: remove that line", ClusterFile, key) })
 	if r.rollsBack() && r.site.Cluster != nil {
 		uses = append(uses, r.site.Cluster.Newer...)
