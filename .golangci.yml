@@ -132,7 +132,7 @@ linters:
       - path: _test\.go
         linters: [unparam]
         text: always receives
-      - path: (services/cmd/|services/e2e/bench/).*\.go
+      - path: (services/cmd/|services/bench/).*\.go
         linters: [forbidigo]
       # Error codes have Kafka's names.
       - path: services/kafka/errcode/errcode\.go

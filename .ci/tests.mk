@@ -19,7 +19,7 @@ QUEUED_TEST  = $(CLUSTER_TEST) $(if $(CHANCERY_TEST_SLOTS),-p 2 -parallel 10000,
 
 # Every package is in exactly one of these four lists.
 PACKAGES    = $(shell go list ./...)
-END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list $(LONGEST) ./services/e2e/...))
+END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list $(LONGEST) ./services/e2e/... ./services/bench/...))
 HEAVY       = $(shell go list ./services/cli ./tiering/internal/objectstore/stores)
 SIMULATOR   = $(shell go list ./services/testkit/sim)
 LIGHT       = $(SLOWEST) $(filter-out $(SLOWEST) $(END_TO_END) $(HEAVY) $(SIMULATOR),$(PACKAGES))
@@ -99,7 +99,7 @@ WITH_MINIO = dir=$$(mktemp -d) && mkdir -p $$dir/data/scratch || exit 1; \
 test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and restores against MinIO, with both clients of S3; needs micromamba and curl
 	@$(WITH_MINIO) \
 		$(QUEUED_TEST) -p 1 -run '^TestExternalStore|OnAnyStore$$' \
-		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/restore
+		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/tiering ./services/e2e/restore
 
 WITH_STORES = PATH="$(TOOLS)/garage/bin:$(TOOLS)/seaweedfs/bin:$$PATH"
 test-garage: $(TOOLS)/garage ## what every store must do, against Garage, with both clients of S3; needs micromamba
@@ -187,7 +187,7 @@ pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs
 	go test -count=1 -tags $(PURE_GO),browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
 test-upgrade: build s3-server $(TOOLS)/chancery-$(LAST_RELEASE) ## a rolling upgrade from the last release and back, under load
-	@CHANCERY_UPGRADE_FROM=$(TOOLS)/chancery-$(LAST_RELEASE) $(QUEUED_TEST) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
+	@CHANCERY_UPGRADE_FROM=$(TOOLS)/chancery-$(LAST_RELEASE) $(QUEUED_TEST) -run '^TestUpgrade' ./services/e2e ./services/e2e/tiering ./services/e2e/mirrors
 
 # Tests the binaries among a target's prerequisites.
 OLDER_RELEASES_TEST = CHANCERY_OLDER_RELEASES=$$(echo $(filter $(TOOLS)/chancery-%,$^) | tr ' ' :) $(QUEUED_TEST) -run '^TestOlderRelease' ./services/e2e

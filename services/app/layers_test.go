@@ -30,7 +30,7 @@ var shared = slices.Concat(formats, []string{"proto", "services/cluster", "servi
 
 // order is the picture of ARCHITECTURE.md, from the bottom up. A folder imports only those before it.
 var order = slices.Concat(shared, []string{".", "docs", "services/admin", "services/console"}, services,
-	[]string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "deploy"})
+	[]string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "services/bench", "deploy"})
 
 // limit keeps some folders from importing all that stands before them.
 type limit struct {
@@ -49,7 +49,7 @@ var limits = []limit{
 	{[]string{"services/cmd"}, []string{"services/cli"}, "main is thin"},
 	{leaves, leaves, "the tests of every package may use these"},
 	{[]string{"services/testkit/sim"}, slices.Concat(shared, simulations), "the simulator plays services and has none"},
-	{[]string{"services/e2e", "deploy"}, slices.Concat(formats, testClients), "tests with real clients see a cluster from outside"},
+	{[]string{"services/e2e", "services/bench", "deploy"}, slices.Concat(formats, testClients), "tests with real clients see a cluster from outside"},
 }
 
 // testClients start clusters and talk to them, list the console's routes, or give a yardstick the product's certificates and buffers.
@@ -68,7 +68,7 @@ var testedWithClusters = []string{"docs", "services/app", "services/cli"}
 
 // external are packages of others that only some folders may import.
 var external = map[string][]string{
-	"google.golang.org/grpc/experimental": {"services/rpc/transport", "services/e2e/bench"},
+	"google.golang.org/grpc/experimental": {"services/rpc/transport", "services/bench"},
 	"go.etcd.io/":                         {"controllerd"},
 	"github.com/spf13/":                   {"services/cmd", "services/cli"},
 }

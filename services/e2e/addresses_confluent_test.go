@@ -11,6 +11,7 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -20,11 +21,11 @@ import (
 func TestLibrdkafkaFindsItsCoordinatorsAfterTheirGatewayHasLeft(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 2, Controllers: 1, Coordinators: 1})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.RecoveryTime)
 	defer cancel()
 	topic := "orders"
-	adm := admin(t, p.Bootstrap)
-	createTopics(ctx, t, adm, 1, 1, nil, topic)
+	adm := testkit.AdminOf(t, p.Bootstrap)
+	testkit.CreateTopics(ctx, t, adm, 1, 1, nil, topic)
 	// librdkafka does not wait for a coordinator that is still loading.
 	wait.Within(ctx, t, "the group's coordinator", func() (bool, error) {
 		_, err := adm.FetchOffsets(ctx, "reader")
@@ -33,12 +34,12 @@ func TestLibrdkafkaFindsItsCoordinatorsAfterTheirGatewayHasLeft(t *testing.T) {
 	p.Stop("gateway-2")
 	// The timeouts outlast the test, so that they cannot come to the client's rescue.
 	const never = int(10 * time.Minute / time.Millisecond)
-	producer, err := kafka.NewProducer(confluentConfig(p.Bootstrap, kafka.ConfigMap{
+	producer, err := kafka.NewProducer(clients.ConfluentConfig(p.Bootstrap, kafka.ConfigMap{
 		"transactional.id": "writer", "transaction.timeout.ms": never, "socket.timeout.ms": never / 2, "go.delivery.reports": false, "log_level": 0,
 	}))
 	testkit.Must(t, err)
 	defer producer.Close()
-	consumer, err := kafka.NewConsumer(confluentConfig(p.Bootstrap, kafka.ConfigMap{"group.id": "reader", "log_level": 0}))
+	consumer, err := kafka.NewConsumer(clients.ConfluentConfig(p.Bootstrap, kafka.ConfigMap{"group.id": "reader", "log_level": 0}))
 	testkit.Must(t, err)
 	defer consumer.Close()
 	testkit.Must(t, producer.InitTransactions(ctx))

@@ -34,7 +34,7 @@ func nameless() kgo.Opt {
 // their addresses.
 func awaitOwnAnswers(t *testing.T, client *kgo.Client, topic string, brokers int) (addresses []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	wait.Within(ctx, t, fmt.Sprint(brokers, " brokers that answer for themselves"), func() (bool, error) {
 		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)

@@ -106,10 +106,10 @@ func header(key, version int16, correlation int32) []byte {
 func TestBadInput(t *testing.T) {
 	// Not parallel: it measures the memory of this process.
 	a := testkit.StartAll(t, testkit.AllOptions{})
-	b := badInput{a.Bootstrap, a.Admin, newClient(t, []string{a.Bootstrap})}
+	b := badInput{a.Bootstrap, a.Admin, testkit.ClientOf(t, []string{a.Bootstrap})}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	createTopics(ctx, t, kadm.NewClient(b.client), 1, 1, nil, "bad-input")
+	testkit.CreateTopics(ctx, t, kadm.NewClient(b.client), 1, 1, nil, "bad-input")
 	for _, c := range []struct {
 		name string
 		run  func(*testing.T, badInput)
@@ -147,7 +147,7 @@ func (b badInput) mustServe(ctx context.Context, t *testing.T) {
 	if err != nil {
 		t.Fatalf("the server does not serve any more: %v", err)
 	}
-	reader := newClient(t, []string{b.address}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"bad-input": {0: kgo.NewOffset().At(written.Offset)}}))
+	reader := testkit.ClientOf(t, []string{b.address}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"bad-input": {0: kgo.NewOffset().At(written.Offset)}}))
 	fetches := reader.PollFetches(ctx)
 	if records := fetches.Records(); len(records) == 0 || string(records[0].Value) != t.Name() {
 		t.Fatalf("read %d records: %v", len(records), fetches.Err())

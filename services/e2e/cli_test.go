@@ -44,7 +44,7 @@ func TestReadyAndEnd(t *testing.T) {
 			t.Errorf("no %q in %q", want, line)
 		}
 	}
-	createTopics(t.Context(), t, admin(t, []string{address}), 1, 1, nil, "topic")
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, []string{address}), 1, 1, nil, "topic")
 	refuseSecond(t, dir)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)

@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -39,51 +38,8 @@ func onEachShape(t *testing.T, test func(*testing.T, clusterShape)) {
 	})
 }
 
-// number reads a count from the environment.
-func number(t *testing.T, name string, otherwise int) int {
-	t.Helper()
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.Atoi(s)
-	if err != nil || n < 1 {
-		t.Fatalf("%s=%q: want a number above 0", name, s)
-	}
-	return n
-}
-
-// admin makes an admin client that lives as long as the test.
-func admin(t testing.TB, bootstrap []string) *kadm.Client {
-	t.Helper()
-	return kadm.NewClient(newClient(t, bootstrap))
-}
-
-// newClient makes a client that lives as long as the test.
-func newClient(t testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	cl, err := dialFranz(bootstrap, opts...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cl.Close)
-	return cl
-}
-
-// createTopics makes topics; those that are there already are an error.
-func createTopics(ctx context.Context, t *testing.T, adm *kadm.Client, partitions int32, replicas int16, configs map[string]*string, topics ...string) {
-	t.Helper()
-	responses, err := adm.CreateTopics(ctx, partitions, replicas, configs, topics...)
-	if err == nil {
-		err = responses.Error()
-	}
-	if err != nil {
-		t.Fatalf("create topics: %v", err)
-	}
-}
-
 // endOffsets is the number of records that fit between start and end of each topic's partitions.
-func endOffsets(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...string) map[partition]int64 {
+func endOffsets(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...string) map[clients.Partition]int64 {
 	t.Helper()
 	listed, err := adm.ListEndOffsets(ctx, topics...)
 	if err == nil {
@@ -92,8 +48,8 @@ func endOffsets(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...s
 	if err != nil {
 		t.Fatalf("list offsets: %v", err)
 	}
-	ends := map[partition]int64{}
-	listed.Each(func(o kadm.ListedOffset) { ends[partition{o.Topic, o.Partition}] = o.Offset })
+	ends := map[clients.Partition]int64{}
+	listed.Each(func(o kadm.ListedOffset) { ends[clients.Partition{o.Topic, o.Partition}] = o.Offset })
 	return ends
 }
 

@@ -24,31 +24,31 @@ import (
 func TestFrozenController(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Coordinators: 1})
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
-	name := fmt.Sprintf("controller-%d", activeController(ctx, t, p.Bootstrap)-controllerIDs)
+	name := fmt.Sprintf("controller-%d", testkit.ActiveController(ctx, t, p.Bootstrap)-testkit.ControllerIDs)
 	p.Pause(name)
 	defer p.Resume(name)
 	begin := time.Now()
-	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "at-the-first-attempt")
+	testkit.CreateTopics(ctx, t, testkit.AdminOf(t, p.Bootstrap), 1, 1, nil, "at-the-first-attempt")
 	t.Logf("CreateTopics took %s with %s frozen", time.Since(begin).Round(time.Millisecond), name)
 }
 
 func TestRestoredMetadata(t *testing.T) {
 	slots.Parallel(t)
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: quickFencing})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: testkit.QuickFencing()})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.RecoveryTime)
 	defer cancel()
 	awaitBothInSync := func() {
-		awaitPartitions(t, admin(t, p.Bootstrap), "before", "two replicas in sync", func(d kadm.PartitionDetail) bool { return len(d.ISR) == 2 })
+		testkit.AwaitPartitions(t, testkit.AdminOf(t, p.Bootstrap), "before", "two replicas in sync", func(d kadm.PartitionDetail) bool { return len(d.ISR) == 2 })
 	}
 	write := func(topic string, want int64) {
 		t.Helper()
-		if r, err := newClient(t, p.Bootstrap).ProduceSync(ctx, &kgo.Record{Topic: topic}).First(); err != nil || r.Offset != want {
+		if r, err := testkit.ClientOf(t, p.Bootstrap).ProduceSync(ctx, &kgo.Record{Topic: topic}).First(); err != nil || r.Offset != want {
 			t.Fatalf("produce to %s: got offset %d, error %v; want offset %d", topic, r.Offset, err, want)
 		}
 	}
-	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 2, nil, "before")
+	testkit.CreateTopics(ctx, t, testkit.AdminOf(t, p.Bootstrap), 1, 2, nil, "before")
 	write("before", 0)
 	data := filepath.Join(p.Dir(), "controller-1", "data")
 	backup := filepath.Join(p.Dir(), "backup")
@@ -57,7 +57,7 @@ func TestRestoredMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Restart("controller-1")
-	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 2, nil, "after")
+	testkit.CreateTopics(ctx, t, testkit.AdminOf(t, p.Bootstrap), 1, 2, nil, "after")
 	write("after", 0)
 	// Leader changes take the logs' epochs well past those of the backup.
 	for round := range 6 {
@@ -84,7 +84,7 @@ func TestRestoredMetadata(t *testing.T) {
 	if strays, _ := filepath.Glob(filepath.Join(p.Dir(), "storage-1", "data", "after-0.*-stray")); len(strays) != 1 {
 		t.Errorf("got stray directories %v, want the partition that the backup lacks", strays)
 	}
-	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "new")
+	testkit.CreateTopics(ctx, t, testkit.AdminOf(t, p.Bootstrap), 1, 1, nil, "new")
 	write("new", 0)
 	write("before", 2)
 	awaitBothInSync()
@@ -94,9 +94,9 @@ func TestRestoredMetadata(t *testing.T) {
 func TestRestoreMarker(t *testing.T) {
 	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{})
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
-	createTopics(ctx, t, admin(t, []string{a.Bootstrap}), 1, 1, nil, "kept")
+	testkit.CreateTopics(ctx, t, testkit.AdminOf(t, []string{a.Bootstrap}), 1, 1, nil, "kept")
 	a.Stop()
 	data := filepath.Join(a.Dir(), "metadata")
 	backup := filepath.Join(a.Dir(), "backup")
@@ -106,7 +106,7 @@ func TestRestoreMarker(t *testing.T) {
 	write := func(want int64) {
 		a.Start()
 		defer a.Stop()
-		if r, err := newClient(t, []string{a.Bootstrap}).ProduceSync(ctx, &kgo.Record{Topic: "kept"}).First(); err != nil || r.Offset != want {
+		if r, err := testkit.ClientOf(t, []string{a.Bootstrap}).ProduceSync(ctx, &kgo.Record{Topic: "kept"}).First(); err != nil || r.Offset != want {
 			t.Fatalf("got offset %d, error %v; want offset %d", r.Offset, err, want)
 		}
 	}
@@ -132,7 +132,7 @@ func startProcess(t *testing.T, env []string, args ...string) *exec.Cmd {
 
 func awaitReadyz(t *testing.T, address string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	wait.Within(ctx, t, address+" to be ready", func() (bool, error) {
 		resp, err := http.Get("http://" + address + "/readyz")
@@ -149,7 +149,7 @@ func TestAllAfterKill(t *testing.T) {
 	dir := t.TempDir()
 	kafka := testkit.FreeAddress(t)
 	adminPort := testkit.FreeAddress(t)
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	for round := range int64(3) {
 		cmd := startProcess(t, nil, "all", "--data", dir, "--kafka-listen", kafka,
@@ -157,11 +157,11 @@ func TestAllAfterKill(t *testing.T) {
 		begin := time.Now()
 		awaitReadyz(t, adminPort)
 		t.Logf("start %d: ready after %s", round, time.Since(begin).Round(time.Millisecond))
-		adm := admin(t, []string{kafka})
+		adm := testkit.AdminOf(t, []string{kafka})
 		if round == 0 {
-			createTopics(ctx, t, adm, 1, 1, nil, "kept")
+			testkit.CreateTopics(ctx, t, adm, 1, 1, nil, "kept")
 		}
-		if r, err := newClient(t, []string{kafka}).ProduceSync(ctx, &kgo.Record{Topic: "kept"}).First(); err != nil || r.Offset != round {
+		if r, err := testkit.ClientOf(t, []string{kafka}).ProduceSync(ctx, &kgo.Record{Topic: "kept"}).First(); err != nil || r.Offset != round {
 			t.Fatalf("got offset %d, error %v; want offset %d", r.Offset, err, round)
 		}
 		if _, err := adm.FetchOffsets(ctx, "group"); err != nil {

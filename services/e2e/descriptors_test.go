@@ -56,17 +56,17 @@ func startLimited(t *testing.T, limit int, dir, address string) (kill func()) {
 // TestFileDescriptorLimit gives a broker more partitions, segments and connections than it has descriptors.
 func TestFileDescriptorLimit(t *testing.T) {
 	slots.Parallel(t)
-	limit := number(t, "CHANCERY_E2E_NOFILE", 200)
+	limit := testkit.NumberFromEnv(t, "CHANCERY_E2E_NOFILE", 200)
 	partitions := limit * 3 / 2
 	segments := limit * 3
-	value := bytes.Repeat([]byte{'v'}, number(t, "CHANCERY_E2E_SEGMENT_BYTES", 20_000))
+	value := bytes.Repeat([]byte{'v'}, testkit.NumberFromEnv(t, "CHANCERY_E2E_SEGMENT_BYTES", 20_000))
 	dir := t.TempDir()
 	bootstrap := []string{testkit.FreeAddress(t)}
 	kill := startLimited(t, limit, dir, bootstrap[0])
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	connect := func() *kgo.Client {
-		return newClient(t, bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		return testkit.ClientOf(t, bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
 			kgo.ConsumeTopics("wide", "long"), kgo.FetchMaxWait(100*time.Millisecond), kgo.ConnIdleTimeout(10*time.Minute))
 	}
 	began := time.Now().Add(-24 * time.Hour)
@@ -95,10 +95,10 @@ func TestFileDescriptorLimit(t *testing.T) {
 		}
 	}
 
-	adm := admin(t, bootstrap)
+	adm := testkit.AdminOf(t, bootstrap)
 	adm.SetTimeoutMillis(120_000)
-	createTopics(ctx, t, adm, int32(partitions), 1, nil, "wide")
-	createTopics(ctx, t, adm, 1, 1, map[string]*string{"segment.ms": new("1")}, "long")
+	testkit.CreateTopics(ctx, t, adm, int32(partitions), 1, nil, "wide")
+	testkit.CreateTopics(ctx, t, adm, 1, 1, map[string]*string{"segment.ms": new("1")}, "long")
 	client := connect()
 	produce := func(records ...*kgo.Record) {
 		t.Helper()
@@ -140,7 +140,7 @@ func TestFileDescriptorLimit(t *testing.T) {
 	for _, c := range flood {
 		c.Close()
 	}
-	wait.Within(ctx, t, "a new connection after the flood", func() (bool, error) { return newClient(t, bootstrap).Ping(ctx) == nil, nil })
+	wait.Within(ctx, t, "a new connection after the flood", func() (bool, error) { return testkit.ClientOf(t, bootstrap).Ping(ctx) == nil, nil })
 	kill()
 	startLimited(t, limit, dir, bootstrap[0])
 	client = connect()

@@ -21,15 +21,16 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // startOnSmallDisk gives storage-1 a disk of 64 MiB, whose default floor is 16 MiB.
-func startOnSmallDisk(t *testing.T, options testkit.PlaygroundOptions) *operator {
+func startOnSmallDisk(t *testing.T, options testkit.PlaygroundOptions) *testkit.Operator {
 	options.Controllers = 1
-	o := startOperator(t, options)
+	o := testkit.StartOperator(t, options)
 	o.Stop("storage-1")
-	need.Met(t, "the right to mount a disk", mountDisk(t, o.dataOf("storage-1"), 64))
+	need.Met(t, "the right to mount a disk", mountDisk(t, o.DataOf("storage-1"), 64))
 	o.Restart("storage-1")
 	return o
 }
@@ -50,7 +51,7 @@ func produceUntilFull(t *testing.T, cl *kgo.Client, topic string) {
 func awaitWritable(t *testing.T, cl *kgo.Client, topic, after string) {
 	t.Helper()
 	begin := time.Now()
-	wait.Within(recoveryContext(t), t, "writes after "+after, func() (bool, error) {
+	wait.Within(testkit.RecoveryContext(t), t, "writes after "+after, func() (bool, error) {
 		err := kerr.ErrorForCode(produceOnce(t, cl, topic, nil).ErrorCode)
 		return err == nil, err
 	})
@@ -59,7 +60,7 @@ func awaitWritable(t *testing.T, cl *kgo.Client, topic, after string) {
 
 func commitOffset(t *testing.T, cl *kgo.Client, topic string, at int64) {
 	t.Helper()
-	if err := kadm.NewClient(cl).CommitAllOffsets(recoveryContext(t), "readers", kadm.Offsets{topic: {0: {Topic: topic, At: at, LeaderEpoch: -1}}}); err != nil {
+	if err := kadm.NewClient(cl).CommitAllOffsets(testkit.RecoveryContext(t), "readers", kadm.Offsets{topic: {0: {Topic: topic, At: at, LeaderEpoch: -1}}}); err != nil {
 		t.Fatalf("commit an offset: %v", err)
 	}
 }
@@ -68,31 +69,31 @@ func commitOffset(t *testing.T, cl *kgo.Client, topic string, at int64) {
 func TestFullDiskIsFreed(t *testing.T) {
 	slots.Parallel(t)
 	properties := map[string]string{"log.segment.bytes": "1048576", "log.cleaner.backoff.ms": "200"}
-	maps.Copy(properties, tieringOn)
+	maps.Copy(properties, tiered.Properties())
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: properties})
-	cl := newClient(t, o.Bootstrap)
-	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "kept", "events", "clicks", "scratch", "compacted", "tiered")
-	fill(t, o.Bootstrap, "kept", 0, 0, 100)
-	configure := func(args string) { o.run("gateway-1", "chancery configs set topic "+args+" -b gateway:9092") }
+	cl := testkit.ClientOf(t, o.Bootstrap)
+	testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "kept", "events", "clicks", "scratch", "compacted", "tiered")
+	tiered.Fill(t, o.Bootstrap, "kept", 0, 0, 100)
+	configure := func(args string) { o.Run("gateway-1", "chancery configs set topic "+args+" -b gateway:9092") }
 	for _, c := range []struct {
 		topic string
 		free  func()
 	}{
 		{"events", func() {
-			o.says("storage-1", "is full")
-			o.follow("disk-full", "Find what uses the space", "storage-1")
+			o.Says("storage-1", "is full")
+			o.Follow("disk-full", "Find what uses the space", "storage-1")
 			o.Stop("storage-1")
 			o.Restart("storage-1")
-			o.follow("disk-full", "Shorten retention", "storage-1")
+			o.Follow("disk-full", "Shorten retention", "storage-1")
 		}},
-		{"scratch", func() { o.follow("disk-full", "Delete a topic", "storage-1") }},
+		{"scratch", func() { o.Follow("disk-full", "Delete a topic", "storage-1") }},
 		{"compacted", func() { configure("compacted cleanup.policy=compact") }},
 		{"tiered", func() { configure("tiered remote.storage.enable=true local.retention.bytes=1") }},
-		{"clicks", func() { o.follow("disk-full", "Lower the minimum free space", "storage-1") }},
+		{"clicks", func() { o.Follow("disk-full", "Lower the minimum free space", "storage-1") }},
 	} {
 		produceUntilFull(t, cl, c.topic)
 		commitOffset(t, cl, "kept", 1)
-		readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
+		tiered.ReadFrom(t, o.Bootstrap, "kept", 0, 0, 100)
 		c.free()
 		awaitWritable(t, cl, "clicks", "the remedy for "+c.topic)
 	}
@@ -101,13 +102,13 @@ func TestFullDiskIsFreed(t *testing.T) {
 // With the default segment size, a topic that fills this disk has only its active segment.
 func TestFullDiskIsFreedWithDefaultSegments(t *testing.T) {
 	slots.Parallel(t)
-	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: tieringOn})
-	cl := newClient(t, o.Bootstrap)
-	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "clicks", "probe")
-	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "archive")
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: tiered.Properties()})
+	cl := testkit.ClientOf(t, o.Bootstrap)
+	testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "clicks", "probe")
+	testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "archive")
 	for _, c := range [][2]string{{"events", "Shorten retention"}, {"clicks", "Delete records"}, {"archive", "Move a tiered topic off the disk"}} {
 		produceUntilFull(t, cl, c[0])
-		o.follow("disk-full", c[1], "storage-1")
+		o.Follow("disk-full", c[1], "storage-1")
 		awaitWritable(t, cl, "probe", c[1])
 	}
 }
@@ -116,46 +117,46 @@ func TestFullDiskIsFreedWithDefaultSegments(t *testing.T) {
 func TestFullDiskAtStart(t *testing.T) {
 	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
-	cl := newClient(t, o.Bootstrap)
-	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "scratch", "clicks", "kept", "probe")
-	fill(t, o.Bootstrap, "kept", 0, 0, 100)
+	cl := testkit.ClientOf(t, o.Bootstrap)
+	testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "scratch", "clicks", "kept", "probe")
+	tiered.Fill(t, o.Bootstrap, "kept", 0, 0, 100)
 	for i, c := range [][2]string{{"events", "Shorten retention"}, {"scratch", "Delete a topic"}, {"clicks", "Delete records"}} {
-		filler := filepath.Join(o.dataOf("storage-1"), "filler")
+		filler := filepath.Join(o.DataOf("storage-1"), "filler")
 		produceUntilFull(t, cl, c[0])
 		[]func(string){o.Kill, o.Stop}[i%2]("storage-1")
 		if err := fillUp(filler); err != nil {
 			t.Fatal(err)
 		}
 		o.Restart("storage-1")
-		o.follow("disk-full", c[1], "storage-1")
+		o.Follow("disk-full", c[1], "storage-1")
 		awaitWritable(t, cl, "probe", c[1])
 		if err := os.Remove(filler); err != nil {
 			t.Fatal(err)
 		}
 	}
-	readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
+	tiered.ReadFrom(t, o.Bootstrap, "kept", 0, 0, 100)
 }
 
 func TestDiskWithoutInodes(t *testing.T) {
 	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
-	dir := o.dataOf("storage-1")
+	dir := o.DataOf("storage-1")
 	if out, err := exec.Command("mount", "-o", "remount,nr_inodes=300", dir).CombinedOutput(); err != nil {
 		need.Met(t, "tmpfs", fmt.Errorf("%w: %s", err, out))
 	}
-	cl := newClient(t, o.Bootstrap)
+	cl := testkit.ClientOf(t, o.Bootstrap)
 	adm := kadm.NewClient(cl)
-	createTopics(t.Context(), t, adm, 1, 1, nil, "events")
-	createTopics(t.Context(), t, adm, 150, 1, nil, "scratch")
-	createTopics(t.Context(), t, adm, 1, 1, nil, "late")
-	o.says("storage-1", "offline until there is room")
-	fill(t, o.Bootstrap, "events", 0, 0, 100)
+	testkit.CreateTopics(t.Context(), t, adm, 1, 1, nil, "events")
+	testkit.CreateTopics(t.Context(), t, adm, 150, 1, nil, "scratch")
+	testkit.CreateTopics(t.Context(), t, adm, 1, 1, nil, "late")
+	o.Says("storage-1", "offline until there is room")
+	tiered.Fill(t, o.Bootstrap, "events", 0, 0, 100)
 	o.Kill("storage-1")
-	logDir := filepath.Dir(o.replicaDir("storage-1", "events"))
+	logDir := filepath.Dir(replicaDir(o, "storage-1", "events"))
 	o.Restart("storage-1")
-	readFrom(t, o.Bootstrap, "events", 0, 0, 100)
-	o.run("storage-1", "chancery configs set topic scratch file.delete.delay.ms=0 -b gateway:9092")
-	o.follow("disk-full", "Delete a topic", "storage-1")
+	tiered.ReadFrom(t, o.Bootstrap, "events", 0, 0, 100)
+	o.Run("storage-1", "chancery configs set topic scratch file.delete.delay.ms=0 -b gateway:9092")
+	o.Follow("disk-full", "Delete a topic", "storage-1")
 	awaitWritable(t, cl, "late", "deleting the large topic")
 	wait.Until(t, "the deleted topic's files to go", func() error {
 		if left, _ := filepath.Glob(filepath.Join(logDir, "scratch-*")); len(left) > 0 {
@@ -167,9 +168,9 @@ func TestDiskWithoutInodes(t *testing.T) {
 	// Deleting the active segment takes inodes for its successor first, even if another program has all others.
 	for i := 0; os.WriteFile(filepath.Join(dir, fmt.Sprint("filler-", i)), nil, 0o600) == nil; i++ {
 	}
-	o.says("storage-1", "inodes are free): ")
-	o.follow("disk-full", "Shorten retention", "storage-1")
-	o.logs("storage-1", "segments deleted")
+	o.Says("storage-1", "inodes are free): ")
+	o.Follow("disk-full", "Shorten retention", "storage-1")
+	o.Logs("storage-1", "segments deleted")
 }
 
 // Another program takes the last byte of one node's disk. With a lag limit of an hour, acks=all would stall if the leaders waited
@@ -178,8 +179,8 @@ func TestFullDiskUnderLoad(t *testing.T) {
 	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Properties: map[string]string{"replica.lag.time.max.ms": "3600000"}})
 	l := startLoad(t, o.Playground, "filled")
-	filler := filepath.Join(o.dataOf("storage-1"), "filler")
-	for round := range roundsOfFaults(t) {
+	filler := filepath.Join(o.DataOf("storage-1"), "filler")
+	for round := range testkit.RoundsOfFaults(t) {
 		// From the second round on it also takes each part of the reserve that the node releases.
 		for i := range 1 + min(round, 1)*12 {
 			if err := errors.Join(os.MkdirAll(filler, 0o700), fillUp(filepath.Join(filler, strconv.Itoa(i)))); err != nil {
@@ -187,12 +188,12 @@ func TestFullDiskUnderLoad(t *testing.T) {
 			}
 			l.awaitProgress("filling the disk")
 		}
-		awaitPartitions(t, l.adm, l.topic, "an ISR without the full node", func(d kadm.PartitionDetail) bool { return !slices.Contains(d.ISR, 1) })
+		testkit.AwaitPartitions(t, l.adm, l.topic, "an ISR without the full node", func(d kadm.PartitionDetail) bool { return !slices.Contains(d.ISR, 1) })
 		l.awaitProgress("the full node has left the ISR")
 		if err := os.RemoveAll(filler); err != nil {
 			t.Fatal(err)
 		}
-		awaitInSync(t, l.adm, l.topic)
+		testkit.AwaitInSync(t, l.adm, l.topic)
 	}
 	// What the node wrote around the failed writes must be intact.
 	if _, err := l.adm.ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil); err != nil {
@@ -212,21 +213,21 @@ func TestFullDiskInOneProcess(t *testing.T) {
 	args := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}
 	filler := filepath.Join(dir, "filler")
 	fillUp(filler)
-	if out, err := exec.CommandContext(recoveryContext(t), testkit.Binary(t), args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("is full")) {
+	if out, err := exec.CommandContext(testkit.RecoveryContext(t), testkit.Binary(t), args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("is full")) {
 		t.Fatalf("a first start on a full disk: got %v, %s; want a failure that says so", err, out)
 	}
 	os.Remove(filler)
 	cmd := startProcess(t, nil, args...)
 	awaitReadyz(t, adminPort)
-	cl := newClient(t, []string{address})
-	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "kept", "probe")
-	fill(t, []string{address}, "kept", 0, 0, 100)
+	cl := testkit.ClientOf(t, []string{address})
+	testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "kept", "probe")
+	tiered.Fill(t, []string{address}, "kept", 0, 0, 100)
 
 	fillUp(filler)
 	produceUntilFull(t, cl, "probe")
 	commitOffset(t, cl, "kept", 1)
 	for i := range 20 {
-		createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, fmt.Sprint("new-", i))
+		testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, fmt.Sprint("new-", i))
 	}
 	os.Remove(filler)
 	awaitWritable(t, cl, "probe", "deleting the other file")
@@ -238,6 +239,6 @@ func TestFullDiskInOneProcess(t *testing.T) {
 	fillUp(filler)
 	os.Remove(filler + "-spare")
 	startProcess(t, nil, args...)
-	awaitProbe(t, adminPort+"/readyz", "200 ok\nwarning: log directory")
-	readFrom(t, []string{address}, "kept", 0, 0, 100)
+	testkit.AwaitProbe(t, adminPort+"/readyz", "200 ok\nwarning: log directory")
+	tiered.ReadFrom(t, []string{address}, "kept", 0, 0, 100)
 }

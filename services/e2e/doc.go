@@ -1,8 +1,7 @@
 // Package e2e tests whole clusters with real Kafka clients over real sockets: everything in one process, and a playground of
 // real processes of which some are killed.
 //
-// It owns the checkers of what clients may rely on: what was acknowledged is there, once, in order. It must never know how
-// a cluster works inside.
+// It must never know how a cluster works inside.
 //
 // docs/reference/testing.md lists the environment variables that the tests read.
 package e2e

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -28,7 +29,7 @@ func TestExternalStore(t *testing.T) {
 				"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.timeout.ms": "4000",
 				"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "500",
 			}
-			maps.Copy(properties, tieringOn)
+			maps.Copy(properties, tiered.Properties())
 			for key, value := range given {
 				properties["rsm.config."+key] = value
 			}
@@ -36,22 +37,22 @@ func TestExternalStore(t *testing.T) {
 				Zones: 3, Tiering: 3, Controllers: 1, Coordinators: 1, NoNodePorts: true, Properties: properties,
 			})}
 			const topic, records = "history", 3200
-			tieredTopic(t, c.Bootstrap, topic, 1, 3, map[string]*string{"relay.enable": set("true")})
-			fill(t, c.ZoneBootstrap("a"), topic, 0, 0, records)
+			tiered.CreateTopic(t, c.Bootstrap, topic, 1, 3, map[string]*string{"relay.enable": new("true")})
+			tiered.Fill(t, c.ZoneBootstrap("a"), topic, 0, 0, records)
 			if stored, resolved := c.offered("stored"), c.resolved(); stored < records<<10 || resolved < 2*stored {
 				t.Errorf("%d bytes went into the store and nodes took %d from the relay; want all %d KiB, and twice that", stored, resolved, records)
 			}
-			awaitOffset(t, c.Bootstrap, topic, 0, earliestLocal, records)
+			tiered.AwaitOffset(t, c.Bootstrap, topic, 0, tiered.EarliestLocal, records)
 			for _, zone := range zoneNames {
-				readFrom(t, c.ZoneBootstrap(zone), topic, 0, 0, records)
+				tiered.ReadFrom(t, c.ZoneBootstrap(zone), topic, 0, 0, records)
 			}
-			checkStore(t, c.Playground)
+			tiered.CheckStore(t, c.Playground)
 
-			if _, err := admin(t, c.Bootstrap).DeleteTopic(t.Context(), topic); err != nil {
+			if _, err := testkit.AdminOf(t, c.Bootstrap).DeleteTopic(t.Context(), topic); err != nil {
 				t.Fatal(err)
 			}
 			wait.For(t, "the topic's objects to be deleted", func() bool { return c.remoteSegments() == 0 })
-			checkStore(t, c.Playground)
+			tiered.CheckStore(t, c.Playground)
 		})
 	}
 }

@@ -17,10 +17,10 @@ import (
 func TestLeaderlessPartitionStallsNoOthers(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true})
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime/2)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime/2)
 	defer cancel()
-	adm := admin(t, p.Bootstrap)
-	createTopics(ctx, t, adm, 2, 1, nil, "t")
+	adm := testkit.AdminOf(t, p.Bootstrap)
+	testkit.CreateTopics(ctx, t, adm, 2, 1, nil, "t")
 	topics, err := adm.ListTopics(ctx, "t")
 	if err != nil {
 		t.Fatal(err)
@@ -30,8 +30,8 @@ func TestLeaderlessPartitionStallsNoOthers(t *testing.T) {
 	if topics["t"].Partitions[healthy].Leader == 2 {
 		healthy, broken = broken, healthy
 	}
-	producer := newClient(t, p.Bootstrap, append(foldedView(0), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProduceRequestTimeout(time.Hour), kgo.MetadataMinAge(quickMetadata))...)
+	producer := testkit.ClientOf(t, p.Bootstrap, append(foldedView(0), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProduceRequestTimeout(time.Hour), kgo.MetadataMinAge(testkit.QuickMetadata))...)
 	if shown, err := kadm.NewClient(producer).ListBrokers(ctx); err != nil || len(shown) != 1 {
 		t.Fatalf("got the brokers %v and error %v, want one broker", shown, err)
 	}

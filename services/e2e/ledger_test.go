@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -168,8 +169,8 @@ func (l *ledger) produce(ctx context.Context, produce func(context.Context, *kgo
 // relay reads the ledger and writes to it what it has read about, in transactions with its offsets: what two relays write depends on
 // one another.
 func (l *ledger) relay(ctx context.Context, writer string) error {
-	opts := append(franzOptions(l.w.p.Bootstrap,
-		kgo.MetadataMinAge(quickMetadata), kgo.TransactionalID(writer), kgo.ConsumerGroup(writer),
+	opts := append(testkit.ClientOptions(l.w.p.Bootstrap,
+		kgo.MetadataMinAge(testkit.QuickMetadata), kgo.TransactionalID(writer), kgo.ConsumerGroup(writer),
 		kgo.ConsumeTopics("ledger"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("ledger"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.TransactionTimeout(5*time.Second), kgo.SessionTimeout(6*time.Second),

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/e2e/clients"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // plainWindow is how many records of a producer without idempotence are under way at once.
@@ -19,24 +22,24 @@ func (l *load) pace() *time.Ticker {
 // startPlain starts producers that have no sequence numbers, on a topic of their own.
 func (l *load) startPlain(ctx, workCtx context.Context, bootstrap []string) {
 	l.t.Helper()
-	l.plain = newHistory()
+	l.plain = clients.NewHistory()
 	topic := l.topic + "-plain"
-	createTopics(ctx, l.t, l.adm, loadTopicPartitions, 3, l.options.topicConfigs(), topic)
+	testkit.CreateTopics(ctx, l.t, l.adm, loadTopicPartitions, 3, l.options.topicConfigs(), topic)
 	for i := range 2 {
-		s := source{topic: topic, producer: i, keys: 20}
-		l.plain.add(s)
+		s := clients.Source{Topic: topic, Producer: i, Keys: 20}
+		l.plain.Add(s)
 		l.workers.Go(func() error { return l.producePlain(workCtx, bootstrap, s) })
 	}
 }
 
 // producePlain writes with acks=all. What fails may be in the log or not, and what the client sends again may be there twice.
-func (l *load) producePlain(ctx context.Context, bootstrap []string, s source) error {
+func (l *load) producePlain(ctx context.Context, bootstrap []string, s clients.Source) error {
 	inFlight := 1
 	if l.options.undisturbed {
 		inFlight = 10
 	}
-	cl, err := dialFranz(bootstrap, append(l.producerView(s.producer), kgo.MaxProduceRequestsInflightPerBroker(inFlight), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(time.Millisecond),
-		kgo.MetadataMinAge(quickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.RecordDeliveryTimeout(recoveryTime))...)
+	cl, err := testkit.Dial(bootstrap, append(l.producerView(s.Producer), kgo.MaxProduceRequestsInflightPerBroker(inFlight), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(time.Millisecond),
+		kgo.MetadataMinAge(testkit.QuickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.RecordDeliveryTimeout(testkit.RecoveryTime))...)
 	if err != nil {
 		return err
 	}
@@ -49,15 +52,15 @@ func (l *load) producePlain(ctx context.Context, bootstrap []string, s source) e
 		case window <- struct{}{}:
 			<-pace.C
 		case <-ctx.Done():
-			flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryTime)
+			flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), testkit.RecoveryTime)
 			defer cancel()
 			return cl.Flush(flushCtx)
 		}
-		l.plain.sending(s, seq+1)
-		cl.Produce(context.WithoutCancel(ctx), &kgo.Record{Topic: s.topic, Key: s.key(seq), Value: s.value(seq)}, func(r *kgo.Record, err error) {
+		l.plain.Sending(s, seq+1)
+		cl.Produce(context.WithoutCancel(ctx), &kgo.Record{Topic: s.Topic, Key: s.Key(seq), Value: s.Value(seq)}, func(r *kgo.Record, err error) {
 			<-window
 			if err == nil {
-				l.plain.acked(s, seq, position{r.Partition, r.Offset})
+				l.plain.Acked(s, seq, clients.Position{r.Partition, r.Offset})
 			}
 		})
 	}
@@ -65,7 +68,7 @@ func (l *load) producePlain(ctx context.Context, bootstrap []string, s source) e
 
 // tail reads everything from the start on, as it comes.
 func (l *load) tail(ctx context.Context, bootstrap []string) error {
-	cl, err := dialFranz(bootstrap, kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.MetadataMinAge(quickMetadata))
+	cl, err := testkit.Dial(bootstrap, kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.MetadataMinAge(testkit.QuickMetadata))
 	if err != nil {
 		return err
 	}
@@ -75,7 +78,7 @@ func (l *load) tail(ctx context.Context, bootstrap []string) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		fetches.EachRecord(func(r *kgo.Record) { l.tailed.read(consumed{r.Topic, r.Partition, r.Offset, r.Key, r.Value}) })
+		fetches.EachRecord(func(r *kgo.Record) { l.tailed.Read(clients.Consumed{r.Topic, r.Partition, r.Offset, r.Key, r.Value}) })
 	}
 }
 
@@ -89,24 +92,24 @@ func (l *load) finishOthers(ctx context.Context, bootstrap []string) {
 	if l.tailed == nil {
 		return
 	}
-	for s, sh := range l.history.sources[l.topic] {
-		l.tailed.sources[l.topic][s].sent = sh.sent
+	for s, sh := range l.history.Sources[l.topic] {
+		l.tailed.Sources[l.topic][s].Sent = sh.Sent
 	}
-	l.tailed.mustHold(l.t, rules{})
-	at := map[place]consumed{}
-	for _, r := range l.history.reads {
-		at[place{partition{r.topic, r.partition}, r.offset}] = r
+	l.tailed.MustHold(l.t, clients.Rules{})
+	at := map[clients.Place]clients.Consumed{}
+	for _, r := range l.history.Reads {
+		at[clients.Place{clients.Partition{r.Topic, r.Partition}, r.Offset}] = r
 	}
-	for _, reads := range [][]consumed{l.tailed.reads, l.grouped.reads} {
+	for _, reads := range [][]clients.Consumed{l.tailed.Reads, l.grouped.Reads} {
 		for _, r := range reads {
-			here := place{partition{r.topic, r.partition}, r.offset}
-			if now, ok := at[here]; !ok || !bytes.Equal(now.value, r.value) {
-				l.t.Errorf("%s offset %d was read as %.40q, and is %.40q", here.partition, r.offset, r.value, now.value)
+			here := clients.Place{clients.Partition{r.Topic, r.Partition}, r.Offset}
+			if now, ok := at[here]; !ok || !bytes.Equal(now.Value, r.Value) {
+				l.t.Errorf("%s offset %d was read as %.40q, and is %.40q", here.Partition, r.Offset, r.Value, now.Value)
 				return
 			}
 		}
 	}
-	l.t.Logf("the reader without a group has read %d of %d records, the group %d", len(l.tailed.reads), len(l.history.reads), len(l.grouped.reads))
+	l.t.Logf("the reader without a group has read %d of %d records, the group %d", len(l.tailed.Reads), len(l.history.Reads), len(l.grouped.Reads))
 }
 
 func (l *load) finishPlain(ctx context.Context, bootstrap []string) {
@@ -117,15 +120,15 @@ func (l *load) finishPlain(ctx context.Context, bootstrap []string) {
 	for _, end := range endOffsets(ctx, l.t, l.adm, topic) {
 		total += end
 	}
-	err := franz{}.readAll(ctx, bootstrap, []string{topic}, loadTopicPartitions, func(r consumed) bool {
-		l.plain.read(r)
+	err := clients.Franz{}.ReadAll(ctx, bootstrap, []string{topic}, loadTopicPartitions, func(r clients.Consumed) bool {
+		l.plain.Read(r)
 		reads++
 		return reads < total
 	})
 	if err != nil {
 		l.t.Errorf("read what plain producers wrote: %v", err)
 	}
-	l.plain.mustHold(l.t, rules{duplicates: !l.options.undisturbed})
-	acks, _, _ := l.plain.counts()
+	l.plain.MustHold(l.t, clients.Rules{Duplicates: !l.options.undisturbed})
+	acks, _, _ := l.plain.Counts()
 	l.t.Logf("plain producers: %d records acknowledged, %d in the log", acks, total)
 }

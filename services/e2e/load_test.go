@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -25,11 +26,6 @@ const (
 	loadWindow = 200
 	// loadBurst is how many records a producer sends at a time. Bursts keep several requests in flight at a low rate.
 	loadBurst = 20
-	// quickMetadata lets clients ask soon where to go after a fault; by default they wait for seconds.
-	quickMetadata = 100 * time.Millisecond
-	// recoveryTime is how long a cluster may take until work goes on after a fault. The fencing of a silent member alone
-	// takes nine seconds.
-	recoveryTime = 60 * time.Second
 )
 
 // load is idempotent producers with acks=all and a group of two members, who work while parts of the cluster die.
@@ -38,17 +34,17 @@ type load struct {
 	adm     *kadm.Client
 	topic   string
 	group   string
-	history *history
+	history *clients.History
 	// grouped is what the group's members have read.
-	grouped *history
+	grouped *clients.History
 	// log takes what the clients say.
 	log     *slog.Logger
 	stop    context.CancelFunc
 	workers errgroup.Group
-	sources []source
+	sources []clients.Source
 	options loadOptions
 	// plain is what producers without idempotence wrote, tailed what one reader has read of all, without a group.
-	plain, tailed *history
+	plain, tailed *clients.History
 	// errs are the failures of single records, which clients report when they cannot know the outcome.
 	mu   sync.Mutex
 	errs []error
@@ -70,9 +66,9 @@ type loadOptions struct {
 }
 
 func (o loadOptions) topicConfigs() map[string]*string {
-	configs := map[string]*string{"min.insync.replicas": set("2")}
+	configs := map[string]*string{"min.insync.replicas": new("2")}
 	if o.withoutRelay {
-		configs["relay.enable"] = set("false")
+		configs["relay.enable"] = new("false")
 	}
 	return configs
 }
@@ -80,25 +76,25 @@ func (o loadOptions) topicConfigs() map[string]*string {
 // startLoad makes a topic with three replicas, of which two must be in sync, and starts the work on it.
 func startLoad(t *testing.T, p *testkit.Playground, name string, options ...loadOptions) *load {
 	t.Helper()
-	l := &load{t: t, adm: admin(t, p.Bootstrap), topic: name, group: name + "-readers", history: newHistory(), grouped: newHistory(), log: testkit.Logger(t)}
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	l := &load{t: t, adm: testkit.AdminOf(t, p.Bootstrap), topic: name, group: name + "-readers", history: clients.NewHistory(), grouped: clients.NewHistory(), log: testkit.Logger(t)}
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	for _, o := range options {
 		l.options = o
 	}
-	createTopics(ctx, t, l.adm, loadTopicPartitions, 3, l.options.topicConfigs(), l.topic)
+	testkit.CreateTopics(ctx, t, l.adm, loadTopicPartitions, 3, l.options.topicConfigs(), l.topic)
 
 	if l.options.perSecond == 0 {
-		l.options.perSecond = number(t, "CHANCERY_E2E_RATE", 400)
+		l.options.perSecond = testkit.NumberFromEnv(t, "CHANCERY_E2E_RATE", 400)
 	}
 	workCtx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	l.stop = stop
 	t.Cleanup(stop)
 	for i := range loadProducers {
-		s := source{topic: l.topic, producer: i, keys: 20}
+		s := clients.Source{Topic: l.topic, Producer: i, Keys: 20}
 		l.sources = append(l.sources, s)
-		l.history.add(s)
-		l.grouped.add(s)
+		l.history.Add(s)
+		l.grouped.Add(s)
 		l.workers.Go(func() error { return l.produce(workCtx, p.Bootstrap, s) })
 	}
 	for number := range 2 {
@@ -108,9 +104,9 @@ func startLoad(t *testing.T, p *testkit.Playground, name string, options ...load
 		l.startPlain(ctx, workCtx, p.Bootstrap)
 	}
 	if l.options.tail {
-		l.tailed = newHistory()
+		l.tailed = clients.NewHistory()
 		for _, s := range l.sources {
-			l.tailed.add(s)
+			l.tailed.Add(s)
 		}
 		l.workers.Go(func() error { return l.tail(workCtx, p.Bootstrap) })
 	}
@@ -126,9 +122,9 @@ func (l *load) producerView(number int) []kgo.Opt {
 	return foldedView(number)
 }
 
-func (l *load) produce(ctx context.Context, bootstrap []string, s source) error {
-	cl, err := dialFranz(bootstrap, append(l.producerView(s.producer), kgo.ProducerLinger(time.Millisecond), kgo.RecordDeliveryTimeout(2*recoveryTime),
-		kgo.MetadataMinAge(quickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.WithLogger(clientLog{l.log.With("producer", s.producer)}))...)
+func (l *load) produce(ctx context.Context, bootstrap []string, s clients.Source) error {
+	cl, err := testkit.Dial(bootstrap, append(l.producerView(s.Producer), kgo.ProducerLinger(time.Millisecond), kgo.RecordDeliveryTimeout(2*testkit.RecoveryTime),
+		kgo.MetadataMinAge(testkit.QuickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.WithLogger(clientLog{l.log.With("producer", s.Producer)}))...)
 	if err != nil {
 		return err
 	}
@@ -143,31 +139,31 @@ func (l *load) produce(ctx context.Context, bootstrap []string, s source) error 
 				<-pace.C
 			}
 		case <-ctx.Done():
-			flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryTime)
+			flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), testkit.RecoveryTime)
 			defer cancel()
 			return cl.Flush(flushCtx)
 		}
-		l.history.sending(s, seq+1)
-		l.grouped.sending(s, seq+1)
-		record := &kgo.Record{Topic: s.topic, Key: s.key(seq), Value: s.value(seq)}
+		l.history.Sending(s, seq+1)
+		l.grouped.Sending(s, seq+1)
+		record := &kgo.Record{Topic: s.Topic, Key: s.Key(seq), Value: s.Value(seq)}
 		cl.Produce(context.WithoutCancel(ctx), record, func(r *kgo.Record, err error) {
 			<-window
 			if err != nil {
 				l.mu.Lock()
-				l.errs = append(l.errs, fmt.Errorf("record %d of producer %d: %w", seq, s.producer, err))
+				l.errs = append(l.errs, fmt.Errorf("record %d of producer %d: %w", seq, s.Producer, err))
 				l.mu.Unlock()
 				return
 			}
-			l.history.acked(s, seq, position{r.Partition, r.Offset})
-			l.grouped.acked(s, seq, position{r.Partition, r.Offset})
+			l.history.Acked(s, seq, clients.Position{r.Partition, r.Offset})
+			l.grouped.Acked(s, seq, clients.Position{r.Partition, r.Offset})
 		})
 	}
 }
 
 func (l *load) consume(ctx context.Context, bootstrap []string, number int) error {
-	cl, err := dialFranz(bootstrap, append(foldedView(number), kgo.ConsumerGroup(l.group),
+	cl, err := testkit.Dial(bootstrap, append(foldedView(number), kgo.ConsumerGroup(l.group),
 		kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.MetadataMinAge(quickMetadata), kgo.AutoCommitInterval(200*time.Millisecond), kgo.HeartbeatInterval(500*time.Millisecond), kgo.WithLogger(clientLog{l.log.With("member", number)}))...)
+		kgo.MetadataMinAge(testkit.QuickMetadata), kgo.AutoCommitInterval(200*time.Millisecond), kgo.HeartbeatInterval(500*time.Millisecond), kgo.WithLogger(clientLog{l.log.With("member", number)}))...)
 	if err != nil {
 		return err
 	}
@@ -178,7 +174,7 @@ func (l *load) consume(ctx context.Context, bootstrap []string, number int) erro
 			return nil
 		}
 		// Errors of fetches are what the faults are about; the client goes on by itself.
-		fetches.EachRecord(func(r *kgo.Record) { l.grouped.read(consumed{r.Topic, r.Partition, r.Offset, r.Key, r.Value}) })
+		fetches.EachRecord(func(r *kgo.Record) { l.grouped.Read(clients.Consumed{r.Topic, r.Partition, r.Offset, r.Key, r.Value}) })
 	}
 }
 
@@ -200,14 +196,14 @@ const progressRecords = 300
 func (l *load) awaitProgress(after string) {
 	l.t.Helper()
 	begin := time.Now()
-	acks0, _, _ := l.history.counts()
-	_, reads0, _ := l.grouped.counts()
-	timer := time.NewTimer(recoveryTime)
+	acks0, _, _ := l.history.Counts()
+	_, reads0, _ := l.grouped.Counts()
+	timer := time.NewTimer(testkit.RecoveryTime)
 	defer timer.Stop()
 	var acksAfter, readsAfter time.Duration
 	for {
-		acks, _, moved := l.history.counts()
-		_, reads, read := l.grouped.counts()
+		acks, _, moved := l.history.Counts()
+		_, reads, read := l.grouped.Counts()
 		if acks >= acks0+progressRecords && acksAfter == 0 {
 			acksAfter = time.Since(begin)
 		}
@@ -222,7 +218,7 @@ func (l *load) awaitProgress(after string) {
 		case <-moved:
 		case <-read:
 		case <-timer.C:
-			l.t.Fatalf("%s after %s only %d records were acknowledged and %d read", recoveryTime, after, acks-acks0, reads-reads0)
+			l.t.Fatalf("%s after %s only %d records were acknowledged and %d read", testkit.RecoveryTime, after, acks-acks0, reads-reads0)
 		}
 	}
 }
@@ -231,13 +227,13 @@ func (l *load) awaitProgress(after string) {
 func (l *load) finish(bootstrap []string) {
 	l.t.Helper()
 	// The idle connections of the old admin client may lead to gateways that have since been stopped.
-	l.adm = admin(l.t, bootstrap)
+	l.adm = testkit.AdminOf(l.t, bootstrap)
 	l.stop()
 	if err := l.workers.Wait(); err != nil {
 		l.t.Errorf("the load: %v", err)
 	}
 	// The time for reading begins only now, because a consumer that is closed during a rebalance may wait out its own timeouts.
-	ctx, cancel := context.WithTimeout(l.t.Context(), 2*recoveryTime)
+	ctx, cancel := context.WithTimeout(l.t.Context(), 2*testkit.RecoveryTime)
 	defer cancel()
 	// A producer with a sequence number gets through a fault of this kind without an error.
 	if err := errors.Join(l.errs...); err != nil {
@@ -248,17 +244,17 @@ func (l *load) finish(bootstrap []string) {
 		total += end
 	}
 	reads := int64(0)
-	err := franz{}.readAll(ctx, bootstrap, []string{l.topic}, loadTopicPartitions, func(r consumed) bool {
-		l.history.read(r)
+	err := clients.Franz{}.ReadAll(ctx, bootstrap, []string{l.topic}, loadTopicPartitions, func(r clients.Consumed) bool {
+		l.history.Read(r)
 		reads++
 		return reads < total
 	})
 	if err != nil {
 		l.t.Errorf("read everything: %v", err)
 	}
-	l.history.mustHold(l.t, rules{})
+	l.history.MustHold(l.t, clients.Rules{})
 	l.finishOthers(ctx, bootstrap)
-	acks, _, _ := l.history.counts()
+	acks, _, _ := l.history.Counts()
 	l.t.Logf("%d records acknowledged, %d in the log", acks, total)
 	l.checkGroup(ctx)
 }
@@ -271,14 +267,14 @@ func (l *load) checkGroup(ctx context.Context) {
 		l.t.Errorf("fetch offsets: %v", err)
 		return
 	}
-	read := map[place]bool{}
-	for _, r := range l.grouped.reads {
-		read[place{partition{r.topic, r.partition}, r.offset}] = true
+	read := map[clients.Place]bool{}
+	for _, r := range l.grouped.Reads {
+		read[clients.Place{clients.Partition{r.Topic, r.Partition}, r.Offset}] = true
 	}
 	committed.Each(func(o kadm.OffsetResponse) {
 		for offset := range o.At {
-			if at := (place{partition{o.Topic, o.Partition}, offset}); !read[at] {
-				l.t.Errorf("%s: the group has committed %d and never read offset %d", at.partition, o.At, offset)
+			if at := (clients.Place{clients.Partition{o.Topic, o.Partition}, offset}); !read[at] {
+				l.t.Errorf("%s: the group has committed %d and never read offset %d", at.Partition, o.At, offset)
 				return
 			}
 		}

@@ -34,9 +34,9 @@ func TestClientsReauthenticate(t *testing.T) {
 	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
-	createTopics(t.Context(), t, admin(t, []string{l.Open}), 1, 1, nil, loginTopic)
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, []string{l.Open}), 1, 1, nil, loginTopic)
 	// Pauses make this at least 3.5 s per round, which outlasts a session.
-	records := 70 * number(t, "CHANCERY_E2E_ROUNDS", 1)
+	records := 70 * testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", 1)
 	var producers sync.WaitGroup
 	defer producers.Wait()
 	for library, connect := range map[string]loginProducer{"franz-go": franzLogin, "sarama": saramaLogin, "librdkafka": confluentLogin} {
@@ -78,7 +78,7 @@ func franzLogin(t *testing.T, c credentials) func([]byte) error {
 	if c.mechanism != "" {
 		opts = append(opts, kgo.SASL(c.franzMechanism()))
 	}
-	client := newClient(t, []string{c.address}, opts...)
+	client := testkit.ClientOf(t, []string{c.address}, opts...)
 	return func(value []byte) error {
 		return client.ProduceSync(t.Context(), &kgo.Record{Topic: loginTopic, Value: value}).FirstErr()
 	}

@@ -20,16 +20,16 @@ func TestBadRenewalLeavesTheProcessReady(t *testing.T) {
 	l := testkit.NewLogins(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	pki.Write(t, l.Server.File, []byte("half a file"))
-	awaitProbe(t, all.Admin+"/readyz", "200 ok\nwarning: listener CONTROLLER keeps its previous certificates")
-	awaitProbe(t, all.Admin+"/metrics", `chancery_listener_certificate_reload_failed{listener="SSL"} 1`)
-	awaitProbe(t, all.Admin+"/metrics", `chancery_listener_certificate_reload_failed{listener="CONTROLLER"} 1`)
+	testkit.AwaitProbe(t, all.Admin+"/readyz", "200 ok\nwarning: listener CONTROLLER keeps its previous certificates")
+	testkit.AwaitProbe(t, all.Admin+"/metrics", `chancery_listener_certificate_reload_failed{listener="SSL"} 1`)
+	testkit.AwaitProbe(t, all.Admin+"/metrics", `chancery_listener_certificate_reload_failed{listener="CONTROLLER"} 1`)
 	c, err := tls.Dial("tcp", l.MutualTLS, l.TLS())
 	if err != nil {
 		t.Fatalf("got %v, want the previous certificate", err)
 	}
 	c.Close()
 	pki.Write(t, l.Server.File, l.CA.Issue("renewed").PEM)
-	awaitProbe(t, all.Admin+"/metrics", `chancery_listener_certificate_reload_failed{listener="SSL"} 0`)
+	testkit.AwaitProbe(t, all.Admin+"/metrics", `chancery_listener_certificate_reload_failed{listener="SSL"} 0`)
 }
 
 func TestAdminPortBehindALoadBalancer(t *testing.T) {

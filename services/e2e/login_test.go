@@ -20,7 +20,7 @@ import (
 )
 
 func scramClient(t *testing.T, l *testkit.Logins, address string, auth scram.Auth) *kgo.Client {
-	return newClient(t, []string{address}, kgo.DialTLSConfig(l.TLS()), kgo.SASL(auth.AsSha512Mechanism()))
+	return testkit.ClientOf(t, []string{address}, kgo.DialTLSConfig(l.TLS()), kgo.SASL(auth.AsSha512Mechanism()))
 }
 
 // wantLogin tries a login at the gateway and at the controller.
@@ -61,7 +61,7 @@ func TestDelegationTokens(t *testing.T) {
 	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
-	owner := kadm.NewClient(newClient(t, []string{l.MutualTLS}, kgo.DialTLSConfig(l.TLS())))
+	owner := kadm.NewClient(testkit.ClientOf(t, []string{l.MutualTLS}, kgo.DialTLSConfig(l.TLS())))
 	token, err := owner.CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{})
 	if err != nil || token.Owner.Name != testkit.User {
 		t.Fatalf("got a token of %q and %v, want one of %s", token.Owner.Name, err, testkit.User)
@@ -72,7 +72,7 @@ func TestDelegationTokens(t *testing.T) {
 	for _, c := range []struct {
 		client    *kgo.Client
 		principal string
-	}{{scramClient(t, l, l.SASL, auth), testkit.User}, {scramClient(t, l, l.Controller, auth), testkit.User}, {newClient(t, []string{l.Open}), "ANONYMOUS"}} {
+	}{{scramClient(t, l, l.SASL, auth), testkit.User}, {scramClient(t, l, l.Controller, auth), testkit.User}, {testkit.ClientOf(t, []string{l.Open}), "ANONYMOUS"}} {
 		resp, err := kmsg.NewPtrCreateDelegationTokenRequest().RequestWith(t.Context(), c.client.SeedBrokers()[0])
 		if err != nil || resp.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code || resp.PrincipalName != c.principal {
 			t.Errorf("got %+v, %v; want DELEGATION_TOKEN_REQUEST_NOT_ALLOWED for %s", resp, err, c.principal)
@@ -92,7 +92,7 @@ func TestKeystoreSetByAlterConfigs(t *testing.T) {
 	defer cancel()
 	next := l.CA.Issue("server")
 	for path, want := range map[string]string{next.File + ".missing": "no such file", l.Client.File: "ssl.allow.dn.changes", next.File: ""} {
-		got, err := admin(t, []string{l.Open}).AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &path}}, 1)
+		got, err := testkit.AdminOf(t, []string{l.Open}).AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &path}}, 1)
 		if err != nil || (got[0].Err == nil) != (want == "") || !strings.Contains(got[0].ErrMessage, want) {
 			t.Errorf("%s: got %+v, %v; want the error %q", path, got, err, want)
 		}

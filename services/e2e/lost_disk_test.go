@@ -16,12 +16,13 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // replicaDir returns the directory of a node's replica of partition 0.
-func (o *operator) replicaDir(node, topic string) string {
-	o.t.Helper()
+func replicaDir(o *testkit.Operator, node, topic string) string {
+	o.T.Helper()
 	var found string
 	err := filepath.WalkDir(filepath.Join(o.Dir(), node), func(path string, d os.DirEntry, err error) error {
 		if err == nil && d.Name() == topic+"-0" {
@@ -30,18 +31,18 @@ func (o *operator) replicaDir(node, topic string) string {
 		return err
 	})
 	if err != nil || found == "" {
-		o.t.Fatalf("%s has no replica of %s: %v", node, topic, err)
+		o.T.Fatalf("%s has no replica of %s: %v", node, topic, err)
 	}
 	return found
 }
 
 // crashInTurn kills nodes 3, 2 and 1, so that 1 is the last leader.
-func (o *operator) crashInTurn(adm *kadm.Client, topic string) {
-	o.t.Helper()
-	o.run("gateway-1", "chancery nodes reassign "+topic+":0=1,2,3 --execute -b gateway:9092")
+func crashInTurn(o *testkit.Operator, adm *kadm.Client, topic string) {
+	o.T.Helper()
+	o.Run("gateway-1", "chancery nodes reassign "+topic+":0=1,2,3 --execute -b gateway:9092")
 	for node := 3; node > 0; node-- {
 		o.Kill(fmt.Sprint("storage-", node))
-		awaitPartitions(o.t, adm, topic, "a smaller ISR", func(d kadm.PartitionDetail) bool { return len(d.ISR) < node || node == 1 })
+		testkit.AwaitPartitions(o.T, adm, topic, "a smaller ISR", func(d kadm.PartitionDetail) bool { return len(d.ISR) < node || node == 1 })
 	}
 }
 
@@ -58,20 +59,20 @@ func TestEmptyReplicaIsNotElected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			slots.Parallel(t)
-			o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, LogDirs: 2, Properties: c.properties})
-			adm := kadm.NewClient(newClient(t, o.Bootstrap))
-			createTopics(t.Context(), t, adm, 1, 3, nil, "kept")
-			fill(t, o.Bootstrap, "kept", 0, 0, 100)
-			o.crashInTurn(adm, "kept")
-			if err := os.RemoveAll(filepath.Join(o.replicaDir("storage-1", "kept"), c.lost)); err != nil {
+			o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1, LogDirs: 2, Properties: c.properties})
+			adm := kadm.NewClient(testkit.ClientOf(t, o.Bootstrap))
+			testkit.CreateTopics(t.Context(), t, adm, 1, 3, nil, "kept")
+			tiered.Fill(t, o.Bootstrap, "kept", 0, 0, 100)
+			crashInTurn(o, adm, "kept")
+			if err := os.RemoveAll(filepath.Join(replicaDir(o, "storage-1", "kept"), c.lost)); err != nil {
 				t.Fatal(err)
 			}
 			o.Restart("storage-1")
 			o.Kill("storage-1") // The empty replica is on disk now, and must still not pass for the old one.
 			o.Restart("storage-1")
-			o.startAll()
-			awaitInSync(t, adm, "kept")
-			readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
+			o.StartAll()
+			testkit.AwaitInSync(t, adm, "kept")
+			tiered.ReadFrom(t, o.Bootstrap, "kept", 0, 0, 100)
 		})
 	}
 }
@@ -83,17 +84,17 @@ func TestOnlyALostLogWaitsForTiering(t *testing.T) {
 		"log.recovery.tiering.timeout.ms": "3600000", "min.insync.replicas": "1",
 		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": filepath.Join(t.TempDir(), "store"),
 	}
-	maps.Copy(properties, tieringOn)
-	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Tiering: 1, Properties: properties})
-	adm := kadm.NewClient(newClient(t, o.Bootstrap))
-	createTopics(t.Context(), t, adm, 1, 2, map[string]*string{"remote.storage.enable": new("true")}, "orders")
-	fill(t, o.Bootstrap, "orders", 0, 0, 10)
+	maps.Copy(properties, tiered.Properties())
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Tiering: 1, Properties: properties})
+	adm := kadm.NewClient(testkit.ClientOf(t, o.Bootstrap))
+	testkit.CreateTopics(t.Context(), t, adm, 1, 2, map[string]*string{"remote.storage.enable": new("true")}, "orders")
+	tiered.Fill(t, o.Bootstrap, "orders", 0, 0, 10)
 	o.Kill("tiering-1")
 	crash := func(loseLogs bool) {
 		for _, node := range []string{"storage-1", "storage-2"} {
 			o.Kill(node)
 			if loseLogs {
-				if err := os.RemoveAll(o.replicaDir(node, "orders")); err != nil {
+				if err := os.RemoveAll(replicaDir(o, node, "orders")); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -102,44 +103,44 @@ func TestOnlyALostLogWaitsForTiering(t *testing.T) {
 		o.Restart("storage-2")
 	}
 	crash(false)
-	fill(t, o.Bootstrap, "orders", 0, 10, 20)
-	awaitInSync(t, adm, "orders")
+	tiered.Fill(t, o.Bootstrap, "orders", 0, 10, 20)
+	testkit.AwaitInSync(t, adm, "orders")
 
-	o.run("gateway-1", "chancery configs set cluster log.recovery.tiering.timeout.ms=0 -b gateway:9092")
+	o.Run("gateway-1", "chancery configs set cluster log.recovery.tiering.timeout.ms=0 -b gateway:9092")
 	crash(true)
 	var command string
 	wait.Until(t, "the finding's command", func() error {
-		got, _ := o.try("gateway-1", "chancery diagnose --topic orders -b gateway:9092")
+		got, _ := o.Try("gateway-1", "chancery diagnose --topic orders -b gateway:9092")
 		command = regexp.MustCompile(`chancery configs set .*log.accepted.losses\+=lost-logs/orders/node:\d:\d+-\d+`).FindString(got)
 		if command == "" {
 			return fmt.Errorf("diagnose says %s", got)
 		}
 		return nil
 	})
-	o.run("gateway-1", command)
-	fill(t, o.Bootstrap, "orders", 0, 0, 5)
-	readFrom(t, o.Bootstrap, "orders", 0, 0, 5)
+	o.Run("gateway-1", command)
+	tiered.Fill(t, o.Bootstrap, "orders", 0, 0, 5)
+	tiered.ReadFrom(t, o.Bootstrap, "orders", 0, 0, 5)
 }
 
 // An operator elects the empty replica, and then the one with the records returns.
 func TestTruncationBelowHighWatermarkIsReported(t *testing.T) {
 	slots.Parallel(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
-	adm := kadm.NewClient(newClient(t, o.Bootstrap))
-	createTopics(t.Context(), t, adm, 1, 2, nil, "orders")
-	o.destroy("storage-2")
-	fill(t, o.Bootstrap, "orders", 0, 0, 100)
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
+	adm := kadm.NewClient(testkit.ClientOf(t, o.Bootstrap))
+	testkit.CreateTopics(t.Context(), t, adm, 1, 2, nil, "orders")
+	o.Destroy("storage-2")
+	tiered.Fill(t, o.Bootstrap, "orders", 0, 0, 100)
 	o.Stop("storage-1")
 	o.Restart("storage-2")
 	wait.Until(t, "an unclean election", func() error {
-		_, err := o.try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/node-gone.md", "Partitions without a leader")[0])
+		_, err := o.Try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/node-gone.md", "Partitions without a leader")[0])
 		return err
 	})
 	o.Restart("storage-1")
-	o.logs("storage-1", "truncating below the high watermark")
-	awaitProbe(t, o.adminOf("storage-1")+"/metrics", `chancery_storage_truncations_below_high_watermark_total{cause="leader"} 1`)
+	o.Logs("storage-1", "truncating below the high watermark")
+	testkit.AwaitProbe(t, o.AdminOf("storage-1")+"/metrics", `chancery_storage_truncations_below_high_watermark_total{cause="leader"} 1`)
 	const want = "orders:0: node 1 lost offsets 0 to 99"
-	if got, _ := o.try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/lost-records.md", "Find the records")[0]); !strings.Contains(got, want) {
+	if got, _ := o.Try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/lost-records.md", "Find the records")[0]); !strings.Contains(got, want) {
 		t.Errorf("diagnose says %s, want %q", got, want)
 	}
 }
@@ -147,14 +148,14 @@ func TestTruncationBelowHighWatermarkIsReported(t *testing.T) {
 // A node returns without the only replica of one topic, and without a tombstone of another, as under release 0.6.
 func TestLostAndDivergedReplicasAreFound(t *testing.T) {
 	slots.Parallel(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
-	run := func(line string) { o.run("gateway-1", "chancery "+line+" -b gateway:9092") }
-	client := newClient(t, o.Bootstrap)
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
+	run := func(line string) { o.Run("gateway-1", "chancery "+line+" -b gateway:9092") }
+	client := testkit.ClientOf(t, o.Bootstrap)
 	adm := kadm.NewClient(client)
-	createTopics(t.Context(), t, adm, 1, 1, nil, "orders")
-	createTopics(t.Context(), t, adm, 1, 2, map[string]*string{"cleanup.policy": new("compact")}, "prices")
+	testkit.CreateTopics(t.Context(), t, adm, 1, 1, nil, "orders")
+	testkit.CreateTopics(t.Context(), t, adm, 1, 2, map[string]*string{"cleanup.policy": new("compact")}, "prices")
 	run("nodes reassign orders:0=2 prices:0=1,2 --execute")
-	fill(t, o.Bootstrap, "orders", 0, 0, 10)
+	tiered.Fill(t, o.Bootstrap, "orders", 0, 0, 10)
 	for _, r := range []*kgo.Record{kgo.KeyStringRecord("erased", "1"), {Key: []byte("erased")}, kgo.KeyStringRecord("kept", "1")} {
 		r.Topic = "prices"
 		if client.ProduceSync(t.Context(), r).FirstErr() != nil {
@@ -163,8 +164,8 @@ func TestLostAndDivergedReplicasAreFound(t *testing.T) {
 	}
 	run("topics verify")
 	o.Stop("storage-2")
-	o.refused("gateway-1", "chancery topics verify prices -b gateway:9092", "1 replica could not be compared")
-	segment := filepath.Join(o.replicaDir("storage-2", "prices"), "00000000000000000000.log")
+	o.Refused("gateway-1", "chancery topics verify prices -b gateway:9092", "1 replica could not be compared")
+	segment := filepath.Join(replicaDir(o, "storage-2", "prices"), "00000000000000000000.log")
 	data, err := os.ReadFile(segment)
 	var kept []byte
 	for len(data) > 0 { // A batch begins with its base offset and the length of the rest.
@@ -174,33 +175,33 @@ func TestLostAndDivergedReplicasAreFound(t *testing.T) {
 		}
 		data = data[size:]
 	}
-	if err := errors.Join(err, os.WriteFile(segment, kept, 0o644), os.RemoveAll(o.replicaDir("storage-2", "orders"))); err != nil {
+	if err := errors.Join(err, os.WriteFile(segment, kept, 0o644), os.RemoveAll(replicaDir(o, "storage-2", "orders"))); err != nil {
 		t.Fatal(err)
 	}
 	o.Restart("storage-2")
-	awaitInSync(t, adm, "orders")
+	testkit.AwaitInSync(t, adm, "orders")
 	o.Stop("storage-2") // The loss must outlast a restart.
 	o.Restart("storage-2")
-	awaitInSync(t, adm, "orders")
-	awaitInSync(t, adm, "prices")
+	testkit.AwaitInSync(t, adm, "orders")
+	testkit.AwaitInSync(t, adm, "prices")
 
 	const diagnose = "chancery diagnose --topic orders -b gateway:9092"
 	wait.For(t, "the finding", func() bool {
-		got, err := o.try("gateway-1", diagnose)
+		got, err := o.Try("gateway-1", diagnose)
 		return err != nil && strings.Contains(got, "log.accepted.losses+=orders:0:0-0")
 	})
 	accept := testkit.ManualCommands(t, "docs/runbooks/lost-records.md", "The last copy is gone")
-	o.run("gateway-1", accept[0])
+	o.Run("gateway-1", accept[0])
 	wait.Until(t, "the end of the finding", func() error {
-		_, err := o.try("gateway-1", diagnose)
+		_, err := o.Try("gateway-1", diagnose)
 		return err
 	})
-	o.run("gateway-1", accept[1])
+	o.Run("gateway-1", accept[1])
 
-	o.refused("gateway-1", "chancery topics verify prices -b gateway:9092", "differ from those of node 1: 1 more, 0 fewer")
-	o.refused("gateway-1", "chancery topics recopy prices:0 --node 1 --execute -b gateway:9092", "node 1 leads it")
+	o.Refused("gateway-1", "chancery topics verify prices -b gateway:9092", "differ from those of node 1: 1 more, 0 fewer")
+	o.Refused("gateway-1", "chancery topics recopy prices:0 --node 1 --execute -b gateway:9092", "node 1 leads it")
 	run("topics recopy prices:0 --node 2")
-	o.refused("gateway-1", "chancery topics verify prices -b gateway:9092", "differences in 1 replica")
+	o.Refused("gateway-1", "chancery topics verify prices -b gateway:9092", "differences in 1 replica")
 	run("topics recopy prices:0 --node 2 --execute")
 	run("topics verify")
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/google/renameio/v2"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -36,7 +36,7 @@ exec "$program" "$1" --config "$3.known"
 `
 
 // startInstalled starts a cluster of a release, whose processes take their program from the installation at each start.
-func startInstalled(t *testing.T, released string, options testkit.PlaygroundOptions) (*operator, installation) {
+func startInstalled(t *testing.T, released string, options testkit.PlaygroundOptions) (*testkit.Operator, installation) {
 	installed := installation{t, filepath.Join(t.TempDir(), "chancery")}
 	installed.replace(released)
 	properties := map[string]string{}
@@ -46,7 +46,7 @@ func startInstalled(t *testing.T, released string, options testkit.PlaygroundOpt
 	maps.Copy(properties, options.Properties)
 	options.Properties = properties
 	options.Binary = installed.path
-	return startOperator(t, options), installed
+	return testkit.StartOperator(t, options), installed
 }
 
 func (i installation) replace(binary string) {
@@ -60,10 +60,10 @@ func (i installation) replace(binary string) {
 func TestOlderReleaseUpgradesWhileStopped(t *testing.T) {
 	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {
 		store := filepath.Join(t.TempDir(), "store")
-		o, installed := startInstalled(t, released, testkit.PlaygroundOptions{Tiering: 1, Properties: withOneShard(store)})
-		fillHistory(t, o.Bootstrap, "archive")
+		o, installed := startInstalled(t, released, testkit.PlaygroundOptions{Tiering: 1, Properties: tiered.WithOneShard(store)})
+		tiered.FillHistory(t, o.Bootstrap, "archive")
 		l := startLoad(t, o.Playground, "loaded")
-		createTopics(t.Context(), t, l.adm, 1, 3, nil, "ledger")
+		testkit.CreateTopics(t.Context(), t, l.adm, 1, 3, nil, "ledger")
 		transact(t, o, "committed", kgo.TryCommit)
 		transact(t, o, "aborted", kgo.TryAbort)
 		beginTransaction(t, o, "left open")
@@ -72,13 +72,13 @@ func TestOlderReleaseUpgradesWhileStopped(t *testing.T) {
 			o.Stop(p.Name)
 		}
 		installed.replace(testkit.Binary(t))
-		o.startAll()
+		o.StartAll()
 
 		l.awaitProgress("the upgrade")
 		l.finish(o.Bootstrap)
 		transact(t, o, "upgraded", kgo.TryCommit) // Its id ends the open transaction.
 		wantLedger(t, o, "committed", "upgraded")
-		readFrom(t, o.Bootstrap, "archive", 0, 0, hoursOfHistory+1)
+		tiered.ReadFrom(t, o.Bootstrap, "archive", 0, 0, tiered.HoursOfHistory+1)
 		// A release that has the command converts its new clusters from the start.
 		if !testkit.HasCommand(t, released, "tiering convert") {
 			convertHistory(t, o, store)
@@ -86,23 +86,23 @@ func TestOlderReleaseUpgradesWhileStopped(t *testing.T) {
 	})
 }
 
-func beginTransaction(t *testing.T, o *operator, value string) *kgo.Client {
+func beginTransaction(t *testing.T, o *testkit.Operator, value string) *kgo.Client {
 	t.Helper()
-	cl := newClient(t, o.Bootstrap, kgo.TransactionalID("bookkeeper"))
+	cl := testkit.ClientOf(t, o.Bootstrap, kgo.TransactionalID("bookkeeper"))
 	testkit.Must(t, cl.BeginTransaction())
-	testkit.Must(t, cl.ProduceSync(recoveryContext(t), &kgo.Record{Topic: "ledger", Value: []byte(value)}).FirstErr())
+	testkit.Must(t, cl.ProduceSync(testkit.RecoveryContext(t), &kgo.Record{Topic: "ledger", Value: []byte(value)}).FirstErr())
 	return cl
 }
 
-func transact(t *testing.T, o *operator, value string, end kgo.TransactionEndTry) {
+func transact(t *testing.T, o *testkit.Operator, value string, end kgo.TransactionEndTry) {
 	t.Helper()
-	testkit.Must(t, beginTransaction(t, o, value).EndTransaction(recoveryContext(t), end))
+	testkit.Must(t, beginTransaction(t, o, value).EndTransaction(testkit.RecoveryContext(t), end))
 }
 
-func wantLedger(t *testing.T, o *operator, want ...string) {
+func wantLedger(t *testing.T, o *testkit.Operator, want ...string) {
 	t.Helper()
-	cl := newClient(t, o.Bootstrap, kgo.ConsumeTopics("ledger"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	ctx := recoveryContext(t)
+	cl := testkit.ClientOf(t, o.Bootstrap, kgo.ConsumeTopics("ledger"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	ctx := testkit.RecoveryContext(t)
 	var got []string
 	for len(got) < len(want) && ctx.Err() == nil {
 		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
@@ -112,19 +112,19 @@ func wantLedger(t *testing.T, o *operator, want ...string) {
 	}
 }
 
-func convertHistory(t *testing.T, o *operator, store string) {
-	if out, _ := o.try("gateway-1", "chancery diagnose -b gateway:9092"); !strings.Contains(out, "chancery tiering convert") {
+func convertHistory(t *testing.T, o *testkit.Operator, store string) {
+	if out, _ := o.Try("gateway-1", "chancery diagnose -b gateway:9092"); !strings.Contains(out, "chancery tiering convert") {
 		t.Errorf("diagnose does not suggest the conversion:\n%s", out)
 	}
-	if found := indexObjects(store); len(found) > 0 {
+	if found := tiered.IndexObjects(store); len(found) > 0 {
 		t.Errorf("got the index objects %v before the conversion, want none", found)
 	}
-	o.run("tiering-1", testkit.ManualCommands(t, "CHANGELOG.md", "Convert tiering's metadata")[0]+" --admin localhost:9644")
-	awaitTrim(t, o.Bootstrap)
+	o.Run("tiering-1", testkit.ManualCommands(t, "CHANGELOG.md", "Convert tiering's metadata")[0]+" --admin localhost:9644")
+	tiered.AwaitTrim(t, o.Bootstrap)
 	o.Stop("tiering-1")
 	o.Restart("tiering-1")
-	readFrom(t, o.Bootstrap, "archive", 0, 0, hoursOfHistory+1)
-	if len(indexObjects(store)) == 0 {
+	tiered.ReadFrom(t, o.Bootstrap, "archive", 0, 0, tiered.HoursOfHistory+1)
+	if len(tiered.IndexObjects(store)) == 0 {
 		t.Error("the converted cluster has no index object")
 	}
 }
@@ -138,8 +138,8 @@ func TestOlderReleaseIsLeftByNewProcesses(t *testing.T) {
 		for _, name := range []string{"controller-3", "gateway-1", "coordinator-1", "storage-1"} {
 			o.Stop(name)
 			o.Start(name)
-			wait.Within(recoveryContext(t), t, name+" to exit", func() (bool, error) { return o.HasFailed(name), nil })
-			o.logs(name, wayToUpgrade)
+			wait.Within(testkit.RecoveryContext(t), t, name+" to exit", func() (bool, error) { return o.HasFailed(name), nil })
+			o.Logs(name, wayToUpgrade)
 		}
 	})
 }
@@ -152,13 +152,13 @@ func TestOlderReleaseIsRefusedByANewController(t *testing.T) {
 		installed.replace(testkit.Binary(t))
 		o.Restart("controller-1")
 		installed.replace(released)
-		o.logs("controller-1", "fencing a storage node of an older release")
-		o.logs("controller-1", wayToUpgrade)
-		o.logs("coordinator-1", wayToUpgrade)
+		o.Logs("controller-1", "fencing a storage node of an older release")
+		o.Logs("controller-1", wayToUpgrade)
+		o.Logs("coordinator-1", wayToUpgrade)
 
 		o.Kill("gateway-1")
 		testkit.Must(t, os.Remove(filepath.Join(o.Dir(), "gateway-1", "gateway.log")))
 		o.Start("gateway-1")
-		o.logs("gateway-1", wayToUpgrade)
+		o.Logs("gateway-1", wayToUpgrade)
 	})
 }

@@ -32,7 +32,7 @@ func TestRequestsLapseWhileAGatewayIsPaused(t *testing.T) {
 			conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", p.Bootstrap[0])
 			testkit.Must(t, err)
 			defer conn.Close()
-			testkit.Must(t, conn.SetDeadline(time.Now().Add(recoveryTime)))
+			testkit.Must(t, conn.SetDeadline(time.Now().Add(testkit.RecoveryTime)))
 			send := func() {
 				end := kmsg.NewPtrEndTxnRequest()
 				end.TransactionalID = "ledger"

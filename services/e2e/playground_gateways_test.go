@@ -58,7 +58,7 @@ func TestATenantsClientFollowsThePlaygroundsGateways(t *testing.T) {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		for ctx := t.Context(); nextTick(ctx, 50*time.Millisecond); rounds.Add(1) {
+		for ctx := t.Context(); testkit.NextTick(ctx, 50*time.Millisecond); rounds.Add(1) {
 			if err := echoRound(ctx, client, rounds.Load()); err != nil && ctx.Err() == nil {
 				t.Errorf("round %d: %v", rounds.Load(), err)
 				return
@@ -79,7 +79,7 @@ func TestATenantsClientFollowsThePlaygroundsGateways(t *testing.T) {
 	added := p.Process("gateway-2")
 	wait.Within(ctx, t, "the client's requests at the new gateway", func() (bool, error) {
 		awaitRounds()
-		return processMetric(t, added, "chancery_gateway_received_bytes_total") > 3000 || t.Failed(), nil
+		return testkit.ProcessMetric(t, added, "chancery_gateway_received_bytes_total") > 3000 || t.Failed(), nil
 	})
 
 	cluster := " -b " + p.Bootstrap[0] + " " + operator

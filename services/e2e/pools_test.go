@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/testkit"
@@ -162,15 +163,15 @@ func (s *steadyTenant) OnGroupManageError(err error) { s.note("the group", err) 
 
 func startSteadyTenant(t testing.TB, bootstrap []string) *steadyTenant {
 	s := &steadyTenant{t: t}
-	testkit.CreateTopic(t.Context(), t, admin(t, bootstrap), "steady", 6, 3)
+	testkit.CreateTopic(t.Context(), t, testkit.AdminOf(t, bootstrap), "steady", 6, 3)
 	dial := kgo.Dialer(func(ctx context.Context, network, host string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, host)
 		s.note("a dial", err)
 		return watchedConn{conn, s}, err
 	})
-	producer := newClient(t, bootstrap, dial, kgo.DefaultProduceTopic("steady"), kgo.RecordRetries(0), kgo.ProducerLinger(0),
+	producer := testkit.ClientOf(t, bootstrap, dial, kgo.DefaultProduceTopic("steady"), kgo.RecordRetries(0), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	consumer := newClient(t, bootstrap, dial, kgo.ConsumeTopics("steady"), kgo.ConsumerGroup("steady"), kgo.DisableAutoCommit(), kgo.WithHooks(s))
+	consumer := testkit.ClientOf(t, bootstrap, dial, kgo.ConsumeTopics("steady"), kgo.ConsumerGroup("steady"), kgo.DisableAutoCommit(), kgo.WithHooks(s))
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	s.stop = func() {
@@ -253,7 +254,7 @@ func TestAFailureStaysInItsPool(t *testing.T) {
 	globex := c.startNeighbours()
 	epochs := c.leaderEpochs()
 	targets := [][]string{goldProcesses}
-	if number(t, "CHANCERY_E2E_ROUNDS", 1) > 1 {
+	if testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", 1) > 1 {
 		targets = slices.AppendSeq(targets, slices.Chunk(goldProcesses, 1))
 	}
 	for _, names := range targets {
@@ -294,8 +295,8 @@ func BenchmarkAnotherPoolFails(b *testing.B) {
 type libraryLoad struct {
 	t         *testing.T
 	bootstrap []string
-	clients   []client
-	read      []*history
+	clients   []clients.Client
+	read      []*clients.History
 	rounds    int
 	members   errgroup.Group
 	stop      context.CancelFunc
@@ -303,32 +304,34 @@ type libraryLoad struct {
 
 // reportsCloses is true of the libraries that hand a closed connection to their application, as in a gateway's stop. The member then
 // joins again, and reads again what it had not committed.
-func reportsCloses(cl client) bool { return cl == client(saramaClient{}) || cl == client(kafkaGo{}) }
+func reportsCloses(cl clients.Client) bool {
+	return cl == clients.Client(clients.Sarama{}) || cl == clients.Client(clients.KafkaGo{})
+}
 
 // rulesFor allows duplicates only of kafka-go, which has no idempotence. It sends a batch again if the leader moves before its answer.
-func rulesFor(cl client) rules {
-	return rules{reread: reportsCloses(cl), duplicates: cl == client(kafkaGo{})}
+func rulesFor(cl clients.Client) clients.Rules {
+	return clients.Rules{Reread: reportsCloses(cl), Duplicates: cl == clients.Client(clients.KafkaGo{})}
 }
 
 func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
-	l := &libraryLoad{t: t, bootstrap: bootstrap, clients: []client{franz{}, saramaClient{}, kafkaGo{}}}
-	if confluent, err := newConfluent(); err == nil {
+	l := &libraryLoad{t: t, bootstrap: bootstrap, clients: []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}}
+	if confluent, err := clients.NewConfluent(); err == nil {
 		l.clients = append(l.clients, confluent) // TestClients reports that it is missing.
 	}
 	var ctx context.Context
 	ctx, l.stop = context.WithCancel(t.Context())
-	adm := admin(t, bootstrap)
+	adm := testkit.AdminOf(t, bootstrap)
 	for _, cl := range l.clients {
-		h := newHistory()
+		h := clients.NewHistory()
 		l.read = append(l.read, h)
-		createTopics(ctx, t, adm, 2, 3, nil, cl.name())
+		testkit.CreateTopics(ctx, t, adm, 2, 3, nil, cl.Name())
 		l.members.Go(func() error {
 			for {
-				err := cl.join(ctx, bootstrap, cl.name(), []string{cl.name()}, h.read)
+				err := cl.Join(ctx, bootstrap, cl.Name(), []string{cl.Name()}, h.Read)
 				if err == nil || !reportsCloses(cl) {
 					return err
 				}
-				t.Logf("%s has reported: %v", cl.name(), err)
+				t.Logf("%s has reported: %v", cl.Name(), err)
 				if ctx.Err() != nil {
 					return nil
 				}
@@ -336,7 +339,7 @@ func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
 		})
 	}
 	for _, cl := range l.clients {
-		awaitMembers(ctx, t, adm, cl.name(), 1)
+		awaitMembers(ctx, t, adm, cl.Name(), 1)
 	}
 	return l
 }
@@ -348,13 +351,13 @@ func (l *libraryLoad) round() {
 	l.rounds++
 	for i, cl := range l.clients {
 		h := l.read[i]
-		s := source{topic: cl.name(), producer: l.rounds}
-		h.add(s)
-		h.sending(s, records)
-		acked := func(seq int, at position) { h.acked(s, seq, at) }
-		testkit.Must(l.t, cl.produce(ctx, produceJob{bootstrap: l.bootstrap, source: s, n: records, codec: "none", acks: -1, acked: acked}))
-		wait.Within(ctx, l.t, "the member of "+cl.name()+" to have read everything", func() (bool, error) {
-			complaints := h.check(rulesFor(cl))
+		s := clients.Source{Topic: cl.Name(), Producer: l.rounds}
+		h.Add(s)
+		h.Sending(s, records)
+		acked := func(seq int, at clients.Position) { h.Acked(s, seq, at) }
+		testkit.Must(l.t, cl.Produce(ctx, clients.ProduceJob{Bootstrap: l.bootstrap, Source: s, N: records, Codec: "none", Acks: -1, Acked: acked}))
+		wait.Within(ctx, l.t, "the member of "+cl.Name()+" to have read everything", func() (bool, error) {
+			complaints := h.Check(rulesFor(cl))
 			return len(complaints) == 0, fmt.Errorf("%q", complaints)
 		})
 	}
@@ -364,7 +367,7 @@ func (l *libraryLoad) finish() {
 	l.stop()
 	testkit.Must(l.t, l.members.Wait())
 	for i, h := range l.read {
-		h.mustHold(l.t, rulesFor(l.clients[i]))
+		h.MustHold(l.t, rulesFor(l.clients[i]))
 	}
 }
 
@@ -403,7 +406,7 @@ func TestATenantMovesToAPoolAndBack(t *testing.T) {
 		t.Errorf("got %q, want the replicas and their bytes", preview)
 	}
 
-	for range number(t, "CHANCERY_E2E_ROUNDS", 1) {
+	for range testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", 1) {
 		for _, move := range []struct{ pool, left string }{{"gold", "gateway-1"}, {"default", "gateway-2"}} {
 			c.operator.Runf("tenants alter acme storage.pool=%s gateway.pool=%[1]s", move.pool)
 			progress("the assignment to " + move.pool)
@@ -449,7 +452,7 @@ func TestCommandsKnowPools(t *testing.T) {
 	wants("chancery nodes list", `(?s)NODE +POOL.*\n3 +default.*\n4 +gold`)
 	wants("chancery gateways list", `(?s)NAME +POOL.* default .* gold `)
 	wants("chancery tenants list", `(?m)^acme .* gold +gold$`)
-	testkit.CreateTopic(t.Context(), t, admin(t, c.entrance["acme"]), "orders", 3, 1)
+	testkit.CreateTopic(t.Context(), t, testkit.AdminOf(t, c.entrance["acme"]), "orders", 3, 1)
 	wants("chancery tenants share @acme/orders --with globex", "The topic stays in pool gold")
 	wants(`printf 'tenants:\n  acme:\n    storage.pool: default\n' > back.yaml; chancery apply -f back.yaml`, "To move acme to pool default: 3 replicas")
 	if got := shell.Run("chancery diagnose -b " + c.entrance["acme"][0] + " 2>&1"); strings.Contains(got, "pools report") {

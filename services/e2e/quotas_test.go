@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -26,9 +27,9 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"quota.scope": "cluster"}})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	adm := admin(t, []string{all.Bootstrap})
-	createTopics(ctx, t, adm, 1, 1, nil, "orders")
-	producer := newClient(t, []string{all.Bootstrap}, kgo.ClientID("importer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	adm := testkit.AdminOf(t, []string{all.Bootstrap})
+	testkit.CreateTopics(ctx, t, adm, 1, 1, nil, "orders")
+	producer := testkit.ClientOf(t, []string{all.Bootstrap}, kgo.ClientID("importer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	produce := func(ctx context.Context, bytes int) error {
 		return producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: make([]byte, bytes)}).FirstErr()
 	}
@@ -91,15 +92,15 @@ func TestQuotasMakeNoDuplicates(t *testing.T) {
 			})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			adm := admin(t, p.Bootstrap)
-			createTopics(ctx, t, adm, partitions, 1, nil, "t")
+			adm := testkit.AdminOf(t, p.Bootstrap)
+			testkit.CreateTopics(ctx, t, adm, partitions, 1, nil, "t")
 			results, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
 				Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: bytesPerSecond}},
 			}})
 			if err != nil || results[0].Err != nil {
 				t.Fatalf("setting the quota: got %v and %+v, want no error", err, results)
 			}
-			dialer := kafkaGoDialer(p.Bootstrap)
+			dialer := clients.KafkaGoDialer(p.Bootstrap)
 			transport := &kafka.Transport{ClientID: "importer", TLS: dialer.TLS, SASL: dialer.SASLMechanism}
 			defer transport.CloseIdleConnections()
 			w := &kafka.Writer{

@@ -19,10 +19,10 @@ import (
 func TestReassignedWhileNodesDie(t *testing.T) {
 	slots.Parallel(t)
 	const nodes = 5
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: nodes, Properties: quickFencing})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: nodes, Properties: testkit.QuickFencing()})
 	l := startLoad(t, p, "reassigned", loadOptions{perSecond: 500, plain: true, tail: true})
-	r := &reassigner{t: t, load: l, random: rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 7))}
-	for round := range roundsOfFaults(t) {
+	r := &reassigner{t: t, load: l, random: rand.New(rand.NewPCG(uint64(testkit.NumberFromEnv(t, "CHANCERY_E2E_SEED", 1)), 7))}
+	for round := range testkit.RoundsOfFaults(t) {
 		name := fmt.Sprintf("storage-%d", 1+r.random.IntN(nodes))
 		t.Logf("round %d: %s is killed", round, name)
 		r.throttle("100000")
@@ -121,7 +121,7 @@ func (r *reassigner) cancel(partition int32) {
 
 func (r *reassigner) try(what string, do func(ctx context.Context) error) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	wait.Within(ctx, r.t, what, func() (bool, error) {
 		once, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -135,7 +135,7 @@ func (r *reassigner) try(what string, do func(ctx context.Context) error) {
 func (r *reassigner) awaitMoved() {
 	r.t.Helper()
 	for _, topic := range r.topics() {
-		awaitPartitions(r.t, r.load.adm, topic, "three replicas in sync", func(p kadm.PartitionDetail) bool {
+		testkit.AwaitPartitions(r.t, r.load.adm, topic, "three replicas in sync", func(p kadm.PartitionDetail) bool {
 			return p.Leader >= 0 && len(p.Replicas) == 3 && len(p.ISR) == 3
 		})
 	}

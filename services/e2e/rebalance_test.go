@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -23,13 +24,13 @@ const rebalanceTime = 2 * time.Minute
 // given it up.
 type ownership struct {
 	mu      sync.Mutex
-	owners  map[partition]string
+	owners  map[clients.Partition]string
 	twice   []string
 	changed chan struct{}
 }
 
 func newOwnership() *ownership {
-	return &ownership{owners: map[partition]string{}, changed: make(chan struct{})}
+	return &ownership{owners: map[clients.Partition]string{}, changed: make(chan struct{})}
 }
 
 func (o *ownership) change(member string, partitions map[string][]int32, gets bool) {
@@ -37,7 +38,7 @@ func (o *ownership) change(member string, partitions map[string][]int32, gets bo
 	defer o.mu.Unlock()
 	for topic, list := range partitions {
 		for _, p := range list {
-			at := partition{topic, p}
+			at := clients.Partition{topic, p}
 			owner, owned := o.owners[at]
 			switch {
 			case gets && owned && owner != member:
@@ -90,14 +91,14 @@ func (r *rebalancing) join(classic bool) {
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) { r.owned.change(name, got, true) }),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { r.owned.change(name, lost, false) }),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { r.owned.change(name, lost, false) }),
-		kgo.HeartbeatInterval(200 * time.Millisecond), kgo.SessionTimeout(10 * time.Second), kgo.MetadataMinAge(quickMetadata),
+		kgo.HeartbeatInterval(200 * time.Millisecond), kgo.SessionTimeout(10 * time.Second), kgo.MetadataMinAge(testkit.QuickMetadata),
 	}
 	if classic {
 		opts = append(opts, kgo.Balancers(r.balancers...))
 	} else {
 		opts = append(opts, kgo.Balancers(kgo.StickyBalancer()), kgo.ServerSideBalancer())
 	}
-	cl, err := dialFranz(r.bootstrap, opts...)
+	cl, err := testkit.Dial(r.bootstrap, opts...)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -195,7 +196,7 @@ func (r *rebalancing) anyone() *kgo.Client {
 func (r *rebalancing) withConfluent() {
 	r.t.Helper()
 	const name = "confluent"
-	leave, err := joinWithConfluent(r.t.Context(), r.bootstrap, r.topic, func(p map[string][]int32, gets bool) { r.owned.change(name, p, gets) })
+	leave, err := clients.JoinWithConfluent(r.t.Context(), r.bootstrap, r.topic, func(p map[string][]int32, gets bool) { r.owned.change(name, p, gets) })
 	if err != nil {
 		r.t.Log(err)
 		return
@@ -216,13 +217,13 @@ func TestRebalances(t *testing.T) {
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 		"group.consumer.min.heartbeat.interval.ms": "200", "group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "200",
 	}})
-	members := number(t, "CHANCERY_E2E_MEMBERS", 6)
+	members := testkit.NumberFromEnv(t, "CHANCERY_E2E_MEMBERS", 6)
 	r := &rebalancing{
 		t: t, bootstrap: []string{a.Bootstrap}, topic: "rebalances", partitions: 4 * members, owned: newOwnership(), members: map[string]*kgo.Client{},
 		balancers: []kgo.GroupBalancer{kgo.CooperativeStickyBalancer(), kgo.StickyBalancer(), kgo.RangeBalancer()},
 	}
-	adm := admin(t, r.bootstrap)
-	createTopics(t.Context(), t, adm, int32(r.partitions), 1, nil, r.topic)
+	adm := testkit.AdminOf(t, r.bootstrap)
+	testkit.CreateTopics(t.Context(), t, adm, int32(r.partitions), 1, nil, r.topic)
 	for range members / 2 {
 		r.join(true)
 	}
@@ -258,9 +259,9 @@ func TestRebalances(t *testing.T) {
 // their owners, and none is owned by two members at any time.
 func TestRebalancesWhileCoordinatorsDie(t *testing.T) {
 	slots.Parallel(t)
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
-	adm := admin(t, p.Bootstrap)
-	members := number(t, "CHANCERY_E2E_MEMBERS", 6)
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: testkit.QuickFencing()})
+	adm := testkit.AdminOf(t, p.Bootstrap)
+	members := testkit.NumberFromEnv(t, "CHANCERY_E2E_MEMBERS", 6)
 	for _, way := range []struct {
 		name      string
 		classic   bool
@@ -275,7 +276,7 @@ func TestRebalancesWhileCoordinatorsDie(t *testing.T) {
 				t: t, bootstrap: p.Bootstrap, topic: "dying-" + way.name, partitions: 4 * members, owned: newOwnership(),
 				members: map[string]*kgo.Client{}, balancers: way.balancers,
 			}
-			createTopics(t.Context(), t, adm, int32(r.partitions), 3, nil, r.topic)
+			testkit.CreateTopics(t.Context(), t, adm, int32(r.partitions), 3, nil, r.topic)
 			for range members / 2 {
 				r.join(way.classic)
 			}

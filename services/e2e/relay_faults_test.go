@@ -63,7 +63,7 @@ func (c *relayCluster) faultKinds() []faultKind {
 
 func (c *relayCluster) switchRelay(adm *kadm.Client, value string) {
 	c.t.Helper()
-	answers, err := adm.AlterBrokerConfigs(recoveryContext(c.t), []kadm.AlterConfig{{Name: "log.relay.enable", Value: &value}})
+	answers, err := adm.AlterBrokerConfigs(testkit.RecoveryContext(c.t), []kadm.AlterConfig{{Name: "log.relay.enable", Value: &value}})
 	if err != nil || answers[0].Err != nil {
 		c.t.Fatalf("set log.relay.enable: %v, %v", answers, err)
 	}
@@ -71,14 +71,14 @@ func (c *relayCluster) switchRelay(adm *kadm.Client, value string) {
 
 func (c *relayCluster) awaitSuspended() {
 	c.t.Helper()
-	wait.Within(recoveryContext(c.t), c.t, "a breaker to open", func() (bool, error) { return c.sum("tiering-", "chancery_tiering_relay_suspended") > 0, nil })
+	wait.Within(testkit.RecoveryContext(c.t), c.t, "a breaker to open", func() (bool, error) { return c.sum("tiering-", "chancery_tiering_relay_suspended") > 0, nil })
 }
 
 // awaitRelaying waits until records go through the store again.
 func (c *relayCluster) awaitRelaying() {
 	c.t.Helper()
 	before := c.resolved()
-	wait.Within(recoveryContext(c.t), c.t, "records to be relayed", func() (bool, error) { return c.resolved() > before, nil })
+	wait.Within(testkit.RecoveryContext(c.t), c.t, "records to be relayed", func() (bool, error) { return c.resolved() > before, nil })
 }
 
 // TestUpgradeWithRelay puts a storage node, a tiering instance, a gateway and the controller back to an older release, and forward
@@ -87,20 +87,22 @@ func TestUpgradeWithRelay(t *testing.T) { testkit.FromEachRelease(t, upgradeWith
 
 func upgradeWithRelay(t *testing.T, released string) {
 	c := startRelayCluster(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1})
-	o := &operator{c.Playground, t, t.TempDir()}
-	c.switchRelay(admin(t, c.Bootstrap), "true")
+	o := &testkit.Operator{c.Playground, t, t.TempDir()}
+	c.switchRelay(testkit.AdminOf(t, c.Bootstrap), "true")
 	l := startLoad(t, c.Playground, "mixed", loadOptions{perSecond: 200, zoned: true, plain: true})
-	createTopics(recoveryContext(t), t, l.adm, 1, 3, map[string]*string{"relay.enable": set("true")}, "with-the-config")
+	testkit.CreateTopics(testkit.RecoveryContext(t), t, l.adm, 1, 3, map[string]*string{"relay.enable": new("true")}, "with-the-config")
 	c.awaitRelaying()
 	older := []string{"storage-2", "tiering-3", "gateway-1", "controller-1"}
 	for _, build := range []string{released, testkit.Binary(t)} {
 		for _, name := range older {
-			o.run("gateway-2", "chancery playground roll --gateway-pause 0s --data /tmp/pg --binary "+build+" "+name)
+			o.Run("gateway-2", "chancery playground roll --gateway-pause 0s --data /tmp/pg --binary "+build+" "+name)
 			l.awaitProgress("the change of " + name)
-			awaitInSync(t, l.adm, l.topic)
-			awaitInSync(t, l.adm, "with-the-config")
+			testkit.AwaitInSync(t, l.adm, l.topic)
+			testkit.AwaitInSync(t, l.adm, "with-the-config")
 		}
-		resolved := func() float64 { return processMetric(t, c.Process("storage-1"), "chancery_storage_relay_bytes_total") }
+		resolved := func() float64 {
+			return testkit.ProcessMetric(t, c.Process("storage-1"), "chancery_storage_relay_bytes_total")
+		}
 		before := resolved()
 		wait.For(t, "the new processes to relay among themselves", func() bool { return resolved() > before })
 	}

@@ -21,9 +21,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -48,7 +50,7 @@ func startRelayCluster(t *testing.T, o testkit.PlaygroundOptions) *relayCluster 
 		"relay.min.object.bytes": "0", "relay.linger.ms": "100", "relay.retention.ms": "5000",
 		"offsets.topic.num.partitions": "4", "transaction.state.log.num.partitions": "4",
 	}
-	maps.Copy(properties, tieringOn)
+	maps.Copy(properties, tiered.Properties())
 	maps.Copy(properties, o.Properties)
 	o.Zones = 3
 	o.Tiering = max(o.Tiering, 3)
@@ -63,7 +65,7 @@ func (c *relayCluster) sum(prefix, metric string) (sum int64) {
 	c.t.Helper()
 	for _, p := range c.Processes() {
 		if strings.HasPrefix(p.Name, prefix) {
-			sum += int64(processMetric(c.t, p, regexp.QuoteMeta(metric)))
+			sum += int64(testkit.ProcessMetric(c.t, p, regexp.QuoteMeta(metric)))
 		}
 	}
 	return sum
@@ -103,11 +105,11 @@ func (c *relayCluster) logOf(node int, topic string, partition int32) ([]byte, e
 // awaitIdentical waits until the three replicas of each partition have the same bytes, and returns the size of one copy.
 func (c *relayCluster) awaitIdentical(adm *kadm.Client, topics ...string) (size int64) {
 	c.t.Helper()
-	for k := range endOffsets(recoveryContext(c.t), c.t, adm, topics...) {
+	for k := range endOffsets(testkit.RecoveryContext(c.t), c.t, adm, topics...) {
 		var logs [3][]byte
-		wait.Within(recoveryContext(c.t), c.t, fmt.Sprintf("identical replicas of %s", k), func() (ok bool, err error) {
+		wait.Within(testkit.RecoveryContext(c.t), c.t, fmt.Sprintf("identical replicas of %s", k), func() (ok bool, err error) {
 			for i := range logs {
-				logs[i], err = c.logOf(i+1, k.topic, k.index)
+				logs[i], err = c.logOf(i+1, k.Topic, k.Index)
 				if err != nil {
 					return false, err
 				}
@@ -121,7 +123,7 @@ func (c *relayCluster) awaitIdentical(adm *kadm.Client, topics ...string) (size 
 
 func (c *relayCluster) awaitNoObjects() {
 	c.t.Helper()
-	wait.Within(recoveryContext(c.t), c.t, "the relay's objects to be deleted", func() (bool, error) {
+	wait.Within(testkit.RecoveryContext(c.t), c.t, "the relay's objects to be deleted", func() (bool, error) {
 		left := c.objects()
 		return len(left) == 0, fmt.Errorf("%d are left", len(left))
 	})
@@ -188,14 +190,14 @@ func TestRelay(t *testing.T) {
 		}
 		return s3.Fault{}
 	})
-	ctx := recoveryContext(t)
-	adm := admin(t, c.Bootstrap)
+	ctx := testkit.RecoveryContext(t)
+	adm := testkit.AdminOf(t, c.Bootstrap)
 	type kind struct {
 		configs map[string]*string
 		opts    []kgo.Opt
 	}
 	kinds := map[string]kind{
-		"compacted":     {configs: map[string]*string{"cleanup.policy": set("compact")}},
+		"compacted":     {configs: map[string]*string{"cleanup.policy": new("compact")}},
 		"transactional": {opts: []kgo.Opt{kgo.TransactionalID("relayed")}},
 		"plain":         {opts: []kgo.Opt{kgo.DisableIdempotentWrite()}},
 	}
@@ -212,9 +214,9 @@ func TestRelay(t *testing.T) {
 		for i, topic := range topics {
 			configs := map[string]*string{"relay.enable": &relay}
 			maps.Copy(configs, kinds[topic].configs)
-			createTopics(ctx, t, adm, relayPartitions, 3, configs, topic)
-			cl := newClient(t, c.ZoneBootstrap(string(rune('a'+i%3))), append(kinds[topic].opts,
-				kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProduceRequestTimeout(recoveryTime), kgo.MetadataMinAge(quickMetadata))...)
+			testkit.CreateTopics(ctx, t, adm, relayPartitions, 3, configs, topic)
+			cl := testkit.ClientOf(t, c.ZoneBootstrap(string(rune('a'+i%3))), append(kinds[topic].opts,
+				kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProduceRequestTimeout(testkit.RecoveryTime), kgo.MetadataMinAge(testkit.QuickMetadata))...)
 			writers.Go(func() error { return writeRelayed(ctx, cl, topic) })
 		}
 		if err := writers.Wait(); err != nil {
@@ -243,18 +245,18 @@ func TestRelay(t *testing.T) {
 	if puts, gets := objectPuts.Load(), objectGets.Load(); puts == 0 || gets != 2*puts {
 		t.Errorf("got %d PUTs and %d GETs, want two GETs for each PUT", puts, gets)
 	}
-	checkStore(t, c.Playground)
+	tiered.CheckStore(t, c.Playground)
 
 	// Followers need the leader's own bytes of a batch that it has recompressed.
-	recompressed := write(map[string]kind{"recompressed": {configs: map[string]*string{"compression.type": set("zstd")}}}, "true")
+	recompressed := write(map[string]kind{"recompressed": {configs: map[string]*string{"compression.type": new("zstd")}}}, "true")
 	c.awaitIdentical(adm, recompressed...)
 
 	topics = append(topics, recompressed...)
 	reads := 0
-	err := franz{}.readAll(ctx, c.Bootstrap, topics, relayPartitions, func(r consumed) bool {
+	err := clients.Franz{}.ReadAll(ctx, c.Bootstrap, topics, relayPartitions, func(r clients.Consumed) bool {
 		var n int
-		if _, err := fmt.Sscan(string(r.key), &n); err != nil || !bytes.Equal(r.value, relayValue(n)) {
-			t.Errorf("%s-%d offset %d has the key %q and another value than was written", r.topic, r.partition, r.offset, r.key)
+		if _, err := fmt.Sscan(string(r.Key), &n); err != nil || !bytes.Equal(r.Value, relayValue(n)) {
+			t.Errorf("%s-%d offset %d has the key %q and another value than was written", r.Topic, r.Partition, r.Offset, r.Key)
 		}
 		reads++
 		return reads < len(topics)*relayRecords

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -71,7 +72,7 @@ func faultKinds() []faultKind {
 // be missing, and no reader may have gone back: FAULTS.md has the table.
 func TestFaults(t *testing.T) {
 	slots.Parallel(t)
-	seed := number(t, "CHANCERY_E2E_SEED", 1)
+	seed := testkit.NumberFromEnv(t, "CHANCERY_E2E_SEED", 1)
 	r := startRounds(t, seed)
 	version := transactionVersions()[fmt.Sprintf("version %d", 2-seed%2)]
 	w := startTransactions(t, r.p.Playground, append(version, kgo.ClientID("transactions,zone=b")))
@@ -90,10 +91,10 @@ func TestFaults(t *testing.T) {
 	r.p.Stop(impatientNode)
 	r.p.UnsetProperty(r.p.Process(impatientNode), "relay.timeout.ms")
 	r.p.Restart(impatientNode)
-	awaitInSync(t, r.adm, "ledger")
+	testkit.AwaitInSync(t, r.adm, "ledger")
 	r.addLoad("relayed", loadOptions{perSecond: 100, zoned: true, plain: true, tail: true})
-	r.addLoad("direct", loadOptions{perSecond: number(t, "CHANCERY_E2E_RATE", 100), plain: true, tail: true, withoutRelay: true})
-	r.strike(slices.Concat(faultKinds(), ofRelay), number(t, "CHANCERY_E2E_ROUNDS", len(faultKinds())))
+	r.addLoad("direct", loadOptions{perSecond: testkit.NumberFromEnv(t, "CHANCERY_E2E_RATE", 100), plain: true, tail: true, withoutRelay: true})
+	r.strike(slices.Concat(faultKinds(), ofRelay), testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", len(faultKinds())))
 	w.awaitProgress("all faults")
 	w.finish()
 	r.finishLoads()
@@ -117,7 +118,7 @@ func startRounds(t *testing.T, seed int) *rounds {
 	p.SetProperty(p.Process(impatientNode), "relay.timeout.ms", "1") // Intercept restarts the node.
 	r := &rounds{t: t, p: p, network: testkit.Intercept(t, p.Playground), random: rand.New(rand.NewPCG(uint64(seed), 0))}
 	r.mountSmallDisk("storage-3")
-	r.adm = admin(t, p.Bootstrap)
+	r.adm = testkit.AdminOf(t, p.Bootstrap)
 	return r
 }
 
@@ -159,13 +160,13 @@ func (r *rounds) awaitProgress(after string) {
 
 func (r *rounds) awaitInSync() {
 	for _, l := range r.loads {
-		awaitInSync(r.t, r.adm, l.topic)
+		testkit.AwaitInSync(r.t, r.adm, l.topic)
 	}
 }
 
 func (r *rounds) awaitNoLeader(node int32) {
 	for _, l := range r.loads {
-		awaitNoLeader(r.t, r.adm, l.topic, node)
+		testkit.AwaitNoLeader(r.t, r.adm, l.topic, node)
 	}
 }
 
@@ -178,7 +179,7 @@ func (r *rounds) killGateways() {
 		r.p.Restart(name)
 		r.awaitProgress("the return of " + name)
 	}
-	r.adm = admin(r.t, r.p.Bootstrap) // The idle connections of the old one are dead.
+	r.adm = testkit.AdminOf(r.t, r.p.Bootstrap) // The idle connections of the old one are dead.
 }
 
 // killCoordinators kills one coordinator after the other: groups move to the other one with all that was committed.
@@ -190,7 +191,7 @@ func (r *rounds) killCoordinators() {
 		var offsets kadm.Offsets
 		offsets.AddOffset(topic, 0, r.committed, -1)
 		for group := range groups {
-			testkit.Must(r.t, r.adm.CommitAllOffsets(recoveryContext(r.t), fmt.Sprint("idle-", group), offsets))
+			testkit.Must(r.t, r.adm.CommitAllOffsets(testkit.RecoveryContext(r.t), fmt.Sprint("idle-", group), offsets))
 		}
 		r.p.Kill(name)
 		for group := range groups {
@@ -203,7 +204,7 @@ func (r *rounds) killCoordinators() {
 
 // wantCommitted waits for a group's coordinator, whose first answer must be right.
 func (r *rounds) wantCommitted(group, topic string) {
-	ctx := recoveryContext(r.t)
+	ctx := testkit.RecoveryContext(r.t)
 	var offsets kadm.OffsetResponses
 	wait.Within(ctx, r.t, "the offsets of "+group, func() (_ bool, err error) {
 		offsets, err = r.adm.FetchOffsets(ctx, group)
@@ -317,14 +318,14 @@ func (r *rounds) cutController() {
 }
 
 func (r *rounds) activeController() string {
-	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.RecoveryTime)
 	defer cancel()
-	return fmt.Sprintf("controller-%d", activeController(ctx, r.t, r.p.Bootstrap)-controllerIDs)
+	return fmt.Sprintf("controller-%d", testkit.ActiveController(ctx, r.t, r.p.Bootstrap)-testkit.ControllerIDs)
 }
 
 // awaitOtherController waits until another controller can make topics.
 func (r *rounds) awaitOtherController(than string) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	topic := fmt.Sprintf("made-without-%s-%d", than, time.Now().UnixNano())
 	wait.Within(ctx, r.t, "a topic to be made without "+than, func() (bool, error) { return tryCreateTopic(ctx, r.adm, topic) })
@@ -362,7 +363,7 @@ func (r *rounds) fillDisk() {
 	if err := fillUp(filler); err != nil {
 		r.t.Fatal(err)
 	}
-	awaitProbe(r.t, r.p.Process(name).Addresses["admin"]+"/readyz", "is full")
+	testkit.AwaitProbe(r.t, r.p.Process(name).Addresses["admin"]+"/readyz", "is full")
 	r.awaitProgress("the disk of " + name + " is full")
 	if err := os.Remove(filler); err != nil {
 		r.t.Fatal(err)
@@ -391,32 +392,32 @@ func fillUp(name string) error {
 func TestCheckerFindsLoss(t *testing.T) {
 	slots.Parallel(t)
 	properties := map[string]string{"replica.lag.time.max.ms": "1500"}
-	for k, v := range quickFencing {
+	for k, v := range testkit.QuickFencing() {
 		properties[k] = v
 	}
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: properties})
-	adm := admin(t, p.Bootstrap)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*recoveryTime)
+	adm := testkit.AdminOf(t, p.Bootstrap)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testkit.RecoveryTime)
 	defer cancel()
-	createTopics(ctx, t, adm, 1, 2, map[string]*string{"min.insync.replicas": kadm.StringPtr("1"), "unclean.leader.election.enable": kadm.StringPtr("true")}, "lossy")
+	testkit.CreateTopics(ctx, t, adm, 1, 2, map[string]*string{"min.insync.replicas": kadm.StringPtr("1"), "unclean.leader.election.enable": kadm.StringPtr("true")}, "lossy")
 	topics, err := adm.ListTopics(ctx, "lossy")
 	if err != nil {
 		t.Fatal(err)
 	}
 	leader := topics["lossy"].Partitions[0].Leader
 	other := 3 - leader
-	h := newHistory()
-	s := source{topic: "lossy", producer: 1}
-	h.add(s)
+	h := clients.NewHistory()
+	s := clients.Source{Topic: "lossy", Producer: 1}
+	h.Add(s)
 	write := func(from, to int) {
-		h.sending(s, to)
-		cl := newClient(t, p.Bootstrap, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+		h.Sending(s, to)
+		cl := testkit.ClientOf(t, p.Bootstrap, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 		for seq := from; seq < to; seq++ {
-			record, err := cl.ProduceSync(ctx, &kgo.Record{Topic: s.topic, Value: s.value(seq)}).First()
+			record, err := cl.ProduceSync(ctx, &kgo.Record{Topic: s.Topic, Value: s.Value(seq)}).First()
 			if err != nil {
 				t.Fatal(err)
 			}
-			h.acked(s, seq, position{record.Partition, record.Offset})
+			h.Acked(s, seq, clients.Position{record.Partition, record.Offset})
 		}
 	}
 	write(0, 5)
@@ -424,18 +425,18 @@ func TestCheckerFindsLoss(t *testing.T) {
 	write(5, 10)
 	p.Kill(fmt.Sprintf("storage-%d", leader))
 	p.Restart(fmt.Sprintf("storage-%d", other))
-	awaitPartitions(t, adm, "lossy", "a leader that was out of sync", func(d kadm.PartitionDetail) bool { return d.Leader == other })
+	testkit.AwaitPartitions(t, adm, "lossy", "a leader that was out of sync", func(d kadm.PartitionDetail) bool { return d.Leader == other })
 	write(10, 12)
 	reads := int64(0)
-	total := endOffsets(ctx, t, adm, "lossy")[partition{"lossy", 0}]
-	if err := (franz{}).readAll(ctx, p.Bootstrap, []string{"lossy"}, 1, func(c consumed) bool {
-		h.read(c)
+	total := endOffsets(ctx, t, adm, "lossy")[clients.Partition{"lossy", 0}]
+	if err := (clients.Franz{}).ReadAll(ctx, p.Bootstrap, []string{"lossy"}, 1, func(c clients.Consumed) bool {
+		h.Read(c)
 		reads++
 		return reads < total
 	}); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatal(err)
 	}
-	complaints := h.check(rules{})
+	complaints := h.Check(clients.Rules{})
 	if len(complaints) == 0 {
 		t.Fatalf("%d records are in the log, and nothing is missing", total)
 	}

@@ -8,9 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -42,7 +40,7 @@ func startCrowd(t *testing.T, p *testkit.Playground, seeds []string) *crowd {
 	for i := range crowdClients {
 		topics = append(topics, fmt.Sprint("client-", i))
 	}
-	createTopics(t.Context(), t, admin(t, p.Bootstrap), crowdPartitions, 1, nil, topics...)
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, p.Bootstrap), crowdPartitions, 1, nil, topics...)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	for i, name := range topics {
@@ -53,9 +51,9 @@ func startCrowd(t *testing.T, p *testkit.Playground, seeds []string) *crowd {
 		if i%10 == 0 {
 			opts = append(opts, kgo.ConsumerGroup(name), kgo.DisableAutoCommit())
 		}
-		client := newClient(t, p.Bootstrap, opts...)
+		client := testkit.ClientOf(t, p.Bootstrap, opts...)
 		running.Go(func() {
-			for ctx := t.Context(); nextTick(ctx, time.Second); c.rounds[i].Add(1) {
+			for ctx := t.Context(); testkit.NextTick(ctx, time.Second); c.rounds[i].Add(1) {
 				if err := echoRound(ctx, client, c.rounds[i].Load()); err != nil && ctx.Err() == nil {
 					t.Errorf("%s at %s: %v", name, time.Now().Format(time.StampMilli), err)
 					return
@@ -92,7 +90,7 @@ func echoRound(ctx context.Context, client *kgo.Client, round int64) error {
 // awaitRounds waits until every client has finished n more rounds.
 func (c *crowd) awaitRounds(n int64) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	var want [crowdClients]int64
 	for i := range want {
@@ -109,36 +107,22 @@ func (c *crowd) awaitRounds(n int64) {
 // awaitBalance waits until each gateway receives within 25 % of the mean.
 func (c *crowd) awaitBalance(gateways []testkit.Process) {
 	const metric = "chancery_gateway_received_bytes_total"
-	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	wait.Within(ctx, c.t, "an even load", func() (bool, error) {
 		loads := make([]float64, len(gateways))
 		mean := 0.0
 		for i, g := range gateways {
-			loads[i] = -processMetric(c.t, g, metric)
+			loads[i] = -testkit.ProcessMetric(c.t, g, metric)
 		}
 		c.awaitRounds(crowdPartitions)
 		for i, g := range gateways {
-			loads[i] += processMetric(c.t, g, metric)
+			loads[i] += testkit.ProcessMetric(c.t, g, metric)
 			mean += loads[i] / float64(len(loads))
 		}
 		c.t.Logf("bytes received per gateway: %.0f", loads)
 		return slices.Min(loads) >= 0.75*mean && slices.Max(loads) <= 1.25*mean, nil
 	})
-}
-
-func processMetric(t testing.TB, p testkit.Process, name string) float64 {
-	t.Helper()
-	page := testkit.Metrics(t, p.Addresses["admin"])
-	match := regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindStringSubmatch(page)
-	if match == nil {
-		t.Fatalf("%s has no metric %s in %.200s", p.Name, name, page)
-	}
-	value, err := strconv.ParseFloat(match[1], 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return value
 }
 
 func skipIfSecure(t *testing.T) {
@@ -250,9 +234,9 @@ func TestNodeIDsFromTheController(t *testing.T) {
 func TestIdleConnectionsAreSmall(t *testing.T) {
 	slots.Parallel(t)
 	skipIfSecure(t)
-	connections := number(t, "CHANCERY_E2E_CONNECTIONS", 2000)
+	connections := testkit.NumberFromEnv(t, "CHANCERY_E2E_CONNECTIONS", 2000)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
-	createTopics(t.Context(), t, admin(t, p.Bootstrap), 1, 1, nil, "a")
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, p.Bootstrap), 1, 1, nil, "a")
 	g := p.Process("gateway-1")
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.Version = 12
@@ -264,8 +248,8 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 		}
 		resp.Body.Close()
 		scale := float64(connections << 10)
-		return (processMetric(t, g, "go_memstats_heap_alloc_bytes") + processMetric(t, g, "go_memstats_stack_inuse_bytes")) / scale,
-			processMetric(t, g, "process_resident_memory_bytes") / scale
+		return (testkit.ProcessMetric(t, g, "go_memstats_heap_alloc_bytes") + testkit.ProcessMetric(t, g, "go_memstats_stack_inuse_bytes")) / scale,
+			testkit.ProcessMetric(t, g, "process_resident_memory_bytes") / scale
 	}
 	liveBefore, residentBefore := measure()
 	for range connections {
@@ -274,7 +258,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		conn.SetDeadline(time.Now().Add(recoveryTime))
+		conn.SetDeadline(time.Now().Add(testkit.RecoveryTime))
 		for _, request := range []kmsg.Request{kmsg.NewPtrApiVersionsRequest(), &kmsg.MetadataRequest{Version: 12}, fetch} {
 			_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("idle")).AppendRequest(nil, request, 1))
 			if err == nil {
@@ -289,16 +273,6 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 	t.Logf("per connection: %.1f KiB live, %.1f KiB resident", live-liveBefore, resident-residentBefore)
 	if live-liveBefore >= 24 {
 		t.Errorf("an idle connection takes %.1f KiB, want less than 24", live-liveBefore)
-	}
-}
-
-// nextTick paces a loop, and returns false once ctx is done.
-func nextTick(ctx context.Context, interval time.Duration) bool {
-	select {
-	case <-time.After(interval):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

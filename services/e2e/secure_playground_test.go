@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
@@ -12,12 +13,12 @@ import (
 func TestClientsOnSecurePlayground(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true})
-	clients := []client{franz{}, saramaClient{}, kafkaGo{}}
-	if cl, err := newConfluent(); err == nil {
-		clients = append(clients, cl)
+	libraries := []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}
+	if cl, err := clients.NewConfluent(); err == nil {
+		libraries = append(libraries, cl)
 	}
-	for _, cl := range clients {
-		t.Run(cl.name(), func(t *testing.T) {
+	for _, cl := range libraries {
+		t.Run(cl.Name(), func(t *testing.T) {
 			testClientWithCodec(t, clusterShape{bootstrap: p.Bootstrap, replicas: 2}, cl, "none")
 		})
 	}
@@ -40,7 +41,7 @@ func TestMutualTLSRollout(t *testing.T) {
 			p.SetProperty(process, "cluster.ssl.mode", mode)
 			p.Stop(process.Name)
 			p.Restart(process.Name)
-			awaitInSync(t, l.adm, l.topic)
+			testkit.AwaitInSync(t, l.adm, l.topic)
 			l.awaitProgress(process.Name + " in mode " + mode)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
 
@@ -75,7 +76,7 @@ func (j *queuedJob) violations(limit int32) []string {
 	note := func(violation string, is bool) { found[violation] = found[violation] || is }
 	for _, d := range j.deliveries {
 		note(jobBeyondLimit, d.count > limit)
-		note(jobStuck, j.heldFor(d) > recoveryTime)
+		note(jobStuck, j.heldFor(d) > testkit.RecoveryTime)
 		for _, before := range j.deliveries {
 			if before.confirmed != 0 && before.confirmed < d.asked {
 				note(jobResurrected, before.outcome != kgo.AckRelease)

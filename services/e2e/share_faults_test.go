@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 )
 
 // longerFault outlasts the sessions of quickFencing.
@@ -18,9 +19,9 @@ const longerFault = 5 * time.Second
 // Fifteen rounds cover every kind; FAULTS.md has the table.
 func TestShareFaults(t *testing.T) {
 	slots.Parallel(t)
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickShares(quickFencing, map[string]string{"replica.lag.time.max.ms": "3000"})})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickShares(testkit.QuickFencing(), map[string]string{"replica.lag.time.max.ms": "3000"})})
 	network := testkit.Intercept(t, p)
-	random := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0))
+	random := rand.New(rand.NewPCG(uint64(testkit.NumberFromEnv(t, "CHANCERY_E2E_SEED", 1)), 0))
 	l := startQueueLoad(t, clusterShape{p.Bootstrap, 3}, "jobs")
 	for range 4 {
 		l.startWorker()
@@ -35,7 +36,7 @@ func TestShareFaults(t *testing.T) {
 		return func(string) {
 			select {
 			case l.deaths <- frozen:
-			case <-time.After(recoveryTime):
+			case <-time.After(testkit.RecoveryTime):
 				t.Fatal("no consumer received records")
 			}
 		}
@@ -48,14 +49,14 @@ func TestShareFaults(t *testing.T) {
 	}
 	faults = append(faults, fault{"storage", "stopped", p.Stop, p.Restart}, fault{"consumer", "frozen", die(true), func(string) {}})
 
-	for round := range number(t, "CHANCERY_E2E_ROUNDS", 4) {
+	for round := range testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", 4) {
 		f := faults[round%len(faults)]
 		instance := 1 + random.Int32N(2)
 		switch f.service {
 		case "storage":
 			instance = 1 + random.Int32N(3)
 		case "controller":
-			instance = activeController(t.Context(), t, p.Bootstrap) - controllerIDs
+			instance = testkit.ActiveController(t.Context(), t, p.Bootstrap) - testkit.ControllerIDs
 		}
 		process := fmt.Sprintf("%s-%d", f.service, instance)
 		began := time.Now()
@@ -66,7 +67,7 @@ func TestShareFaults(t *testing.T) {
 			l.awaitProgress(process + " was " + f.name)
 		}
 		f.undo(process)
-		awaitInSync(t, l.adm, l.name)
+		testkit.AwaitInSync(t, l.adm, l.name)
 		l.awaitProgress(process + " was " + f.name + " and came back")
 		t.Logf("round %d: %s %s, %s", round+1, process, f.name, time.Since(began).Round(time.Millisecond))
 	}
@@ -80,7 +81,7 @@ func TestShareCheckerFindsPlantedFaults(t *testing.T) {
 	slots.Parallel(t)
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: quickShares()}).Bootstrap}
 	l := startQueueLoad(t, clusterShape{bootstrap, 1}, "planted")
-	awaitOffset(t, bootstrap, l.name, 0, latest, 7)
+	tiered.AwaitOffset(t, bootstrap, l.name, 0, tiered.Latest, 7)
 	resetShareGroup(t, l.adm, l.name, l.name, 7)
 	configureGroup(t, bootstrap, l.name, "share.delivery.count.limit=10")
 	l.startWorker()

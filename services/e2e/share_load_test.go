@@ -16,6 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/e2e/clients"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 const (
@@ -50,15 +53,15 @@ type queueLoad struct {
 }
 
 func startQueueLoad(t *testing.T, c clusterShape, name string) *queueLoad {
-	l := &queueLoad{t: t, bootstrap: c.bootstrap, adm: admin(t, c.bootstrap), name: name, began: time.Now(), deaths: make(chan bool), jobs: map[string]*queuedJob{}}
+	l := &queueLoad{t: t, bootstrap: c.bootstrap, adm: testkit.AdminOf(t, c.bootstrap), name: name, began: time.Now(), deaths: make(chan bool), jobs: map[string]*queuedJob{}}
 	l.ctx, l.stop = context.WithCancel(t.Context())
-	createTopics(l.ctx, t, l.adm, queuePartitions, c.replicas, nil, name)
-	createTopics(l.ctx, t, l.adm, 1, c.replicas, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq."+name)
+	testkit.CreateTopics(l.ctx, t, l.adm, queuePartitions, c.replicas, nil, name)
+	testkit.CreateTopics(l.ctx, t, l.adm, 1, c.replicas, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq."+name)
 	configureGroup(t, c.bootstrap, name, "share.auto.offset.reset=earliest", fmt.Sprint("share.delivery.count.limit=", queueLimit),
 		fmt.Sprint("share.record.lock.duration.ms=", queueLock.Milliseconds()),
 		"errors.deadletterqueue.topic.name=dlq."+name, "errors.deadletterqueue.copy.record.enable=true")
-	producer := newClient(t, c.bootstrap, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
-	letters := newClient(t, c.bootstrap, kgo.ConsumeTopics("dlq."+name), kgo.MetadataMinAge(100*time.Millisecond))
+	producer := testkit.ClientOf(t, c.bootstrap, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
+	letters := testkit.ClientOf(t, c.bootstrap, kgo.ConsumeTopics("dlq."+name), kgo.MetadataMinAge(100*time.Millisecond))
 	t.Cleanup(l.running.Wait)
 	producing, cancel := context.WithCancel(l.ctx)
 	flushed := make(chan struct{})
@@ -129,7 +132,7 @@ func (w *queueWorker) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE
 	if now := time.Now(); key == kmsg.ShareFetch.Int16() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.fetches = slices.DeleteFunc(w.fetches, func(f fetchTime) bool { return now.Sub(f.answered) > recoveryTime })
+		w.fetches = slices.DeleteFunc(w.fetches, func(f fetchTime) bool { return now.Sub(f.answered) > testkit.RecoveryTime })
 		w.fetches = append(w.fetches, fetchTime{now.Add(-e.DurationE2E()), now})
 	}
 }
@@ -159,7 +162,7 @@ func (w *queueWorker) askedAt(r *kgo.Record) time.Time {
 func (l *queueLoad) startWorker() {
 	alive, kill := context.WithCancel(l.ctx)
 	w := &queueWorker{alive: alive, confirmed: map[int32]bool{}}
-	cl, err := dialFranz(l.bootstrap, shareOptions(l.name, l.name, kgo.WithHooks(w), kgo.ShareAckCallback(w.onAcks),
+	cl, err := testkit.Dial(l.bootstrap, shareOptions(l.name, l.name, kgo.WithHooks(w), kgo.ShareAckCallback(w.onAcks),
 		kgo.WithContext(alive), kgo.ShareMaxRecords(100), kgo.RequestTimeoutOverhead(3*time.Second))...)
 	if err != nil {
 		kill()
@@ -248,7 +251,7 @@ func (l *queueLoad) awaitProgress(after string) {
 func (l *queueLoad) finish() map[string][]string {
 	l.stopProducing()
 	awaitShareLag(l.t, l.adm, l.name, 0)
-	end := endOffsets(l.ctx, l.t, l.adm, "dlq."+l.name)[partition{"dlq." + l.name, 0}]
+	end := endOffsets(l.ctx, l.t, l.adm, "dlq."+l.name)[clients.Partition{"dlq." + l.name, 0}]
 	awaitWithin(l.t, "all dead letters to be read", func(context.Context) (bool, error) { return l.deadLettersRead.Load() >= end, nil })
 	l.stop()
 	l.running.Wait()

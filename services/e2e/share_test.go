@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -37,7 +38,7 @@ func quickShares(more ...map[string]string) map[string]string {
 
 func awaitWithin(t *testing.T, what string, met func(context.Context) (bool, error)) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	wait.Within(ctx, t, what, func() (bool, error) { return met(ctx) })
 }
@@ -56,7 +57,7 @@ func tryConfigureGroup(t *testing.T, bootstrap []string, group string, settings 
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
 	}
 	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
-	resp, err := req.RequestWith(t.Context(), newClient(t, bootstrap))
+	resp, err := req.RequestWith(t.Context(), testkit.ClientOf(t, bootstrap))
 	if err != nil {
 		return err
 	}
@@ -109,9 +110,9 @@ func recordHeader(r *kgo.Record, key string) string {
 // drainQueue expects the first deliveries of the records that fill wrote, in order, and acknowledges them.
 func drainQueue(t *testing.T, bootstrap []string, group, topic string, from, to int64, outcome func(offset int64) kgo.AckStatus) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
-	cl := newClient(t, bootstrap, shareOptions(group, topic)...)
+	cl := testkit.ClientOf(t, bootstrap, shareOptions(group, topic)...)
 	defer cl.Close()
 	for from < to {
 		fetches := cl.PollFetches(ctx)
@@ -119,7 +120,7 @@ func drainQueue(t *testing.T, bootstrap []string, group, topic string, from, to 
 			t.Fatalf("poll at offset %d: %v", from, err)
 		}
 		for _, r := range fetches.Records() {
-			if r.Offset != from || r.DeliveryCount() != 1 || !bytes.Equal(r.Value, tieredValue(from)) {
+			if r.Offset != from || r.DeliveryCount() != 1 || !bytes.Equal(r.Value, tiered.Value(from)) {
 				t.Fatalf("got delivery %d of offset %d, value %.20q; want the first of offset %d", r.DeliveryCount(), r.Offset, r.Value, from)
 			}
 			r.Ack(outcome(from))
@@ -141,7 +142,7 @@ type rawShareSession struct {
 }
 
 func openShareSession(t *testing.T, bootstrap []string, group, member, topic string) *rawShareSession {
-	topics, err := admin(t, bootstrap).ListTopics(t.Context(), topic)
+	topics, err := testkit.AdminOf(t, bootstrap).ListTopics(t.Context(), topic)
 	if err != nil {
 		t.Fatalf("describe %s: %v", topic, err)
 	}
@@ -152,7 +153,7 @@ func openShareSession(t *testing.T, bootstrap []string, group, member, topic str
 	for p := range topics[topic].Partitions {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
 	}
-	return &rawShareSession{t, newClient(t, bootstrap), req}
+	return &rawShareSession{t, testkit.ClientOf(t, bootstrap), req}
 }
 
 // acquires waits for records and compares them, written as "offset#delivery count ".
@@ -185,15 +186,15 @@ func (s *rawShareSession) acquires(maxRecords int32, want string) {
 
 func TestShareGroups(t *testing.T) {
 	slots.Parallel(t)
-	properties := quickShares(tieringOn, map[string]string{
+	properties := quickShares(tiered.Properties(), map[string]string{
 		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
 		"errors.deadletterqueue.auto.create.topics.enable": "true",
 		"group.share.record.lock.duration.ms":              "3600000", "group.share.max.record.lock.duration.ms": "3600000",
 	})
 	bootstrap := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1, Tiering: 1, Properties: properties}).Bootstrap
-	adm := admin(t, bootstrap)
-	tieredTopic(t, bootstrap, "work", 1, 3, nil)
-	fill(t, bootstrap, "work", 0, 0, 3000)
+	adm := testkit.AdminOf(t, bootstrap)
+	tiered.CreateTopic(t, bootstrap, "work", 1, 3, nil)
+	tiered.Fill(t, bootstrap, "work", 0, 0, 3000)
 
 	t.Run("a held record does not stop its partition", func(t *testing.T) {
 		resetShareGroup(t, adm, "held", "work", 0)
@@ -225,19 +226,19 @@ func TestShareGroups(t *testing.T) {
 		s.acquires(1, "3#1 ")
 	})
 	t.Run("MaxRecords holds over several leaders", func(t *testing.T) {
-		createTopics(t.Context(), t, adm, 3, 1, nil, "spread")
-		member := newClient(t, bootstrap, shareOptions("spread", "spread")...)
+		testkit.CreateTopics(t.Context(), t, adm, 3, 1, nil, "spread")
+		member := testkit.ClientOf(t, bootstrap, shareOptions("spread", "spread")...)
 		awaitShareLag(t, adm, "spread", 0)
 		member.Close()
 		for p := range int32(3) {
-			fill(t, bootstrap, "spread", p, 0, 1)
+			tiered.Fill(t, bootstrap, "spread", p, 0, 1)
 		}
 		s := openShareSession(t, bootstrap, "spread", "m", "spread")
 		s.acquires(2, "0#1 0#1 ")
 		s.acquires(2, "0#1 ")
 	})
 	t.Run("a queue begins in the remote tier", func(t *testing.T) {
-		awaitOffset(t, bootstrap, "work", 0, earliestLocal, 1500)
+		tiered.AwaitOffset(t, bootstrap, "work", 0, tiered.EarliestLocal, 1500)
 		configureGroup(t, bootstrap, "cold", "share.auto.offset.reset=by_duration:P90D", "share.isolation.level=read_committed",
 			"errors.deadletterqueue.topic.name=dlq.cold", "errors.deadletterqueue.copy.record.enable=true")
 		drainQueue(t, bootstrap, "cold", "work", 0, 3000, func(offset int64) kgo.AckStatus {
@@ -247,7 +248,7 @@ func TestShareGroups(t *testing.T) {
 			return kgo.AckAccept
 		})
 		awaitShareLag(t, adm, "cold", 0)
-		readFrom(t, bootstrap, "dlq.cold", 0, 0, 1200)
+		tiered.ReadFrom(t, bootstrap, "dlq.cold", 0, 0, 1200)
 	})
 	t.Run("an empty group id fails instead of loading forever", func(t *testing.T) {
 		s := openShareSession(t, bootstrap, "", "m", "work")
@@ -265,8 +266,8 @@ func TestShareGroups(t *testing.T) {
 		})
 	})
 	t.Run("unusable dead-letter topics are refused", func(t *testing.T) {
-		createTopics(t.Context(), t, adm, 1, 1, nil, "dlq.not-enabled")
-		createTopics(t.Context(), t, adm, 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": new("true"), "cleanup.policy": new("compact")}, "dlq.compacted")
+		testkit.CreateTopics(t.Context(), t, adm, 1, 1, nil, "dlq.not-enabled")
+		testkit.CreateTopics(t.Context(), t, adm, 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": new("true"), "cleanup.policy": new("compact")}, "dlq.compacted")
 		for _, name := range []string{"no-prefix", "dlq.not a name", "dlq.not-enabled", "dlq.compacted"} {
 			if err := tryConfigureGroup(t, bootstrap, "refused", "errors.deadletterqueue.topic.name="+name); !errors.Is(err, kerr.InvalidConfig) {
 				t.Errorf("%s: got %v, want INVALID_CONFIG", name, err)

@@ -24,11 +24,11 @@ func TestAStoppingGatewayIsListedAndItsDeathFreesItsJobs(t *testing.T) {
 	p.RestartWith("gateway-1", "shutdown.delay.ms=3600000")
 	stopping := p.Bootstrap[:1]
 	staying := p.Bootstrap[1:]
-	adm := admin(t, staying)
+	adm := testkit.AdminOf(t, staying)
 	testkit.CreateTopic(t.Context(), t, adm, "jobs", 1, 1)
 	configureGroup(t, staying, "workers", "share.delivery.count.limit=2", "share.record.lock.duration.ms=3600000")
 	resetShareGroup(t, adm, "workers", "jobs", 0)
-	testkit.Must(t, newClient(t, staying).ProduceSync(t.Context(), &kgo.Record{Topic: "jobs"}).FirstErr())
+	testkit.Must(t, testkit.ClientOf(t, staying).ProduceSync(t.Context(), &kgo.Record{Topic: "jobs"}).FirstErr())
 	first := openShareSession(t, staying, "workers", "first", "jobs")
 	first.acquires(1, "0#1 ")
 	first.client.Close()

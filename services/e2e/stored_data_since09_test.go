@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -33,8 +34,8 @@ func (l storedListeners) properties() map[string]string {
 // settings and the store's marker by itself.
 func writeDataSince09(t *testing.T, l storedListeners) {
 	bootstrap := []string{l.operator}
-	fillHistory(t, bootstrap, "archive")
-	awaitTrim(t, bootstrap)
+	tiered.FillHistory(t, bootstrap, "archive")
+	tiered.AwaitTrim(t, bootstrap)
 	c := testkit.Connect(t, bootstrap)
 	for _, line := range []string{
 		"tenants create acme", "tenants create debtor", "tenants create globex listeners=GLOBEX",
@@ -52,18 +53,18 @@ func openDataSince09(t *testing.T, dir string) storedListeners {
 		return found
 	}
 	storedMarkers := markers()
-	storedSegments := len(remoteObjects(t, store))
-	if len(storedMarkers) != 1 || len(indexObjects(store)) == 0 {
-		t.Fatalf("the archive has the markers %q and the index objects %q, want one and some", storedMarkers, indexObjects(store))
+	storedSegments := len(tiered.RemoteObjects(t, store))
+	if len(storedMarkers) != 1 || len(tiered.IndexObjects(store)) == 0 {
+		t.Fatalf("the archive has the markers %q and the index objects %q, want one and some", storedMarkers, tiered.IndexObjects(store))
 	}
 	l := newStoredListeners(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Dir: dir, Properties: l.properties()})
 	bootstrap := []string{l.operator}
 	checkAndExtendData(t, bootstrap)
-	readFrom(t, bootstrap, "archive", 0, 0, hoursOfHistory+1)
+	tiered.ReadFrom(t, bootstrap, "archive", 0, 0, tiered.HoursOfHistory+1)
 
-	fill(t, bootstrap, "history", 0, storedRecords+50, 3*storedRecords)
-	wait.For(t, "an upload into the release's store", func() bool { return len(remoteObjects(t, store)) > storedSegments })
+	tiered.Fill(t, bootstrap, "history", 0, storedRecords+50, 3*storedRecords)
+	wait.For(t, "an upload into the release's store", func() bool { return len(tiered.RemoteObjects(t, store)) > storedSegments })
 	if got := markers(); !slices.Equal(got, storedMarkers) {
 		t.Errorf("got the markers %q, want the release's %q", got, storedMarkers)
 	}

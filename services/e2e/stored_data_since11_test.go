@@ -20,7 +20,7 @@ func writeDataSince11(t *testing.T, l storedListeners) {
 }
 
 func checkDataSince11(t *testing.T, l storedListeners) {
-	c := testkit.Connect(t, []string{l.operator}, kgo.MetadataMinAge(quickMetadata))
+	c := testkit.Connect(t, []string{l.operator}, kgo.MetadataMinAge(testkit.QuickMetadata))
 	c.AwaitTiered("customers")
 	c.Produce("customers", kgo.KeyStringRecord("bob", "5"))
 	new(testkit.Table).In(c, "customers").AwaitRound()

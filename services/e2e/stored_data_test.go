@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -28,7 +29,7 @@ const (
 
 // storedDataProperties are known to every release. They let nothing expire, however old the data gets.
 func storedDataProperties() map[string]string {
-	properties := maps.Clone(tieringOn)
+	properties := tiered.Properties()
 	maps.Copy(properties, map[string]string{
 		"log.retention.ms": "-1", "offsets.retention.minutes": "52560000",
 		"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2",
@@ -67,7 +68,7 @@ func TestDataOfEachReleaseOpens(t *testing.T) {
 func writeData(t *testing.T, bootstrap []string) {
 	c := testkit.Connect(t, bootstrap)
 	c.CreateTopic("orders", 1, 1, "segment.bytes=1048576")
-	fill(t, bootstrap, "orders", 0, 0, storedRecords)
+	tiered.Fill(t, bootstrap, "orders", 0, 0, storedRecords)
 	c.DeleteRecords("orders", 70)
 	c.Commit("billing", "orders", 300)
 
@@ -75,13 +76,13 @@ func writeData(t *testing.T, bootstrap []string) {
 	pay(t, c, "aborted", kgo.TryAbort)
 	pay(t, c, "committed", kgo.TryCommit)
 
-	tieredTopic(t, bootstrap, "history", 1, 1, nil)
-	fill(t, bootstrap, "history", 0, 0, storedRecords)
+	tiered.CreateTopic(t, bootstrap, "history", 1, 1, nil)
+	tiered.Fill(t, bootstrap, "history", 0, 0, storedRecords)
 	c.AwaitTiered("history")
 }
 
 func checkAndExtendData(t *testing.T, bootstrap []string) {
-	c := testkit.Connect(t, bootstrap, kgo.MetadataMinAge(quickMetadata))
+	c := testkit.Connect(t, bootstrap, kgo.MetadataMinAge(testkit.QuickMetadata))
 	if got := c.TopicConfig("orders", "segment.bytes"); got != "1048576" {
 		t.Fatalf("orders has segment.bytes=%s, want 1048576", got)
 	}
@@ -89,8 +90,8 @@ func checkAndExtendData(t *testing.T, bootstrap []string) {
 	c.AwaitTiered("history")
 	for topic, start := range map[string]int64{"orders": 70, "history": 0} {
 		c.AwaitStart(topic, start)
-		fill(t, bootstrap, topic, 0, storedRecords, storedRecords+50)
-		readFrom(t, bootstrap, topic, 0, start, storedRecords+50)
+		tiered.Fill(t, bootstrap, topic, 0, storedRecords, storedRecords+50)
+		tiered.ReadFrom(t, bootstrap, topic, 0, start, storedRecords+50)
 	}
 	pay(t, c, "new", kgo.TryCommit)
 	if got, want := c.ReadCommitted("payments"), []string{"committed", "new"}; !slices.Equal(got, want) {
@@ -122,7 +123,7 @@ func archiveData(t *testing.T, binary, archive string) {
 	}
 	server.Stderr = os.Stderr
 	testkit.Must(t, server.Start())
-	awaitProbe(t, adminAddress+"/readyz", "200")
+	testkit.AwaitProbe(t, adminAddress+"/readyz", "200")
 	// The subtest's clients are closed before the server stops.
 	written := t.Run("write", func(t *testing.T) {
 		writeData(t, []string{listeners.operator})

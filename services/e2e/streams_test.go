@@ -27,9 +27,9 @@ func TestStreamsInternalTopics(t *testing.T) {
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
 		"group.streams.initial.rebalance.delay.ms": "0", "group.streams.assignment.interval.ms": "0", "offsets.topic.num.partitions": "1",
 	}}).Bootstrap}
-	adm := admin(t, bootstrap)
-	broker := newClient(t, bootstrap, kgo.MaxVersions(nil)).SeedBrokers()[0]
-	createTopics(ctx, t, adm, 3, 1, nil, "input")
+	adm := testkit.AdminOf(t, bootstrap)
+	broker := testkit.ClientOf(t, bootstrap, kgo.MaxVersions(nil)).SeedBrokers()[0]
+	testkit.CreateTopics(ctx, t, adm, 3, 1, nil, "input")
 	for _, acls := range []*kadm.ACLBuilder{
 		kadm.NewACLs().Topics("app-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll),
 		kadm.NewACLs().Topics("*").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe),

@@ -32,20 +32,20 @@ func TestTakeover(t *testing.T) {
 			if keepIDs {
 				properties["takeover.metadata.log.dir"] = metadataDir
 			}
-			o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: properties})
+			o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: properties})
 			o.Stop("storage-2")
-			adm := kadm.NewClient(newClient(t, o.Bootstrap))
+			adm := kadm.NewClient(testkit.ClientOf(t, o.Bootstrap))
 			topics := []string{"orders", "__consumer_offsets", "__transaction_state"}
-			createTopics(t.Context(), t, adm, 1, 1, map[string]*string{"retention.ms": new("-1"), "min.insync.replicas": new("1")}, topics...)
+			testkit.CreateTopics(t.Context(), t, adm, 1, 1, map[string]*string{"retention.ms": new("-1"), "min.insync.replicas": new("1")}, topics...)
 			o.Stop("coordinator-1")
 			o.Stop("storage-1")
 			for _, topic := range topics {
-				replacePartition(t, filepath.Join(kafkaFiles, topic+"-0"), o.replicaDir("storage-1", topic), keepIDs)
+				replacePartition(t, filepath.Join(kafkaFiles, topic+"-0"), replicaDir(o, "storage-1", topic), keepIDs)
 			}
-			if err := os.Remove(filepath.Join(o.replicaDir("storage-1", "orders"), "..", ".kafka_cleanshutdown")); err != nil {
+			if err := os.Remove(filepath.Join(replicaDir(o, "storage-1", "orders"), "..", ".kafka_cleanshutdown")); err != nil {
 				t.Fatal(err)
 			}
-			o.startAll()
+			o.StartAll()
 			checkTakenOver(t, o)
 		})
 	}
@@ -64,10 +64,10 @@ func replacePartition(t *testing.T, from, to string, keepID bool) {
 	}
 }
 
-func checkTakenOver(t *testing.T, o *operator) {
-	ctx := recoveryContext(t)
-	plain := newClient(t, o.Bootstrap)
-	transactional := newClient(t, o.Bootstrap, kgo.TransactionalID("checkout"))
+func checkTakenOver(t *testing.T, o *testkit.Operator) {
+	ctx := testkit.RecoveryContext(t)
+	plain := testkit.ClientOf(t, o.Bootstrap)
+	transactional := testkit.ClientOf(t, o.Bootstrap, kgo.TransactionalID("checkout"))
 	adm := kadm.NewClient(plain)
 	if err := errors.Join(
 		plain.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("new-idempotent")}).FirstErr(),
@@ -83,10 +83,10 @@ func checkTakenOver(t *testing.T, o *operator) {
 		t.Fatalf("got the commit %+v, %v; want Kafka's, past two records and with leader epoch 6", commit, err)
 	}
 	// A Java consumer ignores metadata whose leader epoch is below that of its commit.
-	awaitPartitions(t, adm, "orders", "a leader epoch above Kafka's", func(d kadm.PartitionDetail) bool { return d.LeaderEpoch > 6 })
+	testkit.AwaitPartitions(t, adm, "orders", "a leader epoch above Kafka's", func(d kadm.PartitionDetail) bool { return d.LeaderEpoch > 6 })
 
-	o.run("gateway-1", "chancery nodes reassign orders:0=2 --execute -b gateway:9092")
-	reader := newClient(t, o.Bootstrap, kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	o.Run("gateway-1", "chancery nodes reassign orders:0=2 --execute -b gateway:9092")
+	reader := testkit.ClientOf(t, o.Bootstrap, kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	want := []string{"old-idempotent", "old-transactional", "new-idempotent", "new-transactional"}
 	var got []string
 	ids := map[int64]bool{}

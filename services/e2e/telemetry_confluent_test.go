@@ -7,6 +7,7 @@ import (
 
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
@@ -16,7 +17,7 @@ func TestTelemetryOfLibrdkafka(t *testing.T) {
 	collector := testkit.StartCollector(t)
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"otlp.endpoint": collector.URL}}).Bootstrap}
 	subscribeToClientMetrics(t, bootstrap, "all", "*", "client_software_name=confluent.*")
-	p, err := kafka.NewProducer(confluentConfig(bootstrap, kafka.ConfigMap{"client.id": "app"}))
+	p, err := kafka.NewProducer(clients.ConfluentConfig(bootstrap, kafka.ConfigMap{"client.id": "app"}))
 	if err != nil {
 		t.Fatal(err)
 	}

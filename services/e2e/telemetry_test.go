@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -37,7 +38,7 @@ func subscribeToClientMetrics(t *testing.T, gateways []string, name, metrics, ma
 }
 
 func directlyTo(t *testing.T, gateway, clientID string) *kgo.Broker {
-	return newClient(t, []string{gateway}, kgo.ClientID(clientID), kgo.DisableClientMetrics()).SeedBrokers()[0]
+	return testkit.ClientOf(t, []string{gateway}, kgo.ClientID(clientID), kgo.DisableClientMetrics()).SeedBrokers()[0]
 }
 
 func TestTelemetry(t *testing.T) {
@@ -48,36 +49,36 @@ func TestTelemetry(t *testing.T) {
 		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
 		"rlmm.config.remote.log.metadata.topic.replication.factor": "2",
 	}
-	maps.Copy(properties, tieringOn)
-	c := startLimitedTenant(t, "ACME", testkit.PlaygroundOptions{Storage: 2, Controllers: 1, Coordinators: 1, Tiering: 1, Properties: properties})
+	maps.Copy(properties, tiered.Properties())
+	c := testkit.StartLimitedTenant(t, "ACME", testkit.PlaygroundOptions{Storage: 2, Controllers: 1, Coordinators: 1, Tiering: 1, Properties: properties})
 	t.Run("traces", func(t *testing.T) { testTraces(t, c, collector) })
 	t.Run("client metrics", func(t *testing.T) { testClientMetrics(t, c, collector) })
 }
 
 func TestClientMetricsWithoutACollector(t *testing.T) {
 	slots.Parallel(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Properties: map[string]string{
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Properties: map[string]string{
 		"metric.reporters": "com.example.Reporter", "log.level": "debug",
 	}})
 	subscribeToClientMetrics(t, o.Bootstrap, "all", "org.apache.kafka.", "client_id=logged")
-	cl := newClient(t, o.Bootstrap, kgo.ClientID("logged"), kgo.AllowAutoTopicCreation())
-	if err := cl.ProduceSync(recoveryContext(t), &kgo.Record{Topic: "events"}).FirstErr(); err != nil {
+	cl := testkit.ClientOf(t, o.Bootstrap, kgo.ClientID("logged"), kgo.AllowAutoTopicCreation())
+	if err := cl.ProduceSync(testkit.RecoveryContext(t), &kgo.Record{Topic: "events"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	o.logs("gateway-1", "org.apache.kafka.producer.")
+	o.Logs("gateway-1", "org.apache.kafka.producer.")
 }
 
-func testTraces(t *testing.T, c *limitedTenant, collector *testkit.Collector) {
-	tieredTopic(t, c.Bootstrap, "traced", 1, 2, map[string]*string{"local.retention.ms": set("1")})
-	fill(t, c.Bootstrap, "traced", 0, 0, 1500)
+func testTraces(t *testing.T, c *testkit.LimitedTenant, collector *testkit.Collector) {
+	tiered.CreateTopic(t, c.Bootstrap, "traced", 1, 2, map[string]*string{"local.retention.ms": new("1")})
+	tiered.Fill(t, c.Bootstrap, "traced", 0, 0, 1500)
 	var offsets kadm.Offsets
 	offsets.AddOffset("traced", 0, 1, -1)
-	if err := admin(t, c.Bootstrap).CommitAllOffsets(t.Context(), "g", offsets); err != nil {
+	if err := testkit.AdminOf(t, c.Bootstrap).CommitAllOffsets(t.Context(), "g", offsets); err != nil {
 		t.Fatal(err)
 	}
 	const earliestLocal = -4
-	awaitOffset(t, c.Bootstrap, "traced", 0, earliestLocal, 1)
-	readFrom(t, c.Bootstrap, "traced", 0, 0, 1500)
+	tiered.AwaitOffset(t, c.Bootstrap, "traced", 0, earliestLocal, 1)
+	tiered.ReadFrom(t, c.Bootstrap, "traced", 0, 0, 1500)
 	for _, want := range []struct{ api, service, stages string }{
 		{"CreateTopics", "controllerd", "queue decide commit respond"},
 		{"Produce", "storaged", "queue write replicate"},
@@ -98,7 +99,7 @@ func testTraces(t *testing.T, c *limitedTenant, collector *testkit.Collector) {
 		t.Fatal(err)
 	}
 	id := collector.Await(t, "ListGroups", "messaging.client.id", "once").TraceID
-	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.admins[0]+"/metrics", nil)
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Admins[0]+"/metrics", nil)
 	req.Header.Set("Accept", "application/openmetrics-text; version=1.0.0")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -113,11 +114,11 @@ func testTraces(t *testing.T, c *limitedTenant, collector *testkit.Collector) {
 	})
 }
 
-func testClientMetrics(t *testing.T, c *limitedTenant, collector *testkit.Collector) {
+func testClientMetrics(t *testing.T, c *testkit.LimitedTenant, collector *testkit.Collector) {
 	subscribeToClientMetrics(t, c.Bootstrap, "same-name", "operator.", "client_id=app.*,client_source_port=[0-9]+")
-	subscribeToClientMetrics(t, c.bootstrap, "same-name", "org.apache.kafka.", "client_id=app.*")
+	subscribeToClientMetrics(t, c.OwnBootstrap, "same-name", "org.apache.kafka.", "client_id=app.*")
 	for _, side := range []struct{ gateways, want []string }{
-		{c.Bootstrap, []string{"operator."}}, {c.bootstrap, []string{"operator.", "org.apache.kafka."}},
+		{c.Bootstrap, []string{"operator."}}, {c.OwnBootstrap, []string{"operator.", "org.apache.kafka."}},
 	} {
 		got, err := kmsg.NewPtrGetTelemetrySubscriptionsRequest().RequestWith(t.Context(), directlyTo(t, side.gateways[0], "app"))
 		if err != nil || !slices.Equal(got.RequestedMetrics, side.want) {
@@ -129,14 +130,14 @@ func testClientMetrics(t *testing.T, c *limitedTenant, collector *testkit.Collec
 		}
 	}
 
-	cl := newClient(t, c.bootstrap, kgo.ClientID("app-1"), kgo.AllowAutoTopicCreation())
+	cl := testkit.ClientOf(t, c.OwnBootstrap, kgo.ClientID("app-1"), kgo.AllowAutoTopicCreation())
 	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	collector.Await(t, "org.apache.kafka.", "client_id", "app-1", "tenant", "acme", "principal", "User:ANONYMOUS", "client_software_name", "kgo")
 	cl.Close()
 
-	c.run(t, "tenants delete acme --delete-topics")
+	c.Run(t, "tenants delete acme --delete-topics")
 	list := &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeClientMetrics)}}
 	if resp, err := list.RequestWith(t.Context(), directlyTo(t, c.Bootstrap[0], "admin")); err != nil || len(resp.ConfigResources) != 1 {
 		t.Errorf("after deleting the tenant: got %+v, %v, want only the operator's subscription", resp, err)

@@ -16,12 +16,12 @@ import (
 // Told where the log starts, franz-go would abort the transaction unasked, send that batch again, and report a commit of the rest.
 func TestATransactionThatALeaderHasForgottenFails(t *testing.T) {
 	slots.Parallel(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1})
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1})
 	client := testkit.NewClient(t, kgo.SeedBrokers(o.Bootstrap...), kgo.TransactionalID("long"), kgo.DefaultProduceTopic("t"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	admin := kadm.NewClient(client)
 	testkit.CreateTopic(t.Context(), t, admin, "t", 2, 1)
-	o.run("gateway-1", "chancery nodes reassign t:1=1 --execute -b gateway:9092")
+	o.Run("gateway-1", "chancery nodes reassign t:1=1 --execute -b gateway:9092")
 
 	testkit.Must(t, client.BeginTransaction())
 	testkit.Must(t, client.ProduceSync(t.Context(), &kgo.Record{Partition: 0}, &kgo.Record{Partition: 1}).FirstErr())
@@ -31,7 +31,7 @@ func TestATransactionThatALeaderHasForgottenFails(t *testing.T) {
 	trim.AddOffset("t", 1, 2, -1)
 	trimmed, err := admin.DeleteRecords(t.Context(), trim)
 	testkit.Must(t, errors.Join(err, trimmed.Error()))
-	o.run("gateway-1", "chancery nodes reassign t:1=2 --execute -b gateway:9092")
+	o.Run("gateway-1", "chancery nodes reassign t:1=2 --execute -b gateway:9092")
 
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Partition: 1}).FirstErr(); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
 		t.Errorf("the next record of the transaction: got %v, want %v", err, kerr.OutOfOrderSequenceNumber)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -41,13 +40,13 @@ func TestZombieIsFenced(t *testing.T) {
 	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for name, opts := range transactionVersions() {
 			t.Run(name, func(t *testing.T) {
-				ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+				ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 				defer cancel()
 				topic := "zombie-" + strings.ReplaceAll(name, " ", "-") + "-" + strconv.Itoa(int(rand.Int32()))
-				createTopics(ctx, t, admin(t, c.bootstrap), 3, c.replicas, nil, topic)
+				testkit.CreateTopics(ctx, t, testkit.AdminOf(t, c.bootstrap), 3, c.replicas, nil, topic)
 				opts := append([]kgo.Opt{kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic)}, opts...)
-				first := newClient(t, c.bootstrap, opts...)
-				second := newClient(t, c.bootstrap, opts...)
+				first := testkit.ClientOf(t, c.bootstrap, opts...)
+				second := testkit.ClientOf(t, c.bootstrap, opts...)
 				produce := func(cl *kgo.Client, value string) error {
 					if err := cl.BeginTransaction(); err != nil {
 						return err
@@ -67,7 +66,7 @@ func TestZombieIsFenced(t *testing.T) {
 				if err := second.EndTransaction(ctx, kgo.TryCommit); err != nil {
 					t.Fatal(err)
 				}
-				awaitStable(ctx, t, admin(t, c.bootstrap), topic)
+				awaitStable(ctx, t, testkit.AdminOf(t, c.bootstrap), topic)
 				if got := committedValues(ctx, t, c.bootstrap, topic); !slices.Equal(got, []string{"heir"}) {
 					t.Fatalf("committed are %v", got)
 				}
@@ -81,10 +80,10 @@ func TestTransactionVersionIsAFeature(t *testing.T) {
 	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{})
 	bootstrap := []string{a.Bootstrap}
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
-	adm := admin(t, bootstrap)
-	createTopics(ctx, t, adm, 2, 1, nil, "leveled")
+	adm := testkit.AdminOf(t, bootstrap)
+	testkit.CreateTopics(ctx, t, adm, 2, 1, nil, "leveled")
 	epochs := func() int16 {
 		described, err := adm.DescribeTransactions(ctx, "leveled")
 		if err == nil {
@@ -99,7 +98,7 @@ func TestTransactionVersionIsAFeature(t *testing.T) {
 		if i > 0 {
 			setTransactionVersion(ctx, t, bootstrap, level)
 		}
-		cl := newClient(t, bootstrap, kgo.TransactionalID("leveled"), kgo.DefaultProduceTopic("leveled"))
+		cl := testkit.ClientOf(t, bootstrap, kgo.TransactionalID("leveled"), kgo.DefaultProduceTopic("leveled"))
 		var first int16
 		for round := range int16(3) {
 			if err := cl.BeginTransaction(); err != nil {
@@ -143,7 +142,7 @@ func setTransactionVersion(ctx context.Context, t *testing.T, bootstrap []string
 		update.UpgradeType = 2 // a safe downgrade
 	}
 	req.FeatureUpdates = append(req.FeatureUpdates, update)
-	resp, err := req.RequestWith(ctx, newClient(t, bootstrap))
+	resp, err := req.RequestWith(ctx, testkit.ClientOf(t, bootstrap))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -155,7 +154,7 @@ func setTransactionVersion(ctx context.Context, t *testing.T, bootstrap []string
 // committedValues reads what read_committed sees of a topic.
 func committedValues(ctx context.Context, t *testing.T, bootstrap []string, topic string) []string {
 	t.Helper()
-	adm := admin(t, bootstrap)
+	adm := testkit.AdminOf(t, bootstrap)
 	ends, err := adm.ListCommittedOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
@@ -169,7 +168,7 @@ func committedValues(ctx context.Context, t *testing.T, bootstrap []string, topi
 			left[o.Partition] = o.Offset
 		}
 	})
-	cl := newClient(t, bootstrap, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	cl := testkit.ClientOf(t, bootstrap, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords())
 	var values []string
 	for len(left) > 0 {
@@ -198,11 +197,11 @@ func TestTransactionsWhileServicesDie(t *testing.T) {
 	for name, opts := range transactionVersions() {
 		t.Run(name, func(t *testing.T) {
 			slots.Parallel(t)
-			properties := maps.Clone(quickFencing)
+			properties := testkit.QuickFencing()
 			properties["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "1000"
 			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: properties})
 			w := startTransactions(t, p, opts)
-			for round := range number(t, "CHANCERY_E2E_ROUNDS", 1) {
+			for round := range testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", 1) {
 				for _, process := range []string{
 					fmt.Sprintf("storage-%d", round%3+1), fmt.Sprintf("coordinator-%d", round%2+1),
 					fmt.Sprintf("gateway-%d", round%2+1), fmt.Sprintf("controller-%d", round%3+1),
@@ -211,8 +210,8 @@ func TestTransactionsWhileServicesDie(t *testing.T) {
 					w.awaitProgress("the kill of " + process)
 					p.Restart(process)
 					if strings.HasPrefix(process, "storage") {
-						awaitInSync(t, w.adm, "ledger")
-						awaitInSync(t, w.adm, "output")
+						testkit.AwaitInSync(t, w.adm, "ledger")
+						testkit.AwaitInSync(t, w.adm, "output")
 					}
 				}
 				// Who was paused comes back in the belief that nothing has changed.
@@ -220,7 +219,7 @@ func TestTransactionsWhileServicesDie(t *testing.T) {
 					p.Pause(process)
 					w.awaitProgress("the pause of " + process)
 					p.Resume(process)
-					awaitInSync(t, w.adm, "ledger")
+					testkit.AwaitInSync(t, w.adm, "ledger")
 				}
 			}
 			w.finish()
@@ -263,12 +262,12 @@ const (
 )
 
 func startTransactions(t *testing.T, p *testkit.Playground, opts []kgo.Opt) *transactions {
-	w := &transactions{t: t, p: p, opts: opts, adm: admin(t, p.Bootstrap)}
-	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	w := &transactions{t: t, p: p, opts: opts, adm: testkit.AdminOf(t, p.Bootstrap)}
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	two := map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}
-	createTopics(ctx, t, w.adm, 4, 3, two, "input", "output")
-	createTopics(ctx, t, w.adm, ledgerPartition, 3, two, "ledger")
+	testkit.CreateTopics(ctx, t, w.adm, 4, 3, two, "input", "output")
+	testkit.CreateTopics(ctx, t, w.adm, ledgerPartition, 3, two, "ledger")
 	var work context.Context
 	work, w.stop = context.WithCancel(context.WithoutCancel(t.Context()))
 	w.ledger = newLedger(w)
@@ -310,12 +309,12 @@ func (w *transactions) again(ctx context.Context, work func() error) error {
 }
 
 func (w *transactions) client(opts ...kgo.Opt) (*kgo.Client, error) {
-	return dialFranz(w.p.Bootstrap, append(append([]kgo.Opt{kgo.MetadataMinAge(quickMetadata)}, w.opts...), opts...)...)
+	return testkit.Dial(w.p.Bootstrap, append(append([]kgo.Opt{kgo.MetadataMinAge(testkit.QuickMetadata)}, w.opts...), opts...)...)
 }
 
 // feed writes the input, each record once.
 func (w *transactions) feed(ctx context.Context) error {
-	cl, err := dialFranz(w.p.Bootstrap, kgo.MetadataMinAge(quickMetadata), kgo.DefaultProduceTopic("input"))
+	cl, err := testkit.Dial(w.p.Bootstrap, kgo.MetadataMinAge(testkit.QuickMetadata), kgo.DefaultProduceTopic("input"))
 	if err != nil {
 		return err
 	}
@@ -335,8 +334,8 @@ func (w *transactions) feed(ctx context.Context) error {
 
 // session reads the input and writes it to the output, in transactions with its offsets. Every fifth one is aborted.
 func (w *transactions) session(ctx context.Context, n int) error {
-	opts := append(franzOptions(w.p.Bootstrap,
-		kgo.MetadataMinAge(quickMetadata), kgo.TransactionalID(fmt.Sprintf("session-%d", n)), kgo.ConsumerGroup("processors"),
+	opts := append(testkit.ClientOptions(w.p.Bootstrap,
+		kgo.MetadataMinAge(testkit.QuickMetadata), kgo.TransactionalID(fmt.Sprintf("session-%d", n)), kgo.ConsumerGroup("processors"),
 		kgo.ConsumeTopics("input"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("output"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.TransactionTimeout(5*time.Second), kgo.SessionTimeout(6*time.Second),
 	), w.opts...)
@@ -385,7 +384,7 @@ func (w *transactions) counts() (inputs, sessions, writes, relays int) {
 // awaitProgress waits until everything has gone on.
 func (w *transactions) awaitProgress(after string) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), recoveryTime)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	begin := time.Now()
 	inputs, sessions, writes, relays := w.counts()
@@ -439,7 +438,7 @@ func (w *transactions) finish() {
 	if err := w.workers.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.RecoveryTime)
 	defer cancel()
 	w.drain(ctx)
 	inputs, sessions, writes, relays := w.counts()
@@ -481,7 +480,7 @@ func (w *transactions) drain(ctx context.Context) {
 			return false, err
 		}
 		for p, end := range inputs {
-			if o, ok := got.Lookup(p.topic, p.index); end > 0 && (!ok || o.At < end) {
+			if o, ok := got.Lookup(p.Topic, p.Index); end > 0 && (!ok || o.At < end) {
 				return false, fmt.Errorf("%v is processed to %d of %d", p, o.At, end)
 			}
 		}

@@ -36,18 +36,18 @@ func (r *refusals) Log(_ kgo.LogLevel, message string, keyValues ...any) {
 }
 
 // rollUnderLoad runs a rolling restart. A producer with default settings must get no refusal; the load must lose nothing.
-func rollUnderLoad(t *testing.T, o *operator, roll func()) {
+func rollUnderLoad(t *testing.T, o *testkit.Operator, roll func()) {
 	l := startLoad(t, o.Playground, "rolled")
-	createTopics(t.Context(), t, l.adm, loadTopicPartitions, 3, map[string]*string{"min.insync.replicas": set("2")}, "timed")
+	testkit.CreateTopics(t.Context(), t, l.adm, loadTopicPartitions, 3, map[string]*string{"min.insync.replicas": new("2")}, "timed")
 	seen := &refusals{codes: map[string]int{}}
-	cl := newClient(t, o.Bootstrap, kgo.WithLogger(seen), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	cl := testkit.ClientOf(t, o.Bootstrap, kgo.WithLogger(seen), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var slowest time.Duration
 	var failure error
 	var producing sync.WaitGroup
 	producing.Go(func() {
-		for nextTick(ctx, 10*time.Millisecond) {
+		for testkit.NextTick(ctx, 10*time.Millisecond) {
 			cl.Produce(t.Context(), &kgo.Record{Topic: "timed"}, func(r *kgo.Record, err error) {
 				if took := time.Since(r.Timestamp); took > max(slowest, time.Second) {
 					t.Logf("a record sent at %s took %s", r.Timestamp.Format(time.StampMilli), took)
@@ -61,7 +61,7 @@ func rollUnderLoad(t *testing.T, o *operator, roll func()) {
 	l.awaitProgress("the last restart")
 	stop()
 	producing.Wait()
-	if err := cl.Flush(recoveryContext(t)); err != nil {
+	if err := cl.Flush(testkit.RecoveryContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("the slowest record took %s; error codes: %v", slowest.Round(time.Millisecond), seen.codes)
@@ -76,14 +76,14 @@ var rolledCluster = testkit.PlaygroundOptions{Gateways: 2, Coordinators: 2, Tier
 
 func TestRollingRestart(t *testing.T) {
 	slots.Parallel(t)
-	o := startOperator(t, rolledCluster)
-	o.refused("gateway-1", "chancery playground roll storage-9 --data /tmp/pg", "no process is called")
-	o.refused("gateway-1", "chancery playground roll --binary missing --data /tmp/pg", "not a chancery binary")
+	o := testkit.StartOperator(t, rolledCluster)
+	o.Refused("gateway-1", "chancery playground roll storage-9 --data /tmp/pg", "no process is called")
+	o.Refused("gateway-1", "chancery playground roll --binary missing --data /tmp/pg", "not a chancery binary")
 	before := o.Processes()
 	rollUnderLoad(t, o, func() {
-		o.run("gateway-1", testkit.ManualCommands(t, "docs/production/upgrade.md", "Rehearse it")[0]+" --gateway-pause 0s")
+		o.Run("gateway-1", testkit.ManualCommands(t, "docs/production/upgrade.md", "Rehearse it")[0]+" --gateway-pause 0s")
 	})
-	o.logs("gateway-1", "moving clients to other gateways")
+	o.Logs("gateway-1", "moving clients to other gateways")
 	for i, p := range o.Processes() {
 		if p.PID == 0 || p.PID == before[i].PID {
 			t.Errorf("%s has pid %d, and had %d; want a new one", p.Name, p.PID, before[i].PID)
@@ -98,8 +98,8 @@ func TestUpgrade(t *testing.T) { testkit.FromEachRelease(t, upgradeAndBack) }
 func upgradeAndBack(t *testing.T, released string) {
 	options := rolledCluster
 	options.Binary = released
-	o := startOperator(t, options)
-	random := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0))
+	o := testkit.StartOperator(t, options)
+	random := rand.New(rand.NewPCG(uint64(testkit.NumberFromEnv(t, "CHANCERY_E2E_SEED", 1)), 0))
 	processes := o.Processes()
 	rollUnderLoad(t, o, func() {
 		for _, build := range []string{testkit.Binary(t), released} {
@@ -108,7 +108,7 @@ func upgradeAndBack(t *testing.T, released string) {
 			for _, i := range random.Perm(len(processes)) {
 				line += " " + processes[i].Name
 			}
-			o.run("gateway-1", line)
+			o.Run("gateway-1", line)
 		}
 	})
 }
@@ -118,11 +118,11 @@ func TestUpgradeWithAFullDisk(t *testing.T) { testkit.FromEachRelease(t, upgrade
 
 func upgradeWithAFullDisk(t *testing.T, released string) {
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Binary: released})
-	o.run("gateway-1", "chancery playground roll storage-1 --data /tmp/pg --binary "+testkit.Binary(t))
-	cl := newClient(t, o.Bootstrap)
-	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "scratch", "kept")
+	o.Run("gateway-1", "chancery playground roll storage-1 --data /tmp/pg --binary "+testkit.Binary(t))
+	cl := testkit.ClientOf(t, o.Bootstrap)
+	testkit.CreateTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "scratch", "kept")
 	produceUntilFull(t, cl, "scratch")
 	commitOffset(t, cl, "kept", 0)
-	o.follow("disk-full", "Delete a topic", "storage-1")
+	o.Follow("disk-full", "Delete a topic", "storage-1")
 	awaitWritable(t, cl, "kept", "deleting a topic")
 }

@@ -18,26 +18,26 @@ import (
 
 func TestRestartWaitsForReplicas(t *testing.T) {
 	slots.Parallel(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Properties: map[string]string{"shutdown.timeout.ms": "3600000"}})
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Controllers: 1, Properties: map[string]string{"shutdown.timeout.ms": "3600000"}})
 	l := startLoad(t, o.Playground, "restarted")
 	o.Stop("storage-3")
 	l.awaitProgress("the stop")
 	// A floor above the disk's size keeps the node from catching up.
 	o.SetProperty(o.Process("storage-3"), "log.dir.min.free.bytes", fmt.Sprint(int64(math.MaxInt64)))
 	o.Restart("storage-3")
-	awaitProbe(t, o.adminOf("storage-3")+"/readyz/replicas", "503 6 replicas are not in sync")
-	awaitProbe(t, o.adminOf("storage-2")+"/readyz/replicas", "200 ok")
+	testkit.AwaitProbe(t, o.AdminOf("storage-3")+"/readyz/replicas", "503 6 replicas are not in sync")
+	testkit.AwaitProbe(t, o.AdminOf("storage-2")+"/readyz/replicas", "200 ok")
 
 	if err := syscall.Kill(o.Process("storage-2").PID, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	o.says("storage-2", "until storage nodes [3] are in sync")
+	o.Says("storage-2", "until storage nodes [3] are in sync")
 	l.awaitProgress("SIGTERM to a node that is needed")
-	if _, err := l.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.dir.min.free.bytes", Value: set("-1")}}); err != nil {
+	if _, err := l.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.dir.min.free.bytes", Value: new("-1")}}); err != nil {
 		t.Fatal(err)
 	}
-	awaitProbe(t, o.adminOf("storage-3")+"/readyz/replicas", "200 ok")
-	wait.Within(recoveryContext(t), t, "storage-2 to exit", func() (bool, error) { return o.Process("storage-2").PID == 0, nil })
+	testkit.AwaitProbe(t, o.AdminOf("storage-3")+"/readyz/replicas", "200 ok")
+	wait.Within(testkit.RecoveryContext(t), t, "storage-2 to exit", func() (bool, error) { return o.Process("storage-2").PID == 0, nil })
 	l.finish(o.Bootstrap)
 }
 
@@ -47,13 +47,13 @@ func TestKilledNodeTakesItsIDBack(t *testing.T) {
 		t.Skip("needs the kernel's boot id")
 	}
 	slots.Parallel(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Storage: 4, Controllers: 1, Properties: map[string]string{"broker.session.timeout.ms": "3600000"}})
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Storage: 4, Controllers: 1, Properties: map[string]string{"broker.session.timeout.ms": "3600000"}})
 	o.Stop("storage-4")
-	if err := errors.Join(os.RemoveAll(o.dataOf("storage-4")), os.Mkdir(o.dataOf("storage-4"), 0o700),
-		os.Link(o.dataOf("storage-1")+"/meta.properties", o.dataOf("storage-4")+"/meta.properties")); err != nil {
+	if err := errors.Join(os.RemoveAll(o.DataOf("storage-4")), os.Mkdir(o.DataOf("storage-4"), 0o700),
+		os.Link(o.DataOf("storage-1")+"/meta.properties", o.DataOf("storage-4")+"/meta.properties")); err != nil {
 		t.Fatal(err)
 	}
-	o.run("gateway-1", "chancery nodes unregister 4 -b gateway:9092")
+	o.Run("gateway-1", "chancery nodes unregister 4 -b gateway:9092")
 	l := startLoad(t, o.Playground, "killed")
 	for _, names := range [][]string{{"storage-1"}, {"storage-1", "storage-2", "storage-3"}} {
 		for _, name := range names {
@@ -65,20 +65,20 @@ func TestKilledNodeTakesItsIDBack(t *testing.T) {
 		for _, name := range names {
 			o.AwaitReady(name)
 		}
-		awaitInSync(t, l.adm, l.topic)
+		testkit.AwaitInSync(t, l.adm, l.topic)
 		l.awaitProgress("the restart")
 	}
 	// A clone of the disk has the same directory id, but not the same lock.
 	o.SetProperty(o.Process("storage-4"), "node.id", "1")
 	o.Start("storage-4")
-	o.says("storage-4", "node.id 1 is in use")
+	o.Says("storage-4", "node.id 1 is in use")
 	l.finish(o.Bootstrap)
 }
 
 func TestProcessesSayWhatTheyWaitFor(t *testing.T) {
 	slots.Parallel(t)
 	skipIfSecure(t)
-	o := startOperator(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 4, Controllers: 1, Coordinators: 2})
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 4, Controllers: 1, Coordinators: 2})
 	closed := testkit.FreeAddress(t)
 	o.UnsetProperty(o.Process("gateway-4"), "node.id")
 	cases := []struct{ name, key, value, want string }{
@@ -89,11 +89,11 @@ func TestProcessesSayWhatTheyWaitFor(t *testing.T) {
 		{"gateway-4", "controller.quorum.bootstrap.servers", closed, "is available: " + closed},
 	}
 	for _, c := range cases {
-		o.destroy(c.name)
+		o.Destroy(c.name)
 		o.SetProperty(o.Process(c.name), c.key, c.value)
 		o.Start(c.name)
 	}
 	for _, c := range cases {
-		o.says(c.name, c.want)
+		o.Says(c.name, c.want)
 	}
 }

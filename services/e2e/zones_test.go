@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,13 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"chancery.example/chancery.git/services/e2e/clients"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/tiered"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // zoned is a cluster with a storage node, a gateway and a tiering instance in each of the zones a, b and c.
-type zoned struct{ *operator }
+type zoned struct{ *testkit.Operator }
 
 var zoneNames = []string{"a", "b", "c"}
 
@@ -72,7 +73,7 @@ func (z zoned) readsOnlyFrom(t *testing.T, zone string, read func()) {
 // readZoned reads the first records of three partitions that fill has written, and fails on any error that reaches the client.
 func readZoned(t *testing.T, bootstrap []string, topic string, records int64, opts ...kgo.Opt) {
 	t.Helper()
-	cl := newClient(t, bootstrap, append(opts, kgo.FetchMaxWait(100*time.Millisecond), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()))...)
+	cl := testkit.ClientOf(t, bootstrap, append(opts, kgo.FetchMaxWait(100*time.Millisecond), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()))...)
 	defer cl.Close()
 	awaitRecords(t, cl, map[int32]int64{}, records)
 }
@@ -87,7 +88,7 @@ func awaitRecords(t *testing.T, cl *kgo.Client, next map[int32]int64, end int64)
 			t.Fatalf("at the offsets %v of %d: %v", next, end, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			if r.Offset != next[r.Partition] || string(r.Value) != string(tieredValue(r.Offset)) {
+			if r.Offset != next[r.Partition] || string(r.Value) != string(tiered.Value(r.Offset)) {
 				t.Fatalf("partition %d: got offset %d with %.20q, want offset %d", r.Partition, r.Offset, r.Value, next[r.Partition])
 			}
 			next[r.Partition]++
@@ -97,18 +98,18 @@ func awaitRecords(t *testing.T, cl *kgo.Client, next map[int32]int64, end int64)
 
 func TestZones(t *testing.T) {
 	slots.Parallel(t)
-	properties := maps.Clone(tieringOn)
+	properties := tiered.Properties()
 	// With one shard, two of the three tiering instances own nothing. A short read-ahead makes them ask for later aborts.
 	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
 	properties["rsm.config.read.ahead.max.bytes"] = "1048576"
-	z := zoned{startOperator(t, testkit.PlaygroundOptions{
+	z := zoned{testkit.StartOperator(t, testkit.PlaygroundOptions{
 		Zones: 3, Gateways: 3, Tiering: 3, Controllers: 1, Coordinators: 1, NoNodePorts: true, Properties: properties,
 	})}
 	const topic, records = "orders", 300
-	createTopics(t.Context(), t, admin(t, z.Bootstrap), 3, 3, nil, topic)
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, z.Bootstrap), 3, 3, nil, topic)
 	write := func(bootstrap []string, topic string, from, to int64) {
 		for p := range int32(3) {
-			fill(t, bootstrap, topic, p, from, to)
+			tiered.Fill(t, bootstrap, topic, p, from, to)
 		}
 	}
 	write(z.ZoneBootstrap("a"), topic, 0, records)
@@ -124,24 +125,24 @@ func TestZones(t *testing.T) {
 				t.Errorf("%s: got %.0f bytes, want %.0f and at most 5%% more", c.purpose, got, c.want)
 			}
 		}
-		out, err := z.try("gateway-1", "chancery topics cross-zone -b gateway:9092 "+topic)
+		out, err := z.Try("gateway-1", "chancery topics cross-zone -b gateway:9092 "+topic)
 		if err != nil || strings.Count(out, " produce ") != 2 || strings.Count(out, " replication ") != 6 {
 			t.Errorf("got %v and\n%s\nwant two flows from the gateway and six between nodes", err, out)
 		}
 	})
 	t.Run("clients without settings", func(t *testing.T) {
-		clients := []client{franz{}, saramaClient{}, kafkaGo{}}
-		if confluent, err := newConfluent(); err == nil {
-			clients = append(clients, confluent) // TestClients reports that it is missing.
+		libraries := []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}
+		if confluent, err := clients.NewConfluent(); err == nil {
+			libraries = append(libraries, confluent) // TestClients reports that it is missing.
 		}
-		for _, cl := range clients {
+		for _, cl := range libraries {
 			z.readsOnlyFrom(t, "b", func() {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				var left atomic.Int64
 				left.Store(3 * records)
-				if err := cl.readAll(ctx, z.ZoneBootstrap("b"), []string{topic}, 3, func(consumed) bool { return left.Add(-1) > 0 }); left.Load() > 0 {
-					t.Errorf("%s: %d records are missing: %v", cl.name(), left.Load(), err)
+				if err := cl.ReadAll(ctx, z.ZoneBootstrap("b"), []string{topic}, 3, func(clients.Consumed) bool { return left.Add(-1) > 0 }); left.Load() > 0 {
+					t.Errorf("%s: %d records are missing: %v", cl.Name(), left.Load(), err)
 				}
 			})
 		}
@@ -160,43 +161,43 @@ func TestZones(t *testing.T) {
 		z.awaitFinding(t, topic, "address does not lead to it")
 	})
 
-	const tiered, tieredRecords = "history", 2500
+	const tieredTopic, tieredRecords = "history", 2500
 	var guest string
 	t.Run("the remote tier", func(t *testing.T) {
-		tieredTopic(t, z.Bootstrap, tiered, 3, 3, nil)
-		write(z.Bootstrap, tiered, 0, tieredRecords)
+		tiered.CreateTopic(t, z.Bootstrap, tieredTopic, 3, 3, nil)
+		write(z.Bootstrap, tieredTopic, 0, tieredRecords)
 		for p := range int32(3) {
-			awaitOffset(t, z.Bootstrap, tiered, p, latestTiered, 1500)
+			tiered.AwaitOffset(t, z.Bootstrap, tieredTopic, p, tiered.LatestTiered, 1500)
 		}
 		for _, zone := range zoneNames {
 			if z.sum(t, "chancery_tiering_shards", "", in("tiering", zone)) == 0 {
 				guest = zone
 			}
 			wait.Until(t, "remote reads in zone "+zone, func() error {
-				readZoned(t, z.ZoneBootstrap(zone), tiered, tieredRecords)
+				readZoned(t, z.ZoneBootstrap(zone), tieredTopic, tieredRecords)
 				if got := z.sum(t, "remote_fetch_bytes_total", "", in("tiering", zone)); got < 4<<20 {
 					return fmt.Errorf("its instance has read %.0f bytes", got)
 				}
 				return nil
 			})
 		}
-		transactionsOverTheBorder(t, z.ZoneBootstrap(guest))
+		tiered.TransactionsOverTheBorder(t, z.ZoneBootstrap(guest))
 		if copied, read := z.crossed(t, "tiering", "copy"), z.crossed(t, "gateway", "cold_read"); copied+read > 0 {
 			t.Errorf("got %.0f bytes copied and %.0f read between zones, want none", copied, read)
 		}
 	})
 	t.Run("a zone loses its tiering instance", func(t *testing.T) {
 		z.Kill(in("tiering", guest))
-		readZoned(t, z.ZoneBootstrap(guest), tiered, tieredRecords)
-		write(z.Bootstrap, tiered, tieredRecords, tieredRecords+1100)
+		readZoned(t, z.ZoneBootstrap(guest), tieredTopic, tieredRecords)
+		write(z.Bootstrap, tieredTopic, tieredRecords, tieredRecords+1100)
 		for p := range int32(3) {
-			awaitOffset(t, z.Bootstrap, tiered, p, latestTiered, tieredRecords)
+			tiered.AwaitOffset(t, z.Bootstrap, tieredTopic, p, tiered.LatestTiered, tieredRecords)
 		}
-		z.awaitFinding(t, tiered, "has no tiering instance for the reads")
-		z.awaitFinding(t, tiered, "has no tiering instance for the copies")
+		z.awaitFinding(t, tieredTopic, "has no tiering instance for the reads")
+		z.awaitFinding(t, tieredTopic, "has no tiering instance for the copies")
 	})
 	t.Run("a zone's replica hangs, and returns", func(t *testing.T) {
-		cl := newClient(t, z.ZoneBootstrap("b"), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()))
+		cl := testkit.ClientOf(t, z.ZoneBootstrap("b"), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()))
 		next := map[int32]int64{}
 		awaitRecords(t, cl, next, records)
 		z.Pause("storage-2")
@@ -220,21 +221,21 @@ func TestZones(t *testing.T) {
 func TestUpgradeWithZones(t *testing.T) { testkit.FromEachRelease(t, upgradeWithZones) }
 
 func upgradeWithZones(t *testing.T, released string) {
-	o := startOperator(t, testkit.PlaygroundOptions{
-		Zones: 3, Gateways: 3, Tiering: 3, Controllers: 1, NoNodePorts: true, Properties: tieringOn, Binary: released,
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{
+		Zones: 3, Gateways: 3, Tiering: 3, Controllers: 1, NoNodePorts: true, Properties: tiered.Properties(), Binary: released,
 	})
 	z := zoned{o}
 	end := int64(0)
 	roll := func(binary, processes string) {
-		o.run("gateway-1", "chancery playground roll --data /tmp/pg --gateway-pause 0s --binary "+binary+" "+processes)
+		o.Run("gateway-1", "chancery playground roll --data /tmp/pg --gateway-pause 0s --binary "+binary+" "+processes)
 	}
-	tieredTopic(t, z.Bootstrap, "history", 3, 3, nil)
-	createTopics(t.Context(), t, admin(t, z.Bootstrap), 3, 3, nil, "orders")
+	tiered.CreateTopic(t, z.Bootstrap, "history", 3, 3, nil)
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, z.Bootstrap), 3, 3, nil, "orders")
 	check := func() {
 		for p := range int32(3) {
-			fill(t, z.Bootstrap, "history", p, end, end+2200)
-			fill(t, z.Bootstrap, "orders", p, end, end+2200)
-			awaitOffset(t, z.Bootstrap, "history", p, earliestLocal, end+1)
+			tiered.Fill(t, z.Bootstrap, "history", p, end, end+2200)
+			tiered.Fill(t, z.Bootstrap, "orders", p, end, end+2200)
+			tiered.AwaitOffset(t, z.Bootstrap, "history", p, tiered.EarliestLocal, end+1)
 		}
 		end += 2200
 		for _, zone := range zoneNames {
@@ -255,7 +256,7 @@ func (z zoned) awaitFinding(t *testing.T, topic, text string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	wait.Within(ctx, t, "a finding with "+text, func() (bool, error) {
-		out, err := z.try("gateway-1", "chancery diagnose -b gateway:9092 -o json --topic "+topic)
+		out, err := z.Try("gateway-1", "chancery diagnose -b gateway:9092 -o json --topic "+topic)
 		return strings.Contains(out, text), err
 	})
 }
