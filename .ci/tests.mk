@@ -142,7 +142,7 @@ test-churn: build ## NAMES tenants and their applications come and go, and nothi
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from SEEDS seeds that begin at the commit's or at SEED
 	CHANCERY_SIM_SEED=$(or $(SEED),$(COMMIT_SEED)) CHANCERY_SIM_SEEDS=$(SEEDS) \
-		$(STATIC) go test -count=1 -v -timeout 120m -run '^Test(Seeds|PowerLoss|Balancer|FollowerReads|Relay|Mirror)$$' ./services/testkit/sim
+		$(STATIC) go test -count=1 -v -timeout 120m -run '^Test(Seeds|PowerLoss|ShortLogs|Balancer|FollowerReads|Relay|Mirror)$$' ./services/testkit/sim
 
 ROUNDS ?= 100
 faults: s3-server $(TOOLS)/minio-$(MINIO_VERSION) ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md

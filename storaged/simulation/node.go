@@ -222,8 +222,8 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 	d := &n.o.Directories[dir]
 	opened, err := log.Open(log.Options{
 		Dir: d.Path, Topic: r.Name.Topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
-		LogStartOffset: checkpoint.LogStart, RecoveryPoint: checkpoint.RecoveryPoint, CleanShutdown: n.o.Clean,
-		Lost: isNew && r.IsLost(n.o.ID, d.ID, false), MayHaveLost: checkpoint.HighWatermark > 0,
+		LogStartOffset: checkpoint.LogStart, HighWatermark: checkpoint.HighWatermark, RecoveryPoint: checkpoint.RecoveryPoint,
+		CleanShutdown: n.o.Clean, Lost: isNew && r.IsLost(n.o.ID, d.ID, false), MayHaveLost: checkpoint.HighWatermark > 0,
 		Codecs: n.env.Codecs, Pools: n.pools, Logger: n.o.Logger, FS: d.FS, Now: n.o.Now,
 		After:  func(_ time.Duration, f func()) { n.removals = append(n.removals, f) },
 		Jitter: func(int64) int64 { return 0 },

@@ -219,7 +219,9 @@ func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
 	for _, f := range drain(&n.removals) {
 		f()
 	}
-	n.o.Checkpoints = n.look()
+	if n.AppliedOffset() >= 0 { // Until the logs are open, those of the last run stay.
+		n.o.Checkpoints = n.look()
+	}
 	return n.o.Checkpoints
 }
 

@@ -18,7 +18,7 @@ import (
 type outage struct {
 	// crashed left the ISR or ELR only because of an unclean shutdown, so they probably still have every record.
 	crashed []int32
-	// lost have a new, empty log.
+	// lost have a new log, or one that lacks committed records.
 	lost []int32
 	// vouched means that the last leader was still recovering, and that its election had vouched for it.
 	vouched bool
@@ -55,7 +55,7 @@ func (c *change) noteCrash(node int32) {
 	c.m.outages[c.key()] = o
 }
 
-// noteLoss takes away every claim to leadership from a replica whose records are gone. If the partition has a leader and the
+// noteLoss takes away every claim to leadership from a replica that has lost records. If the partition has a leader and the
 // replica is in its ISR, it has copied them again.
 func (c *change) noteLoss(node int32) {
 	c.mayLackRecords = node
@@ -164,7 +164,7 @@ func (c *change) survey() survey {
 		next := candidate{node: node, contents: unknownLog, log: log}
 		switch {
 		case reported && log.EndOffset > 0:
-			next.contents = someRecords
+			next.contents = someRecords // What is left of a short log may still be more than a stale replica has.
 		case log.Lost || slices.Contains(o.lost, node):
 			next.contents = lostLog
 			trusted = false
@@ -174,7 +174,7 @@ func (c *change) survey() survey {
 			next.contents = unknownTrustedLog
 		}
 		s.trustedWithRecords = s.trustedWithRecords || trusted && next.contents >= someRecords
-		s.lostItsLog = s.lostItsLog || next.contents == lostLog
+		s.lostItsLog = s.lostItsLog || log.Lost || next.contents == lostLog
 		s.trusted = s.trusted || trusted
 		s.awaitsReport = s.awaitsReport || expected && !reported
 		winsTie := lastLeader && !s.best.beats(next)

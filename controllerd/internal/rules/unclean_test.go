@@ -23,7 +23,8 @@ type comeback struct {
 	end   int64
 	// newDir replaces its log directory, and emptied only the partition's directory.
 	newDir, emptied bool
-	clean           bool
+	// short ends below its high watermark.
+	short, clean bool
 	// old is a node of release 0.2, which reports no logs.
 	old bool
 }
@@ -36,7 +37,7 @@ func (w *world) beatWith(c comeback) {
 		}
 		heartbeat.SetLogs(req, []heartbeat.Log{{
 			TopicIDPartition: kafka.TopicIDPartition{TopicID: w.m.Image().TopicByName("a").ID}, LeaderEpoch: w.partition("a", 0).LeaderEpoch,
-			LastEpoch: c.epoch, HighestEpoch: -1, EndOffset: c.end, Lost: c.newDir || c.emptied,
+			LastEpoch: c.epoch, HighestEpoch: -1, EndOffset: c.end, Lost: c.newDir || c.emptied || c.short,
 		}})
 	})
 }
@@ -106,6 +107,7 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 			w.comeBack(full(3))
 		}},
 		"a stale replica and a new disk":   {minISR: "1", back: []comeback{wiped, full(2), full(3)}},
+		"stale replicas and a short log":   {minISR: "1", back: []comeback{{node: 1, end: 90, short: true}, full(2), full(3)}},
 		"the last leader has an empty log": {minISR: "1", back: []comeback{{node: 1}}, want: true},
 		"a stale replica has an empty log": {minISR: "1", back: []comeback{{node: 3}}},
 		"all disks are new":                {minISR: "1", back: allWiped},
@@ -149,6 +151,7 @@ func TestWhichLeadersAnElectionVouchesFor(t *testing.T) {
 // In each case nodes 3, 2 and 1 fail in this order, so that 1 is the last leader, and some return.
 func TestElectionAfterOutage(t *testing.T) {
 	const none = metadata.NoLeader
+	short := func(node int32, end int64) comeback { return comeback{node: node, end: end, short: true, clean: true} }
 	wiped := comeback{node: 1, newDir: true}
 	full := func(node int32) comeback { return comeback{node: node, end: 100} }
 	for name, c := range map[string]struct {
@@ -167,6 +170,12 @@ func TestElectionAfterOutage(t *testing.T) {
 		"the latest epoch":                    {minISR: "1", back: []comeback{wiped, {node: 2, end: 200}, {node: 3, epoch: 1, end: 101}}, want: 3},
 		"all records have expired":            {minISR: "1", back: []comeback{wiped, {node: 2, epoch: 1, end: 9}, {node: 3, epoch: -1, end: 99}}, want: 3},
 		"the last leader lost its tail":       {minISR: "2", back: []comeback{full(2), {node: 1, end: 90}}, want: 2},
+		"a short log waits":                   {minISR: "1", back: []comeback{short(1, 90), full(2)}, want: none, forced: 2},
+		"a short log and an eligible one":     {minISR: "2", back: []comeback{short(1, 90), {node: 2, end: 100, clean: true}}, want: 2},
+		"a short log and stale ones":          {minISR: "1", back: []comeback{short(1, 101), full(2), full(3)}, want: 1},
+		"a short log without the ELR":         {minISR: "1", noELR: true, back: []comeback{short(1, 90), full(2), full(3)}, want: 2},
+		"all logs are short":                  {minISR: "2", back: []comeback{short(1, 70), short(2, 80), short(3, 90)}, want: 3},
+		"the only log is short":               {minISR: "1", alone: true, back: []comeback{short(1, 90)}, want: 1},
 		"the last leader is intact":           {minISR: "2", back: []comeback{full(2), full(1)}, want: 1},
 		"the last leader alone":               {minISR: "1", back: []comeback{full(1)}, want: 1},
 		"a partition's directory was removed": {minISR: "2", back: []comeback{{node: 1, emptied: true, clean: true}, full(2)}, want: 2},

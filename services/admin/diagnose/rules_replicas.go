@@ -55,8 +55,8 @@ func checkLostPartitions(f *facts, c *findings) {
 		}
 		c.partition(Finding{
 			Severity: Critical, Check: "records-lost", Summary: "whose last copy on a disk is lost",
-			Cause: "A node has returned without the only copy of a partition, which has begun again at offset 0, " +
-				"or behind its last remote segment if it is tiered.",
+			Cause: "A node has returned without the only copy of some or all records of a partition. New records follow those that are left, " +
+				"on a disk or in the remote tier, and begin at offset 0 if there are none.",
 			Next: "See any finding remote-left-behind first. Tell the owners of the topics, and reset the groups that read them. Then accept the loss.",
 		}, t.TopicPartition, "node %d had the last copy", t.Node)
 		entries = append(entries, configdef.LossOfAll(kafka.TopicPartition(t.TopicPartition)).String())

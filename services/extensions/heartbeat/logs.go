@@ -20,7 +20,7 @@ type Log struct {
 	// HighestEpoch is the highest leader epoch that the replica has seen in records or files, or -1.
 	HighestEpoch int32
 	EndOffset    int64
-	// Lost means that the node has lost the replica's records, and has not copied any since.
+	// Lost means that the node has lost some or all of the replica's records, and that the replica has not been in the ISR since.
 	Lost bool
 	// Offline means that the log cannot be used.
 	Offline bool

@@ -197,7 +197,7 @@ type Truncation struct {
 	EndOffset     int64   `json:"end_offset"`
 	HighWatermark int64   `json:"high_watermark"`
 	AgeSeconds    float64 `json:"age_seconds"`
-	// All means that the partition has gone on with its remote records alone, if any, because no copy was left.
+	// All means that the partition has gone on without records of which no copy was left.
 	// The offsets and the age are not known.
 	All bool `json:"all,omitempty"`
 }

@@ -198,6 +198,13 @@ func mutants() []mutant {
 			tests: []selection{{rules, ""}},
 		},
 		{
+			name:  "short-log-keeps-its-place",
+			file:  "storaged/internal/replica/report.go",
+			old:   "out.Lost = l.Losses().Lost()\n",
+			new:   "out.Lost = l.Losses().Lost() && v.LogEnd == 0\n",
+			tests: []selection{{"services/testkit/sim", "ShortLogs"}},
+		},
+		{
 			name:  "sequence-check-skipped",
 			file:  "storaged/internal/producerstate/producer.go",
 			old:   "int64(first) == int64(last)+1",

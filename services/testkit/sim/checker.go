@@ -244,6 +244,9 @@ func (c *checker) cutTo(w *World, k kafka.TopicIDPartition, t *truth, l *copied)
 	if w.o.Durable && l.agrees < int64(len(t.committed)) {
 		w.fail("partition %d has lost committed records despite flush.messages=1", k.Partition)
 	}
+	if w.o.ShortLogs {
+		t.checkBest(w, k, l)
+	}
 	if t.hasRecords(l.agrees, t.kept) {
 		w.fail("partition %d was to be cut at %d, but has only %d of its records", k.Partition, t.kept, l.agrees)
 	}
@@ -329,8 +332,8 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 		if w.nodeOf(id).lostData || l == nil && len(t.committed) == 0 {
 			continue
 		}
-		if l != nil && l.stale && l.doubtful {
-			continue // What a loss has left is known only when the node has opened the log.
+		if l != nil && l.doubtful && (l.stale || w.mayReportLoss(id)) {
+			continue // What a loss has left is known only when the node has opened the log, and the controller hears of it after that.
 		}
 		has := int64(0)
 		if l != nil {
@@ -433,6 +436,7 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 			continue
 		}
 		w.note("partition %d: leader %d epoch %d, ISR %v, ELR %v, last known %v, replicas %v", i, p.Leader, p.LeaderEpoch, p.ISR, p.ELR, p.LastKnownELR, p.Replicas)
+		t.elr = slices.DeleteFunc(t.elr, func(id int32) bool { return w.mayReportLoss(id) && !slices.Contains(p.ELR, id) })
 		eligible := slices.DeleteFunc(slices.Concat(old.ISR, t.elr), func(id int32) bool { return slices.Contains(restarted, id) })
 		// A reassignment may end with the leadership of one that has just joined the ISR, and has everything.
 		if offset, ok := isCut(before, after, k); ok {

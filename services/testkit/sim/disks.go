@@ -37,7 +37,7 @@ func (w *World) mix() mix {
 	if w.o.Wrong.HideDiskTrouble {
 		return disksOnly
 	}
-	if w.o.Durable || w.o.CutOff || w.o.Wrong != (Wrong{}) {
+	if w.o.Durable || w.o.ShortLogs || w.o.CutOff || w.o.Wrong != (Wrong{}) {
 		return allFaults
 	}
 	return [...]mix{allFaults, allFaults, allFaults, withoutRestarts, allFaults, allFaults, allFaults, disksOnly}[w.o.Seed%8]

@@ -4,6 +4,7 @@
 // It owns the world and what must hold in it. After every event:
 //
 //   - a record that was acknowledged with acks=all survives while one member of the ISR or the ELR that has not lost its disk lives;
+//   - if nodes return with logs that end below their high watermarks, a committed record survives while one disk has it;
 //   - an epoch has one leader;
 //   - logs are equal below the high watermark, and nobody shows a reader what is not committed;
 //   - a consumer never goes back, and never sees two records at one offset;

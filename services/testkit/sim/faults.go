@@ -153,6 +153,11 @@ func (w *World) shutDown() bool {
 	if n == nil || n.leaving {
 		return false
 	}
+	w.askToStop(n)
+	return true
+}
+
+func (w *World) askToStop(n *node) {
 	w.note("FAULT: %s is asked to stop", n.name)
 	n.leaving = true
 	// One that nobody lets go is killed in the end.
@@ -163,7 +168,6 @@ func (w *World) shutDown() bool {
 			w.boot(n)
 		}
 	})
-	return true
 }
 
 func (w *World) breakDisk(n *node) {

@@ -60,6 +60,8 @@ type node struct {
 	checkpoints map[kafka.TopicIDPartition]simulation.Checkpoint
 	// lostData says that the disks lost something that the controller does not know of yet.
 	lostData bool
+	// shortensLogs says that the logs will be short at the next start.
+	shortensLogs bool
 	// wiped has the partitions whose replica was in a log directory when that was replaced.
 	wiped []kafka.TopicIDPartition
 	// lostIn is the incarnation before the loss: a registration of it that is still on its way tells the controller nothing.
@@ -159,6 +161,9 @@ func (w *World) newID() uuid.UUID {
 func (w *World) boot(n *node) {
 	if n.up || n.fate.gone {
 		return
+	}
+	if n.shortensLogs {
+		w.shortenLogs(n)
 	}
 	w.start(&n.process)
 	o := simulation.Options{

@@ -36,7 +36,7 @@ func Run(o Options) (Report, error) {
 	if !o.CutOff && w.chance(20) {
 		w.shape.minISR = 1
 	}
-	w.shape.unclean = w.shape.unclean && !o.Durable && !o.Balancer
+	w.shape.unclean = w.shape.unclean && !o.Durable && !o.ShortLogs && !o.Balancer
 	if o.Balancer {
 		w.shape.partitions += 2
 	}
@@ -203,6 +203,9 @@ func (w *World) begin() string {
 	all := w.faultsOfSeed(w.faults())
 	if w.o.Durable {
 		all = w.durableFaults()
+	}
+	if w.o.ShortLogs {
+		all = w.shortLogFaults()
 	}
 	if w.o.CutOff {
 		all = w.cutOffFaults(all)

@@ -108,6 +108,7 @@ func (r *Report) add(other Report) {
 	r.Unclean += other.Unclean
 	r.Leaders += other.Leaders
 	r.Repaired += other.Repaired
+	r.Shortened += other.Shortened
 	for name, n := range other.Faults {
 		r.Faults[name] += n
 	}

@@ -18,6 +18,8 @@ type Options struct {
 	Events int
 	// Durable gives the topic flush.messages=1, and lets any nodes lose their power at any time.
 	Durable bool
+	// ShortLogs has nodes return without their newest segments, and no other fault that takes records from a disk.
+	ShortLogs bool
 	// Relay sends most batches as references, and adds faults of the object store.
 	Relay bool
 	// FollowerReads lets consumers read from any in-sync replica, as gateways with zones do.
@@ -67,6 +69,8 @@ type Report struct {
 	Faults map[string]int
 	// Committed and Acknowledged count records; Unclean are elections that were allowed to lose some.
 	Committed, Acknowledged, Unclean int
+	// Shortened counts the logs that have lost their newest segments.
+	Shortened int
 	// Leaders is how many leader epochs there were.
 	Leaders int
 	// Replaced counts the cut-off leaders whose partitions went to eligible leader replicas.

@@ -46,7 +46,9 @@ func (l *Log) load(o *Options) error {
 		names[e.Name()] = true
 	}
 	has := func(name string) bool { return names[name] }
-	l.losses.load(has)
+	if err := l.losses.load(has); err != nil {
+		return err
+	}
 	l.historyMarked = has(historyMarkerName) || has(epochCopyName) && l.tierUndecided()
 	if err := l.findSegments(entries); err != nil {
 		return err

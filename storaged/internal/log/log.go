@@ -54,8 +54,9 @@ type Options struct {
 	// MayHaveLost means that the log directories show signs of a loss. A log whose directory has no segment then counts as lost too.
 	MayHaveLost bool
 	Config      *configdef.Topic
-	// LogStartOffset and RecoveryPoint are from the checkpoints; 0 when there is none.
+	// LogStartOffset, HighWatermark and RecoveryPoint are from the checkpoints; 0 when there is none.
 	LogStartOffset int64
+	HighWatermark  int64
 	RecoveryPoint  int64
 	// CleanedTo is from the cleaner's checkpoint; 0 when there is none.
 	CleanedTo int64
@@ -273,6 +274,9 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		err = l.load(&o)
+	}
+	if err == nil {
+		err = l.losses.markIfShort(l.logEnd, o.HighWatermark)
 	}
 	if err == nil {
 		err = l.SyncIfDue() // What a crashed process had written is about to count as this replica's.

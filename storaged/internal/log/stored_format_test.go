@@ -33,9 +33,11 @@ func TestStoredNames(t *testing.T) {
 func TestStoredTexts(t *testing.T) {
 	purge := &Purge{Below: 1234}
 	l := &Log{}
+	l.losses.committedEnd.Store(300)
 	l.segments = []*segment{{base: 100, size: 2000, aborted: []segmentindex.AbortedTxn{{ProducerID: 1, First: 102, Last: 103, LastStable: 104}}}}
 	for want, got := range map[string][]byte{
 		"1234\t\t   \t \t     \t\t\t\t\t   \t\t\t\t\t \t\t  \t\n":               purge.encode(),
+		"300  \t    \t  \t    \t\t\t  \t\t\t\t     \t  \n":                      l.losses.encode(),
 		"100 2000 1185630689\t\t\t\t  \t\t  \t\t\t\t \t \t    \t\t\t      \t\n": l.txnSums(),
 	} {
 		if string(got) != want {

@@ -259,7 +259,7 @@ func TestScrubberGoesOnWhereItStopped(t *testing.T) {
 }
 
 // Its node's word is all that keeps the controller from electing such a replica, and the others from cutting their logs back to it.
-func TestAReplicaWithoutSegmentsIsLost(t *testing.T) {
+func TestAReplicaThatLacksSegmentsIsLost(t *testing.T) {
 	for name, c := range map[string]struct {
 		removed string
 		want    bool
@@ -267,6 +267,7 @@ func TestAReplicaWithoutSegmentsIsLost(t *testing.T) {
 		"the directory":     {"a-0", true},
 		"its files":         {"a-0/*", true},
 		"only the segments": {"a-0/*.log", true},
+		"the last segment":  {"a-0/*8.*", true},
 		"only the indexes":  {"a-0/*index", false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -284,7 +285,7 @@ func TestAReplicaWithoutSegmentsIsLost(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				// The second start finds the segment that the first has made.
+				// The second start finds the segment that the first has made, and a lower high watermark.
 				for range 2 {
 					cluster.start(1)
 					synctest.Wait()
@@ -292,6 +293,34 @@ func TestAReplicaWithoutSegmentsIsLost(t *testing.T) {
 						t.Errorf("got the report %+v, want it lost: %t", got, c.want)
 					}
 					cluster.stop(1)
+				}
+			})
+		})
+	}
+}
+
+func TestAShortLogReportsALossOnlyIfItLeadsWithoutItsRecords(t *testing.T) {
+	for name, copiesFirst := range map[string]bool{"it leads at once": false, "it has copied them": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newRottingCluster(t, nil)
+				c.stop(1)
+				c.elect(c.id, metadata.NoLeader, 2)
+				if err := os.Remove(filepath.Join(c.dirs[1], "a-0", "00000000000000000008.log")); err != nil {
+					t.Fatal(err)
+				}
+				c.start(1)
+				synctest.Wait()
+				c.stop(1) // Only the marker has the former high watermark from here on.
+				c.start(1)
+				if copiesFirst {
+					c.elect(c.id, 2, 2)
+					pass(3 * time.Second)
+				}
+				c.elect(c.id, 1, 1)
+				synctest.Wait()
+				if losses := c.replica(1).Log().Losses(); losses.Lost() || losses.LostAll() == copiesFirst {
+					t.Errorf("the log counts as lost: %t, and reports a loss: %t; want false and %t", losses.Lost(), losses.LostAll(), !copiesFirst)
 				}
 			})
 		})

@@ -54,8 +54,9 @@ func (r *Replica) mustRecover(reg *metadata.Partition, state *mirror.Topic) bool
 		return false
 	}
 	if m := partition.MirrorOf(state, r.key.Partition); m.IsMirror() || m.HasEnded() && m.Own.End == nil {
-		// Later segments may hold what was cut on request. A mirror that is merely behind copies from its source.
-		return reg.RecoveringUnclean && r.Log().Losses().Lost()
+		// Later segments may hold what was cut on request. A mirror that is merely behind or short copies from its source.
+		losses := r.Log().Losses()
+		return reg.RecoveringUnclean && losses.Lost() && !losses.Short()
 	}
 	return reg.RecoveringUnclean
 }
@@ -89,7 +90,7 @@ func (r *Replica) EndRecovery(recovery *Recovery, at *log.LocalStart, stable int
 			return
 		}
 		r.takeRole(r.env.Machine.Self, recovery.Partition, recovery.mirror)
-		// A partition that has lost everything stays in the recovery state until that is accepted, which keeps its strays.
+		// A partition that has lost records stays in the recovery state until that is accepted, which keeps its strays.
 		// A move would then never end.
 		if continues || !r.Log().Losses().LostAll() || len(recovery.AddingReplicas) > 0 {
 			r.apply(r.machine.ReportRecovered())

@@ -6,6 +6,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // ReportLog describes the log for the controller, and reports whether the controller needs to know: to choose a leader, to stop
@@ -21,7 +22,7 @@ func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
 	if !v.Failed {
 		out.EndOffset = v.LogEnd
 		out.HighestEpoch = l.HighestEpoch()
-		out.Lost = l.Losses().Lost() && v.LogEnd == 0
+		out.Lost = l.Losses().Lost()
 	}
 	if p.Leader != metadata.NoLeader && out.HighestEpoch <= p.LeaderEpoch && (!out.Lost || !slices.Contains(p.ELR, r.env.Machine.Self)) {
 		return out, false
@@ -32,27 +33,41 @@ func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
 	return out, true
 }
 
-// noteInSync removes the mark of a lost log once the replica has everything that its leader has. If it is that leader itself, with
-// nothing, the loss is the partition's.
+// noteInSync removes the mark of a lost log once the replica has everything that its leader has. If it is that leader itself, and
+// has not got its records back, the loss is the partition's.
 func (r *Replica) noteInSync(self int32, reg *metadata.Partition) {
 	if !r.usable() || reg.Leader == metadata.NoLeader || !slices.Contains(reg.ISR, self) {
 		return
 	}
 	var err error
-	if l := r.Log(); l.Losses().Lost() && len(reg.ISR) == 1 && l.LogEndOffset() == 0 {
-		r.env.Logger.Error("the last copy of a partition is lost, and it begins again at offset 0; see docs/runbooks/lost-records.md",
-			"partition", r.String())
-		err = l.Losses().MarkLostAll()
+	losses := r.Log().Losses()
+	if len(reg.ISR) == 1 && r.lacksLostRecords() {
+		const message = "the last copy of some records is lost, and new records get their offsets; see docs/runbooks/lost-records.md"
+		r.env.Logger.Error(message, "partition", r.String(), "end", r.Log().LogEndOffset(), "high_watermark", losses.CommittedEnd())
+		err = losses.MarkLostAll()
 	}
 	if err == nil {
-		err = r.Log().Losses().ClearLost()
+		err = losses.ClearLost()
 	}
 	if err != nil {
 		r.fail(err)
 	}
 }
 
-// AcceptLosses ends the report that the partition has lost all its records, if the operator has named that loss.
+// lacksLostRecords reports whether a lost log is still without records that it had, and that only other replicas could give it.
+func (r *Replica) lacksLostRecords() bool {
+	losses := r.Log().Losses()
+	end := r.Log().LogEndOffset()
+	switch {
+	case !losses.Lost():
+		return false
+	case losses.CommittedEnd() == log.UnknownEnd:
+		return end == 0
+	}
+	return end < losses.CommittedEnd() && !r.mirror.IsMirror() // A mirror copies them from its source again.
+}
+
+// AcceptLosses ends the report that the partition has lost records, if the operator has named that loss.
 func (r *Replica) AcceptLosses(accepted []configdef.Loss) {
 	if l := r.Log(); l == nil || !l.Losses().LostAll() || !slices.Contains(accepted, configdef.LossOfAll(r.Name())) {
 		return

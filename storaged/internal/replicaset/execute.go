@@ -226,11 +226,10 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 	o := s.logOptions(p.Key, p.Name.Topic, dir, p.Config)
 	o.CleanShutdown = dir.Clean()
 	o.Verified = p.at.Verified
-	var highWatermark int64
 	if p.at.New { // The checkpoints may describe an earlier replica of the same name.
 		o.Lost = p.IsLost(s.o.ID, dir.ID(), s.dirs.MayHaveLost(p.Name))
 	} else {
-		highWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
+		o.HighWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
 		o.CleanedTo = dir.CleanedTo(p.Name)
 		o.MayHaveLost = s.dirs.MayHaveLost(p.Name)
 	}
@@ -249,7 +248,7 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 		return replica.New(s.env, options), nil
 	}
 	options.Log = opened
-	options.HighWatermark = highWatermark
+	options.HighWatermark = o.HighWatermark
 	r = replica.New(s.env, options)
 	return r, nil
 }
