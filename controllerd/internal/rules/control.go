@@ -174,6 +174,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 			m.balancing.countHeld(p.Old, -1)
 			m.balancing.countHeld(p.New, 1)
 			m.noteVouched(change.New, p)
+			m.noteUnconfirmed(change.New, p)
 		}
 		m.removals.note(change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())

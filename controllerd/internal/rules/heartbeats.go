@@ -94,6 +94,7 @@ func (m *Manager) noteHeartbeat(s *sessions.Session, req *kmsg.BrokerHeartbeatRe
 	m.sessions.Hear(s, m.now)
 	s.WantsShutdown = req.WantShutdown
 	s.Applied = max(s.Applied, req.CurrentMetadataOffset)
+	confirmReplicas(s)
 	s.FullDirs = heartbeat.FullDirs(req)
 	m.noteDisks(req.BrokerID, s, heartbeat.DisksOf(req))
 	m.notices.confirm(heartbeat.Heeded(req))

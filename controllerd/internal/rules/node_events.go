@@ -17,10 +17,12 @@ type nodeEvent struct {
 	unfenced int32
 	// crashed may have lost records that were not flushed, so it leaves the ELRs too.
 	crashed int32
+	// gone is the one of these whose whole process has ended, or may have.
+	gone int32
 }
 
 func noEvent() nodeEvent {
-	return nodeEvent{outOfService: metadata.NoLeader, unfenced: metadata.NoLeader, crashed: metadata.NoLeader}
+	return nodeEvent{outOfService: metadata.NoLeader, unfenced: metadata.NoLeader, crashed: metadata.NoLeader, gone: metadata.NoLeader}
 }
 
 func outOfService(node int32) nodeEvent {
@@ -32,7 +34,9 @@ func outOfService(node int32) nodeEvent {
 // withoutNode returns the records by which a node leaves the ISRs it is in.
 func (m *Manager) withoutNode(node int32) []metarecord.Record {
 	inISR := func(p *metadata.Partition) bool { return slices.Contains(p.ISR, node) }
-	return m.changesWhere(outOfService(node), inISR)
+	event := outOfService(node)
+	event.gone = node
+	return m.changesWhere(event, inISR)
 }
 
 // withNode returns the records by which a node that is back leads partitions that have no leader. It joins the other ISRs only when
@@ -47,6 +51,7 @@ func (m *Manager) withNode(node int32) []metarecord.Record {
 func (m *Manager) afterUncleanShutdown(node int32) []metarecord.Record {
 	event := noEvent()
 	event.crashed = node
+	event.gone = node
 	return m.changesWhere(event, inISROrELR(node))
 }
 
@@ -101,6 +106,7 @@ func (all *changes) visit(t *metadata.Topic, partition int32) {
 	if all.event.crashed != metadata.NoLeader {
 		c.noteCrash(all.event.crashed)
 	}
+	c.unassignIfUnconfirmed(all.event.gone)
 	c.isr = without(c.isr, []int32{all.event.outOfService, all.event.crashed})
 	all.records = appendRecord(all.records, c.decide())
 }

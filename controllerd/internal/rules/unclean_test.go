@@ -231,3 +231,30 @@ func TestElectionAfterOutage(t *testing.T) {
 		})
 	}
 }
+
+func TestANodeThatGoesBeforeItHasAPartitionLosesItsDirectory(t *testing.T) {
+	for name, goes := range map[string]func(*world){
+		"it is fenced": func(w *world) {
+			w.advance(time.Minute)
+			w.fence()
+		},
+		"it starts again": func(w *world) {
+			w.advance(time.Minute)
+			w.apply(w.m.RegisterBroker(w.registration(1, "")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			w.up(1)
+			w.mustCreate(assigned("older", []int32{1}))
+			w.beat(1, func(*kmsg.BrokerHeartbeatRequest) {})
+			w.mustCreate(assigned("newer", []int32{1}))
+			goes(w)
+			for topic, want := range map[string]uuid.UUID{"older": w.dirs[1], "newer": uuid.UnassignedDir} {
+				if got := directoryOf(w.partition(topic, 0), 1); got != want {
+					t.Errorf("%s: got the directory %s, want %s", topic, got, want)
+				}
+			}
+		})
+	}
+}

@@ -27,6 +27,8 @@ type Session struct {
 	// Logs are those of a storage node's last heartbeat. OmitsLogs means that the node never reports any.
 	Logs      map[kafka.TopicIDPartition]heartbeat.Log
 	OmitsLogs bool
+	// Unconfirmed has the offsets at which partitions were created on a storage node, until it has applied them.
+	Unconfirmed map[kafka.TopicIDPartition]int64
 
 	// created is when this controller first saw the registration.
 	created time.Time

@@ -51,6 +51,8 @@ type Options struct {
 	Verified bool
 	// Lost means that the log is new, and replaces one whose files are gone.
 	Lost bool
+	// NeverWritten means that nothing shows that such a log has ever had a record. Elections still distrust it.
+	NeverWritten bool
 	// MayHaveLost means that the log directories show signs of a loss. A log whose directory has no segment then counts as lost too.
 	MayHaveLost bool
 	Config      *configdef.Topic
@@ -274,6 +276,9 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		err = l.load(&o)
+	}
+	if err == nil && o.Lost && o.NeverWritten {
+		err = l.losses.markAtOpen(0)
 	}
 	if err == nil {
 		err = l.losses.markIfShort(l.logEnd, o.HighWatermark)

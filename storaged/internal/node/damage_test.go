@@ -326,3 +326,45 @@ func TestAShortLogReportsALossOnlyIfItLeadsWithoutItsRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestAMissingReplicaIsNoLossIfItsNodeHasNeverHadIt(t *testing.T) {
+	for name, c := range map[string]struct{ onRecord, restored, newDisk, want bool }{
+		"it was created while the node was dead": {},
+		"the disk is from an old snapshot":       {onRecord: true, want: true},
+		"the metadata is from a backup":          {restored: true, want: true},
+		"the disk is new":                        {newDisk: true, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newRottingCluster(t, nil)
+				p := &metarecord.PartitionRecord{
+					TopicID: uuid.Random(), Replicas: []int32{1}, ISR: []int32{1}, Leader: metadata.NoLeader, LeaderEpoch: 5,
+					Directories: []uuid.UUID{uuid.UnassignedDir},
+				}
+				if c.onRecord {
+					p.Directories[0] = cluster.replica(1).Dir().ID()
+				}
+				cluster.stop(1)
+				cluster.commit(&metarecord.TopicRecord{Name: "b", TopicID: p.TopicID}, p)
+				if c.restored {
+					cluster.commit(metadata.RestoreRecord(p.LeaderEpoch))
+				}
+				if c.newDisk {
+					if err := os.RemoveAll(cluster.dirs[1]); err != nil {
+						t.Fatal(err)
+					}
+				}
+				cluster.start(1)
+				synctest.Wait()
+				cluster.stop(1) // The next start finds a log.
+				cluster.start(1)
+				cluster.elect(p.TopicID, 1, 1)
+				synctest.Wait()
+				r := cluster.node(1).Replicas().Lookup(kafka.TopicIDPartition{TopicID: p.TopicID})
+				if got := r.Log().Losses().LostAll(); got != c.want {
+					t.Errorf("a loss is reported: %t, want %t", got, c.want)
+				}
+			})
+		})
+	}
+}

@@ -92,6 +92,8 @@ type NewReplica struct {
 	Config *configdef.Topic
 	// AtStart marks the replicas of the node's first plan.
 	AtStart bool
+	// Unconfirmed means that the controller has no word from this node that it has ever opened the replica.
+	Unconfirmed bool
 }
 
 // IsLost reports whether a replica that is not on disk should have been there. dir is where it is created instead, and
@@ -271,12 +273,21 @@ func (m *Machine) planTopic(plan *Plan, topic metadata.TopicChange) {
 		if config == nil {
 			config = m.topicConfig(plan, topic.New)
 		}
-		plan.Open = append(plan.Open, NewReplica{role, kafka.TopicPartition{Topic: topic.New.Name, Partition: p.Partition}, config, plan.First})
+		plan.Open = append(plan.Open, NewReplica{
+			Role: role, Name: kafka.TopicPartition{Topic: topic.New.Name, Partition: p.Partition}, Config: config, AtStart: plan.First,
+			Unconfirmed: role.Dir == uuid.UnassignedDir && !m.isRestored(p.New),
+		})
 		m.hosted[id]++
 	}
 	if m.hosted[id] == 0 {
 		delete(m.hosted, id)
 	}
+}
+
+// isRestored reports whether a partition is from a backup of the metadata, which keeps no directories.
+func (m *Machine) isRestored(p *metadata.Partition) bool {
+	epoch := metadata.RestoreEpoch(m.image)
+	return epoch > 0 && p.LeaderEpoch >= epoch
 }
 
 func (m *Machine) hosts(p *metadata.Partition) bool {

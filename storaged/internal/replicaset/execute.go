@@ -227,7 +227,9 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 	o.CleanShutdown = dir.Clean()
 	o.Verified = p.at.Verified
 	if p.at.New { // The checkpoints may describe an earlier replica of the same name.
-		o.Lost = p.IsLost(s.o.ID, dir.ID(), s.dirs.MayHaveLost(p.Name))
+		mayHaveLost := s.dirs.MayHaveLost(p.Name)
+		o.Lost = p.IsLost(s.o.ID, dir.ID(), mayHaveLost)
+		o.NeverWritten = p.Unconfirmed && !mayHaveLost
 	} else {
 		o.HighWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
 		o.CleanedTo = dir.CleanedTo(p.Name)
