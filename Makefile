@@ -1,8 +1,8 @@
 # The targets of every day. "make help" also lists those of the included files.
 
-# The git revisions of release 1.0, and of 0.1, 0.2, 0.6, 0.7, 0.8 and 0.9.
-LAST_RELEASE   := c70c06ac
-OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318 1d8fa845 f5c01d39
+# The git revisions of release 1.1, and of 0.1, 0.2, 0.6, 0.7, 0.8, 0.9 and 1.0.
+LAST_RELEASE   := df48c6da
+OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318 1d8fa845 f5c01d39 c70c06ac
 
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.
@@ -15,7 +15,7 @@ COMMA   := ,
 # Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.
 STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 
-include .ci/tools.mk .ci/checks.mk .ci/deploy.mk .ci/tests.mk .ci/bench.mk
+include .ci/tools.mk .ci/checks.mk .ci/deploy.mk .ci/tests.mk .ci/long.mk .ci/bench.mk
 .DEFAULT_GOAL := build
 
 build: ## the binary
@@ -29,27 +29,22 @@ install: ## the binary, into GOBIN
 	$(STATIC) go install ./services/cmd/chancery
 
 test: build ## the quick tests, and the separate services once with a real client; Go is all they need
-ifeq ($(call also_runs,race),)
-	@$(STATIC) $(UNDER_TEST) $(GO_TEST) $(LIGHT)
-else
-	@status=0; $(STATIC) $(UNDER_TEST) $(GO_TEST) $(filter-out $(ONLY_RACED),$(LIGHT)) || status=1; \
-		$(STATIC) $(UNDER_TEST) $(GO_TEST) -run 'NoRace$$' $(WITH_NO_RACE) && exit $$status
-endif
-	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -run '^TestSeeds$$' ./services/testkit/sim
+	@$(STATIC) $(UNDER_TEST) $(GO_TEST) -timeout $(TIMEOUT) $(LIGHT)
+	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -timeout $(TIMEOUT) -run '^TestSeeds$$' ./services/testkit/sim
 
-race: build ## the concurrent packages of make test under the race detector, with SHUFFLE=1 in random order; needs a C compiler
-	@$(RACE_OPTIONS) $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip 'NoRace$$' $(RACED)
+race: ## the concurrent packages on the path of a record, under the race detector; needs a C compiler
+	@$(RACE_TEST) $(filter $(RECORD_PATH),$(RACED))
 
 fmt: ## files that are not formatted fail the check
 	@unformatted=$$(git ls-files '*.go' ':!*.pb.go' | xargs gofmt -l) || exit; \
 		if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
 
-lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION) ## the linters on all Go code
-	$< run ./...
-	cd deploy/dist && $< run ./...
+lint: $(TOOLS)/golangci-lint ## the linters on all Go code; needs micromamba
+	$</bin/golangci-lint run ./...
+	cd deploy/dist && $</bin/golangci-lint run ./...
 
 check: ## what must be clean before a commit; .ci/run has the rest
-	@$(MAKE) --no-print-directory CI_STEPS=race fmt lint lint-js generated platforms test race
+	@$(MAKE) --no-print-directory fmt lint lint-js generated platforms test race
 
 docs: ## regenerate the typed config keys, the tables of metrics, config keys and findings, the alerts and the dashboard
 	$(STATIC) CHANCERY_UPDATE=1 go test -count=1 -run '^TestGeneratedKeys$$' ./services/kafka/configdef
@@ -57,14 +52,14 @@ docs: ## regenerate the typed config keys, the tables of metrics, config keys an
 	$(STATIC) go run ./deploy/monitoring
 	$(STATIC) $(CLUSTER_TEST) ./docs -run '^TestGenerated' -update
 
-proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## check the contracts and generate code from them
-	$< lint
-	$< generate
+proto: $(TOOLS)/buf $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## check the contracts and generate code from them; needs Node.js
+	$(BUF) lint
+	$(BUF) generate
 
 clean: ## what the build made
 	rm -rf bin .bin dist
 
-describe = awk -F ':.* \#\# ' '/^[a-z0-9-]+:.* \#\# / { printf "  %-19s %s\n", $$1, $$2 }' $(1)
+describe = awk -F ':.* \#\# ' '/^[a-z0-9%-]+:.* \#\# / { printf "  %-19s %s\n", $$1, $$2 }' $(1)
 help: ## this list
 	@echo "Common targets:"
 	@$(call describe,Makefile)

@@ -7,9 +7,9 @@ lint-js: $(TOOLS)/js ## the linter on all JavaScript, and the type check on the 
 layers: ## which package may import which
 	$(STATIC) go test -count=1 -run '^TestLayers' ./services/app
 
-generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## generated code must be what the contracts give
-	$< lint
-	@fresh=$$(mktemp -d) && trap 'rm -rf $$fresh' EXIT && $< generate -o $$fresh && \
+generated: $(TOOLS)/buf $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## generated code must be what the contracts give
+	$(BUF) lint
+	@fresh=$$(mktemp -d) && trap 'rm -rf $$fresh' EXIT && $(BUF) generate -o $$fresh && \
 	for f in $$(cd $$fresh && find . -name '*.pb.go'); do \
 		cmp -s $$fresh/$$f $$f || { echo "$$f is not up to date, run make proto"; exit 1; }; \
 	done
@@ -21,11 +21,7 @@ VULNDB ?= https://vuln.go.dev
 vulncheck: $(TOOLS)/govulncheck-$(GOVULNCHECK_VERSION) ## known vulnerabilities in the code that the binary calls; it fails if it cannot reach VULNDB
 	$(STATIC) $< -db $(VULNDB) ./services/cmd/chancery
 
-release-check: ## everything that CI leaves out, or the steps in ONLY; takes hours, and resumes; needs what test-kubelet needs
+release-check: ## CI and everything else, or the subjects and steps in ONLY; takes hours, and resumes; needs what test-kubelet needs
 	@.ci/release-check $(ONLY)
 
-INPUTS ?= 1000
-fuzz: ## at least INPUTS new inputs for each fuzz target, or for those in the folders FUZZ
-	@.ci/fuzz '$(INPUTS)' $(FUZZ)
-
-.PHONY: lint-js layers generated platforms vulncheck release-check fuzz
+.PHONY: lint-js layers generated platforms vulncheck release-check

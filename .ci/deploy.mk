@@ -10,14 +10,14 @@ CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheu
 test-deploy: ARCHS = $(shell go env GOARCH)
 test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the chart; needs Linux, root, micromamba, dpkg, rpm and systemd's tools
 	$(STATIC) go -C deploy/dist test ./...
-	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout 40m -v $(if $(call also_runs,test-chart),-skip 'InCI$$') ./services/e2e/deploy
+	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout $(TIMEOUT) -v ./services/e2e/deploy
 
 test-chart: $(TOOLS)/helm ## CI's part of test-deploy: what the chart renders and what it refuses; needs Linux, root and micromamba
-	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -run 'InCI$$' ./services/e2e/deploy
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -timeout $(TIMEOUT) -run 'InCI$$' ./services/e2e/deploy
 
 test-kubelet: ARCHS = amd64
 test-kubelet: $(TOOLS)/guest/root.ext4 $(TOOLS)/coredns dist ## the chart and the image under a real kubelet, in qemu; needs Debian 12 on amd64, root and micromamba
-	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags $(PURE_GO),deploy -timeout 60m -v -run '^TestRealKubelet' \
+	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags $(PURE_GO),deploy -timeout $(TIMEOUT) -v -run '^TestRealKubelet' \
 		./services/e2e/deploy -args -guest $(<D)
 
 guest-packages:
@@ -51,13 +51,13 @@ bin/chancery.deb: build
 	@$(call deb,$(CURDIR),$(CURDIR)/$@,-only deb)
 
 test-machines: $(SITE) $(addprefix $(TOOLS)/,kafka serializers minio-$(MINIO_VERSION)) ## a cluster's life with chancery deploy, on machines with systemd, sshd and HAProxy; takes SHORT=1 and SEED; needs Debian, root and micromamba
-	PATH="$$PATH:/usr/sbin" $(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),machines -v -timeout $(OPEN_TIMEOUT) $(if $(filter 1,$(SHORT)),-short) \
-		$(SITE_EXEC) ./services/e2e/machines -args -tools $(TOOLS) $(SITE_FLAGS) $(if $(SEED),-seed $(SEED))
+	PATH="$$PATH:/usr/sbin" $(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),machines -v $(if $(filter 1,$(SHORT)),-short) \
+		$(SITE_EXEC) ./services/e2e/machines -args -tools $(TOOLS) $(SITE_FLAGS) -seed $(CHOSEN_SEED)
 
 test-machines-short: ## CI's part of test-machines
-	@$(MAKE) --no-print-directory test-machines SHORT=1 CI_STEPS=test-machines
+	@$(MAKE) --no-print-directory test-machines SHORT=1
 
 test-alerts: ## every alert rule, a rolling restart, and the recording rules; needs Prometheus and its promtool
-	$(STATIC) $(GO_TEST) -count=1 -tags $(PURE_GO),promtool ./deploy/monitoring
+	$(STATIC) $(GO_TEST) -count=1 -timeout $(TIMEOUT) -tags $(PURE_GO),promtool ./deploy/monitoring
 
 .PHONY: site-packages test-machines test-machines-short dist test-deploy test-chart test-kubelet guest-packages test-alerts

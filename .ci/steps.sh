@@ -1,5 +1,7 @@
 # What .ci/run and .ci/release-check share. A step is a target of the Makefile, and a failed one does not hide the later ones.
 
+. .ci/table.sh
+
 # With this, a test that lacks a tool fails instead of being skipped.
 export CI=true
 
@@ -10,7 +12,7 @@ export TEST_EVENTS=$scratch GO_TEST=$PWD/.ci/go-test
 # When a step has ended, this file has its result, such as "passed 12 20" for twelve seconds and twenty of CPU.
 result_of() { echo "$results/$1.result"; }
 
-# still_counts STEP is asked before and after a step. A script that keeps results replaces both functions.
+# still_counts STEP is asked after a step has passed. A script that keeps results replaces both functions.
 still_counts() { true; }
 
 clean_up() {
@@ -26,7 +28,7 @@ trap 'trap "" INT TERM HUP; exit 1' INT TERM HUP
 choose() {
 	local name
 	for name; do
-		[[ " ${all[*]} " == *" $name "* && $name != *" "* ]] || { echo "there is no step \"$name\"; the steps are: ${all[*]}" >&2; exit 2; }
+		[[ " ${all[*]} " == *" $name "* && $name != *" "* ]] || { echo "there is no step \"$name\"; the steps are: ${all[*]}${hint:-}" >&2; exit 2; }
 	done
 	chosen=${*:-${all[*]}}
 }
@@ -36,24 +38,18 @@ only_chosen() {
 	for name; do [[ " $chosen " != *" $name "* ]] || echo "$name"; done
 }
 
-# prepare [PROGRAM:PACKAGE...] installs these, and what most steps need.
-prepare() {
-	.ci/install gcc:gcc make:make curl:curl node:nodejs npm:npm mount:mount openssl:openssl ip:iproute2 nsenter:util-linux \
-		javac:default-jdk-headless mvn:maven jq:jq "$@"
-	# Tools are kept by version, so each fresh clone can use those of the last.
-	if [ ! -e .bin ]; then
-		local tools=${XDG_CACHE_HOME:-$HOME/.cache}/chancery/tools
-		mkdir -p "$tools"
-		ln -sfn "$tools" .bin
-	fi
-	make --no-print-directory gotestsum
-}
+# Tools are kept by version, so each fresh clone can use those of the last.
+if [ ! -e .bin ]; then
+	tools=${XDG_CACHE_HOME:-$HOME/.cache}/chancery/tools
+	mkdir -p "$tools"
+	ln -sfn "$tools" .bin
+fi
+.ci/install make:make
 
 # step STEP [COMMAND...] runs a step, under a command such as nice.
 step() {
 	local name=$1 began=$SECONDS result=passed TIMEFORMAT='%0U + %0S'
 	shift
-	still_counts "$name" || return 0
 	echo "== make $name"
 	# In a subshell, time does not count the steps that end meanwhile in the background.
 	(time "$@" make --no-print-directory "$name" 2>&1) 2>"$scratch/$name.cpu" || result=FAILED
@@ -95,10 +91,17 @@ await_background() {
 	for name; do has_passed "$name" || cat "$results/$name.log"; done
 }
 
-# report STEP... prints the table of these steps, and fails unless all chosen ones have passed.
+# row STEP RESULT SECONDS CPU BUDGET prints a row of the table.
+row() {
+	local mark=
+	[ "$5" = - ] || [ "$4" -le "$5" ] || mark="  over by $(($4 - $5))"
+	printf '%-22s %-7s %7d %6d %7s%s\n' "$@" "$mark"
+}
+
+# report STEP... prints the table of these steps, and fails unless all have passed. A step that is over its budget is only marked.
 report() {
-	local name result seconds cpu total=0 failed=()
-	for name in $chosen; do has_passed "$name" || failed+=("$name"); done
+	local name result seconds cpu total=0 budget=0 failed=()
+	for name; do has_passed "$name" || failed+=("$name"); done
 	if compgen -G "$TEST_EVENTS/*.json" >/dev/null; then
 		echo "== the slowest tests"
 		jq --null-input --raw-output --from-file .ci/slowest.jq "$TEST_EVENTS"/*.json || true
@@ -110,19 +113,18 @@ report() {
 		fi
 	fi
 	echo "== the steps"
+	printf '%-22s %-7s %7s %6s %7s\n' step result seconds CPU budget
 	for name; do
-		if [ -e "$(result_of "$name")" ]; then
-			read -r result seconds cpu <"$(result_of "$name")"
-			printf '%-20s %-7s %5d s %5d s of CPU\n' "$name" "$result" "$seconds" "$cpu"
-			total=$((total + cpu))
-		else
-			printf '%-20s not run\n' "$name"
-		fi
+		result="not run" seconds=0 cpu=0
+		[ ! -e "$(result_of "$name")" ] || read -r result seconds cpu <"$(result_of "$name")"
+		row "$name" "$result" "$seconds" "$cpu" "${budget_of[$name]}"
+		total=$((total + cpu))
+		if [ "$budget" != - ] && [ "${budget_of[$name]}" != - ]; then budget=$((budget + ${budget_of[$name]})); else budget=-; fi
 	done
-	printf '%-36s %5d s of CPU\n' "in all" "$total"
+	row "in all" "" "$SECONDS" "$total" "$budget"
 	if [ ${#failed[@]} -gt 0 ]; then
 		echo "failed after $SECONDS s: ${failed[*]}"
 		return 1
 	fi
-	if [ "$chosen" = "${all[*]}" ]; then echo "all passed in $SECONDS s"; else echo "$chosen passed in $SECONDS s"; fi
+	if [ "$*" = "${all[*]}" ]; then echo "all passed in $SECONDS s"; else echo "$* passed in $SECONDS s"; fi
 }

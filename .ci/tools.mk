@@ -1,7 +1,7 @@
 # The tools, in their pinned versions. They are installed into .bin; nothing else on the machine is touched.
 
-GOLANGCI_LINT_VERSION      := v2.15.0
-BUF_VERSION                := v1.75.0
+GOLANGCI_LINT_VERSION      := 2.12.2
+BUF_VERSION                := 1.75.0
 PROTOC_GEN_GO_GRPC_VERSION := v1.6.2
 VERSITYGW_VERSION          := v1.8.0
 GOVULNCHECK_VERSION        := v1.11.0
@@ -29,20 +29,16 @@ s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests o
 $(TOOLS)/versions/%:
 	@rm -rf $(@D) && mkdir -p $(@D) && touch $@
 
-$(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
-	GOBIN=$(TOOLS) $(STATIC) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
-	mv $(TOOLS)/golangci-lint $@
-
-gotestsum: ## the test runner of .ci/run and release-check
-	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
+$(TOOLS)/golangci-lint: $(call version,golangci-lint,$(GOLANGCI_LINT_VERSION))
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge golangci-lint=$(GOLANGCI_LINT_VERSION) && $(INSTALLED)
 
 $(TOOLS)/govulncheck-$(GOVULNCHECK_VERSION):
 	GOBIN=$(TOOLS) $(STATIC) go install golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION)
 	mv $(TOOLS)/govulncheck $@
 
-$(TOOLS)/buf-$(BUF_VERSION):
-	GOBIN=$(TOOLS) $(STATIC) go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
-	mv $(TOOLS)/buf $@
+BUF := $(TOOLS)/buf/node_modules/.bin/buf
+$(TOOLS)/buf: $(call version,buf,$(BUF_VERSION))
+	$(UNINSTALL) && npm install --prefix $@ --ignore-scripts @bufbuild/buf@$(BUF_VERSION) && $(INSTALLED)
 
 $(TOOLS)/protoc-gen-go: $(call version,protoc-gen-go,,go.mod) ## of the version that the code runs with
 	GOBIN=$(TOOLS) go install google.golang.org/protobuf/cmd/protoc-gen-go
@@ -97,4 +93,13 @@ $(TOOLS)/coredns: $(call version,coredns,$(COREDNS_VERSION))
 $(TOOLS)/helm: $(call version,helm,$(HELM_VERSION))
 	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION) && $(INSTALLED)
 
-.PHONY: s3-server gotestsum
+ci-setup: ## Debian's packages that most steps of the checks need, and their test runner
+	@.ci/install gcc:gcc curl:curl node:nodejs npm:npm mount:mount openssl:openssl ip:iproute2 nsenter:util-linux \
+		javac:default-jdk-headless mvn:maven jq:jq chromium:chromium promtool:prometheus
+	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
+
+ci-downloads: site-packages $(addprefix $(TOOLS)/,buf golangci-lint browser serializers helm minio-$(MINIO_VERSION) kafka) ## what the later steps of .ci/run download
+
+ci-builds: s3-server $(TOOLS)/chancery-$(LAST_RELEASE) $(TOOLS)/$(LAST_RELEASE).deb ## what the later steps of .ci/run build
+
+.PHONY: s3-server ci-setup ci-downloads ci-builds

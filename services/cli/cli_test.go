@@ -26,7 +26,7 @@ func shellWords(line string) []string {
 	return output.Map(regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1), func(word string) string { return strings.Trim(word, "'") })
 }
 
-func TestExamplesParse(t *testing.T) {
+func TestExamplesParseInCI(t *testing.T) {
 	invocation := regexp.MustCompile(`(?:  |\| )chancery ((?:'[^']*'|[^|<>\n])*)`)
 	for _, c := range help.Descendants(testRoot(nil)) {
 		examples := invocation.FindAllStringSubmatch(c.Example, -1)

@@ -47,7 +47,7 @@ func expect(t *testing.T, shell *testkit.Shell, line, want string) string {
 }
 
 // The transcripts are the contract of the JSON output: fields may be added, but not renamed or removed.
-func TestTranscripts(t *testing.T) {
+func TestTranscriptsInCI(t *testing.T) {
 	t.Parallel()
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()})
 	testkit.ReplayCommands(t, all.Bootstrap).Replay("testdata/reports.txt")

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/tiered"
 )
 
-func TestNodeJoinsAndLeaves(t *testing.T) {
+func TestNodeJoinsAndLeavesInCI(t *testing.T) {
 	slots.Parallel(t)
 	const partitions, records = 8, 2500
 	// The leaders' traffic outranks their number, and six busy partitions do not divide by four. Here only the number is to count.

@@ -22,9 +22,9 @@ const clientRunTime = 3 * time.Minute
 // clientTopicPartitions is the number of partitions of each topic.
 const clientTopicPartitions = 4
 
-// TestClients has each client library write records with each compression, keyed and not, with acks 0, 1 and all, while two
+// TestClientsInCI has each client library write records with each compression, keyed and not, with acks 0, 1 and all, while two
 // members of a group of the same library read them, and then reads everything again by assignment.
-func TestClients(t *testing.T) {
+func TestClientsInCI(t *testing.T) {
 	slots.Parallel(t)
 	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for _, cl := range []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}} {
@@ -44,7 +44,7 @@ func TestClientsWithNodePorts(t *testing.T) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1})
 	libraries := []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}
 	if confluent, err := clients.NewConfluent(); err == nil {
-		libraries = append(libraries, confluent) // TestClients reports that it is missing.
+		libraries = append(libraries, confluent) // TestClientsInCI reports that it is missing.
 	}
 	for _, cl := range libraries {
 		t.Run(cl.Name(), func(t *testing.T) {

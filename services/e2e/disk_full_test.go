@@ -66,7 +66,7 @@ func commitOffset(t *testing.T, cl *kgo.Client, topic string, at int64) {
 }
 
 // Each way of freeing space must work on a disk that producers have filled, without waiting for file.delete.delay.ms.
-func TestFullDiskIsFreed(t *testing.T) {
+func TestFullDiskIsFreedInCI(t *testing.T) {
 	slots.Parallel(t)
 	properties := map[string]string{"log.segment.bytes": "1048576", "log.cleaner.backoff.ms": "200"}
 	maps.Copy(properties, tiered.Properties())

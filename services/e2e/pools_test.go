@@ -316,7 +316,7 @@ func rulesFor(cl clients.Client) clients.Rules {
 func startLibraryLoad(t *testing.T, bootstrap []string) *libraryLoad {
 	l := &libraryLoad{t: t, bootstrap: bootstrap, clients: []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}}
 	if confluent, err := clients.NewConfluent(); err == nil {
-		l.clients = append(l.clients, confluent) // TestClients reports that it is missing.
+		l.clients = append(l.clients, confluent) // TestClientsInCI reports that it is missing.
 	}
 	var ctx context.Context
 	ctx, l.stop = context.WithCancel(t.Context())
@@ -384,7 +384,7 @@ func (c *pooled) work(gateway string) (requests float64) {
 	return requests
 }
 
-func TestATenantMovesToAPoolAndBack(t *testing.T) {
+func TestATenantMovesToAPoolAndBackInCI(t *testing.T) {
 	slots.Parallel(t)
 	skipIfSecure(t)
 	c := startPooled(t)

@@ -210,9 +210,9 @@ func (r *rebalancing) withConfluent() {
 	r.await("it has left")
 }
 
-// TestRebalances lets members of both protocols come and go, so that the group is converted while it works. No partition is
+// TestRebalancesInCI lets members of both protocols come and go, so that the group is converted while it works. No partition is
 // owned by two members at any time. CHANCERY_E2E_MEMBERS says how many members there are.
-func TestRebalances(t *testing.T) {
+func TestRebalancesInCI(t *testing.T) {
 	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 		"group.consumer.min.heartbeat.interval.ms": "200", "group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "200",

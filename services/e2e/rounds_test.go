@@ -67,10 +67,10 @@ func faultKinds() []faultKind {
 	}
 }
 
-// TestFaults strikes a cluster under load with one fault after the other: first each of the relay's, and then CHANCERY_E2E_ROUNDS of
+// TestFaultsInCI strikes a cluster under load with one fault after the other: first each of the relay's, and then CHANCERY_E2E_ROUNDS of
 // all kinds. CHANCERY_E2E_SEED chooses the nodes, and the version of the transactions. In the end nothing that was acknowledged may
 // be missing, and no reader may have gone back: FAULTS.md has the table.
-func TestFaults(t *testing.T) {
+func TestFaultsInCI(t *testing.T) {
 	slots.Parallel(t)
 	seed := testkit.NumberFromEnv(t, "CHANCERY_E2E_SEED", 1)
 	r := startRounds(t, seed)

@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/slots"
 )
 
-func TestClientsOnSecurePlayground(t *testing.T) {
+func TestClientsOnSecurePlaygroundInCI(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true})
 	libraries := []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}

@@ -184,7 +184,7 @@ func (s *rawShareSession) acquires(maxRecords int32, want string) {
 	}
 }
 
-func TestShareGroups(t *testing.T) {
+func TestShareGroupsInCI(t *testing.T) {
 	slots.Parallel(t)
 	properties := quickShares(tiered.Properties(), map[string]string{
 		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),

@@ -37,8 +37,8 @@ func storedDataProperties() map[string]string {
 	return properties
 }
 
-// TestDataOfEachReleaseOpens needs no old binary: it starts from the data directories that the releases have left.
-func TestDataOfEachReleaseOpens(t *testing.T) {
+// TestDataOfEachReleaseOpensInCI needs no old binary: it starts from the data directories that the releases have left.
+func TestDataOfEachReleaseOpensInCI(t *testing.T) {
 	slots.Parallel(t)
 	if release, binary, ok := strings.Cut(*dataWriter, "="); ok {
 		archiveData(t, binary, filepath.Join(storedData, release+".tar.gz"))

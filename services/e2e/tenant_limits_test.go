@@ -36,7 +36,7 @@ func served(t *testing.T, address string) bool {
 	return err == nil
 }
 
-func TestTenantLimits(t *testing.T) {
+func TestTenantLimitsInCI(t *testing.T) {
 	slots.Parallel(t)
 	properties := tiered.Properties()
 	properties["remote.log.storage.manager.class.name"] = "dir"

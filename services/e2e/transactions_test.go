@@ -33,9 +33,9 @@ func transactionVersions() map[string][]kgo.Opt {
 	}
 }
 
-// TestZombieIsFenced: of two producers with one transactional id the first can neither write nor commit, and nothing of its
+// TestZombieIsFencedInCI: of two producers with one transactional id the first can neither write nor commit, and nothing of its
 // transaction is seen.
-func TestZombieIsFenced(t *testing.T) {
+func TestZombieIsFencedInCI(t *testing.T) {
 	slots.Parallel(t)
 	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for name, opts := range transactionVersions() {

@@ -91,9 +91,9 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
-// TestUpgrade starts a cluster of an earlier release, replaces its processes one by one under load, in an order that
+// TestUpgradeInCI starts a cluster of an earlier release, replaces its processes one by one under load, in an order that
 // CHANCERY_E2E_SEED chooses, and then rolls them back.
-func TestUpgrade(t *testing.T) { testkit.FromEachRelease(t, upgradeAndBack) }
+func TestUpgradeInCI(t *testing.T) { testkit.FromEachRelease(t, upgradeAndBack) }
 
 func upgradeAndBack(t *testing.T, released string) {
 	options := rolledCluster

@@ -96,7 +96,7 @@ func awaitRecords(t *testing.T, cl *kgo.Client, next map[int32]int64, end int64)
 	}
 }
 
-func TestZones(t *testing.T) {
+func TestZonesInCI(t *testing.T) {
 	slots.Parallel(t)
 	properties := tiered.Properties()
 	// With one shard, two of the three tiering instances own nothing. A short read-ahead makes them ask for later aborts.
@@ -133,7 +133,7 @@ func TestZones(t *testing.T) {
 	t.Run("clients without settings", func(t *testing.T) {
 		libraries := []clients.Client{clients.Franz{}, clients.Sarama{}, clients.KafkaGo{}}
 		if confluent, err := clients.NewConfluent(); err == nil {
-			libraries = append(libraries, confluent) // TestClients reports that it is missing.
+			libraries = append(libraries, confluent) // TestClientsInCI reports that it is missing.
 		}
 		for _, cl := range libraries {
 			z.readsOnlyFrom(t, "b", func() {

@@ -29,7 +29,7 @@ func describe(n api.Rights) string {
 	return cmp.Or(strings.Join(parts, ", "), "none")
 }
 
-func TestTheManualListsWhatTheListenersServe(t *testing.T) {
+func TestTheManualListsWhatTheListenersServeInCI(t *testing.T) {
 	slots.Parallel(t)
 	served := map[int16]api.Listeners{}
 	for _, x := range start(t, nil).served() {

@@ -124,7 +124,7 @@ func (c *secured) logEnds() map[string]int64 {
 	return ends
 }
 
-func TestEveryAPIIsDeniedWithoutEachOfItsRights(t *testing.T) {
+func TestEveryAPIIsDeniedWithoutEachOfItsRightsInCI(t *testing.T) {
 	slots.Parallel(t)
 	u := users{"nobody": nil}
 	for _, x := range calls() {
@@ -155,7 +155,7 @@ func TestEveryAPIIsDeniedWithoutEachOfItsRights(t *testing.T) {
 	}
 }
 
-func TestEveryAPIWorksWithExactlyItsRights(t *testing.T) {
+func TestEveryAPIWorksWithExactlyItsRightsInCI(t *testing.T) {
 	slots.Parallel(t)
 	u := users{}
 	askers := func(x call) []string {
@@ -259,7 +259,7 @@ func TestDeniedItemsDoNotAffectTheOthers(t *testing.T) {
 	}
 }
 
-func TestNoResponseShowsAHiddenName(t *testing.T) {
+func TestNoResponseShowsAHiddenNameInCI(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, users{"nobody": nil, "no-topics": entries(acl.Allow, "", right{acl.Describe, acl.Group}, right{acl.Describe, acl.TransactionalID})})
 	n := c.names("secret")[0]

@@ -125,7 +125,7 @@ func (c *secured) lacks(what any, body []byte, secrets ...string) {
 
 // Two tenants and the operator use the same names. Each API and version must answer all three alike, although each call comes after
 // the same call of the others.
-func TestTenantsAreAloneInEveryAPI(t *testing.T) {
+func TestTenantsAreAloneInEveryAPIInCI(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefixA := c.tenant("acme")
@@ -179,7 +179,7 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 	}
 }
 
-// TestTenantsAreAloneInEveryAPI shows that the operator's APIs are those that a tenant is always denied.
+// TestTenantsAreAloneInEveryAPIInCI shows that the operator's APIs are those that a tenant is always denied.
 func TestATenantIsOfferedAllButTheOperatorsAPIs(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
@@ -196,7 +196,7 @@ func TestATenantIsOfferedAllButTheOperatorsAPIs(t *testing.T) {
 	}
 }
 
-func TestTenantCannotReachAnotherByStoredNameOrID(t *testing.T) {
+func TestTenantCannotReachAnotherByStoredNameOrIDInCI(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
 	a, _ := c.tenant("acme")

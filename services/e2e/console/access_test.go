@@ -204,7 +204,7 @@ func consoleOf(t *testing.T, p *testkit.Playground, gateway string) string {
 	return "http://" + visit(t, "http://"+p.Process(gateway).Addresses["admin"], nil).get("/console").Request.URL.Host
 }
 
-func TestTenantSeesOnlyItsOwn(t *testing.T) {
+func TestTenantSeesOnlyItsOwnInCI(t *testing.T) {
 	slots.Parallel(t)
 	own := "http://" + testkit.FreeAddress(t)
 	c := start(t, properties{

@@ -1,4 +1,4 @@
-// TestBrowser starts the cluster and runs this file.
+// TestBrowserInCI starts the cluster and runs this file.
 const assert = require("node:assert/strict");
 const axe = require("axe-core");
 const { inspect, scenario, shows, click, signIn } = require("./scenario.js");

@@ -24,7 +24,7 @@ func runScript(t *testing.T, script, console string) {
 	check(t, cmd.Run())
 }
 
-func TestBrowser(t *testing.T) {
+func TestBrowserInCI(t *testing.T) {
 	l := testkit.NewLogins(t)
 	c := startSecure(t, l, func() string { return l.CA.Token("carol", nil) }, nil)
 	var orders []*kgo.Record

@@ -203,7 +203,7 @@ func TestEveryFormChangesOnce(t *testing.T) {
 	}
 }
 
-func TestFormsDoWhatTheySay(t *testing.T) {
+func TestFormsDoWhatTheySayInCI(t *testing.T) {
 	slots.Parallel(t)
 	c, tenantsURL := startForForms(t)
 	shell := testkit.NewShell(t, c.Bootstrap)

@@ -66,7 +66,7 @@ var tourParts = map[string]func(t *testing.T, look func(console string)){
 	},
 }
 
-func TestTour(t *testing.T) {
+func TestTourInCI(t *testing.T) {
 	slots.Parallel(t)
 	for page, part := range tourParts {
 		t.Run(page, func(t *testing.T) {

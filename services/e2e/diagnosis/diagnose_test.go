@@ -36,7 +36,7 @@ func (c *diagnosed) awaitHealthy() {
 	c.await(`^$`, c.findings)
 }
 
-func TestDiagnoseAClusterThatFallsApart(t *testing.T) {
+func TestDiagnoseAClusterThatFallsApartInCI(t *testing.T) {
 	slots.Parallel(t)
 	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 2, Secure: true}, "shutdown.timeout.ms=4000")
 	c.CreateTopic("orders", 2, 1, "cleanup.policy=compact")

@@ -19,7 +19,7 @@ import (
 
 func drawn[V any](r *rand.Rand, values ...V) V { return values[r.IntN(len(values))] }
 
-func TestACLDecisionsAreThoseOfKafkaInCI(t *testing.T) {
+func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
 	// As for the other property tests, CI fixes the seed.
 	seed, err := strconv.ParseUint(os.Getenv("RAPID_SEED"), 10, 64)
 	if err != nil {

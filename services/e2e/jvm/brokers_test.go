@@ -24,8 +24,8 @@ import (
 
 const brokersTopic = "orders"
 
-// TestBrokersAreThoseOfKafkaInCI compares what each of three brokers says with Apache Kafka's, for several kinds of client software.
-func TestBrokersAreThoseOfKafkaInCI(t *testing.T) {
+// TestBrokersAreThoseOfKafka compares what each of three brokers says with Apache Kafka's, for several kinds of client software.
+func TestBrokersAreThoseOfKafka(t *testing.T) {
 	reference := []kgo.Opt{kgo.SeedBrokers(startKafkaCluster(t, installTools(t), 3))}
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1, Tenants: true, Properties: map[string]string{
 		"offsets.topic.num.partitions": "6", "transaction.state.log.num.partitions": "6",

@@ -16,8 +16,8 @@ import (
 	"chancery.example/chancery.git/services/testkit/fetchmodel"
 )
 
-// TestFetchModelIsKafkasInCI checks the model with which the gateway's limits are tested.
-func TestFetchModelIsKafkasInCI(t *testing.T) {
+// TestFetchModelIsKafkas checks the model with which the gateway's limits are tested.
+func TestFetchModelIsKafkas(t *testing.T) {
 	const partitions, batches = 4, 30
 	reference := newKafka(t, installTools(t))
 	reference.start(t)

@@ -27,7 +27,7 @@ const (
 
 func TestToolsAgainstAll(t *testing.T) { testTools(t, startAll(t)) }
 
-func TestToolsAgainstPlaygroundInCI(t *testing.T) { testTools(t, startPlayground(t)) }
+func TestToolsAgainstPlayground(t *testing.T) { testTools(t, startPlayground(t)) }
 
 // testTools walks through what a user does on the command line; the steps build on each other.
 func testTools(t *testing.T, s server) {

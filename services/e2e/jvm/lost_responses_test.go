@@ -19,9 +19,9 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// TestLostResponsesInCI runs applications of three client libraries, which each lose a response of every API that they depend on.
+// TestLostResponses runs applications of three client libraries, which each lose a response of every API that they depend on.
 // None may end, and their copies of a topic must be exact.
-func TestLostResponsesInCI(t *testing.T) {
+func TestLostResponses(t *testing.T) {
 	c := startCopiers(t, 2)
 	c.copyThroughDrops()
 	c.finish()

@@ -73,7 +73,7 @@ func TestManualDeliversARecord(t *testing.T) {
 	}
 }
 
-func TestManualRunsConnectInCI(t *testing.T) {
+func TestManualRunsConnect(t *testing.T) {
 	const page = "docs/tasks/streams-and-connect.md"
 	k := installFrom(t, "connect/pom.xml")
 	s := startAll(t)

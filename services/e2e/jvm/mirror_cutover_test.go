@@ -86,7 +86,7 @@ func (m *mirrored) migrate(heading string) (last result) {
 	return last
 }
 
-func TestMigrateFromApacheKafkaInCI(t *testing.T) {
+func TestMigrateFromApacheKafka(t *testing.T) {
 	k := installTools(t)
 	front := cutover.StartFront(t, io.Copy)
 	behind := testkit.FreeAddress(t)

@@ -28,9 +28,9 @@ import (
 	"chancery.example/chancery.git/services/testkit/pki"
 )
 
-// TestStoresMeanTheSameAsToKafkaInCI uses each file as a key store and as a trust store. Chancery may read keys that Kafka cannot, but
+// TestStoresMeanTheSameAsToKafka uses each file as a key store and as a trust store. Chancery may read keys that Kafka cannot, but
 // it must serve the same chain and trust the same certificates.
-func TestStoresMeanTheSameAsToKafkaInCI(t *testing.T) {
+func TestStoresMeanTheSameAsToKafka(t *testing.T) {
 	t.Setenv("JAVA_TOOL_OPTIONS", "--add-exports=java.base/sun.security.tools.keytool=ALL-UNNAMED")
 	w := workshop{t, installTools(t), t.TempDir()}
 	w.certificates()

@@ -110,7 +110,7 @@ func (c busyTenant) consume(t *testing.T, options ...kgo.Opt) {
 }
 
 // The scripts look up the names in one answer with their next request, and many print only an exception if that fails.
-func TestScriptsDescribeTenantsInCI(t *testing.T) {
+func TestScriptsDescribeTenants(t *testing.T) {
 	k := installTools(t)
 	c := startBusyTenant(t, k)
 	rows := func(group string, topics ...string) (patterns []string) {

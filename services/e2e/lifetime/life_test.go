@@ -22,7 +22,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "the first seed")
-	fixed        = flag.Bool("fixed", false, "play the seeds that CI plays")
+	fixed        = flag.Bool("fixed", false, "play the fixed lives; with -short, the three that CI plays")
 	seedCount    = flag.Uint64("seeds", 0, "how many seeds to play")
 	duration     = flag.Duration("for", 0, "start new seeds for this long")
 	preferNew    = flag.Bool("new", false, "choose the seeds that have most of the combinations that the fixed lives lack")
@@ -58,7 +58,9 @@ func TestLifetime(t *testing.T) {
 	for player := range *atOnce {
 		players.Go(func() {
 			if *fixed && player == 0 && *withTrait == "" {
-				play(t, "history", readPlan(t, fixedSteps), total)
+				if !testing.Short() {
+					play(t, "history", readPlan(t, fixedSteps), total)
+				}
 				play(t, wholeTenants, readPlan(t, wholeTenantsSteps), total)
 				play(t, compactedRemotely, readPlan(t, remoteCompactionSteps), total)
 			}
@@ -80,7 +82,7 @@ func TestLifetime(t *testing.T) {
 	}
 	t.Logf("excuses in all lives:%v", total.excuses)
 	total.coverage.report(t)
-	if *fixed && *withTrait == "" && os.Getenv("CHANCERY_UPDATE") == "1" && !t.Failed() {
+	if *fixed && !testing.Short() && *withTrait == "" && os.Getenv("CHANCERY_UPDATE") == "1" && !t.Failed() {
 		missed := fixedForecast(t).without(total.coverage.effective)
 		if err := os.WriteFile(withoutEffectFile, []byte(missed.String()), 0o644); err != nil {
 			t.Error(err)
@@ -115,7 +117,7 @@ func (q *seedQueue) next() (seed uint64, ok bool) {
 	n := q.taken
 	q.taken++
 	switch {
-	case *fixed && n < uint64(len(fixedSeeds())):
+	case *fixed && n < uint64(len(fixedSeeds())) && (n == 0 || !testing.Short()):
 		return fixedSeeds()[n], true
 	case *fixed, n >= *seedCount && time.Since(q.began) >= *duration:
 		return 0, false

@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// fixedSeeds are the lives that CI plays, the longest first. A change of the table or of the exclusions changes what they do.
+// fixedSeeds are the lives that make lifetime plays, the longest first. CI plays only the first. A change of the table or of the
+// exclusions changes what they do.
 func fixedSeeds() []uint64 { return []uint64{178, 2967, 539, 2085, 1598, 776, 1238} }
 
-// fixedSteps is one more life that CI plays.
+// fixedSteps is one more fixed life.
 const fixedSteps = "testdata/history.txt"
 
 func TestFixedSeedsDrawEveryAction(t *testing.T) {

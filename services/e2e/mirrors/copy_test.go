@@ -107,7 +107,7 @@ func (c *linkSide) awaitCompaction(topic string) {
 
 var compacted = []string{"cleanup.policy=compact", "segment.bytes=1048576", "min.cleanable.dirty.ratio=0.01"}
 
-func TestCopiesEveryKindOfLog(t *testing.T) {
+func TestCopiesEveryKindOfLogInCI(t *testing.T) {
 	slots.Parallel(t)
 	source := startOne(t, withTiering(t))
 	here := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 1, Mirroring: 2, Properties: withTiering(t)})

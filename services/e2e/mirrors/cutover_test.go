@@ -12,7 +12,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-func TestCutoverUnderLoad(t *testing.T) {
+func TestCutoverUnderLoadInCI(t *testing.T) {
 	slots.Parallel(t)
 	front := cutover.StartFront(t, io.Copy)
 	source := startProcesses(t, small)

@@ -138,7 +138,7 @@ func TestRevocationsReachTheStandby(t *testing.T) {
 	west.as("acme").write("orders", 0, "b")
 }
 
-func TestTenantsFailOverAndBack(t *testing.T) {
+func TestTenantsFailOverAndBackInCI(t *testing.T) {
 	slots.Parallel(t)
 	east, west := startPlatforms(t, nil, nil)
 	east.addTenant("acme", "orders")

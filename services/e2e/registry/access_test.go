@@ -135,7 +135,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 	}
 }
 
-func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
+func TestTenantsHaveTheirOwnRegistriesInCI(t *testing.T) {
 	slots.Parallel(t)
 	kafka := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
 	web := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}

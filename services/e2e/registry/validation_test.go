@@ -40,7 +40,7 @@ func send(t *testing.T, client *kgo.Client, topic string, batch []byte) kmsg.Pro
 	return resp.Topics[0].Partitions[0]
 }
 
-func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
+func TestARefusalNamesTheRecordsAndTheReasonsInCI(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
 	client := c.NewClient()

@@ -60,7 +60,7 @@ func killAll(p *testkit.Playground) {
 	}
 }
 
-func TestClusterComesBackFromTheBucket(t *testing.T) {
+func TestClusterComesBackFromTheBucketInCI(t *testing.T) {
 	b := newBucket(t)
 	p, old, oldDoor, banks, stop := startBanks(t, b)
 	old.create("quiet", 1, "remote.storage.enable=true")

@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-func TestTopicComesBack(t *testing.T) {
+func TestTopicComesBackInCI(t *testing.T) {
 	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()

@@ -37,7 +37,7 @@ func forQuickRounds(more ...map[string]string) map[string]string {
 	return properties
 }
 
-func TestClientsReadATableFromTheStore(t *testing.T) {
+func TestClientsReadATableFromTheStoreInCI(t *testing.T) {
 	slots.Parallel(t)
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: forQuickRounds()}).Bootstrap}
 	tables := testkit.Connect(t, bootstrap).CreateSparseTables()

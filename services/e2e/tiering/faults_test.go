@@ -116,10 +116,10 @@ func (w *tieredWriter) read(bootstrap []string, partition int32, to int64) {
 	}
 }
 
-// TestTieringFaults kills process after process of a cluster that copies to S3 and is read from there. Nothing that was
+// TestTieringFaultsInCI kills process after process of a cluster that copies to S3 and is read from there. Nothing that was
 // acknowledged is lost or wrong in either tier, copying continues, and in the end the store has what the metadata says, and nothing
 // of a topic that is gone. With CHANCERY_E2E_ROUNDS it continues for longer, and shows each round in a table with -v.
-func TestTieringFaults(t *testing.T) {
+func TestTieringFaultsInCI(t *testing.T) {
 	slots.Parallel(t)
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")

@@ -24,9 +24,9 @@ import (
 // remoteDir is the store of a process that has nothing else configured.
 func remoteDir(a *testkit.All) string { return filepath.Join(a.Dir(), "remote") }
 
-// TestTieredTopic is the life of a tiered topic in one process: segments become remote, leave the disk, are read back byte for
+// TestTieredTopicInCI is the life of a tiered topic in one process: segments become remote, leave the disk, are read back byte for
 // byte and by time, expire, and are gone with the topic.
-func TestTieredTopic(t *testing.T) {
+func TestTieredTopicInCI(t *testing.T) {
 	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tiered.Properties()})
 	b := []string{a.Bootstrap}
