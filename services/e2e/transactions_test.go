@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/exactlyonce"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -240,9 +241,10 @@ type transactions struct {
 	readers     errgroup.Group
 
 	mu sync.Mutex
-	// inputs is how many input records there are, sessions, writes and relays how many transactions have ended well.
-	inputs, sessions, writes, relays int
-	ledger                           *ledger
+	// sessions, writes and relays count the transactions that have ended well.
+	sessions, writes, relays int
+	ledger                   *ledger
+	feeder                   exactlyonce.Feeder
 }
 
 type outcome int8
@@ -256,17 +258,19 @@ const (
 )
 
 const (
+	copiedPartitions = 4
+
 	sessionsAtWork = 2
 	writersAtWork  = 3
 	relaysAtWork   = 2
 )
 
 func startTransactions(t *testing.T, p *testkit.Playground, opts []kgo.Opt) *transactions {
-	w := &transactions{t: t, p: p, opts: opts, adm: testkit.AdminOf(t, p.Bootstrap)}
+	w := &transactions{t: t, p: p, opts: opts, adm: testkit.AdminOf(t, p.Bootstrap), feeder: exactlyonce.Feeder{Topic: "input", Partitions: copiedPartitions}}
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.RecoveryTime)
 	defer cancel()
 	two := map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}
-	testkit.CreateTopics(ctx, t, w.adm, 4, 3, two, "input", "output")
+	testkit.CreateTopics(ctx, t, w.adm, copiedPartitions, 3, two, "input", "output")
 	testkit.CreateTopics(ctx, t, w.adm, ledgerPartition, 3, two, "ledger")
 	var work context.Context
 	work, w.stop = context.WithCancel(context.WithoutCancel(t.Context()))
@@ -314,19 +318,14 @@ func (w *transactions) client(opts ...kgo.Opt) (*kgo.Client, error) {
 
 // feed writes the input, each record once.
 func (w *transactions) feed(ctx context.Context) error {
-	cl, err := testkit.Dial(w.p.Bootstrap, kgo.MetadataMinAge(testkit.QuickMetadata), kgo.DefaultProduceTopic("input"))
+	cl, err := testkit.Dial(w.p.Bootstrap, kgo.MetadataMinAge(testkit.QuickMetadata), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	for n := 0; ctx.Err() == nil; n++ {
-		if err := cl.ProduceSync(context.WithoutCancel(ctx), kgo.StringRecord(strconv.Itoa(n))).FirstErr(); err != nil {
-			return fmt.Errorf("input %d: %w", n, err)
-		}
-		w.count(&w.inputs)
-		select {
-		case <-ctx.Done():
-		case <-time.After(2 * time.Millisecond):
+	for testkit.NextTick(ctx, 2*time.Millisecond) {
+		if err := w.feeder.Feed(context.WithoutCancel(ctx), cl); err != nil {
+			return fmt.Errorf("feed the input: %w", err)
 		}
 	}
 	return nil
@@ -336,7 +335,7 @@ func (w *transactions) feed(ctx context.Context) error {
 func (w *transactions) session(ctx context.Context, n int) error {
 	opts := append(testkit.ClientOptions(w.p.Bootstrap,
 		kgo.MetadataMinAge(testkit.QuickMetadata), kgo.TransactionalID(fmt.Sprintf("session-%d", n)), kgo.ConsumerGroup("processors"),
-		kgo.ConsumeTopics("input"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("output"),
+		kgo.ConsumeTopics("input"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.TransactionTimeout(5*time.Second), kgo.SessionTimeout(6*time.Second),
 	), w.opts...)
 	s, err := kgo.NewGroupTransactSession(opts...)
@@ -344,22 +343,15 @@ func (w *transactions) session(ctx context.Context, n int) error {
 		return err
 	}
 	defer s.Close()
+	copier := exactlyonce.Copier{Session: s, Output: "output", AbortEvery: 5}
 	for ctx.Err() == nil {
 		fetches := s.PollFetches(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := s.Begin(); err != nil {
+		done, err := copier.Copy(context.WithoutCancel(ctx), fetches.Records())
+		if err != nil && !errors.Is(err, exactlyonce.ErrAborted) {
 			return err
-		}
-		var failed kgo.FirstErrPromise
-		fetches.EachRecord(func(r *kgo.Record) {
-			s.Produce(context.WithoutCancel(ctx), &kgo.Record{Value: r.Value}, failed.Promise())
-		})
-		try := kgo.TransactionEndTry(failed.Err() == nil && rand.IntN(5) > 0)
-		done, err := s.End(context.WithoutCancel(ctx), try)
-		if err != nil {
-			return fmt.Errorf("end of a session's transaction: %w", err)
 		}
 		if done {
 			w.count(&w.sessions)
@@ -378,7 +370,7 @@ func (w *transactions) count(n *int) {
 func (w *transactions) counts() (inputs, sessions, writes, relays int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.inputs, w.sessions, w.writes, w.relays
+	return len(w.feeder.Acknowledged()), w.sessions, w.writes, w.relays
 }
 
 // awaitProgress waits until everything has gone on.
@@ -444,14 +436,14 @@ func (w *transactions) finish() {
 	inputs, sessions, writes, relays := w.counts()
 	t.Logf("%d inputs, %d transactions of sessions, %d of writers, %d of relays", inputs, sessions, writes, relays)
 
-	seen := map[string]int{}
-	for _, v := range committedValues(ctx, t, w.p.Bootstrap, "output") {
-		seen[v]++
+	var output exactlyonce.Inputs
+	for _, value := range committedValues(ctx, t, w.p.Bootstrap, "output") {
+		in, err := exactlyonce.ParseResult([]byte(value))
+		testkit.Must(t, err)
+		output = append(output, in)
 	}
-	for n := range inputs {
-		if c := seen[strconv.Itoa(n)]; c != 1 {
-			t.Errorf("input %d was processed %d times", n, c)
-		}
+	if err := w.feeder.Acknowledged().Judge(output); err != nil {
+		t.Errorf("the output: %v", err)
 	}
 	// The one has read while everything was written, the other reads what there is in the end.
 	const again = "who reads again"

@@ -4,13 +4,14 @@ package jvm
 
 import (
 	"context"
-	"errors"
 	"io"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/exactlyonce"
 )
 
 // startFranzCopiers runs copiers with franz-go. Like the other programs, they close at the end of their input.
@@ -107,7 +108,7 @@ func (f *franzCopier) process(ctx context.Context, records []*kgo.Record) error 
 	if f.session != nil {
 		return f.transact(ctx, records, kgo.TryCommit)
 	}
-	if err := f.write(ctx, records); err != nil {
+	if err := f.client.ProduceSync(ctx, f.copiesOf(records)...).FirstErr(); err != nil {
 		return err
 	}
 	if f.name.is("share") {
@@ -119,18 +120,13 @@ func (f *franzCopier) process(ctx context.Context, records []*kgo.Record) error 
 
 // transact leaves it to the session to read the records again if it aborts.
 func (f *franzCopier) transact(ctx context.Context, records []*kgo.Record, end kgo.TransactionEndTry) error {
-	if err := f.session.Begin(); err != nil {
-		return err
-	}
-	writeErr := f.write(ctx, records)
-	_, endErr := f.session.End(ctx, end)
-	return errors.Join(writeErr, endErr)
+	_, err := exactlyonce.Transact(ctx, f.session, end, f.copiesOf(records)...)
+	return err
 }
 
-func (f *franzCopier) write(ctx context.Context, records []*kgo.Record) error {
-	var copies []*kgo.Record
+func (f *franzCopier) copiesOf(records []*kgo.Record) (copies []*kgo.Record) {
 	for _, r := range records {
 		copies = append(copies, kgo.KeySliceRecord([]byte(f.name), r.Value))
 	}
-	return f.client.ProduceSync(ctx, copies...).FirstErr()
+	return copies
 }

@@ -27,7 +27,7 @@ func (l *life) check() {
 	}
 	// The cluster works these off during the other checks.
 	ends := l.ends()
-	fed := l.pipeline.acknowledged()
+	fed := l.pipeline.feeder.Acknowledged()
 	for _, t := range l.allTopics() {
 		l.writeAll(t, t.id, record{key: tickKey, outcome: committed})
 		l.shareEnd(t, t.id)(0)

@@ -127,31 +127,6 @@ func TestJudgeFindsWhatMustGo(t *testing.T) {
 	}
 }
 
-func TestJudgeFindsFaultsOfThePipeline(t *testing.T) {
-	a := input{0, 0, 1}
-	b := input{0, 1, 3}
-	c := input{0, 2, 4}
-	other := input{1, 0, 2}
-	fed := ledger{a, other, c} // The acknowledgement of b was cut off.
-	if wrong := fed.judge(ledger{other, a, b, c, {1, 1, 5}}); wrong != nil {
-		t.Errorf("a right output: got %v", wrong)
-	}
-	for name, output := range map[string]ledger{
-		"output without its offsets":      {other, a, b, b, c},
-		"offsets without their output":    {other, a, c},
-		"input that was trimmed too soon": {other, b, c},
-		"a lost end":                      {other, a, b},
-		"a lost partition":                {a, b, c},
-		"another order":                   {other, b, a, c},
-		"input that was written twice":    {other, a, b, c, {0, 3, 4}},
-		"input that was overwritten":      {other, a, b, {0, 2, 9}},
-	} {
-		if got := ruleOf(fed.judge(output)); got != rulePipeline {
-			t.Errorf("%s: got %q, want %q", name, got, rulePipeline)
-		}
-	}
-}
-
 func TestOnlyCompactionExplainsADifference(t *testing.T) {
 	const lacks = "the source lacks the record"
 	p := history(time.Time{})

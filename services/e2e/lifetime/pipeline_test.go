@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/exactlyonce"
 )
 
 const (
@@ -41,11 +42,9 @@ type pipeline struct {
 	stop func()
 	// hurried makes it commit as often as it can.
 	hurried atomic.Bool
-	// serial numbers the input's records. Only the feeder uses it.
-	serial int
+	feeder  exactlyonce.Feeder
 
-	mu  sync.Mutex
-	fed ledger
+	mu sync.Mutex
 	// processed has the offsets that the members have committed since the last start.
 	processed [inputPartitions]int64
 	commits   int
@@ -64,7 +63,7 @@ func startPipeline(s *site) *pipeline {
 		s.mustRun("configs", "set", "group", s.prefix+pipelineGroup, "consumer.session.timeout.ms="+millis(memberSession),
 			"consumer.heartbeat.interval.ms=1000")
 	}
-	p := &pipeline{site: s}
+	p := &pipeline{site: s, feeder: exactlyonce.Feeder{Topic: inputTopic, Partitions: inputPartitions}}
 	p.start()
 	l.t.Cleanup(func() {
 		p.stop()
@@ -119,9 +118,7 @@ func (p *pipeline) feedPause() time.Duration {
 func (p *pipeline) feed(ctx context.Context, client *kgo.Client) {
 	context.AfterFunc(ctx, client.Close) // An idempotent producer does not give up on a batch that it has sent.
 	for pause(ctx, p.feedPause()) {
-		p.serial++
-		r := &kgo.Record{Topic: inputTopic, Partition: int32(p.serial % inputPartitions), Value: []byte(strconv.Itoa(p.serial))}
-		err := client.ProduceSync(ctx, r).FirstErr()
+		err := p.feeder.Feed(ctx, client)
 		if ctx.Err() != nil {
 			return
 		}
@@ -129,9 +126,6 @@ func (p *pipeline) feed(ctx context.Context, client *kgo.Client) {
 			p.site.l.t.Errorf("%s: feed the pipeline: %v", ruleStuck, err)
 			return
 		}
-		p.mu.Lock()
-		p.fed = append(p.fed, input{r.Partition, r.Offset, p.serial})
-		p.mu.Unlock()
 	}
 }
 
@@ -185,12 +179,13 @@ func (p *pipeline) runMember(ctx context.Context, options []kgo.Opt, rejoins boo
 		return fmt.Errorf("get a producer id: %w", err)
 	}
 	began := time.Now()
-	for round := 1; ; round++ {
+	copier := exactlyonce.Copier{Session: session, Output: outputTopic, FanOut: outputPartitions, AbortEvery: abortEvery}
+	for {
 		fetches := session.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("read the input: %w", err)
 		}
-		if err := p.process(ctx, session, fetches.Records(), round%abortEvery != 0); err != nil {
+		if err := p.process(ctx, &copier, fetches.Records()); err != nil {
 			return err
 		}
 		if rejoins && time.Since(began) > rejoinAfter && !p.hurried.Load() {
@@ -199,26 +194,10 @@ func (p *pipeline) runMember(ctx context.Context, options []kgo.Opt, rejoins boo
 	}
 }
 
-func (p *pipeline) process(ctx context.Context, session *kgo.GroupTransactSession, records []*kgo.Record, commit kgo.TransactionEndTry) error {
-	if err := session.Begin(); err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
-	}
-	var results []*kgo.Record
-	for _, r := range records {
-		value := fmt.Appendf(nil, "%d %d %-100s", r.Partition, r.Offset, r.Value) // The blanks make it worth compressing.
-		for number := range int32(outputPartitions) {
-			results = append(results, &kgo.Record{Topic: outputTopic, Partition: number, Value: value})
-		}
-	}
-	if err := session.ProduceSync(ctx, results...).FirstErr(); err != nil {
-		return fmt.Errorf("write the output: %w", err)
-	}
-	isCommitted, err := session.End(ctx, commit)
-	if err != nil {
-		return fmt.Errorf("end a transaction: %w", err)
-	}
+func (p *pipeline) process(ctx context.Context, copier *exactlyonce.Copier, records []*kgo.Record) error {
+	isCommitted, err := copier.Copy(ctx, records)
 	if !isCommitted {
-		return nil
+		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -233,12 +212,6 @@ func (p *pipeline) progress() [inputPartitions]int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.processed
-}
-
-func (p *pipeline) acknowledged() ledger {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clone(p.fed)
 }
 
 func (p *pipeline) note(err error) {

@@ -87,11 +87,11 @@ func (l *life) restoreCluster(t *topic, n int) {
 	hasPipeline := s == l.pipeline.site
 	var plainOffsets [inputPartitions]int64
 	if hasPipeline { // It must be at work during the cut.
-		l.pipeline.check(l.pipeline.acknowledged())
+		l.pipeline.check(l.pipeline.feeder.Acknowledged())
 		l.pipeline.hurried.Store(true)
 		plainOffsets = l.pipeline.plainOffsets()
 	}
-	keptInput := len(l.pipeline.acknowledged())
+	keptInput := len(l.pipeline.feeder.Acknowledged())
 	s.awaitPoint()
 	kept := l.ids
 	if l.link == nil { // A standby that is ahead of its restored primary rightly stops.

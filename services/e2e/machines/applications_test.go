@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/exactlyonce"
 	"chancery.example/chancery.git/services/testkit/site"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -36,23 +36,24 @@ type applications struct {
 	running  sync.WaitGroup
 	client   *kgo.Client
 
+	feeder exactlyonce.Feeder
+
 	mu sync.Mutex
-	// sent and acknowledged count the input. copies has how often each number was read, by topic.
-	sent, acknowledged int
-	copies             map[string]map[int]int
-	failure            error
+	// results has what was read, by topic.
+	results map[string]exactlyonce.Inputs
+	failure error
 }
 
 func startApplications(s *site.Site) *applications {
 	s.Run("chancery topics create input " + strings.Join(outputs, " ") + " -p 6")
 	ctx, stop := context.WithCancel(context.Background())
-	a := &applications{Site: s, stop: stop, copies: map[string]map[int]int{}}
+	a := &applications{Site: s, stop: stop, feeder: exactlyonce.Feeder{Topic: "input", Partitions: 6}, results: map[string]exactlyonce.Inputs{}}
 	password := strings.TrimSpace(s.Read("cluster/secrets/admin.password"))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.Read("cluster/secrets/ca.pem")))
 	options := []kgo.Opt{
 		kgo.SeedBrokers(balancerHost + ":9097"), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(scram.Auth{User: "admin", Pass: password}.AsSha512Mechanism()),
-		kgo.AlwaysRetryEOF(), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.AlwaysRetryEOF(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 	}
 	var err error
 	a.client, err = kgo.NewClient(append(options, kgo.ConsumeTopics(outputs...))...)
@@ -61,8 +62,8 @@ func startApplications(s *site.Site) *applications {
 	testkit.Must(s, err)
 	s.Cleanup(func() {
 		stop()
+		a.client.Close() // An idempotent producer does not give up on a batch that it has sent.
 		a.running.Wait()
-		a.client.Close()
 		session.Close()
 	})
 	for _, work := range []func(context.Context) error{a.feed, a.read, func(ctx context.Context) error { return copyRecords(ctx, session) }} {
@@ -95,16 +96,9 @@ func (a *applications) fail(ctx context.Context, err error) {
 
 func (a *applications) feed(ctx context.Context) error {
 	for lifecycle.Sleep(ctx, 100*time.Millisecond) == nil {
-		a.mu.Lock()
-		number := strconv.Itoa(a.sent)
-		a.sent++
-		a.mu.Unlock()
-		a.client.Produce(ctx, &kgo.Record{Topic: "input", Key: []byte(number), Value: []byte(number)}, func(_ *kgo.Record, err error) {
-			a.fail(ctx, err)
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			a.acknowledged++
-		})
+		if err := a.feeder.Feed(ctx, a.client); err != nil {
+			return fmt.Errorf("feed the input: %w", err)
+		}
 	}
 	return nil
 }
@@ -115,45 +109,38 @@ func (a *applications) read(ctx context.Context) error {
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("read the copies: %w", err)
 		}
-		a.mu.Lock()
 		for record := range fetches.RecordsAll() {
-			number, _ := strconv.Atoi(string(record.Value))
-			if a.copies[record.Topic] == nil {
-				a.copies[record.Topic] = map[int]int{}
+			in, err := exactlyonce.ParseResult(record.Value)
+			if err != nil {
+				return err
 			}
-			a.copies[record.Topic][number]++
+			a.mu.Lock()
+			a.results[record.Topic] = append(a.results[record.Topic], in)
+			a.mu.Unlock()
 		}
-		a.mu.Unlock()
 	}
 }
 
 func copyRecords(ctx context.Context, session *kgo.GroupTransactSession) error {
+	copier := exactlyonce.Copier{Session: session, Output: outputs[2]}
 	for lifecycle.Sleep(ctx, 500*time.Millisecond) == nil {
 		fetches := session.PollFetches(ctx)
 		// The session rejoins a group that it has lost, and aborts what it had begun.
 		if _, isLost := errors.AsType[*kgo.ErrGroupSession](fetches.Err()); fetches.Err() != nil && !isLost {
 			return fmt.Errorf("franz-go's fetch: %w", fetches.Err())
 		}
-		if err := session.Begin(); err != nil {
-			return fmt.Errorf("franz-go's transaction: %w", err)
-		}
-		promise := kgo.AbortingFirstErrPromise(session.Client())
-		for record := range fetches.RecordsAll() {
-			session.Produce(ctx, &kgo.Record{Topic: outputs[2], Key: record.Key, Value: record.Value}, promise.Promise())
-		}
-		if _, err := session.End(ctx, promise.Err() == nil); err != nil {
-			return fmt.Errorf("franz-go's commit: %w", err)
+		if _, err := copier.Copy(ctx, fetches.Records()); err != nil && !errors.Is(err, exactlyonce.ErrAborted) {
+			return fmt.Errorf("franz-go: %w", err)
 		}
 	}
 	return nil
 }
 
-// awaitExact waits until each record that was sent before now is in each copy, and fails on any that is there twice.
+// awaitExact waits until each copy has a record that was sent after now, and all earlier ones. It fails at once if a copy is wrong.
 func (a *applications) awaitExact() {
 	a.Helper()
-	a.mu.Lock()
-	goal := a.sent + 1
-	a.mu.Unlock()
+	// The first of these two may have been on its way already.
+	goal := len(a.feeder.Acknowledged()) + 2
 	wait.Until(a, "the copies", func() error {
 		for _, p := range a.programs {
 			if p.HasEnded() {
@@ -166,19 +153,21 @@ func (a *applications) awaitExact() {
 	})
 }
 
+// compare judges each copy against the first inputs.
 func (a *applications) compare(goal int) (lacking, wrong error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	fed := a.feeder.Acknowledged()
+	if len(fed) < goal {
+		return fmt.Errorf("%d records are acknowledged, want %d", len(fed), goal), a.failure
+	}
 	for _, topic := range outputs {
-		for number, times := range a.copies[topic] {
-			if times > 1 {
-				return nil, fmt.Errorf("%s has record %d %d times, want once", topic, number, times)
-			}
-		}
-		for number := range goal {
-			if a.copies[topic][number] == 0 {
-				lacking = fmt.Errorf("%s lacks record %d, with %d of %d acknowledged", topic, number, a.acknowledged, a.sent)
-			}
+		err := fed[:goal].Judge(a.results[topic])
+		switch {
+		case errors.Is(err, exactlyonce.ErrLacking):
+			lacking = fmt.Errorf("%s: %w", topic, err)
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", topic, err)
 		}
 	}
 	return lacking, a.failure

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/exactlyonce"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -44,12 +45,12 @@ func copyOnce(t *testing.T, address, last string) {
 	for ctx, done := wait.Context(t), false; !done; {
 		fetches := session.PollFetches(ctx)
 		must(t, fetches.Err0())
-		must(t, session.Begin())
+		var results []*kgo.Record
 		for r := range fetches.RecordsAll() {
-			must(t, session.ProduceSync(ctx, &kgo.Record{Value: r.Value}).FirstErr())
+			results = append(results, &kgo.Record{Value: r.Value})
 			done = done || string(r.Value) == last
 		}
-		if committed, err := session.End(ctx, kgo.TryCommit); !committed {
+		if committed, err := exactlyonce.Transact(ctx, session, kgo.TryCommit, results...); !committed {
 			t.Fatalf("the transaction was not committed: %v", err)
 		}
 	}

@@ -46,7 +46,7 @@ while True:
     producer.begin_transaction()
     try:
         for r in records:
-            producer.produce(output, r.value(), r.key(), partition=r.partition())
+            producer.produce(output, b"%d %d %s" % (r.partition(), r.offset(), r.value()), r.key(), partition=r.partition())
         send_offsets()
         insist(producer.commit_transaction)
     except KafkaException as e:
