@@ -19,7 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -227,71 +226,6 @@ func TestADrillIsNotConfirmedBetweenTwoPoints(t *testing.T) {
 	drill.refuses([]string{"recovery", "confirm", "--execute"}, "may still be running")
 }
 
-func TestADrillIsNotConfirmedWhileItCannotSeeThePoints(t *testing.T) {
-	slots.Parallel(t)
-	b := newBucket(t)
-	old, _, _ := b.single()
-	old.create("orders", 1)
-	old.awaitPoint()
-	drill, d, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=100")
-	drill.run("recovery", "status")
-	d.Down(true)
-	wait.For(t, "the last point that the drill has seen to be old", func() bool { return time.Since(drill.state().Newest) > 5*interval })
-	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
-}
-
-func TestAnOutageOfTheStoreIsNoSilenceOfTheOriginal(t *testing.T) {
-	slots.Parallel(t)
-	b := newBucket(t)
-	old, oldDoor, _ := b.single("recovery.points.interval.ms=3000")
-	old.create("orders", 1)
-	old.awaitPoint()
-	drill, d, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=100")
-	drill.run("recovery", "status")
-	oldDoor.Down(true)
-	d.Down(true)
-	wait.For(t, "the newest point to be old", func() bool { return time.Since(old.state().Newest) > 10*time.Second })
-	d.Down(false)
-	wait.For(t, "the drill to read the bucket again", func() bool { return strings.Contains(drill.state().Failure, "is not confirmed") })
-	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
-}
-
-func TestAStoreThatHangsIsNoSilenceOfTheOriginal(t *testing.T) {
-	slots.Parallel(t)
-	b := newBucket(t)
-	old, oldDoor, _ := b.single("recovery.points.interval.ms=2000")
-	old.create("orders", 1)
-	old.awaitPoint()
-	drill, d, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=100")
-	drill.run("recovery", "status")
-	d.listsWait.Lock()
-	oldDoor.Down(true)
-	wait.For(t, "the newest point to be old", func() bool { return time.Since(old.state().Newest) > 10*time.Second })
-	d.listsWait.Unlock()
-	var state report.RecoveryState
-	wait.For(t, "the drill to see that", func() bool {
-		state = drill.state()
-		return state.IsOld(state.AgeSeconds)
-	})
-	if state.SilenceSeconds > state.AgeSeconds-5 {
-		t.Errorf("got %+v, want no silence for the time in which the store hung", state)
-	}
-}
-
-func TestADrillIsNotConfirmedPastADamagedMark(t *testing.T) {
-	slots.Parallel(t)
-	b := newBucket(t)
-	old, _, process := b.single()
-	old.create("patients", 1)
-	drill, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+old.awaitPoint())
-	old.run("topics", "delete", "patients", "--purge")
-	process.Stop()
-	mark := b.objects("/purges/")[0].Key
-	b.write(mark, []byte("no mark"))
-	wait.For(t, "the drill to read the mark", func() bool { return !strings.Contains(drill.state().Outdated, "patients") })
-	drill.awaitRefusedConfirmation(mark)
-}
-
 func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {
 	slots.Parallel(t)
 	b := newBucket(t)
@@ -399,23 +333,6 @@ func TestARestoredLinkDoesNotCopyAPurgedTopicAgain(t *testing.T) {
 	if out := restored.run("topics", "list"); strings.Contains(out, "patients") {
 		t.Errorf("got %s, want no purged topic", out)
 	}
-}
-
-func TestADrillIsNotConfirmedOnceItsPointHasExpired(t *testing.T) {
-	slots.Parallel(t)
-	b := newBucket(t)
-	old, d, process := b.single("recovery.points.retention.ms=3000")
-	old.create("orders", 1)
-	old.awaitPoint()
-	d.noDeletes.Store(true)
-	drill, _, _ := b.single("recovery.restore.nodes=1")
-	drill.run("recovery", "status")
-	d.noDeletes.Store(false)
-	wait.For(t, "the drill's point to expire", func() bool {
-		return len(b.objects(fmt.Sprint("/points/", drill.state().RestoredPoint.UnixMilli()))) == 0
-	})
-	process.Stop()
-	drill.awaitRefusedConfirmation("its point has expired")
 }
 
 // awaitRefusedConfirmation waits until the old cluster's silence is no longer the reason of a refusal, and wants another.

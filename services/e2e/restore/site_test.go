@@ -135,8 +135,6 @@ type door struct {
 	readOnly, failing, noDeletes, stuckPacks, slowLists atomic.Bool
 	// full refuses uploads as a store without room does.
 	full atomic.Bool
-	// listsWait holds all listings back while it is locked.
-	listsWait sync.RWMutex
 
 	mu       sync.Mutex
 	requests []string
@@ -161,10 +159,6 @@ const changes = `^(put|delete|create_upload|abort_upload) `
 func (b *bucket) open(more ...string) (*door, map[string]string) {
 	d := &door{Proxy: s3.NewProxy(b.t, b.upstream)}
 	d.Script(func(op string, r *http.Request) s3.Fault {
-		if op == "list" {
-			d.listsWait.RLock()
-			defer d.listsWait.RUnlock()
-		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.requests = append(d.requests, op+" "+r.URL.Path+" "+r.Header.Get("Range"))
