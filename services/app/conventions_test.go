@@ -5,6 +5,9 @@ import (
 	"testing"
 )
 
+// endToEnd are the folders whose tests run real clients against whole clusters.
+var endToEnd = []string{"services/e2e", "services/bench"}
+
 // selector returns "x.Name" for such an expression, and otherwise nothing.
 func selector(n ast.Node) string {
 	if s, ok := n.(*ast.SelectorExpr); ok {
@@ -31,7 +34,7 @@ func TestPackagesWithGoroutinesCheckForLeaksNoRace(t *testing.T) {
 		})
 	}
 	for dir := range starts {
-		if starts[dir] && tested[dir] && !checks[dir] && !within(dir, []string{"services/e2e"}) {
+		if starts[dir] && tested[dir] && !checks[dir] && !within(dir, endToEnd) {
 			t.Errorf("%s starts goroutines, but its tests have no TestMain with goleak.VerifyTestMain", dir)
 		}
 	}
@@ -44,7 +47,7 @@ func TestSleepsAreInFakeTimeNoRace(t *testing.T) {
 	for _, s := range sources(t) {
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			fakeTime[s.dir] = fakeTime[s.dir] || selector(n) == "synctest.Test"
-			if selector(n) == "time.Sleep" && s.test && !within(s.dir, []string{"services/e2e"}) {
+			if selector(n) == "time.Sleep" && s.test && !within(s.dir, endToEnd) {
 				sleeps = append(sleeps, func() {
 					if !fakeTime[s.dir] {
 						t.Errorf("%s sleeps in real time; wait for a state with services/testkit/wait", s.at(n.Pos()))
@@ -62,7 +65,7 @@ func TestSleepsAreInFakeTimeNoRace(t *testing.T) {
 // In CI's queue, a test that only calls t.Parallel would start at once, beside all others.
 func TestEndToEndTestsWaitForSlotsNoRace(t *testing.T) {
 	for _, s := range sources(t) {
-		if !within(s.dir, []string{"services/e2e"}) {
+		if !within(s.dir, endToEnd) {
 			continue
 		}
 		ast.Inspect(s.ast, func(n ast.Node) bool {
