@@ -21,9 +21,10 @@ RELEASE_SEED := $(firstword $(shell cut -d . -f 1,2 services/cmd/chancery/VERSIO
 CHOSEN_SEED   = $(or $(SEED),$(RELEASE_SEED))
 
 MODULE := $(shell go list -m)
+# The first use lists the packages, and later ones get the same list.
+PACKAGES = $(eval PACKAGES := $$(shell go list ./...))$(PACKAGES)
 # Every package is in exactly one of these four lists.
-PACKAGES    = $(shell go list ./...)
-END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/... ./services/bench/...))
+END_TO_END  = $(filter-out %/services/e2e/smoke,$(filter $(MODULE)/services/e2e% $(MODULE)/services/bench%,$(PACKAGES)))
 HEAVY       = $(MODULE)/services/cli $(MODULE)/tiering/internal/objectstore/stores
 SIMULATOR   = $(MODULE)/services/testkit/sim
 LIGHT       = $(SLOWEST) $(filter-out $(SLOWEST) $(END_TO_END) $(HEAVY) $(SIMULATOR),$(PACKAGES))
