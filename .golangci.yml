@@ -38,7 +38,7 @@ linters:
     exhaustive:
       default-signifies-exhaustive: true
       # These are open sets, of which a switch picks a few.
-      ignore-types: 'errcode\.Code$|kmsg\.Key$|protowire\.Number$|reflect\.Kind$|metarecord\.Type$'
+      ignore-enum-types: 'errcode\.Code$|kmsg\.Key$|protowire\.Number$|reflect\.Kind$|metarecord\.Type$'
     gosec:
       excludes:
         - G104 # errcheck finds unhandled errors.
