@@ -743,7 +743,7 @@ func TestBadSettings(t *testing.T) {
 }
 
 func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
-	for limit, want := range map[string]errcode.Code{"1048588": errcode.UnknownServerError, "2000000": errcode.None} {
+	for limit, want := range map[string]errcode.Code{"1048588": errcode.InvalidCommitOffsetSize, "2000000": errcode.None} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 1)
 			c.metadata.push(t, own(0, 1, 1))

@@ -68,20 +68,9 @@ func (c *Counts) add(m *Member, by int) {
 	}
 }
 
-// PreferredAssignor returns the assignor that most members ask for, or fallback. As in Kafka, a tie goes to one that was not
-// named before, and otherwise to the last by name (uniform).
-func (c Counts) PreferredAssignor(before Counts, fallback string) string {
-	best := fallback
-	most := 0
-	for name, n := range c.Assignors {
-		isNew := before.Assignors[name] == 0
-		bestIsNew := before.Assignors[best] == 0
-		if n > most || n == most && (isNew && !bestIsNew || isNew == bestIsNew && name > best) {
-			best = name
-			most = n
-		}
-	}
-	return best
+// PreferredAssignor returns the configured assignor that most members ask for. A tie goes to the first.
+func (c Counts) PreferredAssignor(configured []string) string {
+	return slices.MaxFunc(configured, func(a, b string) int { return c.Assignors[a] - c.Assignors[b] })
 }
 
 // Homogeneous reports whether all members subscribe to the same topics.

@@ -121,7 +121,7 @@ func TestCounts(t *testing.T) {
 		for _, m := range tt.members {
 			c.add(m, 1)
 		}
-		if c.Homogeneous() != tt.homogeneous || c.PreferredAssignor(c, "uniform") != tt.assignor {
+		if c.Homogeneous() != tt.homogeneous || c.PreferredAssignor([]string{"uniform", "range"}) != tt.assignor {
 			t.Errorf("%s: got %+v, want homogeneous %v and the preferred assignor %v", tt.name, c, tt.homogeneous, tt.assignor)
 		}
 		for _, m := range tt.members {
@@ -129,20 +129,6 @@ func TestCounts(t *testing.T) {
 		}
 		if c.Members != 0 || len(c.Topics)+len(c.Regexes)+len(c.Assignors) != 0 {
 			t.Errorf("%s, afterwards: %+v", tt.name, c)
-		}
-	}
-}
-
-// TestPreferredAssignorOfEquallyLiked: one that is named for the first time wins, as long as the request is being decided that names it.
-func TestPreferredAssignorOfEquallyLiked(t *testing.T) {
-	for _, tt := range []struct{ has, names, now, later string }{
-		{"uniform", "range", "range", "uniform"},
-		{"range", "uniform", "uniform", "uniform"},
-	} {
-		before := Counts{Assignors: map[string]int{tt.has: 1}}
-		after := Counts{Assignors: map[string]int{tt.has: 1, tt.names: 1}}
-		if now, later := after.PreferredAssignor(before, "uniform"), after.PreferredAssignor(after, "uniform"); now != tt.now || later != tt.later {
-			t.Errorf("%s against %s: %s, later %s", tt.names, tt.has, now, later)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (m *Machine) describeGroups(c *DescribeGroups) []kmsg.DescribeGroupsRespons
 	return list
 }
 
-// describe describes a classic group. Protocol metadata is only included while the group is stable.
+// describe describes a classic group. Subscriptions and assignments are only included while the group is stable.
 func describe(g *Group) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.DescribeGroupsResponseGroup{Group: g.id, State: g.state.String(), ProtocolType: g.protocolType}
 	if g.state == stable {
@@ -77,8 +77,8 @@ func describe(g *Group) kmsg.DescribeGroupsResponseGroup {
 		x.InstanceID = mem.instanceID
 		x.ClientID = mem.clientID
 		x.ClientHost = mem.clientHost
-		x.MemberAssignment = mem.assignment
 		if g.state == stable {
+			x.MemberAssignment = mem.assignment
 			x.ProtocolMetadata = mem.metadata(d.Protocol)
 		}
 		d.Members = append(d.Members, x)

@@ -716,3 +716,11 @@ func FuzzSubscription(f *testing.F) {
 		}
 	})
 }
+
+func TestARebalancingGroupDescribesNoAssignments(t *testing.T) {
+	w := newWorld(t)
+	w.client("g").alone("x")
+	w.equal("while stable", string(w.describe("g").Members[0].MemberAssignment), "x")
+	w.client("g").sendJoin()
+	w.equal("while rebalancing", string(w.describe("g").Members[0].MemberAssignment), "")
+}

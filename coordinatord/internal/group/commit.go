@@ -54,7 +54,7 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 // appendOffsets has offsets written, each by a copy of a record, and returns a code for each.
 func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, expireMs int64, out *Effects) CommitReply {
 	if batchOverhead+commitBytes(c) > m.config.MaxBatchBytes() {
-		return CommitReply{Code: errcode.UnknownServerError}
+		return CommitReply{Code: errcode.InvalidCommitOffsetSize}
 	}
 	codes := make([]errcode.Code, len(c.Offsets))
 	records := make([]Record, len(c.Offsets))

@@ -40,7 +40,7 @@ func (m *Machine) describeConsumerGroup(g *consumerGroup) kmsg.ConsumerGroupDesc
 	d.State = g.State()
 	d.Epoch = g.Epoch
 	d.AssignmentEpoch = g.TargetEpoch
-	d.AssignorName = g.Counts.PreferredAssignor(g.Counts, m.config.Consumer.Assignors[0])
+	d.AssignorName = g.Counts.PreferredAssignor(m.config.Consumer.Assignors)
 	for _, mem := range g.SortedMembers() {
 		x := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		x.MemberID = mem.ID

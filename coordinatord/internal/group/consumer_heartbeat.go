@@ -101,14 +101,11 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 // subscribe stores a member's metadata and bumps the group epoch if needed. It returns whether the member's subscription
 // changed, and the assignor that the group now prefers.
 func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member, invalidRegex error) (resubscribed bool, assignorName string, err error) {
-	fallback := c.m.config.Consumer.Assignors[0]
-	oldAssignor := g.Counts.PreferredAssignor(g.Counts, fallback)
-	assignorName = oldAssignor
+	oldAssignor := g.Counts.PreferredAssignor(c.m.config.Consumer.Assignors)
 	if g.MetadataChanged(mem) {
-		votes := consumer.Counts{Assignors: maps.Clone(g.Counts.Assignors)}
 		c.write(g.MetadataRecord(mem))
-		assignorName = g.Counts.PreferredAssignor(votes, fallback)
 	}
+	assignorName = g.Counts.PreferredAssignor(c.m.config.Consumer.Assignors)
 	if err := c.checkMember(mem.ID); err != nil {
 		return false, "", err
 	}

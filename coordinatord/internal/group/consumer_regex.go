@@ -105,7 +105,8 @@ func (m *Machine) storeResolved(now time.Time, result *regexResolved, out *Effec
 		}
 		found := result.resolved[expression]
 		old := g.Resolved[expression]
-		changed = changed || old == nil && len(found.Topics) > 0 || old != nil && !slices.Equal(old.Topics, found.Topics)
+		// The first match counts even without topics: subscribing has bumped no epoch, and the member may have given partitions up.
+		changed = changed || old == nil || !slices.Equal(old.Topics, found.Topics)
 		c.write(g.RegexRecord(expression, found))
 	}
 	c.bumpEpoch(changed)

@@ -555,3 +555,52 @@ func TestStaticConsumerComesBackForOtherTopics(t *testing.T) {
 	w.code("a commit from before it was away", int16((&modern{w: w, group: "g", id: "c", epoch: 3}).commit("t", 1, 6)), errcode.None)
 	w.code("of what is new", int16((&modern{w: w, group: "g", id: "c", epoch: 3}).commit("u", 0, 6)), errcode.StaleMemberEpoch)
 }
+
+func TestAnExpressionWithoutTopicsFreesThePartitions(t *testing.T) {
+	w := newWorld(t)
+	w.topics(map[string]int{"t": 2})
+	a := w.modern("g", "a")
+	a.regex = new("t")
+	a.beat()
+	w.work()
+	b := w.modern("g", "b", "t")
+	settle(a, b)
+	req := a.request()
+	req.SubscribedTopicRegex = new("nothing")
+	for range 2 { // An expression is matched only after a pause.
+		a.send(req)
+		a.hear()
+		w.work()
+		w.After(regexRefreshMinInterval + time.Second)
+		settle(a, b)
+		req = a.request()
+	}
+	w.equal("the other member", heldPartitions(b), "[t0 t1]")
+}
+
+func TestTheConfiguredOrderBreaksATieOfAssignors(t *testing.T) {
+	w := newWorld(t)
+	w.topics(map[string]int{"t": 2})
+	w.m.config.Consumer.Assignors = []string{"range", "uniform"}
+	a := w.modern("g", "a", "t")
+	b := w.modern("g", "b", "t")
+	a.assignor = new("range")
+	b.assignor = new("uniform")
+	settle(a, b)
+	w.equal("of two with one vote each", w.describeConsumers("g").AssignorName, "range")
+	w.code("leave", int16(a.leave(-1)), errcode.None)
+	w.m.config.Consumer.Assignors = []string{"range"}
+	w.equal("with a vote for one that is no longer configured", w.describeConsumers("g").AssignorName, "range")
+}
+
+func TestAMemberKeepsItsInstanceID(t *testing.T) {
+	for _, first := range []*string{nil, new("i")} {
+		w := newWorld(t)
+		a := w.modern("g", "a", "t")
+		a.instance = first
+		a.beat()
+		a.epoch = 0
+		a.instance = new("another")
+		w.code("a join with another instance id", int16(a.try()), errcode.InvalidRequest)
+	}
+}

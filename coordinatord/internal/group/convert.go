@@ -2,19 +2,13 @@ package group
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
-	"chancery.example/chancery.git/coordinatord/internal/membership"
-	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 var errCustomAssignor = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default " +
@@ -45,24 +39,26 @@ func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
 	if err := m.canUpgrade(old); err != nil {
 		return err
 	}
-	var members []*consumer.Member
-	target := map[string]assignor.Partitions{}
-	for _, mem := range old.order {
-		converted, err := m.upgradeMember(old, mem)
-		if err != nil {
-			m.config.Logger.Warn("classic group cannot become a consumer group", "group", old.id, "error", err)
-			for _, mem := range old.order {
-				m.answerJoin(old, mem, JoinError(mem.id, errcode.RebalanceInProgress), out)
-				m.answerSync(mem, SyncError(errcode.RebalanceInProgress), out)
-			}
-			return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, conversionFailure(err))
+	u := newUpgrade(m.image, old)
+	members, err := u.members()
+	if err != nil {
+		m.config.Logger.Warn("classic group cannot become a consumer group", "group", old.id, "error", err)
+		for _, mem := range old.order {
+			m.answerJoin(old, mem, JoinError(mem.id, errcode.RebalanceInProgress), out)
+			m.answerSync(mem, SyncError(errcode.RebalanceInProgress), out)
 		}
-		members = append(members, converted)
-		target[mem.id] = converted.Assigned.Partitions()
-		c.write(g.MetadataRecord(converted))
+		return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, conversionFailure(err))
 	}
-	c.write(g.EpochRecord(old.generation, c.metadataHash(true)))
+	target := map[string]assignor.Partitions{}
+	for _, mem := range members {
+		target[mem.ID] = mem.Assigned.Partitions()
+		c.write(g.MetadataRecord(mem))
+	}
+	c.write(g.EpochRecord(u.epoch, c.metadataHash(true)))
 	c.write(g.TargetRecords(target, 0)...)
+	if u.needsTarget(g.Topics()) {
+		c.bumpEpoch(true)
+	}
 	for _, mem := range members {
 		c.write(g.CurrentRecord(mem))
 	}
@@ -102,55 +98,6 @@ func (m *Machine) canUpgrade(g *Group) error {
 	}
 	m.config.Logger.Info("classic group cannot become a consumer group", "group", g.id, "reason", reason)
 	return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", g.id, reason)
-}
-
-// upgradeMember is a member of a classic group as one of a consumer group.
-func (m *Machine) upgradeMember(g *Group, mem *member) (*consumer.Member, error) {
-	chosen := g.chosenProtocol()
-	if g.protocol == nil {
-		chosen = g.selectProtocol()
-	}
-	sub, err := readSubscription(tenantOf(m.image, g.id), mem.metadata(chosen))
-	if err != nil {
-		return nil, err
-	}
-	assigned, err := m.readAssignment(g.id, mem.assignment)
-	if err != nil {
-		return nil, err
-	}
-	n := &consumer.Member{
-		Base: membership.Base{
-			ID: mem.id, Epoch: g.generation, PreviousEpoch: g.generation, InstanceID: mem.instanceID,
-			ClientID: mem.clientID, ClientHost: mem.clientHost, RebalanceTimeoutMs: mem.rebalanceTimeoutMs,
-			Classic: &grouprecord.ClassicMember{SessionTimeoutMs: mem.sessionTimeoutMs, Protocols: mem.protocols},
-		},
-		Topics: membership.SortedSet(sub.Topics), Assigned: consumer.AtEpoch(assigned, g.generation),
-	}
-	if sub.Rack != nil && *sub.Rack != "" {
-		n.RackID = sub.Rack
-	}
-	return n, nil
-}
-
-// readAssignment reads what a member of a classic group has. Topics that do not exist any more are left out.
-func (m *Machine) readAssignment(group string, b []byte) (assignor.Partitions, error) {
-	p := assignor.Partitions{}
-	if len(b) == 0 {
-		return p, nil // it has joined and not yet heard what it gets
-	}
-	a := kmsg.NewConsumerMemberAssignment()
-	if err := a.ReadFrom(b); err != nil {
-		return nil, fmt.Errorf("%w: %w", errProtocol, err)
-	}
-	if len(a.UserData) > 0 {
-		return nil, errCustomAssignor
-	}
-	for _, t := range a.Topics {
-		if topic := metadata.ReadableTopic(m.image, tenantOf(m.image, group).Add(t.Topic)); topic != nil && len(t.Partitions) > 0 {
-			p[topic.ID] = slices.Sorted(slices.Values(slices.Concat(p[topic.ID], t.Partitions)))
-		}
-	}
-	return p, nil
 }
 
 // canDowngrade reports whether the group becomes a classic group once some members have left: at least one member must remain,

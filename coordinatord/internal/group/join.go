@@ -102,12 +102,11 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	g, _ := old.(*Group)
 	isNew := g == nil
 	if isNew {
-		// As in Kafka, an empty consumer or streams group is deleted even if the member is refused. Its offsets stay.
-		m.deleteGroup(now, old, out)
 		if req.MemberID != "" {
 			out.Answer(t, JoinError(req.MemberID, errcode.UnknownMemberId))
 			return
 		}
+		m.deleteGroup(now, old, out) // An empty consumer or streams group makes room. Its offsets stay.
 		g = m.create(now, req.Group)
 	}
 	protocols := protocolsOf(req)

@@ -88,7 +88,7 @@ func TestCommitOfMembers(t *testing.T) {
 	for i := range int32(20000) {
 		huge.Offsets = append(huge.Offsets, OffsetToCommit{Key: kafka.TopicPartition{Topic: "t", Partition: i}})
 	}
-	if r := reply[CommitReply](w, w.Do(huge)); r.Code != errcode.UnknownServerError {
+	if r := reply[CommitReply](w, w.Do(huge)); r.Code != errcode.InvalidCommitOffsetSize {
 		t.Fatalf("a commit that does not fit into a batch: %+v", r.Code.Name())
 	}
 	if f := w.fetch("g", "t", 0, true); f.Offset != 5 {

@@ -95,7 +95,7 @@ func (g *streamsGroup) describeMember(mem *streams.Member) kmsg.StreamsGroupDesc
 	d := kmsg.StreamsGroupDescribeResponseGroupMember{
 		MemberID: mem.ID, MemberEpoch: mem.Epoch, InstanceID: mem.InstanceID, RackID: mem.RackID, ClientID: mem.ClientID, ClientHost: mem.ClientHost,
 		TopologyEpoch: mem.TopologyEpoch, ProcessID: mem.ProcessID, TaskOffsets: g.taskOffsets[mem.ID], TaskEndOffsets: g.taskEndOffsets[mem.ID],
-		Assignment: mem.Assigned.Lists(), TargetAssignment: g.Target[mem.ID].Lists(),
+		Assignment: mem.Running(), TargetAssignment: g.Target[mem.ID].Lists(),
 	}
 	if e := mem.Endpoint; e != nil {
 		d.UserEndpoint = &kmsg.StreamsGroupDescribeResponseGroupMemberUserEndpoint{Host: e.Host, Port: e.Port}
@@ -126,7 +126,7 @@ func (m *Machine) updateTopologyDescription(now time.Time, req *kmsg.StreamsGrou
 	}
 	t := g.Topology.StreamsTopology
 	if req.TopologyEpoch != t.Epoch {
-		return nil, errcode.InvalidRequest.Errorf("Topology epoch %d does not match the group's current topology epoch %d.", req.TopologyEpoch, t.Epoch)
+		return nil, errcode.StreamsInvalidTopologyEpoch.Errorf("Topology epoch %d does not match the group's current topology epoch %d.", req.TopologyEpoch, t.Epoch)
 	}
 	t.Description = streams.StoredDescription(&req.TopologyDescription)
 	if err := streams.CheckDescription(t.Description); err != nil {

@@ -154,7 +154,10 @@ func (g *streamsGroup) configure(c *change, sent *kmsg.StreamsGroupHeartbeatRequ
 		switch t := streams.StoredTopology(sent); {
 		case g.Topology.Epoch == grouprecord.NoEpoch:
 			c.write(g.TopologyRecord(t))
-		case t.Epoch >= g.Topology.Epoch && !g.Topology.Matches(t):
+		case t.Epoch == g.Topology.Epoch && !g.Topology.Matches(t):
+			return errcode.StreamsInvalidTopologyEpoch.Errorf("The member's topology differs from the group's, which also has epoch %d. "+
+				"All members must run the same topology.", t.Epoch)
+		case t.Epoch > g.Topology.Epoch:
 			return errcode.InvalidRequest.Errorf("Topology updates are not supported yet.")
 		}
 	}
@@ -163,6 +166,9 @@ func (g *streamsGroup) configure(c *change, sent *kmsg.StreamsGroupHeartbeatRequ
 		configured, err := g.Topology.Configure(c.m.image)
 		if err != nil {
 			return err
+		}
+		if g.configured != nil && (g.configured.Problem == nil) != (configured.Problem == nil) {
+			g.endpointEpoch++ // An endpoint serves nothing of a missing topic, even if no task moves.
 		}
 		g.configured = configured
 		g.configuredHash = hash

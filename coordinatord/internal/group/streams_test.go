@@ -177,7 +177,7 @@ func TestStreamsTopologyIsFixed(t *testing.T) {
 	a := w.thread("a1").beat("2 [0 1] []")
 	b := w.thread("b1")
 	w.refuses("newer epoch", b.command(func(r *streamsRequest) { r.Topology.Epoch = 2 }), errcode.InvalidRequest)
-	w.refuses("other topology", b.command(func(r *streamsRequest) { r.Topology.Subtopologies = nil }), errcode.InvalidRequest)
+	w.refuses("other topology", b.command(func(r *streamsRequest) { r.Topology.Subtopologies = nil }), errcode.StreamsInvalidTopologyEpoch)
 	w.refuses("unknown task", a.command(func(r *streamsRequest) {
 		r.StandbyTasks = []kmsg.TaskIDs{{SubtopologyID: "0", Partitions: []int32{2}}}
 	}), errcode.InvalidRequest)
@@ -275,7 +275,7 @@ func TestTopologyDescription(t *testing.T) {
 		}}
 	}
 	w.equal("asked at joining and right after", []bool{asked(), asked()}, "[true false]")
-	w.refuses("other epoch", update(2, "source"), errcode.InvalidRequest)
+	w.refuses("other epoch", update(2, "source"), errcode.StreamsInvalidTopologyEpoch)
 	w.refuses("too large", update(1, strings.Repeat("x", 1<<20)), errcode.StreamsTopologyDescriptionUpdateFailed)
 	w.After(30 * time.Second)
 	w.equal("asked after the backoff", asked(), "true")
@@ -371,4 +371,55 @@ func TestStreamsModel(t *testing.T) {
 			rt.Fatalf("group is %s with %d active and %d standby tasks, want Stable with 5 and %d", state, active, standby, 5*w.settings.StandbyReplicas)
 		}
 	})
+}
+
+func TestAStaticThreadReturnsWithoutItsRack(t *testing.T) {
+	w := streamsWorld(t)
+	a := w.thread("a1")
+	a.instance = new("i")
+	a.beat("2 [0 1] []", func(req *streamsRequest) { req.RackID = new("east") }).beat("2 [0 1] []")
+	w.equal("after a heartbeat", *w.describeStreams().Members[0].RackID, "east")
+	a.try(func(req *streamsRequest) { req.MemberEpoch = membership.StaticLeaveEpoch })
+	b := w.thread("a2")
+	b.instance = a.instance
+	b.beat("3 [0 1] []")
+	w.equal("after the return", w.describeStreams().Members[0].RackID, "<nil>")
+}
+
+func TestTopologiesAreComparedByMeaning(t *testing.T) {
+	type group = kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup
+	joins := func(epoch int32, groups ...group) func(*streamsRequest) {
+		return func(req *streamsRequest) {
+			req.Topology.Epoch = epoch
+			req.Topology.Subtopologies[0].CopartitionGroups = groups
+		}
+	}
+	both, reversed, one := group{SourceTopics: []int16{0, 1}}, group{SourceTopics: []int16{1, 0}}, group{SourceTopics: []int16{1}}
+	w := streamsWorld(t)
+	w.code("the first", int16(w.thread("a1").try(joins(1, both, one))), errcode.None)
+	w.code("in another order", int16(w.thread("b1").try(joins(1, one, reversed))), errcode.None)
+	w.code("another at the same epoch", int16(w.thread("c1").try(joins(1, one))), errcode.StreamsInvalidTopologyEpoch)
+	w.code("another at a later epoch", int16(w.thread("c1").try(joins(2, one))), errcode.InvalidRequest)
+}
+
+func TestDescribedTasksIncludeThoseBeingRevoked(t *testing.T) {
+	w := streamsWorld(t)
+	a := w.thread("a1").beat("2 [0 1] []")
+	w.thread("b1").beat("3 [] []")
+	a.beat("2 [0] []")
+	w.equal("before the revocation", w.describeStreams().Members[0].Assignment.ActiveTasks[0].Partitions, "[0 1]")
+	a.beat("3 [0] []")
+	w.equal("after it", w.describeStreams().Members[0].Assignment.ActiveTasks[0].Partitions, "[0]")
+}
+
+func TestEndpointsAreSentAgainWhenAMissingTopicIsBack(t *testing.T) {
+	w := streamsWorld(t)
+	w.thread("a1").beat("2 [0 1] []")
+	w.assignmentInterval = time.Minute
+	w.dropTopic("t")
+	b := w.thread("b1").beat("2 [] [] !5 !1")
+	w.topics(map[string]int{"t": 2})
+	if got := b.beat("2 [] [] !5").last.Response.PartitionsByUserEndpoint; len(got) == 0 || len(got[0].ActivePartitions) != 2 {
+		t.Errorf("got the endpoints %+v, want the first one with both topics", got)
+	}
 }

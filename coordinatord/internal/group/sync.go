@@ -142,13 +142,14 @@ func (m *Machine) noteRefusal(g *Group, r *Record, reason errcode.Code) {
 	}
 }
 
-// answerAllSyncs stores the members' assignments, or an error, and answers their parked SyncGroup requests.
+// answerAllSyncs stores the members' assignments, and answers their parked SyncGroup requests. With an error, the last assignments
+// stay: cooperative members still read those partitions, which an upgrade to a consumer group must know.
 func (m *Machine) answerAllSyncs(now time.Time, g *Group, assignments map[string][]byte, code errcode.Code, out *Effects) {
 	m.touch(g.id)
 	for _, mem := range g.order {
-		mem.assignment = assignments[mem.id]
 		resp := SyncError(code)
 		if code == errcode.None {
+			mem.assignment = assignments[mem.id]
 			resp = synced(g, mem)
 		}
 		if m.answerSync(mem, resp, out) {

@@ -351,7 +351,7 @@ func TestLoadingIsToldByEachAPI(t *testing.T) {
 	c.failure = errcode.CoordinatorLoadInProgress.Wrap(statemachine.ErrNotDecided)
 	want := errcode.CoordinatorLoadInProgress
 	c.code("join", send[*kmsg.JoinGroupResponse](c, 9, joinRequest("g", "")).ErrorCode, want)
-	c.code("sync", send[*kmsg.SyncGroupResponse](c, 5, syncRequest("g", "m", 1, "")).ErrorCode, want)
+	c.code("sync", send[*kmsg.SyncGroupResponse](c, 5, syncRequest("g", "m", 1, "")).ErrorCode, errcode.RebalanceInProgress)
 	c.code("heartbeat", send[*kmsg.HeartbeatResponse](c, 4, heartbeatRequest("g", "m", 1)).ErrorCode, errcode.None)
 	c.code("leave", send[*kmsg.LeaveGroupResponse](c, 5, leaveRequest("g", "m")).ErrorCode, want)
 	commit := send[*kmsg.OffsetCommitResponse](c, 9, commitRequest("g", "", -1, place{"a", topicID, 0, 5, ""}))

@@ -49,6 +49,10 @@ func (h *Handler) syncGroup(ctx context.Context, c call, req *kmsg.SyncGroupRequ
 		return group.SyncError(errcode.InvalidGroupId), nil
 	}
 	resp, err := decide[*kmsg.SyncGroupResponse](ctx, h, c, &group.Sync{Request: req})
+	if errcode.Of(err) == errcode.CoordinatorLoadInProgress {
+		// That code is fatal for Java's clients here, and the rebalance has been lost with the former coordinator anyway.
+		return group.SyncError(errcode.RebalanceInProgress), nil
+	}
 	if err != nil {
 		return refused(ctx, req, err)
 	}

@@ -53,6 +53,10 @@ func (g *Group[M, P, A]) Admit(c Claim, maxSize int) (P, []*grouprecord.Entry, e
 		m, err := g.Find(c.ID, c.InstanceID)
 		return m, nil, err
 	}
+	if c.InstanceID != nil && g.Members[c.ID] != nil && g.Static[*c.InstanceID] != c.ID {
+		return nil, nil, errcode.InvalidRequest.Errorf(
+			"Member %s cannot join with instance id %s, because it is in the group with another instance id or none.", c.ID, *c.InstanceID)
+	}
 	if c.InstanceID == nil || g.StaticMember(*c.InstanceID) == nil {
 		return g.copyOf(c.ID), nil, nil
 	}

@@ -71,6 +71,10 @@ func sortedByKey(list []grouprecord.KeyValue) []grouprecord.KeyValue {
 // Updated returns the member after a heartbeat; omitted fields keep their values.
 func (m *Member) Updated(req *kmsg.StreamsGroupHeartbeatRequest, clientID, clientHost string) *Member {
 	n := *m
+	if req.MemberEpoch == membership.JoinEpoch { // A join has all fields, so it omits only what the member no longer has.
+		n.RackID = nil
+		n.Endpoint = nil
+	}
 	n.Update(req.InstanceID, req.RackID, req.RebalanceTimeoutMillis)
 	n.ClientID = clientID
 	n.ClientHost = clientHost
@@ -82,8 +86,6 @@ func (m *Member) Updated(req *kmsg.StreamsGroupHeartbeatRequest, clientID, clien
 	}
 	if e := req.UserEndpoint; e != nil {
 		n.Endpoint = &grouprecord.Endpoint{Host: e.Host, Port: e.Port}
-	} else if req.MemberEpoch == membership.JoinEpoch {
-		n.Endpoint = nil
 	}
 	if req.ClientTags != nil {
 		var tags []grouprecord.KeyValue
@@ -121,4 +123,22 @@ func (m *Member) Suspended() *Member {
 	n.PendingRevocation = nil
 	n.Assigned = tasksOf(m.Assigned.byRole(false), 0)
 	return &n
+}
+
+// Running returns the tasks that the member may still run. One that is being demoted is listed in both its roles.
+func (m *Member) Running() kmsg.StreamsAssignment {
+	inRole := func(role Role) kmsg.StreamsAssignment {
+		tasks := Tasks{}
+		for _, held := range []Tasks{m.Assigned, m.PendingRevocation} {
+			for task, grant := range held {
+				if grant.Role == role {
+					tasks[task] = grant
+				}
+			}
+		}
+		return tasks.Lists()
+	}
+	return kmsg.StreamsAssignment{
+		ActiveTasks: inRole(Active).ActiveTasks, StandbyTasks: inRole(Standby).StandbyTasks, WarmupTasks: inRole(Warmup).WarmupTasks,
+	}
 }

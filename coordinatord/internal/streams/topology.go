@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
-// Topology is an immutable topology with indexes. Its subtopologies are sorted by id.
+// Topology is an immutable topology with indexes. Its subtopologies are sorted by id, and their copartition groups by content.
 type Topology struct {
 	grouprecord.StreamsTopology
 	// sources maps subtopology ids to the topics they read; readers is the inverse.
@@ -30,6 +30,7 @@ func NewTopology(v grouprecord.StreamsTopology) *Topology {
 	t := &Topology{StreamsTopology: v, sources: map[string][]string{}, readers: map[string][]*grouprecord.Subtopology{}}
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
+		s.CopartitionGroups = sortedGroups(s.CopartitionGroups)
 		sources := membership.SortedSet(append(namesOf(s.RepartitionSourceTopics), s.SourceTopics...))
 		t.sources[s.SubtopologyID] = sources
 		for _, name := range sources {
@@ -39,6 +40,22 @@ func NewTopology(v grouprecord.StreamsTopology) *Topology {
 	}
 	t.required = membership.SortedSet(t.required)
 	return t
+}
+
+// sortedGroups returns a sorted copy. The instances of one application can list the same groups and topics in different orders.
+func sortedGroups(groups []grouprecord.CopartitionGroup) []grouprecord.CopartitionGroup {
+	groups = slices.Clone(groups)
+	for i := range groups {
+		g := &groups[i]
+		for _, indexes := range []*[]int16{&g.SourceTopics, &g.SourceTopicRegex, &g.RepartitionSourceTopics} {
+			*indexes = slices.Sorted(slices.Values(*indexes))
+		}
+	}
+	slices.SortFunc(groups, func(a, b grouprecord.CopartitionGroup) int {
+		return cmp.Or(slices.Compare(a.SourceTopics, b.SourceTopics), slices.Compare(a.SourceTopicRegex, b.SourceTopicRegex),
+			slices.Compare(a.RepartitionSourceTopics, b.RepartitionSourceTopics))
+	})
+	return groups
 }
 
 func namesOf(topics []grouprecord.TopicInfo) []string {
@@ -59,7 +76,7 @@ func (t *Topology) Matches(v grouprecord.StreamsTopology) bool {
 func CheckTopology(t grouprecord.StreamsTopology) error {
 	invalid := errcode.StreamsInvalidTopology.Errorf
 	if t.Epoch < 0 {
-		return errcode.StreamsInvalidTopologyEpoch.Errorf("The topology epoch is %d, but must not be negative.", t.Epoch)
+		return invalid("The topology epoch is %d, but must not be negative.", t.Epoch)
 	}
 	seen := map[string]bool{}
 	for i := range t.Subtopologies {
