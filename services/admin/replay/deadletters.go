@@ -43,7 +43,7 @@ func originOf(letter *kgo.Record) (id recordID, ok bool) {
 }
 
 // restore returns the record of a dead letter, or nil if it is lost. The original is preferred, because a share group's letter
-// lacks its headers, and by default also its key and value.
+// by default lacks its key, value and headers.
 func (o *origins) restore(ctx context.Context, letter *kgo.Record, id recordID) (*kgo.Record, error) {
 	original, err := o.fetch(ctx, id)
 	if err != nil {

@@ -81,12 +81,13 @@ k=stuck topic:a partition:0 offset:2 group:g delivery.count:2 message:Offset del
 	})
 }
 
-func TestADeadLetterKeepsItsSchemaID(t *testing.T) {
+func TestADeadLetterKeepsItsHeaders(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
 		dlq := q.deadLetterTopic()
 		b := recordbatch.NewBuilder(nil, recordbatch.NewOptions())
 		b.Append(time.Now().UnixMilli(), []byte("k"), []byte("v"),
-			recordbatch.RecordHeader{Key: "trace", Value: []byte("1")}, recordbatch.RecordHeader{Key: "__value_schema_id", Value: []byte("guid")})
+			recordbatch.RecordHeader{Key: "trace", Value: []byte("1")}, recordbatch.RecordHeader{Key: "__value_schema_id", Value: []byte("guid")},
+			recordbatch.RecordHeader{Key: "__dlq.errors.offset", Value: []byte("7")}, recordbatch.RecordHeader{Key: "__dlq.errors.copy.error", Value: []byte("old")})
 		data, err := b.Build()
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +96,7 @@ func TestADeadLetterKeepsItsSchemaID(t *testing.T) {
 		q.rejectAll("next")
 		pass(time.Second)
 		q.want("dead letters", q.deadLetters(t, dlq), `
-k=v topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client. __value_schema_id:guid`)
+k=v trace:1 __value_schema_id:guid topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client.`)
 	})
 }
 

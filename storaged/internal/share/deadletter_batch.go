@@ -8,7 +8,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/schema"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
@@ -93,12 +92,12 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 			copyError = "The record is no longer in the log, or cannot be decoded."
 		case b.batches.Header().IsControl():
 			return true, nil // a transaction marker, whose lock ran out along with those of its neighbours
-		case b.try.form != withCopy || recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, b.withSchemaIDs(headers)) > b.maxBytes:
+		case b.try.form != withCopy || recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, b.afterOwnHeaders(headers)) > b.maxBytes:
 			copyError = "The record exceeds max.message.bytes of the dead-letter topic."
 		default:
 			key = b.record.Key
 			value = b.record.Value
-			headers = b.withSchemaIDs(headers)
+			headers = b.afterOwnHeaders(headers)
 		}
 	}
 	if copyError != "" && b.try.form != bare {
@@ -114,15 +113,12 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 	return true, nil
 }
 
-// withSchemaIDs adds the source record's headers without which its key and value could not be decoded.
-func (b *letterBatch) withSchemaIDs(headers []recordbatch.RecordHeader) []recordbatch.RecordHeader {
-	headers = slices.Clip(headers)
-	for _, name := range []string{schema.KeyHeader, schema.ValueHeader} {
-		if value := b.record.LastHeader(name); value != nil {
-			headers = append(headers, recordbatch.RecordHeader{Key: name, Value: value})
-		}
-	}
-	return headers
+// afterOwnHeaders puts the source record's headers before a letter's. A record that was a dead letter before loses that letter's.
+func (b *letterBatch) afterOwnHeaders(letter []recordbatch.RecordHeader) []recordbatch.RecordHeader {
+	own := slices.DeleteFunc(b.record.Headers(), func(h recordbatch.RecordHeader) bool {
+		return h.Key == copyErrorHeader || slices.ContainsFunc(letter, func(l recordbatch.RecordHeader) bool { return l.Key == h.Key })
+	})
+	return append(own, letter...)
 }
 
 func encodedSize(key, value []byte, headers []recordbatch.RecordHeader) int {
