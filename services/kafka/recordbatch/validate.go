@@ -245,31 +245,20 @@ type validation struct {
 	source, target Compression
 
 	maxTimestamp int64
-	// shifted means that a record's offset was not its index in the batch.
-	shifted    bool
-	errors     []RecordError
-	errorCount int
-	badTime    bool
+	errors       []RecordError
+	errorCount   int
+	badTime      bool
 }
 
 func (v *validation) run() error {
 	h := v.batch.Header()
-	rebuild := v.source != v.target
-	if !rebuild && v.headerSuffices() {
-		v.maxTimestamp = h.MaxTimestamp()
-		v.stampTimestamps()
-		return nil
-	}
-	if !rebuild {
-		if err := v.walk(nil); err != nil {
-			return err
-		}
-		// Some old clients number the records inside compressed batches wrongly. Kafka rewrites those, and leaves
-		// uncompressed ones alone.
-		rebuild = v.shifted && v.source != None
-	}
-	if rebuild {
+	if v.source != v.target {
 		return v.rebuild()
+	}
+	if v.headerSuffices() {
+		v.maxTimestamp = h.MaxTimestamp()
+	} else if err := v.walk(nil); err != nil {
+		return err
 	}
 	v.stampTimestamps()
 	return nil
@@ -297,8 +286,7 @@ func outOfBounds(timestamp int64, r *Rules) bool {
 	return age > r.TimestampBeforeMaxMs || -age > r.TimestampAfterMaxMs
 }
 
-// walk iterates over all records and collects what is wrong with them. With out set it also writes them there, with
-// their offsets corrected.
+// walk iterates over all records and collects what is wrong with them. With out set it also writes them there.
 func (v *validation) walk(out io.Writer) error {
 	h := v.batch.Header()
 	state := take[walkState](&v.codecs.walks)
@@ -316,7 +304,6 @@ func (v *validation) walk(out io.Writer) error {
 	*c = cursor{src: src}
 	*w = walker{cursor: c, header: h, out: out}
 	v.maxTimestamp = NoTimestamp
-	v.shifted = false
 	v.errors = nil
 	v.errorCount = 0
 	v.badTime = false
@@ -328,9 +315,6 @@ func (v *validation) walk(out io.Writer) error {
 		if limit := v.rules.MaxRecordBytes; v.source != None && limit > 0 && w.length > limit {
 			return refuse(true, errcode.InvalidRecord, "A record in the append to %s-%d has %d bytes once decompressed, "+
 				"but max.decompressed.message.bytes is %d.", v.rules.Topic, v.rules.Partition, w.length, limit)
-		}
-		if w.offsetDelta != i {
-			v.shifted = true
 		}
 		if !v.checkRecord(i, w) {
 			continue
@@ -382,6 +366,13 @@ func (c *Codecs) contiguous(b mem.BufferSlice, at, n int) (p []byte, free func()
 // checkRecord reports whether a record is valid.
 func (v *validation) checkRecord(index int32, w *walker) bool {
 	r := v.rules
+	if w.offsetDelta != index {
+		v.bad(index, false, func() string {
+			return fmt.Sprintf("Record %d has offset delta %d in topic partition %s-%d; the delta must be its index in the batch",
+				index, w.offsetDelta, r.Topic, r.Partition)
+		})
+		return false
+	}
 	if r.Compacted && !w.hasKey {
 		v.bad(index, false, func() string {
 			return fmt.Sprintf("Compacted topic cannot accept message without key in topic partition %s-%d", r.Topic, r.Partition)

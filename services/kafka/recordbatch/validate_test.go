@@ -219,7 +219,7 @@ func TestValidateRecompressesAnySize(t *testing.T) {
 	}
 }
 
-// TestValidateWrongDeltas: inside compressed batches wrong offset deltas are put right, elsewhere they are left.
+// TestValidateWrongDeltas: such records would be read at the offsets of other batches.
 func TestValidateWrongDeltas(t *testing.T) {
 	c := NewCodecs()
 	for _, codec := range allCodecs {
@@ -232,20 +232,8 @@ func TestValidateWrongDeltas(t *testing.T) {
 		b.lastDelta = 1
 		in, _ := b.Build()
 		var got Batch
-		if err := c.Validate(one(in), rules(), &got); err != nil {
-			t.Fatalf("validating a %s batch: %v", codec, err)
-		}
-		rs := c.Records(got.Bytes(), 1<<20)
-		var offsets []int64
-		for rs.Next() {
-			offsets = append(offsets, rs.Record().Offset)
-		}
-		want := []int64{0, 1}
-		if codec == None {
-			want = []int64{5, 300}
-		}
-		if rs.Err() != nil || len(offsets) != 2 || offsets[0] != want[0] || offsets[1] != want[1] || got.Rebuilt != (codec != None) {
-			t.Errorf("%s: got offsets %v, %v, rebuilt: %v; want %v, rebuilt only if compressed", codec, offsets, rs.Err(), got.Rebuilt, want)
+		if err := c.Validate(one(in), rules(), &got); errcode.Of(err) != errcode.InvalidRecord {
+			t.Errorf("validating a %s batch: got %v, want INVALID_RECORD", codec, err)
 		}
 	}
 }
