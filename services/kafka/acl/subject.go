@@ -2,6 +2,7 @@ package acl
 
 import (
 	"net/netip"
+	"strconv"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/principal"
@@ -54,13 +55,24 @@ func hostKey(host string) string {
 	if host == Wildcard {
 		return ""
 	}
-	if addr, err := netip.ParseAddr(host); err == nil {
+	if addr, err := netip.ParseAddr(withoutLeadingZeros(host)); err == nil {
 		return addressKey(addr, addr.BitLen())
 	}
 	if cidr, err := netip.ParsePrefix(host); err == nil {
 		return addressKey(cidr.Addr(), cidr.Bits())
 	}
 	return "?" + host
+}
+
+// withoutLeadingZeros rewrites an IPv4 address such as 192.168.001.010, which Kafka reads as decimal and Go refuses.
+func withoutLeadingZeros(host string) string {
+	octets := strings.Split(host, ".")
+	for i, octet := range octets {
+		if n, err := strconv.ParseUint(octet, 10, 8); err == nil {
+			octets[i] = strconv.FormatUint(n, 10)
+		}
+	}
+	return strings.Join(octets, ".")
 }
 
 // addressKey spells out the family and the leading bits of an address, one byte for each bit.
