@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/load"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -120,6 +121,16 @@ func (w *worker) takesAJob() {
 	w.nodes[0].add(10)
 	w.asksFor(1)
 	w.receives(10)
+}
+
+func TestAShareFetchForANegativeNumberOfRecordsIsRefused(t *testing.T) {
+	w := startWorker(t, false)
+	w.next.MaxRecords = -1
+	w.next.MaxWaitMillis = 0
+	w.asksFor(1)
+	if code := errcode.Code(w.recv().(*kmsg.ShareFetchResponse).ErrorCode); code != errcode.InvalidRequest {
+		t.Errorf("got %s, want INVALID_REQUEST", code.Name())
+	}
 }
 
 func TestAShareFetchWaitsForTheBytesOfAllNodesTogether(t *testing.T) {

@@ -3,6 +3,7 @@ package handler
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -74,12 +75,13 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 		d = max(d, min(r.Quota.ThrottleTime(now, throttle.Reads), maxShareThrottle))
 	}
 	if d > 0 || r.OverQuota {
-		raiseThrottleTime(a.Spec, r.Version, body, int32(max(1, d.Milliseconds())))
+		raiseThrottleTime(a.Spec, r.Version, body, d)
 	}
 }
 
 // raiseThrottleTime edits an encoded response in place, if its version has a throttle time.
-func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
+func raiseThrottleTime(spec *api.Spec, version int16, body []byte, wait time.Duration) {
+	ms := int32(min(max(1, wait.Milliseconds()), math.MaxInt32))
 	resp, ok := kmsg.ResponseForKey(spec.Key).(interface {
 		kmsg.Response
 		kmsg.ThrottleResponse

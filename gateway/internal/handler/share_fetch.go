@@ -112,6 +112,8 @@ func (h *Handlers) beginShareFetch(r *Request, q *kmsg.ShareFetchRequest) (*shar
 	switch {
 	case q.IsRenewAck && (q.MaxBytes != 0 || q.MinBytes != 0 || q.MaxRecords != 0 || q.MaxWaitMillis != 0):
 		return nil, errcode.InvalidRequest.Errorf("MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0 if IsRenewAck is true.")
+	case q.MaxRecords < 0:
+		return nil, errcode.InvalidRequest.Errorf("MaxRecords is %d, but must not be negative.", q.MaxRecords)
 	case q.ShareAcquireMode != batchOptimized && q.ShareAcquireMode != recordLimit:
 		return nil, errcode.InvalidRequest.Errorf("ShareAcquireMode is %d; expected 0 or 1.", q.ShareAcquireMode)
 	case q.ShareSessionEpoch == sharesession.InitialEpoch && len(s.acks) > 0:
