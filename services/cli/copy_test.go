@@ -98,3 +98,26 @@ func TestCopiesWithOtherOptionsSendEachRecordOnce(t *testing.T) {
 	}
 	expect(t, shell, "chancery consume b -o value | xargs", "r1 r3 x0 x1 r0 r2 r4 r4")
 }
+
+func TestACopyWithAGapFails(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	const run = "chancery topics copy orders archive --create --grep keep --execute"
+	expect(t, shell, "chancery produce orders --create keep1 && "+run, "Copied 1 record")
+
+	// What a run has read and left out is no gap.
+	expect(t, shell, "chancery produce orders other && "+run, "Nothing is new")
+	expect(t, shell, "chancery topics trim orders --before 2 --execute && chancery produce orders keep2 && "+run, "Copied 1 record")
+
+	expect(t, shell, "chancery produce orders keep3 keep4 && chancery topics trim orders --before 4 --execute", "orders:0")
+	for range 2 {
+		expect(t, shell, run+"; echo exit $?", "Add --partial to go on without them\nexit 1")
+	}
+	expect(t, shell, run+" --partial", "the copy lacks 1 offset")
+	expect(t, shell, run+" && chancery consume archive -o value", "keep1\nkeep2\nkeep4\n")
+
+	// A gap is accepted for good, even if nothing follows it.
+	expect(t, shell, "chancery produce orders keep5 && chancery topics trim orders --before 6 --execute && "+run+" --partial", "the copy lacks 1 offset")
+	expect(t, shell, "chancery produce orders keep6 && "+run, "Copied 1 record")
+}

@@ -149,3 +149,17 @@ func (s shelf) commit(ctx context.Context, id int64, epoch int16, group, metadat
 	}
 	return kerr.ErrorForCode(committed.Topics[0].Partitions[0].ErrorCode)
 }
+
+// end commits the transaction in which a bookmark was saved.
+func (s shelf) end(ctx context.Context) error {
+	id, epoch, err := s.client.ProducerID(ctx)
+	if err != nil {
+		return err
+	}
+	req := kmsg.EndTxnRequest{TransactionalID: s.id, ProducerID: id, ProducerEpoch: epoch, Commit: true}
+	resp, err := req.RequestWith(ctx, s.client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.ErrorCode)
+}

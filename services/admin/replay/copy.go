@@ -40,7 +40,8 @@ var errTransactionFull = errors.New("the transaction is full")
 type copier struct {
 	*Plan
 	client *kgo.Client
-	next   []int64
+	// next is how far each partition has been read, and marked how far the stored bookmark is.
+	next, marked []int64
 	// These are of the open transaction. unflushed has the bytes of each partition that may share a batch.
 	began          time.Time
 	records, bytes int64
@@ -55,7 +56,10 @@ func (p *Plan) Run(ctx context.Context, progress func(copied int64)) (copied int
 	if len(p.Problems) > 0 {
 		return 0, fmt.Errorf("some records %s", p.Problems[0].Text)
 	}
-	if err := p.create(ctx); err != nil || len(p.Targets) == 0 {
+	if p.HasGap() {
+		return 0, fmt.Errorf("retention has deleted %d offsets that were not copied", p.Deleted)
+	}
+	if err := p.create(ctx); err != nil || len(p.Targets) == 0 && !p.passesOffsets() {
 		return 0, err
 	}
 	c, err := p.newCopier(ctx)
@@ -82,10 +86,19 @@ func (p *Plan) Run(ctx context.Context, progress func(copied int64)) (copied int
 		}
 	}
 	kafkaadmin.New(c.client).AwaitMarkers(ctx, p.ID)
-	if deleted > 0 {
+	p.Deleted += deleted
+	if p.HasGap() {
 		return copied, fmt.Errorf("only a part of the range was copied: retention deleted %d offsets before they were read", deleted)
 	}
 	return copied, nil
+}
+
+// passesOffsets reports whether the copy ends beyond its bookmark. The bookmark must follow even if no record is sent, or the next
+// run would take the offsets for lost once retention has deleted them.
+func (p *Plan) passesOffsets() bool {
+	return p.Resumed && slices.ContainsFunc(p.rest, func(s browse.Span) bool {
+		return int(s.Partition) < len(p.saved.Next) && s.End > p.saved.Next[s.Partition]
+	})
 }
 
 func (p *Plan) create(ctx context.Context) error {
@@ -123,7 +136,7 @@ func (p *Plan) newCopier(ctx context.Context) (*copier, error) {
 		client.Close()
 		return nil, err
 	}
-	c := &copier{Plan: p, client: client, next: make([]int64, p.sourceWidth), unflushed: map[kafkaadmin.TopicPartition]int{}}
+	c := &copier{Plan: p, client: client, next: make([]int64, p.sourceWidth), marked: latest.Next, unflushed: map[kafkaadmin.TopicPartition]int{}}
 	c.advance(p.rest, p.rest)
 	return c, nil
 }
@@ -203,11 +216,11 @@ func (c *copier) flush(ctx context.Context) error {
 	return c.fail(c.client.Flush(ctx))
 }
 
-// commit ends the transaction, and returns how many records it made visible. Without records the bookmark stays: only a
-// transaction may move it, since that is what a later run fences.
+// commit ends the transaction, and returns how many records it made visible. Only a transaction may move the bookmark, since that
+// is what a later run fences.
 func (c *copier) commit(ctx context.Context) (int64, error) {
 	if c.records == 0 {
-		return 0, nil
+		return 0, c.commitBookmark(ctx)
 	}
 	records := c.records
 	c.records = 0
@@ -216,7 +229,7 @@ func (c *copier) commit(ctx context.Context) (int64, error) {
 	ctx, cancel := c.step(ctx)
 	defer cancel()
 	if err == nil {
-		err = c.shelf(c.client).save(ctx, bookmark{Placement: c.Placement, Next: c.next, From: c.from, Choice: c.choice})
+		err = c.saveBookmark(ctx)
 	}
 	if err != nil {
 		// If the abort fails too, the cluster aborts after the timeout, or when the copy is run again.
@@ -229,4 +242,22 @@ func (c *copier) commit(ctx context.Context) (int64, error) {
 		return 0, fmt.Errorf("commit: %w", err)
 	}
 	return records, nil
+}
+
+func (c *copier) saveBookmark(ctx context.Context) error {
+	c.marked = slices.Clone(c.next)
+	return c.shelf(c.client).save(ctx, bookmark{Placement: c.Placement, Next: c.next, From: c.from, Choice: c.choice})
+}
+
+// commitBookmark moves the bookmark in a transaction without records, which the client would not end by itself.
+func (c *copier) commitBookmark(ctx context.Context) error {
+	if slices.Equal(c.next, c.marked) {
+		return nil
+	}
+	ctx, cancel := c.step(ctx)
+	defer cancel()
+	if err := c.saveBookmark(ctx); err != nil {
+		return err
+	}
+	return c.shelf(c.client).end(ctx)
 }

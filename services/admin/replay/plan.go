@@ -38,6 +38,8 @@ type Request struct {
 	// Name tells this copy from others between the same topics. A copy goes on where the last one of its name ended, unless Again is set.
 	Name  string
 	Again bool
+	// Partial does without the records that retention has deleted before they were copied.
+	Partial bool
 	// Filter and Grep are the texts of the query's filter, by which copies of other names leave out what this one has sent.
 	Filter, Grep string
 }
@@ -116,6 +118,9 @@ func NewPlan(ctx context.Context, r Request, progress func(browse.Progress)) (*P
 	}
 	return p, p.survey(ctx, progress)
 }
+
+// HasGap reports whether the copy would lack records that it was not told to do without. It does not run then.
+func (p *Plan) HasGap() bool { return p.Deleted > 0 && !p.request.Partial }
 
 // Refusal returns what is known to stand against creating the targets or writing to them, or nil. Run leaves that to the cluster.
 func (p *Plan) Refusal(ctx context.Context) error {

@@ -90,6 +90,7 @@ func Copy(f *pflag.FlagSet) session.Command {
 	c.add(f)
 	flags.AcceptCollisions(f, &c.acceptsCollisions)
 	f.BoolVar(&c.request.Again, "again", false, "copy from the beginning, even what an earlier run has copied")
+	f.BoolVar(&c.request.Partial, "partial", false, "go on without the records that retention has deleted since the last run")
 	return session.Command{
 		Use: "copy SOURCE[:PARTITIONS] [TARGET]", Short: "Copy records to another topic or cluster, after a preview", Long: copyHelp,
 		Examples: []string{
@@ -229,7 +230,7 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session.Session)
 	if err := s.HandleObjectionsInPreview(c.checkSchemas(ctx, s, target, plan)); err != nil {
 		return nil, 0, err
 	}
-	if !s.Execute || len(plan.Problems) > 0 {
+	if !s.Execute || len(plan.Problems) > 0 || plan.HasGap() {
 		return plan, 0, nil
 	}
 	bar = s.Progress()
@@ -266,11 +267,12 @@ func plannedRecords(plan *replay.Plan) int64 {
 }
 
 func (c *copyFlags) report(s *session.Session, plan *replay.Plan, copied int64, failure error) error {
+	isRefusedForGap := plan.HasGap() && failure == nil // A gap that has opened during the run is its failure.
 	result := struct {
 		Executed bool  `json:"executed"`
 		Copied   int64 `json:"copied"`
 		*replay.Plan
-	}{s.Execute && len(plan.Problems) == 0, copied, plan}
+	}{s.Execute && len(plan.Problems) == 0 && !isRefusedForGap, copied, plan}
 	placement := map[bool]string{true: "as they are", false: "by key, like " + string(plan.Placement)}[plan.Placement == replay.Keep]
 	if err := s.Print(result, output.TableOf(plan.Targets, "TARGET PARTITIONS RECORDS SIZE PLACED", func(t *replay.Target) output.Row {
 		return output.Row{tenantname.Name(t.Topic), t.Partitions, t.Records, phrase.SizeCell(t.Bytes), placement}
@@ -284,6 +286,9 @@ func (c *copyFlags) report(s *session.Session, plan *replay.Plan, copied int64, 
 		return errors.Join(append(output.Map(plan.Problems, func(p *replay.Problem) error {
 			return fmt.Errorf("%s, first %s, %s. %s", phrase.Count(p.Records, "record"), p.First, p.Text, remedy(p.Trouble))
 		}), errors.New("nothing was copied"))...)
+	case isRefusedForGap:
+		return fmt.Errorf("nothing was copied, because retention has deleted %s since the last run that it had not copied\n"+
+			"Add --partial to go on without them", phrase.Count(plan.Deleted, "offset"))
 	case failure != nil:
 		s.Say("Stopped with %d of %s copied. Running the command again goes on from there.", copied, phrase.Count(total, "record"))
 		return failure
@@ -312,8 +317,8 @@ func warnAboutCopy(s *session.Session, plan *replay.Plan) {
 	if plan.UnknownHash {
 		s.Say("warning: the source's keys were placed by an unknown rule, so its producers may put them elsewhere in the target")
 	}
-	if plan.Deleted > 0 {
-		s.Say("warning: since the last run, retention has deleted %s that it had not copied", phrase.Count(plan.Deleted, "offset"))
+	if plan.Deleted > 0 && !plan.HasGap() {
+		s.Say("warning: the copy lacks %s that retention has deleted", phrase.Count(plan.Deleted, "offset"))
 	}
 	if plan.Unstable > 0 {
 		s.Say("warning: an open transaction holds back %s; run the command again when it has ended", phrase.Count(plan.Unstable, "offset"))
