@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // origins finds the records that dead letters stand for.
@@ -28,7 +29,8 @@ type recordID struct {
 	offset int64
 }
 
-// originOf reads a letter's headers. If a record has failed several times, the last ones count.
+// originOf reads a letter's headers. If a record has failed several times, the last ones count. They name a topic as the
+// letter's tenant knows it, also when the operator reads them.
 func originOf(letter *kgo.Record) (id recordID, ok bool) {
 	fields := map[string]string{}
 	for _, h := range letter.Headers {
@@ -38,8 +40,9 @@ func originOf(letter *kgo.Record) (id recordID, ok bool) {
 	}
 	partition, badPartition := strconv.ParseUint(fields["partition"], 10, 31)
 	offset, badOffset := strconv.ParseUint(fields["offset"], 10, 62)
-	id = recordID{kafkaadmin.TopicPartition{Topic: fields["topic"], Partition: int32(partition)}, int64(offset)}
-	return id, id.Topic != "" && badPartition == nil && badOffset == nil
+	topic := tenant.PrefixOf(letter.Topic).Add(fields["topic"])
+	id = recordID{kafkaadmin.TopicPartition{Topic: topic, Partition: int32(partition)}, int64(offset)}
+	return id, fields["topic"] != "" && badPartition == nil && badOffset == nil
 }
 
 // restore returns the record of a dead letter, or nil if it is lost. The original is preferred, because a share group's letter

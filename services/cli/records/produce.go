@@ -70,6 +70,7 @@ func Produce(f *pflag.FlagSet) session.Command {
 		string(replay.Java), string(replay.Librdkafka), string(replay.Sarama))
 	p.schemas.add(f)
 	f.BoolVar(&p.create, "create", false, "create the topic with the cluster's defaults if it does not exist")
+	f.BoolVar(&p.anyTenant, "any-tenant", false, "also send lines of JSON that name the topic of another tenant")
 	flags.Compression(f, &p.compression)
 	flags.Choice(f, &p.acks, "acks", "", "how many `REPLICAS` must confirm", "all", "1")
 	return session.Command{
@@ -97,6 +98,7 @@ func (p *produceFlags) run(ctx context.Context, s *session.Session, args []strin
 		return err
 	}
 	target := selections[0]
+	p.topic = target.Topic
 	values := args[1:]
 	if len(target.Partitions) > 1 {
 		return session.Usagef("%q: expected at most one partition", args[0])

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // The values of --input, beside formatJSON and formatRaw.
@@ -36,6 +37,9 @@ type recordReader struct {
 	headers             []kgo.RecordHeader
 	partition           int32
 	tombstone           bool
+	// topic is the stored name of the topic that gets the records. With anyTenant, their lines may name another tenant's.
+	topic     string
+	anyTenant bool
 	// detected is what the first line of automatic input looked like.
 	detected string
 }
@@ -124,6 +128,9 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 			return nil, nil
 		}
 		r, err = browse.ParseJSON(p.schemas.quoteDecoded(piece))
+		if err == nil {
+			err = p.checkTenant(r.Topic)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -149,6 +156,15 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 	}
 	r.Headers = append(r.Headers, p.headers...)
 	return r, p.schemas.encode(r)
+}
+
+// checkTenant refuses a line that was read from a topic of another tenant. One file can have the records of all tenants, and many
+// of those have topics of the same name.
+func (p *recordReader) checkTenant(origin string) error {
+	if owner := tenant.PrefixOf(origin); owner != "" && owner != tenant.PrefixOf(p.topic) && !p.anyTenant {
+		return fmt.Errorf("the record is from topic %q, whose tenant is not known to own %q: select other lines, or add --any-tenant", origin, p.topic)
+	}
+	return nil
 }
 
 // detect settles the format at the first line, and refuses what was probably not meant to be sent line by line.
