@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cli/session"
 )
 
@@ -24,6 +25,28 @@ const (
 // queueFetchRecords is the most that one fetch from a queue takes.
 const queueFetchRecords = 500
 
+// To take no more than its limit, the client asks one node at a time. A node without jobs thus delays those that have some, so a
+// fetch waits as briefly as the client allows. A queue that has had nothing for queueBusyPoll is asked with pauses instead.
+const (
+	queueFetchWait = 10 * time.Millisecond
+	queueBusyPoll  = time.Second
+	queueIdlePoll  = 50 * time.Millisecond
+	queueIdlePause = 200 * time.Millisecond
+)
+
+// pollQueue waits for records or an error. The client fetches only while poll runs.
+func pollQueue(ctx context.Context, poll func(context.Context) kgo.Fetches) kgo.Fetches {
+	for patience := queueBusyPoll; ; patience = queueIdlePoll {
+		step, cancel := context.WithTimeout(ctx, patience)
+		fetches := poll(step)
+		cancel()
+		isEmpty := fetches.NumRecords() == 0 && errors.Is(fetches.Err(), context.DeadlineExceeded)
+		if !isEmpty || lifecycle.Sleep(ctx, queueIdlePause) != nil {
+			return fetches
+		}
+	}
+}
+
 // consumeQueue prints records as a member of a share group, and acknowledges each once it has been printed.
 func consumeQueue(ctx context.Context, s *session.Session, group, ack string, topics []string, q browse.Query, out *Writer) error {
 	status := map[string]kgo.AckStatus{ackAccept: kgo.AckAccept, ackRelease: kgo.AckRelease, ackReject: kgo.AckReject}[ack]
@@ -36,7 +59,7 @@ func consumeQueue(ctx context.Context, s *session.Session, group, ack string, to
 	}
 	var refused atomic.Pointer[error]
 	member, err := kgo.NewClient(append(s.Client.Opts(), kgo.ShareGroup(group), kgo.ConsumeTopics(topics...),
-		kgo.ShareMaxRecords(int32(perFetch)), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(200*time.Millisecond),
+		kgo.ShareMaxRecords(int32(perFetch)), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(queueFetchWait),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				refused.Store(&err)
@@ -47,7 +70,7 @@ func consumeQueue(ctx context.Context, s *session.Session, group, ack string, to
 	}
 	defer member.Close()
 	for printed := int64(0); q.MaxRecords == 0 || printed < q.MaxRecords; {
-		fetches := member.PollFetches(ctx)
+		fetches := pollQueue(ctx, member.PollFetches)
 		err := context.Cause(ctx)
 		if err == nil {
 			err = fetches.Err()
