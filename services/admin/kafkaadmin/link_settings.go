@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,8 +68,31 @@ func SetLinkSetting(l *mirror.Link, key string, texts []string, now time.Time) (
 	default:
 		*linkExpressions(l)[key] = slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return text == "" })
 		_, err = mirror.Selection{Include: texts}.Compile()
+		if i := slices.IndexFunc(texts, func(text string) bool { return isList(key, text) }); err == nil && i >= 0 {
+			err = fmt.Errorf("%.100q is one regular expression, and not a list: join the names with |, or give each by itself", texts[i])
+		}
 	}
 	return err
+}
+
+var (
+	// notLiteral matches the escapes, classes and repetitions of a regular expression.
+	notLiteral = regexp.MustCompile(`\\Q.*?(\\E|$)|\\.|\[\^?\]?(\[:\w+:\]|\\.|[^]])*\]|\{\d+,\d*\}`)
+	// nextPrincipal matches a comma before another principal.
+	nextPrincipal = regexp.MustCompile(`,\s*(User|Group):`)
+)
+
+// isList reports whether an expression was meant as several. It would match none of the names, so that an exclusion would let
+// everything pass. Only topics and tenants cannot have spaces, and the commas in a certificate's subject are a part of the name.
+func isList(key, expression string) bool {
+	literal := notLiteral.ReplaceAllString(expression, "")
+	switch {
+	case strings.HasSuffix(key, "topics"), strings.HasSuffix(key, "tenants"):
+		return strings.ContainsAny(literal, ",; \t\n")
+	case strings.Contains(literal, "="):
+		return nextPrincipal.MatchString(literal)
+	}
+	return strings.Contains(literal, ",")
 }
 
 func parseLinkStart(text string, now time.Time) (int64, error) {
