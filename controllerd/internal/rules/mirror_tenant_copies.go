@@ -73,8 +73,8 @@ func (m *mirrorRules) wasTenantDeletedHere(link *mirror.Link, c *mirror.TenantCo
 func (e *tenantEdit) noteSource(source *mirror.SourceTenant) {
 	e.state.SourceDeleted = false
 	e.state.SourceTopics = 0
-	// In a chain of standbys, the writers are further up.
-	standsStill := source.State.Is(mirror.Fenced, mirror.Mirroring)
+	// A source that is itself a standby is not fenced: its primary takes the writes.
+	standsStill := source.State.Is(mirror.Fenced)
 	isOwnEarlier := source.State.Is(mirror.Fenced) && source.State.FencedBy == e.m.image.ClusterID() && source.Epoch() < e.state.Epoch
 	e.state.SourceFenced = e.state.Is(mirror.Promoting) && standsStill && !isOwnEarlier
 	switch {

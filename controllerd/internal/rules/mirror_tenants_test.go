@@ -124,6 +124,13 @@ func TestATenantIsSealedOnlyBehindItsFenceAndWithAllTopics(t *testing.T) {
 	seal.Topics = map[string]mirror.Change{first.Topic: {}}
 	w.wantRefusal(seal, errcode.PolicyViolation, "has fenced its source")
 
+	// The primary of a source that is a standby goes on taking writes.
+	w.mustMirror(copyAt(1, func(s *mirror.SourceTenant) { s.State = &mirror.Tenant{State: mirror.Mirroring} }))
+	w.wantRefusal(seal, errcode.PolicyViolation, "has fenced its source")
+	if w.m.image.Mirrors().Tenant(copiedPrefix).SourceFenced {
+		t.Error("a source that is a standby counts as fenced")
+	}
+
 	// The fence of a promotion that was taken back is none for the next one.
 	w.mustMirror(copyAt(2, fencedAt(1, self)), onTenant(mirror.Resume, 0, ""), onTenant(mirror.Promote, 0, ""), copyAt(2, fencedAt(1, self)))
 	w.wantRefusal(seal, errcode.PolicyViolation, "has fenced its source")

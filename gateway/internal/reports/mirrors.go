@@ -147,6 +147,10 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 			}
 		}
 	}
+	needsACL := lists.Index(links, func(l report.MirrorLink) (string, bool) { return l.Name, l.ContactMs > 0 && !l.SourceIsChancery })
+	for _, row := range byName {
+		row.NeedsACL = needsACL[row.Link] && row.IsMirror()
+	}
 	for _, link := range links {
 		for _, e := range link.Endings {
 			if row := byName[e.Topic]; row != nil && row.Link == link.Name {

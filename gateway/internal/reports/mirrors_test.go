@@ -52,3 +52,17 @@ func TestALevelCopyOfTheLastReleaseIsOutdatedOnceItsSourceIsSilent(t *testing.T)
 		}
 	}
 }
+
+func TestAMirrorTellsWhetherItsFenceNeedsAnACL(t *testing.T) {
+	for _, c := range []struct {
+		link report.MirrorLink
+		want bool
+	}{{report.MirrorLink{}, false}, {report.MirrorLink{ContactMs: 1, SourceIsChancery: true}, false}, {report.MirrorLink{ContactMs: 1}, true}} {
+		c.link.Name = "old"
+		rows := []report.Mirror{{Name: "t", Topic: mirror.Topic{State: mirror.Mirroring, Link: "old"}}}
+		addProgress(rows, nil, []report.MirrorLink{c.link})
+		if rows[0].NeedsACL != c.want {
+			t.Errorf("with the link %+v: got %t, want %t", c.link, rows[0].NeedsACL, c.want)
+		}
+	}
+}

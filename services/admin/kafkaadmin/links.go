@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Links returns the links to other clusters, and a sentence for each mirroring instance that did not answer.
@@ -52,33 +52,23 @@ func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.R
 	return round, err
 }
 
-// PrecheckPromotion refuses mirrors that their links are known to be unable to fence at the source. Nothing is known if a source
-// does not answer, or to a user who may not check links.
-func (a *Admin) PrecheckPromotion(ctx context.Context, mirrors []Mirror) error {
-	open := lists.Filter(mirrors, func(m Mirror) bool { return m.RefusesClients() || m.State == mirror.Promoting })
-	byLink := lists.Group(open, func(m Mirror) string { return m.Link })
-	links, _, _ := a.Links(ctx)
-	var refusals []error
-	for _, link := range links {
-		if len(byLink[link.Name]) == 0 {
-			continue
-		}
-		round, _ := a.CheckLink(ctx, link.Link)
-		lacks := lists.Index(round.Skipped, func(k report.Skipped) (string, string) { return k.Name, k.Reason })
-		for _, m := range byLink[link.Name] {
-			if reason := lacks[report.PromotionOf(tenant.PrefixOf(m.Name).Cut(m.Name))]; reason != "" {
-				const text = "topic %q cannot be promoted, because %s: allow that, or use 'chancery mirrors failover'"
-				refusals = append(refusals, fmt.Errorf(text, m.Name, reason))
-			}
-		}
-	}
-	return errors.Join(refusals...)
-}
-
 // LinkRounds returns what a link, or each for "", has last found at its source, and makes it look again soon.
 func (a *Admin) LinkRounds(ctx context.Context, link string) ([]report.Round, error) {
 	result, err := report.LinkRounds.Get(ctx, a.client, report.Query{Link: link})
 	return result.Rows, err
+}
+
+// CheckNothingLeftBehind refuses to delete a link that knows of records which its source has taken after a promotion. Nothing else
+// would report them.
+func CheckNothingLeftBehind(link report.MirrorLink) error {
+	grown := lists.Filter(link.Endings, func(e report.Ending) bool { return e.SourceGrewBy > 0 })
+	if len(grown) == 0 {
+		return nil
+	}
+	offsets := lists.Sum(grown, func(e report.Ending) int64 { return e.SourceGrewBy })
+	return fmt.Errorf("the source has taken %s since the promotion that this cluster lacks, in %s such as %q: stop its writers, "+
+		"bring the records here with 'chancery topics copy', and then use 'chancery links delete --force'",
+		phrase.Count(offsets, "offset"), phrase.Count(len(grown), "topic"), grown[0].Topic)
 }
 
 // ChangeLink creates, alters or deletes a link.

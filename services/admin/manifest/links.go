@@ -97,6 +97,9 @@ func (r run) link(ctx context.Context, c *Change) error {
 	if c.Action != Create {
 		old, _, err := r.Admin.Link(ctx, c.Name)
 		link = old.Link
+		if err == nil && c.Action == Delete {
+			err = kafkaadmin.CheckNothingLeftBehind(old)
+		}
 		if err != nil {
 			return err
 		}

@@ -96,7 +96,8 @@ func (n *ending) findMirrors(ctx context.Context, s *session.Session) ([]kafkaad
 
 func mirrorsPromote(f *pflag.FlagSet) session.Command {
 	var n ending
-	fence := f.Bool("fence", false, "deny writes to the topics at the source with an ACL")
+	var fences fencing
+	fences.flags(f)
 	partial := f.Bool("partial", false, "also promote mirrors that lack the source's oldest records")
 	f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
 	n.flags(f)
@@ -104,12 +105,13 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 		Use: "promote [TOPIC...]", Short: "Make mirrors writable without losing a record, after a preview",
 		Destructive: true, Previews: true,
 		Long: "Producers and the replicated groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
-			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
-			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
+			"and everything is copied. A Chancery source is made read-only. Elsewhere an ACL denies the writes, except\n" +
+			"those of super users; where none can be added, you must stop the writers, and say so with --unfenced.\n" +
+			"With running clients, use --hold first, which fences nothing, move them, and then finish.\n" +
 			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. A tenant that a link\n" +
 			"copies is promoted as a whole, and is fenced as a whole at the source. " + session.PatternHelp,
 		Examples: []string{
-			"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute",
+			"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --unfenced --execute",
 			"mirrors promote --link east --tenant acme --execute",
 		},
 		Unchecked: "whether the source lets the link fence its topics, which a read-only tenant does not",
@@ -119,10 +121,13 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
-			if err := n.precheck(ctx, s, mirrors); err != nil {
+			if err := n.checkNoChain(ctx, s); err != nil {
 				return err
 			}
 			if err := n.checkLag(ctx, s, mirrors); err != nil {
+				return err
+			}
+			if err := fences.plan(ctx, s, mirrors, n.hold); err != nil {
 				return err
 			}
 			if now, _, err := n.read(ctx, s); err != nil { // A mirror that has just begun to copy may not have known.
@@ -134,7 +139,7 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			n.warnOfLinks(ctx, s, mirrors)
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
-				change.Fence = *fence
+				change.Fence = fences.byACL[m.Name]
 				change.Hold = n.hold
 				return change
 			}, mirror.Change{Action: mirror.Promote, Hold: n.hold})
@@ -145,6 +150,7 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 				gap = leftBehind(ctx, s, scope)
 			}
 			defer s.PreviewNote(s.Execute)
+			defer fences.note(s)
 			defer n.noteTrouble(s, mirrors)
 			return errors.Join(gap, s.Print(mirrors, n.tables(mirrors)...))
 		},
@@ -192,16 +198,6 @@ func leftBehind(ctx context.Context, s *session.Session, scope mirrorScope) erro
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// precheck fails the dry run of a promotion that would wait for ever. Holding clients needs nothing of the source.
-func (n *ending) precheck(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) error {
-	if !s.DryRun || n.hold {
-		return nil
-	}
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	return s.Admin.PrecheckPromotion(ctx, mirrors)
 }
 
 // checkLag keeps the writers from waiting for as long as a mirror needs to catch up.

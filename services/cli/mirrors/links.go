@@ -307,6 +307,7 @@ func linksAlter(f *pflag.FlagSet) session.Command {
 
 func linksDelete(f *pflag.FlagSet) session.Command {
 	ifExists := f.Bool("if-exists", false, "succeed if there is no such link")
+	force := f.Bool("force", false, "even if the source has taken records since a promotion, which are not here")
 	return session.Command{
 		Use: "delete LINK", Short: "Delete a link", Destructive: true, Complete: linkNames,
 		Long: "No record is deleted. The link's mirrors must have been promoted, failed over or deleted. To give a mirror up, first take it\n" +
@@ -316,6 +317,9 @@ func linksDelete(f *pflag.FlagSet) session.Command {
 			l, _, err := s.Admin.Link(ctx, args[0])
 			if *ifExists && errors.Is(err, kerr.ResourceNotFound) {
 				return s.Done("LINK", "absent", nil, args[0])
+			}
+			if err == nil && !*force {
+				err = kafkaadmin.CheckNothingLeftBehind(l)
 			}
 			if err == nil {
 				err = s.Admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, s.DryRun)

@@ -81,6 +81,7 @@ func startMirroring(t *testing.T, source string, storage int, more map[string]st
 func (m *mirrored) migrate(heading string) (last result) {
 	m.t.Helper()
 	for _, line := range testkit.ManualCommands(m.t, "docs/tasks/migrate.md", heading) {
+		line = strings.Replace(line, "mirrors promote", "mirrors promote --unfenced", 1) // The sources have no authorizer.
 		last = m.run(strings.ReplaceAll(line, "kafka1:9092", m.source))
 	}
 	return last

@@ -68,7 +68,7 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	m.check(os.WriteFile(filepath.Join(credentials, "old.properties"),
 		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=mirror\nsasl.password="+password+"\n"), 0o600))
 	m.run("! chancery links create old --topics '.*' --credentials old --dry-run --source "+secured).
-		says(`^unreadable .* lacks Read`, `^acl .* selects none$`, `^app$`).never(`^feature`)
+		says(`^unreadable .* lacks Read`, `^acl .* selects none$`, `^app$`).counts(1, `^feature`).says(`^feature .* lacks Alter on the cluster`)
 	m.run("chancery links create old --topics orders --credentials old --acls '.*app' --quotas '.*' --source " + secured).says(`^orders +1 +20 `)
 	m.run("chancery mirrors list --link old --wait && chancery mirrors verify").says(` equal$`)
 	m.run("chancery configs get topic orders retention.ms -o json").says(`"123456789"`)
@@ -89,7 +89,7 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	open := m.client(secured, login, kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
 	m.check(open.BeginTransaction())
 	m.check(open.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("open")}).FirstErr())
-	m.run("chancery mirrors promote --link old --fence --execute").says(`^orders +old +promoted `)
+	m.run("chancery mirrors promote --link old --execute").says(`^orders +old +promoted `, `fences 1 topic`)
 	if err := m.client(secured, login, kgo.DisableIdempotentWrite()).ProduceSync(t.Context(), numbered("orders", 1, 1)...).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("a write to the fenced source has got %v, want TOPIC_AUTHORIZATION_FAILED", err)
 	}

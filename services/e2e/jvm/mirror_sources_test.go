@@ -220,7 +220,7 @@ func TestMirrorApacheKafka(t *testing.T) {
 			source.stop(t)
 			source.start(t)
 			produceAll(t, m.source, numbered("codecs", 10, 10))
-			m.run("chancery mirrors list --link old --wait && chancery mirrors promote --link old --execute").counts(len(m.topics), ` promoted `)
+			m.run("chancery mirrors list --link old --wait && chancery mirrors promote --link old --unfenced --execute").counts(len(m.topics), ` promoted `)
 			m.awaitEqual("codecs")
 			m.awaitEqual("ledger")
 			m.run("chancery produce codecs next && chancery consume codecs --from 260").says(`^0 +260 .* next$`)

@@ -228,6 +228,7 @@ func TestAChainOfThreeClusters(t *testing.T) {
 	c.Runf("links create up --source %s --topics orders", b.address)
 	c.awaitCommitted("billing", "orders", 1)
 
+	c.refuses("mirrors promote orders --execute", "the source is itself a mirror")
 	b.Run("mirrors promote orders --execute")
 	b.write("orders", 0, "b")
 	b.commitOffset("billing", "orders", 3, "kept")

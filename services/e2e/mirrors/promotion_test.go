@@ -82,17 +82,51 @@ func withoutReports(to io.Writer, from io.Reader) (int64, error) {
 	}
 }
 
-func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
-	slots.Parallel(t)
+const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+// startOtherSource starts a source with ACLs that does not look like a Chancery.
+func startOtherSource(t *testing.T) *linkSide {
+	t.Helper()
 	f := cutover.StartFront(t, withoutReports)
 	backend := testkit.FreeAddress(t)
 	f.SwitchTo(backend)
-	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
 		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.Address(),
 		"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true",
 	})})
-	source := connectTo(t, f.Address())
+	return connectTo(t, f.Address())
+}
+
+func TestAPromotionFencesWhereItCan(t *testing.T) {
+	slots.Parallel(t)
+	source := startOtherSource(t)
+	target := startOne(t, nil)
+	source.CreateTopic("guarded", 1, -1)
+	source.CreateTopic("open", 1, -1)
+	source.Run("acls add --principal 'User:*' --topic guarded --operation all")
+	target.Runf("links create old --source %s --topics '.*'", source.address)
+	target.awaitCopy(source, "guarded", "open")
+
+	for _, step := range []string{"", "--hold --execute", "--execute"} {
+		target.refuses("mirrors promote --link old "+step, "add --unfenced")
+	}
+	target.Run("mirrors promote --link old --unfenced --hold --execute")
+	target.awaitWaitsFor("guarded", "the operator")
+	source.write("guarded", 0, "while it is held")
+	wantOutput(t, target.Run("mirrors promote --link old --execute"), `^guarded +old +promoted `, `^open +old +promoted `,
+		`not fenced for 1 topic, such as "open"`, `fences 1 topic .* --topic guarded --execute$`)
+	source.refuses("produce guarded late", "AUTHORIZATION_FAILED")
+	source.Run("acls delete --deny --principal 'User:*' --operation write --topic guarded --execute")
+	source.write("guarded", 0, "after the fence was lifted")
+
+	target.awaitLink("old", "to notice the record", func(l report.MirrorLink) bool { return len(l.Endings) > 0 && l.Endings[0].SourceGrewBy > 0 })
+	target.refuses("links delete old", `1 offset since the promotion`)
+	target.Run("links delete old --force")
+}
+
+func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
+	slots.Parallel(t)
+	source := startOtherSource(t)
 	target := startOne(t, map[string]string{"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS"})
 	source.CreateTopic("fenced", 1, -1)
 	source.CreateTopic("unfenced", 1, -1)
@@ -125,7 +159,7 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	awaitValue(t, "the fence to be taken back", 1, func() int { return strings.Count(source.aclNames(), "/unfenced") })
 
 	source.Run("acls add --principal ANONYMOUS --transactional-id slow --operation write")
-	target.Run("mirrors promote unfenced --no-wait --execute")
+	target.Run("mirrors promote unfenced --fence=false --no-wait --execute")
 	target.awaitWaitsFor("unfenced", "the transaction that is open")
 	must(t, slow.EndTransaction(wait.Context(t), kgo.TryCommit))
 	target.awaitState("unfenced", mirror.Promoted)

@@ -94,6 +94,7 @@ func TestASecondStandbyNoticesTheFirstOnesTakeover(t *testing.T) {
 	east.Run("mirrors reverse --link west --execute")
 	east.catchUp(west)
 	north.awaitOutput("mirrors promote --link east", "the source is itself a standby", true)
+	north.refuses("chancery mirrors promote --link east --execute", "cannot be promoted")
 	north.catchUp(east)
 	north.as("acme").wantValues("orders", "a")
 }

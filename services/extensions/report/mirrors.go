@@ -73,6 +73,21 @@ type Skipped struct {
 // PromotionOf is the Name under which a link's check reports that a topic of the source could not be promoted.
 func PromotionOf(topic string) string { return "promoting " + topic }
 
+// SourceIsMirror is why the end of a chain of mirrors cannot be promoted.
+const SourceIsMirror = "the source is itself a mirror, whose primary would go on taking writes: promote the source first"
+
+// Fencing is the Name under which a link's check reports that no ACL could fence the source.
+const Fencing = "promote --fence"
+
+// CheckingAPIs is the Name under which a link's check reports that it could not find out what the source can do.
+const CheckingAPIs = "checking the source's APIs"
+
+// FencingOf is Fencing for one topic of the source.
+func FencingOf(topic string) string { return Fencing + " of " + topic }
+
+// FenceOfTenant is the Name under which a link reports that a tenant's source is a standby, and so cannot be fenced.
+func FenceOfTenant(name string) string { return "@" + name + " fence" }
+
 // The kinds of what is skipped. SkippedOffsets names a partition whose group offsets do not follow, or hold up those of others.
 const (
 	SkippedTopic   = "topic"
@@ -125,6 +140,8 @@ type Mirror struct {
 	mirror.Topic
 	// SourceClusterID is that of its link.
 	SourceClusterID string `json:"source_cluster_id,omitempty"`
+	// NeedsACL says that only an ACL can fence the source, which is no Chancery. A tenant has no other way to know.
+	NeedsACL bool `json:"fence_needs_acl,omitempty"`
 	// WaitsFor and SourceGrewBy are those of the link's Ending.
 	WaitsFor     string `json:"waits_for,omitempty"`
 	SourceGrewBy int64  `json:"source_grew_by,omitempty"`

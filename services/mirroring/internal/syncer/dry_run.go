@@ -89,16 +89,16 @@ func (w *worker) countRecords(ctx context.Context, rows []report.SourceTopic) {
 // findLacks names what a missing right or API at the source would prevent later.
 func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []report.SourceTopic, lacks reasons) {
 	versions, err := w.remote.versions(ctx)
-	unalterable := map[string]bool{}
+	apart := map[string]bool{}
 	for _, row := range selected {
-		if row.Skipped == "" && topics[row.Topic].Denied&(1<<acl.Alter) != 0 && w.link.TenantOf(row.Topic) == "" {
-			unalterable[row.Topic] = true
+		if row.Skipped == "" && w.link.TenantOf(row.Topic) == "" {
+			apart[row.Topic] = true
 		}
 	}
-	states, isChancery, statesErr := w.remote.mirrors(ctx, append(sortedKeys(unalterable), noTopic))
+	states, isChancery, statesErr := w.remote.mirrors(ctx, append(sortedKeys(apart), noTopic))
 	err = cmp.Or(err, statesErr)
 	if err != nil {
-		lacks["checking the source's APIs"] = err.Error()
+		lacks[report.CheckingAPIs] = err.Error()
 		return
 	}
 	const transactional = "knowing transactional groups"
@@ -108,28 +108,37 @@ func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []
 		lacks[transactional] = "the link lacks Read on " + internaltopic.ConsumerOffsets
 	}
 	for _, row := range selected {
-		state := states[row.Topic]
-		needsFence := state == nil || !state.RefusesClients() && !state.HoldsClients()
-		if isChancery && needsFence && unalterable[row.Topic] {
-			lacks[report.PromotionOf(row.Topic)] = "the link lacks Alter on it at the source"
-		} else if row.Skipped == "" && topics[row.Topic].ID == "" {
+		switch state := states[row.Topic]; {
+		case apart[row.Topic] && state != nil && state.RefusesClients():
+			lacks[report.PromotionOf(row.Topic)] = report.SourceIsMirror
+		case apart[row.Topic] && isChancery && (state == nil || !state.HoldsClients()) && topics[row.Topic].Denied&(1<<acl.Alter) != 0:
+			lacks[report.PromotionOf(row.Topic)] = "the link lacks Alter on it at the source: allow that"
+		case row.Skipped == "" && topics[row.Topic].ID == "":
 			lacks["keeping topic ids"] = "the source has none, as before Kafka 2.8"
 		}
 	}
-	if isChancery {
-		return
+	if !isChancery {
+		w.findFenceLacks(ctx, versions, selected, lacks)
 	}
+}
+
+// findFenceLacks names what would keep a promotion from fencing a source with ACLs.
+func (w *worker) findFenceLacks(ctx context.Context, versions map[kmsg.Key]int16, selected []report.SourceTopic, lacks reasons) {
 	existing, err := w.fenceableACLs(ctx)
 	if err != nil {
-		lacks["promote --fence"] = err.Error()
+		lacks[report.Fencing] = err.Error()
 		return
 	}
+	_, hasDescribeCluster := versions[kmsg.DescribeCluster]
+	if err := w.remote.checkMayAddACLs(ctx, hasDescribeCluster); err != nil {
+		lacks[report.Fencing] = err.Error()
+	}
 	if _, has := versions[kmsg.ListTransactions]; !has {
-		lacks["promote --fence"] = "the source has no ListTransactions, so an open transaction must time out"
+		lacks["aborting transactions behind a fence"] = "the source has no ListTransactions, so an open transaction must time out"
 	}
 	for _, row := range selected {
 		if row.Skipped == "" && !hasACL(existing, row.Topic) {
-			lacks["promote --fence of "+row.Topic] = "the topic has no ACL at the source"
+			lacks[report.FencingOf(row.Topic)] = "the topic has no ACL at the source"
 		}
 	}
 }

@@ -110,7 +110,8 @@ func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence,
 		switch state := states[name]; {
 		case state == nil:
 			return false
-		case state.RefusesClients(): // In a chain, the writers are further up.
+		case state.RefusesClients():
+			fences[name] = plan.Fence{Problem: report.SourceIsMirror}
 		case state.HoldsClients() && state.State != mirror.Fenced:
 			fences[name] = plan.Fence{Problem: "its own mirror is being promoted"}
 		case state.HoldsClients():
@@ -137,7 +138,7 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 	}
 	existing, err := w.fenceableACLs(ctx)
 	if err != nil {
-		refuseFences(fences, names, err)
+		refuseFences(fences, names, fmt.Errorf("%w; stop the writers there, and resume and promote without a fence", err))
 		return
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
@@ -160,15 +161,42 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 
 // fenceableACLs returns the source's ACLs on topics, or why an ACL would not stop its writers.
 func (w *worker) fenceableACLs(ctx context.Context) ([]acl.Binding, error) {
-	const wayOut = "; stop the writers there, and resume and promote without a fence"
 	if login := w.remote.mechanism(); login == "AWS_MSK_IAM" || login == "OAUTHBEARER" && isMSK(w.link) {
-		return nil, errors.New("it uses IAM authentication, to which Amazon MSK applies no ACLs" + wayOut)
+		return nil, errors.New("it uses IAM authentication, to which Amazon MSK applies no ACLs")
 	}
 	existing, err := w.remote.acls(ctx, acl.Topic)
 	if errcode.Of(err) == errcode.SecurityDisabled {
-		err = errors.New("it has no authorizer, and so no ACLs" + wayOut)
+		err = errors.New("it has no authorizer, and so no ACLs")
 	}
 	return existing, err
+}
+
+// checkMayAddACLs asks the source for the link's rights on the cluster, which Metadata told from Kafka 2.3 to 2.7.
+func (r remote) checkMayAddACLs(ctx context.Context, hasDescribeCluster bool) error {
+	var operations int32
+	if hasDescribeCluster {
+		req := kmsg.NewPtrDescribeClusterRequest()
+		req.IncludeClusterAuthorizedOperations = true
+		resp, err := req.RequestWith(ctx, r)
+		if err != nil {
+			return err
+		}
+		operations = resp.ClusterAuthorizedOperations
+	} else {
+		req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}, IncludeClusterAuthorizedOperations: true}
+		resp, err := req.RequestWith(ctx, r)
+		if err != nil {
+			return err
+		}
+		operations = resp.AuthorizedOperations
+	}
+	switch {
+	case operations < 0:
+		return errors.New("it does not tell whether the link may add ACLs, as before Kafka 2.3")
+	case operations&(1<<acl.Alter) == 0:
+		return errors.New("the link lacks Alter on the cluster there")
+	}
+	return nil
 }
 
 // isMSK tells Amazon MSK by its addresses.

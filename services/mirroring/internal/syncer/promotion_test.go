@@ -111,6 +111,39 @@ func TestNoFenceIsSetWhereItWouldNotBind(t *testing.T) {
 	}
 }
 
+func TestAPromotionWaitsWhileItsSourceIsAMirror(t *testing.T) {
+	inWorld(t, func(w *world) { w.source.chancery = true }, func(w *world) {
+		w.after(time.Minute, func() {
+			w.source.topics["orders"].state = &report.Mirror{Topic: mirror.Topic{State: mirror.Mirroring}, SourceClusterID: "primary"}
+			w.enter("orders", mirror.Promoting, false)
+		})
+		w.wantState(mirror.Promoting)
+		w.wantWait("orders", "itself a mirror")
+		w.want("what a check says", w.lack(report.PromotionOf("orders")), report.SourceIsMirror)
+		w.after(time.Minute, func() { w.source.topics["orders"].state = nil })
+		w.wantState(mirror.Promoted)
+		w.want("whether the source is fenced", w.isFenced(), true)
+	})
+}
+
+// lack returns what a check of the link reports under a name.
+func (w *world) lack(name string) string {
+	for _, k := range w.syncer.check(w.t.Context(), report.Query{ProposedLink: new(w.link)}).Rows[0].Skipped {
+		if k.Name == name {
+			return k.Reason
+		}
+	}
+	return ""
+}
+
+func TestACheckTellsWhetherTheLinkMayFence(t *testing.T) {
+	inWorld(t, func(w *world) { w.source.acls = []acl.Binding{allow("app", "orders")} }, func(w *world) {
+		w.want("with Alter", w.lack(report.Fencing)+w.lack(report.FencingOf("orders")), "")
+		w.do(func() { w.source.mayNotAlter = true })
+		w.want("without", w.lack(report.Fencing), "the link lacks Alter on the cluster there")
+	})
+}
+
 func TestOnlyAFenceThatHoldsAbortsTransactions(t *testing.T) {
 	for _, c := range []struct {
 		address string

@@ -52,6 +52,8 @@ type fakeTopic struct {
 type fakeSource struct {
 	roundTrip                    time.Duration
 	chancery, down, noAuthorizer bool
+	// mayNotAlter keeps the link from adding ACLs.
+	mayNotAlter bool
 	// before4 has no configs of groups, and no DescribeProducers.
 	before4   bool
 	clusterID string
@@ -170,6 +172,9 @@ func (s *fakeSource) metadata(q *kmsg.MetadataRequest, stale bool) kmsg.Response
 
 func (s *fakeSource) report(q *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := new(kmsg.DescribeClusterResponse)
+	if !s.mayNotAlter {
+		resp.ClusterAuthorizedOperations = 1 << acl.Alter
+	}
 	if !s.chancery {
 		return resp
 	}

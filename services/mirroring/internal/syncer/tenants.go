@@ -301,6 +301,8 @@ func (f *tenantFollower) fence(ctx context.Context, link *mirror.Link, rows []mi
 		}
 		if step, needed := plan.FenceStep(image.ClusterID(), here, &rows[i]); needed {
 			steps = append(steps, step)
+		} else if here.Is(mirror.Promoting) && rows[i].State.IsCopied() {
+			f.status.setFenceProblem(rows[i].Prefix, errors.New(report.SourceIsMirror))
 		} else if here.Is(mirror.FailedOver) && !here.SourceFenced {
 			confirmations = append(confirmations, mirror.Change{Action: mirror.ConfirmFence, Tenant: rows[i].Prefix, Epoch: here.Epoch})
 		}
@@ -355,7 +357,7 @@ func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, p
 	}
 	for _, row := range rows {
 		if row.State.IsCopied() && kept[row.Prefix] != nil {
-			parts["@"+row.Name+" fence"] = "the source is itself a standby, so taking the tenant over here does not stop the writes in its primary"
+			parts[report.FenceOfTenant(row.Name)] = "the source is itself a standby, so taking the tenant over here does not stop the writes in its primary"
 		}
 	}
 	listed := lists.Index(rows, func(row mirror.SourceTenant) (tenant.Prefix, bool) { return row.Prefix, !row.Deleted })

@@ -242,6 +242,10 @@ func (w *worker) round(ctx context.Context) error {
 	withConfigs := !time.Now().Before(w.nextConfigs)
 	if withConfigs {
 		w.nextConfigs = time.Now().Add(w.configsInterval)
+		// The kind of the source is known before its first mirror exists, since a promotion depends on it.
+		if _, isChancery, err := w.remote.mirrors(ctx, []string{noTopic}); err == nil {
+			w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
+		}
 	}
 	r, topicsErr := w.followTopics(ctx, topics, withConfigs)
 	if r.rows != nil && tenantsErr == nil {
@@ -264,9 +268,6 @@ func (w *worker) round(ctx context.Context) error {
 	}
 	if withConfigs {
 		accessErr = w.followAccess(ctx, groups)
-		if _, isChancery, err := w.remote.mirrors(ctx, []string{noTopic}); err == nil {
-			w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
-		}
 	}
 	return errors.Join(forgetErr, unfenceErr, tenantsErr, groupsErr, topicsErr, endsErr, accessErr, w.stopLost(ctx, topics), w.watchPromoted(ctx, topics))
 }
