@@ -76,6 +76,8 @@ func collectCluster(to *telemetry.Scrape, image *metadata.Image) {
 	to.Gauge("chancery_controller_global_partition_count", "Partitions.", partitions)
 	to.Gauge("chancery_controller_offline_partitions_count", "Partitions without a leader.", offline)
 	to.Gauge("chancery_controller_preferred_replica_imbalance_count", "Partitions whose leader is not the preferred replica.", imbalanced)
+	to.Gauge("chancery_controller_restore_unconfirmed", "1 while no record expires, because the restore of a metadata backup is not confirmed.",
+		telemetry.OneIf(metadata.BackupStage(image).IsPending()))
 	for name, level := range image.Features() {
 		to.Gauge("chancery_controller_finalized_level", "Level of a feature.", int64(level), "feature", name)
 	}

@@ -8,6 +8,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
@@ -73,6 +74,25 @@ func TestARestoredClusterExpiresNothingBeforeItsTakeOver(t *testing.T) {
 		w.rounds()
 		if expiring != 9 || w.objects() != 0 {
 			t.Errorf("the take-over has announced %d segments and left %d, want 9 and 0", expiring, w.objects())
+		}
+	})
+}
+
+func TestNoSegmentExpiresBeforeARestoredBackupIsConfirmed(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.restore(6)
+		w.push(recoveryRecord(recovery.ClusterResource, recovery.BackupKey, string(recovery.Unconfirmed)))
+		w.configure("retention.ms", "1")
+		w.rounds()
+		w.takeOver()
+		w.rounds()
+		if got := w.s.status.Partitions()[0]; got.NotOwner != "" || got.ExpiredSegments != 3 || w.objects() != 9 || w.node.start != 0 {
+			t.Fatalf("got %+v, %d objects and a log start of %d, want the owner with 3 expired segments, 9 and 0", got, w.objects(), w.node.start)
+		}
+		w.push(recoveryRecord(recovery.ClusterResource, recovery.BackupKey, string(recovery.Confirmed)))
+		w.rounds()
+		if w.objects() != 0 {
+			t.Errorf("got %d objects after the confirmation, want none", w.objects())
 		}
 	})
 }

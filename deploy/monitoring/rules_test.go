@@ -123,6 +123,7 @@ func scenarios() []scenario {
 		}, 0},
 		{"clock behind", "ClockWrong", series{"c1 clock_offset_seconds": "-3600"}, 0},
 		{"all clocks jump", "TimeInDoubt", series{"c1 clock_in_doubt": "1"}, 0},
+		{"restored metadata", "RestoreUnconfirmed", series{"c1 controller_restore_unconfirmed": "1"}, 35},
 		{"controllers gone", "NoActiveController", gone("c1", "c2", "c3"), 7},
 		{"no election", "NoActiveController", series{"c1 controller_active_controller_count": "1 0x9"}, 2},
 		{"no gateway", "ServiceMissing", series{`c1 controller_registered_instance_count role="gateway"`: "1 0x9"}, 3},

@@ -447,6 +447,14 @@ func processes() []signal {
 				action:   "Check the clocks now: after a jump, deletions resume within an hour.",
 				runbooks: []string{"runbooks/clocks-differ.md"},
 			}}},
+		{title: "Unconfirmed restore of the metadata", unit: "short",
+			query: "max by (CLUSTER) (chancery_controller_restore_unconfirmed)",
+			alerts: []alert{{
+				name: "RestoreUnconfirmed", severity: warning, pending: "15m", when: "> 0",
+				summary:  "The metadata was restored from a backup, and no record expires until you confirm that.",
+				action:   "Check the topics' retention with `chancery recovery confirm`, before the disks fill.",
+				runbooks: []string{"runbooks/metadata-backup.md"},
+			}}},
 		{title: "Until a certificate expires", unit: "s", legend: "instance",
 			query: "min by (CLUSTER, instance) (chancery_listener_certificate_expiry_timestamp_seconds" +
 				" or chancery_cluster_certificate_expiry_timestamp_seconds) - time()",

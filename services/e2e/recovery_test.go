@@ -214,11 +214,13 @@ func keepFull(t *testing.T, dir string) (free func()) {
 
 func TestRecoverMetadataBackup(t *testing.T) {
 	slots.Parallel(t)
-	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Storage: 2})
-	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, o.Bootstrap), 1, 2, nil, "kept")
+	properties := map[string]string{"log.retention.check.interval.ms": "100", "log.initial.task.delay.ms": "0"}
+	o := testkit.StartOperator(t, testkit.PlaygroundOptions{Storage: 2, Properties: properties})
+	testkit.CreateTopics(t.Context(), t, testkit.AdminOf(t, o.Bootstrap), 1, 2, map[string]*string{"retention.ms": new("1")}, "kept")
 	commitOffset(t, testkit.ClientOf(t, o.Bootstrap), "kept", 0)
 	registerSchema(o, "int")
 	o.Follow("metadata-backup", "Back up", "controller-2")
+	o.Run("gateway-1", "chancery configs set topic kept retention.ms=-1 -b gateway:9092")
 	o.Run("gateway-1", "chancery playground roll storage-1 storage-2 --data /tmp/pg") // The logs get epochs that the backup lacks.
 	tiered.Fill(t, o.Bootstrap, "kept", 0, 0, 100)
 	commitOffset(t, testkit.ClientOf(t, o.Bootstrap), "kept", 42)
@@ -240,6 +242,15 @@ func TestRecoverMetadataBackup(t *testing.T) {
 	}
 	if kept, next := registerSchema(o, "int"), registerSchema(o, "long"); kept != 1 || next < 1_000_000 {
 		t.Errorf("got the ids %d and %d, want 1 for the earlier schema, and a skip past all that a restore can have lost", kept, next)
+	}
+
+	// The backup's retention is back, and has deleted nothing so far.
+	tiered.ReadFrom(t, o.Bootstrap, "kept", 0, 0, 200)
+	o.Refused("gateway-1", "chancery diagnose -b gateway:9092", "The restore of the metadata is not confirmed")
+	o.Follow("metadata-backup", "Confirm the restore", "gateway-1")
+	tiered.AwaitOffset(t, o.Bootstrap, "kept", 0, tiered.Earliest, 200)
+	if out, _ := o.Try("gateway-1", "chancery diagnose -b gateway:9092"); strings.Contains(out, "not confirmed") {
+		t.Errorf("got %s, want no finding about the restore", out)
 	}
 }
 

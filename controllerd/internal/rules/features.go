@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
@@ -21,7 +22,9 @@ import (
 // Bootstrap returns the first records of a new cluster, as one that is formatted with Kafka 4.4 has them.
 func (m *Manager) Bootstrap() Decision {
 	if m.settings.Backup != nil {
-		return restored(m.settings.Backup)
+		d := restored(m.settings.Backup)
+		d.Records = append(d.Records, backupRecord(recovery.Unconfirmed)) // A node may register before RaiseEpochs has done this.
+		return d
 	}
 	if p := m.settings.Point; p != nil {
 		return m.fromPoint(p)

@@ -37,6 +37,10 @@ func stageRecord(stage recovery.Stage) metarecord.Record {
 	return recoveryRecord(recovery.ClusterResource, recovery.StageKey, new(string(stage)))
 }
 
+func backupRecord(stage recovery.Stage) metarecord.Record {
+	return recoveryRecord(recovery.ClusterResource, recovery.BackupKey, new(string(stage)))
+}
+
 // fromPoint returns the first records of a cluster that is restored from the bucket. It has new nodes, so it begins without topics,
 // and a tiering instance asks for each when the nodes are up.
 func (m *Manager) fromPoint(p *backup.Point) Decision {
@@ -105,6 +109,8 @@ func outlastsNodes(r *metarecord.ConfigRecord, purged []tenant.Prefix) bool {
 	switch metadata.ResourceType(r.ResourceType) {
 	case metadata.ResourceTopic, metadata.ResourceReachability, metadata.ResourceNotices:
 		return false
+	case metadata.ResourceRecovery:
+		return r.ResourceName != recovery.ClusterResource || r.Name != recovery.BackupKey
 	case metadata.ResourceBroker:
 		return r.ResourceName == ""
 	case metadata.ResourceBalancer:
@@ -131,13 +137,28 @@ func (m *Manager) changeRecovery(req *kmsg.IncrementalAlterConfigsRequest) Decis
 		records = clustersettings.DecideConversion(m.image)
 	case action == recovery.Admit && stage == recovery.Filling:
 		records = append(records, stageRecord(recovery.Unconfirmed))
-	case action == recovery.Confirm && stage == recovery.Unconfirmed:
-		m.logger.Warn("the restore is confirmed: taking the object store over, and starting retention and links")
-		records = append(records, stageRecord(recovery.Confirmed))
-	case action == recovery.Confirm && stage != recovery.Confirmed:
-		err = errcode.PolicyViolation.Errorf("This cluster has no finished restore from the bucket that could be confirmed.")
+	case action == recovery.Confirm:
+		records, err = m.confirmRestore()
 	}
 	return Decision{Records: records, Atomic: true, Reply: api.ErrorResponse(req, err)}
+}
+
+// confirmRestore ends the wait after a restore from the bucket, after one from a backup of the metadata, or after both.
+func (m *Manager) confirmRestore() (records []metarecord.Record, _ error) {
+	ofPoint := metadata.RestoreStage(m.image)
+	ofBackup := metadata.BackupStage(m.image)
+	if ofPoint == recovery.Filling || ofPoint == "" && ofBackup == "" {
+		return nil, errcode.PolicyViolation.Errorf("This cluster has no finished restore that could be confirmed.")
+	}
+	if ofPoint == recovery.Unconfirmed {
+		m.logger.Warn("the restore is confirmed: taking the object store over, and starting retention and links")
+		records = append(records, stageRecord(recovery.Confirmed))
+	}
+	if ofBackup == recovery.Unconfirmed {
+		m.logger.Warn("the restore of the metadata is confirmed: starting retention")
+		records = append(records, backupRecord(recovery.Confirmed))
+	}
+	return records, nil
 }
 
 func (m *Manager) purge(name string) ([]metarecord.Record, error) {

@@ -7,6 +7,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -32,11 +33,12 @@ func (m *Manager) producerIDFloor() int64 {
 // RaiseEpochs makes restored metadata safe for partition logs that are newer than the backup. With a lower leader epoch followers
 // cannot fetch, with a lower shard epoch transaction markers are fenced, and with a reused producer id records are dropped as
 // duplicates. The lost values are unknown, so the new ones come from the clock: that also clears an earlier restore of the same backup.
+// The backup may also have a shorter retention than the logs were kept for, so retention waits for the operator.
 func (m *Manager) RaiseEpochs() Decision {
 	floor := m.epochFloor()
 	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
 		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: m.restoredProducerID(),
-	}, metadata.RestoreRecord(floor)}
+	}, metadata.RestoreRecord(floor), backupRecord(recovery.Unconfirmed)}
 	for record := range m.image.Records() {
 		switch r := record.(type) {
 		case *metarecord.PartitionRecord:
@@ -52,7 +54,8 @@ func (m *Manager) RaiseEpochs() Decision {
 		// A replica that the backup has as removed may have been given back since, and be the only copy now.
 		records = append(records, forgetRemovals(m.image, b.ID, math.MaxInt64)...)
 	}
-	m.logger.Warn("the metadata was restored from a backup; raising leader epochs, shard epochs and producer ids", "epoch", floor)
+	m.logger.Warn("the metadata was restored from a backup; raising leader epochs, shard epochs and producer ids; "+
+		"no record expires until 'chancery recovery confirm'", "epoch", floor)
 	return Decision{Records: records, Atomic: true, Reply: &controllerv1.RaiseEpochsResponse{}}
 }
 

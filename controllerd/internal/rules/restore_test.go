@@ -74,3 +74,31 @@ func TestNoMirrorEndsBeforeARestoreIsConfirmed(t *testing.T) {
 	w.apply(Decision{Records: []metarecord.Record{stageRecord(recovery.Confirmed)}})
 	w.mustMirror(onTopic(mirror.FailOver))
 }
+
+func TestRetentionWaitsUntilEachRestoreOfTheMetadataIsConfirmed(t *testing.T) {
+	w := newWorld(t, nil)
+	confirm := func() errcode.Code {
+		resp := w.apply(w.m.changeRecovery(recovery.Request(recovery.Confirm, recovery.ClusterResource)))
+		return errcode.Code(resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
+	}
+	if got := confirm(); got != errcode.PolicyViolation {
+		t.Errorf("without a restore: got %s, want a refusal", got.Name())
+	}
+	for name, restore := range map[string]func() Decision{
+		"from disk snapshots": w.m.RaiseEpochs,
+		"from a backup": func() Decision {
+			w.m.settings.Backup = metadata.Empty("c")
+			return w.m.Bootstrap()
+		},
+	} {
+		w.apply(restore())
+		if !metadata.RetentionWaits(w.m.Image()) {
+			t.Errorf("%s: retention applies, want it to wait", name)
+		}
+		for range 2 {
+			if got := confirm(); got != errcode.None || metadata.RetentionWaits(w.m.Image()) {
+				t.Errorf("%s: got %s, want a confirmation that ends the wait", name, got.Name())
+			}
+		}
+	}
+}

@@ -19,6 +19,14 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+func restoredBackup(_ context.Context, r request) (out report.Result[report.BackupRestore], _ error) {
+	image := r.from.Image()
+	if stage := metadata.BackupStage(image); stage != "" && !metadata.RestoreStage(image).IsPending() {
+		out.Rows = append(out.Rows, report.BackupRestore{Confirmed: !stage.IsPending()})
+	}
+	return out, nil
+}
+
 // restorable joins the points' topics with the restores and purges that tiering instances work on. The states are this gateway's,
 // which has seen what its client has asked for.
 func restorable(ctx context.Context, r request) (report.Result[report.RestorableTopic], error) {

@@ -85,6 +85,7 @@ func table() []row {
 		serve(report.MirrorComparisons, mirrorComparisons),
 		serve(report.MirrorChecks, mirrorChecks),
 		forOperator(report.Recovery, mtls.Tiering),
+		serve(report.RestoredBackup, restoredBackup, operator),
 		serve(report.Restorable, restorable),
 		serve(report.RestorePreview, restorePreview),
 		serve(report.SchemaRegistry, schemaRegistry),

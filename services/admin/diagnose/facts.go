@@ -58,6 +58,7 @@ type facts struct {
 	loads         []report.PartitionLoad
 	tiers         []report.TierState
 	stores        []report.Store
+	backups       []report.BackupRestore
 	ignored       []report.IgnoredConfig
 	disagreements []report.Disagreement
 	addresses     []report.SharedAddress

@@ -110,6 +110,7 @@ func (g *gatherer) timedOut(what string) {
 
 // newReports are those that some releases do not have.
 var newReports = []string{
+	string(report.RestoredBackup),
 	string(report.SchemaCollisions), string(report.Pools), string(report.MirroredTenants),
 	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
 	string(report.LiteralNames), string(report.Processes), string(report.TierWaits), string(report.UnsupportedClients),
@@ -228,6 +229,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	}
 	if len(g.services) > 0 {
 		g.processes = rows(ctx, g, report.Processes, q)
+		g.backups = rows(ctx, g, report.RestoredBackup, report.Query{})
 	}
 	if g.Production {
 		g.settings = rows(ctx, g, report.Settings, q)

@@ -39,7 +39,7 @@ var ChecksByRunbook = map[string][]string{
 		"records-lost", "lost-log-awaits-tiering", "leader-awaits-tiering", "leader-awaits-index", "leader-awaits-store",
 		"remote-left-behind", "truncated",
 	},
-	"docs/runbooks/metadata-backup.md": {"remote-untiered"},
+	"docs/runbooks/metadata-backup.md": {"restore-unconfirmed", "remote-untiered"},
 	"docs/runbooks/mirror-stopped.md": {
 		"mirror-stopped", "mirror-behind", "source-unreachable", "no-mirroring", "mirror-offsets-stale", "promotion-waits", "source-grew",
 		"tenant-left-out", "tenant-deleted-at-source", "tenant-incomplete", "user-missing", "user-only-here", "tenant-fenced",

@@ -80,6 +80,12 @@ func (a *Admin) RestoreTopic(ctx context.Context, name string, from mirror.Resto
 	return err
 }
 
+// ConfirmBackup lets retention apply again after the restore of a backup of the metadata. It needs no recovery points.
+func (a *Admin) ConfirmBackup(ctx context.Context) error {
+	_, err := changeAndReport(ctx, a, recovery.Request(recovery.Confirm, recovery.ClusterResource), report.RestoredBackup, report.Query{})
+	return err
+}
+
 // ChangeRecovery sends a recovery.Request.
 func (a *Admin) ChangeRecovery(ctx context.Context, action, name string) error {
 	_, err := changeAndReport(ctx, a, recovery.Request(action, name), report.Restorable, report.Query{Limit: 1})

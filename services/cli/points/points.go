@@ -201,18 +201,25 @@ func recoveryConfirm(f *pflag.FlagSet) session.Command {
 	force := f.Bool("force", false, "take the bucket over although another cluster may be running, or has removed what this one needs")
 	return session.Command{
 		Use: "confirm", Short: "Let a restored cluster replace the lost one, after a preview",
-		Long:     "The cluster takes the bucket over and writes recovery points. Retention applies again, and links run. Never confirm a drill.",
+		Long: "The cluster takes the bucket over and writes recovery points. Retention applies again, and links run. Never confirm a drill.\n" +
+			"After the restore of a metadata backup, this only lets retention apply again, and needs neither tiering nor a bucket.",
 		Examples: []string{"recovery confirm --execute"}, Destructive: true, Previews: true, Unbounded: true,
 		Unchecked: kafkaadmin.UncheckedOnCluster,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			step, cancel := s.Step(ctx)
 			defer cancel()
+			backup, err := report.RestoredBackup.Get(step, s.Client, report.Query{})
+			if len(backup.Rows) > 0 {
+				return confirmBackup(step, s)
+			} else if err != nil && !errors.Is(err, report.ErrUnsupported) {
+				return err
+			}
 			state, err := recoveryState(step, s)
 			switch {
 			case err != nil:
 				return err
 			case state.Stage == "":
-				return errors.New("this cluster was not restored from a recovery point")
+				return errors.New("this cluster was not restored from a recovery point or a metadata backup")
 			case state.Newest.IsZero():
 				return fmt.Errorf("the bucket cannot be read: %s", state.Failure)
 			case state.Stage.IsPending() && !state.IsOld(state.SilenceSeconds) && !*force:
@@ -245,6 +252,15 @@ func recoveryConfirm(f *pflag.FlagSet) session.Command {
 			}), "RESTORE", "confirmed", pointTime(state.RestoredPoint))
 		},
 	}
+}
+
+// confirmBackup is 'recovery confirm' in a cluster whose metadata was restored from a backup.
+func confirmBackup(ctx context.Context, s *session.Session) error {
+	if !s.Execute {
+		defer s.PreviewNote(false)
+		return previewRetention(ctx, s)
+	}
+	return s.DoneUnless(s.Admin.ConfirmBackup(ctx), "RESTORE", "confirmed", "metadata backup")
 }
 
 // warnOfLinks names the links that a confirmation starts. They have the addresses that they had in the original cluster.

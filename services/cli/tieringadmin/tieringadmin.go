@@ -149,7 +149,7 @@ func statusRow(p tieringclient.PartitionStatus) []any {
 func topicOf(p tieringclient.PartitionStatus) string { return cmp.Or(p.ShownTopic, p.Topic) }
 
 func expiring(p tieringclient.PartitionStatus) string {
-	return fmt.Sprintf("%s-%d has %d of %d remote segments (%d bytes) past its retention, which a take-over deletes",
+	return fmt.Sprintf("%s-%d has %d of %d remote segments (%d bytes) past its retention, which a take-over deletes once the restore is confirmed",
 		topicOf(p), p.Partition, p.ExpiredSegments, p.RemoteSegments, p.ExpiredBytes)
 }
 

@@ -16,6 +16,16 @@ func RestoreStage(image Reader) recovery.Stage {
 	return recovery.Stage(image.Config(ResourceRecovery, recovery.ClusterResource)[recovery.StageKey])
 }
 
+// BackupStage returns whether the restore of a backup of the metadata is confirmed; it is empty without such a restore.
+func BackupStage(image Reader) recovery.Stage {
+	return recovery.Stage(image.Config(ResourceRecovery, recovery.ClusterResource)[recovery.BackupKey])
+}
+
+// RetentionWaits reports whether no record may expire, because a restore may have brought back a retention that was raised since.
+func RetentionWaits(image Reader) bool {
+	return RestoreStage(image).IsPending() || BackupStage(image).IsPending()
+}
+
 // ClusterRestore returns the restore that has made the cluster; it is zero for none.
 func ClusterRestore(image Reader) (c recovery.Cluster) {
 	_ = json.Unmarshal([]byte(image.Config(ResourceRecovery, recovery.ClusterResource)[recovery.ValueKey]), &c) // It stays zero.

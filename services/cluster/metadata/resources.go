@@ -60,7 +60,7 @@ var ownResources = map[ResourceType]OwnResource{
 	ResourceBill:         {listed: true, Frequent: true},                   // one day of the tenants' bill
 	ResourceBalancer:     {maxPerRequest: 1, listed: true, Frequent: true}, // marks on nodes, topics and moves
 	ResourceMirror:       {maxPerRequest: math.MaxInt, Prefixed: true},     // links to other clusters, and the states of mirrors
-	ResourceRecovery:     {maxPerRequest: 1, Prefixed: true},               // purges, and a restore from the bucket
+	ResourceRecovery:     {maxPerRequest: 1, Prefixed: true},               // purges, and restores of the cluster
 	ResourceReachability: {},                                               // broken paths between members
 	ResourceDefaultMarks: {},                                               // which of a topic's configs are defaults, by its id
 	ResourcePast:         {},                                               // deletions, revocations, resumptions and the last restore

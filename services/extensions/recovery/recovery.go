@@ -1,4 +1,4 @@
-// Package recovery defines what the metadata knows of purges and of a cluster's restore from the bucket, and the requests that change it.
+// Package recovery defines what the metadata knows of purges and of a cluster's restores, and the requests that change it.
 //
 // It owns their stored form. It must never decide whether a change is allowed: the gateway and the active controller do.
 package recovery
@@ -14,6 +14,8 @@ const (
 	ClusterResource = "cluster"
 	ValueKey        = "value"
 	StageKey        = "stage"
+	// BackupKey is in ClusterResource once the metadata has been restored from a backup. It has Unconfirmed or Confirmed.
+	BackupKey = "backup"
 	// PurgesResource has the time of each purge, by the name of a topic or the prefix of a tenant.
 	PurgesResource = "purges"
 	// MirrorPrefix and a mirror.TopicResource name a topic's state as a mirror, while the topic is being restored.
@@ -63,7 +65,7 @@ func (s Stage) IsPending() bool { return s == Filling || s == Unconfirmed }
 const (
 	// Purge takes the name of a topic or the prefix of a deleted tenant, and covers the topics that have been deleted so far.
 	Purge = "purge"
-	// Confirm lets a restored cluster take the bucket over.
+	// Confirm lets retention apply again after a restore, and a cluster that was restored from the bucket take that over.
 	Confirm = "confirm"
 	// Admit is the request of a tiering instance that has filled all logs.
 	Admit = "admit"

@@ -134,7 +134,7 @@ type PartitionStatus struct {
 	StoreFailure string `json:",omitempty"`
 	// NotOwner is why this cluster does not own the partition's objects; empty if it does.
 	NotOwner string `json:",omitempty"`
-	// ExpiredSegments and ExpiredBytes are what retention deletes once this cluster owns them.
+	// ExpiredSegments and ExpiredBytes are what retention deletes once this cluster owns them, and its restore is confirmed.
 	ExpiredSegments, ExpiredBytes int64 `json:",omitempty"`
 	// Check is what the continuous check has found.
 	Check report.RemoteCheck `json:",omitzero"`

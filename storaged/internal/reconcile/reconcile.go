@@ -239,7 +239,7 @@ func (m *Machine) topicConfig(plan *Plan, topic *metadata.Topic) *configdef.Topi
 		config.MaxMessageBytes = max(config.MaxMessageBytes, internaltopic.MinMessageBytes)
 	}
 	config = state.Retaining(config, overrides)
-	if metadata.RestoreStage(m.image).IsPending() { // The operator has yet to see what an old point's retention would delete.
+	if metadata.RetentionWaits(m.image) {
 		config.LocalRetentionMs, config.LocalRetentionBytes = config.LocalRetention()
 		config.RetentionMs = -1
 		config.RetentionBytes = -1

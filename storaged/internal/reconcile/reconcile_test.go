@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -68,6 +69,9 @@ func TestPlans(t *testing.T) {
 	state := func(id uuid.UUID, state mirror.State) records {
 		return set(metadata.ResourceMirror, mirror.TopicResource(id), mirror.ValueKey, mirror.Encode(&mirror.Topic{State: state}))
 	}
+	backup := func(stage recovery.Stage) records {
+		return set(metadata.ResourceRecovery, recovery.ClusterResource, recovery.BackupKey, string(stage))
+	}
 	const epoch = 2
 	m := New(1, configdef.NewNode(map[string]string{"log.retention.ms": "5"}))
 	image := metadata.Empty("cluster")
@@ -87,6 +91,8 @@ func TestPlans(t *testing.T) {
 		{"topic recreated", append(records{&metarecord.RemoveTopicRecord{TopicID: a}}, create("t", c, 1)...), "remove a, open c as t-0 retention=8, c led by 1"},
 		{"mirror", state(c, mirror.Mirroring), "configure c retention=-1, c led by 1"},
 		{"promoted", state(c, mirror.Promoted), "configure c retention=8, c led by 1"},
+		{"restored backup", backup(recovery.Unconfirmed), "node config, configure c retention=-1"},
+		{"confirmed", backup(recovery.Confirmed), "node config, configure c retention=8"},
 		{"reassigned here", assign(b, 2, 1), "open b as other-0 retention=6, b led by 2"},
 		{"reassigned away", assign(b, 2), "remove b"},
 	} {

@@ -21,6 +21,12 @@ func (p *Pass) limits() remotestate.Limits {
 	return limits
 }
 
+// retentionApplies reports whether segments may expire. The retention of a cluster that is not the owner, or whose restore is not
+// confirmed, may be that of an old backup.
+func (p *Pass) retentionApplies(claimState remotestate.ClaimState) bool {
+	return claimState.Owns() && !p.RetentionWaits
+}
+
 // expired returns what retention removes, and the limits that it applies. After an error that is only a part.
 func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Limits, error) {
 	localBytes := int64(0)
@@ -41,11 +47,10 @@ func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Li
 func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	gone, limits, loadErr := p.expired(ctx)
 	claimState, err := p.Owner.ClaimState(ctx)
-	owns := err == nil && claimState.Owns()
+	applies := err == nil && p.retentionApplies(claimState)
 	lag.CountRemote(p.view)
-	lag.noteExpired(gone.Total(), owns)
-	// The retention of a cluster that is not the owner may be that of an old backup.
-	if !owns {
+	lag.noteExpired(gone.Total(), applies)
+	if !applies {
 		return err
 	}
 	oldStart := p.leader.log.Start

@@ -18,7 +18,7 @@ func (p *Pass) expireUncopied(ctx context.Context) error {
 		return nil
 	}
 	claimState, err := p.Owner.ClaimState(ctx)
-	if err != nil || !claimState.Owns() {
+	if err != nil || !p.retentionApplies(claimState) {
 		return err
 	}
 	limits := p.limits()

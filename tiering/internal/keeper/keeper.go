@@ -91,6 +91,8 @@ type Pass struct {
 	Replicas []int32
 	// RestoreEpoch is metadata.RestoreEpoch.
 	RestoreEpoch int32
+	// RetentionWaits is metadata.RetentionWaits. What has expired is then only counted.
+	RetentionWaits bool
 	// Mirror is nil unless the topic is or was a mirror, or is fenced.
 	Mirror *mirror.Topic
 	// IndexSegments is how many segments collect in the shard's log before they are indexed; 0 for never.

@@ -29,7 +29,7 @@ type Lag struct {
 	// DeleteFailure is the first error of the last deletion. DeleteRefused is set if that will not pass by itself.
 	DeleteFailure string
 	DeleteRefused bool
-	// ExpiredSegments and ExpiredBytes count segments that stay only because this cluster does not own the store.
+	// ExpiredSegments and ExpiredBytes count segments that stay only because this cluster does not own the store, or its restore is not confirmed.
 	ExpiredSegments, ExpiredBytes int64
 	// RemoteSegments and RemoteBytes count the segments whose copy is finished.
 	RemoteSegments, RemoteBytes int64
@@ -128,15 +128,15 @@ func (p *Pass) Measure(ctx context.Context, lag *Lag) error {
 	lag.Failure = failure
 	lag.CountRemote(p.view)
 	gone, _, _ := p.expired(ctx) // The pass reports an index that cannot be read.
-	lag.noteExpired(gone.Total(), claimState.Owns())
+	lag.noteExpired(gone.Total(), p.retentionApplies(claimState))
 	return nil
 }
 
 // noteExpired counts the segments that have expired and are not marked for deletion.
-func (l *Lag) noteExpired(total remotestate.Total, ownsStore bool) {
+func (l *Lag) noteExpired(total remotestate.Total, retentionApplies bool) {
 	count := total.Segments
 	bytes := total.Bytes
-	if ownsStore {
+	if retentionApplies {
 		l.UnmarkedSegments = count
 		l.UnmarkedBytes = bytes
 		l.ExpiredSegments = 0

@@ -56,7 +56,7 @@ func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
 		Env:      s.env(), Metadata: j.Shard, Owner: s.deps.Ownership.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
 		Config: s.deps.View.TopicConfig(image, j.Topic), Shard: j.Shard.Number, ShardEpoch: j.Shard.Epoch, MetadataOffset: image.Offset(),
 		IndexSegments: s.indexSegments(image), Mirror: image.Mirrors().Topic(j.Partition.TopicID),
-		Purged:       metadata.IsPurged(image, j.Topic, j.Partition.TopicID),
+		Purged: metadata.IsPurged(image, j.Topic, j.Partition.TopicID), RetentionWaits: metadata.RetentionWaits(image),
 		RestoreEpoch: metadata.RestoreEpoch(image), Outdated: func() bool { return s.outdated(j.task) },
 		Report: func(lag keeper.Lag) {
 			s.mu.Lock()
