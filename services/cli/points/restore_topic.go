@@ -50,7 +50,7 @@ func RestoreTopic(f *pflag.FlagSet) session.Command {
 	flags.Time(f, &at, "at", "restore the topic as it was at a `TIME`, such as -2h or 2026-03-01T14:30 (default: as it was last)")
 	as := f.String("as", "", "give the topic the `NAME` instead of its old one")
 	flags.Pairs(f, overrides, "config", "c", "change a topic config, as `KEY=VALUE`")
-	partial := f.Bool("partial", false, "skip the records whose objects are missing or damaged")
+	partial := f.Bool("partial", false, "accept a recovery point that is not atomic, and skip the records whose objects are missing or damaged")
 	f.BoolVar(&risks.noRoom, "force", false, "start even if the disks or the tenant's limits have no room; the restore then waits for room")
 	flags.AcceptCollisions(f, &risks.schemaCollisions)
 	noWait := f.Bool("no-wait", false, "return once the restore has started")
@@ -155,13 +155,8 @@ func beginRestore(
 	}
 	maps.Copy(out.Configs, plain)
 	s.Say("%s", kafkaadmin.NotRestored(out.Time))
-	if out.Doubt != "" {
-		s.Say("warning: the recovery point is not atomic, so transactions may be torn: %s", tenantname.Message(out.Doubt))
-	}
-	if out.Damage != "" && !from.Partial {
-		return session.WithAdvice(errors.New(out.Damage), "Choose another recovery point with --at, or add --partial to do without those records.")
-	} else if out.Damage != "" {
-		s.Say("warning: %s", tenantname.Message(out.Damage))
+	if err := checkFlaws(s, &out.TopicPreview, from.Partial); err != nil {
+		return err
 	}
 	from.Point = out.Point
 	ctx, cancel := s.Step(ctx)
@@ -183,6 +178,29 @@ func beginRestore(
 		return session.WithAdvice(err, "Restore it under another name with --as, or delete the topic first and choose the time with --at.")
 	}
 	return err
+}
+
+// checkFlaws refuses a recovery point that is not atomic or not whole, or warns of that in a partial restore. It names all flaws at
+// once, because --partial accepts them all.
+func checkFlaws(s *session.Session, p *report.TopicPreview, partial bool) error {
+	var flaws []string
+	if p.Doubt != "" {
+		flaw := fmt.Sprintf("the recovery point of %s is not atomic, so transactions may be torn: %s", pointTime(p.Time), p.Doubt)
+		if !p.NewestAtomic.IsZero() {
+			flaw += "; the newest one that is atomic is that of " + pointTime(p.NewestAtomic)
+		}
+		flaws = append(flaws, flaw)
+	}
+	if p.Damage != "" {
+		flaws = append(flaws, p.Damage)
+	}
+	if len(flaws) > 0 && !partial {
+		return session.WithAdvice(errors.New(strings.Join(flaws, "\n")), "Choose another recovery point with --at, or add --partial to accept this one.")
+	}
+	for _, flaw := range flaws {
+		s.Say("warning: %s", tenantname.Message(flaw))
+	}
+	return nil
 }
 
 // lackOfRoom says why a restored topic does not fit; empty if it does, or if that is unknown. Only operators see the disks.

@@ -52,7 +52,10 @@ func TestAnOfflinePartitionSpoilsOnlyItsTenant(t *testing.T) {
 		t.Errorf("got %s, want a point that is atomic for the other tenant", out)
 	}
 	north.has("copy", "0:b=2")
-	if out := s.run("topics", "restore", "single", "--as", "torn"); !strings.Contains(out, "not atomic") {
+	out := s.refuses([]string{"topics", "restore", "single", "--as", "torn", "--execute"}, "not atomic", "--partial", "the newest one that is atomic")
+	_, rest, _ := strings.Cut(out, "is atomic is that of ")
+	s.run("topics", "restore", "single", "--as", "torn", "--at", strings.Fields(rest)[0])
+	if out := s.run("topics", "restore", "single", "--as", "torn", "--partial"); !strings.Contains(out, "not atomic") {
 		t.Errorf("got %s, want a warning", out)
 	}
 	s.run(b.preview("recovery.restore.at=" + s.state().NewestAtomic.Format(time.RFC3339Nano))...)

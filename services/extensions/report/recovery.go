@@ -143,12 +143,13 @@ type TopicPreview struct {
 	Refusal string    `json:"refusal,omitempty"`
 	Point   int64     `json:"point"`
 	Time    time.Time `json:"time"`
-	// Doubt says why the point is not atomic.
-	Doubt       string            `json:"doubt,omitempty"`
-	Replicas    int               `json:"replicas"`
-	Configs     map[string]string `json:"configs"`
-	LeaderEpoch int32             `json:"leader_epoch"`
-	Partitions  []OffsetRange     `json:"partitions"`
+	// Doubt says why the point is not atomic. NewestAtomic is then the cut of the last one before it that is, if that has the topic.
+	Doubt        string            `json:"doubt,omitempty"`
+	NewestAtomic time.Time         `json:"newest_atomic,omitzero"`
+	Replicas     int               `json:"replicas"`
+	Configs      map[string]string `json:"configs"`
+	LeaderEpoch  int32             `json:"leader_epoch"`
+	Partitions   []OffsetRange     `json:"partitions"`
 	// Damage names what is missing, and the newest point that is whole.
 	Damage string `json:"damage,omitempty"`
 	// Space is nil in the preview of a release before 0.9. NoRoom names the limit of the new topic's tenant that it would exceed.

@@ -136,6 +136,11 @@ func (e *Env) preview(ctx context.Context, name string, at time.Time, overrides 
 		Point: int64(p.ID), Time: p.Time, Doubt: p.atomicityFor(name).Doubt,
 		Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(), Partitions: t.Offsets(),
 	}
+	if out.Doubt != "" { // The hint is left out if that point cannot be read.
+		if atomic, err := e.writersBucket().point(ctx, p.atomicityFor(name).Atomic); err == nil && atomic.topic(name) != nil {
+			out.NewestAtomic = atomic.Time
+		}
+	}
 	own := maps.Clone(out.Configs)
 	maps.Copy(own, overrides)
 	image := e.Metadata.Image()
