@@ -146,7 +146,7 @@ func unreportedTiers(rows []report.TierState, topics []*metadata.Topic, isTiered
 
 // tierFailures returns the texts that may name the bucket and its keys.
 func tierFailures(x *report.TierState) []*string {
-	texts := []*string{&x.Failure, &x.Check.Unchecked, &x.Check.RepairFailure, &x.Compaction.Detail}
+	texts := []*string{&x.Failure, &x.Check.Unchecked, &x.Check.RepairFailure, &x.Compaction.Detail, &x.Compaction.KeptVersions}
 	for i := range x.Check.Faults {
 		texts = append(texts, &x.Check.Faults[i].Failure)
 	}

@@ -42,6 +42,14 @@ func checkCompaction(f *facts, c *findings) {
 		if finding, proof := whyNotCompacted(f, t); finding.Check != "" {
 			c.partition(finding, t.TopicPartition, "%s", proof)
 		}
+		if t.Compaction.KeptVersions != "" {
+			c.partition(Finding{
+				Severity: Warning, Check: "compaction-keeps-versions", Summary: "whose erased values remain in the bucket",
+				Cause: "The bucket is versioned, and has refused to delete the versions of objects that compaction has replaced.",
+				Next: "Grant s3:DeleteObjectVersion and s3:ListBucketVersions, and expire the noncurrent versions with a lifecycle rule. " +
+					"To keep them on purpose, set rsm.config.delete.versions=false.",
+			}, t.TopicPartition, "%s", f.said(t.Compaction.KeptVersions))
+		}
 		if t.Compaction.KeylessRecords > 0 {
 			c.partition(Finding{
 				Severity: Info, Check: "keyless-records", Summary: "with records that compaction cannot remove",

@@ -37,6 +37,7 @@ func TestFindingsAboutCompactionInTheStore(t *testing.T) {
 		"a silent replica":   {state: state{Enabled: true, WaitsFor: report.WaitsForReplica}, want: "warning compaction-stuck"},
 		"keyless":            {state: state{Enabled: true, KeylessRecords: 2}, want: "info keyless-records", proof: "2 records"},
 		"an unsuited bucket": {state: state{Enabled: true}, stores: unsuited, want: "warning compaction-cold-class warning compaction-locked", proof: "GLACIER_IR"},
+		"kept versions":      {state: state{Enabled: true, KeptVersions: "denied"}, want: "warning compaction-keeps-versions", proof: "denied"},
 		"not compacted":      {stores: unsuited},
 		"deleted":            {state: state{Enabled: true, OverdueMs: 1}, deleted: true, stores: unsuited},
 	} {

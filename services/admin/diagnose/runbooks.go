@@ -24,7 +24,7 @@ var ChecksByRunbook = map[string][]string{
 	"docs/runbooks/damaged-records.md":      {"damaged", "damaged-no-copy"},
 	"docs/runbooks/deletions-blocked.md": {
 		"deletions-blocked", "compaction-overdue", "compaction-stuck", "compaction-waits", "compaction-cold-class", "compaction-locked",
-		"keyless-records",
+		"compaction-keeps-versions", "keyless-records",
 	},
 	"docs/runbooks/disk-full.md":           {"disk-full", "disk-low"},
 	"docs/runbooks/disk-hangs.md":          {"disk-hung", "disk-recovering"},

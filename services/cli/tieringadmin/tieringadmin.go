@@ -118,6 +118,9 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 		if p.LostOffsets > 0 {
 			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", topicOf(p), p.Partition, p.LostOffsets)
 		}
+		if p.Compaction.KeptVersions != "" {
+			fmt.Fprintf(out, "%s-%d: erased values remain in the bucket as former versions: %s\n", topicOf(p), p.Partition, p.Compaction.KeptVersions)
+		}
 		if p.DeleteFailure != "" && !strings.HasPrefix(p.Failure, p.DeleteFailure) {
 			fmt.Fprintf(out, "%s-%d cannot delete remote segments: %s\n", topicOf(p), p.Partition, p.DeleteFailure)
 		}

@@ -19,6 +19,8 @@ type RemoteCompaction struct {
 	OverdueMs int64 `json:"overdue_ms,omitempty"`
 	// KeylessRecords counts the records that compaction cannot remove, because they have no key.
 	KeylessRecords int64 `json:"keyless_records,omitempty"`
+	// KeptVersions is the refusal because of which a versioned bucket still has values that compaction has erased.
+	KeptVersions string `json:"kept_versions,omitempty"`
 }
 
 // CompactionWait completes "compaction waits for". The set is fixed, so that diagnose can advise on each.

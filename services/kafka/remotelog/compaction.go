@@ -36,6 +36,8 @@ type CompactionState struct {
 	Tombstones Tombstones
 	// KeylessRecords counts the records without a key below CleanOffset, which stay for ever.
 	KeylessRecords int64
+	// KeptVersions is the store's refusal to delete the versions of replaced objects, for as long as it may have any.
+	KeptVersions string
 }
 
 // Tombstones sums up those that have a delete horizon. It is zero without any.
@@ -78,5 +80,5 @@ func (s *CompactionState) walk(c *fieldcodec.Codec) {
 	}
 	c.Int32(&s.Reliance.Epoch)
 	c.Bool(&s.HorizonsHold)
-	c.Tags()
+	c.Tags(fieldcodec.Tagged{Tag: 0, Present: s.KeptVersions != "", Walk: func(c *fieldcodec.Codec) { c.String(&s.KeptVersions) }})
 }

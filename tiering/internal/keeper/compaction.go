@@ -49,6 +49,7 @@ func (p *Pass) reviewCompaction(ctx context.Context) error {
 			"partition", p.name(), "relied_on_offsets_below", state.Reliance.Offset)
 		state = remotelog.CompactionState{
 			RoundMs: state.RoundMs, LocallyCleanedOffset: state.LocallyCleanedOffset, PurgedOffset: min(state.PurgedOffset, p.line.End),
+			KeptVersions: state.KeptVersions,
 		}
 	}
 	state.LocallyCleanedOffset = p.locallyCleanedOffset(ctx, isNew)
@@ -91,6 +92,7 @@ func (p *Pass) surveyCompaction(ctx context.Context, lag *Lag) {
 	out.Enabled = true
 	out.CleanOffset = state.CleanOffset
 	out.KeylessRecords = state.KeylessRecords
+	out.KeptVersions = state.KeptVersions
 	if state.Settling.Ms > 0 {
 		out.LastRoundMs = state.RoundMs
 	}

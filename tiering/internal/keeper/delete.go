@@ -139,8 +139,7 @@ func (p *Pass) deleteObjects(ctx context.Context, batch []remotestate.Entry) []e
 	}
 	p.Env.Forget(list...)
 	p.Env.Metrics.Of(p.Topic).Deletes.Add(int64(len(batch)))
-	errs := make([]error, len(batch))
-	copy(errs, p.Env.Store.DeleteLogSegmentData(ctx, list))
+	errs := p.deleteSegments(ctx, list)
 	if p.Purged {
 		workers.Each(len(list), headsAtOnce, func(i int) {
 			if errs[i] == nil {
@@ -163,7 +162,7 @@ func (p *Pass) checkGone(ctx context.Context, s *objectstore.SegmentMetadata) er
 	if err != nil {
 		return nil //nolint:nilerr // The metadata names no object, as for a copy that was never finished.
 	}
-	switch _, err := p.Env.Store.Objects(objectstore.ForSegments).Head(ctx, key); {
+	switch _, err := p.segmentObjects().Head(ctx, key); {
 	case errors.Is(err, objectstore.ErrNotFound):
 		return nil
 	case err != nil:

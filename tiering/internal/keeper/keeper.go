@@ -174,6 +174,7 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 8. Delete the objects of marked segments and indexes.
 	err = errors.Join(rebuildErr, unlessLostIndex(searchErr), copyErr, err, indexErr, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
+		err = errors.Join(err, p.reviewKeptVersions(ctx, lag))
 		lag.CountRemote(p.view)
 		lag.countFailed(p.view)
 		lag.UnreadableIndex = p.unreadableIndex()

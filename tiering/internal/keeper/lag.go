@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -48,6 +49,8 @@ type Lag struct {
 	Compaction report.RemoteCompaction
 	// searched are the gaps that the store is known not to fill.
 	searched extent
+	// versionsListed is when the store was last asked for the versions that it has refused to delete.
+	versionsListed time.Time
 }
 
 // extent sums up gaps: how many offsets they have, and where the last one ends.

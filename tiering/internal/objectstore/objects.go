@@ -46,8 +46,9 @@ type Uploads interface {
 
 // Versions reaches what a versioned bucket keeps of objects that were replaced or deleted.
 type Versions interface {
-	// DeletesVersions returns rsm.config.delete.versions.
+	// DeletesVersions reports whether rsm.config.delete.versions is true, and KeepsVersions whether it is set to false.
 	DeletesVersions() bool
+	KeepsVersions() bool
 	// IsVersioned reports whether an existing object has a version id. That needs no right beyond reading it.
 	IsVersioned(ctx context.Context, key string) (bool, error)
 	// ListVersions returns the wanted ones of the versions and delete markers under a prefix.

@@ -41,6 +41,8 @@ type Config struct {
 	Checksums blob.Checksums
 	// DeleteVersions deletes objects by version id, so that a versioned bucket keeps nothing of them.
 	DeleteVersions bool
+	// KeepVersions leaves even the versions of the segments that compaction has replaced.
+	KeepVersions bool
 	// Encryption is what the store is asked to encrypt with; empty for nothing.
 	Encryption string
 	// Attempts is the maximum number of attempts per request.

@@ -15,6 +15,9 @@ import (
 // DeletesVersions implements objectstore.Versions.
 func (l *lane) DeletesVersions() bool { return l.config.DeleteVersions }
 
+// KeepsVersions implements objectstore.Versions.
+func (l *lane) KeepsVersions() bool { return l.config.KeepVersions }
+
 // IsVersioned implements objectstore.Versions.
 func (l *lane) IsVersioned(ctx context.Context, key string) (bool, error) {
 	info, err := l.Head(ctx, key)

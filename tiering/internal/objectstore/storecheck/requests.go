@@ -167,7 +167,7 @@ func (c *checker) tryUploads(ctx context.Context) {
 	note("abort an upload", "s3:AbortMultipartUpload", err)
 }
 
-// tryVersions tries what purges, the relay and rsm.config.delete.versions need in a versioned bucket.
+// tryVersions tries what purges, compaction, the relay and rsm.config.delete.versions need in a versioned bucket.
 func (c *checker) tryVersions(ctx context.Context) {
 	if !c.versioned {
 		return

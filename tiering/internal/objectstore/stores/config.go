@@ -170,7 +170,7 @@ func (c *Config) settings() []Setting {
 		{"request.timeout.ms", "10000", millis(&c.Store.RequestTimeout)},
 		{"read.stall.timeout.ms", "5000", millis(&c.Store.StallTimeout)},
 		{"if.none.match", "true", flag(&c.Store.IfAbsent)},
-		{"delete.versions", "false", flag(&c.Store.DeleteVersions)},
+		{"delete.versions", "", c.setDeleteVersions},
 		{"price.put.dollars", "0.000005", price(&c.Store.PutDollars)},
 		{"price.get.dollars", "0.0000004", price(&c.Store.GetDollars)},
 		{"cache.memory.bytes", "268435456", number(&c.ColdRead.MemoryBytes, 8<<20, 1<<40)},
@@ -201,6 +201,12 @@ func oneOf(field *string, values ...string) func(string) error {
 		}
 		return nil
 	})
+}
+
+func (c *Config) setDeleteVersions(value string) error {
+	err := flag(&c.Store.DeleteVersions)(value)
+	c.Store.KeepVersions = !c.Store.DeleteVersions
+	return err
 }
 
 func (c *Config) setChecksum(value string) error {
