@@ -598,6 +598,15 @@ groups:
           summary: "The cluster's time has jumped ahead or is unconfirmed, so nothing is deleted by age."
           description: "Check the clocks now: after a jump, deletions resume within an hour."
           runbook: "docs/runbooks/clocks-differ.md"
+      - alert: ChanceryRestoreUnconfirmed
+        expr: "(max by (namespace, job) (chancery_controller_restore_unconfirmed)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The metadata was restored from a backup, and no record expires until you confirm that."
+          description: "Check the topics' retention with `chancery recovery confirm`, before the disks fill."
+          runbook: "docs/runbooks/metadata-backup.md"
       - alert: ChanceryCertificateExpiring
         expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 14 * 86400"
         for: 10m
