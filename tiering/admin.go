@@ -2,10 +2,12 @@ package tiering
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
 	"chancery.example/chancery.git/services/access/adminport"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/checks/fsck"
 )
@@ -44,9 +46,12 @@ func (s *Server) Offer(a *adminport.Server) {
 		report, err := s.takeover.Unblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
-	a.Handle("POST "+tieringclient.ConvertPath, adminport.Operate, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.shards.Convert(r.Context())
-		respond(w, report, err)
+	a.Handle("POST "+tieringclient.ConvertPath, adminport.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		var err error
+		if !clustersettings.IsConverted(s.view.Applied()) {
+			err = errors.New("the cluster is not converted yet; the active controller does that by itself once it has this release")
+		}
+		respond(w, &tieringclient.ConvertReport{Already: true}, err)
 	})
 }
 

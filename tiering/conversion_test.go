@@ -3,7 +3,6 @@ package tiering
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -14,7 +13,6 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/storage"
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/tiering/internal/metashards"
@@ -51,9 +49,8 @@ func upgradedWithHistory(t *testing.T, play func(w *world)) {
 		w.node.txnIndexes = map[int64][]byte{170: aborted}
 		w.round()
 		w.node.set(func() { w.node.local = 250 })
-		state := w.s.status.StoreState(w.t.Context(), report.Query{}).Rows[0]
-		if indexes := w.view(tiered).Segments.Indexes(); len(indexes) > 0 || !state.Unconverted {
-			w.t.Fatalf("before the conversion: got %d indexes, want none, and a report of it", len(indexes))
+		if indexes := w.view(tiered).Segments.Indexes(); len(indexes) > 0 {
+			w.t.Fatalf("before the conversion: got %d indexes, want none", len(indexes))
 		}
 		w.push(clustersettings.Converted())
 		w.round()
@@ -62,15 +59,6 @@ func upgradedWithHistory(t *testing.T, play func(w *world)) {
 		}
 		play(w)
 	}, "remote.log.metadata.index.segments", "2")
-}
-
-func TestAnInstanceThatIsStartingDoesNotAskForAConversion(t *testing.T) {
-	run(t, func(w *world) {
-		w.notReady = errors.New("the cluster's metadata is not loaded yet")
-		if w.s.status.StoreState(w.t.Context(), report.Query{}).Rows[0].Unconverted {
-			w.t.Fatal("the cluster is reported as unconverted, want no word on it before the metadata is loaded")
-		}
-	})
 }
 
 func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {

@@ -79,10 +79,7 @@ func TestOlderReleaseUpgradesWhileStopped(t *testing.T) {
 		transact(t, o, "upgraded", kgo.TryCommit) // Its id ends the open transaction.
 		wantLedger(t, o, "committed", "upgraded")
 		tiered.ReadFrom(t, o.Bootstrap, "archive", 0, 0, tiered.HoursOfHistory+1)
-		// A release that has the command converts its new clusters from the start.
-		if !testkit.HasCommand(t, released, "tiering convert") {
-			convertHistory(t, o, store)
-		}
+		checkConverted(t, o, store)
 	})
 }
 

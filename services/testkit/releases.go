@@ -2,9 +2,7 @@ package testkit
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit/slots"
@@ -33,16 +31,4 @@ func withEachBinary(t *testing.T, variable, target string, test func(t *testing.
 			test(t, released)
 		})
 	}
-}
-
-// HasCommand reports whether a binary has a command, such as "tiering convert". It tells releases apart, of which the first ones do
-// not know their version.
-func HasCommand(t testing.TB, binary, command string) bool {
-	t.Helper()
-	words := strings.Fields(command)
-	name := words[len(words)-1]
-	words[len(words)-1] = "--help"
-	help, err := exec.CommandContext(t.Context(), binary, words...).Output()
-	Must(t, err)
-	return strings.Contains(string(help), "\n  "+name+" ")
 }

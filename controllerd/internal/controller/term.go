@@ -94,6 +94,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 		// Storage nodes restored from a backup need sessions, or one that never returns would never be fenced.
 		c.manager.Reset(c.manager.Image(), t.working.NextOffset(), time.Now())
 	}
+	t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.Convert(), nil })
 	// A rollback is recognised by the lack of declared files, so this precedes the first declaration.
 	t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.DecideSettings(), nil })
 	t.startAppend()

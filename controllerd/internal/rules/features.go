@@ -48,6 +48,15 @@ func (m *Manager) Bootstrap() Decision {
 	return Decision{Records: records}
 }
 
+// Convert lets a cluster from before release 0.9, or one that is restored from its backup, keep tiering's metadata in index objects.
+func (m *Manager) Convert() Decision {
+	if clustersettings.IsConverted(m.image) {
+		return Decision{}
+	}
+	m.logger.Info("converting the cluster: tiering now moves the metadata of old segments into the object store")
+	return Decision{Records: []metarecord.Record{clustersettings.Converted()}}
+}
+
 // The upgrade types of UpdateFeatures.
 const (
 	upgradeOnly     = 1

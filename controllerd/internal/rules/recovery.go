@@ -133,8 +133,6 @@ func (m *Manager) changeRecovery(req *kmsg.IncrementalAlterConfigsRequest) Decis
 		records, err = m.purge(name)
 	case action == clustersettings.MarkStore:
 		records, err = clustersettings.DecideStoreMarker(m.image, name)
-	case action == clustersettings.Convert:
-		records = clustersettings.DecideConversion(m.image)
 	case action == recovery.Admit && stage == recovery.Filling:
 		records = append(records, stageRecord(recovery.Unconfirmed))
 	case action == recovery.Confirm:

@@ -26,14 +26,7 @@ func (m *Manager) checkChosenConfigs(topic string, after configdef.Layers, befor
 	if t := m.image.TopicByName(topic); t != nil && m.image.Mirrors().Topic(t.ID).IsReadOnly() {
 		return errcode.InvalidConfig.Errorf("Topic '%s' cannot become both compacted and tiered until its mirror or its restore has ended.", topic)
 	}
-	if err := m.node().CheckChosenTopic(after, before); err != nil {
-		return err
-	}
-	if !clustersettings.IsConverted(m.image) {
-		return errcode.PolicyViolation.Errorf("A topic can be both compacted and tiered only once tiering's metadata is converted. " +
-			"Run 'chancery tiering convert' first.")
-	}
-	return nil
+	return m.node().CheckChosenTopic(after, before)
 }
 
 // noteRemoteCompaction returns the record that must accompany the cluster's first topic that a user makes compacted and tiered.

@@ -7,15 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -197,34 +194,6 @@ func TestInternalTopicsAndPoliciesAndCompactionInTheStore(t *testing.T) {
 	rule := topicpolicy.Rule{Subject: remoteStorageEnable, Allowed: []string{"false"}}
 	w.outcomeFor("", topicpolicy.Request("", rule.Subject, rule.Encode()))
 	w.answers(creating("t", table), remoteStorageEnable)
-}
-
-func TestCompactionInTheStoreBeginsOnlyInAClusterThatIsReady(t *testing.T) {
-	for refusal, spoil := range map[string]func(*world){
-		"chancery tiering convert": func(w *world) {
-			unconverted := clustersettings.Converted().(*metarecord.ConfigRecord)
-			unconverted.Value = nil
-			w.apply(Decision{Records: []metarecord.Record{unconverted}})
-		},
-	} {
-		w := newTableWorld(t)
-		w.answers(creating("table", table), "")
-		spoil(w)
-		w.answers(changing(topicResource, "table", "segment.ms=9"), "")
-		w.answers(creating("t", table), refusal)
-		w.answers(creating("t", compactedTopic), "")
-		w.answers(changing(topicResource, "t", tieredTopic), refusal)
-		wantText(t, w.mirror(restoring("restored", table))[0], refusal)
-
-		w.apply(Decision{Records: []metarecord.Record{stageRecord(recovery.Filling)}})
-		recovered := restoring("recovered", table+"retention.ms=-1")
-		recovered.Action = mirror.Recover
-		recovered.TopicID = sourceID.String()
-		if err := w.mirror(recovered)[0]; err != nil {
-			t.Fatalf("got %v, want a restored cluster to get its topic", err)
-		}
-		w.answers(changing(topicResource, "recovered", "segment.ms=9"), "")
-	}
 }
 
 func TestARestoredTableIsTieredOrLocal(t *testing.T) {

@@ -25,12 +25,11 @@ var compactionSteps = map[report.CompactionWait]string{
 	report.WaitsForFirstUpload:    "Wait until the topic's existing records are uploaded; `chancery tiering status` shows what is left.",
 	report.WaitsForDeletions: "Tombstones stay as long as older objects do. Wait for the recovery points that need those to expire, " +
 		"or remove what blocks deletions, such as a pinned point or a lock.",
-	report.WaitsForOrphan:     "Tombstones stay as long as an object that the metadata does not know. `chancery tiering fsck` lists it, and --repair deals with it.",
-	report.WaitsForRepair:     "Put the object back from its versions or a backup. `chancery tiering fsck` lists it, and can give its records up.",
-	report.WaitsForOwnership:  "In a drill, do nothing. If this cluster is to own the store, run `chancery tiering take-over`.",
-	report.WaitsForRestore:    "Let the restore end, and confirm that of a cluster unless it is a drill; `chancery recovery status` shows its state.",
-	report.WaitsForConversion: "Run `chancery tiering convert`.",
-	report.WaitsForClock:      "Correct the clocks; `chancery runbook clocks-differ` says how.",
+	report.WaitsForOrphan:    "Tombstones stay as long as an object that the metadata does not know. `chancery tiering fsck` lists it, and --repair deals with it.",
+	report.WaitsForRepair:    "Put the object back from its versions or a backup. `chancery tiering fsck` lists it, and can give its records up.",
+	report.WaitsForOwnership: "In a drill, do nothing. If this cluster is to own the store, run `chancery tiering take-over`.",
+	report.WaitsForRestore:   "Let the restore end, and confirm that of a cluster unless it is a drill; `chancery recovery status` shows its state.",
+	report.WaitsForClock:     "Correct the clocks; `chancery runbook clocks-differ` says how.",
 	report.WaitsForRetry: "Remove the failure, which the cluster's operators see in the proof. It may be in the object store, or in " +
 		"remote.log.compaction.dir, which must be writable and have room.",
 }

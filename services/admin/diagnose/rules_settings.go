@@ -33,14 +33,6 @@ func checkStores(f *facts, c *findings) {
 			}, "", "tiering instance %d names a bucket, but remote.log.storage.manager.class.name is dir or not set", s.Instance)
 		}
 	}
-	// An instance of an older release does not set it, and would block the command.
-	if len(f.stores) > 0 && !slices.ContainsFunc(f.stores, func(s report.Store) bool { return !s.Unconverted }) {
-		c.add(Finding{
-			Severity: Info, Check: "unconverted", Summary: "Tiering's memory grows with the history",
-			Cause: "The cluster was upgraded, and still keeps the metadata of all remote segments as 0.8 does.",
-			Next:  "Convert it once you no longer want to roll back to 0.8.", Commands: []string{"chancery tiering convert"},
-		}, "", "__remote_log_metadata is neither trimmed nor indexed")
-	}
 }
 
 // checkIgnoredConfigs reports what Kafka's tools have set in vain, since the protocol cannot warn them.

@@ -78,8 +78,6 @@ func TestRules(t *testing.T) {
 			f.Groups = []string{"billing"}
 			f.refusals = nil
 		},
-		`(a tiering instance of 0.8){0}`:  func() { f.stores = []report.Store{{Unconverted: true}, {Instance: 1}} },
-		`info .*grows with the history.*`: func() { f.stores = []report.Store{{Unconverted: true}, {Instance: 1, Unconverted: true}} },
 		`warning The object store does not encrypt.*Remove the line rsm.config.sse.*`: func() {
 			f.stores = []report.Store{{Instance: 1, Unencrypted: "a test object was stored without it"}}
 		},

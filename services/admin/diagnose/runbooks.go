@@ -5,7 +5,6 @@ import "slices"
 // ChecksByRunbook lists all checks under the page of the manual that their findings cite. A rule sets Finding.Runbook only for a cause
 // that another page explains. The manual's table of findings is generated from this one.
 var ChecksByRunbook = map[string][]string{
-	"CHANGELOG.md":                          {"unconverted"},
 	"docs/production/authentication.md":     {"hidden-clients"},
 	"docs/production/checklist.md":          {"few-replicas", "low-min-isr", "few-processes"},
 	"docs/production/operations.md":         {"no-coordinator", "no-answer"},

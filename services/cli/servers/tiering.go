@@ -159,10 +159,9 @@ func tieringConvertCommand(env session.Env) *cobra.Command {
 	var dryRun bool
 	c := askingInstances(env, &cobra.Command{
 		Use:   "convert [--admin HOST:PORT] [--json]",
-		Short: "Move the metadata of old segments into the object store, after an upgrade",
-		Long: "Let an upgraded cluster keep the metadata of old remote segments in the object store, and trim __remote_log_metadata.\n" +
-			"Tiering's memory, its start and recovery points then stop growing with the history. The cluster serves meanwhile.\n" +
-			"It cannot be undone.\n" +
+		Short: "Confirm that the metadata of old segments is kept in the object store",
+		Long: "Confirm that the cluster keeps the metadata of old remote segments in the object store, and trims __remote_log_metadata.\n" +
+			"The controller converts an upgraded or restored cluster by itself, so the command changes nothing.\n" +
 			"Any one instance can be asked.\n" + findingInstances,
 	}, func() bool { return !dryRun }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {

@@ -96,7 +96,7 @@ func (r *onChart) upgrade(t testing.TB) {
 		d.restartRefused(t)
 	}
 	if chosen(historyName) {
-		r.step("the history is converted", r.convertHistory)
+		r.step("the history is indexed", r.awaitIndexedHistory)
 	}
 	r.step(tierTablesStep, r.tierTables)
 }

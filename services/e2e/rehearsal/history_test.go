@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -54,14 +53,7 @@ func (r *onChart) ageHistory(t testing.TB) {
 	})
 }
 
-// convertHistory gives the command for an unconverted cluster, which must be harmless in this one, and waits for the index objects.
-func (r *onChart) convertHistory(t testing.TB) {
-	await(t, "the conversion to begin", func() error {
-		admin := r.cluster.address(t, r.cluster.pods("tiering")[0].String(), adminPort)
-		_, err := output(exec.Command(testkit.Binary(t), "tiering", "convert", "--admin", admin,
-			"--keystore", r.cluster.secret("admin.pem"), "--truststore", r.cluster.secret("ca.pem")))
-		return err
-	})
+func (r *onChart) awaitIndexedHistory(t testing.TB) {
 	await(t, "the index objects", func() error {
 		if got := r.cluster.store.indexObjects.Load(); got < historyPartitions {
 			return fmt.Errorf("got %d, want one for each of %d partitions", got, historyPartitions)

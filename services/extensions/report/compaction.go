@@ -42,7 +42,6 @@ const (
 	WaitsForRepair         CompactionWait = "the repair of a segment"
 	WaitsForOwnership      CompactionWait = "the ownership of the store"
 	WaitsForRestore        CompactionWait = "the end of a restore"
-	WaitsForConversion     CompactionWait = "the conversion of tiering's metadata"
 	WaitsForClock          CompactionWait = "the clocks to agree"
 	WaitsForRetry          CompactionWait = "another attempt after a failure"
 )

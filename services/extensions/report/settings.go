@@ -32,8 +32,6 @@ type Store struct {
 	WrongStore bool `json:"wrong_store,omitempty"`
 	// IgnoresBucket means that the settings name a bucket, while the store is a directory.
 	IgnoresBucket bool `json:"ignores_bucket,omitempty"`
-	// Unconverted means that the instance could keep old segments' metadata in index objects, but the cluster has not been converted.
-	Unconverted bool `json:"unconverted,omitempty"`
 	// ColdClass is a storage class that segments get, and that bills reads and a minimum duration. LockDays is the default retention
 	// of the bucket's Object Lock. Only an instance with compacted partitions sets them, as far as it may read the bucket's settings.
 	ColdClass string `json:"cold_class,omitempty"`

@@ -66,8 +66,8 @@ func (p *Pass) hindrance(ctx context.Context) (report.CompactionWait, error) {
 		return report.WaitsForRestore, nil
 	case !claimState.Owns(), p.compaction().RoundMs == 0:
 		return report.WaitsForOwnership, nil
-	case p.IndexSegments == 0: // Only a converted cluster has a record that replaces segments.
-		return report.WaitsForConversion, nil
+	case p.IndexSegments == 0: // The cluster's restore is not confirmed.
+		return report.WaitsForRestore, nil
 	case p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt():
 		return report.WaitsForClock, nil
 	case p.awaitsFirstUpload():

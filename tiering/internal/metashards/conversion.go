@@ -9,27 +9,14 @@ import (
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/statemachine/shards"
-	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// Index objects and the trimming of shards' logs are what releases before 0.9 cannot read. Both wait until the cluster is converted.
+// Index objects and the trimming of shards' logs wait until the controller has converted the cluster.
 
 // settleIntervals pass between a rewrite and its trim. Logs are not synced, so a power failure must not keep the trim and lose the
 // rewrite.
 const settleIntervals = 2
-
-// Convert lets the cluster keep the metadata of old segments in index objects, from now on and for good.
-func (s *Set) Convert(ctx context.Context) (*tieringclient.ConvertReport, error) {
-	if clustersettings.IsConverted(s.deps.View.Applied()) {
-		return &tieringclient.ConvertReport{Already: true}, nil
-	}
-	if err := s.deps.View.AskController(ctx, clustersettings.ConvertRequest()); err != nil {
-		return nil, err
-	}
-	s.deps.Logger.Warn("converted the cluster on request; releases before 0.9 can no longer run its tiering")
-	return &tieringclient.ConvertReport{}, nil
-}
 
 // Trim is how far a shard's log has been trimmed, and how far it may be from a time on.
 type Trim struct {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -70,8 +69,6 @@ func (s *Reporter) StoreState(ctx context.Context, q report.Query) report.Result
 	}
 	isDir := configdef.RemoteLogStorageManagerClassName.Of(s.deps.Settings.Node) == stores.Dir
 	row := report.Store{Instance: s.deps.Settings.NodeID, IgnoresBucket: isDir && settings.NamesBucket(s.deps.Settings.Properties)}
-	isLoaded := s.deps.View.Follower().Ready() == nil
-	row.Unconverted = isLoaded && !clustersettings.IsConverted(s.deps.View.Newest())
 	row.Unencrypted = s.deps.Store.Unencrypted()
 	row.BlockedShards = s.deps.Ownership.BlockedShards()
 	if s.deps.Store.IsOpen() {
