@@ -17,7 +17,7 @@ breaking:
   use:
     - FILE
     - FIELD_NO_DELETE_UNLESS_NUMBER_RESERVED
-  # Release 1.0 declares the fields "job", but never sends them. Remove this once it is no longer the last release.
+  # Release 1.1 declares the field "mirroring_epoch", but never sends it. Remove this once it is no longer the last release.
   ignore_only:
     FIELD_NO_DELETE:
-      - proto/tiering/v1/peers.proto
+      - proto/controller/v1/controller.proto

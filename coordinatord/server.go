@@ -143,8 +143,6 @@ func New(config Config, deps Deps) (*Server, error) {
 		ProducerID: s.producerIDs.Next,
 	}, s, images{deps.Metadata})
 	s.handler = handler.New(requests, s, images{deps.Metadata})
-	config.Endpoints = metadata.Announce(config.Endpoints, metadata.SharesTopics)
-	config.Endpoints = metadata.Announce(config.Endpoints, metadata.SuspendsTenants)
 	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR, deps.Metadata.Image, logger)
 	s.unregisterMetrics = deps.Metrics.Register(s.collect)
 	return s, nil

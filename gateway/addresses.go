@@ -180,23 +180,10 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 			registered = append(registered, &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port), SecurityProtocol: l.Protocol.String()})
 		}
 	}
-	for _, c := range capabilities(g.pool()) {
-		registered = append(registered, &controllerv1.Endpoint{Name: string(c)})
+	if pool := g.pool(); pool != nodepool.Default {
+		registered = append(registered, &controllerv1.Endpoint{Name: string(metadata.InPool(pool))})
 	}
 	return registered
-}
-
-// capabilities are what a gateway of this release announces.
-func capabilities(pool nodepool.Name) []metadata.Capability {
-	all := []metadata.Capability{
-		metadata.SharesTopics,
-		metadata.SuspendsTenants,
-		metadata.RevokesUsers,
-	}
-	if pool != nodepool.Default {
-		all = append(all, metadata.InPool(pool))
-	}
-	return all
 }
 
 func (g *Gateway) pool() nodepool.Name { return nodepool.Of(configdef.NodePool.Of(g.settings.node)) }

@@ -74,9 +74,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
 	s.diskUsage = diskusage.New(d.Descriptors.FS(d.Disk), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
-	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.KnowsMirrors)
-	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HeedsNotices)
-	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.SharesTopics)
+	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.SharesTopics)
 	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.InPool(s.pool()))
 	if d.Relay != nil {
 		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.Relays)

@@ -42,13 +42,11 @@ func (s *Server) reportMissingStore(_ context.Context, delta *metadata.Delta, im
 
 // announced returns the endpoints that the instance registers.
 func (s *Server) announced(endpoints []metadata.Endpoint) []metadata.Endpoint {
-	endpoints = metadata.Announce(endpoints, metadata.IndexesSegments)
 	if s.relay.Relays() {
 		endpoints = metadata.Announce(endpoints, metadata.Relays)
 	}
 	if s.settings.KeepsPoints() {
 		endpoints = metadata.Announce(endpoints, metadata.KeepsPoints)
-		endpoints = metadata.Announce(endpoints, metadata.IndexesPoints)
 	}
 	return endpoints
 }

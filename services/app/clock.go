@@ -59,7 +59,7 @@ func (k *timekeeper) Start(ctx context.Context) error {
 			break
 		}
 		if errcode.Of(err) == errcode.UnsupportedVersion {
-			return checkController(clustersettings.BeforeSetups)
+			return clustersettings.OldController()
 		}
 		k.waiting.Store(new(fmt.Errorf("ask the active controller for the time: %w", err)))
 		if err := lifecycle.Sleep(ctx, unconfirmedInterval); err != nil {

@@ -148,18 +148,13 @@ func (d *declarer) declare(ctx context.Context) error {
 	switch {
 	case err == nil:
 		d.sent = next
-		// A controller stores only the fields that it knows, so one before 1.0 drops the Setup.
-		return checkController(clustersettings.DeclaredVersion(d.image(), d.self, incarnation))
+		return clustersettings.CheckController(d.image(), d.self, incarnation)
 	case errcode.Of(err) == errcode.UnsupportedVersion:
-		return checkController(clustersettings.BeforeSetups)
+		return clustersettings.OldController()
 	case ctx.Err() == nil:
 		d.p.logger.Info("cannot send this process's settings to the controller yet", "error", err)
 	}
 	return nil
-}
-
-func checkController(version string) error {
-	return clustersettings.CheckMember("the controller", version)
 }
 
 // await returns when this process's image has an offset.

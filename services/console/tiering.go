@@ -113,8 +113,6 @@ func sumTiers(partitions []report.TierState, now time.Time) tierRow {
 		}
 		if p.Deleted {
 			row.KeptBytes += p.RemoteBytes
-			// An instance of release 1.0 counts what it keeps, but does not weigh it.
-			row.Incomplete = row.Incomplete || toDelete > 0 && p.RemoteBytes+p.KeptBytes == 0
 		} else if p.OldestMs > 0 {
 			row.HistorySeconds = max(row.HistorySeconds, 0, now.Sub(time.UnixMilli(p.OldestMs)).Seconds())
 		}

@@ -453,7 +453,7 @@ func TestAMirroringInstanceIsAMember(t *testing.T) {
 	w.up(1)
 	epoch := w.registerService(kind, 5)
 	w.m.Reset(w.m.image, w.m.next, w.now) // Another controller takes over.
-	d, err := w.m.ServiceHeartbeat(&controllerv1.ServiceHeartbeatRequest{Kind: kind, Id: 5, Epoch: -1, MirroringEpoch: &epoch, AppliedOffset: w.m.image.Offset()})
+	d, err := w.m.ServiceHeartbeat(&controllerv1.ServiceHeartbeatRequest{Kind: kind, Id: 5, Epoch: epoch, AppliedOffset: w.m.image.Offset()})
 	w.apply(d)
 	if err != nil || w.m.image.Service(metadata.Mirroring, 5).Fenced {
 		t.Fatalf("got %v, want an unfenced instance", err)

@@ -17,7 +17,7 @@ func checkRelease(id int32, endpoints []metadata.Endpoint) error {
 	if _, announced := metadata.AnnouncedPool(endpoints); announced || !servesGRPC {
 		return nil
 	}
-	return clustersettings.CheckMember(metadata.StorageNode(id).String(), "1.0 or earlier")
+	return clustersettings.CheckMember(metadata.StorageNode(id).String(), clustersettings.TooOld)
 }
 
 // keepsFenced reports whether a node that an earlier controller has admitted is too old to serve. The reason goes to the log, because

@@ -11,6 +11,8 @@ import (
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -28,7 +30,12 @@ func (w *world) registerVersion(id int32, version string) error {
 // declareSetup returns the reply to a storage node's declaration.
 func (w *world) declareSetup(id int32, setup *report.Setup) any {
 	w.t.Helper()
-	file, _ := json.Marshal(clustersettings.File{Setup: setup})
+	return w.declareFile(id, clustersettings.File{Setup: setup})
+}
+
+func (w *world) declareFile(id int32, declared clustersettings.File) any {
+	w.t.Helper()
+	file, _ := json.Marshal(declared)
 	d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_STORAGE, Id: id, IncarnationId: w.m.image.Broker(id).IncarnationID[:], File: file,
 	})
@@ -109,4 +116,25 @@ func TestAFeatureNeedsEveryRelease(t *testing.T) {
 		t.Error(err)
 	}
 	wantText(t, clustersettings.Require(w.m.image, clustersettings.NewKeys), "gateway 1 has the version 1.1.0")
+}
+
+func TestAControllerThatDropsAFieldOfADeclarationIsTooOld(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1)
+	incarnation := w.m.image.Broker(1).IncarnationID
+	check := func(run uuid.UUID) error {
+		return clustersettings.CheckController(w.m.image, metadata.StorageNode(1), run)
+	}
+	file := clustersettings.FileOf(configcheck.Process{Service: "storaged", Node: configdef.NewNode(nil)}, "id")
+	file.Setup = &report.Setup{Version: "1.2.0"}
+	w.declareFile(1, file)
+	if err := check(incarnation); err != nil {
+		t.Errorf("got %v for a whole declaration, want no refusal", err)
+	}
+	file.OpenListeners = nil
+	w.declareFile(1, file)
+	wantText(t, check(incarnation), wayToUpgrade)
+	if err := check(uuid.Random()); err != nil {
+		t.Errorf("got %v for the declaration of an earlier run, want no refusal", err)
+	}
 }

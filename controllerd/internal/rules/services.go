@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"slices"
 
 	"chancery.example/chancery.git/controllerd/internal/sessions"
@@ -90,8 +89,8 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	if service == nil {
 		return Decision{}, errcode.BrokerIdNotRegistered.Errorf("no instance of this kind is registered with id %d", req.GetId())
 	}
-	if epoch := *cmp.Or(req.MirroringEpoch, &req.Epoch); service.Epoch != epoch {
-		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, epoch)
+	if service.Epoch != req.GetEpoch() {
+		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, req.GetEpoch())
 	}
 	member := metadata.Member{Kind: service.Kind, ID: service.ID}
 	if err := clustersettings.CheckMember(member.String(), service.Version); err != nil && !req.GetWantShutdown() {

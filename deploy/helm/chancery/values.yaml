@@ -194,7 +194,7 @@ gateway:
     extraMetrics: []
   brokerPorts:
     # Each storage node has a port of its own on every listener, which any gateway serves. Clients then see an ordinary Kafka cluster.
-    # Turn it on for a new release. It is off so that no upgrade changes an address. It needs an image of 0.9 or later.
+    # Turn it on for a new release. It is off so that no upgrade changes an address.
     enabled: false
     # The port of storage node 0 on each listener. Node N has that port plus N, on the Service and on the pods.
     first: {internal: 9200, external: 9300, tenants: 9400, externalTenants: 9500}

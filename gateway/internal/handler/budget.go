@@ -94,7 +94,7 @@ func callServices(
 		for _, reply := range replies {
 			needed = max(needed, reply.GetNeededRoomBytes())
 			if body := reply.GetBody(); len(body) > smallReplyBytes/replyFactor {
-				// Other requests have no limit, and releases before 0.4 ignore it.
+				// Other requests have no limit.
 				excess += max(0, spec.MeasureResponse(int16(e.GetApiVersion()), body).ResponseCost()-room)
 			}
 		}

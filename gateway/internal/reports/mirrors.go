@@ -116,9 +116,6 @@ func mirrorsInImage(r request) []report.Mirror {
 	return rows
 }
 
-// silentSourceMs is longer than a source takes to answer a fetch at its end.
-const silentSourceMs = 5000
-
 // addProgress completes rows with the instances' parts. Of two that copy one partition, the one with the later contact counts.
 func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 	byName := make(map[string]*report.Mirror, len(rows))
@@ -140,9 +137,8 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 	failing := lists.Index(links, func(l report.MirrorLink) (string, bool) { return l.Name, l.Error != "" })
 	for _, row := range rows {
 		for i, c := range row.Copies {
-			// A paused mirror fetches nothing, so only its link notices that the source is gone. An instance of release 1.0 marks no copy.
-			isSilent := row.State == mirror.Paused || c.LagRecords() == 0 && c.LagMs >= silentSourceMs
-			if failing[row.Link] && isSilent && c.SourceEnd >= 0 {
+			// A paused mirror fetches nothing, so only its link notices that the source is gone.
+			if failing[row.Link] && row.State == mirror.Paused && c.SourceEnd >= 0 {
 				row.Copies[i].Outdated = true
 			}
 		}

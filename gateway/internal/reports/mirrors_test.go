@@ -34,21 +34,20 @@ func TestOfTwoCopiersTheLaterContactCounts(t *testing.T) {
 	}
 }
 
-func TestALevelCopyOfTheLastReleaseIsOutdatedOnceItsSourceIsSilent(t *testing.T) {
+func TestAPausedCopyIsOutdatedWhileItsLinkFails(t *testing.T) {
 	for _, c := range []struct {
 		linkError string
-		reported  report.Copy
+		state     mirror.State
 		want      bool
 	}{
-		{"timed out", report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 25_000}, true},
-		{"no right to read the groups", report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 300}, false},
-		{"no right to read the groups", report.Copy{EndOffset: 1, SourceEnd: 5, LagMs: 25_000}, false},
-		{"", report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 25_000}, false},
+		{"timed out", mirror.Paused, true},
+		{"no right to read the groups", mirror.Mirroring, false},
+		{"", mirror.Paused, false},
 	} {
-		rows := []report.Mirror{{Topic: mirror.Topic{Link: "old", State: mirror.Mirroring}, Copies: make([]report.Copy, 1)}}
-		addProgress(rows, []report.Mirror{{Copies: []report.Copy{c.reported}}}, []report.MirrorLink{{Link: mirror.Link{Name: "old"}, Error: c.linkError}})
+		rows := []report.Mirror{{Topic: mirror.Topic{Link: "old", State: c.state}, Copies: make([]report.Copy, 1)}}
+		addProgress(rows, []report.Mirror{{Copies: []report.Copy{{EndOffset: 5, SourceEnd: 5}}}}, []report.MirrorLink{{Link: mirror.Link{Name: "old"}, Error: c.linkError}})
 		if got := rows[0].Copies[0].Outdated; got != c.want {
-			t.Errorf("%+v with the link's error %q: got %t, want %t", c.reported, c.linkError, got, c.want)
+			t.Errorf("%v with the link's error %q: got %t, want %t", c.state, c.linkError, got, c.want)
 		}
 	}
 }

@@ -23,10 +23,9 @@ func tiering(ctx context.Context, r request) (report.Result[report.TierState], e
 	isTiered := func(t *metadata.Topic) bool {
 		return !internaltopic.Is(t.Name) && configdef.RemoteStorageEnable.Of(configs.Layers(image.Config(metadata.ResourceTopic, t.Name)))
 	}
-	out.Rows = joinTiers(out.Rows, image, isTiered)
+	out.Rows = joinTiers(out.Rows, image)
 	out.Rows = append(out.Rows, unreportedTiers(out.Rows, r.selectedTopics(image), isTiered)...)
 	out = revealPartitions(r, out, acl.Describe)
-	// A command of release 1.0 takes the last row of a name.
 	slices.SortStableFunc(out.Rows, func(a, b report.TierState) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(livingLast(a), livingLast(b)))
 	})
@@ -86,31 +85,12 @@ func (r request) selectedTopics(image metadata.Reader) []*metadata.Topic {
 	})
 }
 
-// joinTiers leaves one row for each partition, and marks those of deleted topics. An instance of release 1.0 gives no ids. Its row
-// belongs to the topic that has the name, unless there are two, which then say nothing about either.
-func joinTiers(rows []report.TierState, image metadata.Reader, isTiered func(*metadata.Topic) bool) []report.TierState {
-	withoutID := map[report.TopicPartition]int{}
-	for _, s := range rows {
-		if s.TopicID == "" {
-			withoutID[s.TopicPartition]++
-		}
-	}
-	rows = keep(rows, func(s *report.TierState) bool {
+// joinTiers leaves one row for each partition, and marks those of deleted topics.
+func joinTiers(rows []report.TierState, image metadata.Reader) []report.TierState {
+	for i, s := range rows {
 		living := image.TopicByName(s.Topic)
-		switch {
-		case s.TopicID != "":
-			s.Deleted = living == nil || living.ID.String() != s.TopicID
-		case living == nil || int(s.Partition) >= len(living.Partitions):
-			s.Deleted = true
-		case withoutID[s.TopicPartition] > 1:
-			return false
-		case isTiered(living) || s.Reason == report.UntieredReason:
-			s.TopicID = living.ID.String()
-		default:
-			s.Deleted = true
-		}
-		return true
-	})
+		rows[i].Deleted = living == nil || living.ID.String() != s.TopicID
+	}
 	type key struct {
 		report.TopicPartition
 		id string

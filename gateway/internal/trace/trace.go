@@ -36,7 +36,7 @@ type Call struct {
 	Partition int32
 	Topic     string
 	Err       error
-	// Timing or Append is what the receiver measured. Neither is set after a lost call, or by release 0.1.
+	// Timing or Append is what the receiver measured. Neither is set after a lost call.
 	Timing *commonv1.Timing
 	Append storage.AppendTimes
 

@@ -47,7 +47,7 @@ type Envelope struct {
 	// The sender's allow.everyone.if.no.acl.found. Present only if ACLs apply to the principal; coordinators then resolve regular
 	// expressions with its rights.
 	AllowIfNoAcl *bool `protobuf:"varint,15,opt,name=allow_if_no_acl,json=allowIfNoAcl,proto3,oneof" json:"allow_if_no_acl,omitempty"`
-	// The groups in the client's OAuth token, without a tenant's prefix, for the same purpose. Release 0.6 ignores them.
+	// The groups in the client's OAuth token, without a tenant's prefix, for the same purpose.
 	Groups []string `protobuf:"bytes,21,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The bodies of further requests of the same kind from the same client (pipelined offset commits), to be executed in order
 	// after the first. They are answered together, and all fail if the call fails.

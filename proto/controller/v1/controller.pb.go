@@ -168,7 +168,7 @@ type RegisterServiceRequest struct {
 	Rack          string      `protobuf:"bytes,5,opt,name=rack,proto3" json:"rack,omitempty"`
 	Endpoints     []*Endpoint `protobuf:"bytes,6,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	Version       string      `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	// The name of a gateway's host or pod, for people. Controllers before release 0.8 do not keep it.
+	// The name of a gateway's host or pod, for people.
 	Host          string `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -314,10 +314,8 @@ type ServiceHeartbeatRequest struct {
 	WantShutdown bool `protobuf:"varint,4,opt,name=want_shutdown,json=wantShutdown,proto3" json:"want_shutdown,omitempty"`
 	// The last metadata offset that the member has applied.
 	AppliedOffset int64 `protobuf:"varint,5,opt,name=applied_offset,json=appliedOffset,proto3" json:"applied_offset,omitempty"`
-	// A mirroring instance of release 1.0 sends its epoch here, and -1 above.
-	MirroringEpoch *int64 `protobuf:"varint,6,opt,name=mirroring_epoch,json=mirroringEpoch,proto3,oneof" json:"mirroring_epoch,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ServiceHeartbeatRequest) Reset() {
@@ -381,13 +379,6 @@ func (x *ServiceHeartbeatRequest) GetWantShutdown() bool {
 func (x *ServiceHeartbeatRequest) GetAppliedOffset() int64 {
 	if x != nil {
 		return x.AppliedOffset
-	}
-	return 0
-}
-
-func (x *ServiceHeartbeatRequest) GetMirroringEpoch() int64 {
-	if x != nil && x.MirroringEpoch != nil {
-		return *x.MirroringEpoch
 	}
 	return 0
 }
@@ -1242,7 +1233,7 @@ type ReportTenantsRequest struct {
 	KnownVersion int64 `protobuf:"varint,6,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
 	// If set, the levels leave out the tenants that are as in the report with this id.
 	PreviousReportId int64 `protobuf:"varint,7,opt,name=previous_report_id,json=previousReportId,proto3" json:"previous_report_id,omitempty"`
-	// The shards of tiering whose remote bytes are in the levels. Only release 1.0 leaves it unset.
+	// The shards of tiering whose remote bytes are in the levels.
 	RemoteShards  *ShardNumbers `protobuf:"bytes,8,opt,name=remote_shards,json=remoteShards,proto3" json:"remote_shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1613,7 +1604,7 @@ type ReportTenantsResponse struct {
 	Version int64                    `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The totals leave out the tenants whose sums are as in the known version.
 	ChangesOnly bool `protobuf:"varint,4,opt,name=changes_only,json=changesOnly,proto3" json:"changes_only,omitempty"`
-	// Names the levels that the controller now has of the process. It is 0 from releases before 0.9, and if the controller lacks the
+	// Names the levels that the controller now has of the process. It is 0 if the controller lacks the
 	// previous report. A process that has left tenants out then sends all of them, and ignores this response.
 	ReportId int64 `protobuf:"varint,5,opt,name=report_id,json=reportId,proto3" json:"report_id,omitempty"`
 	// No report covers some shard of tiering, so the totals of remote bytes may be too low.
@@ -2964,15 +2955,13 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x12\n" +
 	"\x04host\x18\b \x01(\tR\x04host\"/\n" +
 	"\x17RegisterServiceResponse\x12\x14\n" +
-	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\x86\x02\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\xdb\x01\n" +
 	"\x17ServiceHeartbeatRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12#\n" +
 	"\rwant_shutdown\x18\x04 \x01(\bR\fwantShutdown\x12%\n" +
-	"\x0eapplied_offset\x18\x05 \x01(\x03R\rappliedOffset\x12,\n" +
-	"\x0fmirroring_epoch\x18\x06 \x01(\x03H\x00R\x0emirroringEpoch\x88\x01\x01B\x12\n" +
-	"\x10_mirroring_epoch\"[\n" +
+	"\x0eapplied_offset\x18\x05 \x01(\x03R\rappliedOffsetJ\x04\b\x06\x10\aR\x0fmirroring_epoch\"[\n" +
 	"\x18ServiceHeartbeatResponse\x12\x16\n" +
 	"\x06fenced\x18\x01 \x01(\bR\x06fenced\x12'\n" +
 	"\x0fshould_shutdown\x18\x02 \x01(\bR\x0eshouldShutdown\"\x91\x03\n" +
@@ -3339,7 +3328,6 @@ func file_controller_v1_controller_proto_init() {
 	if File_controller_v1_controller_proto != nil {
 		return
 	}
-	file_controller_v1_controller_proto_msgTypes[3].OneofWrappers = []any{}
 	file_controller_v1_controller_proto_msgTypes[7].OneofWrappers = []any{
 		(*FollowMetadataResponse_SnapshotBegin)(nil),
 		(*FollowMetadataResponse_SnapshotChunk)(nil),

@@ -62,7 +62,7 @@ type ControllerClient interface {
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error)
-	// Backup returns the metadata for a recovery point. Releases before 0.7 do not serve it.
+	// Backup returns the metadata for a recovery point.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (*BackupResponse, error)
 	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
 	ReportTenants(ctx context.Context, in *ReportTenantsRequest, opts ...grpc.CallOption) (*ReportTenantsResponse, error)
@@ -71,9 +71,9 @@ type ControllerClient interface {
 	ReportLinks(ctx context.Context, in *ReportLinksRequest, opts ...grpc.CallOption) (*ReportLinksResponse, error)
 	// ReportLoad gives the balancer a storage node's disks and replicas, and replaces its earlier report. Nothing is stored.
 	ReportLoad(ctx context.Context, in *ReportLoadRequest, opts ...grpc.CallOption) (*ReportLoadResponse, error)
-	// DeclareSettings stores what a registered member's properties file says. Releases before 0.9 do not serve it.
+	// DeclareSettings stores what a registered member's properties file says.
 	DeclareSettings(ctx context.Context, in *DeclareSettingsRequest, opts ...grpc.CallOption) (*DeclareSettingsResponse, error)
-	// CompareClocks exchanges a process's time for the cluster's. Nothing is stored. Releases before 0.9 do not serve it.
+	// CompareClocks exchanges a process's time for the cluster's. Nothing is stored.
 	CompareClocks(ctx context.Context, in *CompareClocksRequest, opts ...grpc.CallOption) (*CompareClocksResponse, error)
 }
 
@@ -243,7 +243,7 @@ type ControllerServer interface {
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error)
-	// Backup returns the metadata for a recovery point. Releases before 0.7 do not serve it.
+	// Backup returns the metadata for a recovery point.
 	Backup(context.Context, *BackupRequest) (*BackupResponse, error)
 	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
 	ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error)
@@ -252,9 +252,9 @@ type ControllerServer interface {
 	ReportLinks(context.Context, *ReportLinksRequest) (*ReportLinksResponse, error)
 	// ReportLoad gives the balancer a storage node's disks and replicas, and replaces its earlier report. Nothing is stored.
 	ReportLoad(context.Context, *ReportLoadRequest) (*ReportLoadResponse, error)
-	// DeclareSettings stores what a registered member's properties file says. Releases before 0.9 do not serve it.
+	// DeclareSettings stores what a registered member's properties file says.
 	DeclareSettings(context.Context, *DeclareSettingsRequest) (*DeclareSettingsResponse, error)
-	// CompareClocks exchanges a process's time for the cluster's. Nothing is stored. Releases before 0.9 do not serve it.
+	// CompareClocks exchanges a process's time for the cluster's. Nothing is stored.
 	CompareClocks(context.Context, *CompareClocksRequest) (*CompareClocksResponse, error)
 	mustEmbedUnimplementedControllerServer()
 }

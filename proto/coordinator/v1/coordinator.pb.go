@@ -88,7 +88,7 @@ type HandleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  ShardKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.coordinator.v1.ShardKind" json:"kind,omitempty"`
 	// The partition of the internal topic; -1 when the request is for every shard that the instance owns (ListGroups).
-	// A share state request with -1 may name partitions of any shards, and each gets its own error. Before 0.6 it is refused.
+	// A share state request with -1 may name partitions of any shards, and each gets its own error.
 	Shard         int32        `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	Envelope      *v1.Envelope `protobuf:"bytes,3,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -197,7 +197,7 @@ type HoldMarkersRequest struct {
 	// How long the hold lasts at most. With 0 the call ends the hold, and fails if that has not lasted until then.
 	TimeoutMs int32 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// How long the call waits for the markers of earlier commits before it answers with unmarked_topics. It does not wait for
-	// partitions without a leader. With 0, and in releases before 0.8, the call fails unless all those markers are written.
+	// partitions without a leader. With 0, the call fails unless all those markers are written.
 	WaitMs        int32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

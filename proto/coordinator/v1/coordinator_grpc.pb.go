@@ -34,8 +34,7 @@ const (
 type CoordinatorClient interface {
 	// Handle answers a request that names exactly one shard, or the part of a larger request that belongs to one shard.
 	Handle(ctx context.Context, in *HandleRequest, opts ...grpc.CallOption) (*HandleResponse, error)
-	// HoldMarkers keeps back the markers of new commits, and answers when those of earlier ones are written. Releases before 0.7 do not
-	// serve it.
+	// HoldMarkers keeps back the markers of new commits, and answers when those of earlier ones are written.
 	HoldMarkers(ctx context.Context, in *HoldMarkersRequest, opts ...grpc.CallOption) (*HoldMarkersResponse, error)
 }
 
@@ -76,8 +75,7 @@ func (c *coordinatorClient) HoldMarkers(ctx context.Context, in *HoldMarkersRequ
 type CoordinatorServer interface {
 	// Handle answers a request that names exactly one shard, or the part of a larger request that belongs to one shard.
 	Handle(context.Context, *HandleRequest) (*HandleResponse, error)
-	// HoldMarkers keeps back the markers of new commits, and answers when those of earlier ones are written. Releases before 0.7 do not
-	// serve it.
+	// HoldMarkers keeps back the markers of new commits, and answers when those of earlier ones are written.
 	HoldMarkers(context.Context, *HoldMarkersRequest) (*HoldMarkersResponse, error)
 	mustEmbedUnimplementedCoordinatorServer()
 }

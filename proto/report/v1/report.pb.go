@@ -189,7 +189,7 @@ type PartitionOffsets struct {
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	Offsets   []int64                `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
 	// Count for a reader that also gets aborted records and those of open transactions. The answer then has the high watermark as
-	// its last stable offset; release 0.2 ignores this field.
+	// its last stable offset.
 	ReadUncommitted bool `protobuf:"varint,4,opt,name=read_uncommitted,json=readUncommitted,proto3" json:"read_uncommitted,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -83,7 +83,7 @@ type Append struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the sender, unique on the stream.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// As in Produce, or 2 for a mirrored append, which waits for the in-sync replicas. Releases before 0.6 refuse that value.
+	// As in Produce, or 2 for a mirrored append, which waits for the in-sync replicas.
 	Acks           int32 `protobuf:"zigzag32,2,opt,name=acks,proto3" json:"acks,omitempty"`
 	TimeoutMs      int32 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	MetadataOffset int64 `protobuf:"varint,4,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
@@ -319,8 +319,7 @@ func (x *AppendPartition) GetReference() []byte {
 type AppendResultFrame struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*AppendResult        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	// How many bytes of records the stream may have carried since it was opened; the sender begins no frame beyond that. Releases
-	// before 0.7 neither set nor obey it.
+	// How many bytes of records the stream may have carried since it was opened; the sender begins no frame beyond that.
 	CreditBytes   int64 `protobuf:"varint,2,opt,name=credit_bytes,json=creditBytes,proto3" json:"credit_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -901,13 +900,13 @@ type FetchPartition struct {
 	LastFetchedEpoch   int32                  `protobuf:"zigzag32,5,opt,name=last_fetched_epoch,json=lastFetchedEpoch,proto3" json:"last_fetched_epoch,omitempty"`
 	LogStartOffset     int64                  `protobuf:"zigzag64,6,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	MaxBytes           int32                  `protobuf:"varint,7,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// Set by a follower that consumers read from: a new high watermark ends the wait of its session. Releases before 0.5 ignore it.
+	// Set by a follower that consumers read from: a new high watermark ends the wait of its session.
 	HasConsumers bool `protobuf:"varint,8,opt,name=has_consumers,json=hasConsumers,proto3" json:"has_consumers,omitempty"`
 	// Set by a mirror's follower. It begins at 1 and grows with each divergence that the follower has applied.
 	Truncations uint32 `protobuf:"varint,9,opt,name=truncations,proto3" json:"truncations,omitempty"`
-	// What a gateway's readers have received beyond what the node sent for them, since it last said so. Releases before 0.7 ignore it.
+	// What a gateway's readers have received beyond what the node sent for them, since it last said so.
 	SharedBytes int64 `protobuf:"varint,10,opt,name=shared_bytes,json=sharedBytes,proto3" json:"shared_bytes,omitempty"`
-	// What the node has sent and no reader has received. So much of the result is not counted as read again. Releases before 0.8 ignore it.
+	// What the node has sent and no reader has received. So much of the result is not counted as read again.
 	CountedBytes  int64 `protobuf:"varint,11,opt,name=counted_bytes,json=countedBytes,proto3" json:"counted_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1031,12 +1030,10 @@ type FetchResultFrame struct {
 	Partitions []*FetchPartitionResult `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Confirms a consumer's session. A node that keeps none answers as if the fetch were sessionless.
 	InSession bool `protobuf:"varint,5,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`
-	// How long the node had a fetch before it began its last read, and for a consumer whether a cancel had arrived by then. A follower
-	// gets neither from release 1.0.
+	// How long the node had a fetch before it began its last read, and for a consumer whether a cancel had arrived by then.
 	WaitedUs    int64 `protobuf:"varint,6,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
 	Interrupted bool  `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
-	// Those of checked_sessions in which a fetch waits, and whose partitions have not changed since the fetch before it was read. Releases
-	// before 0.9 list none.
+	// Those of checked_sessions in which a fetch waits, and whose partitions have not changed since the fetch before it was read.
 	UnchangedSessions []uint64 `protobuf:"varint,8,rep,packed,name=unchanged_sessions,json=unchangedSessions,proto3" json:"unchanged_sessions,omitempty"`
 	// The records of the partitions, concatenated. The last field on the wire when sent by us.
 	Payload       []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
@@ -1171,8 +1168,7 @@ type FetchPartitionResult struct {
 	// In place of records, consecutive batches from the fetch offset on: each is its 61-byte header in the leader's log, followed by
 	// a reference as in AppendPartition.
 	Relayed [][]byte `protobuf:"bytes,21,rep,name=relayed,proto3" json:"relayed,omitempty"`
-	// Tells a consumer that its offset is in an earlier segment than the end up to which it may read. Releases before 0.8 set neither
-	// this nor the next two.
+	// Tells a consumer that its offset is in an earlier segment than the end up to which it may read.
 	InOlderSegment bool `protobuf:"varint,22,opt,name=in_older_segment,json=inOlderSegment,proto3" json:"in_older_segment,omitempty"`
 	// If purged_known is set, purged_offset tells a follower from where the leader's log has all its tombstones and markers.
 	PurgedKnown  bool  `protobuf:"varint,23,opt,name=purged_known,json=purgedKnown,proto3" json:"purged_known,omitempty"`
@@ -1183,7 +1179,7 @@ type FetchPartitionResult struct {
 	WithheldBytes int32 `protobuf:"varint,31,opt,name=withheld_bytes,json=withheldBytes,proto3" json:"withheld_bytes,omitempty"`
 	// The header of a batch above FetchFrame.withhold_above_bytes. The node counts the batch as read.
 	WithheldHeader []byte `protobuf:"bytes,32,opt,name=withheld_header,json=withheldHeader,proto3" json:"withheld_header,omitempty"`
-	// What the partition adds to the min_bytes of a share fetch that acquires nothing. Releases before 0.8 do not set it.
+	// What the partition adds to the min_bytes of a share fetch that acquires nothing.
 	AvailableBytes int32 `protobuf:"varint,33,opt,name=available_bytes,json=availableBytes,proto3" json:"available_bytes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2558,7 +2554,7 @@ type DescribeTierPartition struct {
 	BehindRemote bool `protobuf:"varint,6,opt,name=behind_remote,json=behindRemote,proto3" json:"behind_remote,omitempty"`
 	// Lets a follower answer too, to restore a remote segment from its log.
 	AnyReplica bool `protobuf:"varint,7,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
-	// Makes the leader close its active segment first, so that it can be uploaded. Release 0.4 and older ignore it.
+	// Makes the leader close its active segment first, so that it can be uploaded.
 	Roll          bool `protobuf:"varint,8,opt,name=roll,proto3" json:"roll,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2713,9 +2709,8 @@ type TierDescription struct {
 	// The oldest first; the last one is the active segment.
 	Segments []*LocalSegment `protobuf:"bytes,12,rep,name=segments,proto3" json:"segments,omitempty"`
 	// The producer state at local_log_start_offset, in snapshot file format; empty for none.
-	ProducerSnapshot []byte `protobuf:"bytes,13,opt,name=producer_snapshot,json=producerSnapshot,proto3" json:"producer_snapshot,omitempty"`
-	// Releases before 0.7 leave it out.
-	Compaction *Compaction `protobuf:"bytes,14,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	ProducerSnapshot []byte      `protobuf:"bytes,13,opt,name=producer_snapshot,json=producerSnapshot,proto3" json:"producer_snapshot,omitempty"`
+	Compaction       *Compaction `protobuf:"bytes,14,opt,name=compaction,proto3" json:"compaction,omitempty"`
 	// Whether the request's hold has the log. The start offsets, the epochs and the compaction are then those of the held log.
 	Held bool `protobuf:"varint,15,opt,name=held,proto3" json:"held,omitempty"`
 	// The offset to which DeleteRecords has last moved the start on this replica since its node started; 0 for none.
@@ -4079,7 +4074,7 @@ type ShareFetch struct {
 	BatchSize  int32 `protobuf:"varint,3,opt,name=batch_size,json=batchSize,proto3" json:"batch_size,omitempty"`
 	// Whether max_records is exact; otherwise the last record batch is acquired whole.
 	RecordLimit bool `protobuf:"varint,4,opt,name=record_limit,json=recordLimit,proto3" json:"record_limit,omitempty"`
-	// Bounds the first batch, which may exceed the fetch's max_bytes; 0 for no bound. Releases before 0.7 ignore it.
+	// Bounds the first batch, which may exceed the fetch's max_bytes; 0 for no bound.
 	MaxFirstBatchBytes int32 `protobuf:"varint,5,opt,name=max_first_batch_bytes,json=maxFirstBatchBytes,proto3" json:"max_first_batch_bytes,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -4220,7 +4215,6 @@ type ShareAcknowledgeRequest struct {
 	// Whether to release, after the acknowledgements, what the session still holds on any partition of the node.
 	CloseSession bool `protobuf:"varint,5,opt,name=close_session,json=closeSession,proto3" json:"close_session,omitempty"`
 	// Whether the gateway has closed the session, and not the consumer. The release then uses up no record's last delivery.
-	// Releases before 0.8 ignore this field and the next.
 	ClosedByGateway bool `protobuf:"varint,6,opt,name=closed_by_gateway,json=closedByGateway,proto3" json:"closed_by_gateway,omitempty"`
 	// Asks for holds_locks.
 	CheckLocks    bool `protobuf:"varint,7,opt,name=check_locks,json=checkLocks,proto3" json:"check_locks,omitempty"`

@@ -68,7 +68,7 @@ type StorageClient interface {
 	DescribeSegment(ctx context.Context, in *DescribeSegmentRequest, opts ...grpc.CallOption) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (*ReadSegmentResponse, error)
-	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted. Releases before 0.8 lack it.
+	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted.
 	HoldLogs(ctx context.Context, in *HoldLogsRequest, opts ...grpc.CallOption) (*HoldLogsResponse, error)
 	// ReadHeld reads record batches of a held log, from a replica in any role.
 	ReadHeld(ctx context.Context, in *ReadHeldRequest, opts ...grpc.CallOption) (*ReadHeldResponse, error)
@@ -296,7 +296,7 @@ type StorageServer interface {
 	DescribeSegment(context.Context, *DescribeSegmentRequest) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error)
-	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted. Releases before 0.8 lack it.
+	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted.
 	HoldLogs(context.Context, *HoldLogsRequest) (*HoldLogsResponse, error)
 	// ReadHeld reads record batches of a held log, from a replica in any role.
 	ReadHeld(context.Context, *ReadHeldRequest) (*ReadHeldResponse, error)

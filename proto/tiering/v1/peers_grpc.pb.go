@@ -31,7 +31,6 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Releases before 0.5 do not serve Peers.
 type PeersClient interface {
 	// Locate asks a partition's owner for the segments that a read needs.
 	Locate(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*LocateResponse, error)
@@ -39,7 +38,7 @@ type PeersClient interface {
 	FindAborted(ctx context.Context, in *FindAbortedRequest, opts ...grpc.CallOption) (*FindAbortedResponse, error)
 	// Upload asks any instance to copy a segment from its leader into the store. The owner has recorded that the copy begins.
 	Upload(ctx context.Context, in *UploadRequest, opts ...grpc.CallOption) (*UploadResponse, error)
-	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINT_INDEX serve ranges.
+	// Pack asks any instance to copy batches for a recovery point.
 	Pack(ctx context.Context, in *PackRequest, opts ...grpc.CallOption) (*PackResponse, error)
 }
 
@@ -95,7 +94,6 @@ func (c *peersClient) Pack(ctx context.Context, in *PackRequest, opts ...grpc.Ca
 // All implementations must embed UnimplementedPeersServer
 // for forward compatibility.
 //
-// Releases before 0.5 do not serve Peers.
 type PeersServer interface {
 	// Locate asks a partition's owner for the segments that a read needs.
 	Locate(context.Context, *ReadRequest) (*LocateResponse, error)
@@ -103,7 +101,7 @@ type PeersServer interface {
 	FindAborted(context.Context, *FindAbortedRequest) (*FindAbortedResponse, error)
 	// Upload asks any instance to copy a segment from its leader into the store. The owner has recorded that the copy begins.
 	Upload(context.Context, *UploadRequest) (*UploadResponse, error)
-	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINT_INDEX serve ranges.
+	// Pack asks any instance to copy batches for a recovery point.
 	Pack(context.Context, *PackRequest) (*PackResponse, error)
 	mustEmbedUnimplementedPeersServer()
 }

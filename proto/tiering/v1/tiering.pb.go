@@ -101,7 +101,7 @@ type ReadRequest struct {
 	LimitOffset int64 `protobuf:"varint,12,opt,name=limit_offset,json=limitOffset,proto3" json:"limit_offset,omitempty"`
 	// Whether the response should have a timing.
 	Timed bool `protobuf:"varint,13,opt,name=timed,proto3" json:"timed,omitempty"`
-	// Asks an instance that does not own the shard to read all the same, with the owner's metadata. Releases before 0.5 refuse.
+	// Asks an instance that does not own the shard to read all the same, with the owner's metadata.
 	AnyInstance bool `protobuf:"varint,14,opt,name=any_instance,json=anyInstance,proto3" json:"any_instance,omitempty"`
 	// Bounds the batch that min_one lets exceed max_bytes; 0 for no bound.
 	MaxFirstBatchBytes int32 `protobuf:"varint,15,opt,name=max_first_batch_bytes,json=maxFirstBatchBytes,proto3" json:"max_first_batch_bytes,omitempty"`
@@ -646,7 +646,7 @@ type ConfirmResponse struct {
 	Presence Presence `protobuf:"varint,2,opt,name=presence,proto3,enum=chancery.tiering.v1.Presence" json:"presence,omitempty"`
 	// Why the offset is not confirmed, for people.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Each replica has compacted the offsets below this one by itself, so they may leave its disk only together. Release 1.0 leaves it out.
+	// Each replica has compacted the offsets below this one by itself, so they may leave its disk only together.
 	LocallyCleanedOffset int64 `protobuf:"varint,4,opt,name=locally_cleaned_offset,json=locallyCleanedOffset,proto3" json:"locally_cleaned_offset,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache

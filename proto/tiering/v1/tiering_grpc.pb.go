@@ -40,8 +40,7 @@ type TieringClient interface {
 	FindOffset(ctx context.Context, in *FindOffsetRequest, opts ...grpc.CallOption) (*FindOffsetResponse, error)
 	// Confirm asks the store whether it has the objects of some offsets.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
-	// FindEnd tells a leader that was elected out of sync where the remote segments that continue its log end. Releases before 1.0 do
-	// not serve it.
+	// FindEnd tells a leader that was elected out of sync where the remote segments that continue its log end.
 	FindEnd(ctx context.Context, in *FindEndRequest, opts ...grpc.CallOption) (*FindEndResponse, error)
 }
 
@@ -106,8 +105,7 @@ type TieringServer interface {
 	FindOffset(context.Context, *FindOffsetRequest) (*FindOffsetResponse, error)
 	// Confirm asks the store whether it has the objects of some offsets.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
-	// FindEnd tells a leader that was elected out of sync where the remote segments that continue its log end. Releases before 1.0 do
-	// not serve it.
+	// FindEnd tells a leader that was elected out of sync where the remote segments that continue its log end.
 	FindEnd(context.Context, *FindEndRequest) (*FindEndResponse, error)
 	mustEmbedUnimplementedTieringServer()
 }

@@ -108,13 +108,8 @@ func (g *gatherer) timedOut(what string) {
 	g.unanswered = append(g.unanswered, text)
 }
 
-// newReports are those that some releases do not have.
-var newReports = []string{
-	string(report.RestoredBackup),
-	string(report.SchemaCollisions), string(report.Pools), string(report.MirroredTenants),
-	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
-	string(report.LiteralNames), string(report.Processes), string(report.TierWaits), string(report.UnsupportedClients),
-}
+// newReports are those that the last release does not have.
+var newReports = []string{string(report.RestoredBackup)}
 
 func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -79,7 +79,7 @@ func checkAddresses(f *facts, c *findings) {
 		c.add(Finding{
 			Severity: Info, Check: "node-without-address", Summary: "with storage nodes that have no address of their own",
 			Cause: "The range in broker.ports is missing or too short, node.ports does not name them, or the gateways' settings differ.",
-			Next:  "Give all gateways the same broker.ports, with a port for each storage node. The controllers must run release 0.9 or later.",
+			Next:  "Give all gateways the same broker.ports, with a port for each storage node.",
 		}, "listener", "%s", text)
 	}
 	affected := func(effect report.AddressEffect, summary, cause string) {

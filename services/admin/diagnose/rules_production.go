@@ -42,7 +42,7 @@ func uncheckedProduction(f *facts) (unchecked []string) {
 	unknown := lists.Pick(f.processes, func(p report.Process) (string, bool) { return processText(p), !p.Described && !p.Fenced })
 	if len(unknown) > 0 {
 		names := strings.Join(unknown[:min(len(unknown), maxListed)], ", ")
-		unchecked = append(unchecked, "ports and certificates of "+names+": only separate services of 1.0 or later report them")
+		unchecked = append(unchecked, "ports and certificates of "+names+": only separate services report them")
 	}
 	return unchecked
 }

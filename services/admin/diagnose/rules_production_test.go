@@ -50,7 +50,6 @@ func TestTheChecklist(t *testing.T) {
 		"a node without a zone":     {func(f *facts) { f.processes[3].Zone = "" }, "", "warning few-zones"},
 		"two controllers in a zone": {func(f *facts) { f.processes[6].Zone = "1" }, "", "warning few-zones"},
 		"plaintext":                 {func(f *facts) { f.processes[3].PlaintextAddress = "a:1" }, "info open-port", "warning open-port"},
-		"a controller's listener":   {func(f *facts) { f.processes[6].ListenersWithoutACLs = []string{"C"} }, "info open-port", "warning open-port"},
 		"no logins":                 {func(f *facts) { f.processes[0].Listeners[0].Authenticates = false }, "", "warning open-listener"},
 		"no TLS":                    {func(f *facts) { f.processes[0].Listeners[0].CertificateExpiry = time.Time{} }, "", "warning open-listener"},
 		"no authorizer":             {func(f *facts) { f.processes[0].EnforcesACLs = false }, "", "warning open-access"},

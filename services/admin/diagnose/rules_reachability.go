@@ -48,10 +48,7 @@ func checkLinks(f *facts, c *findings) {
 func checkMissing(f *facts, c *findings) {
 	names := report.NamesOf(f.services)
 	for _, s := range f.services {
-		// The list of services may come from a gateway of 0.3, which does not know who is avoided.
-		name := fmt.Sprint(s.Kind, " ", s.ID)
-		avoided := s.Avoided || slices.ContainsFunc(f.paths, func(l report.Path) bool { return l.Avoided == name })
-		if s.Fenced && !avoided && (s.Kind != coordinatorKind || !f.lacks(s.Kind)) {
+		if s.Fenced && !s.Avoided && (s.Kind != coordinatorKind || !f.lacks(s.Kind)) {
 			finding := Finding{
 				Severity: Warning, Check: "service-missing", Summary: "missing",
 				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",
@@ -64,7 +61,7 @@ func checkMissing(f *facts, c *findings) {
 				finding.Cause += " Its clients need another gateway."
 				finding.Runbook = "docs/tasks/gateways.md#when-a-gateway-fails"
 			}
-			c.add(finding, noun, "%s is fenced", plain(names.Show(name)))
+			c.add(finding, noun, "%s is fenced", plain(names.Show(fmt.Sprint(s.Kind, " ", s.ID))))
 		}
 	}
 }

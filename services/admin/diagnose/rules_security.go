@@ -19,16 +19,9 @@ func checkOpenPorts(f *facts, c *findings) {
 		Cause: "They accept plaintext, so whoever reaches them can read and change everything.",
 		Next:  "Give them certificates and cluster.ssl.mode=require, unless a firewall or a service mesh admits only the services.",
 	}
-	controllers := Finding{
-		Severity: f.inProduction(), Check: "open-port", Summary: "A controller's listener bypasses the ACLs",
-		Cause: "In release 1.0 it follows that controller's file, which has no authorizer.", Next: "Upgrade the controller.",
-	}
 	for _, p := range f.processes {
 		if p.PlaintextAddress != "" && !p.Fenced {
 			c.add(services, "", "%s at %s", processText(p), plain(p.PlaintextAddress))
-		}
-		for _, name := range p.ListenersWithoutACLs {
-			c.add(controllers, "", "%s: listener %s", processText(p), plain(name))
 		}
 	}
 }

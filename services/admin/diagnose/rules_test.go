@@ -186,7 +186,6 @@ func TestRules(t *testing.T) {
 			}
 		},
 		`warning 1 link down.*work of gateway 0.*`: func() {
-			f.services[0].Avoided = false // as a gateway of 0.3 reports it
 			f.paths = []report.Path{{From: "gateway 0", To: "node 3", State: report.PathDown, Avoided: "gateway 0"}}
 		},
 		`warning 1 link down.*\nwarning .*Node 3 cannot reach the leader.*`: func() {

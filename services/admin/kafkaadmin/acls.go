@@ -103,7 +103,7 @@ func (a *Admin) escapeACLs(ctx context.Context, acls []ACL) ([]ACL, error) {
 }
 
 // TenantACLs returns the rules that match any of the filters among those of a tenant, or of all tenants for the empty name. It is
-// for the operator of Chancery 0.9 or later.
+// for the operator of Chancery.
 func (a *Admin) TenantACLs(ctx context.Context, tenantName string, filters ...ACL) ([]ACL, error) {
 	result, err := report.TenantACLs.Get(ctx, a.client, report.Query{TenantName: tenantName})
 	return sortACLs(lists.Filter(lists.Map(result.Rows, ReportedACL), func(r ACL) bool {

@@ -31,9 +31,6 @@ func (a *Admin) Link(ctx context.Context, name string) (link report.MirrorLink, 
 
 // CheckLink has a mirroring instance go through a round of a link that changes nothing.
 func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.Round, err error) {
-	if err := a.checkCopiesTenants(ctx, &link); err != nil {
-		return round, err
-	}
 	gateway, err := a.oneGateway(ctx)
 	if err != nil {
 		return round, err
@@ -73,9 +70,6 @@ func CheckNothingLeftBehind(link report.MirrorLink) error {
 
 // ChangeLink creates, alters or deletes a link.
 func (a *Admin) ChangeLink(ctx context.Context, action mirror.Action, link mirror.Link, validateOnly bool) error {
-	if err := a.checkCopiesTenants(ctx, &link); err != nil && action != mirror.DeleteLink {
-		return err
-	}
 	change := mirror.Change{Action: action, Link: &link, LinkName: link.Name}
 	_, err := changeAndReport(ctx, a, mirror.Request(validateOnly, change), report.Links, report.Query{Limit: 1})
 	return err

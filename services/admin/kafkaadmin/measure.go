@@ -90,21 +90,13 @@ func (a *Admin) RemoteParts(ctx context.Context, topics []Topic) (parts map[Topi
 	return parts, nil
 }
 
-// remotePartsOf joins by the topics' ids, because a deleted topic keeps its rows for as long as it takes space. A gateway of
-// release 1.0 gives none, and two rows of one name then leave the size unknown.
+// remotePartsOf joins by the topics' ids, because a deleted topic keeps its rows for as long as it takes space.
 func remotePartsOf(topics []Topic, rows []report.TierState) map[TopicPartition]RemotePart {
 	ids := lists.Index(topics, func(t Topic) (string, string) { return t.Name, t.ID })
 	parts := map[TopicPartition]RemotePart{}
 	for _, s := range rows {
-		id, isWanted := ids[s.Topic]
-		if !isWanted || s.Deleted || s.TopicID != "" && s.TopicID != id {
-			continue
-		}
-		tp := TopicPartition(s.TopicPartition)
-		if _, isAmbiguous := parts[tp]; isAmbiguous {
-			parts[tp] = RemotePart{}
-		} else {
-			parts[tp] = RemotePart{known(s.RemoteBytes), s.Compaction}
+		if id, isWanted := ids[s.Topic]; isWanted && !s.Deleted && s.TopicID == id {
+			parts[TopicPartition(s.TopicPartition)] = RemotePart{known(s.RemoteBytes), s.Compaction}
 		}
 	}
 	return parts

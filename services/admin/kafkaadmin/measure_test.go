@@ -15,11 +15,9 @@ func TestRemoteSizesAreJoinedByID(t *testing.T) {
 		rows []report.TierState
 		want int64
 	}{
-		"a former topic comes last":  {[]report.TierState{row("new", 5), row("old", 9)}, 5},
-		"only a former topic":        {[]report.TierState{row("old", 9)}, untiered},
-		"nobody has measured it":     {[]report.TierState{row("new", -1), row("old", 9)}, unknown},
-		"release 1.0 gives one row":  {[]report.TierState{row("", 5)}, 5},
-		"release 1.0 gives two rows": {[]report.TierState{row("", 5), row("", 9)}, unknown},
+		"a former topic comes last": {[]report.TierState{row("new", 5), row("old", 9)}, 5},
+		"only a former topic":       {[]report.TierState{row("old", 9)}, untiered},
+		"nobody has measured it":    {[]report.TierState{row("new", -1), row("old", 9)}, unknown},
 	} {
 		got := int64(untiered)
 		switch part, isTiered := remotePartsOf([]Topic{{Name: "t", ID: "new"}}, c.rows)[TopicPartition{Topic: "t"}]; {

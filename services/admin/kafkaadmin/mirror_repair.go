@@ -233,8 +233,8 @@ func (a *Admin) PlanReversals(ctx context.Context, topics []string, link string)
 	return plans, failures
 }
 
-// compareTogether returns the topics that one report has compared completely. There are none if the first is too large for that, if
-// one is refused, or if a process is of release 1.0.
+// compareTogether returns the topics that one report has compared completely. There are none if the first is too large for that, or if
+// one is refused.
 func (a *Admin) compareTogether(ctx context.Context, names []string, link string) map[string][]report.Comparison {
 	if len(names) == 1 {
 		return nil

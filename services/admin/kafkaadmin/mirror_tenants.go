@@ -11,25 +11,13 @@ import (
 )
 
 // MirroredTenants returns the tenants that a link copies or has copied, or for "" those of all links and the fenced ones. A name
-// selects one. There are none for a client that is not the operator, and in release 1.0.
+// selects one. There are none for a client that is not the operator, and in Apache Kafka.
 func (a *Admin) MirroredTenants(ctx context.Context, link, name string) ([]report.MirroredTenant, error) {
 	result, err := report.MirroredTenants.Get(ctx, a.client, report.Query{Link: link, TenantName: name})
 	if errors.Is(err, report.ErrUnsupported) || errcode.Of(err) == errcode.ClusterAuthorizationFailed {
 		return nil, nil
 	}
 	return result.Rows, err
-}
-
-// checkCopiesTenants refuses a link for tenants in a cluster of release 1.0, which would store it without them.
-func (a *Admin) checkCopiesTenants(ctx context.Context, link *mirror.Link) error {
-	if !link.CopiesTenants() {
-		return nil
-	}
-	_, err := report.MirroredTenants.Get(ctx, a.client, report.Query{Limit: 1})
-	if errors.Is(err, report.ErrUnsupported) {
-		return errors.New("it takes release 1.1 to copy whole tenants, and this cluster has an earlier one: upgrade it first")
-	}
-	return nil // The request itself meets any other obstacle.
 }
 
 // TenantPrefix returns the prefix of a tenant.

@@ -16,7 +16,7 @@ import (
 // Pools are the pools of a cluster.
 type Pools []report.Pool
 
-// Pools is empty for Apache Kafka and for release 1.0, where everything is in the default pool.
+// Pools is empty for Apache Kafka, where everything is in the default pool.
 func (a *Admin) Pools(ctx context.Context) (Pools, error) {
 	result, err := report.Pools.Get(ctx, a.client, report.Query{})
 	if errors.Is(err, report.ErrUnsupported) {

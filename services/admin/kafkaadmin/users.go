@@ -100,7 +100,7 @@ func (c Credential) salted(password string) (none kadm.UpsertSCRAM, _ error) {
 func (a *Admin) RevokePassword(ctx context.Context, user, password string, iterations int32) error {
 	err := a.setPassword(ctx, user, password, iterations, scram.Revoke)
 	if errors.Is(err, kerr.DuplicateResource) { // Apache Kafka takes one mechanism of a user at a time.
-		return errors.New("nothing was changed: closing a user's connections needs Chancery 0.9 or later")
+		return errors.New("nothing was changed: closing a user's connections needs Chancery")
 	}
 	return err
 }

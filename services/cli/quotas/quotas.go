@@ -18,7 +18,6 @@ import (
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
-	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
@@ -113,14 +112,10 @@ func quotasSet(f *pflag.FlagSet) session.Command {
 			if err := s.HandleObjections(s.Admin.NameCheck(ctx).Quota(entity)); err != nil {
 				return err
 			}
-			complete, err := tenantname.CompleteEntity(entity) // A cluster before release 0.9 does not do that itself.
-			if err != nil {
-				return errors.New(errcode.Text(err))
-			}
-			if err := alterQuotas(ctx, s, complete, values, "set"); err != nil {
+			if err := alterQuotas(ctx, s, entity, values, "set"); err != nil {
 				return err
 			}
-			// The quotas are set, so it is no failure that Apache Kafka and older releases lack the report.
+			// The quotas are set, so it is no failure that Apache Kafka lacks the report.
 			scopes, _ := report.QuotaScope.Get(ctx, s.Client, report.Query{})
 			for _, scope := range scopes.Rows {
 				for _, line := range quotaTotals(scope, values) {

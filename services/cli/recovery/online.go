@@ -38,7 +38,6 @@ func (c Controller) send(ctx context.Context, method, path string, q url.Values,
 
 // SetPassword gives a user a password for both SCRAM mechanisms.
 func (c Controller) SetPassword(ctx context.Context, out io.Writer, user, password string) error {
-	c.kind = " of release 1.1 or later"
 	if err := c.send(ctx, http.MethodPost, controllerd.PasswordPath, url.Values{"user": {user}}, strings.NewReader(password), &struct{}{}); err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func (s *Session) portsOf(ctx context.Context, name string, access connect.Admin
 	return nil, WithAdvice(fmt.Errorf("in the cluster of context %q, no running %s has reported an admin port", name, services[0].kind), advice)
 }
 
-// reportedOr prefers the reported ports, unless a process of release 1.0 has not told its own.
+// reportedOr prefers the reported ports, unless a process has not told its own yet.
 func reportedOr(known []string, all []report.Process, service Service, withFenced bool) []string {
 	reported := lists.Pick(all, func(p report.Process) (string, bool) {
 		return p.AdminAddress, p.Kind == service.kind && (withFenced || !p.Fenced)

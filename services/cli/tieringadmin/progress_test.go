@@ -6,8 +6,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
 func TestProgressIsALineForEachInstance(t *testing.T) {
@@ -18,20 +16,5 @@ func TestProgressIsALineForEachInstance(t *testing.T) {
 	got, err := askProgress(t.Context(), Instances{Addresses: []string{server.Listener.Addr().String()}}, "id")
 	if err != nil || !strings.Contains(got, "4 of 9 segments read") {
 		t.Errorf("got %q and %v, want 4 of 9 segments", got, err)
-	}
-}
-
-func TestAnInstanceThatWouldIgnoreTheTopicsIsNotAsked(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == tieringclient.CheckPath {
-			t.Error("the instance was asked to give segments up")
-		}
-		http.NotFound(w, r)
-	}))
-	defer server.Close()
-	of := Instances{Addresses: []string{server.Listener.Addr().String()}}
-	err := Check(t.Context(), io.Discard, of, tieringclient.CheckOptions{Topics: []string{"clicks"}, ForgetMissing: true})
-	if err == nil || !strings.Contains(err.Error(), "release 1.1") {
-		t.Errorf("got %v, want a refusal that names the release", err)
 	}
 }

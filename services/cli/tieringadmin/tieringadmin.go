@@ -180,11 +180,6 @@ func checkQuery(o tieringclient.CheckOptions) (method string, q url.Values) {
 // Check prints how the store and the metadata differ. Its error is ErrDifferences when something is left to be repaired, and
 // another one when not everything could be compared.
 func Check(ctx context.Context, out io.Writer, of Instances, o tieringclient.CheckOptions) error {
-	if len(o.Topics) > 0 { // An instance of release 1.0 would ignore the limit, and repair or give up other topics too.
-		if _, err := askProgress(ctx, of, ""); err != nil {
-			return fmt.Errorf("--topic needs tiering instances of release 1.1 or later: %w", err)
-		}
-	}
 	o.ID = rand.Text()
 	method, q := checkQuery(o)
 	stop := showProgress(ctx, of, o)

@@ -30,7 +30,8 @@ type File struct {
 	Keys []string `json:"keys,omitempty"`
 	// PointKeys are the ids of all of a controller's keys for recovery points.
 	PointKeys []string `json:"point_keys,omitempty"`
-	// OpenListeners are the addresses at which a gateway admits clients without a login; nil up to release 1.0.
+	// OpenListeners are the addresses at which a gateway admits clients without a login. It is nil only in what release 1.0 or
+	// an earlier one has stored.
 	OpenListeners []string `json:"open_listeners,omitzero"`
 	// Setup is nil before release 1.0.
 	Setup *report.Setup `json:"setup,omitempty"`
@@ -60,6 +61,7 @@ func FileOf(p configcheck.Process, clusterID string) File {
 		delete(f.Lines, authorizerClass)
 		delete(f.Lines, allowEveryone)
 	}
+	f.OpenListeners = []string{} // See CheckController.
 	if p.Service == "gateway" {
 		f.OpenListeners = openListeners(p.Node)
 	}

@@ -52,8 +52,8 @@ var (
 	unnumbered = regexp.MustCompile(`^(unknown|[0-9a-f]{7,}(-dirty)?)$`)
 )
 
-// BeforeSetups is the version of a process that shows its age only by what it lacks, such as the Setup of its declaration.
-const BeforeSetups = "0.9 or earlier"
+// TooOld is the version of a process that shows its age only by what it lacks, such as the Setup of its declaration.
+const TooOld = "1.0 or earlier"
 
 // IsMissingIn reports whether a version is known to lack the feature. An empty one is unknown. Any other without a number is that
 // of a development build, which has every feature.
@@ -151,20 +151,24 @@ func (f *File) Version() string {
 	case f == nil:
 		return ""
 	case f.Setup == nil:
-		return BeforeSetups
+		return TooOld
 	}
 	return f.Setup.Version
 }
 
-// DeclaredVersion returns the version that one run of a member has declared; empty if it has not.
-func DeclaredVersion(image metadata.Reader, m metadata.Member, incarnation uuid.UUID) string {
+// CheckController returns the refusal of a controller that is too old, once it has stored the declaration of a member's run.
+// A controller stores only the fields that it knows. Every process sends OpenListeners, which one before release 1.1 drops.
+func CheckController(image metadata.Reader, m metadata.Member, incarnation uuid.UUID) error {
 	var d declaration
 	stored := image.Config(metadata.ResourceSettings, filesResource)[process{Member: m}.key()]
-	if stored == "" || json.Unmarshal([]byte(stored), &d) != nil || d.Incarnation != incarnation.String() {
-		return ""
+	if json.Unmarshal([]byte(stored), &d) == nil && d.Incarnation == incarnation.String() && d.OpenListeners == nil {
+		return OldController()
 	}
-	return d.Version()
+	return nil
 }
+
+// OldController returns the refusal of a controller that is too old.
+func OldController() error { return CheckMember("the controller", TooOld) }
 
 // Require refuses a change unless all processes have a feature. The refusal names each of the others, and what to do about it.
 func Require(image metadata.Reader, f Feature) error {

@@ -14,7 +14,7 @@ import (
 const (
 	// readingLife is how long a silent process counts.
 	readingLife = 5 * Interval
-	// votersPatience is how long a controller waits for voters, which may be down or of a release before 0.9.
+	// votersPatience is how long a controller waits for voters, which may be down.
 	votersPatience = 15 * time.Second
 )
 

@@ -20,17 +20,8 @@ const (
 	KeepsPoints Capability = "POINTS"
 )
 
-// Every member of the right kind announces these, because release 1.0 refuses it or gives it no work otherwise. SharesTopics also
-// tells a storage node from one before 0.9.
-const (
-	KnowsMirrors    Capability = "MIRROR"
-	HeedsNotices    Capability = "HANDOVER"
-	IndexesPoints   Capability = "POINT_INDEX"
-	IndexesSegments Capability = "SEGMENT_INDEX"
-	SharesTopics    Capability = capabilityPrefix + "share"
-	SuspendsTenants Capability = capabilityPrefix + "suspend"
-	RevokesUsers    Capability = capabilityPrefix + "revoke"
-)
+// SharesTopics is announced by every storage node, because a controller of release 1.1 refuses one without it.
+const SharesTopics Capability = capabilityPrefix + "share"
 
 // Announce returns a member's endpoints with a capability added.
 func Announce(endpoints []Endpoint, c Capability) []Endpoint {

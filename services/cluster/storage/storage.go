@@ -297,11 +297,11 @@ type FetchResult struct {
 	// InSession confirms that the node keeps a consumer's session.
 	InSession bool
 	// Waited and Interrupted tell a consumer how recent the result is at least: the node began to read it so long after the fetch had
-	// come, and after the fetch's context was cancelled. A follower gets only Waited, and from release 1.0 neither.
+	// come, and after the fetch's context was cancelled. A follower gets only Waited.
 	Waited      time.Duration
 	Interrupted bool
 	// UnchangedSessions are those of CheckedSessions in which a fetch waits, and whose partitions have not changed since the fetch before
-	// it was read. Releases before 0.9 list none.
+	// it was read.
 	UnchangedSessions []uint64
 }
 

@@ -70,7 +70,6 @@ func TestChartRefusesMistakesInPoolsInCI(t *testing.T) {
 		"--set=pools.gold.gateway.brokerPorts.enabled=true":                                      "brokerPorts",
 		withGold + ",storage.replicas=21":                                                        "storage would have the ids 0 to 20, but chancery-storage-gold has some",
 		withGold + ",pools.iron.storage.firstId=22":                                              "pools.gold.storage would have the ids 20 to 22",
-		withGold + ",image.tag=1.0.0":                                                            "too old for pools",
 		withGold + ",pools.gold.gateway.autoscaling.enabled=true,pools.gold.gateway.replicas=11": "pools.gold: gateway.autoscaling requires",
 		withGold + ",gateway.brokerPorts.maxNodes=22 " + withBrokerPorts:                         "need 23 ports",
 		withGold + ",gateway.external.allowAnonymous=true " + withExternal:                       "pools.gold.gateway.external.host is that of gateway",

@@ -52,9 +52,9 @@ type Gateway struct {
 	Address string `json:"address"`
 	// Pool is left out for the default one.
 	Pool nodepool.Name `json:"pool,omitempty"`
-	// GatewayLoad covers the last one or two SampleIntervals. It is nil if the gateway has not answered, or is older than release 0.8.
+	// GatewayLoad covers the last one or two SampleIntervals. It is nil if the gateway has not answered.
 	*GatewayLoad
-	// ListenerConnections divides Connections by listener. Only gateways tell each other, from release 1.1 on.
+	// ListenerConnections divides Connections by listener. Only gateways tell each other.
 	ListenerConnections map[string]int `json:"listener_connections,omitempty"`
 	// History has each SampleInterval of the last HistoryLength, oldest first.
 	History []GatewaySample `json:"history,omitempty"`
@@ -70,7 +70,7 @@ type GatewayLoad struct {
 	// MemoryBytes is what the process holds for its heap and stacks. MemoryLimitBytes is 0 if that has no limit.
 	MemoryBytes      int64 `json:"memory_bytes"`
 	MemoryLimitBytes int64 `json:"memory_limit_bytes"`
-	// The latencies of Produce requests are estimates from a histogram. They are 0 without such requests, and before release 0.9.
+	// The latencies of Produce requests are estimates from a histogram. They are 0 without such requests.
 	ProduceP50Seconds float64 `json:"produce_p50_seconds,omitempty"`
 	ProduceP99Seconds float64 `json:"produce_p99_seconds,omitempty"`
 	// ErrorsPerSecond has the errors in responses by name, counted for each partition or other entry.

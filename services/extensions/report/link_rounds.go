@@ -41,6 +41,6 @@ type Revoked struct {
 	// the values that the source has given to quotas and groups.
 	Taken map[string]string `json:"taken,omitempty"`
 	// OldestMirror has the link, the state and the beginning of the link's oldest mirror that has not ended and whose source is not
-	// deleted, also if the client may not describe its topic. Release 1.0 leaves it out.
+	// deleted, also if the client may not describe its topic.
 	OldestMirror *mirror.Topic `json:"oldest_mirror,omitempty"`
 }

@@ -214,7 +214,7 @@ func (c *Copy) Problem() string {
 
 // MirrorComparisons has a row for each partition of the one topic in Query.Topics. It compares the local log with the source of
 // the topic's link, and needs Describe on the topic. With Query.Link it compares any topic with that link's source, and needs the
-// rights of Links too. With Query.Positions it compares only those partitions. Since release 1.1, a query with a link and
+// rights of Links too. With Query.Positions it compares only those partitions. A query with a link and
 // without positions may have up to MaxComparedTopics topics.
 const MirrorComparisons Kind[Comparison] = "mirror-comparisons"
 

@@ -136,13 +136,13 @@ const UnmeasuredReason = "no tiering instance has measured it"
 // TierState is a partition's state in the remote tier. Its counts of segments and bytes are -1 while no instance knows them.
 type TierState struct {
 	TopicPartition
-	// TopicID tells topics of one name apart. It is empty from release 1.0.
+	// TopicID tells topics of one name apart.
 	TopicID string `json:"topic_id,omitempty"`
 	// Deleted means that the topic is gone, even if another one has its name.
 	Deleted        bool  `json:"deleted,omitempty"`
 	RemoteSegments int64 `json:"remote_segments"`
 	RemoteBytes    int64 `json:"remote_bytes"`
-	// OldestMs is the time from which retention counts for the first remote segment. It is 0 without one, and before release 0.9.
+	// OldestMs is the time from which retention counts for the first remote segment. It is 0 without one.
 	OldestMs int64 `json:"oldest_ms,omitempty"`
 	// CopyLagSegments and CopyLagBytes count the closed segments that are not remote yet; Reason is why.
 	CopyLagSegments    int64  `json:"copy_lag_segments"`
@@ -151,7 +151,7 @@ type TierState struct {
 	DeleteLagSegments  int64  `json:"delete_lag_segments"`
 	UnreadableSegments int    `json:"unreadable_segments,omitempty"`
 	// FailedCopies counts those of DeleteLagSegments that were never stored. KeptBytes is the size of the others, as far as
-	// RemoteBytes leaves them out. Release 1.0 reports neither.
+	// RemoteBytes leaves them out.
 	FailedCopies int64 `json:"failed_copies,omitempty"`
 	KeptBytes    int64 `json:"kept_bytes,omitempty"`
 	// Failures counts the passes that failed in a row.

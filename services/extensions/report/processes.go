@@ -29,11 +29,11 @@ type Process struct {
 	Kind   string `json:"kind"`
 	ID     int32  `json:"id"`
 	Fenced bool   `json:"fenced"`
-	// Described is false in `chancery all`, and if the process or the active controller is older than 1.0. Its setup then has at most
+	// Described is false in `chancery all`, and until the process has declared its file. Its setup then has at most
 	// the machine, the version and the zone. The gateway that answers adds its own listeners, without IsOwn and IsLocal.
 	Described bool `json:"described"`
 	Setup
-	// Drain is set for a storage node that is leaving, from release 1.1 on.
+	// Drain is set for a storage node that is leaving.
 	Drain Drain `json:"drain,omitempty"`
 	// Pool is left out for the default one.
 	Pool nodepool.Name `json:"pool,omitempty"`
@@ -61,13 +61,13 @@ type Setup struct {
 	Zone    string `json:"zone,omitempty"`
 	// PlaintextAddress is where it serves other services, unless it requires mutual TLS there.
 	PlaintextAddress string `json:"plaintext_address,omitempty"`
-	// ListenersWithoutACLs are a controller's own, if its file has no authorizer and its release is 1.0.
+	// ListenersWithoutACLs are only in the declarations that controllers of release 1.0 have stored.
 	ListenersWithoutACLs []string `json:"listeners_without_acls,omitempty"`
 	// Validity is that of its certificate for other services.
 	Validity
-	// AdminAddress is where others reach its admin port. It is empty if it has none, and up to release 1.0.
+	// AdminAddress is where others reach its admin port. It is empty if it has none.
 	AdminAddress string `json:"admin_address,omitempty"`
-	// FromInit means that 'chancery init' has written its file. Release 1.0 does not tell.
+	// FromInit means that 'chancery init' has written its file.
 	FromInit bool `json:"from_init,omitempty"`
 	// Listeners are a gateway's.
 	Listeners []ListenerSetup `json:"listeners,omitempty"`
@@ -92,8 +92,7 @@ type ListenerSetup struct {
 // Validity describes a certificate in use.
 type Validity struct {
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
-	// CertificateStart is zero up to release 1.0.
-	CertificateStart time.Time `json:"certificate_start,omitzero"`
+	CertificateStart  time.Time `json:"certificate_start,omitzero"`
 	// CertificateRenewed means that it has replaced another one while the process ran.
 	CertificateRenewed bool `json:"certificate_renewed,omitempty"`
 }

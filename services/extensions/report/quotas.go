@@ -41,7 +41,7 @@ type Throttle struct {
 	LastThrottled time.Time `json:"last_throttled,omitzero"`
 	// ThrottledSeconds sums the waits of all connections.
 	ThrottledSeconds float64 `json:"throttled_seconds"`
-	// TotalLimit is what the clients can use at all gateways together. It is 0 from a release before 0.8.
+	// TotalLimit is what the clients can use at all gateways together.
 	TotalLimit float64 `json:"total_limit,omitempty"`
 }
 

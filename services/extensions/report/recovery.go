@@ -93,7 +93,7 @@ type RestorableTopic struct {
 	// From and To are the times of the first and the last point that have the topic.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to,omitzero"`
-	// KeptUntil is when the retention of a deleted topic's last point ends. It is zero before release 0.9.
+	// KeptUntil is when the retention of a deleted topic's last point ends.
 	KeptUntil time.Time `json:"kept_until,omitzero"`
 	// Restore is set if a restore has made the topic.
 	Restore *mirror.Restore `json:"restore,omitempty"`
@@ -152,11 +152,10 @@ type TopicPreview struct {
 	Partitions   []OffsetRange     `json:"partitions"`
 	// Damage names what is missing, and the newest point that is whole.
 	Damage string `json:"damage,omitempty"`
-	// Space is nil in the preview of a release before 0.9. NoRoom names the limit of the new topic's tenant that it would exceed.
+	// NoRoom names the limit of the new topic's tenant that it would exceed.
 	Space  *RestoreSpace `json:"space,omitempty"`
 	NoRoom string        `json:"no_room,omitempty"`
-	// Expiring has those of retention.ms and retention.bytes that the oldest records are already beyond, with their values. It is nil
-	// in the preview of release 1.0 and earlier.
+	// Expiring has those of retention.ms and retention.bytes that the oldest records are already beyond, with their values.
 	Expiring map[string]string `json:"expiring,omitzero"`
 }
 

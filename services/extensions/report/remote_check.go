@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// RemoteCheck is what tiering's continuous check knows of a partition's objects. Releases before 0.9 leave it zero.
+// RemoteCheck is what tiering's continuous check knows of a partition's objects.
 type RemoteCheck struct {
 	// Ended is when a check last had an answer for every object; zero if none has since the instance got the partition.
 	Ended time.Time `json:"ended,omitzero"`

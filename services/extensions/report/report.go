@@ -1,5 +1,5 @@
 // Package report defines what Chancery can tell a client beyond Kafka's protocol: lag in seconds, connections, hot partitions and
-// the like. A report travels as JSON in a tagged field of DescribeCluster, which Apache Kafka and release 0.1 ignore.
+// the like. A report travels as JSON in a tagged field of DescribeCluster, which Apache Kafka ignores.
 //
 // It owns the names and the JSON of reports, to which fields may only be added. It must never collect or authorize anything.
 package report

@@ -66,6 +66,6 @@ type InstanceLoad struct {
 	DiskBusyRatio float64 `json:"disk_busy_ratio,omitempty"`
 	// SlowestFollower is the one for which the node's appends have waited longest.
 	SlowestFollower *int32 `json:"slowest_follower,omitempty"`
-	// AckWaits lack PendingMs. Release 1.0 sends none.
+	// AckWaits lack PendingMs.
 	AckWaits []AckWait `json:"ack_waits,omitempty"`
 }

@@ -36,7 +36,7 @@ type Store struct {
 	// of the bucket's Object Lock. Only an instance with compacted partitions sets them, as far as it may read the bucket's settings.
 	ColdClass string `json:"cold_class,omitempty"`
 	LockDays  int    `json:"lock_days,omitempty"`
-	// Location names the bucket or the directory. It is empty before release 0.9.
+	// Location names the bucket or the directory.
 	Location string `json:"location,omitempty"`
 	// History has each SampleInterval of the last HistoryLength, oldest first.
 	History []StoreSample `json:"history,omitempty"`

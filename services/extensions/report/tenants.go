@@ -58,9 +58,8 @@ type Usage struct {
 	Used  int64  `json:"used"`
 	Limit int64  `json:"limit,omitempty"`
 	// AtLeast means that Used may leave out what a storage node that is down has.
-	AtLeast bool `json:"at_least,omitempty"`
-	// Unit is empty in the report of a release before 0.4.
-	Unit tenant.Unit `json:"unit,omitempty"`
+	AtLeast bool        `json:"at_least,omitempty"`
+	Unit    tenant.Unit `json:"unit,omitempty"`
 	// Default means that the operator has not set the limit.
 	Default bool `json:"default,omitempty"`
 }

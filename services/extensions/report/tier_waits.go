@@ -1,6 +1,6 @@
 package report
 
-// TierWaits lists the replicas that wait for the remote tier. Releases before 1.0 lack it.
+// TierWaits lists the replicas that wait for the remote tier.
 const TierWaits Kind[TierWait] = "tier-waits"
 
 // RebuildingIndex begins the reason of a wait that ends by itself.

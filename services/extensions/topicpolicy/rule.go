@@ -42,7 +42,7 @@ type Rule struct {
 	OrDefault bool `json:"or_default,omitempty"`
 	// Message replaces the text of a refusal.
 	Message string `json:"message,omitempty"`
-	// Except exempts the topics whose whole name, without a tenant's prefix, matches it. Release 0.7 ignores it.
+	// Except exempts the topics whose whole name, without a tenant's prefix, matches it.
 	Except string `json:"except,omitempty"`
 }
 

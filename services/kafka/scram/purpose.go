@@ -5,8 +5,8 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // purposeTag is the number of a tagged field of AlterUserScramCredentials, far above those that Kafka assigns.
 const purposeTag = 0x43484f
 
-// Purpose marks a request that sets one user's password for both mechanisms at once. Apache Kafka and releases before 0.9 refuse such a
-// request with DUPLICATE_RESOURCE, so none of them can set the password and ignore the purpose.
+// Purpose marks a request that sets one user's password for both mechanisms at once. Apache Kafka refuses such a
+// request with DUPLICATE_RESOURCE, so it cannot set the password and ignore the purpose.
 type Purpose string
 
 const (

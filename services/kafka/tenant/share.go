@@ -17,7 +17,7 @@ const (
 	AcceptCollisionsKey = "accept-schema-collisions"
 )
 
-// ShareConfigs returns the configs of a request. It has AcceptCollisionsKey only if that is true, since release 1.0 refuses the key.
+// ShareConfigs returns the configs of a request. It has AcceptCollisionsKey only if that is true, since Unshare refuses the key.
 func ShareConfigs(topic, as string, acceptsCollisions bool) map[string][]string {
 	configs := map[string][]string{SharedTopicKey: {topic}, SharedAsKey: {as}}
 	if acceptsCollisions {

@@ -78,7 +78,7 @@ const (
 	Open    Action = "open"
 )
 
-// dryRunPrefix marks an action that is only checked. Controllers before 0.9 refuse it, whereas they would ignore validate_only.
+// dryRunPrefix marks an action that is only checked.
 const dryRunPrefix = "check-"
 
 // DryRun returns the action that only checks this one if dryRun is set, and otherwise this one.

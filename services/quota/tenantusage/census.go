@@ -42,10 +42,9 @@ type member struct {
 }
 
 type holding struct {
-	id     int64
-	levels map[string]*controllerv1.TenantLevels
-	at     time.Time
-	// remoteShards is nil for a process of release 1.0.
+	id           int64
+	levels       map[string]*controllerv1.TenantLevels
+	at           time.Time
 	remoteShards *controllerv1.ShardNumbers
 }
 
@@ -97,13 +96,10 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	return resp, sustained
 }
 
-// lacksRemoteShards reports whether some shard of tiering is in no report. A process of release 1.0 may have any.
+// lacksRemoteShards reports whether some shard of tiering is in no report.
 func (c *Census) lacksRemoteShards(image metadata.Reader) bool {
 	covered := map[int32]bool{}
 	for _, r := range c.reports {
-		if r.remoteShards == nil {
-			return false
-		}
 		for _, number := range r.remoteShards.GetNumbers() {
 			covered[number] = true
 		}

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
-// The headers of calls that go through a standby. Controllers of release 0.3 ignore them.
+// The headers of calls that go through a standby.
 const (
 	// unreachableHeader lists the controllers that the caller cannot reach.
 	unreachableHeader = "chancery-unreachable"

@@ -9,8 +9,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
-// startOver is the divergence with which a leader tells a follower to drop its whole log. No log has this epoch, so a follower of
-// release 0.6 truncates to offset 0, which comes to the same.
+// startOver is the divergence with which a leader tells a follower to drop its whole log. No log has this epoch.
 var startOver = storage.EpochEndOffset{Epoch: math.MaxInt32, EndOffset: 0}
 
 // readForFollower serves a follower, unless it may have records whose tombstones or markers this log has dropped.

@@ -19,7 +19,7 @@ func (r *Replica) Tiered() bool { return r.tiered.Load() }
 // restarts at the local log start.
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
 	if req.ReplicaID >= 0 {
-		// It drops its log, so it is blank. One of a release before 1.0 does not say so in its next fetch.
+		// It drops its log, so it is blank.
 		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().Purges().Last())
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
 	}

@@ -137,7 +137,6 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 		if err != nil {
 			return chunk{}, err
 		}
-		remote.Truncate(limit) // A tiering instance of release 0.1 ignores LimitOffset
 		read.Records = remote.Records
 		c.endOffset = remote.EndOffset
 		c.aborted = slices.Concat(remote.AbortedTransactions, read.AbortedTransactions)

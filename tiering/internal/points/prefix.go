@@ -13,7 +13,7 @@ import (
 // Instances have different prefixes while rsm.config.prefix is being changed. The points that the cluster reports are those of the
 // writer, which has the first shard, so all work on points is done under its prefix.
 
-// writersPrefix fails while the writer or the controller is of a release before 0.9, and in a cluster of one process.
+// writersPrefix fails until the writer has declared its file, and in a cluster of one process.
 func (e *Env) writersPrefix() (string, bool) {
 	image := e.Metadata.Image()
 	return clustersettings.Read(image).StorePrefix(image.Shard(metadata.RemoteLogShard, 0).Owner)

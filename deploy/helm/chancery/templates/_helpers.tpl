@@ -123,11 +123,6 @@ on the server side and the autoscaler has taken the field over. Takes the root c
 {{ .Values.image.tag | default (ternary .Chart.AppVersion "latest" (eq .Values.image.repository "localhost/chancery")) }}
 {{- end }}
 
-{{/* Not empty if a service's image is known to be of release 1.0 or earlier. Takes the root context and the service. */}}
-{{- define "chancery.hasOldImage" -}}
-{{ if regexMatch "^v?(0\\.[0-9]+|1\\.0)([^0-9]|$)" ((last .).imageTag | default (first .).Values.image.tag | toString) }}true{{ end }}
-{{- end }}
-
 {{/* Not empty if clients are sent to a gateway in their own zone. The value is missing after --reuse-values from a chart without it. */}}
 {{- define "chancery.keepsClientsInZone" -}}
 {{ if and .Values.zones.enabled (ne (toString .Values.zones.localGateways) "false") }}true{{ end }}

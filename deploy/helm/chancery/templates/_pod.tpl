@@ -83,7 +83,7 @@ spec:
         - name: ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         {{- end }}
-        {{- /* Compaction's scratch files. An image of release 1.0 would refuse remote.log.compaction.dir. */}}
+        {{- /* Compaction's scratch files. */}}
         {{- $given := list }}{{ range $s.env }}{{ $given = append $given .name }}{{ end }}
         {{- if and $diskGiB (not (has "TMPDIR" $given)) }}
         - {name: TMPDIR, value: /var/lib/chancery/cache}

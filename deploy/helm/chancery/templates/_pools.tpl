@@ -69,9 +69,6 @@ the service's own section, Pool its pool, and Where begins a message about it. T
   {{- if or (hasKey ($s.config | default dict) "node.pool") (hasKey ($.Values.config | default dict) "node.pool") }}
     {{- fail "node.pool in config would take processes from their Services and their resize Job; describe the pool in pools" }}
   {{- end }}
-  {{- if and (include "chancery.pools" $ | fromJson) (include "chancery.hasOldImage" (list $ $s)) }}
-    {{- fail (printf "the image of %s is too old for pools; add them after an upgrade, and remove them before a rollback" $s.name) }}
-  {{- end }}
   {{- if and $s.pool (gt (len $s.fullName) 52) }}
     {{- fail (printf "pools.%s: the name is too long: %s must have at most 52 characters" $s.pool $s.fullName) }}
   {{- end }}

@@ -21,17 +21,14 @@
 {{- if and $v.auth.enabled (not (and $v.tls.enabled $v.auth.existingSecret)) }}
   {{- fail "auth.enabled requires tls.enabled and auth.existingSecret" }}
 {{- end }}
-{{- /* The process would refuse these settings at its start. An image up to 1.0 does not, and refuses the mode plaintext instead. */}}
+{{- /* The process would refuse these settings at its start. */}}
 {{- range $s := $services }}
   {{- $settings := include "chancery.settings" (list $ $s) | fromJson }}
   {{- $hasCertificate := get $settings "cluster.ssl.keystore.location" }}
   {{- $isAsked := eq (get $settings "cluster.ssl.mode") "plaintext" }}
-  {{- $isOld := include "chancery.hasOldImage" (list $ $s) }}
   {{- if and $isAsked $hasCertificate }}
     {{- fail "cluster.ssl.mode: plaintext would leave the services' certificates unused; remove it, or turn tls.enabled off" }}
-  {{- else if and $isAsked $isOld }}
-    {{- fail (printf "the image of %s is too old for cluster.ssl.mode: plaintext; add that line together with the new image" $s.name) }}
-  {{- else if and (get $settings "authorizer.class.name") (not (or $hasCertificate $isAsked $isOld)) }}
+  {{- else if and (get $settings "authorizer.class.name") (not (or $hasCertificate $isAsked)) }}
     {{- fail (printf "%s has authorizer.class.name, but anyone who reaches the services' ports would bypass it; set tls.enabled, or add cluster.ssl.mode: plaintext to config if a service mesh or network policies admit only the services" $s.name) }}
   {{- end }}
 {{- end }}
