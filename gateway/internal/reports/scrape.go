@@ -103,7 +103,7 @@ func (s *Scrapes) respond(ctx context.Context, w http.ResponseWriter, t *tenant.
 	collectLimits(&scrape, t, usage.Rows)
 	s.surveys.recent(ctx).collect(&scrape, v, s.from.Image())
 	w.Header().Set("Content-Type", telemetry.TextType)
-	_, _ = w.Write(scrape.Text()) // The client is gone.
+	_ = scrape.WriteText(w) // The client is gone.
 }
 
 func (s *Scrapes) countScrape(p tenant.Prefix) (admitted bool) {

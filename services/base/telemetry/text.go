@@ -1,38 +1,35 @@
 package telemetry
 
 import (
-	"fmt"
+	"io"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
 )
 
-// TextType is the content type of Scrape.Text.
+// TextType is the content type of Scrape.WriteText.
 const TextType = "text/plain; version=0.0.4; charset=utf-8"
 
-var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
-
-// Text returns the counters and gauges in Prometheus's text format, for a scrape that is not the process's own.
-func (s *Scrape) Text() (text []byte) {
+// WriteText writes the counters and gauges in Prometheus's text format, for a scrape that is not the process's own.
+func (s *Scrape) WriteText(w io.Writer) error {
 	for _, name := range slices.Sorted(maps.Keys(s.families)) {
 		f := s.families[name]
-		kind := "gauge"
+		out := &dto.MetricFamily{Name: &name, Help: &f.help, Type: dto.MetricType_GAUGE.Enum()}
 		if f.counter {
-			kind = "counter"
+			out.Type = dto.MetricType_COUNTER.Enum()
 		}
-		text = fmt.Appendf(text, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", name, f.help, kind)
 		for _, p := range f.points {
-			var labels []string
+			metric := &dto.Metric{Gauge: &dto.Gauge{Value: &p.Value}, Counter: &dto.Counter{Value: &p.Value}} // The type selects one.
 			for _, l := range p.Attributes.ToSlice() {
-				labels = append(labels, string(l.Key)+`="`+labelEscapes.Replace(l.Value.AsString())+`"`)
+				metric.Label = append(metric.Label, &dto.LabelPair{Name: new(string(l.Key)), Value: new(l.Value.AsString())})
 			}
-			text = append(text, name...)
-			if labels != nil {
-				text = fmt.Appendf(text, "{%s}", strings.Join(labels, ","))
-			}
-			text = fmt.Appendf(text, " %s\n", strconv.FormatFloat(p.Value, 'f', -1, 64))
+			out.Metric = append(out.Metric, metric)
+		}
+		if _, err := expfmt.MetricFamilyToText(w, out); err != nil {
+			return err
 		}
 	}
-	return text
+	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
 )
@@ -59,7 +60,8 @@ func (r *run) targetOf(site *plan.Site) string {
 	if r.Package != nil {
 		return r.Package.Version
 	}
-	return slices.Min(append(lists.Map(slices.Collect(maps.Values(site.Binaries)), func(b plan.Binary) string { return b.Version }), r.Version))
+	installed := lists.Map(slices.Collect(maps.Values(site.Binaries)), func(b plan.Binary) string { return b.Version })
+	return slices.MinFunc(append([]string{r.Version}, installed...), clustersettings.CompareReleases)
 }
 
 func (r *run) lock(ctx context.Context, machines, balancers []string, site *plan.Site) error {

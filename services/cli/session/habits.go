@@ -71,23 +71,29 @@ var flagHints = map[string]string{
 	"to-earliest": "to start", "to-latest": "to end", "to-offset": "to", "to-datetime": "to", "shift-by": "shift",
 }
 
-// shorthandForName matches the error for the flags with which kcat and rpk take a topic, a partition or a group.
-var shorthandForName = regexp.MustCompile(`^unknown shorthand flag: .* in -[tpg]\d*$`)
+// shorthandForName matches the flags with which kcat and rpk take a topic, a partition or a group.
+var shorthandForName = regexp.MustCompile(`^[tpg]\d*$`)
 
 // explainFlagError covers the habits of Kafka's tools (topics --list), and names that start with a dash.
 func explainFlagError(c *cobra.Command, err error) error {
-	name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --")
+	if c.HasSubCommands() {
+		return fmt.Errorf("missing command: expected %s", flags.OneOf(output.Map(Children(c), (*cobra.Command).Name)))
+	}
+	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
+	if !isUnknown {
+		return err
+	}
+	name := unknown.GetSpecifiedName()
+	shorthands := unknown.GetSpecifiedShortnames()
 	meant, _, _ := strings.Cut(flagHints[name], " ")
 	switch {
-	case c.HasSubCommands():
-		return fmt.Errorf("missing command: expected %s", flags.OneOf(output.Map(Children(c), (*cobra.Command).Name)))
-	case shorthandForName.MatchString(err.Error()):
+	case shorthandForName.MatchString(shorthands):
 		return fmt.Errorf("%w: expected %s", err, c.UseLine())
-	case strings.HasPrefix(err.Error(), "unknown shorthand flag"):
+	case shorthands != "":
 		return fmt.Errorf("%w; an argument that starts with a dash goes after --", err)
-	case unknown && c.Flags().Lookup(meant) != nil:
+	case c.Flags().Lookup(meant) != nil:
 		return fmt.Errorf("%w, did you mean --%s?", err, flagHints[name])
-	case unknown && slices.Contains([]string{"topic", "group", "partition", "entity-type", "entity-name"}, name):
+	case slices.Contains([]string{"topic", "group", "partition", "entity-type", "entity-name"}, name):
 		return fmt.Errorf("%w: expected %s", err, c.UseLine())
 	}
 	return err

@@ -39,13 +39,12 @@ func Read() Reading {
 		{Name: "/gc/gomemlimit:bytes"},
 	}
 	metrics.Read(samples)
-	root := os.DirFS("/")
 	r := Reading{
 		At:          time.Now(),
 		Used:        time.Duration(usage.Utime.Nano() + usage.Stime.Nano()),
-		Waited:      waitedForProcessors(root),
+		Waited:      waitedForProcessors("/proc", os.Getpid()),
 		Processors:  runtime.GOMAXPROCS(0),
-		QuotaCores:  quotaCores(root),
+		QuotaCores:  quotaCores(os.DirFS("/")),
 		MemoryBytes: int64(samples[0].Value.Uint64() - samples[1].Value.Uint64()),
 	}
 	if limit := samples[2].Value.Uint64(); limit < math.MaxInt64 {

@@ -1,6 +1,7 @@
 package processload
 
 import (
+	"os"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -53,8 +54,12 @@ func TestQuotaOfCgroups(t *testing.T) {
 }
 
 func TestWaitsOfAllThreadsCount(t *testing.T) {
-	root := fstest.MapFS{"proc/self/task/7/schedstat": {Data: []byte("900 20 1\n")}, "proc/self/task/8/schedstat": {Data: []byte("500 3 1\n")}}
-	if got := waitedForProcessors(root); got != 23 {
+	threads := fstest.MapFS{"7/task/7/schedstat": {Data: []byte("900 20 1\n")}, "7/task/8/schedstat": {Data: []byte("500 3 1\n")}}
+	proc := t.TempDir()
+	if err := os.CopyFS(proc, threads); err != nil {
+		t.Fatal(err)
+	}
+	if got := waitedForProcessors(proc, 7); got != 23 {
 		t.Errorf("got %v, want 23ns", got)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // number returns a field of a file; 0 if there is none, or it is a word such as "max".
@@ -21,11 +23,16 @@ func number(root fs.FS, name string, field int) float64 {
 }
 
 // waitedForProcessors sums the time that the threads have spent in Linux's run queues.
-func waitedForProcessors(root fs.FS) (waited time.Duration) {
-	const dir = "proc/self/task"
-	threads, _ := fs.ReadDir(root, dir)
+// It is 0 where the file system at the path proc does not tell.
+func waitedForProcessors(proc string, pid int) (waited time.Duration) {
+	system, err := procfs.NewFS(proc)
+	if err != nil {
+		return 0
+	}
+	threads, _ := system.AllThreads(pid)
 	for _, thread := range threads {
-		waited += time.Duration(number(root, path.Join(dir, thread.Name(), "schedstat"), 1))
+		times, _ := thread.Schedstat() // The thread may have ended.
+		waited += time.Duration(times.WaitingNanoseconds)
 	}
 	return waited
 }

@@ -177,7 +177,7 @@ func (p *platform) checkScrapes() {
 	lacks := (&secured{t: p.t}).lacks
 	testkit.Connect(p.t, []string{p.SASL}, p.as("@acme/admin")...).Commit("acme.\"odd\\\n", "acme.jobs", 293)
 	for _, got := range []string{scrape("@acme/admin"), p.request("", "GET", p.console+"/metrics", "")} {
-		p.has(got, `own_bytes_in_total{gateway="\d+"} [1-9]`, `own_usage{limit="max.topics"} 2\n`, `own_limit{limit="produce.byte.rate"} 1048576\n`,
+		p.has(got, `own_bytes_in_total{gateway="\d+"} [1-9]`, `own_usage{limit="max.topics"} 2\n`, `own_limit{limit="produce.byte.rate"} 1\.048576e\+06\n`,
 			regexp.QuoteMeta(`own_group_lag_records{group="acme.\"odd\\\n",topic="acme.jobs"} 7`),
 			`own_throttled_seconds_total{.*quota="produce.byte.rate"`, `own_topic_bytes_in_per_second{topic="acme.jobs"}`, "own_scrape_complete 1\n")
 		lacks("acme's metrics", []byte(got), "private", "globex", `"_t`)
