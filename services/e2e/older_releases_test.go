@@ -109,14 +109,8 @@ func wantLedger(t *testing.T, o *testkit.Operator, want ...string) {
 	}
 }
 
-func convertHistory(t *testing.T, o *testkit.Operator, store string) {
-	if out, _ := o.Try("gateway-1", "chancery diagnose -b gateway:9092"); !strings.Contains(out, "chancery tiering convert") {
-		t.Errorf("diagnose does not suggest the conversion:\n%s", out)
-	}
-	if found := tiered.IndexObjects(store); len(found) > 0 {
-		t.Errorf("got the index objects %v before the conversion, want none", found)
-	}
-	o.Run("tiering-1", testkit.ManualCommands(t, "CHANGELOG.md", "Convert tiering's metadata")[0]+" --admin localhost:9644")
+// checkConverted wants index objects also after a release that had none.
+func checkConverted(t *testing.T, o *testkit.Operator, store string) {
 	tiered.AwaitTrim(t, o.Bootstrap)
 	o.Stop("tiering-1")
 	o.Restart("tiering-1")
@@ -126,7 +120,7 @@ func convertHistory(t *testing.T, o *testkit.Operator, store string) {
 	}
 }
 
-const wayToUpgrade = "upgrade all processes to 1.0 first, or stop the whole cluster"
+const wayToUpgrade = "upgrade all processes to 1.1 first, or stop the whole cluster"
 
 func TestOlderReleaseIsLeftByNewProcesses(t *testing.T) {
 	testkit.FromEachOlderRelease(t, func(t *testing.T, released string) {

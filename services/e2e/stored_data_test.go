@@ -55,7 +55,7 @@ func TestDataOfEachReleaseOpensInCI(t *testing.T) {
 					checkDataSince10(t, listeners, archive.Name() < "1.1")
 				}
 				if archive.Name() >= "1.1" {
-					checkDataSince11(t, listeners)
+					checkDataSince11(t, listeners, dir)
 				}
 				return
 			}
@@ -116,27 +116,38 @@ func archiveData(t *testing.T, binary, archive string) {
 	}
 	dir := t.TempDir()
 	listeners := newStoredListeners(t)
-	adminAddress := testkit.FreeAddress(t)
-	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--set", "admin.listeners="+adminAddress, "--set", "console.listeners=")
-	for key, value := range listeners.properties() {
-		server.Args = append(server.Args, "--set", key+"="+value)
-	}
-	server.Stderr = os.Stderr
-	testkit.Must(t, server.Start())
-	testkit.AwaitProbe(t, adminAddress+"/readyz", "200")
+	source := newLinkSource(t, dir)
+	stop := startRelease(t, binary, dir, listeners.properties())
+	stopSource := startRelease(t, binary, source.dir, source.properties())
 	// The subtest's clients are closed before the server stops.
 	written := t.Run("write", func(t *testing.T) {
 		writeData(t, []string{listeners.operator})
 		writeDataSince09(t, listeners)
 		writeDataSince10(t, listeners)
-		writeDataSince11(t, listeners)
+		writeDataSince11(t, listeners, source)
 	})
 	if !written {
 		t.FailNow()
 	}
-	testkit.Must(t, server.Process.Signal(syscall.SIGTERM))
-	testkit.Must(t, server.Wait())
+	stop()
+	stopSource()
 	runTar(t, "-czf", archive, "-C", dir, ".")
+}
+
+// startRelease runs 'chancery all' of a release, and returns when that is ready.
+func startRelease(t *testing.T, binary, dir string, properties map[string]string) (stop func()) {
+	adminAddress := testkit.FreeAddress(t)
+	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--set", "admin.listeners="+adminAddress, "--set", "console.listeners=")
+	for key, value := range properties {
+		server.Args = append(server.Args, "--set", key+"="+value)
+	}
+	server.Stderr = os.Stderr
+	testkit.Must(t, server.Start())
+	testkit.AwaitProbe(t, adminAddress+"/readyz", "200")
+	return func() {
+		testkit.Must(t, server.Process.Signal(syscall.SIGTERM))
+		testkit.Must(t, server.Wait())
+	}
 }
 
 func runTar(t *testing.T, args ...string) {

@@ -30,7 +30,6 @@ const (
 // PeersClient is the client API for Peers service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
-//
 type PeersClient interface {
 	// Locate asks a partition's owner for the segments that a read needs.
 	Locate(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*LocateResponse, error)
@@ -93,7 +92,6 @@ func (c *peersClient) Pack(ctx context.Context, in *PackRequest, opts ...grpc.Ca
 // PeersServer is the server API for Peers service.
 // All implementations must embed UnimplementedPeersServer
 // for forward compatibility.
-//
 type PeersServer interface {
 	// Locate asks a partition's owner for the segments that a read needs.
 	Locate(context.Context, *ReadRequest) (*LocateResponse, error)

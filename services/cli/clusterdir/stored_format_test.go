@@ -41,8 +41,13 @@ func releasedFolder(t *testing.T, archive string) folder {
 	}
 }
 
-func TestTheFolderOfRelease10KeepsItsKeysAndIDs(t *testing.T) {
-	f := releasedFolder(t, "testdata/1.0.tar.gz")
+func TestTheFolderOfEachReleaseKeepsItsKeysAndIDs(t *testing.T) {
+	for _, release := range []string{"1.0", "1.1"} {
+		t.Run(release, func(t *testing.T) { checkKeysAndIDsStay(t, releasedFolder(t, "testdata/"+release+".tar.gz")) })
+	}
+}
+
+func checkKeysAndIDsStay(t *testing.T, f folder) {
 	released := maps.Clone(f.files)
 	f.edit("machines:\n", addMachine)
 	f.run(plan.Request{})

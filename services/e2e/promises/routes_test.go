@@ -23,8 +23,7 @@ func adminRoutes(t *testing.T, source string) (routes []string) {
 	for _, file := range parseFilesWith(t, source, `= .*"([A-Z]+ )?/`) {
 		known.add(file)
 	}
-	// In release 1.0 the admin port is in the package telemetry.
-	const addsRoutes = `(adminport|telemetry)\.(Probe|Observe|Inspect|Operate)|^package adminport$|^func NewAdmin\(`
+	const addsRoutes = `adminport\.(Probe|Observe|Inspect|Operate)|^package adminport$`
 	for _, file := range parseFilesWith(t, source, addsRoutes) {
 		ast.Inspect(file, func(node ast.Node) bool {
 			text := known.evaluate(file.Name.Name, node)

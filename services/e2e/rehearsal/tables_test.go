@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -21,7 +20,7 @@ type tabled interface {
 	reread(t testing.TB) string
 }
 
-// tierTables needs this release in all processes. Without the lag, a round would wait a day for the recovery points before it.
+// tierTables makes the compacted topics tiered. Without the lag, a round would wait a day for the recovery points before it.
 func (r *rehearsal) tierTables(t testing.TB) {
 	ms := chosenScale().localRetention.Milliseconds()
 	for _, a := range r.applications {
@@ -31,23 +30,10 @@ func (r *rehearsal) tierTables(t testing.TB) {
 				r.operator.run(t, "policies remove %s --tenant %s", key, owner.name)
 			}
 			for _, topic := range topics {
-				runOnceUpgraded(t, owner.admin, fmt.Sprintf(
-					"configs set topic %s remote.storage.enable=true local.retention.ms=%d segment.ms=%[2]d max.compaction.lag.ms=%d", topic, ms, 2*ms))
+				owner.admin.run(t, "configs set topic %s remote.storage.enable=true local.retention.ms=%d segment.ms=%[2]d max.compaction.lag.ms=%d", topic, ms, 2*ms)
 			}
 		}
 	}
-}
-
-// runOnceUpgraded waits while the controller remembers an instance of the earlier release, which has stopped without reaching it.
-func runOnceUpgraded(t testing.TB, l login, line string) {
-	const remembered = 15 * time.Minute
-	awaitWithin(t, remembered+time.Minute, "the controller to forget the earlier release", func() error {
-		err := try(t, func(t testing.TB) { l.run(t, "%s", line) })
-		if err != nil && !strings.Contains(err.Error(), "the controller forgets it") {
-			t.Fatal(err)
-		}
-		return err
-	})
 }
 
 // checkTables has each application's tables read again, after compaction has run in the store. That goes on beside the other checks.

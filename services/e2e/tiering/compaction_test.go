@@ -185,16 +185,12 @@ func upgradeWithATable(t *testing.T, released string) {
 	}
 	table := c.CreateTable("customers", 1, []string{"cleanup.policy=compact", "delete.retention.ms=200", "file.delete.delay.ms=200"})
 	c.Must(table.Change())
-	const tier = "chancery configs set topic customers remote.storage.enable=true local.retention.ms=300 max.compaction.lag.ms=1000 --execute"
-	o.Refused("gateway-1", tier, "compact")
+	o.Run("gateway-1", "chancery configs set topic customers remote.storage.enable=true local.retention.ms=300 max.compaction.lag.ms=1000 --execute")
+	table.AwaitRound()
 	roll(testkit.Binary(t), "controller-1 gateway-1 coordinator-1 storage-1")
-	o.Refused("gateway-1", tier, "it takes release 1.1 to compact a tiered topic")
-	o.Refused("gateway-1", "chancery topics create new -c "+strings.Join(testkit.RemoteCompaction, " -c "), "it takes release 1.1")
+	c.Must(table.Change())
+	table.AwaitRound() // The release's tiering instance compacts for the upgraded node.
 	roll(testkit.Binary(t), "tiering-1")
-	wait.Until(t, "the upgraded cluster to tier the table", func() error {
-		_, err := o.Try("gateway-1", tier)
-		return err
-	})
 	for range 5 {
 		c.Must(table.Change())
 	}
