@@ -17,8 +17,9 @@ func hasCertificates(n *configdef.Node) bool {
 	return configdef.ClusterSSLKeystoreLocation.Of(n) != "" || configdef.ClusterSSLTruststoreLocation.Of(n) != ""
 }
 
-// checkPlaintext refuses a file with the authorizer whose process would serve or call other services in plaintext beyond loopback,
-// unless it asks for that. Only the file counts, so that a check of the file gives the same answer as a start.
+// checkPlaintext refuses a file with the authorizer whose process would serve or call other services in plaintext, unless it asks
+// for that. Loopback is no exception, because every account of the machine reaches it.
+// Only the file counts, so that a check of the file gives the same answer as a start.
 func checkPlaintext(t Target, n *configdef.Node) error {
 	isAsked := configdef.ClusterSSLMode.Of(n) == plaintextMode
 	if isAsked && hasCertificates(n) {
@@ -30,8 +31,7 @@ func checkPlaintext(t Target, n *configdef.Node) error {
 	}
 	for _, key := range internalAddressKeys(t) {
 		for _, entry := range configdef.SplitList(n.Static(key)) {
-			address := entry[strings.LastIndex(entry, "@")+1:] // A voter has its id in front.
-			if entry != "" && !strings.HasPrefix(entry, "unix:") && !isLoopback(address) {
+			if entry != "" && !strings.HasPrefix(entry, "unix:") {
 				return fmt.Errorf("authorizer.class.name is set, but %s has %s, where anyone could bypass logins and ACLs in plaintext. "+
 					"Set cluster.ssl.keystore.location and cluster.ssl.truststore.location to files from 'chancery certs' (docs/production/by-hand.md), "+
 					"or set cluster.ssl.mode=plaintext if a service mesh or a firewall admits only the services", key, entry)

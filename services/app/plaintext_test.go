@@ -12,13 +12,13 @@ import (
 	"chancery.example/chancery.git/services/access/mtls/mtlstest"
 )
 
-func TestACLsNeedTLSBetweenServicesBeyondLoopback(t *testing.T) {
+func TestACLsNeedTLSBetweenServicesAlsoOnLoopback(t *testing.T) {
 	const withACLs = "authorizer.class.name=" + authorizer.StandardAuthorizer
 	pki := mtlstest.Issue(t)
 	dir := t.TempDir()
 	check := func(target Target, lines ...string) error {
 		base := []string{"node.id=1", "log.dirs=" + dir, "metadata.log.dir=" + dir, "controller.quorum.voters=1@127.0.0.1:9093",
-			"controller.quorum.bootstrap.servers=localhost:9090", "grpc.listeners=[::1]:9091,unix:///run/chancery.sock"}
+			"controller.quorum.bootstrap.servers=unix:///run/controller.sock", "grpc.listeners=unix:///run/chancery.sock"}
 		path := filepath.Join(dir, "file.properties")
 		if err := os.WriteFile(path, []byte(strings.Join(append(base, lines...), "\n")), 0o600); err != nil {
 			t.Fatal(err)
@@ -28,13 +28,13 @@ func TestACLsNeedTLSBetweenServicesBeyondLoopback(t *testing.T) {
 	}
 	servers := []Target{Controllerd, Storaged, Coordinatord, Tiering, Mirroring}
 	for line, refusing := range map[string][]Target{
-		"admin.listeners=:9644": nil,
-		"controller.quorum.bootstrap.servers=127.0.0.1:9090,ctl2:9090":       append(servers, Gateway),
-		"grpc.listeners=:9091\nadvertised.grpc.listeners=127.0.0.1:9091":     servers,
-		"grpc.listeners=127.0.0.1:9091,192.0.2.1:9091":                       servers,
-		"advertised.grpc.listeners=192.0.2.1:9091":                           servers,
-		"controller.quorum.listener=0.0.0.0:9093":                            {Controllerd},
-		"controller.quorum.voters=1@127.0.0.1:9093,2@ctl2:9093,3@[::1]:9093": {Controllerd},
+		"admin.listeners=:9644":                                          {Controllerd}, // Its voters meet over TCP.
+		"controller.quorum.bootstrap.servers=127.0.0.1:9090":             append(servers, Gateway),
+		"controller.quorum.bootstrap.servers=localhost:9090":             append(servers, Gateway),
+		"controller.quorum.bootstrap.servers=ctl2:9090":                  append(servers, Gateway),
+		"grpc.listeners=:9091\nadvertised.grpc.listeners=127.0.0.1:9091": servers,
+		"grpc.listeners=[::1]:9091,unix:///run/chancery.sock":            servers,
+		"advertised.grpc.listeners=192.0.2.1:9091":                       servers,
 	} {
 		for _, name := range targets {
 			target := Target(name)

@@ -34,3 +34,24 @@ func TestAStartWritesOutTheDefaultsThatTheClusterWouldNotTake(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyACLsWithoutCertificatesAskForPlaintext(t *testing.T) {
+	for _, c := range []struct {
+		config Config
+		want   string
+	}{
+		{Config{}, ""},
+		{Config{Tenants: true}, "plaintext"},
+		{Config{Overrides: map[string]string{authorizerKey: standardAuthorizer}}, "plaintext"},
+		{Config{Tenants: true, Secure: true}, ""},
+	} {
+		c.config.Storage = 1
+		c.config.Gateways = 1
+		c.config.Controllers = 1
+		for _, p := range plan(c.config, resized{}) {
+			if got := p.properties["cluster.ssl.mode"]; got != c.want {
+				t.Errorf("%s of %+v: got the mode %q, want %q", p.name, c.config, got, c.want)
+			}
+		}
+	}
+}

@@ -308,6 +308,7 @@ func completeProperties(c Config, p *processPlan, common map[string]string) {
 		maps.Copy(merged, layer)
 	}
 	defaultStore(merged, c.Dir)
+	askForPlaintext(merged)
 	if key := "mirroring.credentials.dir"; p.service == serviceMirroring {
 		merged[key] = cmp.Or(merged[key], filepath.Join(c.Dir, "credentials"))
 	}
@@ -320,6 +321,15 @@ func logDirs(dir string, n int) string {
 		dirs = append(dirs, filepath.Join(dir, fmt.Sprintf("data-%d", i)))
 	}
 	return strings.Join(dirs, ",")
+}
+
+// askForPlaintext lets a process with an authorizer start without certificates, which only a secure playground has.
+func askForPlaintext(properties map[string]string) {
+	const mode = "cluster.ssl.mode"
+	hasCertificates := properties["cluster.ssl.keystore.location"] != "" || properties["cluster.ssl.truststore.location"] != ""
+	if properties[authorizerKey] != "" && !hasCertificates {
+		properties[mode] = cmp.Or(properties[mode], "plaintext")
+	}
 }
 
 // defaultStore gives tiered storage a directory of the playground if it is on and no store is configured.

@@ -35,7 +35,10 @@ const (
 	clientsDir  = "clients"
 )
 
-const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+const (
+	authorizerKey      = "authorizer.class.name"
+	standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+)
 
 // tokenIssuer is the issuer and the audience of the OAuth tokens.
 const tokenIssuer = "chancery-playground" //nolint:gosec // A name, not a credential.
@@ -152,7 +155,7 @@ func secureProperties(c Config, p *processPlan) map[string]string {
 	properties := map[string]string{
 		"cluster.ssl.keystore.location":   pki.Role(mtls.Role(p.service)),
 		"cluster.ssl.truststore.location": pki.CA(),
-		"authorizer.class.name":           standardAuthorizer,
+		authorizerKey:                     standardAuthorizer,
 		"super.users":                     "User:" + SuperUser,
 	}
 	listener := "sasl_ssl"

@@ -26,7 +26,7 @@ func addTenantListener(c Config, p *processPlan) {
 	protocol := "SASL_SSL"
 	if !c.Secure {
 		protocol = "SASL_PLAINTEXT"
-		p.properties["authorizer.class.name"] = standardAuthorizer
+		p.properties[authorizerKey] = standardAuthorizer
 		p.properties["super.users"] = "User:ANONYMOUS"
 	}
 	if p.service != serviceGateway {

@@ -10,7 +10,7 @@ var securityConfigs = table{
 		Doc: "PEM file with this service's key and certificate; turns on mutual TLS between services."},
 	{Name: "cluster.ssl.mode", Type: String, Default: "require", Valid: oneOf("plaintext", "allow", "prefer", "require"), Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "With a key store: allow (accept TLS and plaintext, dial plaintext), prefer (accept both, dial TLS) or require. " +
-			"Without one, plaintext lets a process with an authorizer meet other services beyond loopback."},
+			"Without one, plaintext lets a process with an authorizer meet other services over TCP."},
 	{Name: "cluster.ssl.truststore.location", Type: String, DefaultKind: NoDefault, Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "PEM file with the CAs that sign the services' certificates."},
 	{Name: "connection.authentication.timeout.ms", Type: Long, Default: "30000", Valid: atLeast(1), Importance: Low, Mode: ReadOnly, Own: true,
