@@ -4,25 +4,19 @@ import (
 	"maps"
 	"os"
 	"strings"
-
-	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-// withRestoredDefaults returns the user's properties, and the defaults of the settings that only an earlier start has named.
-// A playground follows its command line, but a cluster keeps its authorizer and a longer retention until the default is written out.
-func withRestoredDefaults(properties map[string]string, p processPlan) map[string]string {
-	restored := map[string]string{}
-	before := configdef.NewNode(p.formerProperties())
-	now := configdef.NewNode(p.properties)
-	for _, s := range configdef.ClusterSettings() {
-		former := s.LineOf(before)
-		wasRestored := string(former) == s.Name+"="+s.Text("") // That start may have failed.
-		if s.LineOf(now) == "" && (s.Weakens(former, "") || wasRestored) {
-			restored[s.Name] = s.Text("")
-		}
+// withEndedAuthorizer returns the user's properties, and an empty authorizer if only an earlier start has had one. A playground follows
+// its command line, but a cluster keeps its authorizer until the empty value is written out. It also keeps a longer retention, and
+// that is left so, because a flag that is merely absent must delete nothing.
+func withEndedAuthorizer(properties map[string]string, p processPlan) map[string]string {
+	_, hadLine := p.formerProperties()[authorizerKey] // An empty one counts, because that start may have failed.
+	if _, hasLine := p.properties[authorizerKey]; hasLine || !hadLine {
+		return properties
 	}
-	maps.Copy(restored, properties)
-	return restored
+	ended := map[string]string{authorizerKey: ""}
+	maps.Copy(ended, properties)
+	return ended
 }
 
 // formerProperties returns those of the process's last start, with their escapes.

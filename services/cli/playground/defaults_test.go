@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-func TestAStartWritesOutTheDefaultsThatTheClusterWouldNotTake(t *testing.T) {
+func TestAStartWithoutItsFlagsEndsTheAuthorizerButShortensNoRetention(t *testing.T) {
 	c := Config{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Dir: t.TempDir(), BasePort: 1000}
-	defaults := map[string]string{"authorizer.class.name": "", "log.retention.ms": "604800000"}
+	defaults := map[string]string{"authorizer.class.name": ""}
 	for i, start := range []struct {
 		tenants   bool
 		set, want map[string]string

@@ -109,7 +109,7 @@ func newSupervisor(c Config, logger *slog.Logger) (*supervisor, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Properties = withRestoredDefaults(c.Properties, plan(c, r)[0])
+	c.Properties = withEndedAuthorizer(c.Properties, plan(c, r)[0])
 	s := &supervisor{config: c, logger: logger, resized: r, downDone: make(chan struct{})}
 	plans := plan(c, r)
 	if err := checkQuorumStays(plans[0]); err != nil {
