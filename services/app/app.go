@@ -25,6 +25,8 @@ type Options struct {
 	Users string
 	// Container means that the process runs in a container, whose loopback address nobody else can reach.
 	Container bool
+	// PrivateTmp means that /tmp and /var/tmp are erased when the process stops.
+	PrivateTmp bool
 	// Version is the product's.
 	Version string
 	// Logger is the process's logger. LogLevel lets operators change its level; nil if that is fixed.
@@ -45,6 +47,11 @@ type Process struct {
 func New(o Options) (*Process, error) {
 	if err := checkSettings(o.Target, o.Settings); err != nil {
 		return nil, err
+	}
+	if o.PrivateTmp {
+		if err := checkLastingDirs(o.Target, o.Settings); err != nil {
+			return nil, err
+		}
 	}
 	if err := checkDirs(o.Target, o.Settings); err != nil {
 		return nil, err

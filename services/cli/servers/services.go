@@ -155,6 +155,7 @@ func run(c *cobra.Command, options app.Options, dir string) error {
 	app.FitMemory(target, settings, limitBytes)
 	options.Logger = logger
 	options.LogLevel = level
+	options.PrivateTmp = os.Getenv(app.PrivateTmpVariable) != ""
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		if err := serveHealth(c.Context(), os.Getenv(healthVariable), p.Ready); err != nil {
 			logger.Warn("'chancery health' will fail; set "+healthVariable+" to a path that this user can create", "error", err)

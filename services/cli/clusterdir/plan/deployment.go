@@ -59,7 +59,9 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	}
 	d.Foreseeable = r.foreseeableDrain()
 	d.Notes = r.notes(d.Steps)
-	d.Unconfirmed = errors.Join(r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange())
+	d.Unconfirmed = errors.Join(
+		r.refuseTemporaryData(d.Steps), r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange(),
+	)
 	d.Begin, d.Finish = r.commits(d.Incomplete == nil)
 	return d, nil
 }

@@ -245,7 +245,9 @@ func (r *rollout) hasRun() bool {
 	return slices.ContainsFunc(slices.Concat(r.wanted, r.leaving), func(p Process) bool { return p.IsNode() && r.hasData(p) })
 }
 
-func (r *rollout) hasData(p Process) bool { return len(r.site.Data[p.File()]) > 0 }
+func (r *rollout) hasData(p Process) bool {
+	return len(r.site.Data[p.File()]) > 0 || r.temporaryData(p) != ""
+}
 
 // mustJoin reports whether a controller lacks its place in an existing quorum.
 func (r *rollout) mustJoin(p Process) bool {

@@ -1,0 +1,52 @@
+package clusterdir
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/cluster/config"
+)
+
+// machinesWithTemporaryData were set up by the last release, which took such a directory.
+func machinesWithTemporaryData(t *testing.T, key, dir string) *machines {
+	f := folder{t, plan.Files{}, time.Now()}
+	request := firstRequest(t)
+	request.Cluster.Settings[key] = dir
+	f.run(request)
+	m := bareMachines(f)
+	first := plan.Wishes{Package: packageOf(lastVersion)}
+	p, d, err := m.preview(plan.Request{}, first)
+	must(t, err)
+	m.want(fmt.Sprint(d.Unconfirmed), "on m1 would lose its data in .*tmp/.* at each restart")
+	m.write(append(p.Writes, d.Begin)...)
+	m.take(d.Steps, first)
+	m.write(d.Finish)
+	maps.DeleteFunc(m.site.Data, func(_ string, dirs []plan.Directory) bool { return config.IsTemporary(dirs[0].Path) }) // Only the unit sees them.
+	return m
+}
+
+func (m *machines) wantUnconfirmed(w plan.Wishes, pattern string) {
+	m.Helper()
+	_, d, err := m.preview(plan.Request{}, w)
+	must(m.T, err)
+	m.want(fmt.Sprint(d.Unconfirmed), pattern)
+}
+
+func TestANodeWithTemporaryDataIsDrainedAndNeverRestarted(t *testing.T) {
+	m := machinesWithTemporaryData(t, "log.dirs", "/tmp/kafka-logs")
+	m.wantUnconfirmed(plan.Wishes{Package: upgrade.Package, AcceptOutage: true}, "restart of storaged on m2 would erase its data in /tmp/kafka-logs.*drain the node")
+	m.edit(machineWithoutController, "")
+	m.edit("machines:\n", "machines:\n  - {host: m5, zone: b, services: [storaged], settings: {log.dirs: data/storaged}}\n")
+	m.want(m.deploy(plan.Request{}, plan.Wishes{Package: packageOf(lastVersion)}), "(?s)Start storaged on m5.*Drain storaged on m2.*Unregister")
+}
+
+func TestAVoterWithTemporaryDataIsReplacedAndNeverRestarted(t *testing.T) {
+	m := machinesWithTemporaryData(t, "metadata.log.dir", "/var/tmp/metadata")
+	m.wantUnconfirmed(plan.Wishes{RestartAll: true}, "restart of controllerd on m4 would erase its data in /var/tmp/metadata.*replace the voter")
+	m.edit(`(m4\n.*\n.*\[)controllerd, `, "$1")
+	m.edit("machines:\n", "machines:\n  - {host: m5, zone: b, services: [controllerd], settings: {metadata.log.dir: data/controllerd}}\n")
+	m.want(m.deploy(plan.Request{}, plan.Wishes{Package: packageOf(lastVersion)}), "(?s)Make controllerd on m5 a voter.*Remove controllerd on m4 from")
+}
