@@ -37,7 +37,7 @@ func judge(f *facts) []Finding {
 		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkMirroredTenants, checkOwnTenantElsewhere,
 		checkStores, checkObjects, checkCompaction, checkSettings, checkIgnoredConfigs, checkAddresses,
-		checkRestoredBackup, checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkCertificates, checkProduction,
+		checkRestoredBackup, checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkHostACLs, checkCertificates, checkProduction,
 	} {
 		rule(f, c)
 	}

@@ -228,6 +228,8 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	}
 	if g.Production {
 		g.settings = rows(ctx, g, report.Settings, q)
+	}
+	if !g.narrowed() {
 		g.gatherACLs(ctx)
 	}
 	if len(g.storageZones()) > 0 {
@@ -245,8 +247,7 @@ func (g *gatherer) gatherACLs(ctx context.Context) {
 	if !slices.ContainsFunc(g.running(gatewayKind), func(p report.Process) bool { return len(p.HidingListeners()) > 0 }) {
 		return
 	}
-	own := probe(ctx, g, "ACLs", func(ctx context.Context) ([]kafkaadmin.ACL, error) { return g.admin.ACLs(ctx) })
-	g.aclsBehindBalancer = append(own, lists.Map(rows(ctx, g, report.TenantACLs, report.Query{}), kafkaadmin.ReportedACL)...)
+	g.aclsBehindBalancer = probe(ctx, g, "ACLs", g.admin.HostACLs)
 }
 
 func (g *gatherer) gatherFromController(ctx context.Context) {

@@ -27,7 +27,7 @@ func checkProduction(f *facts, c *findings) {
 		return
 	}
 	for _, rule := range []func(*facts, *findings){
-		checkReplicaCounts, checkRedundancy, checkZoneSpread, checkListeners, checkAccess, checkHostACLs,
+		checkReplicaCounts, checkRedundancy, checkZoneSpread, checkListeners, checkAccess,
 		checkHasPoints, checkUnlimitedTenants, checkQuotaScope, checkVersions,
 	} {
 		rule(f, c)

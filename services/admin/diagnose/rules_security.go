@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
@@ -62,9 +61,9 @@ func checkAccess(f *facts, c *findings) {
 	}
 }
 
-// checkHostACLs finds the rules that were added before the commands refused them, or with other tools.
+// checkHostACLs finds the rules that were added while the gateways saw the clients, or with other tools.
 func checkHostACLs(f *facts, c *findings) {
-	for _, r := range lists.Filter(f.aclsBehindBalancer, kafkaadmin.ACL.NamesHost) {
+	for _, r := range f.aclsBehindBalancer {
 		c.add(Finding{
 			Severity: Warning, Check: "hidden-clients", Summary: "for a host will not hold",
 			Cause: "The gateways see only the address of the load balancer.", Next: "To let them see the clients, " + kafkaadmin.ShowClients + ".",

@@ -7,6 +7,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 )
@@ -21,6 +24,19 @@ func (r ACL) NamesHost() bool {
 		return network.Bits() > 0
 	}
 	return r.Host != "" && r.Host != acl.Wildcard
+}
+
+// HostACLs returns the rules that depend on a client's address, the tenants' too. It is for the operator of Chancery.
+func (a *Admin) HostACLs(ctx context.Context) ([]ACL, error) {
+	own, err := a.ACLs(ctx)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	ofTenants, err := a.TenantACLs(ctx, "", ACL{})
+	return lists.Filter(slices.Concat(own, ofTenants), ACL.NamesHost), err
 }
 
 // CheckHosts refuses rules for hosts where the gateways see only the address of their load balancer. A denial would stop nobody there,

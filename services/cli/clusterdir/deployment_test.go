@@ -200,6 +200,22 @@ func TestRefusedDeployments(t *testing.T) {
 	}
 }
 
+func TestACLsForHostsKeepTheProxyProtocol(t *testing.T) {
+	const line = "  proxy.protocol.sources: 10.0.0.9\n"
+	f := newFolder(t)
+	f.edit("$", line)
+	m := runningMachines(f, thisVersion)
+	m.edit(line, "")
+	m.wantUnconfirmed(plan.Wishes{}, "^<nil>$")
+	m.site.KnowsACLs = false
+	m.wantUnconfirmed(plan.Wishes{}, "has not listed its ACLs.*--hide-clients")
+	m.site.KnowsACLs = true
+	m.site.HostACLs = []string{"deny everybody from 192.0.2.0/24"}
+	m.wantUnconfirmed(plan.Wishes{AcceptOutage: true}, "gateway on m1, m2, m3, m4 .*1 ACL for a host.*192.0.2.0/24.*--hide-clients")
+	m.deploy(plan.Request{}, plan.Wishes{HideClients: true})
+	m.wantUnconfirmed(plan.Wishes{RestartAll: true}, "^<nil>$")
+}
+
 func TestSomebodyElsesLoadBalancerIsLeftAlone(t *testing.T) {
 	m := bareMachines(newFolder(t))
 	theirs := plan.Balancer{Config: "frontend shop\n", Running: true}

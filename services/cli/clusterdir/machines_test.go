@@ -36,6 +36,7 @@ func packageOf(version string) *plan.Binary { return &plan.Binary{Version: versi
 func bareMachines(f folder) *machines {
 	m := &machines{folder: f, site: plan.NewSite(), holding: map[int]bool{}, clock: f.now}
 	m.site.Balancers[balancer] = plan.Balancer{Config: "global\n", Running: true}
+	m.site.KnowsACLs = true
 	m.site.Cluster = &plan.Facts{Nodes: map[int]plan.Member{}, Voters: map[int]plan.Member{}}
 	return m
 }

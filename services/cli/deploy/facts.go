@@ -43,6 +43,18 @@ func (c *cluster) facts(ctx context.Context, target string) (*plan.Facts, error)
 	return f, nil
 }
 
+// hostACLs is not among the facts, because only the plan needs it, and a run that leaves the gateways' view alone can do without.
+func (c *cluster) hostACLs(ctx context.Context) (described []string, isKnown bool) {
+	err := c.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		rules, err := admin.HostACLs(ctx)
+		described = lists.Map(rules, func(r kafkaadmin.ACL) string {
+			return fmt.Sprintf("%s %q from %q", kafkaadmin.Word(r.Permission), r.Principal, r.Host)
+		})
+		return err
+	})
+	return described, err == nil
+}
+
 func readMembers(ctx context.Context, admin *kafkaadmin.Admin, f *plan.Facts) error {
 	nodes, err := admin.Nodes(ctx)
 	if err != nil {

@@ -51,7 +51,9 @@ func (r *run) observe(ctx context.Context) (*plan.Site, error) {
 	if err != nil {
 		site.Silence = err.Error()
 		site.RefusesLogin = errors.Is(err, kerr.SaslAuthenticationFailed)
+		return site, nil
 	}
+	site.HostACLs, site.KnowsACLs = r.cluster.hostACLs(ctx)
 	return site, nil
 }
 

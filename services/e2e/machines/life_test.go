@@ -303,7 +303,11 @@ func (l *life) rebootMachine() {
 }
 
 func (l *life) switchProtocol() {
+	const denial = " --deny --principal User:x --host 192.0.2.0/24 --operation all --topic input"
+	l.Run("chancery acls add" + denial)
 	l.edit("/proxy.protocol.sources/d")
+	l.Refused(execute, "1 ACL for a host would no longer hold.*192.0.2.0/24.*--hide-clients", `!\[1/`)
+	l.Run("chancery acls delete --execute" + denial)
 	l.despiteKills(execute)
 	l.Refused("chancery acls add --deny --principal User:x --host 10.0.0.0/24 --operation all --topic input", "would not hold")
 	l.applications.awaitExact()

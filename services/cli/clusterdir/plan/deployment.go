@@ -23,8 +23,8 @@ type Wishes struct {
 	RestartAll bool
 	// Gone are the hosts whose machines the operator has given up.
 	Gone []string
-	// ShortenRetention and AcceptOutage are the operator's confirmations.
-	ShortenRetention, AcceptOutage bool
+	// ShortenRetention, AcceptOutage and HideClients are the operator's confirmations.
+	ShortenRetention, AcceptOutage, HideClients bool
 }
 
 // Deployment is what remains to make the machines match the folder.
@@ -60,7 +60,8 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	d.Foreseeable = r.foreseeableDrain()
 	d.Notes = r.notes(d.Steps)
 	d.Unconfirmed = errors.Join(
-		r.refuseTemporaryData(d.Steps), r.confirmRetention(), r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange(),
+		r.refuseTemporaryData(d.Steps), r.confirmRetention(), r.confirmHiddenClients(),
+		r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange(),
 	)
 	d.Begin, d.Finish = r.commits(d.Incomplete == nil)
 	return d, nil

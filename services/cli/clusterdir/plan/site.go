@@ -32,6 +32,9 @@ type Site struct {
 	Silence string
 	// RefusesLogin means that the reason is the folder's password.
 	RefusesLogin bool
+	// HostACLs describes the ACLs that depend on a client's address. It is complete only if KnowsACLs is set.
+	HostACLs  []string
+	KnowsACLs bool
 }
 
 // contents are the checksums of files, and the settings of those that have any.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
@@ -194,6 +195,27 @@ func (r *rollout) confirmRetention() error {
 		return nil
 	}
 	return fmt.Errorf("%s deletes data that is kept now: if you want that, add --shorten-retention", strings.Join(lists.Distinct(lines), " and "))
+}
+
+// confirmHiddenClients keeps a lost line from ending the ACLs for hosts: a gateway without it takes every client for the load balancer.
+func (r *rollout) confirmHiddenClients() error {
+	seesClients := func(p Process) bool { return p.IsGateway() && r.site.Settings[p.File()][proxySourcesKey] != "" }
+	if r.HideClients || !r.hasRun() || !slices.ContainsFunc(slices.Concat(r.wanted, r.leaving), seesClients) {
+		return nil
+	}
+	hiding := hostsOf(lists.Filter(r.wanted, func(p Process) bool {
+		isNew := r.site.Settings[p.File()] == nil
+		return p.IsGateway() && (isNew || seesClients(p)) && !r.next.usesProxyProtocol(p.Host)
+	}))
+	if len(hiding) == 0 || r.site.KnowsACLs && len(r.site.HostACLs) == 0 {
+		return nil
+	}
+	harm := "any ACL for a host would no longer hold, and the cluster has not listed its ACLs"
+	if r.site.KnowsACLs {
+		harm = fmt.Sprintf("%s for a host would no longer hold, such as %s", phrase.Count(len(r.site.HostACLs), "ACL"), r.site.HostACLs[0])
+	}
+	return fmt.Errorf("without %s, the gateway on %s sees only the load balancer's address, so %s: put the line back, "+
+		"or delete those ACLs first; to go on all the same, add --hide-clients", proxySourcesKey, strings.Join(hiding, ", "), harm)
 }
 
 // confirmLogin ends a run before its first step if a later one would have to ask the cluster.
