@@ -216,6 +216,13 @@ func TestACLsForHostsKeepTheProxyProtocol(t *testing.T) {
 	m.wantUnconfirmed(plan.Wishes{RestartAll: true}, "^<nil>$")
 }
 
+func TestTheConsolesGetTheProxyHeaderToo(t *testing.T) {
+	f := newFolder(t)
+	f.edit("$", "  proxy.protocol.sources: 10.0.0.9\n")
+	m := runningMachines(f, thisVersion)
+	m.want(m.site.Balancers[balancer].Config, `listen consoles-and-registries\n  bind .*\n(  server .* send-proxy-v2\n){4}$`)
+}
+
 func TestSomebodyElsesLoadBalancerIsLeftAlone(t *testing.T) {
 	m := bareMachines(newFolder(t))
 	theirs := plan.Balancer{Config: "frontend shop\n", Running: true}

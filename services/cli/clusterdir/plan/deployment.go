@@ -264,7 +264,7 @@ func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
 	})
 	needs := fmt.Sprintf("It must forward the TCP ports %s to %s, and check /readyz on their port %d.", ports, strings.Join(gateways, ", "), gatewayAdminPort)
 	if hosts := lists.Filter(gateways, r.next.usesProxyProtocol); len(hosts) > 0 {
-		needs += fmt.Sprintf(" On Kafka's ports, it must send a PROXY header to %s.", strings.Join(hosts, ", "))
+		needs += fmt.Sprintf(" On all those ports but the check's, it must send a PROXY header to %s.", strings.Join(hosts, ", "))
 	}
 	if e.Balancers != nil || len(r.missedBalancers(e)) > 0 {
 		return []string{"The load balancer" + ofPool(e.pool) + " is left alone. " + needs}

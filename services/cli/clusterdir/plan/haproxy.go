@@ -34,15 +34,13 @@ func (s *state) haproxy(e entrance, pending []string) []byte {
 	kafka := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%s", bind, l.port, bind, l.brokerPorts) })
 	https := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%d", bind, l.consolePort, bind, l.registryPort) })
 	text := fmt.Appendf([]byte(generatedHeader), haproxyDefaults, gatewayAdminPort)
-	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n", kafka)
+	// The consoles and the registries get the header too, or an ACL for a host would not hold there.
+	var servers strings.Builder
 	for _, host := range s.Cluster.hostsIn(e.pool, gateway) {
-		text = append(text, serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host))...)
+		servers.WriteString(serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host)))
 	}
-	text = fmt.Appendf(text, "%s  bind %s\n", consolesSection, https)
-	for _, host := range s.Cluster.hostsIn(e.pool, gateway) {
-		text = append(text, serverLine(host, false)...)
-	}
-	return text
+	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n%s", kafka, &servers)
+	return fmt.Appendf(text, "%s  bind %s\n%s", consolesSection, https, &servers)
 }
 
 const consolesSection = "\nlisten consoles-and-registries\n"
