@@ -35,6 +35,8 @@ type Request struct {
 	Listener string
 	// Update allows for a tenant that is complete or in use. It gets the settings, and the user gets the password.
 	Update bool
+	// KeepPassword limits Update to the settings if the user has ever had a password. The tenant may have replaced that, or deleted the user.
+	KeepPassword bool
 	// OnlyNew refuses every tenant that exists, also one that looks unfinished.
 	OnlyNew bool
 	// Roots are the CAs that the operator trusts, one of which may have signed the listener's certificate. It may be nil.
@@ -47,6 +49,8 @@ type Plan struct {
 	Client Client
 	// Warnings say what else the tenant's clients need.
 	Warnings []string
+	// KeepsPassword means that the user is left as it is, so Client does not work.
+	KeepsPassword bool
 
 	request Request
 	action  tenant.Action
@@ -113,6 +117,7 @@ func (c cluster) plan(r Request) (*Plan, error) {
 			return nil, err
 		}
 		p.action = tenant.Alter
+		p.KeepsPassword = r.KeepPassword && c.hasHadPassword(t, r.User)
 		maps.Copy(configs, t.Configs)
 	}
 	for key, values := range r.Configs {
@@ -148,16 +153,7 @@ func (c cluster) plan(r Request) (*Plan, error) {
 // and whose settings the request would not replace.
 func (c cluster) checkUnfinished(t report.Tenant, r Request) error {
 	user := r.User
-	prefix := tenant.Prefix(t.Configs[tenant.PrefixKey])
-	hasPassword := false
-	inUse := t.Topics > 0
-	for _, credential := range c.credentials {
-		if credential.User == prefix.Add(user) {
-			hasPassword = true
-		} else if prefix.Owns(credential.User) {
-			inUse = true
-		}
-	}
+	hasPassword, inUse := c.useOf(t, user)
 	if hasPassword {
 		return fmt.Errorf("tenant %s %w with the user %s, whose password cannot be shown again", t.Name, ErrExists, user)
 	}
@@ -175,6 +171,27 @@ func (c cluster) checkUnfinished(t report.Tenant, r Request) error {
 	return nil
 }
 
+// useOf reports whether a tenant's user has a password, and whether the tenant has topics or other users.
+func (c cluster) useOf(t report.Tenant, user string) (hasPassword, inUse bool) {
+	prefix := tenant.Prefix(t.Configs[tenant.PrefixKey])
+	inUse = t.Topics > 0
+	for _, credential := range c.credentials {
+		if credential.User == prefix.Add(user) {
+			hasPassword = true
+		} else if prefix.Owns(credential.User) {
+			inUse = true
+		}
+	}
+	return hasPassword, inUse
+}
+
+// hasHadPassword takes a super user without a password for a deleted one, if its tenant is in use.
+func (c cluster) hasHadPassword(t report.Tenant, user string) bool {
+	hasPassword, inUse := c.useOf(t, user)
+	stored, _ := tenant.Parse(t.Name, t.Configs) // The controller has accepted them.
+	return hasPassword || inUse && slices.Contains(stored.SuperUsers, principal.User(user))
+}
+
 // Execute creates the tenant and then its user. After a failure, a new plan for the same request does what is left.
 func (p *Plan) Execute(ctx context.Context, admin *kafkaadmin.Admin) error {
 	r := p.request
@@ -183,7 +200,7 @@ func (p *Plan) Execute(ctx context.Context, admin *kafkaadmin.Admin) error {
 		return err
 	}
 	tenants, err := admin.ChangeTenant(ctx, change)
-	if err != nil {
+	if err != nil || p.KeepsPassword {
 		return err
 	}
 	i := slices.IndexFunc(tenants, func(t report.Tenant) bool { return t.Name == r.Tenant })

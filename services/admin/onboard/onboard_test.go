@@ -80,3 +80,28 @@ func TestTheCAComesFromTheOperatorIfTheGatewayLacksIt(t *testing.T) {
 		t.Errorf("with another CA: got %q and the warnings %q, want only a warning", client.CA, warnings)
 	}
 }
+
+func TestOnlyAUserThatHasNeverHadAPasswordGetsOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		superUsers, user string
+		keeps            bool
+	}{
+		"it has a password":      {"User:admin", "admin", true},
+		"it was deleted":         {"User:admin", "bob", true},
+		"it is no super user":    {"", "admin", true},
+		"it is new":              {"User:bob", "bob", false},
+		"the first run has died": {"User:admin", "", false},
+	} {
+		in := cluster{
+			tenants:   []report.Tenant{{Name: "acme", Configs: map[string]string{"prefix": "_t1aaaaa-", "super.users": c.superUsers}}},
+			listeners: report.Result[report.Listener]{Rows: []report.Listener{listener("SHARED", "a:3", "SCRAM-SHA-512")}},
+		}
+		if c.user != "" {
+			in.credentials = []kafkaadmin.Credential{{User: "_t1aaaaa-" + c.user}}
+		}
+		p, err := in.plan(Request{Tenant: "acme", User: "admin", Update: true, KeepPassword: true})
+		if err != nil || p.KeepsPassword != c.keeps {
+			t.Errorf("%s: got %+v and %v, want the password to be kept: %t", name, p, err, c.keeps)
+		}
+	}
+}

@@ -30,7 +30,7 @@ const (
 // firstUser has the flags that create a tenant together with a user.
 type firstUser struct {
 	name, client, caFile, listener, passwordFile string
-	update                                       bool
+	update, keepPassword                         bool
 }
 
 func tenantsCreate(f *pflag.FlagSet) session.Command {
@@ -41,6 +41,7 @@ func tenantsCreate(f *pflag.FlagSet) session.Command {
 	f.StringVar(&u.listener, "listener", "", "print the settings for the listener `NAME`, if there are several for tenants")
 	f.StringVar(&u.passwordFile, "password-file", "", "read the password from a `FILE`, or - for standard input, instead of generating one")
 	f.BoolVar(&u.update, "update", false, "if the tenant exists, change its settings and replace the user's password")
+	f.BoolVar(&u.keepPassword, "keep-password", false, "with --update, leave a user alone that has ever had a password")
 	spec := configureTenant(tenant.Create, session.Command{
 		Use: "create NAME [KEY=VALUE...]", Short: "Create a tenant, and with --user its first user",
 		Long: "With --user it prints a client.properties, which has the only copy of the password. That needs a listener with SCRAM in\n" +
@@ -56,7 +57,7 @@ func tenantsCreate(f *pflag.FlagSet) session.Command {
 		if f.Changed("user") {
 			return u.create(ctx, s, args)
 		}
-		for _, flag := range []string{"client", "ca-file", "listener", "password-file", "update"} {
+		for _, flag := range []string{"client", "ca-file", "listener", "password-file", "update", "keep-password"} {
 			if f.Changed(flag) {
 				return session.Usagef("--%s needs --user", flag)
 			}
@@ -72,6 +73,9 @@ func (u *firstUser) create(ctx context.Context, s *session.Session, args []strin
 	}
 	if u.caFile != "" && u.client != clientLibrdkafka {
 		return session.Usagef("--ca-file needs --client librdkafka, because the settings for Java include the CA")
+	}
+	if u.keepPassword && !u.update {
+		return session.Usagef("--keep-password needs --update")
 	}
 	request, err := u.request(ctx, s, args)
 	if err != nil {
@@ -100,6 +104,10 @@ func (u *firstUser) create(ctx context.Context, s *session.Session, args []strin
 	for _, warning := range plan.Warnings {
 		s.Say("warning: %s", warning)
 	}
+	if plan.KeepsPassword {
+		s.Say("The password of %s stays as it is.", u.name)
+		return s.DoneUnless(nil, "TENANT", "updated", request.Tenant)
+	}
 	if !s.ForPeople() {
 		return s.Print(plan.Client, output.TableOf([]string{request.Tenant}, "NAME", func(name string) output.Row { return output.Row{name} }))
 	}
@@ -118,7 +126,7 @@ func (u *firstUser) create(ctx context.Context, s *session.Session, args []strin
 }
 
 func (u *firstUser) request(ctx context.Context, s *session.Session, args []string) (r onboard.Request, err error) {
-	r = onboard.Request{Tenant: args[0], User: u.name, Listener: u.listener, Update: u.update}
+	r = onboard.Request{Tenant: args[0], User: u.name, Listener: u.listener, Update: u.update, KeepPassword: u.keepPassword}
 	r.Configs, err = tenantConfigs(s, args[1:])
 	if err != nil {
 		return r, err

@@ -57,6 +57,11 @@ func TestOneCommandOnboardsATenant(t *testing.T) {
 	wantRefusal(t, "topics list --command-config "+settings, "SASL_AUTHENTICATION_FAILED")
 	pki.Write(t, settings, updated)
 	asTenant("topics create second")
+	pki.Write(t, passwordFile, []byte("leaked"))
+	testkit.Run(t, "tenants", "create", "acme", "--user=admin", "--update", "--keep-password", "--password-file", passwordFile, "max.topics=3", "-b", l.Open)
+	asTenant("topics create third")
+	asTenant("topics delete third")
+	testkit.Run(t, "tenants", "alter", "acme", "max.topics=2", "-b", l.Open)
 	wantRefusal(t, "tenants create own --user admin --command-config "+settings, "only for the operator")
 
 	pki.Write(t, settings, testkit.Onboard(t, l.Open, "globex"))

@@ -79,7 +79,9 @@ func TestChartTenantsInCI(t *testing.T) {
 	contains(t, "a release with tenants", got, "tenant.listener.names=TENANTS,EXTERNAL_TENANTS\n",
 		",TENANTS://:9095,EXTERNAL_TENANTS://:9096\n", ",EXTERNAL_TENANTS://kafka.example:9095\n", ",TENANTS:SASL_SSL,EXTERNAL_TENANTS:SASL_SSL\n",
 		"port: 9095, targetPort: ext-tenants}", "{name: ext-tenants, containerPort: 9096}", "https://kafka.example:9683\n",
-		`["tenants","create","acme","--user=admin",`, `"--output=name","max.local.bytes=5000000000"`, `name: "acme-admin"`)
+		`["tenants","create","acme","--user=admin",`, `"--output=name","--keep-password","max.local.bytes=5000000000"`, `name: "acme-admin"`)
+	older := template(t, chart, values("locked-down"), withTenants, "--set=image.tag=1.1.0", "--show-only=templates/tenants.yaml")
+	lacks(t, "the Jobs with the last release's image", older, "--keep-password", "post-upgrade")
 	for port, want := range map[string]bool{"9092": false, "9094": false, "9681": false, "9095": true, "9096": true, "9683": true, "9684": true} {
 		_, rule, _ := strings.Cut(got, "- ports: [{port: "+port+"}]\n      from:")
 		peers, _, _ := strings.Cut(rule, "\n")
