@@ -4,7 +4,7 @@
 // has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
 //
 // A request is decoded (decode.go). Each of its batches is admitted (admit.go), relayed if its topic asks for that (relay.go), and
-// routed to its leader. It may have to wait for its tenant's turn at the node (turns.go).
+// routed to its leader. It may have to wait for its turn at the node, beside other tenants or in a burst (turns.go).
 // Batches stay slices of the frame and go out in one append per leader (append.go). Leadership errors are retried for a while
 // (retry.go) if nothing can have been written or the producer is idempotent (order.go), and if there was spare memory to keep
 // the batch. Null records get INVALID_REQUEST, where Kafka never responds.
@@ -54,6 +54,8 @@ type Conn struct {
 	order     produceOrder
 	relayed   relayQueue
 	backlogs  backlogs
+	// unansweredBytes counts the records of its outgoing appends.
+	unansweredBytes atomic.Int64
 }
 
 // partState is how far a partition of a produce request is.

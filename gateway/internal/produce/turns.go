@@ -14,8 +14,13 @@ import (
 	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
+// burstBytes is how much a connection may have unanswered before it counts as a burst. It is the largest request of Kafka's producers by
+// default, and a broker of Kafka takes one request of a connection at a time.
+const burstBytes = 1 << 20
+
 // outgoing is an append, from its routing until its answer.
 type outgoing struct {
+	conn *Conn
 	to   storage.Node
 	req  *storage.AppendRequest
 	done func(*storage.AppendResult)
@@ -34,27 +39,42 @@ type outgoing struct {
 // newOutgoing builds a node's append. The caller sets done.
 func (ps produces) newOutgoing(now time.Time, node int32, to storage.Node) *outgoing {
 	h := ps[0].h
-	o := &outgoing{to: to, req: ps.appendRequest(now, node), queue: h.Turns.Node(fairqueue.Appends, node), nodeBytes: h.bytesFor(node)}
+	o := &outgoing{conn: ps[0].conn, to: to, req: ps.appendRequest(now, node), nodeBytes: h.bytesFor(node)}
 	o.gone = ps[0].r.Conn.Gone
 	o.asked.Tenant = ps[0].r.Conn.Tenant
+	waitsForFollowers := false
 	for p, part := range ps.partsOf(node) {
 		o.asked.Bytes += int64(part.size)
 		o.asked.Path.AddDisk(part.knownPartition, node)
 		if p.acks == storage.AcksAll {
 			o.asked.Path.AddFollowers(part.knownPartition)
+			waitsForFollowers = waitsForFollowers || len(part.knownPartition.ISR) > 1
 		}
 		if part.reference != nil {
 			o.asked.Path.AddRelay()
 		}
 	}
-	o.nodeBytes.Add(o.asked.Bytes)
+	// A leader writes whatever it gets. A burst that its followers cannot copy in time would time out there and be written again, and
+	// other producers would wait behind all of it. So a burst takes turns even in a cluster without tenants.
+	unansweredBytes := o.count(o.asked.Bytes)
+	if waitsForFollowers && unansweredBytes > burstBytes {
+		o.queue = h.Turns.Burst(node)
+	} else {
+		o.queue = h.Turns.Node(fairqueue.Appends, node)
+	}
 	return o
+}
+
+// count changes the bytes that the append's node and connection have unanswered, and returns the connection's.
+func (o *outgoing) count(bytes int64) int64 {
+	o.nodeBytes.Add(bytes)
+	return o.conn.unansweredBytes.Add(bytes)
 }
 
 func (o *outgoing) send(turn *fairqueue.Turn) {
 	o.to.Append(o.req, func(res *storage.AppendResult) {
 		turn.End(o.asked.Bytes)
-		o.nodeBytes.Add(-o.asked.Bytes)
+		o.count(-o.asked.Bytes)
 		o.done(res)
 	})
 }
@@ -67,7 +87,7 @@ func (o *outgoing) drop() {
 		p.Records.Free()
 		res.Partitions = append(res.Partitions, storage.PartitionAppendResult{TopicID: p.TopicID, Partition: p.Partition, Error: errcode.RequestTimedOut})
 	}
-	o.nodeBytes.Add(-o.asked.Bytes)
+	o.count(-o.asked.Bytes)
 	o.done(res)
 }
 

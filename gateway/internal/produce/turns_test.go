@@ -29,17 +29,17 @@ func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
 		node := patientNode{answers: make(chan func(*storage.AppendResult), 10)}
 		var queuedBytes atomic.Int64
 		var got []string
-		send := func(conn *backlogs, name string, asked fairqueue.Request) {
+		send := func(conn *Conn, name string, asked fairqueue.Request) {
 			queuedBytes.Add(asked.Bytes)
 			done := func(*storage.AppendResult) { got = append(got, name) }
-			conn.send(1, &outgoing{to: node, queue: queue, asked: asked, nodeBytes: &queuedBytes, done: done})
+			conn.backlogs.send(1, &outgoing{conn: conn, to: node, queue: queue, asked: asked, nodeBytes: &queuedBytes, done: done})
 			synctest.Wait()
 		}
 		bulk := fairqueue.Request{Tenant: "_t4k3x9q-", Bytes: 2 << 20}
 		relayed := bulk
 		relayed.Path.AddRelay()
 
-		var flood, neighbour backlogs
+		var flood, neighbour Conn
 		send(&flood, "first", bulk)
 		send(&flood, "second", bulk)
 		send(&flood, "on a free path", relayed)
@@ -75,11 +75,11 @@ func TestTheBacklogOfAClientThatHasGivenUpIsDropped(t *testing.T) {
 			queue := fairqueue.New(func() *tenant.Set { return tenants }).Node(fairqueue.Appends, 1)
 			node := patientNode{answers: make(chan func(*storage.AppendResult), 3)}
 			var queuedBytes, answered atomic.Int64
-			var conn backlogs
+			var conn Conn
 			for range 3 {
 				queuedBytes.Add(2 << 20)
-				conn.send(1, &outgoing{
-					to: node, req: &storage.AppendRequest{Acks: c.acks}, queue: queue, asked: fairqueue.Request{Bytes: 2 << 20}, nodeBytes: &queuedBytes,
+				conn.backlogs.send(1, &outgoing{
+					conn: &conn, to: node, req: &storage.AppendRequest{Acks: c.acks}, queue: queue, asked: fairqueue.Request{Bytes: 2 << 20}, nodeBytes: &queuedBytes,
 					gone: func() bool { return c.gone }, done: func(*storage.AppendResult) { answered.Add(1) },
 				})
 			}

@@ -62,7 +62,7 @@ func (f *flow) renewDistance(took time.Duration) {
 
 // Commands is Node for what a coordinator appends to the logs that a node leads.
 func (s *Set) Commands(leader int32) *Queue {
-	return s.queue(queueKey{resource: Appends, node: leader, ofCommands: true})
+	return s.queueAmongTenants(queueKey{resource: Appends, node: leader, ofCommands: true})
 }
 
 // countedBytes is what a request of some size counts as.

@@ -53,10 +53,23 @@ func New(tenants func() *tenant.Set) *Set {
 }
 
 // Node returns a storage node's queue. It is nil for a nil set and in a cluster without tenants, where nothing is to be divided.
-func (s *Set) Node(r Resource, id int32) *Queue { return s.queue(queueKey{resource: r, node: id}) }
+func (s *Set) Node(r Resource, id int32) *Queue {
+	return s.queueAmongTenants(queueKey{resource: r, node: id})
+}
+
+// Burst returns a node's queue for Appends in any cluster. It is for appends that must not pile up at their leader, even if nothing is
+// to be divided.
+func (s *Set) Burst(id int32) *Queue { return s.queue(queueKey{resource: Appends, node: id}) }
+
+func (s *Set) queueAmongTenants(key queueKey) *Queue {
+	if s == nil || len(s.tenants().All()) == 0 {
+		return nil
+	}
+	return s.queue(key)
+}
 
 func (s *Set) queue(key queueKey) *Queue {
-	if s == nil || len(s.tenants().All()) == 0 {
+	if s == nil {
 		return nil
 	}
 	s.mu.RLock()

@@ -338,6 +338,13 @@ func mutants() []mutant {
 			tests: []selection{{"gateway/internal/produce", ""}, {acls, "Denied"}},
 		},
 		{
+			name:  "burst-outruns-followers",
+			file:  "gateway/internal/produce/turns.go",
+			old:   "if waitsForFollowers && ",
+			new:   "if false && waitsForFollowers && ",
+			tests: []selection{{"gateway", "Burst"}},
+		},
+		{
 			name:  "full-tenant-keeps-its-speed",
 			file:  "gateway/internal/throttle/account.go",
 			old:   " && previous.nearlyFullRate == previous.tally.NearlyFullRate()",
