@@ -94,6 +94,9 @@ type Request struct {
 	Conn     *Conn
 	// Index is the position in the batch.
 	Index int
+	// Number counts the connection's requests from 1. Answered is the Number of the last one whose response could have reached the client
+	// when this one was read.
+	Number, Answered uint64
 	// Access builds the ACL checks that only a handler can make; it is nil without an authorizer.
 	Access *authorizer.Access
 	// Audit is set if the request is a change.

@@ -78,20 +78,18 @@ func (ps produces) sendTo(now time.Time, node int32) {
 		return
 	}
 	o := ps.newOutgoing(now, node, to)
-	done := ps[0].sampledAppend(now, node, o, func(res *storage.AppendResult) {
-		ps.takeResults(node, res.Partitions)
-		ps.appendDone()
-	})
+	done := ps[0].sampledAppend(now, node, o, func(*storage.AppendResult) { ps.appendDone() })
 	o.done = h.tracedAppend(ps[0].r.Trace, node, o.req, done)
 	ps[0].conn.backlogs.send(node, o)
 }
 
-// partsOf yields the parts that go to a node in this attempt.
+// partsOf yields the parts that go to a node in this attempt. It reads the node first, because another node's backlog may be taking
+// its own parts out of the attempt.
 func (ps produces) partsOf(node int32) iter.Seq2[*produce, *producePart] {
 	return func(yield func(*produce, *producePart) bool) {
 		for _, p := range ps {
 			for i := range p.parts {
-				if part := &p.parts[i]; part.attempt == p.attempts && part.node == node && !yield(p, part) {
+				if part := &p.parts[i]; part.node == node && part.attempt == p.attempts && !yield(p, part) {
 					return
 				}
 			}
@@ -153,9 +151,9 @@ func (ps produces) takeResults(node int32, results []storage.PartitionAppendResu
 		// The old leader may have written a batch whose outcome is unknown. The next one drops a second copy only if it is idempotent.
 		cannotDuplicate := !part.result.OutcomeUnknown || part.id.idempotent
 		if leadershipLost(part.result.Error) && cannotDuplicate {
-			part.state = partPending
+			p.keepPending(part)
 		} else {
-			part.state = partDone
+			p.conclude(part)
 		}
 	}
 }

@@ -24,8 +24,6 @@ var retryBackoff = backoff.Policy{Base: inbound.MinLeaderRetry, Max: 100 * time.
 // an earlier one, and the gap in the sequence is fatal for some idempotent producers. New requests then queue. Once nothing is in
 // flight, one goroutine sends the queue in arrival order, round after round, until it is empty.
 type produceOrder struct {
-	// sequence numbers the requests as they are read.
-	sequence atomic.Uint64
 	// promotionEnd is when the connection's last wait for a promotion ends (promotion.go).
 	promotionEnd atomic.Pointer[time.Time]
 
@@ -41,9 +39,6 @@ type produceOrder struct {
 	retrying bool
 	// queues means that new requests join the queue.
 	queues atomic.Bool
-	// gaps are the partitions whose last batch went back to the client for a retry; hasGaps spares other requests the mutex.
-	gaps    map[produceKey]gap
-	hasGaps atomic.Bool
 }
 
 // begin reports whether the caller must send a request, routed by img. It queues one that could overtake an earlier one.
@@ -59,6 +54,7 @@ func (o *produceOrder) begin(p *produce, img metadata.Reader) bool {
 	if o.running == 0 {
 		o.routedBy = img
 		o.chain = 0
+		p.conn.gaps.forgetPending()
 	}
 	o.chain = p.joinChain(o.chain)
 	o.running++
@@ -127,7 +123,7 @@ func (o *produceOrder) take(queue []*produce) []*produce {
 	o.waiting = nil
 	o.retrying = len(queue) > 0
 	o.queues.Store(o.retrying)
-	slices.SortFunc(queue, func(a, b *produce) int { return cmp.Compare(a.sequence, b.sequence) })
+	slices.SortFunc(queue, func(a, b *produce) int { return cmp.Compare(a.r.Number, b.r.Number) })
 	return queue
 }
 
@@ -160,6 +156,7 @@ func failAbandoned(queue []*produce) {
 		for i := range p.parts {
 			if part := &p.parts[i]; part.state == partPending && p.acks != storage.AcksNone {
 				p.fail(part, errcode.NotLeaderOrFollower)
+				p.conclude(part)
 			}
 		}
 	}
@@ -168,6 +165,7 @@ func failAbandoned(queue []*produce) {
 // attemptAll sends the requests in order, all routed by one image, and waits for their results.
 func attemptAll(queue []*produce) {
 	img := queue[0].h.Image()
+	queue[0].conn.gaps.forgetPending()
 	var wg sync.WaitGroup
 	wg.Add(len(queue))
 	var chain uint64

@@ -7,7 +7,8 @@
 // routed to its leader. It may have to wait for its turn at the node, beside other tenants or in a burst (turns.go).
 // Batches stay slices of the frame and go out in one append per leader (append.go). Leadership errors are retried for a while
 // (retry.go) if nothing can have been written or the producer is idempotent (order.go), and if there was spare memory to keep
-// the batch. Null records get INVALID_REQUEST, where Kafka never responds.
+// the batch. No batch is sent while an earlier one of its partition is due to be sent again (gap.go).
+// Null records get INVALID_REQUEST, where Kafka never responds.
 package produce
 
 import (
@@ -52,6 +53,7 @@ type Conn struct {
 	lastTopic string
 	spread    bool
 	order     produceOrder
+	gaps      gaps
 	relayed   relayQueue
 	backlogs  backlogs
 	// unansweredBytes counts the records of its outgoing appends.
@@ -64,7 +66,7 @@ type partState int8
 const (
 	// partPending is to be sent, for the first time or again. Its result says why it was not accepted before.
 	partPending partState = iota
-	// partRefused has its result from admit, and waits to be routed: only then, in order, may it open or close a gap.
+	// partRefused has its result from admit, and waits to be routed: only then, in order, may it open a gap.
 	partRefused
 	// partSent is on its way to a storage node.
 	partSent
@@ -119,7 +121,6 @@ type produce struct {
 	acks          int16
 	timeoutMs     int32
 	deadline      time.Time
-	sequence      uint64
 	topics        []produceTopic
 	parts         []producePart
 
@@ -155,6 +156,7 @@ func (h *Handler) recycle(q *produce) {
 // Start executes consecutive requests of a connection. It does not wait for the appends.
 func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, done inbound.Done) {
 	img := h.Image()
+	conn.gaps.noteRead(rs[len(rs)-1].Number, rs[0].Answered)
 	ps := make(produces, 0, len(rs))
 	for i, r := range rs {
 		p, _ := h.pool.Get().(*produce)
@@ -171,7 +173,6 @@ func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, 
 			inbound.FailAll(rs[i:], wire.ErrMalformed, done)
 			break
 		}
-		p.sequence = conn.order.sequence.Add(1)
 		p.admit(img)
 		ps = append(ps, p)
 	}
@@ -238,20 +239,15 @@ func (p *produce) routePending(img metadata.Reader) {
 
 // route finds the node of a part that admit has seen, or why there is none.
 func (p *produce) route(img metadata.Reader, part *producePart) {
-	overtaken := p.conn.order.checkOvertaking(p, part)
 	partition := part.knownPartition
 	switch {
 	case part.state == partRefused:
-		part.state = partDone
-		if part.result.Error == overQuota {
-			p.conn.order.turnedAway(p, part)
-		}
+		p.conclude(part)
 	case part.knownTopic == nil && p.r.Version >= 13:
 		p.retryLater(part, errcode.UnknownTopicId)
 	case partition == nil:
 		p.retryLater(part, errcode.UnknownTopicOrPartition)
-	case overtaken != errcode.None:
-		p.fail(part, overtaken)
+	case p.returnBehindGap(part): // That has given it its result.
 	case p.awaitsPromotion(img, part.knownTopic):
 		p.deferUntilPromoted(part)
 	case partition.Leader < 0:

@@ -66,7 +66,9 @@ func FuzzDecodeProduce(f *testing.F) {
 // TestTopicAskedByName: a node does not know the id of a deleted topic. A client that has named the topic is told so in its own words.
 func TestTopicAskedByName(t *testing.T) {
 	for version, want := range map[int16]errcode.Code{12: errcode.UnknownTopicOrPartition, 13: errcode.UnknownTopicId} {
-		p := &produce{r: &inbound.Request{Version: version}, attempts: 1, parts: []producePart{{node: 1, attempt: 1}}}
+		p := &produce{
+			conn: new(Conn), r: &inbound.Request{Version: version}, attempts: 1, topics: make([]produceTopic, 1), parts: []producePart{{node: 1, attempt: 1}},
+		}
 		produces{p}.takeResults(1, []storage.PartitionAppendResult{{Error: errcode.UnknownTopicId}})
 		if got := p.parts[0].result.Error; got != want {
 			t.Errorf("version %d: %s, want %s", version, got.Name(), want.Name())

@@ -11,7 +11,19 @@ import (
 // retryLater leaves a part pending, with the error to report if time runs out.
 func (p *produce) retryLater(part *producePart, code errcode.Code) {
 	p.fail(part, code)
+	p.keepPending(part)
+}
+
+// keepPending leaves a part pending with the result that it has.
+func (p *produce) keepPending(part *producePart) {
 	part.state = partPending
+	p.conn.gaps.notePending(p, part)
+}
+
+// conclude makes a part's result final.
+func (p *produce) conclude(part *producePart) {
+	part.state = partDone
+	p.conn.gaps.noteReturned(p, part)
 }
 
 // leadershipLost reports whether an error means that somebody else leads the partition now, or soon.
@@ -43,10 +55,7 @@ func (p *produce) shouldRetry() bool {
 			again = true
 			continue
 		}
-		part.state = partDone
-		if leadershipLost(part.result.Error) || part.result.Error == errcode.NotEnoughReplicas {
-			p.conn.order.turnedAway(p, part)
-		}
+		p.conclude(part)
 	}
 	return again
 }

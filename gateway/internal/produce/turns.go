@@ -21,9 +21,12 @@ const burstBytes = 1 << 20
 // outgoing is an append, from its routing until its answer.
 type outgoing struct {
 	conn *Conn
-	to   storage.Node
-	req  *storage.AppendRequest
-	done func(*storage.AppendResult)
+	// requests have their parts for the node in it.
+	requests produces
+	node     int32
+	to       storage.Node
+	req      *storage.AppendRequest
+	done     func(*storage.AppendResult)
 
 	// gone reports whether the client has disconnected.
 	gone func() bool
@@ -39,7 +42,7 @@ type outgoing struct {
 // newOutgoing builds a node's append. The caller sets done.
 func (ps produces) newOutgoing(now time.Time, node int32, to storage.Node) *outgoing {
 	h := ps[0].h
-	o := &outgoing{conn: ps[0].conn, to: to, req: ps.appendRequest(now, node), nodeBytes: h.bytesFor(node)}
+	o := &outgoing{conn: ps[0].conn, requests: ps, node: node, to: to, req: ps.appendRequest(now, node), nodeBytes: h.bytesFor(node)}
 	o.gone = ps[0].r.Conn.Gone
 	o.asked.Tenant = ps[0].r.Conn.Tenant
 	waitsForFollowers := false
@@ -71,8 +74,42 @@ func (o *outgoing) count(bytes int64) int64 {
 	return o.conn.unansweredBytes.Add(bytes)
 }
 
+// withhold takes out the batches that would overtake one which has failed since they were routed. If none is left, it answers the append
+// and reports true.
+func (o *outgoing) withhold() bool {
+	if !o.conn.gaps.exist.Load() {
+		return false
+	}
+	rest := o.req.Partitions
+	kept := rest[:0]
+	for p, part := range o.requests.partsOf(o.node) {
+		batch := rest[0]
+		rest = rest[1:]
+		if !p.holdBack(part) {
+			kept = append(kept, batch)
+			continue
+		}
+		part.attempt = 0
+		batch.Records.Free()
+		o.asked.Bytes -= int64(part.size)
+		o.count(-int64(part.size))
+	}
+	o.req.Partitions = kept
+	if len(kept) > 0 {
+		return false
+	}
+	o.done(&storage.AppendResult{})
+	return true
+}
+
 func (o *outgoing) send(turn *fairqueue.Turn) {
+	if o.withhold() {
+		turn.End(0)
+		return
+	}
 	o.to.Append(o.req, func(res *storage.AppendResult) {
+		// The end of the turn lets the next append go, which must find the gaps that these results open.
+		o.requests.takeResults(o.node, res.Partitions)
 		turn.End(o.asked.Bytes)
 		o.count(-o.asked.Bytes)
 		o.done(res)
@@ -87,11 +124,12 @@ func (o *outgoing) drop() {
 		p.Records.Free()
 		res.Partitions = append(res.Partitions, storage.PartitionAppendResult{TopicID: p.TopicID, Partition: p.Partition, Error: errcode.RequestTimedOut})
 	}
+	o.requests.takeResults(o.node, res.Partitions)
 	o.count(-o.asked.Bytes)
 	o.done(res)
 }
 
-// backlogs are a connection's appends that wait for their tenant's turn, in order for each node. Only the first of a backlog asks for a
+// backlogs are a connection's appends that wait for their turn, in order for each node. Only the first of a backlog asks for a
 // turn, and it stays there until the node has it, so that nothing overtakes it. The zero value is ready to use.
 type backlogs struct {
 	mu     sync.Mutex
@@ -109,10 +147,13 @@ func (w waiting) isAbandoned() bool {
 	return time.Since(w.since) >= inbound.LapseAfter && w.req.Acks != storage.AcksNone && w.gone()
 }
 
-// sendInTurn reports whether it has sent the append.
+// sendInTurn reports false if the client has given the append up, which the caller must then drop.
 func (w waiting) sendInTurn() bool {
 	if w.isAbandoned() {
 		return false
+	}
+	if w.withhold() { // An append of which nothing is left needs no turn.
+		return true
 	}
 	// Closing the connection must not be a way past the queue.
 	turn := w.queue.Wait(context.Background(), w.asked)

@@ -47,7 +47,7 @@ func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
 		want := []string{"first", "neighbour", "second", "on a free path"}
 		for range want {
 			answer := <-node.answers
-			answer(nil)
+			answer(&storage.AppendResult{})
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("the node has got %q, want %q", got, want)
@@ -87,7 +87,7 @@ func TestTheBacklogOfAClientThatHasGivenUpIsDropped(t *testing.T) {
 			written := 0
 			for ; len(node.answers) > 0; written++ {
 				answer := <-node.answers
-				answer(nil)
+				answer(&storage.AppendResult{})
 				synctest.Wait()
 			}
 			if written != c.written || answered.Load() != 3 || queuedBytes.Load() != 0 {

@@ -113,11 +113,12 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 		return err
 	}
 	c.clientID = header.ClientID
+	c.lastRead++
 	c.info.Workarounds.Observe(header.CorrelationID)
 	r := inbound.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID, Conn: &c.info, Arrived: arrived,
 		Index: len(b.exchanges), Body: data[header.Size:], Frame: b.frame.buffer, BodyAt: at + header.Size, SizeBytes: size,
-		Lease: &b.frame.lease, Memory: &b.work, Records: &b.records,
+		Lease: &b.frame.lease, Memory: &b.work, Records: &b.records, Number: c.lastRead, Answered: c.lastAnswered.Load(),
 	}
 	if r.Frame != nil {
 		r.Frame.Ref()

@@ -75,6 +75,10 @@ type conn struct {
 	expires time.Duration
 	// clientID is that of the last request; the reading goroutine owns it.
 	clientID *string
+	// lastRead and lastAnswered are numbers of requests; the reading goroutine owns the first. The second is set before the response is
+	// written, so a request that the client sends in reaction to the response finds it.
+	lastRead     uint64
+	lastAnswered atomic.Uint64
 	// holding means that the reader is busy with a request instead of reading, since heldSince; see lapse.go. unacknowledged means
 	// that this request has acks=0.
 	holding, unacknowledged atomic.Bool

@@ -123,6 +123,7 @@ func (c *conn) send(xs []*exchange) {
 			failed = x.req.CloseReason
 		}
 	}
+	c.lastAnswered.Store(xs[len(xs)-1].req.Number)
 	c.sending.begin()
 	err := c.out.flush()
 	c.sending.end()

@@ -345,6 +345,20 @@ func mutants() []mutant {
 			tests: []selection{{"gateway", "Burst"}},
 		},
 		{
+			name:  "returned-batch-is-overtaken",
+			file:  "gateway/internal/produce/append.go",
+			old:   "p.conclude(part)",
+			new:   "part.state = partDone",
+			tests: []selection{{"gateway", "NoBatch"}},
+		},
+		{
+			name:  "backlog-overtakes",
+			file:  "gateway/internal/produce/turns.go",
+			old:   "if !o.conn.gaps.exist.Load() {",
+			new:   "if true {",
+			tests: []selection{{"gateway", "NoBatch"}},
+		},
+		{
 			name:  "full-tenant-keeps-its-speed",
 			file:  "gateway/internal/throttle/account.go",
 			old:   " && previous.nearlyFullRate == previous.tally.NearlyFullRate()",
