@@ -31,15 +31,18 @@ const (
 	// minRequestedGap spaces the refreshes that tokens with unknown keys trigger, so that clients cannot flood the provider.
 	minRequestedGap = 4 * time.Second
 	minInterval     = 10 * time.Millisecond
+	// maxReloadWait bounds a login's wait for such a refresh. Clients give a login about ten seconds.
+	maxReloadWait = minRequestedGap + 2*time.Second
 )
 
 // keySet holds the provider's last good keys.
 type keySet struct {
-	url       *url.URL
-	tls       tlsconfig.Settings
-	interval  time.Duration
-	retry     backoff.Policy
-	requested chan struct{}
+	url          *url.URL
+	tls          tlsconfig.Settings
+	interval     time.Duration
+	retry        backoff.Policy
+	requestedGap time.Duration
+	requested    chan struct{}
 	// attempted is closed after the first load, successful or not.
 	attempted chan struct{}
 
@@ -48,7 +51,17 @@ type keySet struct {
 	// loaded stays true once there have been keys. err is why the last load failed.
 	loaded bool
 	err    error
+	// next is the load that has not begun yet.
+	next *reload
 }
+
+// reload is a load for which logins wait. err is set before done is closed.
+type reload struct {
+	done chan struct{}
+	err  error
+}
+
+func newReload() *reload { return &reload{done: make(chan struct{})} }
 
 func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, error) {
 	u, err := url.Parse(configdef.SASLOAuthBearerJWKSEndpointURL.Of(node))
@@ -57,6 +70,7 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 	}
 	s := &keySet{
 		url: u, tls: providerTLS, requested: make(chan struct{}, 1), attempted: make(chan struct{}),
+		next: newReload(), requestedGap: minRequestedGap,
 		interval: max(configdef.SASLOAuthBearerJWKSEndpointRefreshMs.Duration(node), minInterval),
 		retry: backoff.Policy{
 			Base: max(configdef.SASLOAuthBearerJWKSEndpointRetryBackoffMs.Duration(node), minInterval),
@@ -67,6 +81,7 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 	switch u.Scheme {
 	case "file":
 		s.interval = min(s.interval, tlsconfig.PollInterval)
+		s.requestedGap = minInterval
 		_, err := s.load(context.Background())
 		return s, err
 	case "http", "https":
@@ -87,6 +102,21 @@ func (s *keySet) current() []key {
 
 func (s *keySet) requestRefresh() { lifecycle.Wake(s.requested) }
 
+// latest returns the keys that the provider publishes now. A load that is under way may have missed the newest, so it waits for the next one,
+// which all callers share.
+func (s *keySet) latest() ([]key, error) {
+	s.mu.Lock()
+	next := s.next
+	s.mu.Unlock()
+	s.requestRefresh()
+	select {
+	case <-next.done:
+		return s.current(), next.err
+	case <-time.After(maxReloadWait):
+		return nil, fmt.Errorf("no answer within %s", maxReloadWait)
+	}
+}
+
 // status returns whether there have ever been keys, and why the last load failed.
 func (s *keySet) status() (loaded bool, err error) {
 	s.mu.Lock()
@@ -101,6 +131,10 @@ func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 	}
 	var logged []skippedKey
 	refresh := func() error {
+		s.mu.Lock()
+		begun := s.next
+		s.next = newReload()
+		s.mu.Unlock()
 		skipped, err := s.load(ctx)
 		for _, k := range skipped {
 			if !slices.Contains(logged, k) {
@@ -111,6 +145,8 @@ func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 		defer s.mu.Unlock()
 		logged = skipped
 		s.err = err
+		begun.err = err
+		close(begun.done)
 		return err
 	}
 	err := refresh()
@@ -135,9 +171,14 @@ func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 			case <-due:
 			case <-time.After(time.Until(notBefore)):
 			}
-			notBefore = time.Now().Add(minRequestedGap)
+			notBefore = time.Now().Add(s.requestedGap)
 		}
 	}
+	// No load follows, so no login may wait for one.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next.err = ctx.Err()
+	close(s.next.done)
 }
 
 // skippedKey is a key of the set that verifies nothing (RFC 7517, section 5).

@@ -83,7 +83,8 @@ func (v *Validator) Warning() error {
 	return nil
 }
 
-// Validate returns who a token's bearer is. Until Ready, the error is sasl.ErrUnavailable.
+// Validate returns who a token's bearer is. It may wait a few seconds for the provider's keys. If those that it needs cannot be
+// loaded, the error is sasl.ErrUnavailable.
 func (v *Validator) Validate(token string, now time.Time) (id sasl.Identity, err error) {
 	var registered jwt.Claims
 	var claims map[string]any
@@ -125,20 +126,32 @@ func (v *Validator) verify(token string, claims ...any) error {
 	if err != nil {
 		return fmt.Errorf("not a signed JWT: %.200s", err.Error())
 	}
-	header := parsed.Headers[0]
 	keys := v.keys.current()
 	if err := v.Ready(); err != nil {
 		v.keys.requestRefresh()
 		return fmt.Errorf("%w: %w", sasl.ErrUnavailable, err)
 	}
-	err = errors.New("the provider's key set has no such key")
+	if verifyWith(keys, parsed, claims) == nil {
+		return nil
+	}
+	// The provider may have begun to sign with a new key. Clients take a refusal as final, so only its present keys can justify one.
+	keys, err = v.keys.latest()
+	if err != nil {
+		return fmt.Errorf("%w: no known key verifies the token, and the keys cannot be loaded from %s: %w",
+			sasl.ErrUnavailable, v.keys.url.Redacted(), err)
+	}
+	return verifyWith(keys, parsed, claims)
+}
+
+func verifyWith(keys []key, token *jwt.JSONWebToken, claims []any) error {
+	header := token.Headers[0]
+	err := errors.New("the provider's key set has no such key")
 	for _, k := range candidates(keys, header.KeyID, header.Algorithm) {
-		err = parsed.Claims(k.public, claims...)
+		err = token.Claims(k.public, claims...)
 		if err == nil {
 			return nil
 		}
 	}
-	v.keys.requestRefresh()
 	return fmt.Errorf("cannot verify the token with %s key %.100q: %w", header.Algorithm, header.KeyID, err)
 }
 

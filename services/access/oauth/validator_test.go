@@ -121,7 +121,41 @@ func TestProviderThatStartsLateAndRotatesKeys(t *testing.T) {
 	current.Store(next)
 	wait.Until(t, "the refresh for an unknown key", func() error {
 		_, err := v.Validate(next.Token("alice", nil), time.Now())
+		if err != nil && !errors.Is(err, sasl.ErrUnavailable) {
+			t.Fatalf("got the refusal %v for a token with the new key, want none", err)
+		}
 		return err
+	})
+}
+
+func TestOnlyThePresentKeysRefuseAToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, path := fromFile(t, pki.New(t))
+		synctest.Wait()
+		validate := func(signer *pki.Authority) error {
+			_, err := v.Validate(signer.Token("alice", nil), time.Now())
+			return err
+		}
+		// The second rotation follows a refresh at once.
+		var provider *pki.Authority
+		for range 2 {
+			provider = pki.New(t)
+			pki.Write(t, path, provider.JWKS())
+			if err := validate(provider); err != nil {
+				t.Errorf("got %v for the first token after a rotation, want it accepted", err)
+			}
+		}
+		foreign := pki.New(t)
+		if err := validate(foreign); err == nil || errors.Is(err, sasl.ErrUnavailable) {
+			t.Errorf("got %v for a key that is not published, want a refusal", err)
+		}
+		pki.Write(t, path, []byte("broken"))
+		if err := validate(foreign); !errors.Is(err, sasl.ErrUnavailable) {
+			t.Errorf("got %v for an unknown key while the keys cannot be loaded, want no verdict", err)
+		}
+		if err := validate(provider); err != nil {
+			t.Errorf("got %v for a known key while the keys cannot be loaded, want it accepted", err)
+		}
 	})
 }
 
