@@ -14,7 +14,7 @@ func (*Listener) outsideLogin(req kmsg.Request) kmsg.Response { return sasl.Ille
 
 func (l *Listener) describeScramCredentials(req *kmsg.DescribeUserSCRAMCredentialsRequest) kmsg.Response {
 	image := l.State().Image
-	return scram.Describe(req, image.ScramCredentials(), image.ScramCredential)
+	return scram.Describe(req, "", image.ScramCredentials(), image.ScramCredential)
 }
 
 func (l *Listener) describeTokens(req *kmsg.DescribeDelegationTokenRequest) kmsg.Response {

@@ -21,9 +21,9 @@ func (*Handlers) refuseTokenRequest(_ context.Context, r *Request, q kmsg.Reques
 	return delegation.NotAllowed(q, r.Conn.Principal), nil
 }
 
-func (h *Handlers) describeScramCredentials(_ context.Context, _ *Request, q *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {
+func (h *Handlers) describeScramCredentials(_ context.Context, r *Request, q *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {
 	image := h.Image()
-	return scram.Describe(q, image.ScramCredentials(), image.ScramCredential), nil
+	return scram.Describe(q, r.Conn.Tenant, image.ScramCredentials(), image.ScramCredential), nil
 }
 
 func (h *Handlers) describeTokens(_ context.Context, _ *Request, q *kmsg.DescribeDelegationTokenRequest) (kmsg.Response, error) {

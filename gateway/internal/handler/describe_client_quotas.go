@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // DescribeClientQuotas lists the quotas in the metadata log. kafka-configs.sh calls it before it describes SCRAM users.
@@ -19,8 +21,12 @@ func (h *Handlers) describeClientQuotas(_ context.Context, r *Request, q *kmsg.D
 		return api.ErrorResponse(q, err), nil
 	}
 	resp := &kmsg.DescribeClientQuotasResponse{ErrorMessage: new(""), Entries: []kmsg.DescribeClientQuotasResponseEntry{}}
+	listsAll := tenant.ListsAll(r.Conn.Tenant, &q.UnknownTags) || slices.ContainsFunc(q.Components, namesTenant)
 	for entity, quotas := range h.Image().ClientQuotas() {
 		if t := r.Conn.Tenant; !t.Owns(entity.User.Name) && !t.Owns(entity.ClientID.Name) {
+			continue
+		}
+		if owner := cmp.Or(tenant.PrefixOf(entity.User.Name), tenant.PrefixOf(entity.ClientID.Name)); owner != "" && !listsAll {
 			continue
 		}
 		parts := quotaParts(entity)
@@ -42,6 +48,11 @@ func (h *Handlers) describeClientQuotas(_ context.Context, r *Request, q *kmsg.D
 		resp.Entries = append(resp.Entries, entry)
 	}
 	return resp, nil
+}
+
+// namesTenant reports whether a part of a filter asks for a tenant's user or client id.
+func namesTenant(c kmsg.DescribeClientQuotasRequestComponent) bool {
+	return c.Match != nil && tenant.PrefixOf(*c.Match) != ""
 }
 
 func quotaParts(e metadata.QuotaEntity) map[string]metadata.QuotaName {

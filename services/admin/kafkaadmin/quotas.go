@@ -11,10 +11,12 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // QuotaEntity maps "user", "client-id" or "ip" to a name, or to nil for the default.
@@ -73,24 +75,30 @@ type Quota struct {
 	Value  float64     `json:"value"`
 }
 
-// Quotas returns the quotas whose entities include all parts of the filter, which may be nil.
+// Quotas returns the quotas whose entities include all parts of the filter, which may be nil. The operator gets those of tenants too.
 func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, err error) {
-	const matchDefault = 1
 	sent, err := a.escape(ctx).Entity(filter)
 	if err != nil {
 		return nil, err
 	}
-	var components []kadm.DescribeClientQuotaComponent
+	req := kmsg.NewPtrDescribeClientQuotasRequest()
+	tenant.AskForAll(&req.UnknownTags)
 	for kind, name := range sent {
-		c := kadm.DescribeClientQuotaComponent{Type: kind, MatchName: name}
+		c := kmsg.DescribeClientQuotasRequestComponent{EntityType: kind, Match: name}
 		if name == nil {
-			c.MatchType = matchDefault
+			c.MatchType = kmsg.QuotasMatchTypeDefault
 		}
-		components = append(components, c)
+		req.Components = append(req.Components, c)
 	}
-	described, err := a.kadm.DescribeClientQuotas(ctx, false, components)
-	for _, d := range described {
-		entity := lists.Index(d.Entity, func(c kadm.ClientQuotaEntityComponent) (string, *string) { return c.Type, c.Name })
+	resp, err := req.RequestWith(ctx, a.client)
+	if err == nil {
+		err = codeError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range resp.Entries {
+		entity := lists.Index(d.Entity, func(c kmsg.DescribeClientQuotasResponseEntryEntity) (string, *string) { return c.Type, c.Name })
 		maps.Copy(entity, filter) // The response repeats what was sent.
 		for _, v := range d.Values {
 			all = append(all, Quota{entity, v.Key, v.Value})
@@ -98,7 +106,7 @@ func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, er
 	}
 	order := func(q Quota) string { return q.Entity.String() + "\x00" + q.Key }
 	slices.SortStableFunc(all, func(a, b Quota) int { return cmp.Compare(order(a), order(b)) })
-	return all, err
+	return all, nil
 }
 
 // AlterQuotas sets an entity's quotas by key; a nil value deletes one.

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/scram"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const (
@@ -52,19 +53,30 @@ func (c Credential) mechanism() (kadm.ScramMechanism, error) {
 	return 0, fmt.Errorf("unknown mechanism %q: expected SCRAM-SHA-256 or SCRAM-SHA-512", c.Mechanism)
 }
 
-// Credentials returns the credentials of the given users, or of all.
+// Credentials returns the credentials of the given users, or of all, which for the operator includes those of tenants.
 func (a *Admin) Credentials(ctx context.Context, users ...string) (all []Credential, err error) {
 	sent, bySent, err := escapeAll(a.escape(ctx), tenantname.User, lists.Distinct(users))
 	if err != nil {
 		return nil, err
 	}
-	described, err := a.kadm.DescribeUserSCRAMs(ctx, sent...)
-	errs := []error{withMessage(err, "")}
-	for _, u := range described {
-		u.User = cmp.Or(bySent[u.User], u.User)
-		errs = append(errs, about("user", u.User, withMessage(u.Err, u.ErrMessage)))
-		for _, c := range u.CredInfos {
-			all = append(all, Credential{u.User, c.Mechanism.String(), c.Iterations})
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	tenant.AskForAll(&req.UnknownTags)
+	for _, user := range sent {
+		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: user})
+	}
+	resp, err := req.RequestWith(ctx, a.client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, withMessage(err, "")
+	}
+	var errs []error
+	for _, u := range resp.Results {
+		user := cmp.Or(bySent[u.User], u.User)
+		errs = append(errs, about("user", user, codeError(u.ErrorCode, u.ErrorMessage)))
+		for _, c := range u.CredentialInfos {
+			all = append(all, Credential{user, kadm.ScramMechanism(c.Mechanism).String(), c.Iterations})
 		}
 	}
 	slices.SortFunc(all, func(a, b Credential) int {

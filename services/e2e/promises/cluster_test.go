@@ -16,9 +16,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/ports"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -219,18 +221,29 @@ func access(t *testing.T, client *kgo.Client) (facts []string) {
 			facts = append(facts, fmt.Sprint("ACL ", rule))
 		}
 	}
-	quotas, err := admin.DescribeClientQuotas(ctx, false, nil)
+	allQuotas := kmsg.NewPtrDescribeClientQuotasRequest()
+	tenant.AskForAll(&allQuotas.UnknownTags)
+	quotas, err := allQuotas.RequestWith(ctx, client)
 	testkit.Must(t, err)
-	for _, quota := range quotas {
+	testkit.Must(t, kerr.ErrorForCode(quotas.ErrorCode))
+	for _, quota := range quotas.Entries {
+		var entity kadm.ClientQuotaEntity
+		for _, part := range quota.Entity {
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: part.Type, Name: part.Name})
+		}
 		for _, value := range quota.Values {
-			facts = append(facts, fmt.Sprintf("quota %v %v", quota.Entity, value))
+			facts = append(facts, fmt.Sprintf("quota %v %v", entity, kadm.ClientQuotaValue{Key: value.Key, Value: value.Value}))
 		}
 	}
-	users, err := admin.DescribeUserSCRAMs(ctx)
+	allUsers := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	tenant.AskForAll(&allUsers.UnknownTags)
+	users, err := allUsers.RequestWith(ctx, client)
 	testkit.Must(t, err)
-	for name, user := range users {
-		for _, credential := range user.CredInfos {
-			facts = append(facts, fmt.Sprintf("user %s %v", name, credential))
+	testkit.Must(t, kerr.ErrorForCode(users.ErrorCode))
+	for _, user := range users.Results {
+		for _, c := range user.CredentialInfos {
+			credential := kadm.CredInfo{Mechanism: kadm.ScramMechanism(c.Mechanism), Iterations: c.Iterations}
+			facts = append(facts, fmt.Sprintf("user %s %v", user.User, credential))
 		}
 	}
 	return facts

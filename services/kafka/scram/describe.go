@@ -8,17 +8,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Describe answers DescribeUserScramCredentials, with mechanisms and iterations only. A request without users asks for all.
-func Describe[K any](q *kmsg.DescribeUserSCRAMCredentialsRequest, all iter.Seq2[K, *Credential], find func(user string, mechanism int8) *Credential) kmsg.Response {
+// Describe answers DescribeUserScramCredentials, with mechanisms and iterations only. A request without users asks for all,
+// within tenant.ListsAll.
+func Describe[K any](
+	q *kmsg.DescribeUserSCRAMCredentialsRequest, asker tenant.Prefix, all iter.Seq2[K, *Credential], find func(user string, mechanism int8) *Credential,
+) kmsg.Response {
 	mentions := map[string]int{}
 	for _, user := range q.Users {
 		mentions[user.Name]++
 	}
 	if len(q.Users) == 0 {
+		listsAll := tenant.ListsAll(asker, &q.UnknownTags)
 		for _, c := range all {
-			mentions[c.Name] = 1
+			if listsAll || tenant.PrefixOf(c.Name) == "" {
+				mentions[c.Name] = 1
+			}
 		}
 	}
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()

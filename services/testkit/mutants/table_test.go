@@ -359,6 +359,13 @@ func mutants() []mutant {
 			tests: []selection{{"gateway", "NoBatch"}},
 		},
 		{
+			name:  "operator-lists-tenants-users",
+			file:  "services/kafka/scram/describe.go",
+			old:   "if listsAll || ",
+			new:   "if true || listsAll || ",
+			tests: []selection{{acls, "OperatorsListsLeave"}},
+		},
+		{
 			name:  "full-tenant-keeps-its-speed",
 			file:  "gateway/internal/throttle/account.go",
 			old:   " && previous.nearlyFullRate == previous.tally.NearlyFullRate()",

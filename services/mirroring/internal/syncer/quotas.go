@@ -11,12 +11,15 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // quotas returns the source's quotas. Kafka answers from 2.6 on.
 func (r remote) quotas(ctx context.Context) (map[plan.Quota]float64, error) {
-	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, r)
+	req := kmsg.NewPtrDescribeClientQuotasRequest()
+	tenant.AskForAll(&req.UnknownTags)
+	resp, err := req.RequestWith(ctx, r)
 	if err != nil {
 		return nil, err
 	}
