@@ -227,6 +227,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	deps.CrossZone.Provide(&g.reports.Own)
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	reportrpc.Provide(&g.reports.Own, report.UnsupportedClients, g.server.UnsupportedClients)
+	reportrpc.Provide(&g.reports.Own, report.ExposedProducers, g.server.ExposedProducers)
 	reportrpc.Provide(&g.reports.Own, report.PinnedConnections, g.server.PinnedConnections)
 	reportrpc.Provide(&g.reports.Own, report.TopicUsages, shared.TopicUsage.Report)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)

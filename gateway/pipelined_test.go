@@ -87,6 +87,11 @@ func serveCommits(t *testing.T, properties map[string]string) (*gateway.Gateway,
 	c := fake.NewCluster(1)
 	c.AddTopic("__consumer_offsets", 1)
 	coordinator := &commitCoordinator{began: make(chan struct{}), release: make(chan struct{})}
+	return serveCoordinated(t, c, coordinator, properties), coordinator
+}
+
+// serveCoordinated runs a gateway in front of a coordinator.
+func serveCoordinated(t *testing.T, c *fake.Cluster, coordinator gateway.Coordinator, properties map[string]string) *gateway.Gateway {
 	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: properties, Version: "test"}, gateway.Deps{
 		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: coordinator,
 		Buffers: transport.NewDebugPool(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
@@ -102,7 +107,7 @@ func serveCommits(t *testing.T, properties map[string]string) (*gateway.Gateway,
 			t.Error(err)
 		}
 	})
-	return g, coordinator
+	return g
 }
 
 // TestPipelinedCommitsShareACall: what a client has sent while its first commit was being executed goes to the coordinator in

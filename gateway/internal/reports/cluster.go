@@ -6,8 +6,10 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -64,6 +66,23 @@ func unsupportedClients(ctx context.Context, r request) (report.Result[report.Un
 	out.Rows = keep(out.Rows, func(c *row) bool { return (seesAll || c.Principal == r.Principal) && r.revealClient(&c.Identity) })
 	slices.SortFunc(out.Rows, func(a, b row) int {
 		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.API, b.API))
+	})
+	return out, nil
+}
+
+// exposedProducers refuses nobody, so that an application's own user can learn what to set.
+func exposedProducers(ctx context.Context, r request) (report.Result[report.Identity], error) {
+	type row = report.Identity
+	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.ExposedProducers, r.query)
+	for _, older := range clustersettings.Read(r.from.Image()).Lacking(clustersettings.ExposedProducers) {
+		// It has nothing to add, so it is not missed.
+		out.Missing = slices.DeleteFunc(out.Missing, func(sentence string) bool { return strings.HasPrefix(sentence, older.String()+" ") })
+	}
+	seesAll := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
+	out.Rows = merge(out.Rows, func(c *row) row { return *c }, func(_, _ *row) {})
+	out.Rows = keep(out.Rows, func(c *row) bool { return (seesAll || c.Principal == r.Principal) && r.revealClient(c) })
+	slices.SortFunc(out.Rows, func(a, b row) int {
+		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Principal, b.Principal))
 	})
 	return out, nil
 }

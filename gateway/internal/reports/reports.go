@@ -27,6 +27,7 @@ func table() []row {
 		serve(report.Connections, connections, describer),
 		serve(report.Clients, clients, describer),
 		serve(report.UnsupportedClients, unsupportedClients),
+		serve(report.ExposedProducers, exposedProducers),
 		serve(report.HotPartitions, hotPartitions),
 		serve(report.TopicUsages, topicUsages),
 		serve(report.Throughput, throughput),

@@ -21,6 +21,13 @@ func librdkafkaVersion(name, version string) (string, bool) {
 	return version, true
 }
 
+// CanHangAfterRebootstrap reports whether software is known to use a librdkafka that returns to its bootstrap servers, after which its
+// transactions can hang. Versions before 2.10 never return, and have no setting for it.
+func CanHangAfterRebootstrap(name, version string) bool {
+	library, ok := librdkafkaVersion(name, version)
+	return ok && atLeast(library, 2, 10)
+}
+
 // javaSoftware is the software name of Apache Kafka's own clients.
 const javaSoftware = "apache-kafka-java"
 

@@ -57,6 +57,8 @@ type conn struct {
 	used atomic.Bool
 	// works is set by the first request that does more than ask the way. changingPool means that sendToPools has given it a turn.
 	works, changingPool atomic.Bool
+	// sentOffsets is set once the client has added offsets to a transaction.
+	sentOffsets atomic.Bool
 	// retiring means that the connection is to end at the next moment that does not disturb its client.
 	retiring atomic.Bool
 	// rebalancing is set during JoinGroup and SyncGroup. A connection that ends then would cost its group another rebalance.
@@ -220,6 +222,9 @@ func (c *conn) readRequests() error {
 		}
 		if !c.works.Load() && !asksTheWay(next.Key) {
 			c.works.Store(true)
+		}
+		if sendsOffsets(next.Key) {
+			c.sentOffsets.Store(true)
 		}
 		isFirstUse := next.Key != apiVersionsKey && !c.used.Swap(true)
 		if isFirstUse {

@@ -107,7 +107,8 @@ func (s *Server) closeInTurn(conns []*conn, period time.Duration, end func(*conn
 }
 
 // turns keeps the closes of each client far apart: librdkafka takes the cluster for down if all its connections end together, and its
-// transactions then hang. With random moments, some of many clients would be that unlucky.
+// transactions then hang. With random moments, some of many clients would be that unlucky. This helps only a client that reconnects
+// between two closes, which an idle one does not (exposed.go).
 //
 // It sorts a client's connections next to each other. Multiples of the golden ratio then divide the period about evenly among any
 // number of neighbours.

@@ -63,6 +63,7 @@ type facts struct {
 	disagreements []report.Disagreement
 	addresses     []report.SharedAddress
 	unsupported   []report.UnsupportedClient
+	exposed       []report.Identity
 	relays        []report.Relay
 	recovery      []report.RecoveryState
 	zoneFlows     []report.ZoneFlow

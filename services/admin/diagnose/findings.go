@@ -37,7 +37,8 @@ func judge(f *facts) []Finding {
 		checkOverload, checkReadOnlyTenant, checkTenantLimits, checkClientVersions, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkMirroredTenants, checkOwnTenantElsewhere,
 		checkStores, checkObjects, checkCompaction, checkSettings, checkIgnoredConfigs, checkAddresses,
-		checkRestoredBackup, checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkHostACLs, checkCertificates, checkProduction,
+		checkRestoredBackup, checkExposedProducers, checkLiteralNames, checkOwnAddresses, checkOpenPorts, checkHostACLs, checkCertificates,
+		checkProduction,
 	} {
 		rule(f, c)
 	}

@@ -109,7 +109,7 @@ func (g *gatherer) timedOut(what string) {
 }
 
 // newReports are those that the last release does not have.
-var newReports = []string{string(report.RestoredBackup)}
+var newReports = []string{string(report.RestoredBackup), string(report.ExposedProducers)}
 
 func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -193,6 +193,9 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.throttles = rows(ctx, g, report.Throttles, q)
 	g.saturations = rows(ctx, g, report.Saturations, report.Query{})
 	g.unsupported = rows(ctx, g, report.UnsupportedClients, report.Query{})
+	if !g.narrowed() {
+		g.exposed = rows(ctx, g, report.ExposedProducers, report.Query{})
+	}
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
 	if len(g.tenantUsage) > 0 && g.narrowed() {
 		g.prefixes = probe(ctx, g, "tenants", func(ctx context.Context) (kafkaadmin.Directory, error) { return g.admin.Directory(ctx, "") }).Prefixes

@@ -25,3 +25,17 @@ func checkClientVersions(f *facts, c *findings) {
 			tenantname.Principal(client.Principal).Show(f.Tenants), plain(client.Host), client.Version, plain(client.API), client.MinVersion, client.MaxVersion)
 	}
 }
+
+// checkExposedProducers names the applications that need a setting. A gateway cannot see whether they have it, so this is only a note.
+func checkExposedProducers(f *facts, c *findings) {
+	for _, who := range f.exposed {
+		finding := Finding{
+			Severity: Info, Check: "exposed-producer", Summary: "whose transactions can hang after a change of gateways",
+			Cause: "They add offsets to transactions with librdkafka. That call can hang after a producer has lost all its connections, " +
+				"as an idle one does even when its gateway stops in order.",
+			Next: "Give these producers metadata.recovery.strategy=none. The cluster cannot see that setting, so they stay listed.",
+		}
+		c.add(finding, "producer", "%q of %q from %s: %s %s", who.ClientID, tenantname.Principal(who.Principal).Show(f.Tenants), plain(who.Host),
+			plain(who.SoftwareName), plain(who.SoftwareVersion))
+	}
+}

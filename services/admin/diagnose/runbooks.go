@@ -16,6 +16,7 @@ var ChecksByRunbook = map[string][]string{
 	"docs/reference/clients.md":             {"unsupported-client"},
 	"docs/reference/configuration.md":       {"config-ignored"},
 	"docs/reference/object-stores.md":       {"bucket-ignored"},
+	"docs/tasks/gateways.md":                {"exposed-producer"},
 	"docs/runbooks/broken-link.md":          {"link-down", "link-recovered", "service-missing"},
 	"docs/runbooks/certificates.md":         {"certificate-expiring"},
 	"docs/runbooks/clocks-differ.md":        {"clock-wrong", "clock-jumped"},

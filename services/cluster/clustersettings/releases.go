@@ -24,6 +24,8 @@ const (
 	Membership Feature = iota
 	// NewKeys is to accept the keys that this release has added.
 	NewKeys
+	// ExposedProducers is to report the producers whose transactions can hang.
+	ExposedProducers
 )
 
 // need says who must have a feature, and its first release.
@@ -36,8 +38,9 @@ type need struct {
 
 func (f Feature) need() need {
 	return [...]need{
-		Membership: {release{1, 1}, configdef.AllServices, "run beside this release"},
-		NewKeys:    {release{1, 2}, configdef.AllServices, "read this release's keys"},
+		Membership:       {release{1, 1}, configdef.AllServices, "run beside this release"},
+		NewKeys:          {release{1, 2}, configdef.AllServices, "read this release's keys"},
+		ExposedProducers: {release{1, 2}, configdef.Gateway, "report exposed producers"},
 	}[f]
 }
 

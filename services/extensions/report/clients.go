@@ -29,6 +29,10 @@ type UnsupportedClient struct {
 	MaxVersion int16  `json:"max_version"`
 }
 
+// ExposedProducers lists the connected producers of librdkafka that add offsets to their transactions, which can hang unless they have
+// metadata.recovery.strategy=none. No request shows whether they have. Without Describe on the cluster, it has only those of the user who asks.
+const ExposedProducers Kind[Identity] = "exposed-producers"
+
 // CommandsSoftware is the name of the commands' software, and their client id unless the user sets another.
 const CommandsSoftware = "chancery-cli"
 
