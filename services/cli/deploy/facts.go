@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -106,7 +107,24 @@ type rollbackCheck struct {
 
 // rollbackChecks has a row for each such feature that the last release lacks.
 func (c *cluster) rollbackChecks() []rollbackCheck {
-	return []rollbackCheck{}
+	return []rollbackCheck{
+		{clustersettings.BackupConfirmation, func(ctx context.Context, _ *kafkaadmin.Admin) ([]string, error) {
+			restores, err := report.RestoredBackup.Get(ctx, c.client, report.Query{})
+			return unconfirmedBackups(restores.Rows, err)
+		}},
+	}
+}
+
+// unconfirmedBackups describes a restore whose retention an older release would apply at once. A gateway that lacks the report has that
+// release already: either the cluster has never left it, or a rollback has passed this check.
+func unconfirmedBackups(restores []report.BackupRestore, err error) ([]string, error) {
+	if errors.Is(err, report.ErrUnsupported) {
+		return nil, nil
+	}
+	if slices.Contains(restores, report.BackupRestore{Confirmed: false}) {
+		return []string{"the restore of its metadata is not confirmed: check the retention with 'chancery recovery confirm', and confirm it"}, nil
+	}
+	return nil, err
 }
 
 // newerFeatures describes what the cluster uses, and a version lacks.

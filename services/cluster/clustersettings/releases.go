@@ -26,6 +26,8 @@ const (
 	NewKeys
 	// ExposedProducers is to report the producers whose transactions can hang.
 	ExposedProducers
+	// BackupConfirmation is to let no record expire until the restore of a metadata backup is confirmed.
+	BackupConfirmation
 )
 
 // need says who must have a feature, and its first release.
@@ -38,9 +40,10 @@ type need struct {
 
 func (f Feature) need() need {
 	return [...]need{
-		Membership:       {release{1, 1}, configdef.AllServices, "run beside this release"},
-		NewKeys:          {release{1, 2}, configdef.AllServices, "read this release's keys"},
-		ExposedProducers: {release{1, 2}, configdef.Gateway, "report exposed producers"},
+		Membership:         {release{1, 1}, configdef.AllServices, "run beside this release"},
+		NewKeys:            {release{1, 2}, configdef.AllServices, "read this release's keys"},
+		ExposedProducers:   {release{1, 2}, configdef.Gateway, "report exposed producers"},
+		BackupConfirmation: {release{1, 2}, configdef.Storaged | configdef.Tiering, "wait for the confirmation of a restored backup"},
 	}[f]
 }
 
