@@ -22,8 +22,6 @@ import (
 type Controller struct {
 	Address, Keystore, Truststore string
 	Dial                          adminclient.Dialer
-	// kind narrows what an error expects at the address.
-	kind string
 }
 
 func (c Controller) call(ctx context.Context, method, path string, q url.Values, into any) error {
@@ -33,7 +31,7 @@ func (c Controller) call(ctx context.Context, method, path string, q url.Values,
 func (c Controller) send(ctx context.Context, method, path string, q url.Values, body io.Reader, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*controllerd.RouteTimeout)
 	defer cancel()
-	return adminclient.Client{Of: "a controller" + c.kind, Keystore: c.Keystore, Truststore: c.Truststore, Dial: c.Dial}.Send(ctx, method, c.Address, path, q, body, into)
+	return adminclient.Client{Of: "a controller", Keystore: c.Keystore, Truststore: c.Truststore, Dial: c.Dial}.Send(ctx, method, c.Address, path, q, body, into)
 }
 
 // SetPassword gives a user a password for both SCRAM mechanisms.
