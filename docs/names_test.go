@@ -92,7 +92,7 @@ func TestMetricsExist(t *testing.T) {
 
 // foreignKeys are settings of clients and other programs.
 var foreignKeys = []string{"max.poll.records", "max.poll.interval.ms", "metadata.max.age.ms", "share.acquire.mode", "application.id", "group.protocol", "processing.guarantee", "group.instance.id", "partition.metadata",
-	"broker.list", "tls.enabled", "metadata.recovery.strategy", "max.in.flight.requests.per.connection", "image.tag",
+	"broker.list", "tls.enabled", "metadata.recovery.strategy", "max.in.flight.requests.per.connection", "image.tag", "tenants.list",
 	"client.rack", "security.protocol", "sasl.mechanism", "fetch.max.wait.ms", "isolation.level", "batch.size", "linger.ms", "buffer.memory",
 	"schema.registry.url", "fetch.min.bytes", "max.partition.fetch.bytes",
 	"plugin.path", "key.converter", "value.converter", "config.storage.topic", "offset.storage.topic",

@@ -11,7 +11,7 @@ import (
 )
 
 func TestNoNewDataDirectoryIsInAPrivateTmp(t *testing.T) {
-	used, err := os.MkdirTemp("/tmp", "chancery-used") //nolint:usetesting // TMPDIR may lead elsewhere.
+	used, err := os.MkdirTemp("/tmp", "chancery-used") // TMPDIR may lead elsewhere.
 	if err != nil {
 		t.Fatal(err)
 	}

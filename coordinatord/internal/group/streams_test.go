@@ -394,7 +394,9 @@ func TestTopologiesAreComparedByMeaning(t *testing.T) {
 			req.Topology.Subtopologies[0].CopartitionGroups = groups
 		}
 	}
-	both, reversed, one := group{SourceTopics: []int16{0, 1}}, group{SourceTopics: []int16{1, 0}}, group{SourceTopics: []int16{1}}
+	both := group{SourceTopics: []int16{0, 1}}
+	reversed := group{SourceTopics: []int16{1, 0}}
+	one := group{SourceTopics: []int16{1}}
 	w := streamsWorld(t)
 	w.code("the first", int16(w.thread("a1").try(joins(1, both, one))), errcode.None)
 	w.code("in another order", int16(w.thread("b1").try(joins(1, one, reversed))), errcode.None)

@@ -59,7 +59,8 @@ func (a *Admin) Fencings(ctx context.Context, mirrors []Mirror) map[string]Fenci
 			case !checked[source]:
 				f.Obstacle = "the link no longer selects the topic, and so has not checked it"
 			default:
-				f.Obstacle = cmp.Or(lacks[report.Fencing], lacks[report.FencingOf(source)], lacks[report.CheckingAPIs])
+				ofTopic := lacks[report.FencingOf(source)]
+				f.Obstacle = cmp.Or(lacks[report.Fencing], ofTopic, lacks[report.CheckingAPIs])
 				f.ByACL = f.Obstacle == ""
 			}
 			fencings[m.Name] = f

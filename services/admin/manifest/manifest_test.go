@@ -122,7 +122,7 @@ func TestExportAppliesWithoutChange(t *testing.T) {
 		link.Configs = map[string]string{"retention.ms": "60000"}
 		link.StartMs = rapid.Int64Range(-2, 1<<42).Draw(t, "start")
 		link.BytesPerSec = rapid.Int64Range(0, 1<<40).Draw(t, "rate")
-		expressions := rapid.SliceOfN(rapid.SampledFrom([]string{".*", "a{1,2}", "null", "a b"}), 0, 2)
+		expressions := rapid.SliceOfN(rapid.SampledFrom([]string{".*", "a{1,2}", "null", "a|b"}), 0, 2)
 		link.Topics.Include = expressions.Draw(t, "topics")
 		link.Groups.Include = expressions.Draw(t, "groups")
 		live.addLink(link)

@@ -32,7 +32,7 @@ func (c *secured) listsQuota(user string, filter ...kmsg.DescribeClientQuotasReq
 }
 
 // Strimzi's User Operator deletes the password and the quotas of every user in these lists whom it does not manage.
-func TestTheOperatorsListsLeaveOutTenantsUsers(t *testing.T) {
+func TestTheOperatorsListsLeaveOutTenantsUsersInCI(t *testing.T) {
 	slots.Parallel(t)
 	c := start(t, nil)
 	acme, prefix := c.tenant("acme")

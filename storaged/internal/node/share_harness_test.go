@@ -97,7 +97,7 @@ func (q *queue) applyLocked(op kmsg.Key, entries []sharestate.Entry) []sharestat
 	return []sharestate.Entry{{State: q.state, Err: q.stateErr}}
 }
 
-// Read serves one record and, like an older tiering instance, another beyond the limit offset.
+// Read serves one record, and another one if the request's limit allows that.
 func (q *queue) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	select {
 	case <-time.After(q.remoteDelay):
@@ -107,14 +107,18 @@ func (q *queue) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storager
 	q.stateMu.Lock()
 	defer q.stateMu.Unlock()
 	data := batch("remote").Materialize()
-	beyond := batch("stale").Materialize()
 	if q.remoteLost {
 		data = recordbatch.EmptyBatch(0, 0, 0)
 	}
 	recordbatch.Header(data).SetBaseOffset(req.GetFetchOffset())
-	recordbatch.Header(beyond).SetBaseOffset(req.GetFetchOffset() + 1)
-	data = append(data, beyond...)
-	return &storagerpc.TierRead{Records: storage.Records{Buffers: buffersOf(data)}, EndOffset: req.GetFetchOffset() + 2}, q.remoteErr
+	end := req.GetFetchOffset() + 1
+	if limit := req.GetLimitOffset(); limit == 0 || limit > end {
+		stale := batch("stale").Materialize()
+		recordbatch.Header(stale).SetBaseOffset(end)
+		data = append(data, stale...)
+		end++
+	}
+	return &storagerpc.TierRead{Records: storage.Records{Buffers: buffersOf(data)}, EndOffset: end}, q.remoteErr
 }
 
 func (q *queue) locked(f func()) {
