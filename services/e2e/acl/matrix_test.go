@@ -112,8 +112,11 @@ func (c *secured) try(x call, user string, n names) kmsg.Response {
 
 // logEnds shows every change to the cluster, since each is a record in the metadata log or in a topic.
 func (c *secured) logEnds() map[string]int64 {
-	versions := c.must(superUser, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"})
-	ends := map[string]int64{"metadata": versions.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch}
+	// The controller is asked, because the gateway's image may still lack a record, such as the block of ids for the last producer.
+	quorum := c.must(superUser, &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
+		{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)},
+	}})
+	ends := map[string]int64{"metadata": quorum.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0].HighWatermark}
 	for _, t := range c.must(superUser, &kmsg.MetadataRequest{Version: 1}).(*kmsg.MetadataResponse).Topics {
 		for _, p := range t.Partitions {
 			list := latest(kmsg.ListOffsets)
