@@ -132,6 +132,10 @@ linters:
       - path: _test\.go
         linters: [unparam]
         text: always receives
+      # A function literal in a table of cases, such as TestOddLeaders$1, has the signature of the table.
+      - path: _test\.go
+        linters: [unparam]
+        text: '^Test\w+\$\d+ - '
       - path: (services/cmd/|services/bench/).*\.go
         linters: [forbidigo]
       # Error codes have Kafka's names.

@@ -50,7 +50,7 @@ func (s sealer) seal(value any, expires time.Time) (string, error) {
 		return "", err
 	}
 	plain, err := json.Marshal(sealed{expires, value})
-	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), err //nolint:gosec // This AEAD draws its own nonce.
+	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), err // This AEAD draws its own nonce.
 }
 
 func (s sealer) open(text string, now time.Time, into any) bool {

@@ -49,7 +49,7 @@ func endOffsets(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...s
 		t.Fatalf("list offsets: %v", err)
 	}
 	ends := map[clients.Partition]int64{}
-	listed.Each(func(o kadm.ListedOffset) { ends[clients.Partition{o.Topic, o.Partition}] = o.Offset })
+	listed.Each(func(o kadm.ListedOffset) { ends[clients.Partition{Topic: o.Topic, Index: o.Partition}] = o.Offset })
 	return ends
 }
 

@@ -60,7 +60,7 @@ func (l *load) producePlain(ctx context.Context, bootstrap []string, s clients.S
 		cl.Produce(context.WithoutCancel(ctx), &kgo.Record{Topic: s.Topic, Key: s.Key(seq), Value: s.Value(seq)}, func(r *kgo.Record, err error) {
 			<-window
 			if err == nil {
-				l.plain.Acked(s, seq, clients.Position{r.Partition, r.Offset})
+				l.plain.Acked(s, seq, clients.Position{Partition: r.Partition, Offset: r.Offset})
 			}
 		})
 	}
@@ -78,7 +78,9 @@ func (l *load) tail(ctx context.Context, bootstrap []string) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		fetches.EachRecord(func(r *kgo.Record) { l.tailed.Read(clients.Consumed{r.Topic, r.Partition, r.Offset, r.Key, r.Value}) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			l.tailed.Read(clients.Consumed{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value})
+		})
 	}
 }
 
@@ -98,11 +100,11 @@ func (l *load) finishOthers(ctx context.Context, bootstrap []string) {
 	l.tailed.MustHold(l.t, clients.Rules{})
 	at := map[clients.Place]clients.Consumed{}
 	for _, r := range l.history.Reads {
-		at[clients.Place{clients.Partition{r.Topic, r.Partition}, r.Offset}] = r
+		at[clients.Place{Partition: clients.Partition{Topic: r.Topic, Index: r.Partition}, Offset: r.Offset}] = r
 	}
 	for _, reads := range [][]clients.Consumed{l.tailed.Reads, l.grouped.Reads} {
 		for _, r := range reads {
-			here := clients.Place{clients.Partition{r.Topic, r.Partition}, r.Offset}
+			here := clients.Place{Partition: clients.Partition{Topic: r.Topic, Index: r.Partition}, Offset: r.Offset}
 			if now, ok := at[here]; !ok || !bytes.Equal(now.Value, r.Value) {
 				l.t.Errorf("%s offset %d was read as %.40q, and is %.40q", here.Partition, r.Offset, r.Value, now.Value)
 				return

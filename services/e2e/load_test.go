@@ -154,8 +154,8 @@ func (l *load) produce(ctx context.Context, bootstrap []string, s clients.Source
 				l.mu.Unlock()
 				return
 			}
-			l.history.Acked(s, seq, clients.Position{r.Partition, r.Offset})
-			l.grouped.Acked(s, seq, clients.Position{r.Partition, r.Offset})
+			l.history.Acked(s, seq, clients.Position{Partition: r.Partition, Offset: r.Offset})
+			l.grouped.Acked(s, seq, clients.Position{Partition: r.Partition, Offset: r.Offset})
 		})
 	}
 }
@@ -174,7 +174,9 @@ func (l *load) consume(ctx context.Context, bootstrap []string, number int) erro
 			return nil
 		}
 		// Errors of fetches are what the faults are about; the client goes on by itself.
-		fetches.EachRecord(func(r *kgo.Record) { l.grouped.Read(clients.Consumed{r.Topic, r.Partition, r.Offset, r.Key, r.Value}) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			l.grouped.Read(clients.Consumed{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value})
+		})
 	}
 }
 
@@ -269,11 +271,11 @@ func (l *load) checkGroup(ctx context.Context) {
 	}
 	read := map[clients.Place]bool{}
 	for _, r := range l.grouped.Reads {
-		read[clients.Place{clients.Partition{r.Topic, r.Partition}, r.Offset}] = true
+		read[clients.Place{Partition: clients.Partition{Topic: r.Topic, Index: r.Partition}, Offset: r.Offset}] = true
 	}
 	committed.Each(func(o kadm.OffsetResponse) {
 		for offset := range o.At {
-			if at := (clients.Place{clients.Partition{o.Topic, o.Partition}, offset}); !read[at] {
+			if at := (clients.Place{Partition: clients.Partition{Topic: o.Topic, Index: o.Partition}, Offset: offset}); !read[at] {
 				l.t.Errorf("%s: the group has committed %d and never read offset %d", at.Partition, o.At, offset)
 				return
 			}

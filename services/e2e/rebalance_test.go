@@ -38,7 +38,7 @@ func (o *ownership) change(member string, partitions map[string][]int32, gets bo
 	defer o.mu.Unlock()
 	for topic, list := range partitions {
 		for _, p := range list {
-			at := clients.Partition{topic, p}
+			at := clients.Partition{Topic: topic, Index: p}
 			owner, owned := o.owners[at]
 			switch {
 			case gets && owned && owner != member:

@@ -87,7 +87,7 @@ func TestUpgradeWithRelay(t *testing.T) { testkit.FromEachRelease(t, upgradeWith
 
 func upgradeWithRelay(t *testing.T, released string) {
 	c := startRelayCluster(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1})
-	o := &testkit.Operator{c.Playground, t, t.TempDir()}
+	o := &testkit.Operator{Playground: c.Playground, T: t, WorkDir: t.TempDir()}
 	c.switchRelay(testkit.AdminOf(t, c.Bootstrap), "true")
 	l := startLoad(t, c.Playground, "mixed", loadOptions{perSecond: 200, zoned: true, plain: true})
 	testkit.CreateTopics(testkit.RecoveryContext(t), t, l.adm, 1, 3, map[string]*string{"relay.enable": new("true")}, "with-the-config")

@@ -417,7 +417,7 @@ func TestCheckerFindsLoss(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h.Acked(s, seq, clients.Position{record.Partition, record.Offset})
+			h.Acked(s, seq, clients.Position{Partition: record.Partition, Offset: record.Offset})
 		}
 	}
 	write(0, 5)
@@ -428,7 +428,7 @@ func TestCheckerFindsLoss(t *testing.T) {
 	testkit.AwaitPartitions(t, adm, "lossy", "a leader that was out of sync", func(d kadm.PartitionDetail) bool { return d.Leader == other })
 	write(10, 12)
 	reads := int64(0)
-	total := endOffsets(ctx, t, adm, "lossy")[clients.Partition{"lossy", 0}]
+	total := endOffsets(ctx, t, adm, "lossy")[clients.Partition{Topic: "lossy", Index: 0}]
 	if err := (clients.Franz{}).ReadAll(ctx, p.Bootstrap, []string{"lossy"}, 1, func(c clients.Consumed) bool {
 		h.Read(c)
 		reads++

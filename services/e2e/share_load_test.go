@@ -251,7 +251,7 @@ func (l *queueLoad) awaitProgress(after string) {
 func (l *queueLoad) finish() map[string][]string {
 	l.stopProducing()
 	awaitShareLag(l.t, l.adm, l.name, 0)
-	end := endOffsets(l.ctx, l.t, l.adm, "dlq."+l.name)[clients.Partition{"dlq." + l.name, 0}]
+	end := endOffsets(l.ctx, l.t, l.adm, "dlq."+l.name)[clients.Partition{Topic: "dlq." + l.name, Index: 0}]
 	awaitWithin(l.t, "all dead letters to be read", func(context.Context) (bool, error) { return l.deadLettersRead.Load() >= end, nil })
 	l.stop()
 	l.running.Wait()

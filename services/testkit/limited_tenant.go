@@ -68,7 +68,9 @@ func (c *LimitedTenant) AwaitUsage(ctx context.Context, t testing.TB, key string
 				Used int64
 			}
 			var all []usage
-			json.Unmarshal(c.runAt(t, address, "tenants usage acme --json"), &all)
+			if err := json.Unmarshal(c.runAt(t, address, "tenants usage acme --json"), &all); err != nil {
+				return false, err
+			}
 			if !slices.ContainsFunc(all, func(u usage) bool { return u.Key == key && u.Used >= least && u.Used <= most }) {
 				return false, fmt.Errorf("got %+v", all)
 			}

@@ -8,10 +8,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// pair returns a stable classic group of two, of which the first is the static member i.
-func (w *world) pair(first, second string) (a, b *client) {
-	a = w.client("g").static("i").alone(w.assigned())
-	b = w.client("g")
+// pair forms a stable classic group of two, of which the first is the static member i, and returns the second.
+func (w *world) pair(first, second string) *client {
+	a := w.client("g").static("i").alone(w.assigned())
+	b := w.client("g")
 	b.sendJoin()
 	a.sendJoin()
 	a.joined()
@@ -20,7 +20,7 @@ func (w *world) pair(first, second string) (a, b *client) {
 	a.synced(first)
 	b.sendSync(nil)
 	b.synced(second)
-	return a, b
+	return b
 }
 
 // successor is static member i after a restart with the consumer protocol. Its subscription is the same, and so bumps no epoch.
@@ -33,7 +33,7 @@ func (w *world) successor() *modern {
 func TestUpgradeOfACompleteAssignmentMovesNothing(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"t": 4})
-	_, b := w.pair(w.assigned(0), w.assigned(1, 2, 3))
+	b := w.pair(w.assigned(0), w.assigned(1, 2, 3))
 	w.successor().beat().has(2, "t[0]")
 	w.code("heartbeat", int16(b.heartbeat()), errcode.None)
 }
@@ -55,7 +55,7 @@ func TestUpgradeDropsPartitionsThatDoNotExist(t *testing.T) {
 func TestUpgradeGivesAPartitionOneOwner(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"t": 2})
-	_, b := w.pair(w.assigned(0), w.assigned(0, 1))
+	b := w.pair(w.assigned(0), w.assigned(0, 1))
 	w.successor().beat().has(3, "t[0]")
 	w.code("heartbeat", int16(b.heartbeat()), errcode.RebalanceInProgress)
 	w.equal("the other member", b.step(t), "[1]")

@@ -89,7 +89,7 @@ func (keys Keys) SealingWith(id string) (Keys, error) {
 
 // Seal compresses and encrypts a backup.
 func (keys Keys) Seal(m *Metadata) []byte {
-	return keys[0].aead.Seal(slices.Clone(keys[0].id), nil, Compress(m), nil) //nolint:gosec // This AEAD draws its own nonce.
+	return keys[0].aead.Seal(slices.Clone(keys[0].id), nil, Compress(m), nil) // This AEAD draws its own nonce.
 }
 
 // Open returns the image of a sealed backup.

@@ -85,7 +85,7 @@ func pass(ctx context.Context, r *kafka.Reader, messages chan<- kafka.Message) e
 	for {
 		m, err := r.FetchMessage(ctx)
 		if ctx.Err() != nil {
-			return nil
+			return nil //nolint:nilerr // The end of the context is how a consumer is stopped.
 		}
 		if err != nil {
 			return err

@@ -269,7 +269,7 @@ func (r *Relay) within(ctx context.Context, request func() error) error {
 	case <-ctx.Done():
 		r.stuck.Add(1)
 		go func() {
-			<-done //nolint:errcheck // The caller has already got the timeout.
+			<-done // The caller has already got the timeout.
 			r.stuck.Add(-1)
 		}()
 		return fmt.Errorf("the object store has not answered within relay.timeout.ms: %w", ctx.Err())

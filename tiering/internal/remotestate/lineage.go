@@ -157,7 +157,7 @@ func (l *Lineage) MaxTimestampMs(start, end int64) int64 {
 // HasAborts reports whether a span from an offset on may have an aborted transaction.
 func (l *Lineage) HasAborts(from int64) bool {
 	unknown := func(*remotelog.IndexObject) (remotelog.Rows, error) { return remotelog.Rows{}, errors.ErrUnsupported }
-	for range l.SpansWithAborts(from, unknown) { //nolint:errcheck // an index object that was not read may have one
+	for range l.SpansWithAborts(from, unknown) { // an index object that was not read may have one
 		return true
 	}
 	return false
