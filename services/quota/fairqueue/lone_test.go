@@ -2,6 +2,7 @@ package fairqueue
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -57,5 +58,45 @@ func TestALoneUserKeepsItsRate(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// A follower counts as caught up only when it reaches its leader's end, so a queue that never empties would push it out of the ISR.
+func TestALoneUserLetsSlowFollowersCatchUp(t *testing.T) {
+	const replicaLagTimeMax = 30 * time.Second
+	for _, perSecond := range []int64{350_000, 700_000, 1_500_000, 5_000_000} {
+		t.Run(fmt.Sprint(perSecond), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q, b := queueOf(Appends), &bottleneck{perSecond: perSecond, pieceBytes: 1 << 30}
+				began := time.Now()
+				var mu sync.Mutex
+				sent, caughtUpAt, longest := 0, began, time.Duration(0)
+				count := func(more int) {
+					mu.Lock()
+					defer mu.Unlock()
+					longest = max(longest, time.Since(caughtUpAt))
+					if sent += more; sent == 0 {
+						caughtUpAt = time.Now()
+					}
+				}
+				var running sync.WaitGroup
+				for connection := range 20 {
+					running.Go(func() {
+						time.Sleep(stagger(0, connection))
+						for time.Since(began) < 10*replicaLagTimeMax {
+							turn := q.Wait(t.Context(), Request{Path: replicatedPath(), Bytes: 1e6})
+							count(1)
+							b.pass(turn.Bytes)
+							count(-1)
+							turn.End(turn.Bytes)
+						}
+					})
+				}
+				running.Wait()
+				if longest >= replicaLagTimeMax {
+					t.Errorf("the followers were behind for %s, want less than %s", longest, replicaLagTimeMax)
+				}
+			})
+		})
 	}
 }

@@ -15,6 +15,10 @@ const (
 	maxProbeTime = 2 * time.Second
 	// failedProbeFactor lengthens the interval after that.
 	failedProbeFactor = 4
+	// Slow followers reach their leader's end only during a probe, and leave the ISR after 30 s without that. So a tenant that waits for
+	// followers, and holds up no other, probes for longer and tries again sooner.
+	maxLoneProbeTime     = 12 * time.Second
+	maxLoneProbeInterval = probeEveryTrips * maxDistance
 	// trickleBytes is what each flow may have in flight in a group that counts as empty.
 	trickleBytes = 16 << 10
 )
@@ -52,7 +56,7 @@ func (f *flow) addInFlight(bytes int64) {
 }
 
 // probeIfDue is called for a flow that has taken the lead, after a wait.
-func (q *Queue) probeIfDue(now time.Time, f *flow) {
+func (q *Queue) probeIfDue(now time.Time, f *flow, shared bool) {
 	g := f.group
 	if g.prober != nil || f.hung || f.latency == 0 || now.Before(g.nextProbeAt) {
 		return
@@ -61,15 +65,23 @@ func (q *Queue) probeIfDue(now time.Time, f *flow) {
 	g.alone = nil
 	interval := max(probeEveryTrips*min(f.latency, maxDistance), leastProbeInterval)
 	g.nextProbeAt = now.Add(interval)
+	limit := min(probeTrips*f.latency, maxProbeTime)
+	retryAfter := failedProbeFactor * interval
+	if g.replicated && !shared {
+		retryAfter = min(retryAfter, maxLoneProbeInterval)
+		if f.latency >= maxDistance { // The latency lags behind a queue that is growing, so it cannot say how long that needs to drain.
+			limit = maxLoneProbeTime
+		}
+	}
 	// This fires before the next probe can begin.
-	time.AfterFunc(min(probeTrips*f.latency, maxProbeTime), func() {
+	time.AfterFunc(limit, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if g.prober == nil {
 			return
 		}
 		g.endProbe()
-		g.nextProbeAt = now.Add(failedProbeFactor * interval)
+		g.nextProbeAt = now.Add(retryAfter)
 		q.reconsiderAll()
 		q.admitWaiting(time.Now())
 	})

@@ -279,7 +279,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	f.send(now, t)
 	q.give(f.share, expected)
 	if expected > behind && len(f.waiting) > 0 && !q.ofCommands {
-		q.probeIfDue(now, f)
+		q.probeIfDue(now, f, shared)
 	}
 	return true
 }
