@@ -23,7 +23,7 @@ type linkSource struct {
 	keyStore       string
 }
 
-// newLinkSource also writes the link's credentials anew, because certificates expire.
+// newLinkSource also writes the link's credentials again, because certificates expire.
 func newLinkSource(t *testing.T, dir string) linkSource {
 	const login = "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=link\nsasl.password=secret\nssl.ca.location="
 	ca := pki.New(t)

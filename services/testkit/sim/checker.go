@@ -333,7 +333,7 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 			continue
 		}
 		if l != nil && l.doubtful && (l.stale || w.mayReportLoss(id)) {
-			continue // What a loss has left is known only when the node has opened the log, and the controller hears of it after that.
+			continue // The controller learns where a damaged log ends only after its node has opened the log and reported it.
 		}
 		has := int64(0)
 		if l != nil {
