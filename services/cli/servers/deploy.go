@@ -53,7 +53,7 @@ It logs in with your ssh and its configuration, and uses sudo if that user is no
 	f.StringSliceVar(&o.Gone, "gone", nil, "`HOSTS` whose machines or disks are lost for good")
 	f.BoolVar(&o.ShortenRetention, "shorten-retention", false, "confirm a setting that deletes data which is kept now")
 	f.BoolVar(&o.AcceptOutage, "accept-outage", false, "also take steps that make partitions, the quorum or the gateways unavailable")
-	f.BoolVar(&o.HideClients, "hide-clients", false, "confirm that gateways lose proxy.protocol.sources, although ACLs for hosts then no longer hold")
+	f.BoolVar(&o.HideClients, "hide-clients", false, "confirm that gateways lose proxy.protocol.sources, although ACLs for hosts cannot be enforced without it")
 	f.BoolVar(&o.Adopt, "adopt", false, "the folder was lost, and has only cluster.yaml: take ids and keys from the machines")
 	f.StringVar(&o.User, "ssh-user", "", "log in as `USER`, instead of the one in your ssh configuration")
 	f.DurationVar(&o.Patience, "timeout", 5*time.Minute, "end a wait after this `DURATION` without progress")
