@@ -67,15 +67,19 @@ func TestALoneUserLetsSlowFollowersCatchUp(t *testing.T) {
 	for _, perSecond := range []int64{350_000, 700_000, 1_500_000, 5_000_000} {
 		t.Run(fmt.Sprint(perSecond), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				q, b := queueOf(Appends), &bottleneck{perSecond: perSecond, pieceBytes: 1 << 30}
+				q := queueOf(Appends)
+				b := &bottleneck{perSecond: perSecond, pieceBytes: 1 << 30}
 				began := time.Now()
 				var mu sync.Mutex
-				sent, caughtUpAt, longest := 0, began, time.Duration(0)
+				var sent int
+				var longest time.Duration
+				caughtUpAt := began
 				count := func(more int) {
 					mu.Lock()
 					defer mu.Unlock()
 					longest = max(longest, time.Since(caughtUpAt))
-					if sent += more; sent == 0 {
+					sent += more
+					if sent == 0 {
 						caughtUpAt = time.Now()
 					}
 				}
