@@ -1,13 +1,11 @@
 package coordinatord
 
 import (
-	"strings"
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func (s *Server) standsStill(topic string, now time.Time) bool {
@@ -22,11 +20,7 @@ func (s *Server) standsStill(topic string, now time.Time) bool {
 // noteFences has the open transactions in newly fenced topics aborted when the grace is over, and not at the next periodic look.
 func (s *Server) noteFences(delta *metadata.Delta, image *metadata.Image) {
 	var lastMs int64
-	for r := range delta.Configs() {
-		if r.Type != metadata.ResourceMirror {
-			continue
-		}
-		id, _ := uuid.Parse(strings.TrimPrefix(r.Name, mirror.TopicPrefix)) // No topic has the zero id of a failure.
+	for _, id := range delta.MirrorTopics() {
 		if state := image.Mirrors().Topic(id); state != nil && state.State == mirror.Fenced {
 			lastMs = max(lastMs, state.SinceMs)
 		}

@@ -82,6 +82,8 @@ var pure = []string{
 	"controllerd/internal/sessions",
 	"controllerd/internal/shards",
 	"controllerd/internal/tokens",
+	"controllerd/internal/mirrors",
+	"controllerd/internal/topicids",
 	"controllerd/internal/tenants",
 	"controllerd/internal/shares",
 	"controllerd/internal/users",

@@ -69,13 +69,7 @@ func New(static *configdef.Node) *Balancer {
 
 // SettingsOf returns the balancer's settings under an image.
 func SettingsOf(static *configdef.Node, image *metadata.Image) planner.Settings {
-	initial, _ := clusterState(image, balance.InitialModeKey)
-	return planner.SettingsOf(metadata.Configs(image, static), balance.Mode(initial))
-}
-
-func clusterState(image *metadata.Image, key string) (string, bool) {
-	value, ok := image.Config(metadata.ResourceBalancer, balance.ClusterResource)[key]
-	return value, ok
+	return planner.SettingsOf(metadata.Configs(image, static), metadata.BalancerOf(image).InitialMode())
 }
 
 // round is one look at the cluster.
@@ -114,7 +108,8 @@ func (b *Balancer) Applied(now time.Time, image *metadata.Image, done *rules.Bal
 		if copies {
 			b.running[step.Key] = newRunning(now, image, step.Key, step.Move, now.UnixMilli(), p.sizeBytes)
 		}
-		if _, filling := clusterState(image, balance.NodeKey(balance.FillingPrefix, target)); copies && step.Goal == balance.Even && !filling && !b.asked {
+		filling := metadata.BalancerOf(image).Has(metadata.Filling.Entry(target))
+		if copies && step.Goal == balance.Even && !filling && !b.asked {
 			pool := b.pool(metadata.TopicPool(image, step.Topic))
 			pool.spent = append(pool.spent, amount{bytes: step.Bytes, until: now.Add(day)})
 		}
@@ -136,7 +131,7 @@ func IsDue(before, now *metadata.Image) bool {
 	if !slices.Equal(before.Brokers(), now.Brokers()) {
 		return true
 	}
-	stored := len(now.Config(metadata.ResourceBalancer, balance.MovesResource))
+	stored := len(metadata.BalancerOf(now).StoredMoves())
 	applying := 0
 	for range metadata.BalancerMoves(now) {
 		applying++

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
@@ -26,40 +26,40 @@ func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
 	r.lookAtTopics()
 	r.lookAtNodes()
 	r.lookAtPools()
-	_, r.options.Paused = clusterState(image, balance.PausedKey)
+	r.options.Paused = metadata.BalancerOf(image).Has(metadata.PauseEntry())
 	return r
 }
 
 func (r *round) hasExpired(a amount) bool { return !a.until.After(r.now) }
 
 func (r *round) lookAtTopics() {
-	scope, asked := clusterState(r.image, balance.AskedKey)
+	stored := metadata.BalancerOf(r.image)
+	asked := stored.Has(metadata.AskedEntry())
 	newlyAsked := asked && !r.asked
 	r.asked = asked
 	r.cluster.Asked = asked
 	included := map[string]bool{}
-	for name := range strings.SplitSeq(scope, ",") {
+	for _, name := range stored.AskedTopics() {
 		included[name] = true
 	}
 	maps.DeleteFunc(r.topics, func(id uuid.UUID, _ []partition) bool { return r.image.Topic(id) == nil })
 	configs := metadata.Configs(r.image, r.static)
 	r.cluster.Topics = make([]planner.Topic, 0, r.image.TopicCount())
 	for _, t := range slices.SortedFunc(r.image.Topics(), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) }) {
-		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())
-		target, _ := strconv.Atoi(state[balance.ReplicasKey])
+		state := stored.Topic(t.ID)
 		out := rules.PlannerTopic(r.image, t.Name)
 		inPool := r.activityIn(out.Pool)
 		out.MinISR = configdef.TopicMinInsyncReplicas.Of(configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)))
-		out.TargetReplicas = target
-		out.Excluded = scope != "" && !included[t.Name]
+		out.TargetReplicas = state.TargetReplicas
+		out.Excluded = len(included) > 0 && !included[t.Name]
 		out.Partitions = make([]planner.Partition, len(t.Partitions))
-		_, out.Rebuilding = state[rules.RebuildingKey]
+		out.Rebuilding = state.Rebuilding
 		known := r.topics[t.ID]
 		if more := len(t.Partitions) - len(known); more > 0 {
 			known = append(known, make([]partition, more)...)
 			r.topics[t.ID] = known
 		}
-		manual := balance.PartitionSet(state[balance.ManualKey]).Flags(len(t.Partitions))
+		manual := state.Pins.Flags(len(t.Partitions))
 		for i, in := range t.Partitions {
 			if newlyAsked {
 				known[i].restsUntil = time.Time{}
@@ -146,7 +146,7 @@ func (r *round) lookAtNode(id int32) planner.Node {
 		n.down = out.Down
 	}
 	out.For = max(r.now.Sub(n.since), 0)
-	_, out.Filling = clusterState(r.image, balance.NodeKey(balance.FillingPrefix, id))
+	out.Filling = metadata.BalancerOf(r.image).Has(metadata.Filling.Entry(id))
 	n.unread = nil
 	if b == nil {
 		return out
@@ -185,8 +185,8 @@ func fill(d planner.Dir) float64 {
 }
 
 // room returns what decides whether a table can be mirrored.
-func (r *round) room() rules.Room {
-	room := rules.Room{FreeBytes: map[int32]int64{}, CopiedBytes: map[uuid.UUID]int64{}}
+func (r *round) room() mirrors.Room {
+	room := mirrors.Room{FreeBytes: map[int32]int64{}, CopiedBytes: map[uuid.UUID]int64{}}
 	for _, n := range r.cluster.Nodes {
 		for _, d := range n.Dirs {
 			if !d.Cordoned && !n.Draining {

@@ -1,17 +1,13 @@
 package balancer
 
 import (
-	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/nodepool"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
 
@@ -22,9 +18,8 @@ const maxClearsPerRound = 1000
 
 // ended returns the partitions whose marks no longer apply. A move that starts replaces the mark anyway.
 func (r *round) ended(starting []rules.Step) (keys []kafka.TopicIDPartition) {
-	for _, text := range slices.Sorted(maps.Keys(r.image.Config(metadata.ResourceBalancer, balance.MovesResource))) {
-		k, ok := balance.ParseMarkKey(text)
-		if ok && r.running[k] == nil && !slices.ContainsFunc(starting, func(s rules.Step) bool { return s.Key == k }) {
+	for _, k := range metadata.BalancerOf(r.image).StoredMoves() {
+		if r.running[k] == nil && !slices.ContainsFunc(starting, func(s rules.Step) bool { return s.Key == k }) {
 			keys = append(keys, k)
 		}
 	}
@@ -41,51 +36,48 @@ func (r *round) left(nodes []balance.NodeBalance) int32 {
 	return -1
 }
 
-func (r *round) obsolete(d *planner.Decision) (keys []rules.StateKey) {
-	mode := r.settings.Mode
+// obsolete returns the entries that have served their purpose.
+func (r *round) obsolete(d *planner.Decision) (entries []metadata.BalancerEntry) {
+	stored := metadata.BalancerOf(r.image)
 	allAtRest := true
 	for name := range d.Pools {
 		allAtRest = allAtRest && r.isAtRest(d, name)
 	}
-	scope, _ := clusterState(r.image, balance.AskedKey)
-	isFilled := func(pool nodepool.Name) bool {
-		return r.isAtRest(d, pool) && scope == "" && (mode != balance.Advise || r.asked) && !r.activityIn(pool).postponed
+	if stored.Has(metadata.AskedEntry()) && allAtRest {
+		entries = append(entries, metadata.AskedEntry())
 	}
-	for _, key := range slices.Sorted(maps.Keys(r.image.Config(metadata.ResourceBalancer, balance.ClusterResource))) {
-		prefix, number, _ := strings.Cut(key, ".")
-		id, _ := strconv.ParseInt(number, 10, 32)
-		var done bool
-		switch n := r.planned(int32(id)); prefix + "." {
-		case balance.AskedKey + ".":
-			done = allAtRest
-		case balance.LeavingPrefix, balance.DemotedPrefix:
-			done = n == nil
-		case balance.FillingPrefix:
-			done = n == nil || isFilled(n.Pool) && !n.Down && !n.Cordoned
-		}
-		if done {
-			keys = append(keys, rules.StateKey{Resource: balance.ClusterResource, Key: key})
-		}
-	}
-	for _, resource := range r.image.ConfigResources(metadata.ResourceBalancer) {
-		id, err := uuid.Parse(resource)
-		if err != nil || len(keys) >= maxClearsPerRound {
-			continue
-		}
-		t := r.image.Topic(id)
-		state := r.image.Config(metadata.ResourceBalancer, resource)
-		for _, key := range slices.Sorted(maps.Keys(state)) {
-			target := state[balance.ReplicasKey]
-			ofTarget := key == balance.ReplicasKey || key == rules.RebuildingKey
-			if t == nil || ofTarget && (target == "" || hasReplicas(t, target)) {
-				keys = append(keys, rules.StateKey{Resource: resource, Key: key})
+	for _, mark := range []metadata.NodeMark{metadata.Demoted, metadata.Filling, metadata.Leaving} {
+		for _, id := range stored.Marked(mark) {
+			n := r.planned(id)
+			if isGone := n == nil; isGone || (mark == metadata.Filling && r.hasItsShare(d, n)) {
+				entries = append(entries, mark.Entry(id))
 			}
 		}
 	}
-	return keys
+	for _, id := range stored.Topics() {
+		if len(entries) >= maxClearsPerRound {
+			break
+		}
+		t := r.image.Topic(id)
+		if t == nil {
+			entries = append(entries, stored.TopicEntries(id)...)
+		} else if target := stored.Topic(id).TargetReplicas; target == 0 || hasReplicas(t, target) {
+			ofTarget := []metadata.BalancerEntry{metadata.RebuildingEntry(id), metadata.TargetEntry(id)}
+			entries = append(entries, lists.Filter(ofTarget, stored.Has)...)
+		}
+	}
+	return entries
 }
 
-func hasReplicas(t *metadata.Topic, target string) bool {
-	n, _ := strconv.Atoi(target)
+// hasItsShare reports whether a node that was being filled has all that it will get. A pool at rest shows that only if the round was
+// free to move any replica to the node.
+func (r *round) hasItsShare(d *planner.Decision, n *planner.Node) bool {
+	ofAllTopics := len(metadata.BalancerOf(r.image).AskedTopics()) == 0
+	mayMove := r.settings.Mode != balance.Advise || r.asked
+	takesReplicas := !n.Down && !n.Cordoned
+	return r.isAtRest(d, n.Pool) && ofAllTopics && mayMove && takesReplicas && !r.activityIn(n.Pool).postponed
+}
+
+func hasReplicas(t *metadata.Topic, n int) bool {
 	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.IsReassigning() || len(p.Replicas) != n })
 }

@@ -4,26 +4,19 @@ package past
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"time"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
-
-// Record sets a key in the past of a tenant, or removes it for a nil value.
-func Record(p tenant.Prefix, key string, value *string) metarecord.Record {
-	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourcePast), ResourceName: metadata.PastOf(p), Name: key, Value: value}
-}
 
 // Add returns the records that add names to a list, and drop its oldest beyond metadata.MaxPastNames.
 func Add(image *metadata.Image, l metadata.PastList, now time.Time, names ...string) (records []metarecord.Record) {
 	for _, old := range oldest(image, l, image.PastCount(l)+len(names)-metadata.MaxPastNames) {
-		records = append(records, l.Record(old.name, nil))
+		records = append(records, l.Removal(old.name))
 	}
 	for _, name := range names {
-		records = append(records, l.Record(name, new(strconv.FormatInt(now.UnixMilli(), 10))))
+		records = append(records, l.Record(name, now))
 	}
 	return records
 }

@@ -27,7 +27,7 @@ func New() *Table { return &Table{compiled: topicpolicy.Cache{}} }
 
 // Of returns the rules of a scope, in a list of the caller's own.
 func (all *Table) Of(image *metadata.Image, scope tenant.Prefix) []*topicpolicy.Compiled {
-	return all.compiled.Rules(image.Config(metadata.ResourcePolicy, topicpolicy.Resource(scope)))
+	return all.compiled.Rules(metadata.Policy(image, scope))
 }
 
 // Change sets or removes one rule; see topicpolicy.Request.
@@ -36,19 +36,18 @@ func (all *Table) Change(image *metadata.Image, r *kmsg.IncrementalAlterConfigsR
 	if err != nil {
 		return nil, err
 	}
-	if len(r.Configs) != 1 {
-		return nil, errcode.InvalidRequest.Errorf("the request changes %d rules, expected 1", len(r.Configs))
+	subject, text, err := topicpolicy.ParseRequest(r)
+	if err != nil {
+		return nil, err
 	}
-	subject := r.Configs[0].Name
-	text := r.Configs[0].Value
-	if isRemoval := text == nil || *text == ""; isRemoval {
-		if image.Config(metadata.ResourcePolicy, topicpolicy.Resource(scope))[subject] == "" {
+	if isRemoval := text == ""; isRemoval {
+		if metadata.Policy(image, scope)[subject] == "" {
 			return nil, errcode.ResourceNotFound.Errorf("%s has no rule for %.100q", whose, subject)
 		}
 		logger.Info("changing a topic policy", "of", whose, "subject", subject, "rule", "none")
-		return []metarecord.Record{Record(scope, subject, nil)}, nil
+		return []metarecord.Record{metadata.PolicyRecord(scope, subject, nil)}, nil
 	}
-	rule, err := topicpolicy.Decode(*text)
+	rule, err := topicpolicy.Decode(text)
 	if err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
@@ -56,7 +55,7 @@ func (all *Table) Change(image *metadata.Image, r *kmsg.IncrementalAlterConfigsR
 		return nil, err
 	}
 	logger.Info("changing a topic policy", "of", whose, "subject", rule.Subject, "rule", rule.Encode())
-	return []metarecord.Record{Record(scope, rule.Subject, new(rule.Encode()))}, nil
+	return []metarecord.Record{metadata.PolicyRecord(scope, rule.Subject, new(rule.Encode()))}, nil
 }
 
 // scopeOf returns the scope of a tenant's name, or the cluster's for the empty name, and what messages call it.
@@ -74,12 +73,7 @@ func scopeOf(image *metadata.Image, tenantName string) (scope tenant.Prefix, who
 // ForNewTenant returns the records of the rules that a tenant starts with.
 func ForNewTenant(p tenant.Prefix) (records []metarecord.Record) {
 	for _, rule := range topicpolicy.ForNewTenants() {
-		records = append(records, Record(p, rule.Subject, new(rule.Encode())))
+		records = append(records, metadata.PolicyRecord(p, rule.Subject, new(rule.Encode())))
 	}
 	return records
-}
-
-// Record stores the encoded rule for a subject, or removes it for nil.
-func Record(scope tenant.Prefix, subject string, rule *string) metarecord.Record {
-	return &metarecord.ConfigRecord{ResourceType: topicpolicy.ResourceType, ResourceName: topicpolicy.Resource(scope), Name: subject, Value: rule}
 }

@@ -1,12 +1,11 @@
 package rules
 
 import (
-	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka"
@@ -22,12 +21,12 @@ type Balancing struct {
 	// Ended are the partitions whose marks no longer apply.
 	Ended []kafka.TopicIDPartition
 	// Clear are other entries of the balancer's state that have served their purpose.
-	Clear []StateKey
+	Clear []metadata.BalancerEntry
 	// Unregister is an empty node that has left, or -1.
 	Unregister int32
 	// NearlyFull are the nodes that new partitions should avoid.
 	NearlyFull []int32
-	Room       Room
+	Room       mirrors.Room
 	// WithoutHistory are the replicas that hold much less than their leaders, because they began after the remote part.
 	WithoutHistory map[kafka.TopicIDPartition][]int32
 }
@@ -38,26 +37,8 @@ type Step struct {
 	balance.Move
 }
 
-// RebuildingKey marks a topic whose balance.ReplicasKey was set by a rebuild.
-const RebuildingKey = "rebuilding"
-
-// StateKey names an entry of the balancer's state.
-type StateKey struct{ Resource, Key string }
-
 // Balanced is the reply to a Balancing: the steps that have taken effect.
 type Balanced struct{ Started, Cancelled []Step }
-
-func stateRecord(resource, key string, value *string) metarecord.Record {
-	return &metarecord.ConfigRecord{ResourceType: balance.ResourceType, ResourceName: resource, Name: key, Value: value}
-}
-
-func markRecord(k kafka.TopicIDPartition, value *string) metarecord.Record {
-	return stateRecord(balance.MovesResource, balance.MarkKey(k), value)
-}
-
-func nodeRecord(prefix string, node int32, value *string) metarecord.Record {
-	return stateRecord(balance.ClusterResource, balance.NodeKey(prefix, node), value)
-}
 
 // ApplyBalancing carries out what is still valid of a round.
 func (m *Manager) ApplyBalancing(b *Balancing) Decision {
@@ -66,18 +47,16 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	m.balancing.nearlyFull = b.NearlyFull
 	m.balancing.room = b.Room
 	m.balancing.withoutHistory = b.WithoutHistory
-	unchanged := func(kind metadata.ResourceType, name string) bool {
-		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))
-	}
+	seen := metadata.BalancerOf(b.Seen)
+	stored := m.balancing.stored()
 	// An operator's change starts another round.
-	if !unchanged(metadata.ResourceBalancer, balance.ClusterResource) || !unchanged(metadata.ResourceBroker, "") ||
-		!unchanged(metadata.ResourceSettings, metadata.SettingLines) {
+	if !seen.SameRequests(stored) || !metadata.SameDefaults(b.Seen, m.image) {
 		return d
 	}
 	current := func(k kafka.TopicIDPartition) bool {
 		was := b.Seen.Partition(k.TopicID, k.Partition)
 		is := m.image.Partition(k.TopicID, k.Partition)
-		return was != nil && is != nil && was.PartitionEpoch == is.PartitionEpoch && unchanged(metadata.ResourceBalancer, k.TopicID.String())
+		return was != nil && is != nil && was.PartitionEpoch == is.PartitionEpoch && seen.SameTopic(stored, k.TopicID)
 	}
 	for _, k := range b.Ended {
 		d.Records = append(d.Records, m.endMove(k)...)
@@ -101,9 +80,9 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 		}
 	}
 	d.Records = append(d.Records, m.balancing.refillAfterRebuild(done.Started)...)
-	for _, k := range b.Clear {
-		if unchanged(metadata.ResourceBalancer, k.Resource) {
-			d.Records = append(d.Records, stateRecord(k.Resource, k.Key, nil))
+	for _, entry := range b.Clear {
+		if seen.SameAround(stored, entry) {
+			d.Records = append(d.Records, entry.Removal())
 		}
 	}
 	// This comes last, because the round may also have found the target reached.
@@ -124,7 +103,7 @@ func (m *Manager) startMove(s Step) []metarecord.Record {
 		if !m.isActive(target) {
 			return nil
 		}
-		return []metarecord.Record{markRecord(s.Key, new(mark.String()))}
+		return []metarecord.Record{metadata.MoveRecord(s.Key, &mark)}
 	}
 	if c.beginReassignment(s.To, true, planner.ForMove()) != nil {
 		return nil
@@ -133,13 +112,13 @@ func (m *Manager) startMove(s Step) []metarecord.Record {
 		c.election = electPreferred
 	}
 	r := c.record()
-	switch _, marked := m.balancing.state(balance.MovesResource, balance.MarkKey(s.Key)); {
+	switch marked := m.balancing.stored().Has(metadata.MoveEntry(s.Key)); {
 	case r == nil:
 		return nil
 	case len(c.adding)+len(c.removing) > 0:
-		return []metarecord.Record{markRecord(s.Key, new(mark.String())), r}
+		return []metarecord.Record{metadata.MoveRecord(s.Key, &mark), r}
 	case marked:
-		return []metarecord.Record{markRecord(s.Key, nil), r}
+		return []metarecord.Record{metadata.MoveEntry(s.Key).Removal(), r}
 	}
 	return []metarecord.Record{r}
 }
@@ -150,7 +129,7 @@ func (m *Manager) cancelMove(k kafka.TopicIDPartition) []metarecord.Record {
 	if mark == nil {
 		return nil
 	}
-	records := []metarecord.Record{markRecord(k, nil)}
+	records := []metarecord.Record{metadata.MoveEntry(k).Removal()}
 	if mark.Dir != nil {
 		return records
 	}
@@ -163,12 +142,11 @@ func (m *Manager) cancelMove(k kafka.TopicIDPartition) []metarecord.Record {
 
 // endMove removes a mark that no longer applies. If its move has arrived, the leader that the plan chose is elected.
 func (m *Manager) endMove(k kafka.TopicIDPartition) []metarecord.Record {
-	text, marked := m.balancing.state(balance.MovesResource, balance.MarkKey(k))
-	if !marked || metadata.BalancerMove(m.image, k) != nil {
+	if !m.balancing.stored().Has(metadata.MoveEntry(k)) || metadata.BalancerMove(m.image, k) != nil {
 		return nil
 	}
-	records := []metarecord.Record{markRecord(k, nil)}
-	mark := balance.ParseMark(text)
+	records := []metarecord.Record{metadata.MoveEntry(k).Removal()}
+	mark := m.balancing.stored().StoredMove(k)
 	p := m.image.Partition(k.TopicID, k.Partition)
 	if mark == nil || p == nil || mark.Dir != nil || leaderless(p) || !slices.Equal(mark.To, p.Replicas) {
 		return records
@@ -184,9 +162,9 @@ func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Rec
 		node, _ := s.Source()
 		broker := b.image.Broker(node)
 		rebuilt := s.Goal == balance.Rebuild && broker != nil && broker.Fenced
-		if rebuilt && !b.isMarked(balance.FillingPrefix, node) && !slices.Contains(marked, node) {
+		if rebuilt && !b.stored().Has(metadata.Filling.Entry(node)) && !slices.Contains(marked, node) {
 			marked = append(marked, node)
-			records = append(records, nodeRecord(balance.FillingPrefix, node, new("")))
+			records = append(records, metadata.Filling.Record(node))
 		}
 	}
 	return records
@@ -195,8 +173,8 @@ func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Rec
 // keepFactors sets the target of the topics that have had a lost replica removed, so that it is added again.
 func (b *balancing) keepFactors(started []Step) (records []metarecord.Record) {
 	for _, s := range started {
-		if topic := s.Key.TopicID.String(); s.Goal == balance.Rebuild && len(s.To) < len(s.From) {
-			records = append(records, stateRecord(topic, balance.ReplicasKey, new(strconv.Itoa(len(s.From)))), stateRecord(topic, RebuildingKey, new("")))
+		if topic := s.Key.TopicID; s.Goal == balance.Rebuild && len(s.To) < len(s.From) {
+			records = append(records, metadata.TargetRecord(topic, len(s.From)), metadata.RebuildingRecord(topic))
 		}
 	}
 	return records
@@ -210,5 +188,5 @@ func (m *Manager) unregisterLeft(node int32) []metarecord.Record {
 		return nil
 	}
 	m.logger.Info("unregistering a storage node that has left", "node", node)
-	return append(m.UnregisterBroker(&kmsg.UnregisterBrokerRequest{BrokerID: node}).Records, nodeRecord(balance.LeavingPrefix, node, nil))
+	return append(m.UnregisterBroker(&kmsg.UnregisterBrokerRequest{BrokerID: node}).Records, metadata.Leaving.Entry(node).Removal())
 }

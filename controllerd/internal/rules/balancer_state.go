@@ -2,10 +2,10 @@ package rules
 
 import (
 	"maps"
+	"math"
 	"slices"
-	"strconv"
-	"strings"
 
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
@@ -26,22 +26,13 @@ type balancing struct {
 	// nearlyFull are the nodes that the balancer last found short of space.
 	nearlyFull []int32
 	// room and withoutHistory are those of the last round's Balancing.
-	room           Room
+	room           mirrors.Room
 	withoutHistory map[kafka.TopicIDPartition][]int32
 }
 
-// state returns an entry of the balancer's state.
-func (b *balancing) state(resource, key string) (string, bool) {
-	value, ok := b.image.Config(metadata.ResourceBalancer, resource)[key]
-	return value, ok
-}
+func (b *balancing) stored() metadata.BalancerState { return metadata.BalancerOf(b.image) }
 
-func (b *balancing) isMarked(prefix string, node int32) bool {
-	_, marked := b.state(balance.ClusterResource, balance.NodeKey(prefix, node))
-	return marked
-}
-
-func (b *balancing) isDraining(node int32) bool { return b.isMarked(balance.LeavingPrefix, node) }
+func (b *balancing) isDraining(node int32) bool { return b.stored().Has(metadata.Leaving.Entry(node)) }
 
 // ChangeBalancer stores a change that the planner has found possible. Only a gateway asks, in its own name.
 func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
@@ -54,31 +45,24 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	for _, node := range c.Drain {
 		by, isDraining := metadata.LeavingBy(m.image, node)
 		if c.Overrides(by, isDraining) && (m.image.Broker(node) != nil || m.balancing.held[node].Replicas > 0) {
-			records = append(records, nodeRecord(balance.LeavingPrefix, node, &c.By), nodeRecord(balance.FillingPrefix, node, nil))
+			records = append(records, metadata.LeavingRecord(node, c.By), metadata.Filling.Entry(node).Removal())
 		}
 	}
 	for _, node := range c.Undrain {
 		if by, isDraining := metadata.LeavingBy(m.image, node); isDraining && c.Overrides(by, isDraining) {
-			records = append(records, nodeRecord(balance.LeavingPrefix, node, nil), nodeRecord(balance.FillingPrefix, node, new("")))
+			records = append(records, metadata.Leaving.Entry(node).Removal(), metadata.Filling.Record(node))
 		}
 	}
-	flag := func(key string, on *bool, value string) {
+	turn := func(on *bool, entry metadata.BalancerEntry, record metarecord.Record) {
 		if on != nil && *on {
-			records = append(records, stateRecord(balance.ClusterResource, key, &value))
+			records = append(records, record)
 		} else if on != nil {
-			records = append(records, stateRecord(balance.ClusterResource, key, nil))
+			records = append(records, entry.Removal())
 		}
 	}
-	flag(balance.PausedKey, c.Pause, "")
-	flag(balance.AskedKey, c.Balance, strings.Join(c.Topics, ","))
-	return Decision{Records: slices.DeleteFunc(records, m.balancing.isStored), Atomic: true}, nil
-}
-
-// isStored reports whether a record of the balancer's state would change nothing.
-func (b *balancing) isStored(record metarecord.Record) bool {
-	r := record.(*metarecord.ConfigRecord)
-	value, ok := b.state(r.ResourceName, r.Name)
-	return ok == (r.Value != nil) && (!ok || value == *r.Value)
+	turn(c.Pause, metadata.PauseEntry(), metadata.PauseRecord())
+	turn(c.Balance, metadata.AskedEntry(), metadata.AskedRecord(c.Topics))
+	return Decision{Records: slices.DeleteFunc(records, m.balancing.stored().IsStored), Atomic: true}, nil
 }
 
 func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record, _ error) {
@@ -90,21 +74,21 @@ func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record,
 	for _, name := range slices.Sorted(maps.Keys(c.Replicas)) {
 		t := m.image.TopicByName(name)
 		factor := c.Replicas[name]
-		var value *string
-		if factor > 0 {
-			if err := m.checkTopicChange(ownRequest(), t, 0, func(t *topicpolicy.Topic) { t.Replicas = factor }); err != nil {
-				return nil, err
-			}
-			value = new(strconv.Itoa(factor))
+		if factor <= 0 {
+			records = append(records, metadata.TargetEntry(t.ID).Removal())
+			continue
 		}
-		records = append(records, stateRecord(t.ID.String(), balance.ReplicasKey, value))
+		if err := m.checkTopicChange(ownRequest(), t, 0, func(t *topicpolicy.Topic) { t.Replicas = factor }); err != nil {
+			return nil, err
+		}
+		records = append(records, metadata.TargetRecord(t.ID, factor))
 	}
 	for _, name := range c.Release {
-		records = append(records, stateRecord(m.image.TopicByName(name).ID.String(), balance.ManualKey, nil))
+		records = append(records, metadata.PinsEntry(m.image.TopicByName(name).ID).Removal())
 	}
 	if c.ReleaseAll {
-		for _, resource := range m.image.ConfigResources(metadata.ResourceBalancer) {
-			records = append(records, stateRecord(resource, balance.ManualKey, nil))
+		for _, id := range m.balancing.stored().Topics() {
+			records = append(records, metadata.PinsEntry(id).Removal())
 		}
 	}
 	return records, nil
@@ -112,8 +96,7 @@ func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record,
 
 // replicationFactor is how many replicas a topic's new partitions get.
 func (b *balancing) replicationFactor(t *metadata.Topic) int16 {
-	text, _ := b.state(t.ID.String(), balance.ReplicasKey)
-	if target, err := strconv.ParseInt(text, 10, 16); err == nil {
+	if target := b.stored().Topic(t.ID).TargetReplicas; target > 0 && target <= math.MaxInt16 {
 		return int16(target)
 	}
 	return int16(len(t.Partitions[0].SettledReplicas()))
@@ -145,23 +128,22 @@ func (b *balancing) pin(placed placedManually, caller tenant.Prefix) (records []
 		if t := b.image.Topic(topic); t != nil {
 			size = max(size, len(t.Partitions))
 		}
-		before, _ := b.state(topic.String(), balance.ManualKey)
-		flags := balance.PartitionSet(before).Flags(size)
+		flags := b.stored().Topic(topic).Pins.Flags(size)
 		for _, k := range placed[:end] {
 			flags[k.Partition] = true
 		}
-		records = append(records, stateRecord(topic.String(), balance.ManualKey, new(string(balance.SetOf(flags)))))
+		records = append(records, metadata.PinsRecord(topic, balance.SetOf(flags)))
 		placed = placed[end:]
 	}
-	return slices.DeleteFunc(records, b.isStored)
+	return slices.DeleteFunc(records, b.stored().IsStored)
 }
 
 // disown removes the balancer's marks from partitions whose reassignments a client has replaced.
 func (b *balancing) disown(placed placedManually) (records []metarecord.Record) {
 	for _, k := range placed {
-		records = append(records, markRecord(k, nil))
+		records = append(records, metadata.MoveEntry(k).Removal())
 	}
-	return slices.DeleteFunc(records, b.isStored)
+	return slices.DeleteFunc(records, b.stored().IsStored)
 }
 
 // countHeld adds a partition, which may be nil, to its nodes' holdings, or with -1 takes it off.

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
@@ -92,7 +91,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 		"clean_shutdown", clean, "partitions_changed", len(records))
 	records = append(records, record)
 	if old == nil && m.image.TopicCount() > 0 && !m.balancing.isDraining(req.BrokerID) {
-		records = append(records, nodeRecord(balance.FillingPrefix, req.BrokerID, new("")))
+		records = append(records, metadata.Filling.Record(req.BrokerID))
 	}
 	return records, m.next, nil
 }

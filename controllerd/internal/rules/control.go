@@ -5,7 +5,7 @@
 // never do IO, start a goroutine, read a clock, or change the image: records do that, when they are applied.
 //
 // Rules with a state of their own are in packages that do not know the Manager: sessions, reachability, tokens, mutationquota and
-// tenantlimit. So are those that need little but the image: tenants, shares, users, acls, quotas, policies and shards.
+// tenantlimit. So are those that need little but the image: mirrors, tenants, shares, users, acls, quotas, policies and shards.
 package rules
 
 import (

@@ -13,13 +13,13 @@ import (
 // demotionRecords returns the records that set and clear the marks.
 func (m *Manager) demotionRecords(c *balance.Change) (records []metarecord.Record) {
 	for _, node := range c.Demote {
-		records = append(records, nodeRecord(balance.DemotedPrefix, node, new("")))
+		records = append(records, metadata.Demoted.Record(node))
 	}
 	for _, node := range c.Undemote {
 		if metadata.IsDemoted(m.image, node) {
 			m.undemoted[node] = true // It has no effect while the mark is there.
 		}
-		records = append(records, nodeRecord(balance.DemotedPrefix, node, nil))
+		records = append(records, metadata.Demoted.Entry(node).Removal())
 	}
 	return records
 }

@@ -23,7 +23,7 @@ import (
 func (m *Manager) Bootstrap() Decision {
 	if m.settings.Backup != nil {
 		d := restored(m.settings.Backup)
-		d.Records = append(d.Records, backupRecord(recovery.Unconfirmed)) // A node may register before RaiseEpochs has done this.
+		d.Records = append(d.Records, metadata.BackupStageRecord(recovery.Unconfirmed)) // A node may register before RaiseEpochs has done this.
 		return d
 	}
 	if p := m.settings.Point; p != nil {
@@ -38,7 +38,7 @@ func (m *Manager) Bootstrap() Decision {
 		records = append(records, user)
 	}
 	if len(m.settings.Takeover) == 0 { // Logs that are taken over are an existing cluster.
-		records = append(records, stateRecord(balance.ClusterResource, balance.InitialModeKey, new(string(balance.Full))))
+		records = append(records, metadata.InitialModeRecord(balance.Full))
 	}
 	records = append(records, clustersettings.Founded(), clustersettings.Converted())
 	minISR := strconv.Itoa(configdef.MinInsyncReplicas.Of(m.settings.Node))

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/acls"
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/controllerd/internal/mutationquota"
 	"chancery.example/chancery.git/controllerd/internal/quotas"
 	"chancery.example/chancery.git/controllerd/internal/tenants"
@@ -48,7 +49,9 @@ func (m *Manager) Handle(req kmsg.Request, caller Caller) (Decision, bool) {
 		meter:  m.meterOf(req, caller),
 	}
 	d, known := m.decide(req, caller, from)
-	d = m.limitToServed(req, d)
+	if err := mirrors.CheckAccessChange(m.image, req, d.Records); err != nil {
+		d = Decision{Reply: api.ErrorResponse(req, err)}
+	}
 	d = m.limitWrites(req, d)
 	d.Mutations = from.meter.Finish(d.Reply)
 	return d, known
@@ -122,7 +125,7 @@ func (m *Manager) changeOwnResources(req *kmsg.IncrementalAlterConfigsRequest) D
 	case metadata.ResourceRecovery:
 		return m.changeRecovery(req)
 	case metadata.ResourceMirror:
-		return m.mirrors().changeMirrors(req)
+		return atomically(m.mirrors().Change(req))
 	default:
 		return m.incrementalAlterConfigs(ownRequest(), req)
 	}
@@ -131,7 +134,7 @@ func (m *Manager) changeOwnResources(req *kmsg.IncrementalAlterConfigsRequest) D
 func (m *Manager) tenants() *tenants.Rules {
 	return &tenants.Rules{
 		Image: m.image, Now: m.now, Node: m.settings.Node, Logger: m.logger, IntN: m.random.IntN, NewID: m.newID,
-		CheckDeletable: m.checkDeletable, Retire: m.retire, CheckStoragePool: m.checkStoragePool,
+		CheckDeletable: m.checkDeletable, CheckStoragePool: m.checkStoragePool,
 	}
 }
 

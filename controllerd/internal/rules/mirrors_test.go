@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/controllerd/internal/policies"
+	"chancery.example/chancery.git/controllerd/internal/topicids"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -271,14 +271,14 @@ func TestAMirrorTakesNoIDThatTheClusterHasUsed(t *testing.T) {
 
 func TestTheListOfUsedIDsIsBounded(t *testing.T) {
 	w := newWorld(t, nil)
-	w.apply(Decision{Records: w.m.retire([]uuid.UUID{sourceID})})
+	w.apply(Decision{Records: topicids.Retire(w.m.image, w.m.now, []uuid.UUID{sourceID})})
 	w.advance(time.Second)
 	ids := make([]uuid.UUID, metadata.MaxPastNames)
 	for i := range ids {
 		ids[i] = uuid.UUID{1, byte(i), byte(i >> 8)}
 	}
-	w.apply(Decision{Records: w.m.retire(ids)})
-	if got := w.m.image.PastCount(metadata.UsedTopicIDs); got != metadata.MaxPastNames || w.m.hasUsedTopicID(sourceID) {
+	w.apply(Decision{Records: topicids.Retire(w.m.image, w.m.now, ids)})
+	if got := w.m.image.PastCount(metadata.UsedTopicIDs); got != metadata.MaxPastNames || topicids.IsUsed(w.m.image, sourceID) {
 		t.Errorf("got %d ids, want %d without the oldest", got, metadata.MaxPastNames)
 	}
 	if w.m.image.Mirrors() != nil {
@@ -344,7 +344,7 @@ func TestPoliciesBindMirrors(t *testing.T) {
 	w := linked(t, nil)
 	w.mustMirror(following("t", 1, "retention.ms", "5"))
 	rule := topicpolicy.Rule{Subject: "retention.ms", Max: "10"}
-	w.apply(Decision{Records: []metarecord.Record{policies.Record("", rule.Subject, new(rule.Encode()))}})
+	w.apply(Decision{Records: []metarecord.Record{metadata.PolicyRecord("", rule.Subject, new(rule.Encode()))}})
 	w.wantRefusal(following("long", 1, "retention.ms", "11"), errcode.PolicyViolation, "retention.ms")
 	w.mustMirror(following("t", 2, "retention.ms", "11"))
 	if w.mirrorState("t").Followed["retention.ms"] != "5" || len(w.m.image.TopicByName("t").Partitions) != 2 {
@@ -480,7 +480,7 @@ func TestAMirrorKeepsItsSourcesReplicas(t *testing.T) {
 	} {
 		w := linked(t, map[string]string{"default.replication.factor": c.byDefault}, func(l *mirror.Link) { l.ReplicationFactor = c.ofLink })
 		if rule := (topicpolicy.Rule{Subject: topicpolicy.Replicas, Max: c.policy}); c.policy != "" {
-			w.apply(Decision{Records: []metarecord.Record{policies.Record("", rule.Subject, new(rule.Encode()))}})
+			w.apply(Decision{Records: []metarecord.Record{metadata.PolicyRecord("", rule.Subject, new(rule.Encode()))}})
 		}
 		change := following("t", 1)
 		change.SourceReplicas = c.replicas

@@ -89,8 +89,7 @@ func (m *Manager) checkStoragePool(pool nodepool.Name, topics iter.Seq[*metadata
 		return errcode.InvalidConfig.Errorf("the topics need %d replicas, but only %d storage node(s) of pool %s take replicas; add nodes to "+
 			"the pool, or lower the replication factors", least, takers, pool)
 	}
-	initial, _ := m.balancing.state(balance.ClusterResource, balance.InitialModeKey)
-	if needsMoves && planner.SettingsOf(m.node(), balance.Mode(initial)).Mode == balance.Off {
+	if needsMoves && planner.SettingsOf(m.node(), m.balancing.stored().InitialMode()).Mode == balance.Off {
 		return errcode.PolicyViolation.Errorf("balancer.mode is off, so nothing would move the replicas to pool %s; set it to advise, repair "+
 			"or full first", pool)
 	}
@@ -129,17 +128,4 @@ func (m *Manager) confine(from request, topic string, chosen, existing []int32) 
 		return chosen
 	}
 	return m.placement(PlannerTopic(m.image, topic), 0).Confine(chosen, existing)
-}
-
-// restorePool returns where a restored topic goes, and how many nodes take it there. A cluster's restore must not fail or lose replicas
-// for lack of a pool, so it alone may use the default one. The balancer moves the topic once its own pool has the nodes.
-func restorePool(image *metadata.Image, topic string, replicas int, ofCluster bool) (nodepool.Name, int) {
-	count := func(pool nodepool.Name) int {
-		return len(slices.DeleteFunc(metadata.NodesIn(image, pool), func(b *metadata.Broker) bool { return ofCluster && b.Fenced }))
-	}
-	pool := metadata.TopicPool(image, topic)
-	if ofCluster && count(pool) < min(max(replicas, 1), count(nodepool.Default)) {
-		pool = nodepool.Default
-	}
-	return pool, count(pool)
 }

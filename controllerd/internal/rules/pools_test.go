@@ -3,6 +3,7 @@ package rules
 import (
 	"testing"
 
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/nodepool"
@@ -51,7 +52,7 @@ func TestOnlyAClustersRestoreUsesTheDefaultPool(t *testing.T) {
 		pool      nodepool.Name
 		nodes     int
 	}{{2, true, "gold", 2}, {3, true, nodepool.Default, 3}, {3, false, "gold", 2}} {
-		if pool, nodes := restorePool(w.m.Image(), goldTenant.Add("orders"), test.replicas, test.ofCluster); pool != test.pool || nodes != test.nodes {
+		if pool, nodes := mirrors.RestorePool(w.m.Image(), goldTenant.Add("orders"), test.replicas, test.ofCluster); pool != test.pool || nodes != test.nodes {
 			t.Errorf("%+v: got pool %s with %d nodes", test, pool, nodes)
 		}
 	}

@@ -16,11 +16,6 @@ import (
 
 // This file keeps changes of configs from taking the records of a protected topic. Its ordinary retention and compaction go on.
 
-func protected(topic, consequence string) error {
-	return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and %s. Set its %s to false first.",
-		topic, consequence, configdef.DeletionProtectionEnable)
-}
-
 // staysProtected reports whether a topic's protection applies to a change. Only the value false lifts it within the same change: a tool
 // that removes every config which its file omits has not asked for the loss that follows.
 func staysProtected(before, after map[string]string) bool {
@@ -37,11 +32,11 @@ func (m *Manager) checkProtection(t *metadata.Topic, before, after map[string]st
 	leaks := func(c configdef.Topic) bool { return c.RemoteStorageEnable || c.CleanupDelete }
 	switch {
 	case was.RemoteStorageEnable && !is.RemoteStorageEnable:
-		return protected(t.Name, "turning off tiered storage would delete its remote records")
+		return configdef.ErrProtected(t.Name, "turning off tiered storage would delete its remote records")
 	case holdsSchemas(t.Name) && !leaks(was) && leaks(is):
-		return protected(t.Name, "retention or tiered storage would take its schemas from the registry")
+		return configdef.ErrProtected(t.Name, "retention or tiered storage would take its schemas from the registry")
 	case m.image.Mirrors().Topic(t.ID).GivesUpRetention(before, after):
-		return protected(t.Name, "without a retention of its own it would drop the records that its source no longer has")
+		return configdef.ErrProtected(t.Name, "without a retention of its own it would drop the records that its source no longer has")
 	}
 	return nil
 }
@@ -63,7 +58,7 @@ func (m *Manager) checkRequestKeepsRecords(topic string, before, after map[strin
 	for _, node := range m.distinctNodes() {
 		change := configChange{node, node, before, after}
 		if keys := change.shortened(); len(keys) > 0 {
-			return protected(topic, change.describe(keys[0]))
+			return configdef.ErrProtected(topic, change.describe(keys[0]))
 		}
 	}
 	return nil
@@ -130,7 +125,7 @@ func (m *Manager) keepingProtected(topic string, before markedConfigs, is *confi
 	own := maps.Clone(before.Resource)
 	stored := before.Stored()
 	for _, key := range (configChange{m.node(), is, stored, stored}).losing(topic) {
-		own[key] = valueText(before.Layers, key)
+		own[key] = before.Layers.TopicText(key)
 		if key == string(configdef.CleanupPolicy) {
 			own[key] = configdef.PolicyToKeep(own[key], stored)
 		}
@@ -180,13 +175,7 @@ func (c configChange) losing(topic string) []string {
 }
 
 func (c configChange) describe(key string) string {
-	from := cmp.Or(units.Readable(key, valueText(c.was.Layers(c.before), key)), "none")
-	to := units.Readable(key, valueText(c.is.Layers(c.after), key))
+	from := cmp.Or(units.Readable(key, c.was.Layers(c.before).TopicText(key)), "none")
+	to := units.Readable(key, c.is.Layers(c.after).TopicText(key))
 	return fmt.Sprintf("it would keep fewer records with %s=%s in place of %s", key, to, from)
-}
-
-// valueText returns the value in force of a topic config that cannot be null.
-func valueText(l configdef.Layers, key string) string {
-	d := configdef.Lookup(configdef.TopicResource, key)
-	return *d.Format(l.TopicValue(d))
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -30,7 +29,7 @@ func TestOnlyAnAcceptedMoveIsPinnedAndListed(t *testing.T) {
 		want          errcode.Code
 	}{{1, 2, errcode.UnknownTopicOrPartition}, {0, 99, errcode.InvalidReplicaAssignment}, {0, 2, errcode.None}} {
 		got := w.reassign(c.partition, c.to)
-		pins, _ := w.m.balancing.state(id.String(), balance.ManualKey)
+		pins := string(w.m.balancing.stored().Topic(id).Pins)
 		listed := w.m.ListPartitionReassignments(list, "").Reply.(*kmsg.ListPartitionReassignmentsResponse).Topics
 		if accepted := c.want == errcode.None; got != c.want || (pins != "") != accepted || (len(listed) == 1) != accepted {
 			t.Errorf("%+v: got %s, the pins %q and the list %v", c, got.Name(), pins, listed)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
@@ -275,9 +276,11 @@ func TestATableIsMirroredOnlyIfTheDisksHoldIt(t *testing.T) {
 		c.TableBytes = bytes
 		return c
 	}
-	measure := func(room Room) { w.apply(w.m.ApplyBalancing(&Balancing{Seen: w.m.image, Unregister: -1, Room: room})) }
+	measure := func(room mirrors.Room) {
+		w.apply(w.m.ApplyBalancing(&Balancing{Seen: w.m.image, Unregister: -1, Room: room}))
+	}
 	w.wantRefusal(sized("a", 1, 1), errcode.PolicyViolation, "yet to report")
-	measure(Room{FreeBytes: map[int32]int64{1: 800, 2: 100, 3: 100}})
+	measure(mirrors.Room{FreeBytes: map[int32]int64{1: 800, 2: 100, 3: 100}})
 	w.wantRefusal(sized("a", 10, 501), errcode.PolicyViolation, "1000 B to spare")
 	w.wantRefusal(sized("a", 1, 101), errcode.PolicyViolation, "a partition of 101 B")
 
@@ -287,7 +290,7 @@ func TestATableIsMirroredOnlyIfTheDisksHoldIt(t *testing.T) {
 	}
 	wantText(t, errs[1], "400 B to spare")
 	w.wantRefusal(sized("b", 10, 300), errcode.PolicyViolation, "400 B to spare")
-	measure(Room{FreeBytes: map[int32]int64{1: 400, 2: 200, 3: 200}, CopiedBytes: map[uuid.UUID]int64{w.m.image.TopicByName("a").ID: 200}})
+	measure(mirrors.Room{FreeBytes: map[int32]int64{1: 400, 2: 200, 3: 200}, CopiedBytes: map[uuid.UUID]int64{w.m.image.TopicByName("a").ID: 200}})
 	w.mustMirror(sized("b", 10, 300))
 }
 

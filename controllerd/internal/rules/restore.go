@@ -38,7 +38,7 @@ func (m *Manager) RaiseEpochs() Decision {
 	floor := m.epochFloor()
 	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
 		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: m.restoredProducerID(),
-	}, metadata.RestoreRecord(floor), backupRecord(recovery.Unconfirmed)}
+	}, metadata.RestoreRecord(floor), metadata.BackupStageRecord(recovery.Unconfirmed)}
 	for record := range m.image.Records() {
 		switch r := record.(type) {
 		case *metarecord.PartitionRecord:

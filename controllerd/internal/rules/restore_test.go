@@ -68,10 +68,10 @@ func TestADeletionIsOnRecordAndOutlastsARestore(t *testing.T) {
 func TestNoMirrorEndsBeforeARestoreIsConfirmed(t *testing.T) {
 	w := linked(t, nil)
 	w.mustMirror(following("t", 1))
-	w.apply(Decision{Records: []metarecord.Record{stageRecord(recovery.Unconfirmed)}})
+	w.apply(Decision{Records: []metarecord.Record{metadata.RestoreStageRecord(recovery.Unconfirmed)}})
 	w.wantRefusal(onTopic(mirror.Promote), errcode.PolicyViolation, "chancery recovery confirm")
 	w.wantRefusal(onTopic(mirror.FailOver), errcode.PolicyViolation, "chancery recovery confirm")
-	w.apply(Decision{Records: []metarecord.Record{stageRecord(recovery.Confirmed)}})
+	w.apply(Decision{Records: []metarecord.Record{metadata.RestoreStageRecord(recovery.Confirmed)}})
 	w.mustMirror(onTopic(mirror.FailOver))
 }
 

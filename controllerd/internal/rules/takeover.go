@@ -1,9 +1,9 @@
 package rules
 
 import (
-	"math"
 	"slices"
 
+	"chancery.example/chancery.git/controllerd/internal/topicids"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/heartbeat"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -15,15 +15,12 @@ import (
 
 // This file keeps the counters of this cluster above those in logs that another cluster wrote.
 
-// maxForeignEpoch leaves room for later elections. Only a damaged file has a higher epoch.
-const maxForeignEpoch = math.MaxInt32 - 1<<24
-
 // passForeignEpochs returns the records that raise leader epochs above those that a node has found in its logs. With a lower one,
 // followers refuse the old records, and Java consumers whose commit has the old epoch ignore the partition's leader.
 func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records []metarecord.Record) {
 	for _, l := range logs {
 		p := m.image.Partition(l.TopicID, l.Partition)
-		if p == nil || l.HighestEpoch <= p.LeaderEpoch || l.HighestEpoch > maxForeignEpoch || !slices.Contains(p.Replicas, node) {
+		if p == nil || l.HighestEpoch <= p.LeaderEpoch || l.HighestEpoch > metadata.MaxForeignEpoch || !slices.Contains(p.Replicas, node) {
 			continue
 		}
 		r := p.Record(l.TopicID, l.Partition)
@@ -46,7 +43,7 @@ func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records [
 func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.UUID, error) {
 	old, ok := m.settings.Takeover[name]
 	if !ok {
-		return m.newTopicID(), nil
+		return topicids.New(m.image, m.newID()), nil
 	}
 	if other := m.image.Topic(old.ID); other != nil {
 		return uuid.Zero, errcode.InvalidConfig.Errorf("Topic '%s' is taken over with the id %s, which topic '%s' has.", name, old.ID, other.Name)
@@ -62,7 +59,7 @@ func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.
 func (m *Manager) checkDeletable(t *metadata.Topic) error {
 	configs := m.image.Config(metadata.ResourceTopic, t.Name)
 	if configdef.DeletionProtectionEnable.In(configs) {
-		return protected(t.Name, "was not deleted")
+		return configdef.ErrProtected(t.Name, "was not deleted")
 	}
 	if m.settings.Takeover[t.Name].ID == t.ID {
 		return errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be deleted while the controllers take it over; "+

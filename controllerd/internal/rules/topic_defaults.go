@@ -173,7 +173,7 @@ func (m *Manager) followLimits(records []metarecord.Record) (following []metarec
 		}
 		own = m.keepingCompaction(t.Name, own, node)
 		if !maps.Equal(own, before.Resource) {
-			following = append(following, replacingRecords(metadata.ResourceTopic, t.Name, before.Resource, own)...)
+			following = append(following, replacingRecords(t.Name, before.Resource, own)...)
 		}
 		if len(before.TopicDefaults) > 0 {
 			layers, marks := node.FitDefaults(own, before.asked())
@@ -186,33 +186,16 @@ func (m *Manager) followLimits(records []metarecord.Record) (following []metarec
 // nodeAfter is node once some records apply. It is nil if they change no limit of what topics keep.
 func (m *Manager) nodeAfter(records []metarecord.Record) *configdef.Node {
 	const limits = "log.retention.* log.local.retention.* log.remote.copy.lag.* log.cleanup.policy log.cleaner.min.compaction.lag.ms"
-	dynamic := metadata.ConfigResource{Type: metadata.ResourceBroker}
-	lines := metadata.ConfigResource{Type: metadata.ResourceSettings, Name: metadata.SettingLines}
-	var after map[metadata.ConfigResource]map[string]string
+	var changes []*metarecord.ConfigRecord
 	for _, r := range records {
-		c, ok := r.(*metarecord.ConfigRecord)
-		if !ok {
-			continue
-		}
-		resource := metadata.ConfigResource{Type: metadata.ResourceType(c.ResourceType), Name: c.ResourceName}
-		if !resource.IsDefaults() || !configdef.Matches(limits, c.Name) {
-			continue
-		}
-		if after == nil {
-			after = map[metadata.ConfigResource]map[string]string{
-				dynamic: maps.Collect(maps.All(m.image.Config(dynamic.Type, dynamic.Name))),
-				lines:   maps.Collect(maps.All(m.image.Config(lines.Type, lines.Name))),
-			}
-		}
-		delete(after[resource], c.Name)
-		if c.Value != nil {
-			after[resource][c.Name] = *c.Value
+		if c, ok := r.(*metarecord.ConfigRecord); ok && metadata.ResourceOf(c).IsDefaults() && configdef.Matches(limits, c.Name) {
+			changes = append(changes, c)
 		}
 	}
-	if after == nil {
+	if changes == nil {
 		return nil
 	}
-	return m.settings.Node.InCluster(after[lines], after[dynamic], nil)
+	return metadata.ConfigsAfter(m.image, m.settings.Node, changes)
 }
 
 // defaultRecords returns the records that change a topic's defaults and marks. They follow those of its own configs.
@@ -222,14 +205,14 @@ func defaultRecords(topic string, id uuid.UUID, before, after markedConfigs) []m
 		delete(notOverwritten, name)
 	}
 	return slices.Concat(
-		replacingRecords(metadata.ResourceTopic, topic, notOverwritten, after.TopicDefaults),
-		replacingRecords(metadata.ResourceDefaultMarks, id.String(), before.marks, after.marks))
+		replacingRecords(topic, notOverwritten, after.TopicDefaults),
+		metadata.DefaultMarksRecords(id, before.marks, after.marks))
 }
 
-func replacingRecords(kind metadata.ResourceType, name string, before, after map[string]string) (records []metarecord.Record) {
+func replacingRecords(topic string, before, after map[string]string) (records []metarecord.Record) {
 	changes, _ := configdef.Replace(configdef.TopicResource, before, after) // It refuses only long values.
 	for _, c := range changes {
-		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: name, Name: c.Name, Value: c.Value})
+		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: topic, Name: c.Name, Value: c.Value})
 	}
 	return records
 }

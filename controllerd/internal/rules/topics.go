@@ -6,7 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/controllerd/internal/topicids"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -53,7 +55,7 @@ func (m *Manager) deleteTopics(from request, req *kmsg.DeleteTopicsRequest) Deci
 		name := t.Name
 		err := m.checkDeletable(t)
 		if err == nil {
-			err = m.mirrors().checkNotMirroredAgain(t)
+			err = mirrors.CheckNotMirroredAgain(m.image, t)
 		}
 		if err == nil {
 			err = from.meter.Charge(name, len(t.Partitions))
@@ -63,7 +65,7 @@ func (m *Manager) deleteTopics(from request, req *kmsg.DeleteTopicsRequest) Deci
 			continue
 		}
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
-		d.Records = append(d.Records, m.mirrors().noteDeleted(t)...)
+		d.Records = append(d.Records, mirrors.NoteDeleted(m.image, t)...)
 		deleted = append(deleted, t.ID)
 		m.logger.Info("deleting a topic at a client's request", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}
@@ -74,7 +76,7 @@ func (m *Manager) deleteTopics(from request, req *kmsg.DeleteTopicsRequest) Deci
 		}
 		return Decision{Reply: resp}
 	}
-	d.Records = append(d.Records, m.retire(deleted)...)
+	d.Records = append(d.Records, topicids.Retire(m.image, m.now, deleted)...)
 	return d
 }
 
@@ -153,7 +155,7 @@ func (m *Manager) createPartitions(from request, req *kmsg.CreatePartitionsReque
 		if counts[t.Topic] < 0 {
 			continue
 		}
-		if err := m.mirrors().checkNotMirror(t.Topic); err != nil {
+		if err := mirrors.CheckNotMirror(m.image, t.Topic); err != nil {
 			add(t.Topic, err)
 			continue
 		}

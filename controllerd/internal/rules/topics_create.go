@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
@@ -17,9 +18,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/planner"
 )
-
-// maxPartitionsPerRequest is how many partitions one request may create.
-const maxPartitionsPerRequest = 10_000
 
 // createTopics creates the valid topics of a request together. Each topic has its own result.
 func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Decision {
@@ -46,7 +44,7 @@ func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Deci
 		defaults := m.newTopicDefaults(from, t)
 		result, records, err := m.createTopic(from, t, defaults.TopicDefaults, granted, planned, m.identify)
 		if err == nil {
-			err = checkServedHere(m.image, t.Topic)
+			err = mirrors.CheckServedHere(m.image, t.Topic)
 		}
 		if err != nil {
 			resp.Topics = append(resp.Topics, failedTopic(t.Topic, err))
@@ -118,7 +116,7 @@ func (m *Manager) checkPartitionCount(req *kmsg.CreateTopicsRequest) error {
 			total += int64(t.NumPartitions)
 		}
 	}
-	if total > maxPartitionsPerRequest {
+	if total > batchlimit.MaxPartitions {
 		return errcode.PolicyViolation.Errorf("Excessively large number of partitions per request.")
 	}
 	return nil

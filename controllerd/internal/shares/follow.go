@@ -5,6 +5,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Obstacle says why a share is left out.
@@ -17,7 +18,7 @@ type Obstacle struct {
 // Follow replaces the shares that a tenant has here by those of its source. It returns why some are left out, by the reader's names.
 func Follow(image *metadata.Image, source *mirror.TenantCopy, local []mirror.Share) (records []metarecord.Record, leftOut map[string]Obstacle) {
 	leftOut = map[string]Obstacle{}
-	wanted := map[string]string{}
+	wanted := map[string]uuid.UUID{}
 	for _, share := range source.Shares {
 		switch topic := image.TopicByName(share.Topic); {
 		case topic == nil:
@@ -29,18 +30,18 @@ func Follow(image *metadata.Image, source *mirror.TenantCopy, local []mirror.Sha
 		case image.TopicByName(source.Prefix.Add(share.As)) != nil:
 			leftOut[share.As] = Obstacle{Reason: "the tenant has a topic of that name here; delete it"}
 		default:
-			wanted[share.As] = topic.ID.String()
+			wanted[share.As] = topic.ID
 		}
 	}
 	for _, share := range local {
-		if wanted[share.As] == "" {
-			records = append(records, shareRecord(source.Prefix, share.As, nil))
+		if _, isWanted := wanted[share.As]; !isWanted {
+			records = append(records, metadata.UnshareRecord(source.Prefix, share.As))
 		}
 	}
-	stored := image.Config(metadata.ResourceShares, string(source.Prefix))
+	stored := metadata.StoredShares(image, source.Prefix)
 	for _, share := range source.Shares {
-		if id := wanted[share.As]; id != "" && stored[share.As] != id {
-			records = append(records, shareRecord(source.Prefix, share.As, &id))
+		if id, isWanted := wanted[share.As]; isWanted && stored[share.As] != id {
+			records = append(records, metadata.ShareRecord(source.Prefix, share.As, id))
 		}
 	}
 	return records, leftOut

@@ -8,8 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/controllerd/internal/past"
-	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka"
@@ -20,10 +18,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
-
-func shareRecord(reader tenant.Prefix, as string, id *string) metarecord.Record {
-	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceShares), ResourceName: string(reader), Name: as, Value: id}
-}
 
 // Change decides on tenant.Share and tenant.Unshare.
 func Change(image *metadata.Image, name string, action tenant.Action, asked map[string]string) ([]metarecord.Record, error) {
@@ -58,8 +52,8 @@ func Change(image *metadata.Image, name string, action tenant.Action, asked map[
 	if err := checkShare(image, topic, reader, as); err != nil {
 		return nil, err
 	}
-	records := endShares(image, reader.Prefix, map[string]bool{topic.ID.String(): true}) // The reader's own topic may hide an earlier one.
-	return append(records, shareRecord(reader.Prefix, as, new(topic.ID.String()))), nil
+	records := endShares(image, reader.Prefix, map[uuid.UUID]bool{topic.ID: true}) // The reader's own topic may hide an earlier one.
+	return append(records, metadata.ShareRecord(reader.Prefix, as, topic.ID)), nil
 }
 
 func checkShare(image *metadata.Image, topic *metadata.Topic, reader *tenant.Tenant, as string) error {
@@ -88,18 +82,18 @@ func checkShare(image *metadata.Image, topic *metadata.Topic, reader *tenant.Ten
 func unshare(image *metadata.Image, reader *tenant.Tenant, stored, as string) ([]metarecord.Record, error) {
 	readersName := reader.Prefix.Add(as)
 	if t := metadata.ReadableTopic(image, cmp.Or(stored, readersName)); t != nil {
-		if records := endShares(image, reader.Prefix, map[string]bool{t.ID.String(): true}); records != nil {
+		if records := endShares(image, reader.Prefix, map[uuid.UUID]bool{t.ID: true}); records != nil {
 			return records, nil
 		}
 	}
 	return nil, errcode.ResourceNotFound.Errorf("no such topic is shared with tenant %s; 'chancery tenants shares' lists those that are", reader.Name)
 }
 
-func endShares(image *metadata.Image, reader tenant.Prefix, ids map[string]bool) (records []metarecord.Record) {
-	shared := image.Config(metadata.ResourceShares, string(reader))
+func endShares(image *metadata.Image, reader tenant.Prefix, ids map[uuid.UUID]bool) (records []metarecord.Record) {
+	shared := metadata.StoredShares(image, reader)
 	for _, as := range slices.Sorted(maps.Keys(shared)) {
 		if ids[shared[as]] {
-			records = append(records, shareRecord(reader, as, nil), past.Record(reader, naming.EndedShareKey(as), new(shared[as])))
+			records = append(records, metadata.UnshareRecord(reader, as), metadata.EndedShareRecord(reader, as, shared[as]))
 		}
 	}
 	return records
@@ -107,12 +101,12 @@ func endShares(image *metadata.Image, reader tenant.Prefix, ids map[string]bool)
 
 // EndAll returns the records that go with the deletion of topics.
 func EndAll(image *metadata.Image, deleted []uuid.UUID) (records []metarecord.Record) {
-	ids := map[string]bool{}
+	ids := map[uuid.UUID]bool{}
 	for _, id := range deleted {
-		ids[id.String()] = true
+		ids[id] = true
 	}
-	for _, reader := range image.ConfigResources(metadata.ResourceShares) {
-		records = append(records, endShares(image, tenant.Prefix(reader), ids)...)
+	for _, reader := range metadata.ShareReaders(image) {
+		records = append(records, endShares(image, reader, ids)...)
 	}
 	return records
 }

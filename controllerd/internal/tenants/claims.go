@@ -4,16 +4,11 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/controllerd/internal/past"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
-
-func formerClaimRecord(claim string, tenantName *string) metarecord.Record {
-	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourcePast), ResourceName: metadata.FormerClaims, Name: claim, Value: tenantName}
-}
 
 // confined returns the keys of metadata.FormerClaims for a tenant, which may be nil. Only a principal has a colon.
 func confined(t *tenant.Tenant) []string {
@@ -25,12 +20,12 @@ func confined(t *tenant.Tenant) []string {
 
 // changeClaims returns what metadata.ChooseTenant must know of a change. Before is nil for a new tenant, and after for a deleted one.
 func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record) {
-	former := at.Image.Config(metadata.ResourcePast, metadata.FormerClaims)
+	former := metadata.FormerClaims(at.Image)
 	claimed := map[string]bool{}
 	for _, claim := range confined(after) {
 		claimed[claim] = true
 		if former[claim] != "" {
-			records = append(records, formerClaimRecord(claim, nil))
+			records = append(records, metadata.FormerClaimRecord(claim, nil))
 		}
 	}
 	if before == nil {
@@ -39,11 +34,11 @@ func (at *Rules) changeClaims(before, after *tenant.Tenant) (records []metarecor
 	isEnded := func(claim string) bool { return !claimed[claim] }
 	for _, claim := range confined(before) {
 		if isEnded(claim) {
-			records = append(records, formerClaimRecord(claim, &before.Name))
+			records = append(records, metadata.FormerClaimRecord(claim, &before.Name))
 		}
 	}
 	if len(before.Principals) > 0 && after != nil && len(after.Principals) == 0 {
-		records = append(records, past.Record(after.Prefix, metadata.HadPrincipalsKey, new("true")))
+		records = append(records, metadata.HadPrincipalsRecord(after.Prefix, true))
 	}
 	return records
 }
@@ -58,11 +53,11 @@ func (at *Rules) releaseClaims(name string, lists map[string]string) (records []
 	case err != nil:
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
-	former := at.Image.Config(metadata.ResourcePast, metadata.FormerClaims)
+	former := metadata.FormerClaims(at.Image)
 	for _, claim := range confined(named) {
 		switch last := former[claim]; {
 		case last == name:
-			records = append(records, formerClaimRecord(claim, nil))
+			records = append(records, metadata.FormerClaimRecord(claim, nil))
 		case last != "":
 			return nil, errcode.InvalidConfig.Errorf("%s last belonged to tenant %s; name that tenant", claim, last)
 		case slices.Contains(confined(at.Image.Tenants().Named(name)), claim):
@@ -79,5 +74,5 @@ func openTenant(t *tenant.Tenant) ([]metarecord.Record, error) {
 	if len(t.Principals) > 0 {
 		return nil, errcode.InvalidConfig.Errorf("tenant %s admits only its principals; first remove them with 'chancery tenants alter %[1]s principals='", t.Name)
 	}
-	return []metarecord.Record{past.Record(t.Prefix, metadata.HadPrincipalsKey, nil)}, nil
+	return []metarecord.Record{metadata.HadPrincipalsRecord(t.Prefix, false)}, nil
 }

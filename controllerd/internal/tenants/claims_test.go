@@ -33,7 +33,6 @@ func (w *world) tryTenants(commands ...string) error {
 		}
 		at := Rules{
 			Image: w.loader.Image(), Node: configdef.NewNode(nil), IntN: rand.IntN, NewID: uuid.Random,
-			Retire: func([]uuid.UUID) []metarecord.Record { return nil }, // There are no topics.
 		}
 		records, err := at.Records(words[1], tenant.Action(words[0]), changes)
 		if err == nil {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"chancery.example/chancery.git/controllerd/internal/past"
 	"chancery.example/chancery.git/controllerd/internal/shares"
 	"chancery.example/chancery.git/controllerd/internal/users"
 	"chancery.example/chancery.git/services/access/tenantcopy"
@@ -69,7 +68,7 @@ func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Foll
 
 // nameWhatStays reports what cannot follow, unless the operator has given it to the tenant here.
 func (f *Following) nameWhatStays() {
-	configs := f.at.Image.Config(metadata.ResourceTenant, f.source.Name)
+	configs := metadata.TenantConfigs(f.at.Image, f.source.Name)
 	for name, why := range f.source.Stays {
 		isPassword := strings.HasPrefix(name, tenantcopy.PasswordOf)
 		if configs[name] != "" || isPassword && f.local.Stays[name] != "" {
@@ -210,19 +209,17 @@ func (at *Rules) checkEndable(t *tenant.Tenant) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("link %s would copy tenant %s again; first exclude it with 'chancery links alter --exclude-tenants'",
 			link.Name, t.Name)
 	case selected && state.HasEnded():
-		return []metarecord.Record{&metarecord.ConfigRecord{
-			ResourceType: mirror.ResourceType, ResourceName: mirror.CreatedResource(link.Name),
-			Name: mirror.DeletedTenantKey(t.Name), Value: new(string(t.Prefix)),
-		}}, nil
+		return []metarecord.Record{metadata.LedgerOf(at.Image, link.Name).DeletedTenantRecord(t.Name, t.Prefix)}, nil
 	}
 	return nil, nil
 }
 
 // closeWithoutPrincipals keeps a tenant whose principals are all left out from admitting everybody on a listener of its own.
 func (f *Following) closeWithoutPrincipals() {
-	closed := f.at.Image.Config(metadata.ResourcePast, metadata.PastOf(f.source.Prefix))[metadata.HadPrincipalsKey] != ""
+	closed := metadata.HadPrincipals(f.at.Image, f.source.Prefix)
 	if len(f.members[tenantcopy.PrincipalsKey]) == 0 && !closed {
-		f.Records = append(f.Records, past.Record(f.source.Prefix, metadata.HadPrincipalsKey, new("true")))
-		f.Ledger.SetOverride(mirror.SettingName{Kind: mirror.Past, Key: metadata.HadPrincipalsKey}, "true")
+		f.Records = append(f.Records, metadata.HadPrincipalsRecord(f.source.Prefix, true))
+		setting := metadata.HadPrincipalsSetting()
+		f.Ledger.SetOverride(setting.SettingName, setting.Value)
 	}
 }

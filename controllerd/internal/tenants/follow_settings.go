@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery.example/chancery.git/controllerd/internal/past"
-	"chancery.example/chancery.git/controllerd/internal/policies"
 	"chancery.example/chancery.git/services/access/tenantcopy"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
@@ -125,7 +123,7 @@ func (f *Following) set(name mirror.SettingName, value *string) error {
 				return err
 			}
 		}
-		f.Records = append(f.Records, policies.Record(p, name.Key, value))
+		f.Records = append(f.Records, metadata.PolicyRecord(p, name.Key, value))
 	case mirror.Quota:
 		return f.setQuota(name, value)
 	case mirror.GroupConfig:
@@ -133,10 +131,11 @@ func (f *Following) set(name mirror.SettingName, value *string) error {
 	case mirror.Subscription:
 		return f.setResource(metadata.ResourceClientMetrics, configdef.ClientMetricsResource, name, value)
 	case mirror.Past:
-		if !tenantcopy.FollowsPast(name.Key) {
+		record, isKnown := metadata.CopiedPastRecord(p, name.Key, value)
+		if !isKnown {
 			return errUnknownSetting
 		}
-		f.Records = append(f.Records, past.Record(p, name.Key, value))
+		f.Records = append(f.Records, record)
 	default:
 		return errUnknownSetting
 	}

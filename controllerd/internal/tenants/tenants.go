@@ -8,7 +8,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,10 +16,9 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/past"
 	"chancery.example/chancery.git/controllerd/internal/policies"
 	"chancery.example/chancery.git/controllerd/internal/shares"
+	"chancery.example/chancery.git/controllerd/internal/topicids"
 	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/cluster/metadata"
-	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -45,9 +43,8 @@ type Rules struct {
 	// IntN and NewID are the sources of a new tenant's prefix and cluster id.
 	IntN  func(n int) int
 	NewID func() uuid.UUID
-	// CheckDeletable refuses to delete a topic, and Retire returns the records that go with the deletion of topics.
+	// CheckDeletable refuses to delete a topic.
 	CheckDeletable func(*metadata.Topic) error
-	Retire         func(ids []uuid.UUID) []metarecord.Record
 	// CheckStoragePool refuses a pool that cannot hold some topics.
 	CheckStoragePool func(pool nodepool.Name, topics iter.Seq[*metadata.Topic], least int) error
 }
@@ -123,21 +120,21 @@ func (at *Rules) configureTenant(name string, changes map[string]string) ([]meta
 func (at *Rules) storeTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
 	closed, isClosing := changes[tenant.ClosedKey]
 	configs := map[string]string{}
-	maps.Copy(configs, at.Image.Config(metadata.ResourceTenant, name))
+	maps.Copy(configs, metadata.TenantConfigs(at.Image, name))
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		if key == tenant.ClosedKey {
 			configs[key] = closed // It is only checked.
 			continue
 		}
-		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
-		delete(configs, key)
-		if value := changes[key]; !tenant.Removes(key, value) {
+		if value := changes[key]; tenant.Removes(key, value) {
+			delete(configs, key)
+			records = append(records, metadata.TenantConfigRecord(name, key, nil))
+		} else {
 			configs[key] = value
-			record.Value = &value
+			records = append(records, metadata.TenantConfigRecord(name, key, &value))
 		}
-		records = append(records, record)
 	}
-	if err := CheckTieringDefault(metadata.Configs(at.Image, at.Node), at.Image.Config(metadata.ResourceTenant, name), configs); err != nil {
+	if err := CheckTieringDefault(metadata.Configs(at.Image, at.Node), metadata.TenantConfigs(at.Image, name), configs); err != nil {
 		return nil, err
 	}
 	t, err := tenant.Parse(name, configs)
@@ -157,7 +154,7 @@ func (at *Rules) storeTenant(name string, changes map[string]string) (records []
 	records = append(records, moves...)
 	claims := at.changeClaims(at.Image.Tenants().Named(name), t)
 	if isClosing {
-		claims = append(claims, past.Record(t.Prefix, metadata.HadPrincipalsKey, new("true")))
+		claims = append(claims, metadata.HadPrincipalsRecord(t.Prefix, true))
 	}
 	return slices.Concat(records, claims, at.noteResumption(t)), nil
 }
@@ -195,7 +192,7 @@ func (at *Rules) noteResumption(changed *tenant.Tenant) []metarecord.Record {
 	if !wasSuspended || changed.Suspension != "" {
 		return nil
 	}
-	return []metarecord.Record{past.Record(changed.Prefix, metadata.ResumedKey, new(strconv.FormatInt(at.Now.UnixMilli(), 10)))}
+	return []metarecord.Record{metadata.ResumptionRecord(changed.Prefix, at.Now)}
 }
 
 // cutHostPrefix reads a name as a broker's host name, by the prefix of any gateway's listener.
@@ -244,7 +241,7 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) ([]metarecord.R
 		}
 	}
 	listed := past.Add(at.Image, metadata.DeletedTenants, at.Now, string(t.Prefix))
-	return slices.Concat(records, at.Retire(deleted), listed, claims), nil
+	return slices.Concat(records, topicids.Retire(at.Image, at.Now, deleted), listed, claims), nil
 }
 
 func (at *Rules) logTenantDeletion(t *tenant.Tenant) {
@@ -259,12 +256,7 @@ func Removal(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Record, own
 	case *metarecord.TopicRecord:
 		return &metarecord.RemoveTopicRecord{TopicID: r.TopicID}, t.Prefix.Owns(r.Name)
 	case *metarecord.ConfigRecord:
-		kind := metadata.ResourceType(r.ResourceType)
-		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics || kind == metadata.ResourceShares
-		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name ||
-			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix) ||
-			kind == metadata.ResourcePast && r.ResourceName == metadata.PastOf(t.Prefix) ||
-			kind == metadata.ResourceMirror && r.ResourceName == mirror.TenantResource(t.Prefix)
+		own = metadata.ResourceOf(r).BelongsTo(t)
 		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
 	case *metarecord.AccessControlEntryRecord:
 		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix

@@ -14,7 +14,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/scram"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // setPassword replaces both credentials of a user in one step, so that a connection that is to be closed cannot act in between.
@@ -49,7 +48,7 @@ func (at *Rules) passwordRecords(both []kmsg.AlterUserSCRAMCredentialsRequestUps
 	}
 	switch purpose {
 	case scram.HandOver:
-		return append(records, past.Record(tenant.PrefixOf(user), handOverKey(user), new(pairDigest(first, second)))), nil
+		return append(records, metadata.HandOverRecord(user, new(pairDigest(first, second)))), nil
 	case scram.Revoke:
 		return slices.Concat(records, at.forgetHandOver(user), at.revoke([]string{user})), nil
 	}
@@ -107,9 +106,6 @@ func (at *Rules) revoke(users []string) (records []metarecord.Record) {
 	return append(records, past.Add(at.Image, metadata.RevokedUsers, at.Now, keys...)...)
 }
 
-// handOverKey holds, in the past of a user's tenant, the pairDigest of the credentials that were handed over as one password.
-func handOverKey(user string) string { return metadata.HandOverPrefix + metadata.UserKey(user) }
-
 // pairDigest changes with either credential, also if a controller of an older release has replaced it.
 func pairDigest(a, b *scram.Credential) string {
 	if a.Mechanism > b.Mechanism {
@@ -118,19 +114,15 @@ func pairDigest(a, b *scram.Credential) string {
 	return fmt.Sprintf("%x", sha256.Sum256(slices.Concat(a.StoredKey, b.StoredKey)))
 }
 
-func (at *Rules) handOverOf(user string) string {
-	return at.Image.Config(metadata.ResourcePast, metadata.PastOf(tenant.PrefixOf(user)))[handOverKey(user)]
-}
-
 func (at *Rules) hasHandedOverPassword(user string) bool {
 	a := at.Image.ScramCredential(user, int8(scram.SHA256))
 	b := at.Image.ScramCredential(user, int8(scram.SHA512))
-	return a != nil && b != nil && at.handOverOf(user) == pairDigest(a, b)
+	return a != nil && b != nil && metadata.HandedOverPassword(at.Image, user) == pairDigest(a, b)
 }
 
 func (at *Rules) forgetHandOver(user string) []metarecord.Record {
-	if at.handOverOf(user) == "" {
+	if metadata.HandedOverPassword(at.Image, user) == "" {
 		return nil
 	}
-	return []metarecord.Record{past.Record(tenant.PrefixOf(user), handOverKey(user), nil)}
+	return []metarecord.Record{metadata.HandOverRecord(user, nil)}
 }

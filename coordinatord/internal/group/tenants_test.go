@@ -1,7 +1,6 @@
 package group
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -39,7 +38,8 @@ func TestOffsetsOutlastASuspensionByTheirRetention(t *testing.T) {
 	w.After(9 * time.Hour)
 	w.state("other", "Dead")
 
-	w.tellConfig(metadata.ResourcePast, metadata.PastOf(acme), metadata.ResumedKey, fmt.Sprint(w.Now.UnixMilli()))
+	resumed := metadata.ResumptionRecord(acme, w.Now).(*metarecord.ConfigRecord)
+	w.tellConfig(metadata.ResourcePast, resumed.ResourceName, resumed.Name, *resumed.Value)
 	w.tellConfig(metadata.ResourceTenant, "acme", tenant.SuspendedKey, "")
 	w.reload()
 	w.After(50 * time.Minute)

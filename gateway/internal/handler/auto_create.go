@@ -12,7 +12,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/access/audit"
-	"chancery.example/chancery.git/services/access/naming"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -75,7 +75,7 @@ func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.Met
 	}
 	var names []string
 	for _, t := range resp.Topics {
-		if t.ErrorCode == int16(errcode.UnknownTopicOrPartition) && !naming.OfEndedShare(h.Image(), *t.Topic) {
+		if t.ErrorCode == int16(errcode.UnknownTopicOrPartition) && !metadata.OfEndedShare(h.Image(), *t.Topic) {
 			names = append(names, *t.Topic)
 		}
 	}

@@ -46,15 +46,10 @@ func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.Increme
 // checkLockout refuses to give a tenant the listener, the server name or the principal by which the caller has come in. The caller
 // is outside all tenants, so its listener is not for them, and would close each of its new connections.
 func (h *Handlers) checkLockout(caller *inbound.Conn, change kmsg.IncrementalAlterConfigsRequestResource) error {
-	if change.ResourceType != tenant.ResourceType {
+	if !tenant.IsRequest(change) {
 		return nil
 	}
-	configs := map[string]string{}
-	for _, c := range change.Configs {
-		if c.Value != nil {
-			configs[c.Name] = *c.Value
-		}
-	}
+	_, _, configs := tenant.ParseRequest(change)
 	t, _ := tenant.Parse(change.ResourceName, configs) // The controller reports what is invalid.
 	const refusal = "This would lock you out: you are connected %s, and listener %s closes the connections of tenants, " +
 		"because it is not in tenant.listener.names. %s"

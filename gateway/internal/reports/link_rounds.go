@@ -148,7 +148,7 @@ func revocations(_ context.Context, r request) (report.Result[report.Revoked], e
 			continue
 		}
 		row := report.Revoked{SourceClusterID: link.SourceClusterID, Taken: map[string]string{}, OldestMirror: oldest[link.Name]}
-		for key, value := range image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name)) {
+		for key, value := range metadata.LedgerOf(image, link.Name).Entries() {
 			b, isACL := mirror.ParseACLKey(key)
 			key = link.Prefix.CutFromText(key)
 			switch {

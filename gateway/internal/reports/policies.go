@@ -44,7 +44,7 @@ func policies(r request, image metadata.Reader) (map[tenant.Prefix]policy, tenan
 	cache := topicpolicy.Cache{}
 	for _, t := range append([]*tenant.Tenant{{}}, image.Tenants().All()...) {
 		if t.Prefix == "" || selected.Owns(string(t.Prefix)) {
-			all[t.Prefix] = policy{t.Name, cache.Rules(image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix)))}
+			all[t.Prefix] = policy{t.Name, cache.Rules(metadata.Policy(image, t.Prefix))}
 		}
 	}
 	return all, selected, nil

@@ -57,12 +57,10 @@ func schemaCollisions(ctx context.Context, r request) (_ report.Result[report.Sc
 // the acceptance out of the request. Other requests, and those that the controller will refuse, pass.
 func CheckShare(ctx context.Context, from *reportrpc.Gatherer, change *kmsg.IncrementalAlterConfigsRequestResource) error {
 	action, _, asked := tenant.ParseRequest(*change)
-	if change.ResourceType != tenant.ResourceType || action != tenant.Share {
+	if !tenant.IsRequest(*change) || action != tenant.Share {
 		return nil
 	}
-	change.Configs = slices.DeleteFunc(slices.Clone(change.Configs), func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
-		return c.Name == tenant.AcceptCollisionsKey
-	})
+	tenant.RemoveFromRequest(change, tenant.AcceptCollisionsKey)
 	if strings.EqualFold(asked[tenant.AcceptCollisionsKey], "true") {
 		return nil
 	}

@@ -150,7 +150,7 @@ func setting(name, key, value string) report.NamedRule {
 
 func (s *survey) superUsers() {
 	for _, t := range s.image.Tenants().All() {
-		stored := s.image.Config(metadata.ResourceTenant, t.Name)[tenant.SuperUsersKey]
+		stored := metadata.TenantConfigs(s.image, t.Name)[tenant.SuperUsersKey]
 		meant, err := tenantname.Func(func(kind tenantname.Kind, name string) (string, error) {
 			user, err := s.meant(kind, t.Prefix.Add(name))
 			return t.Prefix.Cut(user), err
@@ -188,7 +188,7 @@ func (s *survey) tokens() {
 func (s *survey) expressions() {
 	cache := topicpolicy.Cache{}
 	for _, t := range append([]*tenant.Tenant{{}}, s.image.Tenants().All()...) {
-		for _, rule := range cache.Rules(s.image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix))) {
+		for _, rule := range cache.Rules(metadata.Policy(s.image, t.Prefix)) {
 			for _, expression := range deadInPolicy(rule.Rule) {
 				s.rows = append(s.rows, report.LiteralName{Kind: report.PolicyRule, Stored: setting(t.Name, rule.Subject, expression)})
 			}

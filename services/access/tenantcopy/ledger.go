@@ -10,14 +10,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Ledger says which of a tenant's settings came from its source, and which revocations have. It holds only digests, of names as well
-// as of values, and nothing that is derived from a user's keys alone. It is the tenant's resource in the metadata, and so also has
-// mirror.ValueKey.
+// Ledger records which of a tenant's settings the link has copied, so that a value which an operator has set here is never overwritten.
+// It also records each user's last copied revocation. It holds only digests, of names as well as of values, and nothing that is derived
+// from a user's keys alone.
 type Ledger map[string]string
 
 // LedgerOf returns a tenant's ledger, which must not be changed.
 func LedgerOf(image metadata.Reader, p tenant.Prefix) Ledger {
-	return image.Config(metadata.ResourceMirror, mirror.TenantResource(p))
+	return metadata.TenantLedger(image, p)
 }
 
 const overrideMark = "override "

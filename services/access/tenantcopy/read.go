@@ -11,10 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -58,7 +56,7 @@ const (
 
 func ofTenant(image metadata.Reader, t *tenant.Tenant) *mirror.TenantCopy {
 	c := &mirror.TenantCopy{Name: t.Name, Prefix: t.Prefix, ClusterID: t.ClusterID, Stays: map[string]string{}}
-	for key, value := range image.Config(metadata.ResourceTenant, t.Name) {
+	for key, value := range metadata.TenantConfigs(image, t.Name) {
 		if Follows(key) {
 			add(c, mirror.TenantConfig, "", key, value)
 		} else if key == Listeners || key == ServerNames {
@@ -75,14 +73,10 @@ func ofTenant(image metadata.Reader, t *tenant.Tenant) *mirror.TenantCopy {
 			c.Stays[PasswordOf+member] = "it is the operator's user; create it here, and see that the tenant's principals have it"
 		}
 	}
-	for subject, rule := range image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix)) {
+	for subject, rule := range metadata.Policy(image, t.Prefix) {
 		add(c, mirror.Policy, "", subject, rule)
 	}
-	for key, value := range image.Config(metadata.ResourcePast, metadata.PastOf(t.Prefix)) {
-		if FollowsPast(key) {
-			add(c, mirror.Past, "", key, value)
-		}
-	}
+	c.Settings = append(c.Settings, metadata.CopiedPast(image, t.Prefix)...)
 	for _, link := range image.Mirrors().Links() {
 		if link.Prefix == t.Prefix {
 			c.Stays["link "+link.Name] = "it leads into the tenant at the source; its mirrors follow as ordinary topics"
@@ -104,11 +98,6 @@ func Members(t *tenant.Tenant) map[string][]string {
 func Follows(key string) bool {
 	own := []string{tenant.PrefixKey, tenant.ClusterIDKey, tenant.ClosedKey, Listeners, ServerNames, PrincipalsKey, tenant.SuperUsersKey}
 	return !slices.Contains(own, key) && !tenant.IsPoolKey(key)
-}
-
-// FollowsPast reports whether a key of a tenant's past is a mirror.Past.
-func FollowsPast(key string) bool {
-	return key == metadata.HadPrincipalsKey || strings.HasPrefix(key, metadata.HandOverPrefix) || strings.HasPrefix(key, naming.EndedShareKey(""))
 }
 
 func sharesOf(image metadata.Reader, reader tenant.Prefix) (shares []mirror.Share) {

@@ -87,7 +87,7 @@ func (a *Admin) ConfirmBackup(ctx context.Context) error {
 }
 
 // ChangeRecovery sends a recovery.Request.
-func (a *Admin) ChangeRecovery(ctx context.Context, action, name string) error {
+func (a *Admin) ChangeRecovery(ctx context.Context, action recovery.Action, name string) error {
 	_, err := changeAndReport(ctx, a, recovery.Request(action, name), report.Restorable, report.Query{Limit: 1})
 	return err
 }

@@ -11,9 +11,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// MarkStore is the action of a tiering instance's recovery.Request.
-const MarkStore = "mark-store"
-
 const (
 	// storeResource does not come from the files.
 	storeResource = "store"
@@ -44,7 +41,7 @@ func StoreMarkerOf(image metadata.Reader) StoreMarker {
 // Request asks the controller to record the marker. Only the metadata shows whether it has.
 func (m StoreMarker) Request() *kmsg.IncrementalAlterConfigsRequest {
 	text, _ := json.Marshal(m) // It has only strings and a number.
-	return recovery.Request(MarkStore, string(text))
+	return recovery.Request(recovery.MarkStore, string(text))
 }
 
 // DecideStoreMarker returns the records for such a request. Of two instances that ask at once, the first wins.

@@ -18,16 +18,11 @@ func (p *Partition) SettledReplicas() []int32 { return balance.Settled(p.Replica
 // BalancerMove returns the mark of the move that the balancer is running for a partition, or nil. A stored mark counts only while
 // it matches the partition: it outlives its move by a moment, and controllers of older releases neither clear nor replace it.
 func BalancerMove(image Reader, k kafka.TopicIDPartition) *balance.Mark {
-	marks := image.Config(ResourceBalancer, balance.MovesResource)
 	p := image.Partition(k.TopicID, k.Partition)
-	if len(marks) == 0 || p == nil {
+	if p == nil {
 		return nil
 	}
-	text, ok := marks[balance.MarkKey(k)]
-	if !ok {
-		return nil
-	}
-	mark := balance.ParseMark(text)
+	mark := BalancerOf(image).StoredMove(k)
 	if mark == nil || !slices.Equal(mark.To, p.SettledReplicas()) || p.IsReassigning() != (mark.Dir == nil) {
 		return nil
 	}
@@ -49,18 +44,6 @@ func BalancerMoves(image Reader) iter.Seq2[kafka.TopicIDPartition, *balance.Mark
 			}
 		}
 	}
-}
-
-// LeavingBy reports whether a node is marked as leaving, and by whom.
-func LeavingBy(image Reader, node int32) (by string, leaving bool) {
-	by, leaving = image.Config(ResourceBalancer, balance.ClusterResource)[balance.NodeKey(balance.LeavingPrefix, node)]
-	return by, leaving
-}
-
-// IsDemoted reports whether an operator wants a node to lead only where no other can.
-func IsDemoted(image Reader, node int32) bool {
-	_, demoted := image.Config(ResourceBalancer, balance.ClusterResource)[balance.NodeKey(balance.DemotedPrefix, node)]
-	return demoted
 }
 
 // LacksPreferredLeader reports whether a partition's first replica should lead, but does not.

@@ -5,7 +5,9 @@ import (
 
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // DefaultMarks returns the marks of a resource. Only topics have any.
@@ -14,6 +16,15 @@ func DefaultMarks(image Reader, kind ResourceType, name string) configdef.Defaul
 		return image.Config(ResourceDefaultMarks, t.ID.String())
 	}
 	return nil
+}
+
+// DefaultMarksRecords returns the records that replace a topic's marks.
+func DefaultMarksRecords(id uuid.UUID, before, after configdef.DefaultMarks) (records []metarecord.Record) {
+	changes, _ := configdef.Replace(configdef.TopicResource, before, after) // It refuses only long values.
+	for _, c := range changes {
+		records = append(records, ResourceDefaultMarks.record(id.String(), c.Name, c.Value))
+	}
+	return records
 }
 
 // Layers returns the configs of a resource as clients and policies see them.
@@ -73,7 +84,7 @@ func prefersTenants(image Reader, topic string, l configdef.Layers, key, value s
 // isAllowed reports whether a topic's policies allow its value of a config.
 func isAllowed(image Reader, topic string, l configdef.Layers, key string) bool {
 	for _, scope := range topicpolicy.Scopes(topic) {
-		stored := image.Config(ResourcePolicy, topicpolicy.Resource(scope))[key]
+		stored := Policy(image, scope)[key]
 		if stored == "" {
 			continue
 		}

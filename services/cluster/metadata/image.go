@@ -8,6 +8,7 @@ package metadata
 import (
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -74,6 +75,9 @@ func OwnerOf(k ShardKind) ServiceKind {
 
 // NoLeader is the leader of a partition without one.
 const NoLeader int32 = -1
+
+// MaxForeignEpoch is the highest leader epoch that a log from another cluster may have. It leaves room for later elections.
+const MaxForeignEpoch = math.MaxInt32 - 1<<24
 
 // Topic is a topic with its partitions; immutable.
 type Topic struct {

@@ -91,6 +91,20 @@ func CheckServedHere(image Reader, p tenant.Prefix) error {
 	return fmt.Errorf("tenant %s is %w; it is fenced here, where it can only read and revoke", t.Name, ErrServedElsewhere)
 }
 
+// MirrorTopics returns the ids of the topics whose states may have changed, in no order.
+func (d *Delta) MirrorTopics() (ids []uuid.UUID) {
+	for r := range d.Configs() {
+		text, isTopic := strings.CutPrefix(r.Name, mirror.TopicPrefix)
+		if r.Type != ResourceMirror || !isTopic {
+			continue
+		}
+		if id, err := uuid.Parse(text); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // parseMirrors brings the next image's mirrors up to date.
 func (d *Delta) parseMirrors() {
 	var next *Mirrors

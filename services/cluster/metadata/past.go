@@ -21,9 +21,7 @@ func RestoreEpoch(image Reader) int32 {
 
 // RestoreRecord stores what RestoreEpoch returns.
 func RestoreRecord(epoch int32) metarecord.Record {
-	return &metarecord.ConfigRecord{
-		ResourceType: int8(ResourcePast), ResourceName: lastRestore, Name: restoreEpochKey, Value: new(strconv.Itoa(int(epoch))),
-	}
+	return ResourcePast.record(lastRestore, restoreEpochKey, new(strconv.Itoa(int(epoch))))
 }
 
 // Deletions knows which topics were deleted. It adds those that this process has seen to those on record, because controllers of

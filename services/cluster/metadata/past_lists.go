@@ -3,6 +3,8 @@ package metadata
 import (
 	"iter"
 	"slices"
+	"strconv"
+	"time"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/recovery"
@@ -43,9 +45,14 @@ var pastResources = [pastListCount]ConfigResource{
 // Resource returns the resource that stores the list.
 func (l PastList) Resource() ConfigResource { return pastResources[l] }
 
-// Record adds a name to the list, or removes it for a nil time.
-func (l PastList) Record(name string, timeMs *string) *metarecord.ConfigRecord {
-	return &metarecord.ConfigRecord{ResourceType: int8(l.Resource().Type), ResourceName: l.Resource().Name, Name: name, Value: timeMs}
+// Record adds a name to the list.
+func (l PastList) Record(name string, now time.Time) *metarecord.ConfigRecord {
+	return l.Resource().Type.record(l.Resource().Name, name, new(strconv.FormatInt(now.UnixMilli(), 10)))
+}
+
+// Removal takes a name off the list.
+func (l PastList) Removal(name string) *metarecord.ConfigRecord {
+	return l.Resource().Type.record(l.Resource().Name, name, nil)
 }
 
 // PastTime returns when a name was added to a list; empty if it is not there.
@@ -59,7 +66,7 @@ func (i *Image) PastCount(l PastList) int { return i.past[l].size }
 
 // replayConfig applies a record to its list, or else to the configs.
 func (d *Delta) replayConfig(r *metarecord.ConfigRecord) {
-	resource := ConfigResource{ResourceType(r.ResourceType), r.ResourceName}
+	resource := ResourceOf(r)
 	l := slices.Index(pastResources[:], resource)
 	if l < 0 {
 		setEntry(&d.configs, resource, r.Name, r.Value)

@@ -11,9 +11,6 @@ func UserKey(name string) string {
 	return hex.EncodeToString(digest[:16])
 }
 
-// HandOverPrefix and a UserKey mark, in PastOf a user's tenant, a first password that was handed over for both mechanisms.
-const HandOverPrefix = "handed-over/"
-
 // LastRevocation identifies a user's last revocation; empty if none is remembered.
 func LastRevocation(image Reader, user string) string {
 	return image.PastTime(RevokedUsers, UserKey(user))

@@ -12,27 +12,6 @@ import (
 
 // Nothing is stored of a pool but its name: in the registrations of its members, and in the configs of those that use it.
 
-const poolPrefix = capabilityPrefix + "pool="
-
-// InPool is how a storage node or a gateway announces its pool. Storage nodes also announce the default one, which tells them from
-// those of release 1.0.
-func InPool(pool nodepool.Name) Capability { return Capability(poolPrefix + pool.String()) }
-
-// AnnouncedPool returns the pool in a member's endpoints, and whether they name one.
-func AnnouncedPool(endpoints []Endpoint) (nodepool.Name, bool) {
-	for _, e := range endpoints {
-		if text, ok := strings.CutPrefix(strings.TrimPrefix(e.Name, stoppingPrefix), poolPrefix); ok {
-			return nodepool.Of(text), true
-		}
-	}
-	return nodepool.Default, false
-}
-
-func poolIn(endpoints []Endpoint) nodepool.Name {
-	pool, _ := AnnouncedPool(endpoints)
-	return pool
-}
-
 // TopicPool returns the pool in which the replicas of a topic belong. The topic need not exist.
 func TopicPool(image Reader, topic string) nodepool.Name {
 	if internaltopic.Is(topic) {

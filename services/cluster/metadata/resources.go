@@ -9,13 +9,15 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // ResourceType is the kind of thing that a config belongs to.
 type ResourceType int8
 
-// Kafka's resource types, and our own, which releases that do not know them keep and ignore.
+// Kafka's resource types, and our own, which releases that do not know them keep and ignore. Each of our own has one
+// codec, and no other code reads or writes its configs: docs/architecture/encodings.md lists them.
 const (
 	ResourceTopic         ResourceType = 2
 	ResourceBroker        ResourceType = 4
@@ -68,6 +70,16 @@ var ownResources = map[ResourceType]OwnResource{
 	ResourceRemovals:     {NotRestored: true},                              // replicas that a node has yet to delete
 	ResourceSettings:     {},                                               // the cluster's settings, and the files that they come from
 	ResourceAddresses:    {Frequent: true},                                 // the ports of nodes, and the addresses that have gone
+}
+
+// record sets one config of a resource of this type, or removes it for a nil value.
+func (t ResourceType) record(resource, key string, value *string) *metarecord.ConfigRecord {
+	return &metarecord.ConfigRecord{ResourceType: int8(t), ResourceName: resource, Name: key, Value: value}
+}
+
+// ResourceOf returns the resource that a record changes.
+func ResourceOf(r *metarecord.ConfigRecord) ConfigResource {
+	return ConfigResource{ResourceType(r.ResourceType), r.ResourceName}
 }
 
 // Own returns the type's row, which is zero for Kafka's types and for unknown ones.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 // SettingLines is the resource of the type ResourceSettings that has the configdef.Line of each cluster-wide setting.
@@ -28,6 +29,24 @@ func BrokerConfigs(image Reader, own *configdef.Node, id int32) *configdef.Node 
 // IsDefaults reports whether Configs depends on the resource.
 func (r ConfigResource) IsDefaults() bool {
 	return r == ConfigResource{ResourceBroker, ""} || r == ConfigResource{ResourceSettings, SettingLines}
+}
+
+// ConfigsAfter is Configs as it will be once some records apply. It ignores the records of other resources than those of IsDefaults.
+func ConfigsAfter(image Reader, own *configdef.Node, records []*metarecord.ConfigRecord) *configdef.Node {
+	after := func(resource ConfigResource) map[string]string {
+		configs := maps.Collect(maps.All(image.Config(resource.Type, resource.Name)))
+		for _, r := range records {
+			switch {
+			case ResourceOf(r) != resource:
+			case r.Value == nil:
+				delete(configs, r.Name)
+			default:
+				configs[r.Name] = *r.Value
+			}
+		}
+		return configs
+	}
+	return own.InCluster(after(ConfigResource{ResourceSettings, SettingLines}), after(ConfigResource{ResourceBroker, ""}), nil)
 }
 
 // SameDefaults reports whether Configs returns the same for two images.

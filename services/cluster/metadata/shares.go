@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -105,6 +107,31 @@ func (r readersImage) TopicsOf(p tenant.Prefix) iter.Seq[*Topic] {
 	return slices.Values(slices.AppendSeq(r.SharedWith(p).All(), r.Reader.TopicsOf(p)))
 }
 
+// StoredShares returns the id of the topic behind each of a reader's own names. Unlike SharedWith, it also has the shares whose topics
+// do not exist, or are hidden by a topic of the reader.
+func StoredShares(image Reader, reader tenant.Prefix) map[string]uuid.UUID {
+	ids := map[string]uuid.UUID{}
+	for as, text := range image.Config(ResourceShares, string(reader)) {
+		ids[as], _ = uuid.Parse(text) // No topic has the zero id.
+	}
+	return ids
+}
+
+// ShareReaders returns the tenants that have StoredShares, sorted.
+func ShareReaders(image Reader) []tenant.Prefix {
+	return lists.Map(image.ConfigResources(ResourceShares), func(name string) tenant.Prefix { return tenant.Prefix(name) })
+}
+
+// ShareRecord lets a reader read a topic under one of its own names.
+func ShareRecord(reader tenant.Prefix, as string, topic uuid.UUID) metarecord.Record {
+	return ResourceShares.record(string(reader), as, new(topic.String()))
+}
+
+// UnshareRecord undoes ShareRecord.
+func UnshareRecord(reader tenant.Prefix, as string) metarecord.Record {
+	return ResourceShares.record(string(reader), as, nil)
+}
+
 // shares are derived from the configs of ResourceShares and from the topics.
 type shares struct {
 	byReader map[tenant.Prefix]*SharedTopics
@@ -139,8 +166,7 @@ func parseShares(image *Image) shares {
 	for _, resource := range readers {
 		reader := tenant.PrefixOf(resource)
 		shared := &SharedTopics{byName: map[string]*Topic{}, byID: map[uuid.UUID]*Topic{}}
-		for own, text := range image.Config(ResourceShares, resource) {
-			id, _ := uuid.Parse(text) // No topic has the zero id.
+		for own, id := range StoredShares(image, tenant.Prefix(resource)) {
 			name := reader.Add(own)
 			all.ids[id] = true
 			all.names[name] = true

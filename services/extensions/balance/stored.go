@@ -37,6 +37,8 @@ const (
 // The keys of a topic's resource.
 const (
 	ReplicasKey = "replicas"
+	// RebuildingKey marks a topic whose ReplicasKey was set by a rebuild.
+	RebuildingKey = "rebuilding"
 	// ManualKey has a PartitionSet.
 	ManualKey = "manual"
 )

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"fmt"
 
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -31,10 +30,3 @@ func ParseACLKey(key string) (b acl.Binding, ok bool) {
 	_, err := fmt.Sscanf(key, aclKeyFormat, &b.Permission, &b.Operation, &b.Type, &b.PatternType, &b.Name, &b.Principal, &b.Host)
 	return b, err == nil
 }
-
-// DeletedPrefix and a topic's name at the source are the key by which a ledger knows that the topic was deleted here after its
-// mirror had ended. The link does not mirror it again.
-const DeletedPrefix = "deleted:"
-
-// DeletedValue returns the value of such a key, which tells the topic from a later one of that name if the source has topic ids.
-func DeletedValue(sourceID string) string { return cmp.Or(sourceID, "any") }

@@ -3,7 +3,6 @@ package mirror
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -86,12 +85,4 @@ func ParseTenant(configs map[string]string) *Tenant {
 		return nil
 	}
 	return t
-}
-
-// DeletedTenantKey is DeletedPrefix for a tenant that was deleted here after it had been taken over. Its value is the tenant's prefix.
-func DeletedTenantKey(name string) string { return DeletedPrefix + "@" + name }
-
-// ParseDeletedTenantKey reverses DeletedTenantKey.
-func ParseDeletedTenantKey(key string) (name string, ok bool) {
-	return strings.CutPrefix(key, DeletedTenantKey(""))
 }

@@ -61,28 +61,33 @@ const (
 // IsPending reports whether a restore has begun and is not confirmed.
 func (s Stage) IsPending() bool { return s == Filling || s == Unconfirmed }
 
-// The actions. Repeating one succeeds.
+// Action is what a Request asks for. Repeating one succeeds.
+type Action string
+
+// The actions.
 const (
 	// Purge takes the name of a topic or the prefix of a deleted tenant, and covers the topics that have been deleted so far.
-	Purge = "purge"
+	Purge Action = "purge"
 	// Confirm lets retention apply again after a restore, and a cluster that was restored from the bucket take that over.
-	Confirm = "confirm"
+	Confirm Action = "confirm"
 	// Admit is the request of a tiering instance that has filled all logs.
-	Admit = "admit"
+	Admit Action = "admit"
+	// MarkStore is the request of a tiering instance to record a clustersettings.StoreMarker, whose JSON it has as its name.
+	MarkStore Action = "mark-store"
 )
 
 // Request returns the request for an action, which is the name of its only config.
-func Request(action, name string) *kmsg.IncrementalAlterConfigsRequest {
+func Request(action Action, name string) *kmsg.IncrementalAlterConfigsRequest {
 	return &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: ResourceType, ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: action}},
+		ResourceType: ResourceType, ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: string(action)}},
 	}}}
 }
 
 // Parse returns the action and the name of a request with one resource. The action is empty if the request is malformed.
-func Parse(req *kmsg.IncrementalAlterConfigsRequest) (action, name string) {
+func Parse(req *kmsg.IncrementalAlterConfigsRequest) (action Action, name string) {
 	r := &req.Resources[0]
 	if len(r.Configs) != 1 || req.ValidateOnly {
 		return "", ""
 	}
-	return r.Configs[0].Name, r.ResourceName
+	return Action(r.Configs[0].Name), r.ResourceName
 }

@@ -1,6 +1,7 @@
 package topicpolicy
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -44,11 +46,14 @@ func Decode(text string) (*Compiled, error) {
 	return Compile(r)
 }
 
+// Stored has the encoded rules of a tenant or of the cluster, by their subjects.
+type Stored map[string]string
+
 // Cache holds compiled rules by their stored form, which many tenants share. It belongs to one goroutine.
 type Cache map[string]*Compiled
 
-// Rules returns the rules in a resource's configs, sorted by subject. It skips those that only a later release understands.
-func (c Cache) Rules(configs map[string]string) (rules []*Compiled) {
+// Rules returns some stored rules, sorted by subject. It skips those that only a later release understands.
+func (c Cache) Rules(configs Stored) (rules []*Compiled) {
 	for _, subject := range slices.Sorted(maps.Keys(configs)) {
 		rule, known := c[configs[subject]]
 		if !known {
@@ -69,6 +74,14 @@ func Request(tenantName, subject, rule string) *kmsg.IncrementalAlterConfigsRequ
 		ResourceType: ResourceType, ResourceName: tenantName,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: subject, Value: &rule}},
 	}}}
+}
+
+// ParseRequest reverses Request.
+func ParseRequest(r *kmsg.IncrementalAlterConfigsRequestResource) (subject, rule string, _ error) {
+	if len(r.Configs) != 1 {
+		return "", "", errcode.InvalidRequest.Errorf("the request changes %d rules, expected 1", len(r.Configs))
+	}
+	return r.Configs[0].Name, *cmp.Or(r.Configs[0].Value, new("")), nil
 }
 
 // MinSegmentTime is the floor of a new tenant's segment.ms.

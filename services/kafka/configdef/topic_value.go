@@ -63,3 +63,15 @@ func KeepsLess(a, b int64) bool {
 	}
 	return a >= 0 && a < b
 }
+
+// ErrProtected refuses a request that would take records from a protected topic. The consequence ends the sentence "..., and".
+func ErrProtected(topic, consequence string) error {
+	return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and %s. Set its %s to false first.",
+		topic, consequence, DeletionProtectionEnable)
+}
+
+// TopicText returns the value in force of a topic config that cannot be null, as text.
+func (l Layers) TopicText(key string) string {
+	d := Lookup(TopicResource, key)
+	return *d.Format(l.TopicValue(d))
+}

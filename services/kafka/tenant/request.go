@@ -36,3 +36,13 @@ func ParseRequest(r kmsg.IncrementalAlterConfigsRequestResource) (action Action,
 	delete(changes, ActionKey)
 	return action, dryRun, changes
 }
+
+// IsRequest reports whether a resource of an IncrementalAlterConfigs is one of Request.
+func IsRequest(r kmsg.IncrementalAlterConfigsRequestResource) bool {
+	return r.ResourceType == ResourceType
+}
+
+// RemoveFromRequest takes a key out of a request's changes. It leaves the slice of configs as it was, for others that hold it.
+func RemoveFromRequest(r *kmsg.IncrementalAlterConfigsRequestResource, key string) {
+	r.Configs = slices.DeleteFunc(slices.Clone(r.Configs), func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) bool { return c.Name == key })
+}

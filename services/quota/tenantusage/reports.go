@@ -42,13 +42,13 @@ func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 	tenants, err := selected(image, q)
 	rows := make([]report.Tenant, len(tenants))
 	lost := map[string][]string{}
-	for claim, name := range image.Config(metadata.ResourcePast, metadata.FormerClaims) {
+	for claim, name := range metadata.FormerClaims(image) {
 		lost[name] = append(lost[name], claim)
 	}
 	for i, t := range tenants {
 		used := image.TenantUsage(t.Prefix)
 		rows[i] = report.Tenant{
-			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: image.Config(metadata.ResourceTenant, t.Name),
+			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: metadata.TenantConfigs(image, t.Name),
 		}
 		rows[i].Mirror = mirrorState(image, t.Prefix, q)
 		if q.Tenant != "" {

@@ -123,7 +123,7 @@ func (w *World) askBalancer(change balance.Change, stored func(*metadata.Image) 
 // releaseTopic hands the replicas, which were placed without regard to racks, to the balancer.
 func (w *World) releaseTopic() {
 	w.askBalancer(balance.Change{ReleaseAll: true}, func(image *metadata.Image) bool {
-		return image.Config(metadata.ResourceBalancer, image.TopicByName(w.topic()).ID.String()) == nil
+		return metadata.BalancerOf(image).TopicEntries(image.TopicByName(w.topic()).ID) == nil
 	})
 }
 
@@ -253,7 +253,7 @@ func (w *World) placed() string {
 		}
 	}
 	for _, n := range w.nodes {
-		_, filling := image.Config(metadata.ResourceBalancer, balance.ClusterResource)[balance.NodeKey(balance.FillingPrefix, n.id)]
+		filling := metadata.BalancerOf(image).Has(metadata.Filling.Entry(n.id))
 		_, leaving := metadata.LeavingBy(image, n.id)
 		switch registered := image.Broker(n.id) != nil; {
 		case n.fate != fate{} && w.replicasOn(n) > 0:
@@ -264,7 +264,7 @@ func (w *World) placed() string {
 			return fmt.Sprintf("%s is %+v, and registered: %t", n.name, n.fate, registered)
 		}
 	}
-	if marks := image.Config(metadata.ResourceBalancer, balance.MovesResource); marks != nil {
+	if marks := metadata.BalancerOf(image).StoredMoves(); marks != nil {
 		return fmt.Sprintf("marks are left: %v", marks)
 	}
 	return w.together()

@@ -202,8 +202,7 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 	var changed []*metadata.Topic
 	for res := range delta.Configs() {
 		switch {
-		case res.IsDefaults(), res.Type == metadata.ResourceBroker && res.Name == self,
-			res.Type == metadata.ResourceRecovery && res.Name == recovery.ClusterResource:
+		case res.IsDefaults(), res.Type == metadata.ResourceBroker && res.Name == self, res.IsRestoreState():
 			m.config = metadata.BrokerConfigs(m.image, m.config, m.self)
 			plan.NodeConfig = m.config
 			m.defaults = nil

@@ -63,7 +63,7 @@ func (r *Restorer) restoreTopic(ctx context.Context, id uuid.UUID, from mirror.R
 	}
 	end := mirror.Change{Action: mirror.FailOver, Topic: state.topic, TopicID: id.String(), Restore: &from}
 	// A mirror of a link goes on as one, and its source decides about its open transactions.
-	staysMirror := mirror.ParseTopic(image.Config(metadata.ResourceRecovery, recovery.MirrorPrefix+mirror.TopicResource(id))).IsMirror()
+	staysMirror := metadata.MirrorAtPoint(image, id).IsMirror()
 	if image.Mirrors().Topic(id).IsMirror() {
 		if err := f.fillAll(ctx); err != nil {
 			return err

@@ -30,7 +30,7 @@ func (a Access) taken(key string) string { return a.Taken[a.Link.Prefix.CutFromT
 
 // Created returns what a link has made here or at its source, and so may remove.
 func Created(image metadata.Reader, link *mirror.Link) map[string]string {
-	return image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name))
+	return metadata.LedgerOf(image, link.Name).Entries()
 }
 
 // Over reports whether all of a link's mirrors have ended. Nothing follows then, because the source is about to be taken apart.

@@ -1,11 +1,11 @@
-package rules
+package mirrors
 
 import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
+	"chancery.example/chancery.git/controllerd/internal/topicids"
 	"chancery.example/chancery.git/services/access/naming"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
@@ -17,34 +17,30 @@ import (
 )
 
 const (
-	maxMirrorLinks    = 256
+	maxLinks          = 256
 	maxClusterIDBytes = 255
 	// These limit the list of ACLs and quotas that one link has created.
 	maxCreatedEntries    = 100_000
 	maxCreatedEntryBytes = 8192
 )
 
-func (m *mirrorRules) mirrorLink(name string) (*mirror.Link, error) {
-	if link := m.image.Mirrors().Link(name); link != nil {
+func (m *Rules) link(name string) (*mirror.Link, error) {
+	if link := m.Image.Mirrors().Link(name); link != nil {
 		return link, nil
 	}
 	return nil, errcode.ResourceNotFound.Errorf("There is no link %.100q.", name)
 }
 
-func (m *mirrorRules) storeLink(link *mirror.Link) []metarecord.Record {
-	return m.storeMirrorValue(mirror.LinkPrefix+link.Name, mirror.ValueKey, mirror.Encode(link))
-}
-
 // completeLink checks a link that a client proposes, and sets the fields that are not the client's. old is nil for a new link.
-func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
+func (m *Rules) completeLink(link, old *mirror.Link) error {
 	link.Prefix = ""
 	link.SourceClusterID = ""
-	link.StartSetMs = m.now.UnixMilli()
+	link.StartSetMs = m.Now.UnixMilli()
 	link.OnlyOwn = old == nil || old.OnlyOwn
 	if err := link.Check(); err != nil {
 		return err
 	}
-	if err := naming.CheckLink(m.image.Tenants(), link, old); err != nil {
+	if err := naming.CheckLink(m.Image.Tenants(), link, old); err != nil {
 		return err
 	}
 	if old != nil {
@@ -54,25 +50,25 @@ func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
 		}
 	}
 	if link.Tenant != "" {
-		t := m.image.Tenants().Named(link.Tenant)
+		t := m.Image.Tenants().Named(link.Tenant)
 		if t == nil {
 			return errcode.ResourceNotFound.Errorf("There is no tenant %.100q.", link.Tenant)
 		}
 		link.Prefix = t.Prefix
 	}
-	nodes := len(m.image.Brokers()) // Whole tenants may go to any pool.
+	nodes := len(m.Image.Brokers()) // Whole tenants may go to any pool.
 	if !link.CopiesTenants() {
-		nodes = len(metadata.NodesIn(m.image, m.image.Tenants().Pools(link.Prefix).Storage))
+		nodes = len(metadata.NodesIn(m.Image, m.Image.Tenants().Pools(link.Prefix).Storage))
 	}
 	if int(link.ReplicationFactor) > nodes {
 		return errcode.InvalidReplicationFactor.Errorf("The link asks for %d replicas, but the cluster has %d storage node(s) for its topics.",
 			link.ReplicationFactor, nodes)
 	}
-	return m.node().CheckTopic(link.Configs, nil)
+	return m.Node.CheckTopic(link.Configs, nil)
 }
 
-func (m *mirrorRules) createLink(q *mirrorRequest, link mirror.Link) ([]metarecord.Record, error) {
-	old := m.image.Mirrors().Link(link.Name)
+func (m *Rules) createLink(q *request, link mirror.Link) ([]metarecord.Record, error) {
+	old := m.Image.Mirrors().Link(link.Name)
 	if err := m.completeLink(&link, old); err != nil {
 		return nil, err
 	}
@@ -81,15 +77,15 @@ func (m *mirrorRules) createLink(q *mirrorRequest, link mirror.Link) ([]metareco
 		return nil, nil
 	case old != nil:
 		return nil, errcode.DuplicateResource.Errorf("Link %s exists already, with other settings. Alter it, or choose another name.", link.Name)
-	case len(m.image.Mirrors().Links())+q.newLinks >= maxMirrorLinks:
-		return nil, errcode.PolicyViolation.Errorf("A cluster can have at most %d links.", maxMirrorLinks)
+	case len(m.Image.Mirrors().Links())+q.newLinks >= maxLinks:
+		return nil, errcode.PolicyViolation.Errorf("A cluster can have at most %d links.", maxLinks)
 	}
 	q.newLinks++
-	return append(m.storeLink(&link), m.leaveSharedProducerIDs()...), nil
+	return append(metadata.StoreLink(m.Image, &link), m.LeaveSharedProducerIDs()...), nil
 }
 
-func (m *mirrorRules) alterLink(link mirror.Link) ([]metarecord.Record, error) {
-	old, err := m.mirrorLink(link.Name)
+func (m *Rules) alterLink(link mirror.Link) ([]metarecord.Record, error) {
+	old, err := m.link(link.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -103,36 +99,27 @@ func (m *mirrorRules) alterLink(link mirror.Link) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s copies %d tenant(s), such as %s, and needs its --tenants for as long.", link.Name, len(copied), copied[0])
 	}
 	// Excluding a topic or a tenant that was deleted here, and selecting it again, is the way to mirror it once more.
-	records := m.storeLink(&link)
-	ledger := mirror.CreatedResource(link.Name)
-	selects := selector(&link)
-	for _, key := range slices.Sorted(maps.Keys(m.image.Config(metadata.ResourceMirror, ledger))) {
-		topic, isDeleted := strings.CutPrefix(key, mirror.DeletedPrefix)
-		name, isTenant := mirror.ParseDeletedTenantKey(key)
-		if isTenant && !link.Tenants.Selects(name) || !isTenant && isDeleted && !selects(topic) {
-			records = append(records, mirrorRecord(ledger, key, nil))
-		}
-	}
-	return records, nil
+	forgotten := metadata.LedgerOf(m.Image, link.Name).ForgetDeletions(selector(&link), link.Tenants.Selects)
+	return append(metadata.StoreLink(m.Image, &link), forgotten...), nil
 }
 
 // copiedTenants returns the names of the tenants that follow a link, in order.
-func (m *mirrorRules) copiedTenants(link string) []string {
-	return lists.Pick(m.image.Tenants().All(), func(t *tenant.Tenant) (string, bool) {
-		return t.Name, m.image.Mirrors().Tenant(t.Prefix).IsCopiedBy(link)
+func (m *Rules) copiedTenants(link string) []string {
+	return lists.Pick(m.Image.Tenants().All(), func(t *tenant.Tenant) (string, bool) {
+		return t.Name, m.Image.Mirrors().Tenant(t.Prefix).IsCopiedBy(link)
 	})
 }
 
 // deleteLink leaves the ACLs and quotas that the link has created, since the promoted topics' clients need them.
-func (m *mirrorRules) deleteLink(name string) ([]metarecord.Record, error) {
+func (m *Rules) deleteLink(name string) ([]metarecord.Record, error) {
 	if copied := m.copiedTenants(name); len(copied) > 0 {
 		return nil, errcode.PolicyViolation.Errorf("Link %s copies %d tenant(s), such as %s. Promote them or fail over; or exclude them "+
 			"from the link and delete them.", name, len(copied), copied[0])
 	}
 	var mirrors []string
 	var gone []uuid.UUID
-	for id, state := range m.image.Mirrors().Topics() {
-		switch t := m.image.Topic(id); {
+	for id, state := range m.Image.Mirrors().Topics() {
+		switch t := m.Image.Topic(id); {
 		case state.Link != name:
 		case t == nil: // A controller of an older release has deleted it.
 			gone = append(gone, id)
@@ -145,11 +132,11 @@ func (m *mirrorRules) deleteLink(name string) ([]metarecord.Record, error) {
 			"from the link and delete them.", name, len(mirrors), slices.Min(mirrors))
 	}
 	slices.SortFunc(gone, func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
-	return slices.Concat(m.removeMirrorResource(mirror.LinkPrefix+name), m.removeMirrorResource(mirror.CreatedResource(name)), m.retire(gone)), nil
+	return slices.Concat(metadata.RemoveLink(m.Image, name), topicids.Retire(m.Image, m.Now, gone)), nil
 }
 
-func (m *mirrorRules) identifySource(name, clusterID string) ([]metarecord.Record, error) {
-	old, err := m.mirrorLink(name)
+func (m *Rules) identifySource(name, clusterID string) ([]metarecord.Record, error) {
+	old, err := m.link(name)
 	switch {
 	case err != nil:
 		return nil, err
@@ -160,23 +147,28 @@ func (m *mirrorRules) identifySource(name, clusterID string) ([]metarecord.Recor
 	}
 	link := *old
 	link.SourceClusterID = clusterID
-	return m.storeLink(&link), nil
+	return metadata.StoreLink(m.Image, &link), nil
 }
 
-func (m *mirrorRules) rememberCreated(name string, entries map[string]string) (records []metarecord.Record, _ error) {
-	if _, err := m.mirrorLink(name); err != nil {
+func (m *Rules) rememberCreated(name string, entries map[string]string) (records []metarecord.Record, _ error) {
+	if _, err := m.link(name); err != nil {
 		return nil, err
 	}
-	resource := mirror.CreatedResource(name)
-	stored := m.image.Config(metadata.ResourceMirror, resource)
+	ledger := metadata.LedgerOf(m.Image, name)
+	stored := ledger.Entries()
 	count := len(stored)
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		value := entries[key]
 		if size := len(key) + len(value); size > maxCreatedEntryBytes {
 			return nil, errcode.InvalidRequest.Errorf("The entry %.100q has %d bytes, expected at most %d.", key, size, maxCreatedEntryBytes)
 		}
-		count += btoi(value != "") - btoi(stored[key] != "")
-		records = append(records, m.storeMirrorValue(resource, key, value)...)
+		if stored[key] != "" {
+			count--
+		}
+		if value != "" {
+			count++
+		}
+		records = append(records, ledger.Store(key, value)...)
 	}
 	if count > maxCreatedEntries {
 		return nil, errcode.PolicyViolation.Errorf("Link %s would have created %d ACLs and quotas; the limit is %d.", name, count, maxCreatedEntries)
@@ -184,10 +176,10 @@ func (m *mirrorRules) rememberCreated(name string, entries map[string]string) (r
 	return records, nil
 }
 
-// checkNotMirroredAgain refuses to delete a mirror that would be back within seconds.
-func (m *mirrorRules) checkNotMirroredAgain(t *metadata.Topic) error {
-	state := m.image.Mirrors().Topic(t.ID)
-	if !state.IsReadOnly() || !m.linkSelects(state.Link, t.Name) {
+// CheckNotMirroredAgain refuses to delete a mirror that would be back within seconds.
+func CheckNotMirroredAgain(image *metadata.Image, t *metadata.Topic) error {
+	state := image.Mirrors().Topic(t.ID)
+	if !state.IsReadOnly() || !linkSelects(image, state.Link, t.Name) {
 		return nil
 	}
 	for _, p := range state.Partitions {
@@ -195,33 +187,32 @@ func (m *mirrorRules) checkNotMirroredAgain(t *metadata.Topic) error {
 			return nil
 		}
 	}
-	if m.image.Mirrors().Tenant(tenant.PrefixOf(t.Name)).IsCopiedBy(state.Link) {
+	if image.Mirrors().Tenant(tenant.PrefixOf(t.Name)).IsCopiedBy(state.Link) {
 		return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again, with its tenant. Delete it at the source first.", state.Link, t.Name)
 	}
 	return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again. Exclude the topic from the link first.",
 		state.Link, t.Name)
 }
 
-// noteDeleted returns the record that keeps a link from bringing back a topic which is deleted after its mirror has ended.
+// NoteDeleted returns the record that keeps a link from bringing back a topic which is deleted after its mirror has ended.
 // A fenced one lives on in another cluster, and is welcome as a mirror.
-func (m *mirrorRules) noteDeleted(t *metadata.Topic) []metarecord.Record {
-	state := m.image.Mirrors().Topic(t.ID)
-	if state == nil || state.IsReadOnly() || state.State == mirror.Fenced || !m.linkSelects(state.Link, t.Name) {
+func NoteDeleted(image *metadata.Image, t *metadata.Topic) []metarecord.Record {
+	state := image.Mirrors().Topic(t.ID)
+	if state == nil || state.IsReadOnly() || state.State == mirror.Fenced || !linkSelects(image, state.Link, t.Name) {
 		return nil
 	}
-	key := mirror.DeletedPrefix + m.image.Mirrors().Link(state.Link).Prefix.Cut(t.Name)
-	return m.storeMirrorValue(mirror.CreatedResource(state.Link), key, mirror.DeletedValue(state.SourceID))
+	ledger := metadata.LedgerOf(image, state.Link)
+	name := image.Mirrors().Link(state.Link).Prefix.Cut(t.Name)
+	if ledger.HasDeletedTopic(name, state.SourceID) {
+		return nil
+	}
+	return []metarecord.Record{ledger.DeletedTopicRecord(name, state.SourceID)}
 }
 
-func (m *mirrorRules) wasDeletedHere(link *mirror.Link, c *mirror.Change) bool {
-	ledger := m.image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name))
-	return ledger[mirror.DeletedPrefix+link.Prefix.Cut(c.Topic)] == mirror.DeletedValue(c.SourceID)
-}
-
-func (m *mirrorRules) linkSelects(name, topic string) bool {
-	link := m.image.Mirrors().Link(name)
+func linkSelects(image *metadata.Image, name, topic string) bool {
+	link := image.Mirrors().Link(name)
 	if link != nil && link.TenantOf(topic) != "" {
-		return m.image.Mirrors().Tenant(link.TenantOf(topic)).IsCopiedBy(name)
+		return image.Mirrors().Tenant(link.TenantOf(topic)).IsCopiedBy(name)
 	}
 	return link != nil && link.Prefix.Owns(topic) && selector(link)(link.Prefix.Cut(topic))
 }

@@ -1,4 +1,4 @@
-package rules
+package mirrors
 
 import (
 	"chancery.example/chancery.git/services/base/phrase"
@@ -22,7 +22,7 @@ type Room struct {
 }
 
 // checkRoom refuses a new mirror whose table does not fit beside the others.
-func (m *mirrorRules) checkRoom(q *mirrorRequest, c *mirror.Change, state *mirror.Topic, replicas int) error {
+func (m *Rules) checkRoom(q *request, c *mirror.Change, state *mirror.Topic, replicas int) error {
 	if state.TableBytes == 0 {
 		return nil
 	}
@@ -31,17 +31,17 @@ func (m *mirrorRules) checkRoom(q *mirrorRequest, c *mirror.Change, state *mirro
 		return errcode.PolicyViolation.Errorf("It is compacted and tiered, and its mirror must be on the disks, where %s would need %s. %s",
 			phrase.Count(replicas, "replica"), phrase.Size(needed), lack)
 	}
-	if owner := m.image.Tenants().Get(tenant.PrefixOf(c.Topic)); owner != nil && !state.WithTenant {
+	if owner := m.Image.Tenants().Get(tenant.PrefixOf(c.Topic)); owner != nil && !state.WithTenant {
 		if limit := owner.Limits[tenant.LocalBytes]; limit > 0 && needed > limit {
 			return refuse("Raise the tenant's " + tenant.LocalBytes.Key() + ", which is " + phrase.Size(limit) + ".")
 		}
 	}
-	pool := metadata.TopicPool(m.image, c.Topic)
+	pool := metadata.TopicPool(m.Image, c.Topic)
 	partitionBytes := state.TableBytes / int64(c.PartitionCount)
 	var free int64
 	var reported, largeEnough int
-	for id, bytes := range m.room.FreeBytes {
-		if b := m.image.Broker(id); b == nil || b.Pool != pool {
+	for id, bytes := range m.Room.FreeBytes {
+		if b := m.Image.Broker(id); b == nil || b.Pool != pool {
 			continue
 		}
 		free += bytes
@@ -64,13 +64,13 @@ func (m *mirrorRules) checkRoom(q *mirrorRequest, c *mirror.Change, state *mirro
 }
 
 // promisedBytes is how much the mirrors of tables in a pool may still grow. The free space does not show that while they are copied.
-func (m *mirrorRules) promisedBytes(pool nodepool.Name) (sum int64) {
-	for id, state := range m.image.Mirrors().Topics() {
-		t := m.image.Topic(id)
-		if t == nil || state.TableBytes == 0 || !state.IsMirror() || metadata.TopicPool(m.image, t.Name) != pool {
+func (m *Rules) promisedBytes(pool nodepool.Name) (sum int64) {
+	for id, state := range m.Image.Mirrors().Topics() {
+		t := m.Image.Topic(id)
+		if t == nil || state.TableBytes == 0 || !state.IsMirror() || metadata.TopicPool(m.Image, t.Name) != pool {
 			continue
 		}
-		sum += max(state.TableBytes-m.room.CopiedBytes[id], 0) * int64(len(t.Partitions[0].Replicas))
+		sum += max(state.TableBytes-m.Room.CopiedBytes[id], 0) * int64(len(t.Partitions[0].Replicas))
 	}
 	return sum
 }

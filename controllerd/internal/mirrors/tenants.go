@@ -1,8 +1,7 @@
-package rules
+package mirrors
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ import (
 
 // tenantEdit is a change of one tenant's mirror state in the making.
 type tenantEdit struct {
-	m      *mirrorRules
+	m      *Rules
 	name   string
 	prefix tenant.Prefix
 	// state is a copy. Its State is empty for an ordinary tenant.
@@ -29,32 +28,25 @@ type tenantEdit struct {
 	records []metarecord.Record
 }
 
-func (m *mirrorRules) editTenant(name string, prefix tenant.Prefix) *tenantEdit {
-	return &tenantEdit{m: m, name: name, prefix: prefix, state: *cmp.Or(m.image.Mirrors().Tenant(prefix), &mirror.Tenant{})}
+func (m *Rules) editTenant(name string, prefix tenant.Prefix) *tenantEdit {
+	return &tenantEdit{m: m, name: name, prefix: prefix, state: *cmp.Or(m.Image.Mirrors().Tenant(prefix), &mirror.Tenant{})}
 }
 
 func (e *tenantEdit) finish() []metarecord.Record {
-	resource := mirror.TenantResource(e.prefix)
 	records := e.records
 	if e.ledger != nil {
-		keys := slices.AppendSeq(slices.Collect(maps.Keys(e.ledger)), maps.Keys(tenantcopy.LedgerOf(e.m.image, e.prefix)))
-		slices.Sort(keys)
-		for _, key := range slices.Compact(keys) {
-			if key != mirror.ValueKey {
-				records = append(records, e.m.storeMirrorValue(resource, key, e.ledger[key])...)
-			}
-		}
+		records = append(records, metadata.StoreTenantLedger(e.m.Image, e.prefix, e.ledger)...)
 	}
 	if e.state == (mirror.Tenant{}) {
 		return records
 	}
-	return append(records, e.m.storeMirrorValue(resource, mirror.ValueKey, mirror.Encode(&e.state))...)
+	return append(records, metadata.StoreMirrorTenant(e.m.Image, e.prefix, &e.state)...)
 }
 
 func (e *tenantEdit) enter(state mirror.State) {
 	if e.state.State != state {
 		e.state.State = state
-		e.state.SinceMs = e.m.now.UnixMilli()
+		e.state.SinceMs = e.m.Now.UnixMilli()
 	}
 }
 
@@ -63,10 +55,10 @@ func (e *tenantEdit) refuse(action mirror.Action, wants string) error {
 }
 
 // eachTopic applies a change to the tenant's topics.
-func (e *tenantEdit) eachTopic(change func(*mirrorEdit) error) error {
-	topics := slices.SortedFunc(e.m.image.TopicsOf(e.prefix), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) })
+func (e *tenantEdit) eachTopic(change func(*topicEdit) error) error {
+	topics := slices.SortedFunc(e.m.Image.TopicsOf(e.prefix), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) })
 	for _, t := range topics {
-		topic := e.m.editMirror(t)
+		topic := e.m.editTopic(t)
 		if err := change(topic); err != nil {
 			return err
 		}
@@ -76,12 +68,12 @@ func (e *tenantEdit) eachTopic(change func(*mirrorEdit) error) error {
 }
 
 // isOwn reports whether a topic is a running mirror of the tenant's link.
-func (e *tenantEdit) isOwn(topic *mirrorEdit) bool {
+func (e *tenantEdit) isOwn(topic *topicEdit) bool {
 	return topic.state.IsMirror() && topic.state.Link == e.state.Link
 }
 
 // partOf returns what a change has for one topic.
-func partOf(c *mirror.Change, topic *mirrorEdit) (*mirror.Change, error) {
+func partOf(c *mirror.Change, topic *topicEdit) (*mirror.Change, error) {
 	part := c.Topics[topic.topic.Name]
 	part.Action = c.Action
 	part.Topic = topic.topic.Name
@@ -93,8 +85,8 @@ func partOf(c *mirror.Change, topic *mirrorEdit) (*mirror.Change, error) {
 }
 
 // changeTenant decides on an action on a tenant that exists.
-func (m *mirrorRules) changeTenant(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
-	t := m.image.Tenants().Get(c.Tenant)
+func (m *Rules) changeTenant(q *request, c *mirror.Change) ([]metarecord.Record, error) {
+	t := m.Image.Tenants().Get(c.Tenant)
 	if t == nil {
 		return nil, errcode.ResourceNotFound.Errorf("No tenant has the prefix %s.", c.Tenant)
 	}
@@ -132,7 +124,7 @@ func (e *tenantEdit) resume() error {
 	e.enter(mirror.Mirroring)
 	e.state.Hold = false
 	e.state.SourceFenced = false
-	return e.eachTopic(func(topic *mirrorEdit) error {
+	return e.eachTopic(func(topic *topicEdit) error {
 		if !e.isOwn(topic) {
 			return nil
 		}
@@ -151,11 +143,11 @@ func (e *tenantEdit) promote(c *mirror.Change) error {
 	case e.state.Is(mirror.Mirroring):
 		e.state.Epoch++
 	case e.state.Hold != c.Hold:
-		e.state.SinceMs = e.m.now.UnixMilli()
+		e.state.SinceMs = e.m.Now.UnixMilli()
 	}
 	e.enter(mirror.Promoting)
 	e.state.Hold = c.Hold
-	return e.eachTopic(func(topic *mirrorEdit) error {
+	return e.eachTopic(func(topic *topicEdit) error {
 		switch {
 		case !e.isOwn(topic):
 			return nil
@@ -183,7 +175,7 @@ func (e *tenantEdit) takeOver(c *mirror.Change) error {
 	e.state.Failover = failover
 	e.state.Hold = false
 	e.enter(e.ended())
-	return e.eachTopic(func(topic *mirrorEdit) error {
+	return e.eachTopic(func(topic *topicEdit) error {
 		if !e.isOwn(topic) {
 			topic.unfence() // The source lacked it when the tenant was reversed.
 			return nil
@@ -210,7 +202,7 @@ func (e *tenantEdit) fence(c *mirror.Change) error {
 	switch {
 	case e.state.IsCopied():
 		return errcode.PolicyViolation.Errorf("Tenant %s is itself copied, by link %s, and cannot be fenced.", e.name, e.state.Link)
-	case c.By == e.m.image.ClusterID():
+	case c.By == e.m.Image.ClusterID():
 		return errcode.InconsistentClusterId.Errorf("The address of a link's source leads to this cluster itself.")
 	case e.state.Is(mirror.Fenced):
 		if c.By == e.state.FencedBy { // Otherwise a second cluster could take the first one's fence back.
@@ -223,7 +215,7 @@ func (e *tenantEdit) fence(c *mirror.Change) error {
 	e.enter(mirror.Fenced)
 	e.state.Epoch = max(e.state.Epoch, c.Epoch)
 	e.state.FencedBy = c.By
-	return e.eachTopic(func(topic *mirrorEdit) error {
+	return e.eachTopic(func(topic *topicEdit) error {
 		if topic.state.IsReadOnly() { // Its writers are at its own source.
 			return nil
 		}
@@ -244,7 +236,7 @@ func (e *tenantEdit) unfence(c *mirror.Change) error {
 	} else {
 		e.enter(e.ended())
 	}
-	return e.eachTopic(func(topic *mirrorEdit) error {
+	return e.eachTopic(func(topic *topicEdit) error {
 		if topic.state.SinceMs >= fencedMs { // An earlier fence is somebody else's.
 			topic.unfence()
 		}
@@ -253,24 +245,24 @@ func (e *tenantEdit) unfence(c *mirror.Change) error {
 }
 
 // reverse makes a fenced tenant follow the cluster that has taken it over. A topic that the change does not list stays fenced.
-func (e *tenantEdit) reverse(q *mirrorRequest, c *mirror.Change, t *tenant.Tenant) error {
-	link, err := e.m.mirrorLink(c.LinkName)
+func (e *tenantEdit) reverse(q *request, c *mirror.Change, t *tenant.Tenant) error {
+	link, err := e.m.link(c.LinkName)
 	switch {
 	case err != nil:
 		return err
 	case !link.CopiesTenants():
 		return errcode.PolicyViolation.Errorf("Link %s copies no tenants. Give it --tenants first.", link.Name)
-	case link.SourceClusterID == "" || link.SourceClusterID == e.m.image.ClusterID():
+	case link.SourceClusterID == "" || link.SourceClusterID == e.m.Image.ClusterID():
 		return errcode.PolicyViolation.Errorf("Link %s has not reached another cluster yet.", link.Name)
 	case e.state.IsCopiedBy(link.Name):
 		return nil
 	case !e.state.Is(mirror.Fenced):
 		return e.refuse(c.Action, "a fenced tenant")
 	}
-	e.ledger = e.m.tenants().Adopt(q.localCopy(t.Prefix))
+	e.ledger = e.m.Tenants.Adopt(q.localCopy(t.Prefix))
 	e.state = mirror.Tenant{Link: link.Name, SourceClusterID: link.SourceClusterID, Epoch: e.state.Epoch}
 	e.enter(mirror.Mirroring)
-	return e.eachTopic(func(topic *mirrorEdit) error {
+	return e.eachTopic(func(topic *topicEdit) error {
 		if _, listed := c.Topics[topic.topic.Name]; !listed {
 			return nil
 		}
@@ -283,11 +275,11 @@ func (e *tenantEdit) reverse(q *mirrorRequest, c *mirror.Change, t *tenant.Tenan
 }
 
 // checkApart refuses to end or fence one topic of a tenant that another cluster serves.
-func (e *mirrorEdit) checkApart(action mirror.Action) error {
+func (e *topicEdit) checkApart(action mirror.Action) error {
 	p := tenant.PrefixOf(e.topic.Name)
 	whole := []mirror.Action{mirror.Promote, mirror.FailOver, mirror.Seal, mirror.Fence, mirror.Unfence}
 	isWhole := slices.Contains(whole, action) || action == mirror.Resume && e.is(mirror.Promoting)
-	if t := e.m.image.Tenants().Get(p); t != nil && isWhole && e.m.image.Mirrors().Tenant(p).IsElsewhere() {
+	if t := e.m.Image.Tenants().Get(p); t != nil && isWhole && e.m.Image.Mirrors().Tenant(p).IsElsewhere() {
 		return errcode.PolicyViolation.Errorf("Topic '%s' belongs to tenant %s, which changes clusters only as a whole. Use --tenant %[2]s.",
 			e.topic.Name, t.Name)
 	}

@@ -1,4 +1,4 @@
-package rules
+package mirrors
 
 import (
 	"cmp"
@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/controllerd/internal/topicids"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -23,7 +23,7 @@ import (
 const maxFollowedBytes = 4096
 
 // follow creates a mirror topic, or brings its partitions, epochs and configs up to the source's.
-func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *Rules) follow(q *request, c *mirror.Change) ([]metarecord.Record, error) {
 	link, err := m.linkOfTopic(q, c)
 	if err != nil {
 		return nil, err
@@ -35,15 +35,15 @@ func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.R
 	if size > maxFollowedBytes {
 		return nil, errcode.InvalidRequest.Errorf("The source's configs have %d bytes, expected at most %d.", size, maxFollowedBytes)
 	}
-	t := m.image.TopicByName(c.Topic)
-	if t == nil && m.wasDeletedHere(link, c) {
+	t := m.Image.TopicByName(c.Topic)
+	if t == nil && metadata.LedgerOf(m.Image, link.Name).HasDeletedTopic(link.Prefix.Cut(c.Topic), c.SourceID) {
 		return nil, errcode.PolicyViolation.Errorf("Topic '%s' was deleted here after its mirror had ended. Exclude it from the link; "+
 			"selecting it afterwards mirrors it again.", c.Topic)
 	}
 	if t == nil {
 		return m.createMirror(q, link, c)
 	}
-	switch state := m.image.Mirrors().Topic(t.ID); {
+	switch state := m.Image.Mirrors().Topic(t.ID); {
 	case state == nil || state.Link == "":
 		return nil, errcode.TopicAlreadyExists.Errorf("Topic '%s' exists here and is not a mirror.", c.Topic)
 	case !state.IsMirror():
@@ -55,18 +55,18 @@ func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.R
 	case state.SourceID != "" && c.SourceID != "" && state.SourceID != c.SourceID:
 		return nil, errcode.InconsistentTopicId.Errorf("Topic '%s' mirrors the source's topic %s, which was replaced by %s.", c.Topic, state.SourceID, c.SourceID)
 	}
-	return m.updateMirror(q, m.editMirror(t), c)
+	return m.updateMirror(m.editTopic(t), c)
 }
 
 // linkOfChange returns the link that a change names or tries.
-func (m *mirrorRules) linkOfChange(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
+func (m *Rules) linkOfChange(q *request, c *mirror.Change) (*mirror.Link, error) {
 	if q.triesLink(c) {
 		return c.Link, nil
 	}
 	if slices.Contains(q.links[c.LinkName], mirror.DeleteLink) {
 		return nil, errcode.InvalidRequest.Errorf("The same request deletes link %s.", c.LinkName)
 	}
-	return m.mirrorLink(c.LinkName)
+	return m.link(c.LinkName)
 }
 
 func checkSourceID(c *mirror.Change) error {
@@ -77,15 +77,15 @@ func checkSourceID(c *mirror.Change) error {
 }
 
 // linkOfTopic returns the link of a change that makes a topic a mirror, if the topic can be one of that link's.
-func (m *mirrorRules) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
+func (m *Rules) linkOfTopic(q *request, c *mirror.Change) (*mirror.Link, error) {
 	link, err := m.linkOfChange(q, c)
 	if err := cmp.Or(err, checkSourceID(c)); err != nil {
 		return nil, err
 	}
 	whole := link.TenantOf(c.Topic)
-	q.granted.ExpectsTenants = whole != "" && q.triesLink(c) && m.image.Tenants().Get(whole) == nil
+	m.Grants.ExpectsTenants = whole != "" && q.triesLink(c) && m.Image.Tenants().Get(whole) == nil
 	switch name := link.Prefix.Cut(c.Topic); {
-	case q.granted.ExpectsTenants || m.image.Mirrors().Tenant(whole).IsCopiedBy(link.Name):
+	case m.Grants.ExpectsTenants || m.Image.Mirrors().Tenant(whole).IsCopiedBy(link.Name):
 	case whole != "":
 		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' belongs to a tenant that link %s does not copy.", name, link.Name)
 	case !link.Prefix.Owns(c.Topic):
@@ -98,29 +98,29 @@ func (m *mirrorRules) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.L
 	return link, nil
 }
 
-func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Change) ([]metarecord.Record, error) {
-	if c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest {
-		return nil, errcode.InvalidPartitions.Errorf("A new mirror can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)
+func (m *Rules) createMirror(q *request, link *mirror.Link, c *mirror.Change) ([]metarecord.Record, error) {
+	if c.PartitionCount < 1 || c.PartitionCount > batchlimit.MaxPartitions {
+		return nil, errcode.InvalidPartitions.Errorf("A new mirror can have 1 to %d partitions, not %d.", batchlimit.MaxPartitions, c.PartitionCount)
 	}
 	if err := checkListedPartitions(c, int(c.PartitionCount)); err != nil {
 		return nil, err
 	}
-	if err := checkServedHere(m.image, c.Topic); err != nil && link.TenantOf(c.Topic) == "" {
+	if err := CheckServedHere(m.Image, c.Topic); err != nil && link.TenantOf(c.Topic) == "" {
 		return nil, err
 	}
 	// The source's configs come first. If the link's tiering does not go with compaction, the topic must stay compacted.
-	valid := func(configs map[string]string) error { return m.node().CheckTopic(configs, nil) }
+	valid := func(configs map[string]string) error { return m.Node.CheckTopic(configs, nil) }
 	followed := withAccepted(nil, c.Configs, valid)
 	configs := withAccepted(followed, link.Configs, valid)
-	if c.Configs[remoteStorageEnable] == "true" && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
+	if c.Configs[string(configdef.RemoteStorageEnable)] == "true" && !configdef.RemoteLogStorageSystemEnable.Of(m.Node) {
 		return nil, errcode.PolicyViolation.Errorf("Its history is tiered, and this cluster has no object store to hold it. Add one, or give "+
-			"the link -c %s=false to keep it all on disks.", remoteStorageEnable)
+			"the link -c %s=false to keep it all on disks.", configdef.RemoteStorageEnable)
 	}
 	state := &mirror.Topic{
-		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
-		BeganMs: m.now.UnixMilli(), WithTenant: link.TenantOf(c.Topic) != "", Partitions: map[int32]mirror.Partition{},
+		State: mirror.Mirroring, SinceMs: m.Now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
+		BeganMs: m.Now.UnixMilli(), WithTenant: link.TenantOf(c.Topic) != "", Partitions: map[int32]mirror.Partition{},
 	}
-	if whole := m.image.Mirrors().Tenant(link.TenantOf(c.Topic)); whole.Is(mirror.Promoting) {
+	if whole := m.Image.Mirrors().Tenant(link.TenantOf(c.Topic)); whole.Is(mirror.Promoting) {
 		state.State = mirror.Promoting
 		state.Hold = whole.Hold
 	}
@@ -133,49 +133,48 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 	if err := m.checkRoom(q, c, state, replicas); err != nil {
 		return nil, err
 	}
-	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: int16(replicas)}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
 		if value, ok := link.Configs[key]; ok && value == configs[key] && followed[key] != "" {
 			state.Overridden = append(state.Overridden, key)
 		}
 	}
-	result, records, err := m.createTopic(ownRequest(), &topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) {
-		return m.mirrorTopicID(q, link, c.SourceID), nil
-	})
+	id, records, err := m.Topics.Create(newMirror(c, replicas, configs), func() uuid.UUID { return m.mirrorTopicID(q, link, c.SourceID) })
 	if err != nil {
 		return nil, err
 	}
-	q.ids[result.TopicID] = true
-	q.claimedBytes[metadata.TopicPool(m.image, c.Topic)] += state.TableBytes * int64(replicas)
+	q.ids[id] = true
+	q.claimedBytes[metadata.TopicPool(m.Image, c.Topic)] += state.TableBytes * int64(replicas)
+	q.created[c.Topic] = outcomeOf(records, followed)
 	startPartitions(records, state, c)
-	return append(records, m.storeMirrorState(result.TopicID, state)...), nil
+	return append(records, metadata.StoreMirrorTopic(m.Image, id, state)...), nil
 }
 
-// outcomeOf returns the JSON of the mirror.Outcome of the records that create a mirror.
-func outcomeOf(records []metarecord.Record) string {
+func newMirror(c *mirror.Change, replicas int, configs map[string]string) NewTopic {
+	return NewTopic{Name: c.Topic, Partitions: c.PartitionCount, Replicas: replicas, Configs: configs}
+}
+
+// outcomeOf describes a new mirror by the records that create its topic.
+func outcomeOf(records []metarecord.Record, followed map[string]string) mirror.Outcome {
 	o := mirror.Outcome{Configs: map[string]string{}}
+	if len(followed) > 0 {
+		o.Followed = followed
+	}
 	for _, record := range records {
 		switch r := record.(type) {
 		case *metarecord.PartitionRecord:
 			o.Replicas = len(r.Replicas)
 		case *metarecord.ConfigRecord:
-			if r.ResourceType != mirror.ResourceType {
-				o.Configs[r.Name] = *r.Value
-			} else if r.Name == mirror.ValueKey {
-				o.Followed = mirror.ParseTopic(map[string]string{r.Name: *r.Value}).Followed
-			}
+			o.Configs[r.Name] = *r.Value
 		}
 	}
-	return mirror.Encode(o)
+	return o
 }
 
 // mirrorReplicas returns as many of the source's replicas as the nodes and policies allow, and at least the default.
-func (m *mirrorRules) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
-	least := int(m.defaultReplicationFactor())
+func (m *Rules) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
+	least := configdef.DefaultReplicationFactor.Of(m.Node)
 	for n := min(c.SourceReplicas, math.MaxInt16); n > least; n-- {
-		_, err := m.newPlacer(c.Topic, int16(n))
-		if err == nil && m.allowsMirror(c, n, m.withMinISR(c, n, configs)) {
+		if m.Topics.HasNodesFor(c.Topic, int16(n)) && m.Topics.MeetsPolicies(newMirror(c, n, m.withMinISR(c, n, configs))) {
 			return n
 		}
 	}
@@ -183,29 +182,25 @@ func (m *mirrorRules) mirrorReplicas(c *mirror.Change, configs map[string]string
 }
 
 // withMinISR adds the source's min.insync.replicas, unless the link sets one, the default is as high, or a policy is against it.
-func (m *mirrorRules) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
+func (m *Rules) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
 	minISR := mirror.MinISR(c.SourceMinISR, c.SourceReplicas, replicas)
-	if _, set := configs[mirror.MinISRConfig]; set || minISR <= configdef.MinInsyncReplicas.Of(m.node()) {
+	if _, set := configs[mirror.MinISRConfig]; set || minISR <= configdef.MinInsyncReplicas.Of(m.Node) {
 		return configs
 	}
 	safer := map[string]string{mirror.MinISRConfig: strconv.Itoa(minISR)}
 	maps.Copy(safer, configs)
-	if !m.allowsMirror(c, replicas, safer) {
+	if !m.Topics.MeetsPolicies(newMirror(c, replicas, safer)) {
 		return configs
 	}
 	return safer
 }
 
-func (m *mirrorRules) allowsMirror(c *mirror.Change, replicas int, configs map[string]string) bool {
-	return m.checkPolicies(ownRequest(), c.Topic, nil, m.policyTopic(c.Topic, int(c.PartitionCount), replicas, configs)) == nil
-}
-
 // mirrorTopicID keeps the source's id if it can, so that running clients need no restart at the cutover.
-func (m *mirrorRules) mirrorTopicID(q *mirrorRequest, link *mirror.Link, sourceID string) uuid.UUID {
+func (m *Rules) mirrorTopicID(q *request, link *mirror.Link, sourceID string) uuid.UUID {
 	id, err := uuid.Parse(sourceID)
 	reserved := [15]byte(id[:15]) == [15]byte{}
-	if err != nil || reserved || q.ids[id] || m.hasUsedTopicID(id) || link.SourceClusterID == m.image.ClusterID() {
-		return m.newTopicID()
+	if err != nil || reserved || q.ids[id] || topicids.IsUsed(m.Image, id) || link.SourceClusterID == m.Image.ClusterID() {
+		return topicids.New(m.Image, m.NewID())
 	}
 	return id
 }
@@ -221,13 +216,13 @@ func startPartitions(records []metarecord.Record, state *mirror.Topic, c *mirror
 	}
 }
 
-func (m *mirrorRules) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *Rules) updateMirror(e *topicEdit, c *mirror.Change) ([]metarecord.Record, error) {
 	have := len(e.topic.Partitions)
 	if err := checkListedPartitions(c, max(have, int(c.PartitionCount))); err != nil {
 		return nil, err
 	}
 	if int(c.PartitionCount) > have {
-		added, err := m.growTopic(ownRequest(), &kmsg.CreatePartitionsRequestTopic{Topic: c.Topic, Count: c.PartitionCount}, q.granted, maxPartitionsPerRequest)
+		added, err := m.Topics.Grow(c.Topic, c.PartitionCount)
 		if err != nil {
 			return nil, err
 		}
@@ -237,15 +232,15 @@ func (m *mirrorRules) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Ch
 	e.state.SourceID = cmp.Or(e.state.SourceID, c.SourceID)
 	e.raiseEpochs(c)
 	if len(c.Configs) > 0 {
-		m.followConfigs(q, e, c.Configs)
+		m.followConfigs(e, c.Configs)
 	}
 	return e.finish(), nil
 }
 
 // followConfigs copies the source's configs, except those that are overridden here or that this cluster rejects.
-func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[string]string) {
-	resource := resourceName{kmsg.ConfigResourceTypeTopic, e.topic.Name}
-	local := m.image.Config(metadata.ResourceTopic, e.topic.Name)
+func (m *Rules) followConfigs(e *topicEdit, source map[string]string) {
+	resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: e.topic.Name}
+	local := m.Image.Config(metadata.ResourceTopic, e.topic.Name)
 	wanted := map[string]string{}
 	followed := map[string]string{}
 	var overridden []string
@@ -258,12 +253,12 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		if err := m.node().CheckTopic(after, local); err != nil {
+		if err := m.Node.CheckTopic(after, local); err != nil {
 			return err
 		}
-		return m.checkConfigChange(ownRequest(), e.topic, local, after, nil)
+		return m.Topics.CheckConfigs(e.topic, local, after)
 	})
-	if q.granted.GrantConfigs(resource.resource(), local, after) != nil {
+	if m.Grants.GrantConfigs(resource, local, after) != nil {
 		after = local
 	}
 	var records []metarecord.Record
@@ -274,12 +269,12 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 		}
 		followed[key] = value
 		if old, had := local[key]; !had || old != value {
-			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(resource.kind), ResourceName: resource.name, Name: key, Value: &value})
+			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(resource.Type), ResourceName: resource.Name, Name: key, Value: &value})
 		}
 	}
 	e.state.Followed = followed
 	e.state.Overridden = overridden
-	e.records = slices.Concat(e.records, records, m.clearELR(records))
+	e.records = slices.Concat(e.records, records, m.Topics.ClearELR(records))
 }
 
 // withAccepted returns base with as many of the changes as check accepts. They are tried together first, since some are valid only so.

@@ -1,4 +1,4 @@
-package rules
+package mirrors
 
 import (
 	"slices"
@@ -12,19 +12,19 @@ import (
 )
 
 // configs returns the topic's own.
-func (e *mirrorEdit) configs() map[string]string {
-	return e.m.image.Config(metadata.ResourceTopic, e.topic.Name)
+func (e *topicEdit) configs() map[string]string {
+	return e.m.Image.Config(metadata.ResourceTopic, e.topic.Name)
 }
 
 // compacts reports whether a cut can lose a key's older value, which has given way to one of the dropped records.
-func (e *mirrorEdit) compacts() bool {
-	config, _ := e.m.node().Topic(e.configs()) // An invalid value counts as not set, as on the storage nodes.
+func (e *topicEdit) compacts() bool {
+	config, _ := e.m.Node.Topic(e.configs()) // An invalid value counts as not set, as on the storage nodes.
 	return config.CleanupCompact
 }
 
 // keepLimits turns the retention that applies now into overrides, so that no source's start or limit replaces it.
-func (e *mirrorEdit) keepLimits(withPolicy bool) {
-	config, _ := e.m.node().Topic(e.configs())
+func (e *topicEdit) keepLimits(withPolicy bool) {
+	config, _ := e.m.Node.Topic(e.configs())
 	keep := func(key, value string) {
 		e.records = append(e.records, &metarecord.ConfigRecord{
 			ResourceType: int8(metadata.ResourceTopic), ResourceName: e.topic.Name, Name: key, Value: &value,
@@ -36,13 +36,13 @@ func (e *mirrorEdit) keepLimits(withPolicy bool) {
 	keep(mirror.RetentionBytes, strconv.FormatInt(config.RetentionBytes, 10))
 	keep(mirror.RetentionMs, strconv.FormatInt(config.RetentionMs, 10))
 	if withPolicy {
-		policy := valueText(e.m.node().Layers(e.configs()), mirror.CleanupPolicy)
+		policy := e.m.Node.Layers(e.configs()).TopicText(mirror.CleanupPolicy)
 		keep(mirror.CleanupPolicy, configdef.PolicyToKeep(policy, e.configs()))
 	}
 }
 
 // review records what an instance has found out about compacted partitions.
-func (e *mirrorEdit) review(c *mirror.Change) error {
+func (e *topicEdit) review(c *mirror.Change) error {
 	for _, p := range c.Partitions {
 		state := e.state.Partitions[p.Number]
 		if state.Stop != nil || state.CutOffset != nil {
@@ -50,7 +50,7 @@ func (e *mirrorEdit) review(c *mirror.Change) error {
 		}
 		if p.CutOffset != nil {
 			if configdef.DeletionProtectionEnable.In(e.configs()) {
-				return protected(e.topic.Name, "no record was dropped")
+				return configdef.ErrProtected(e.topic.Name, "no record was dropped")
 			}
 			if configdef.RemoteStorageEnable.In(e.configs()) {
 				return errcode.PolicyViolation.Errorf("Topic '%s' is tiered, and cannot be copied again in place: the new copy would reuse the "+

@@ -1,4 +1,4 @@
-package rules
+package mirrors
 
 import (
 	"cmp"
@@ -22,19 +22,19 @@ const (
 	maxFollowedValueBytes = 64
 )
 
-// mirrorEdit is a change of one topic's mirror state in the making.
-type mirrorEdit struct {
-	m     *mirrorRules
+// topicEdit is a change of one topic's mirror state in the making.
+type topicEdit struct {
+	m     *Rules
 	topic *metadata.Topic
 	// state is a copy. Its State is empty for an ordinary topic.
 	state   mirror.Topic
 	records []metarecord.Record
 }
 
-func (m *mirrorRules) editMirror(t *metadata.Topic) *mirrorEdit {
-	e := &mirrorEdit{m: m, topic: t}
+func (m *Rules) editTopic(t *metadata.Topic) *topicEdit {
+	e := &topicEdit{m: m, topic: t}
 	partitions := map[int32]mirror.Partition{}
-	if state := m.image.Mirrors().Topic(t.ID); state != nil {
+	if state := m.Image.Mirrors().Topic(t.ID); state != nil {
 		e.state = *state
 		maps.Copy(partitions, state.Partitions)
 	}
@@ -42,31 +42,31 @@ func (m *mirrorRules) editMirror(t *metadata.Topic) *mirrorEdit {
 	return e
 }
 
-func (e *mirrorEdit) finish() []metarecord.Record {
+func (e *topicEdit) finish() []metarecord.Record {
 	if e.state.State == "" {
-		return e.m.removeMirrorResource(mirror.TopicResource(e.topic.ID))
+		return metadata.RemoveMirrorTopic(e.m.Image, e.topic.ID)
 	}
-	return append(e.records, e.m.storeMirrorState(e.topic.ID, &e.state)...)
+	return append(e.records, metadata.StoreMirrorTopic(e.m.Image, e.topic.ID, &e.state)...)
 }
 
-func (e *mirrorEdit) is(states ...mirror.State) bool { return slices.Contains(states, e.state.State) }
+func (e *topicEdit) is(states ...mirror.State) bool { return slices.Contains(states, e.state.State) }
 
-func (e *mirrorEdit) enter(state mirror.State) {
+func (e *topicEdit) enter(state mirror.State) {
 	if e.state.State != state {
 		e.state.State = state
-		e.state.SinceMs = e.m.now.UnixMilli()
+		e.state.SinceMs = e.m.Now.UnixMilli()
 	}
 }
 
 // ended returns the state that follows Sealed.
-func (e *mirrorEdit) ended() mirror.State {
+func (e *topicEdit) ended() mirror.State {
 	if e.state.Failover {
 		return mirror.FailedOver
 	}
 	return mirror.Promoted
 }
 
-func (e *mirrorEdit) refuse(action mirror.Action, wants string) error {
+func (e *topicEdit) refuse(action mirror.Action, wants string) error {
 	return errcode.PolicyViolation.Errorf("Topic '%s' is %s, and %s is only for %s.", e.topic.Name, cmp.Or(e.state.State, "not a mirror"), action, wants)
 }
 
@@ -92,10 +92,10 @@ func listedPartitions(c *mirror.Change) map[int32]mirror.PartitionChange {
 }
 
 // changeMirrorTopic decides on an action on a topic that exists.
-func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
-	t := m.image.TopicByName(c.Topic)
+func (m *Rules) changeMirrorTopic(q *request, c *mirror.Change) ([]metarecord.Record, error) {
+	t := m.Image.TopicByName(c.Topic)
 	recreate := c.Action == mirror.Resync && c.Recreate
-	if id, err := uuid.Parse(c.TopicID); recreate && err == nil && m.image.Topic(id) == nil {
+	if id, err := uuid.Parse(c.TopicID); recreate && err == nil && m.Image.Topic(id) == nil {
 		return nil, nil // It was deleted by an earlier attempt.
 	}
 	switch {
@@ -107,7 +107,7 @@ func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]m
 	if err := checkListedPartitions(c, len(t.Partitions)); err != nil {
 		return nil, err
 	}
-	e := m.editMirror(t)
+	e := m.editTopic(t)
 	if e.state.Restore != nil && (e.state.IsReadOnly() || c.Restore != nil) {
 		return e.endRestore(c)
 	}
@@ -126,7 +126,7 @@ func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]m
 	return e.finish(), nil
 }
 
-func (e *mirrorEdit) apply(q *mirrorRequest, c *mirror.Change) error {
+func (e *topicEdit) apply(q *request, c *mirror.Change) error {
 	switch c.Action {
 	case mirror.Promote:
 		return e.promote(c)
@@ -154,7 +154,7 @@ func (e *mirrorEdit) apply(q *mirrorRequest, c *mirror.Change) error {
 }
 
 // applyToMirror has the actions after which a mirror is still one.
-func (e *mirrorEdit) applyToMirror(c *mirror.Change) error {
+func (e *topicEdit) applyToMirror(c *mirror.Change) error {
 	if !e.state.IsMirror() {
 		return e.refuse(c.Action, "a mirror that has not ended")
 	}
@@ -185,7 +185,7 @@ func (e *mirrorEdit) applyToMirror(c *mirror.Change) error {
 func isCloseToSource(epoch, source int32) bool { return epoch <= source+mirror.MinEpochLead }
 
 // nextEpoch starts a new leader epoch above the source's. It takes a whole record, since a change can add only one.
-func (e *mirrorEdit) nextEpoch(partition, sourceEpoch int32) *metarecord.PartitionRecord {
+func (e *topicEdit) nextEpoch(partition, sourceEpoch int32) *metarecord.PartitionRecord {
 	r := e.topic.Partitions[partition].Record(e.topic.ID, partition)
 	r.PartitionEpoch++
 	if isCloseToSource(r.LeaderEpoch, sourceEpoch) {
@@ -197,16 +197,16 @@ func (e *mirrorEdit) nextEpoch(partition, sourceEpoch int32) *metarecord.Partiti
 	return r
 }
 
-func (e *mirrorEdit) raiseEpochs(c *mirror.Change) {
+func (e *topicEdit) raiseEpochs(c *mirror.Change) {
 	for _, p := range c.Partitions {
-		if old := e.m.image.Partition(e.topic.ID, p.Number); old != nil && isCloseToSource(old.LeaderEpoch, p.SourceEpoch) {
+		if old := e.m.Image.Partition(e.topic.ID, p.Number); old != nil && isCloseToSource(old.LeaderEpoch, p.SourceEpoch) {
 			e.nextEpoch(p.Number, p.SourceEpoch)
 		}
 	}
 }
 
 // stop keeps a partition's first stop, which has the cause.
-func (e *mirrorEdit) stop(c *mirror.Change) error {
+func (e *topicEdit) stop(c *mirror.Change) error {
 	for _, p := range c.Partitions {
 		if p.Stop == nil || p.Stop.Reason == "" || len(p.Stop.Reason) > maxStopReasonBytes {
 			return errcode.InvalidRequest.Errorf("The stop of partition %d needs a reason of 1 to %d bytes.", p.Number, maxStopReasonBytes)
@@ -215,17 +215,17 @@ func (e *mirrorEdit) stop(c *mirror.Change) error {
 		// What happens to the whole topic replaces it, because that decides what the operator can do.
 		if state.Stop == nil || state.Stop.Reason != p.Stop.Reason && (p.Stop.Reason == mirror.Deleted || p.Stop.Reason == mirror.Recreated) {
 			detail := strings.ToValidUTF8(p.Stop.Detail[:min(len(p.Stop.Detail), maxStopDetailBytes)], "")
-			state.Stop = &mirror.Stop{Reason: p.Stop.Reason, Detail: detail, SinceMs: e.m.now.UnixMilli()}
+			state.Stop = &mirror.Stop{Reason: p.Stop.Reason, Detail: detail, SinceMs: e.m.Now.UnixMilli()}
 			e.state.Partitions[p.Number] = state
 		}
 	}
 	return nil
 }
 
-func (e *mirrorEdit) resync(c *mirror.Change) error {
-	configs := e.m.image.Config(metadata.ResourceTopic, e.topic.Name)
+func (e *topicEdit) resync(c *mirror.Change) error {
+	configs := e.m.Image.Config(metadata.ResourceTopic, e.topic.Name)
 	if configdef.DeletionProtectionEnable.In(configs) && c.DropsRecords(e.state.FollowsStart(configs)) {
-		return protected(e.topic.Name, "no record was dropped")
+		return configdef.ErrProtected(e.topic.Name, "no record was dropped")
 	}
 	for _, p := range c.Partitions {
 		state := e.state.Partitions[p.Number]
@@ -249,7 +249,7 @@ func (e *mirrorEdit) resync(c *mirror.Change) error {
 }
 
 // cut leaves the leader as the only replica that can be elected: the others have records that it is about to drop.
-func (e *mirrorEdit) cut(p mirror.PartitionChange) error {
+func (e *topicEdit) cut(p mirror.PartitionChange) error {
 	leader := e.topic.Partitions[p.Number].Leader
 	if leader == metadata.NoLeader {
 		return errcode.LeaderNotAvailable.Errorf("Partition %d of topic '%s' has no leader that could drop its records.", p.Number, e.topic.Name)
@@ -262,7 +262,7 @@ func (e *mirrorEdit) cut(p mirror.PartitionChange) error {
 }
 
 // confirmCuts ignores the confirmation of another cut than the one that is pending.
-func (e *mirrorEdit) confirmCuts(c *mirror.Change) {
+func (e *topicEdit) confirmCuts(c *mirror.Change) {
 	for _, p := range c.Partitions {
 		if state := e.state.Partitions[p.Number]; state.CutOffset != nil && *cmp.Or(p.CutOffset, state.CutOffset) == *state.CutOffset {
 			state.CutOffset = nil
@@ -272,27 +272,27 @@ func (e *mirrorEdit) confirmCuts(c *mirror.Change) {
 	}
 }
 
-func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
+func (e *topicEdit) recreate(q *request) ([]metarecord.Record, error) {
 	if !e.is(mirror.Mirroring, mirror.Paused) {
 		return nil, e.refuse(mirror.Resync, "a mirror that is not ending")
 	}
-	if !e.m.linkSelects(e.state.Link, e.topic.Name) {
+	if !linkSelects(e.m.Image, e.state.Link, e.topic.Name) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
 			e.state.Link, e.topic.Name)
 	}
-	if !configdef.DeleteTopicEnable.Of(e.m.node()) {
+	if !configdef.DeleteTopicEnable.Of(e.m.Node) {
 		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
 	}
-	if err := e.m.checkDeletable(e.topic); err != nil {
+	if err := e.m.Topics.CheckDeletable(e.topic); err != nil {
 		return nil, err
 	}
-	e.m.logger.Info("deleting a mirror, which a request asks to copy again", "topic", e.topic.Name, "id", e.topic.ID.String())
+	e.m.Logger.Info("deleting a mirror, which a request asks to copy again", "topic", e.topic.Name, "id", e.topic.ID.String())
 	q.deleted = append(q.deleted, e.topic.ID)
 	return []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: e.topic.ID}}, nil
 }
 
 // checkNotStopped refuses a promotion that could never have all of the source's records.
-func (e *mirrorEdit) checkNotStopped() error {
+func (e *topicEdit) checkNotStopped() error {
 	for _, number := range slices.Sorted(maps.Keys(e.state.Partitions)) {
 		if stop := e.state.Partitions[number].Stop; stop != nil {
 			return errcode.PolicyViolation.Errorf("Partition %d of topic '%s' is stopped (%s). Resync it first, or fail over.", number, e.topic.Name, stop.Reason)
@@ -301,7 +301,7 @@ func (e *mirrorEdit) checkNotStopped() error {
 	return nil
 }
 
-func (e *mirrorEdit) promote(c *mirror.Change) error {
+func (e *topicEdit) promote(c *mirror.Change) error {
 	switch {
 	case e.is(mirror.Sealed, mirror.Promoted) && !e.state.Failover:
 		return nil
@@ -312,13 +312,13 @@ func (e *mirrorEdit) promote(c *mirror.Change) error {
 	e.state.Fence = e.state.Fence || c.Fence
 	if e.state.Hold != c.Hold {
 		e.state.Hold = c.Hold
-		e.state.SinceMs = e.m.now.UnixMilli()
+		e.state.SinceMs = e.m.Now.UnixMilli()
 	}
 	return e.checkNotStopped()
 }
 
 // seal ends the copying, for a promotion or a failover.
-func (e *mirrorEdit) seal(c *mirror.Change) error {
+func (e *topicEdit) seal(c *mirror.Change) error {
 	failover := c.Action == mirror.FailOver
 	switch {
 	case e.is(mirror.Sealed, mirror.Promoted, mirror.FailedOver):
@@ -354,7 +354,7 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 }
 
 // open makes a sealed topic writable.
-func (e *mirrorEdit) open(c *mirror.Change) error {
+func (e *topicEdit) open(c *mirror.Change) error {
 	if e.is(mirror.Promoted, mirror.FailedOver) {
 		return nil
 	}
@@ -383,7 +383,7 @@ func (e *mirrorEdit) open(c *mirror.Change) error {
 }
 
 // fence keeps what a former mirror remembers, since the other cluster compares its log with those ends.
-func (e *mirrorEdit) fence() error {
+func (e *topicEdit) fence() error {
 	switch name := e.topic.Name; {
 	case e.state.IsReadOnly():
 		return errcode.PolicyViolation.Errorf("Topic '%s' is itself a mirror, of link %s, and cannot be fenced.", name, e.state.Link)
@@ -394,7 +394,7 @@ func (e *mirrorEdit) fence() error {
 	return nil
 }
 
-func (e *mirrorEdit) unfence() {
+func (e *topicEdit) unfence() {
 	switch {
 	case !e.is(mirror.Fenced):
 	case e.state.Link == "" && e.state.Restore == nil:
@@ -404,7 +404,7 @@ func (e *mirrorEdit) unfence() {
 	}
 }
 
-func (e *mirrorEdit) reverse(link *mirror.Link, c *mirror.Change) error {
+func (e *topicEdit) reverse(link *mirror.Link, c *mirror.Change) error {
 	switch err := checkSourceID(c); {
 	case err != nil:
 		return err
