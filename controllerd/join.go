@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
@@ -32,16 +33,14 @@ type candidate struct {
 	unreachable atomic.Pointer[error]
 }
 
-// JoinCommand is in the /readyz of a controller that waits to join, in every release. The command finds it by that.
-const JoinCommand = "chancery controllerd join"
-
-// waiting says what the operator has to do.
+// waiting says what the operator has to do. The commands of release 1.1 find a waiting controller by the words "chancery controllerd join".
 func (c *candidate) waiting(dir string) error {
-	err := errors.New("this controller is not a voter; add it with '" + JoinCommand + " --admin HOST:PORT' (its admin.listeners), " +
-		"or with kafka-metadata-quorum.sh add-controller")
+	err := readiness.Candidate.Mark(errors.New("this controller is not a voter; add it with 'chancery controllerd join --admin HOST:PORT' " +
+		"(its admin.listeners), or with kafka-metadata-quorum.sh add-controller"))
 	if c.lostLog {
-		err = fmt.Errorf("this controller was a voter, but its metadata log in %s is gone; mount the right disk, or replace the voter with "+
-			"'%s --replace --admin HOST:PORT' (its admin.listeners); see docs/runbooks/controller-disk-lost.md", dir, JoinCommand)
+		err = readiness.FormerVoter.Mark(fmt.Errorf("this controller was a voter, but its metadata log in %s is gone; mount the right disk, "+
+			"or replace the voter with 'chancery controllerd join --replace --admin HOST:PORT' (its admin.listeners); "+
+			"see docs/runbooks/controller-disk-lost.md", dir))
 	}
 	if cause := c.unreachable.Load(); cause != nil && *cause != nil {
 		return fmt.Errorf("%w; there is no active controller at %s yet", err, strings.Join(c.targets, ","))

@@ -41,7 +41,7 @@ func (s *Server) reports() *reportrpc.Sources {
 }
 
 // lag measures the groups that a query selects, now.
-func (s *Server) lag(ctx context.Context, q report.Query) report.Result[report.GroupLag] {
+func (s *Server) lag(ctx context.Context, q report.LagQuery) report.Result[report.GroupLag] {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	image := s.image.Load()
@@ -55,7 +55,7 @@ func (s *Server) lag(ctx context.Context, q report.Query) report.Result[report.G
 	return out
 }
 
-func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.Query) (groups []group.Positions, complete bool) {
+func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.LagQuery) (groups []group.Positions, complete bool) {
 	topic := image.TopicByName(internaltopic.ConsumerOffsets)
 	if topic == nil {
 		return nil, true
@@ -145,7 +145,7 @@ func (s *Server) collectLag(to *telemetry.Scrape) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.at) > lagMetricsAge {
-		m.series, m.omitted = chooseSeries(s.lag(s.life, report.Query{}).Rows, limit)
+		m.series, m.omitted = chooseSeries(s.lag(s.life, report.LagQuery{}).Rows, limit)
 		m.at = time.Now()
 	}
 	for _, l := range m.series {

@@ -32,7 +32,7 @@ func (s *Server) recordLag() {
 		case <-time.After(untilMultiple(s.deps.Clock.Now(), interval)):
 		}
 		now := s.deps.Clock.Now()
-		groups := s.lag(s.life, report.Query{}).Rows
+		groups := s.lag(s.life, report.LagQuery{}).Rows
 		s.lagHistory.mu.Lock()
 		samples.Record(now, groups)
 		s.lagHistory.samples = samples
@@ -40,7 +40,7 @@ func (s *Server) recordLag() {
 	}
 }
 
-func (h *lagHistory) report(_ context.Context, q report.Query) (out report.Result[report.LagSeries]) {
+func (h *lagHistory) report(_ context.Context, q report.GroupQuery) (out report.Result[report.LagSeries]) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.samples != nil && len(q.Groups) == 1 && q.Tenant.Owns(q.Groups[0]) {

@@ -247,7 +247,7 @@ func (g *Gateway) maxConnections() int {
 // askGateways asks all gateways for their load.
 func (g *Gateway) askGateways(ctx context.Context) map[int32]report.Gateway {
 	answers := map[int32]report.Gateway{}
-	for _, row := range reportrpc.Gather(ctx, g.reports, mtls.Gateway, report.Gateways, report.Query{}).Rows {
+	for _, row := range reportrpc.Gather(ctx, g.reports, mtls.Gateway, report.Gateways, report.HistoryQuery{}).Rows {
 		answers[row.ID] = row
 	}
 	return answers

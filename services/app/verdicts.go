@@ -116,7 +116,7 @@ func judgeSettings(t Target, s *config.Settings) []configcheck.Verdict {
 	var verdicts []configcheck.Verdict
 	for _, key := range slices.Sorted(maps.Keys(s.Map())) {
 		v := configcheck.Verdict{Key: key, Where: s.Where(key)}
-		if strings.HasPrefix(v.Where, "default of ") {
+		if v.Where == allDefault || v.Where == bitnamiDefault {
 			continue
 		}
 		v.Outcome, v.Reason = judgeSetting(t, s, process, key)

@@ -214,7 +214,7 @@ func (c *compacting) awaitTiers(table *keyedTable, what string, lasting time.Dur
 }
 
 func (c *compacting) tiers(ctx context.Context, table *keyedTable) ([]report.TierState, error) {
-	result, err := report.Tiering.Get(ctx, c.client, report.Query{Topics: []string{table.topic}})
+	result, err := report.Tiering.Get(ctx, c.client, report.TopicsQuery{Topics: []string{table.topic}})
 	return result.Rows, err
 }
 

@@ -235,7 +235,7 @@ func (s *standby) awaitCopied() {
 		if err != nil || len(ready) != len(s.prefixes) {
 			return fmt.Errorf("%d topics have caught up (%w), want %d", len(ready), err, len(s.prefixes))
 		}
-		links, err := report.Links.Get(ctx, s.west.client, report.Query{})
+		links, err := report.Links.Get(ctx, s.west.client, report.LinkQuery{})
 		if err != nil || links.Rows[0].GroupsFollowed != len(s.prefixes) || len(links.Rows[0].StaleGroups) > 0 {
 			return fmt.Errorf("got %.500s (%w), want the offsets of %d groups", fmt.Sprintf("%+v", links.Rows), err, len(s.prefixes))
 		}
@@ -359,7 +359,7 @@ func (s *standby) reversalTime() time.Duration {
 		s.east.playground.AwaitReady(process.Name)
 	}
 	s.until("the old primary's fences", time.Second, func(ctx context.Context) error {
-		tenants, err := report.MirroredTenants.Get(ctx, s.east.client, report.Query{})
+		tenants, err := report.MirroredTenants.Get(ctx, s.east.client, report.MirroredTenantsQuery{})
 		fenced := lists.Filter(tenants.Rows, func(t report.MirroredTenant) bool { return t.Is(mirror.Fenced) })
 		if err != nil || len(fenced) != len(s.prefixes) {
 			return fmt.Errorf("%d tenants are fenced (%w), want %d", len(fenced), err, len(s.prefixes))

@@ -44,7 +44,7 @@ chancery groups reset g --topic theirs --to start --execute -b ` + acme)
 	if len(g.Offsets) != 1 || g.Offsets[0].Topic != "t" || len(g.Offsets[0].Members) != 1 || g.Lag == nil || *g.Lag != 2 {
 		t.Errorf("got %s, want one partition of t with its member and a lag of 2", described)
 	}
-	lags, err := report.Lag.Get(t.Context(), testkit.NewClient(t, kgo.SeedBrokers(open)), report.Query{Topics: []string{"t"}})
+	lags, err := report.Lag.Get(t.Context(), testkit.NewClient(t, kgo.SeedBrokers(open)), report.LagQuery{Topics: []string{"t"}})
 	if err != nil || len(lags.Rows) != 1 || len(lags.Rows[0].Topics) != 1 || lags.Rows[0].Topics[0].Topic != "t" {
 		t.Errorf("got %+v and %v, want the reader's lag by the owner's name", lags.Rows, err)
 	}

@@ -86,7 +86,7 @@ func balancer(r *request) (*page, error) {
 
 // balancerIs reports whether the balancer is known to be paused, or known to run.
 func (r *request) balancerIs(paused bool) bool {
-	status, err := report.Balancer.Get(r.Context(), r.kafka, report.Query{})
+	status, err := report.Balancer.Get(r.Context(), r.kafka, report.BalancerQuery{})
 	return err == nil && len(status.Rows) > 0 && status.Rows[0].Paused == paused
 }
 

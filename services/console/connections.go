@@ -16,7 +16,7 @@ const (
 )
 
 func connections(r *request) (*page, error) {
-	result, err := report.Connections.Get(r.Context(), r.kafka, report.Query{Limit: maxConnections})
+	result, err := report.Connections.Get(r.Context(), r.kafka, report.ClientsQuery{Query: report.Query{Limit: maxConnections}})
 	if err != nil {
 		return nil, err
 	}

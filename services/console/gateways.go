@@ -13,7 +13,7 @@ import (
 
 func gateways(r *request) (*page, error) {
 	saturations := loadReport(r, report.Saturations, report.Query{})
-	result, err := report.Gateways.Get(r.Context(), r.kafka, report.Query{History: true})
+	result, err := report.Gateways.Get(r.Context(), r.kafka, report.HistoryQuery{History: true})
 	r.loading.Wait()
 	if err != nil {
 		return nil, err

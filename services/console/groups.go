@@ -11,7 +11,7 @@ import (
 )
 
 func groups(r *request) (*page, error) {
-	result, err := report.Lag.Get(r.Context(), r.kafka, report.Query{Topics: r.Form["topic"]})
+	result, err := report.Lag.Get(r.Context(), r.kafka, report.LagQuery{Topics: r.Form["topic"]})
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func unknownLagOf(groups []report.GroupLag) []string {
 func group(r *request) (*page, error) {
 	name := groupName(r.PathValue("group"))
 	diagnosis := r.loadDiagnosis(sideTimeout, diagnose.Options{Groups: []string{name}})
-	history := loadReport(r, report.LagHistory, report.Query{Groups: []string{name}})
+	history := loadReport(r, report.LagHistory, report.GroupQuery{Groups: []string{name}})
 	g, err := r.admin.Group(r.Context(), name)
 	if err != nil && g.Type == "" {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 // topRows is the length of the rankings on the health page.
 const topRows = 6
 
-func loadReport[T any](r *request, kind report.Kind[T], q report.Query) *panel[report.Result[T]] {
+func loadReport[Q report.Querier, T any](r *request, kind report.Kind[Q, T], q Q) *panel[report.Result[T]] {
 	return load(r, func(admin *kafkaadmin.Admin) (report.Result[T], error) {
 		return kind.Get(r.Context(), admin.Client(), q)
 	})
@@ -76,12 +76,12 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 
 func health(r *request) (*page, error) {
 	diagnosis := r.loadDiagnosis(requestTimeout, diagnose.Options{})
-	throughput := loadReport(r, report.Throughput, report.Query{})
+	throughput := loadReport(r, report.Throughput, report.ThroughputQuery{})
 	services := load(r, func(admin *kafkaadmin.Admin) ([]service, error) { return listServices(r.Context(), admin) })
 	loads := load(r, func(admin *kafkaadmin.Admin) (report.Result[report.Gateway], error) {
 		ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
 		defer cancel()
-		return report.Gateways.Get(ctx, admin.Client(), report.Query{History: true})
+		return report.Gateways.Get(ctx, admin.Client(), report.HistoryQuery{History: true})
 	})
 	r.loading.Wait()
 	data := fields{"Cluster": r.console.deps.ClusterID(), "Diagnosis": diagnosis, "Throughput": throughput, "Services": services}

@@ -15,7 +15,7 @@ import (
 func mirrors(r *request) (*page, error) {
 	data := fields{}
 	if r.tenant == "" {
-		data["Links"] = loadReport(r, report.Links, report.Query{})
+		data["Links"] = loadReport(r, report.Links, report.LinkQuery{})
 	}
 	all, missing, err := r.admin.Mirrors(r.Context(), "")
 	if err != nil {

@@ -35,7 +35,7 @@ func nodes(r *request) (*page, error) {
 			slices.SortStableFunc(moves, byShownName(r, func(m kafkaadmin.Move) string { return m.Topic }))
 			return paginate(r, moves, nil), err
 		}),
-		"Lagging":  loadReport(r, report.LaggingReplicas, report.Query{Limit: topRows}),
+		"Lagging":  loadReport(r, report.LaggingReplicas, report.TopicsQuery{Query: report.Query{Limit: topRows}}),
 		"Services": loadReport(r, report.Services, report.Query{}),
 		"Links":    loadReport(r, report.Reachability, report.Query{}),
 		"Names":    r.gatewayNames(),

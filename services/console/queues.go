@@ -41,7 +41,7 @@ type deadLetter struct {
 
 // addQueue adds a share group's locks, deliveries and dead letters to its page.
 func (r *request) addQueue(p *page, group string) {
-	queue := loadReport(r, report.Queue, report.Query{Groups: []string{group}})
+	queue := loadReport(r, report.Queue, report.GroupQuery{Groups: []string{group}})
 	configs, err := r.admin.Configs(r.Context(), kafkaadmin.Resource{Kind: kafkaadmin.GroupResource, Name: group})
 	settings := kafkaadmin.Values(configs)
 	topic := settings["errors.deadletterqueue.topic.name"]

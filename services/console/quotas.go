@@ -15,7 +15,7 @@ type quota struct {
 }
 
 func quotas(r *request) (*page, error) {
-	throttles := loadReport(r, report.Throttles, report.Query{})
+	throttles := loadReport(r, report.Throttles, report.ThrottlesQuery{})
 	saturations := loadReport(r, report.Saturations, report.Query{})
 	all, err := r.admin.Quotas(r.Context(), nil)
 	r.loading.Wait()

@@ -17,17 +17,17 @@ import (
 )
 
 // restorable fails with PolicyViolation if recovery points are off. Without a tiering instance, the page is shown with what it lacks.
-func (r *request) restorable(ctx context.Context, q report.Query) (report.Result[report.RestorableTopic], error) {
+func (r *request) restorable(ctx context.Context, q report.TopicsQuery) (report.Result[report.RestorableTopic], error) {
 	result, err := report.Restorable.Get(ctx, r.kafka, q)
 	if errcode.Of(err) == errcode.BrokerNotAvailable {
-		return report.Result[report.RestorableTopic]{Missing: []string{report.NoTieringInstance}}, nil
+		return report.Lacking[report.RestorableTopic](report.NoTieringInstance), nil
 	}
 	return result, err
 }
 
 func recoveryPoints(r *request) (*page, error) {
 	data := fields{}
-	result, err := r.restorable(r.Context(), report.Query{})
+	result, err := r.restorable(r.Context(), report.TopicsQuery{})
 	if err != nil && errcode.Of(err) != errcode.PolicyViolation { // That one says that points are off.
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func recoveryPoints(r *request) (*page, error) {
 	if state, err := report.Recovery.Get(r.Context(), r.kafka, report.Query{}); err == nil && len(state.Rows) > 0 {
 		data["State"] = &state.Rows[0]
 		// Points refer to remote segments, which have a check of their own.
-		tiers := loadReport(r, report.Tiering, report.Query{})
+		tiers := loadReport(r, report.Tiering, report.TopicsQuery{})
 		r.loading.Wait()
 		data["Tiers"] = tiers
 		data["Faulty"] = report.SummarizeChecks(tiers.Value.Rows).Faulty
@@ -69,7 +69,7 @@ func (r *request) orphans(topics ...report.RestorableTopic) map[string]bool {
 	if r.tenant != "" || len(ofTenants) == 0 {
 		return nil
 	}
-	tenants, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{})
+	tenants, err := report.Tenants.Get(r.Context(), r.kafka, report.TenantQuery{})
 	if err != nil {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (r *request) restoredName(old string) string {
 // restorableTopic selects by id too, because several deleted topics may have had one name.
 func restorableTopic(r *request) (*page, error) {
 	name := r.FormValue("name")
-	result, err := r.restorable(r.Context(), report.Query{Topics: []string{name}})
+	result, err := r.restorable(r.Context(), report.TopicsQuery{Topics: []string{name}})
 	if err != nil {
 		return nil, err
 	}

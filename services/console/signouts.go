@@ -12,7 +12,7 @@ import (
 )
 
 // SignOuts is the report by which gateways exchange sign-outs. It is not offered to clients.
-const SignOuts report.Kind[SignOut] = "console-sign-outs"
+const SignOuts report.Kind[report.Query, SignOut] = "console-sign-outs"
 
 const (
 	signOutPollInterval = 5 * time.Second

@@ -69,7 +69,7 @@ func TestRareRows(t *testing.T) {
 		{"transactions", "/0/7\">Abort", fields{"Open": reported(report.OpenTransaction{StartOffset: 7, Late: true})}},
 		{"groups", "<mark>␣</mark>a b<mark>\\n</mark><mark>␣</mark></a>", listing(" a b\n ")},
 		{"groups", "é…" + strings.Repeat("é", 17) + "7</a>", listing(strings.Repeat("é", 100) + "7")},
-		{"groups", "cannot be listed", fields{"Result": report.Result[report.GroupLag]{Missing: []string{"down"}}, "Table": paginate[report.GroupLag](r, nil, nil)}},
+		{"groups", "cannot be listed", fields{"Result": report.Result[report.GroupLag]{Gaps: report.Gaps{Missing: []string{"down"}}}, "Table": paginate[report.GroupLag](r, nil, nil)}},
 		{"tenant", "5 KiB", fields{"Row": tenantRow{}, "Bill": reported(report.BillLine{CrossZoneBytes: report.ZoneBytes{2048, 3072}})}},
 		{"zones", "<td>Uploads</td><td>a</td><td>&lt;b&gt;</td>", fields{
 			"Total": 1.0, "Purposes": []report.ZoneFlow{{Purpose: report.ZoneCopy}},

@@ -61,7 +61,7 @@ type limitField struct {
 
 // editLimits sends only the fields that the user has edited, and so keeps what somebody else has changed meanwhile.
 func editLimits(r *request, t report.Tenant) (*page, error) {
-	usage, err := report.TenantUsage.Get(r.Context(), r.kafka, report.Query{TenantName: t.Name})
+	usage, err := report.TenantUsage.Get(r.Context(), r.kafka, report.UsageQuery{TenantName: t.Name})
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func resumeTenant(r *request, t report.Tenant) (*page, error) {
 }
 
 func shareTopic(r *request, owner report.Tenant) (*page, error) {
-	all, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{})
+	all, err := report.Tenants.Get(r.Context(), r.kafka, report.TenantQuery{})
 	if err != nil {
 		return nil, err
 	}

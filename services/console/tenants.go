@@ -78,9 +78,9 @@ func tenants(r *request) (*page, error) {
 	if name := cmp.Or(r.FormValue("name"), r.tenant); name != "" {
 		return tenantOverview(r, name)
 	}
-	listed := loadReport(r, report.Tenants, report.Query{})
-	usage := loadReport(r, report.TenantUsage, report.Query{InUse: true})
-	throttles := loadReport(r, report.Throttles, report.Query{})
+	listed := loadReport(r, report.Tenants, report.TenantQuery{})
+	usage := loadReport(r, report.TenantUsage, report.UsageQuery{InUse: true})
+	throttles := loadReport(r, report.Throttles, report.ThrottlesQuery{})
 	r.loading.Wait()
 	if listed.Err != nil {
 		return nil, listed.Err
@@ -107,7 +107,7 @@ func tenants(r *request) (*page, error) {
 }
 
 func (r *request) findTenant(name string) (report.Tenant, error) {
-	found, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{TenantName: name})
+	found, err := report.Tenants.Get(r.Context(), r.kafka, report.TenantQuery{TenantName: name})
 	if err != nil {
 		return report.Tenant{}, err
 	}
@@ -119,13 +119,12 @@ func tenantOverview(r *request, name string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := report.Query{TenantName: name}
-	usage := loadReport(r, report.TenantUsage, q)
-	throttles := loadReport(r, report.Throttles, report.Query{})
+	usage := loadReport(r, report.TenantUsage, report.UsageQuery{TenantName: name})
+	throttles := loadReport(r, report.Throttles, report.ThrottlesQuery{})
 	shares := loadReport(r, report.Shares, report.Query{})
-	bill := loadReport(r, report.Bill, report.Query{TenantName: name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
+	bill := loadReport(r, report.Bill, report.BillQuery{TenantName: name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
 	data := fields{
-		"Throughput": loadReport(r, report.Throughput, q), "Rules": loadReport(r, report.TopicRules, q),
+		"Throughput": loadReport(r, report.Throughput, report.ThroughputQuery{TenantName: name}), "Rules": loadReport(r, report.TopicRules, report.TenantQuery{TenantName: name}),
 		"Throttles": throttles, "Shares": shares, "Bill": bill, "MayChange": r.mayChangeTenants(),
 	}
 	r.loading.Wait()

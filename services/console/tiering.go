@@ -137,8 +137,8 @@ func (r *request) tierTable(rows []tierRow) *table[tierRow] {
 }
 
 func tiering(r *request) (*page, error) {
-	stores := loadReport(r, report.Stores, report.Query{History: true})
-	result, err := report.Tiering.Get(r.Context(), r.kafka, report.Query{})
+	stores := loadReport(r, report.Stores, report.HistoryQuery{History: true})
+	result, err := report.Tiering.Get(r.Context(), r.kafka, report.TopicsQuery{})
 	if err != nil {
 		return nil, err
 	}
@@ -230,8 +230,8 @@ func plotStores(stores []report.Store) []*plot {
 
 func tieredPartitions(r *request) (*page, error) {
 	topic := r.PathValue("topic")
-	stores := loadReport(r, report.Stores, report.Query{})
-	result, err := report.Tiering.Get(r.Context(), r.kafka, report.Query{Topics: []string{topic}})
+	stores := loadReport(r, report.Stores, report.HistoryQuery{})
+	result, err := report.Tiering.Get(r.Context(), r.kafka, report.TopicsQuery{Topics: []string{topic}})
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 
 // topicRules returns the rules for the user's new topics; none if the user may not see them, since a refusal explains itself.
 func (r *request) topicRules() []report.TopicRule {
-	rules, _ := report.TopicRules.Get(r.Context(), r.kafka, report.Query{})
+	rules, _ := report.TopicRules.Get(r.Context(), r.kafka, report.TenantQuery{})
 	return slices.DeleteFunc(rules.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
 }
 
@@ -90,7 +90,7 @@ func (r *request) destroyTopic(kind kafkaadmin.TopicChange, verb, name, conseque
 func (r *request) wayBack(t kafkaadmin.Topic) string {
 	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
 	defer cancel()
-	result, err := r.restorable(ctx, report.Query{Topics: []string{t.Name}})
+	result, err := r.restorable(ctx, report.TopicsQuery{Topics: []string{t.Name}})
 	kept, found := lists.Find(result.Rows, func(row report.RestorableTopic) bool { return row.TopicID == t.ID && !row.To.IsZero() })
 	switch {
 	case found:

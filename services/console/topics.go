@@ -15,7 +15,7 @@ import (
 )
 
 func topics(r *request) (*page, error) {
-	hot := loadReport(r, report.HotPartitions, report.Query{})
+	hot := loadReport(r, report.HotPartitions, report.TopicsQuery{})
 	shared := r.loadShared()
 	all, err := r.admin.Topics(r.Context())
 	r.loading.Wait()
@@ -109,10 +109,10 @@ func ofTopic(template string, handle func(*request, *kafkaadmin.Topic, *page) (*
 }
 
 func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
-	q := report.Query{Topics: []string{t.Name}}
-	p.Data["Throughput"] = loadReport(r, report.Throughput, q)
+	q := report.TopicsQuery{Topics: []string{t.Name}}
+	p.Data["Throughput"] = loadReport(r, report.Throughput, report.ThroughputQuery{Topics: q.Topics})
 	p.Data["Diagnosis"] = r.loadDiagnosis(sideTimeout, diagnose.Options{Topics: q.Topics})
-	lag := loadReport(r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
+	lag := loadReport(r, report.Lag, report.LagQuery{Topics: q.Topics, Query: report.Query{Limit: 2 * topRows}})
 	p.Data["Blockers"] = r.loadBlockers(t.Name)
 	hot := loadReport(r, report.HotPartitions, q)
 	shared := r.loadShared()

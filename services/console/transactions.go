@@ -19,7 +19,7 @@ func (r *request) loadBlockers(topics ...string) *panel[report.Result[kafkaadmin
 
 func transactions(r *request) (*page, error) {
 	type row = kafkaadmin.Transaction
-	open := loadReport(r, report.OpenTransactions, report.Query{Topics: r.Form["topic"], Limit: 2 * topRows})
+	open := loadReport(r, report.OpenTransactions, report.TopicsQuery{Topics: r.Form["topic"], Query: report.Query{Limit: 2 * topRows}})
 	all, err := r.admin.Transactions(r.Context())
 	if topic := r.FormValue("topic"); topic != "" {
 		all = lists.Filter(all, func(t row) bool { return t.WritesTo(topic) })

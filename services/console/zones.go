@@ -8,7 +8,7 @@ import (
 )
 
 func zones(r *request) (*page, error) {
-	result, err := report.CrossZone.Get(r.Context(), r.kafka, report.Query{})
+	result, err := report.CrossZone.Get(r.Context(), r.kafka, report.TopicsQuery{})
 	if err != nil {
 		return nil, err
 	}

@@ -225,7 +225,7 @@ func (t *Table) Check() int {
 
 // Compaction returns the state of the table's compaction in the store; zero while no instance reports it.
 func (t *Table) Compaction() report.RemoteCompaction {
-	result, _ := report.Tiering.Get(wait.Context(t.c.t), t.c.Client, report.Query{}) // It then has no rows.
+	result, _ := report.Tiering.Get(wait.Context(t.c.t), t.c.Client, report.TopicsQuery{}) // It then has no rows.
 	for _, row := range result.Rows {
 		if row.Topic == t.Topic && !row.Deleted {
 			return row.Compaction

@@ -257,8 +257,12 @@ func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *
 	}
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.Version = req.Version
-	asked, err := report.ParseRequest(report.Field(&req.UnknownTags))
-	if err != nil || asked.Name != string(report.Balancer) {
+	request, err := report.ParseRequest(report.Field(&req.UnknownTags))
+	if err != nil || request.Name != string(report.Balancer) {
+		return reply(e, resp, 0)
+	}
+	asked, err := report.Balancer.QueryOf(request)
+	if err != nil {
 		return reply(e, resp, 0)
 	}
 	var status balance.Status

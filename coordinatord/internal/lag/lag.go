@@ -6,7 +6,6 @@ package lag
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -41,7 +40,7 @@ const noPosition = -1
 
 // positionsOf returns a group's positions in partitions that exist. For q.WholeTopics it has one for each partition of the group's
 // topics and of those that the query names: records in any of them wait for the group, though it may never have seen them.
-func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []group.Position {
+func positionsOf(g *group.Positions, image metadata.Reader, q report.LagQuery) []group.Position {
 	positions := slices.DeleteFunc(g.Offsets, func(o group.Position) bool {
 		t := metadata.ReadableTopic(image, o.Topic)
 		return o.Offset < 0 && !q.WholeTopics || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
@@ -72,7 +71,7 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []gr
 
 // Measure completes the rows of groups.
 func Measure(
-	ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.Query, now func() time.Time,
+	ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.LagQuery, now func() time.Time,
 ) (out report.Result[report.GroupLag]) {
 	partitions := map[reader]*partition{}
 	byLeader := map[int32][]*partition{}
@@ -100,7 +99,7 @@ func Measure(
 			if err := ask(ctx, leaders, image, node, led); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				out.Missing = append(out.Missing, fmt.Sprintf("node %d %s", node, reportrpc.Explain(err)))
+				out.AddUnanswered(metadata.StorageNode(node).String(), reportrpc.SilenceOf(err))
 			}
 		})
 	}
@@ -129,7 +128,7 @@ func ask(ctx context.Context, leaders Leaders, image metadata.Reader, node int32
 }
 
 // sum adds up partitions to topics. The gateway adds up the topics that its client may see.
-func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q report.Query) report.GroupLag {
+func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q report.LagQuery) report.GroupLag {
 	slices.SortFunc(g.Offsets, func(a, b group.Position) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})

@@ -8,7 +8,7 @@ import (
 )
 
 // Delays is what gateways ask each other for report.Saturations.
-const Delays report.Kind[Delay] = "gateway-delays"
+const Delays report.Kind[report.Query, Delay] = "gateway-delays"
 
 // Kind is what a gateway's clients wait for.
 type Kind string

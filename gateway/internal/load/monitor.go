@@ -173,7 +173,7 @@ func (r reading) loadSince(earlier reading) report.GatewayLoad {
 	}
 }
 
-func (m *Monitor) gateway(_ context.Context, q report.Query) report.Result[report.Gateway] {
+func (m *Monitor) gateway(_ context.Context, q report.HistoryQuery) report.Result[report.Gateway] {
 	now := m.read()
 	m.mu.Lock()
 	defer m.mu.Unlock()

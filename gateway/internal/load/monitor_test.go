@@ -200,7 +200,7 @@ func TestSampledAppendsStandForAll(t *testing.T) {
 func TestHistoryIsBounded(t *testing.T) {
 	w := newWorld()
 	w.run(2*report.HistoryLength, computing, func(w *world) { w.totals.BytesIn += 100 })
-	got := w.gateway(t.Context(), report.Query{History: true}).Rows[0]
+	got := w.gateway(t.Context(), report.HistoryQuery{History: true}).Rows[0]
 	if len(got.History) != historySlots || got.History[0].BytesInPerSecond != 1000 || got.BytesInPerSecond != 1000 || got.BusyRatio != 1 {
 		t.Errorf("got %+v and %d samples, want 1000 B/s, a busy CPU and %d samples", got.GatewayLoad, len(got.History), historySlots)
 	}

@@ -54,7 +54,7 @@ func (m *Monitor) DeliveredFromTier(topic *metadata.Topic, partition int32, byte
 	m.remote.counters.Add(topic.Name, topictraffic.Traffic{BytesOut: int64(bytes)})
 }
 
-func (m *Monitor) hotPartitions(_ context.Context, q report.Query) (out report.Result[report.PartitionLoad]) {
+func (m *Monitor) hotPartitions(_ context.Context, q report.TopicsQuery) (out report.Result[report.PartitionLoad]) {
 	sums := map[report.TopicPartition]int64{}
 	m.mu.Lock()
 	window := m.remote.intervals[max(0, len(m.remote.intervals)-windowSlots):]
@@ -81,7 +81,7 @@ func (m *Monitor) hotPartitions(_ context.Context, q report.Query) (out report.R
 	return out
 }
 
-func (m *Monitor) throughput(_ context.Context, q report.Query) (out report.Result[report.Sample]) {
+func (m *Monitor) throughput(_ context.Context, q report.ThroughputQuery) (out report.Result[report.Sample]) {
 	selects := q.Selects(q.Topics)
 	m.mu.Lock()
 	intervals := slices.Clone(m.remote.intervals) // The topics of those that have ended no longer change.

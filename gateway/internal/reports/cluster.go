@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
@@ -18,15 +17,15 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
-func connections(ctx context.Context, r request) (out report.Result[report.Connection], _ error) {
-	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Connections, r.query)
+func connections(ctx context.Context, r request, q report.ClientsQuery) (out report.Result[report.Connection], _ error) {
+	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Connections, q)
 	out.Rows = keep(out.Rows, func(c *report.Connection) bool { return r.revealClient(&c.Identity) })
-	slices.SortStableFunc(out.Rows, func(a, b report.Connection) int { return r.query.By.Compare(a.Traffic, b.Traffic) })
+	slices.SortStableFunc(out.Rows, func(a, b report.Connection) int { return q.By.Compare(a.Traffic, b.Traffic) })
 	return out, nil
 }
 
-func clients(ctx context.Context, r request) (out report.Result[report.Client], _ error) {
-	unordered := r.query // The parts have no order, and not every release knows each one.
+func clients(ctx context.Context, r request, q report.ClientsQuery) (out report.Result[report.Client], _ error) {
+	unordered := q // The parts have no order, and not every release knows each one.
 	unordered.By = ""
 	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Clients, unordered)
 	out.Rows = merge(out.Rows, func(c *report.Client) report.Identity { return c.Identity }, func(into, from *report.Client) {
@@ -35,9 +34,9 @@ func clients(ctx context.Context, r request) (out report.Result[report.Client], 
 	})
 	out.Rows = keep(out.Rows, func(c *report.Client) bool { return r.revealClient(&c.Identity) })
 	slices.SortFunc(out.Rows, func(a, b report.Client) int {
-		return cmp.Or(r.query.By.Compare(a.Traffic, b.Traffic), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host))
+		return cmp.Or(q.By.Compare(a.Traffic, b.Traffic), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host))
 	})
-	if r.query.By == report.ByConnections {
+	if q.By == report.ByConnections {
 		sortByConnections(out.Rows)
 	}
 	return out, nil
@@ -58,9 +57,9 @@ func sortByConnections(clients []report.Client) {
 }
 
 // unsupportedClients refuses nobody, so that an application's own user can learn why it is shut out.
-func unsupportedClients(ctx context.Context, r request) (report.Result[report.UnsupportedClient], error) {
+func unsupportedClients(ctx context.Context, r request, q report.Query) (report.Result[report.UnsupportedClient], error) {
 	type row = report.UnsupportedClient
-	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.UnsupportedClients, r.query)
+	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.UnsupportedClients, q)
 	seesAll := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
 	out.Rows = merge(out.Rows, func(c *row) row { return *c }, func(_, _ *row) {})
 	out.Rows = keep(out.Rows, func(c *row) bool { return (seesAll || c.Principal == r.Principal) && r.revealClient(&c.Identity) })
@@ -71,12 +70,11 @@ func unsupportedClients(ctx context.Context, r request) (report.Result[report.Un
 }
 
 // exposedProducers refuses nobody, so that an application's own user can learn what to set.
-func exposedProducers(ctx context.Context, r request) (report.Result[report.Identity], error) {
+func exposedProducers(ctx context.Context, r request, q report.Query) (report.Result[report.Identity], error) {
 	type row = report.Identity
-	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.ExposedProducers, r.query)
+	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.ExposedProducers, q)
 	for _, older := range clustersettings.Read(r.from.Image()).Lacking(clustersettings.ExposedProducers) {
-		// It has nothing to add, so it is not missed.
-		out.Missing = slices.DeleteFunc(out.Missing, func(sentence string) bool { return strings.HasPrefix(sentence, older.String()+" ") })
+		out.Excuse(older.String())
 	}
 	seesAll := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
 	out.Rows = merge(out.Rows, func(c *row) row { return *c }, func(_, _ *row) {})
@@ -93,29 +91,29 @@ func (v Viewer) revealClient(who *report.Identity) bool {
 	return v.Tenant == "" || v.Tenant == owner
 }
 
-func slowReplicas(ctx context.Context, r request) (out report.Result[report.AckWait], _ error) {
-	out = reportrpc.Gather(ctx, r.from, mtls.Storage, report.SlowReplicas, r.query)
+func slowReplicas(ctx context.Context, r request, q report.Query) (out report.Result[report.AckWait], _ error) {
+	out = reportrpc.Gather(ctx, r.from, mtls.Storage, report.SlowReplicas, q)
 	total := func(w report.AckWait) float64 { return float64(w.Appends)*w.MeanWaitMs + w.PendingMs }
 	slices.SortFunc(out.Rows, func(a, b report.AckWait) int { return cmp.Compare(total(b), total(a)) })
 	return out, nil
 }
 
 // forOperator serves the parts of a report as they come.
-func forOperator[T any](kind report.Kind[T], from mtls.Role) row {
-	return serve(kind, func(ctx context.Context, r request) (report.Result[T], error) {
-		return reportrpc.Gather(ctx, r.from, from, kind, r.query), nil
+func forOperator[Q report.Querier, T any](kind report.Kind[Q, T], from mtls.Role) row {
+	return serve(kind, func(ctx context.Context, r request, q Q) (report.Result[T], error) {
+		return reportrpc.Gather(ctx, r.from, from, kind, q), nil
 	}, request.needOperator)
 }
 
-func filePasswords(ctx context.Context, r request) (report.Result[report.FilePassword], error) {
-	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.FilePasswords, r.query), nil
+func filePasswords(ctx context.Context, r request, q report.UserQuery) (report.Result[report.FilePassword], error) {
+	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.FilePasswords, q), nil
 }
 
-func balancer(ctx context.Context, r request) (out report.Result[balance.Status], _ error) {
-	return reportrpc.AskController(ctx, r.from, report.Balancer, r.query)
+func balancer(ctx context.Context, r request, q report.BalancerQuery) (out report.Result[balance.Status], _ error) {
+	return reportrpc.AskController(ctx, r.from, report.Balancer, q)
 }
 
-func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {
+func services(_ context.Context, r request, _ report.Query) (out report.Result[report.Service], _ error) {
 	for _, kind := range metadata.ServiceKinds() {
 		out.Rows = append(out.Rows, registered(r.from.Image(), kind)...)
 	}
@@ -139,7 +137,7 @@ func registered(image metadata.Reader, kind metadata.ServiceKind) (rows []report
 	return rows
 }
 
-func reachability(_ context.Context, r request) (report.Result[report.Path], error) {
+func reachability(_ context.Context, r request, _ report.Query) (report.Result[report.Path], error) {
 	out := report.Result[report.Path]{Rows: []report.Path{}}
 	paths := r.from.Image().Reachability()
 	for _, l := range paths.Sorted() {
@@ -157,7 +155,7 @@ func reachability(_ context.Context, r request) (report.Result[report.Path], err
 	return out, nil
 }
 
-func schemaRegistry(_ context.Context, r request) (report.Result[report.Registry], error) {
+func schemaRegistry(_ context.Context, r request, _ report.Query) (report.Result[report.Registry], error) {
 	if r.RegistryURL == "" {
 		return report.Result[report.Registry]{Rows: []report.Registry{}}, nil
 	}

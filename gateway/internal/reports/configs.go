@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-func ignoredConfigs(_ context.Context, r request) (out report.Result[report.IgnoredConfig], _ error) {
+func ignoredConfigs(_ context.Context, r request, _ report.Query) (out report.Result[report.IgnoredConfig], _ error) {
 	image := r.from.Image()
 	for _, node := range image.ConfigResources(metadata.ResourceBroker) {
 		for _, name := range slices.Sorted(maps.Keys(image.Config(metadata.ResourceBroker, node))) {
@@ -69,8 +69,8 @@ func firstWithConnectionLimits(image metadata.Reader) string {
 	return ""
 }
 
-func settings(_ context.Context, r request) (out report.Result[report.Setting], _ error) {
-	if r.query.ACLDefault {
+func settings(_ context.Context, r request, q report.SettingsQuery) (out report.Result[report.Setting], _ error) {
+	if q.ACLDefault {
 		return aclDefault(r)
 	}
 	if r.Tenant != "" {
@@ -96,7 +96,7 @@ func aclDefault(r request) (out report.Result[report.Setting], _ error) {
 	return out, nil
 }
 
-func disagreements(_ context.Context, r request) (out report.Result[report.Disagreement], _ error) {
+func disagreements(_ context.Context, r request, _ report.Query) (out report.Result[report.Disagreement], _ error) {
 	cluster := clustersettings.Read(r.from.Image())
 	out.Rows = append(cluster.Disagreements(), cluster.MissingKeys(time.Now())...)
 	if !r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName) {
@@ -110,7 +110,7 @@ func disagreements(_ context.Context, r request) (out report.Result[report.Disag
 	return out, nil
 }
 
-func processes(_ context.Context, r request) (report.Result[report.Process], error) {
+func processes(_ context.Context, r request, _ report.Query) (report.Result[report.Process], error) {
 	image := r.from.Image()
 	rows := clustersettings.Read(image).Processes()
 	for i, p := range rows {
@@ -127,7 +127,7 @@ func processes(_ context.Context, r request) (report.Result[report.Process], err
 	return report.Result[report.Process]{Rows: rows}, nil
 }
 
-func hiddenClients(_ context.Context, r request) (out report.Result[report.HidingListener], _ error) {
+func hiddenClients(_ context.Context, r request, _ report.Query) (out report.Result[report.HidingListener], _ error) {
 	for _, p := range clustersettings.Read(r.from.Image()).Processes() {
 		for _, l := range p.HidingListeners() {
 			if !p.Fenced && !slices.Contains(out.Rows, l) {

@@ -28,7 +28,7 @@ func (r request) names() report.Names {
 	return report.NamesOf(registered(r.from.Image(), metadata.Gateway))
 }
 
-func gatewayNames(_ context.Context, r request) (report.Result[report.Names], error) {
+func gatewayNames(_ context.Context, r request, _ report.Query) (report.Result[report.Names], error) {
 	out := report.Result[report.Names]{Rows: []report.Names{}}
 	if r.isOperator() {
 		out.Rows = append(out.Rows, r.names())
@@ -36,27 +36,26 @@ func gatewayNames(_ context.Context, r request) (report.Result[report.Names], er
 	return out, nil
 }
 
-func gateways(ctx context.Context, r request) (report.Result[report.Gateway], error) {
-	parts := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Gateways, r.query)
+func gateways(ctx context.Context, r request, q report.HistoryQuery) (report.Result[report.Gateway], error) {
+	parts := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Gateways, q)
 	answers := map[int32]report.Gateway{}
 	for _, part := range parts.Rows {
 		answers[part.ID] = part
 	}
-	out := report.Result[report.Gateway]{Rows: []report.Gateway{}, Missing: parts.Missing}
+	out := report.Result[report.Gateway]{Rows: []report.Gateway{}, Gaps: parts.Gaps}
 	all := registered(r.from.Image(), metadata.Gateway)
 	names := report.NamesOf(all)
 	for _, s := range all {
 		out.Rows = append(out.Rows, report.Gateway{
 			ID: s.ID, Name: names.Of(s.ID), Host: s.Host, Zone: s.Rack, Version: s.Version, Address: s.Address, Pool: s.Pool,
-			State: stateOf(s, parts.Missing), GatewayLoad: answers[s.ID].GatewayLoad, History: answers[s.ID].History,
+			State: stateOf(s, &parts.Gaps), GatewayLoad: answers[s.ID].GatewayLoad, History: answers[s.ID].History,
 		})
 	}
 	slices.SortFunc(out.Rows, func(a, b report.Gateway) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID)) })
 	return out, nil
 }
 
-func stateOf(s report.Service, missing []string) string {
-	name := metadata.Member{Kind: metadata.Gateway, ID: s.ID}.String()
+func stateOf(s report.Service, gaps *report.Gaps) string {
 	switch {
 	case s.Avoided:
 		return report.GatewayAvoided
@@ -64,22 +63,22 @@ func stateOf(s report.Service, missing []string) string {
 		return report.GatewayFenced
 	case s.Stopping:
 		return report.GatewayStopping
-	case slices.Contains(missing, name+" "+report.TimedOut), slices.Contains(missing, name+" "+report.Unreachable):
+	case gaps.IsSilent(metadata.Member{Kind: metadata.Gateway, ID: s.ID}.String()):
 		return report.GatewaySilent
 	}
 	return report.GatewayRunning
 }
 
 // saturations refuses nobody, because pages and commands ask for it beside what their user has asked for.
-func saturations(ctx context.Context, r request) (report.Result[report.Saturation], error) {
+func saturations(ctx context.Context, r request, q report.Query) (report.Result[report.Saturation], error) {
 	out := report.Result[report.Saturation]{Rows: []report.Saturation{}}
 	if !r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
 		return out, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportrpc.Timeout+explainTimeout)
 	defer cancel()
-	delays := reportrpc.Gather(ctx, r.from, mtls.Gateway, load.Delays, r.query)
-	out.Missing = delays.Missing
+	delays := reportrpc.Gather(ctx, r.from, mtls.Gateway, load.Delays, q)
+	out.Gaps = delays.Gaps
 	if len(delays.Rows) == 0 {
 		return out, nil
 	}
@@ -130,13 +129,13 @@ func (v Viewer) revealCauses(causes []load.Cause, nameOf func(tenant.Prefix) str
 }
 
 // gatherTraffic returns what the storage nodes have counted, and apart from it what gateways have read from the remote tier.
-func gatherTraffic[T any](ctx context.Context, r request, kind report.Kind[T]) (local report.Result[T], remote []T) {
+func gatherTraffic[Q report.Querier, T any](ctx context.Context, r request, kind report.Kind[Q, T], q Q) (local report.Result[T], remote []T) {
 	var fromGateways report.Result[T]
-	ask := []func(){func() { local = reportrpc.Gather(ctx, r.from, mtls.Storage, kind, r.query) }}
+	ask := []func(){func() { local = reportrpc.Gather(ctx, r.from, mtls.Storage, kind, q) }}
 	if r.from.Image().TopicByName(internaltopic.RemoteLogShard.Topic()) != nil {
-		ask = append(ask, func() { fromGateways = reportrpc.Gather(ctx, r.from, mtls.Gateway, kind, r.query) })
+		ask = append(ask, func() { fromGateways = reportrpc.Gather(ctx, r.from, mtls.Gateway, kind, q) })
 	}
 	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
-	local.Missing = append(local.Missing, fromGateways.Missing...)
+	local.AddGaps(fromGateways.Gaps)
 	return local, fromGateways.Rows
 }

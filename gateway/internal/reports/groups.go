@@ -13,8 +13,8 @@ import (
 )
 
 // needOneGroup guards the reports that would be too large for all groups.
-func (r request) needOneGroup() error {
-	switch groups := r.query.Groups; {
+func (r request) needOneGroup(q report.GroupQuery) error {
+	switch groups := q.Groups; {
 	case len(groups) != 1:
 		return errcode.InvalidRequest.Errorf("This report is about one group, but the request names %d.", len(groups))
 	case r.Access.Denies(acl.Describe, acl.Group, groups[0]):
@@ -24,8 +24,11 @@ func (r request) needOneGroup() error {
 }
 
 // lagHistory joins the samples of every coordinator that has had the group.
-func lagHistory(ctx context.Context, r request) (out report.Result[report.LagSeries], _ error) {
-	out = reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.LagHistory, r.query)
+func lagHistory(ctx context.Context, r request, q report.GroupQuery) (out report.Result[report.LagSeries], _ error) {
+	if err := r.needOneGroup(q); err != nil {
+		return out, err
+	}
+	out = reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.LagHistory, q)
 	if r.Tenant == "" {
 		image := r.from.Image()
 		out.Rows = keep(out.Rows, func(s *report.LagSeries) bool { return useOwnersName(image, s.Group, &s.Topic) })
@@ -43,8 +46,11 @@ func lagHistory(ctx context.Context, r request) (out report.Result[report.LagSer
 	return out, nil
 }
 
-func queue(ctx context.Context, r request) (out report.Result[report.QueuePartition], _ error) {
-	out = gatherPartitions(ctx, r, mtls.Storage, report.Queue, acl.Describe)
+func queue(ctx context.Context, r request, q report.GroupQuery) (out report.Result[report.QueuePartition], _ error) {
+	if err := r.needOneGroup(q); err != nil {
+		return out, err
+	}
+	out = gatherPartitions(ctx, r, mtls.Storage, report.Queue, q, acl.Describe)
 	// While a leader moves, both nodes may answer.
 	out.Rows = merge(out.Rows, func(p *report.QueuePartition) report.TopicPartition { return p.TopicPartition }, func(_, _ *report.QueuePartition) {})
 	return out, nil

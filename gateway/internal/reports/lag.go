@@ -17,12 +17,12 @@ import (
 )
 
 // lag names a shared topic as its reader's group does, like the coordinators' metrics.
-func lag(ctx context.Context, r request) report.Result[report.GroupLag] {
-	return r.revealLag(gatherLag(ctx, r))
+func lag(ctx context.Context, r request, q report.LagQuery) report.Result[report.GroupLag] {
+	return r.revealLag(gatherLag(ctx, r, q), q)
 }
 
-func gatherLag(ctx context.Context, r request) report.Result[report.GroupLag] {
-	out := reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.Lag, r.query)
+func gatherLag(ctx context.Context, r request, q report.LagQuery) report.Result[report.GroupLag] {
+	out := reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.Lag, q)
 	if hasOrphanedGroups(r.from.Image()) {
 		out.Missing = append(out.Missing, orphanedGroups)
 	}
@@ -31,14 +31,14 @@ func gatherLag(ctx context.Context, r request) report.Result[report.GroupLag] {
 	return out
 }
 
-func (r request) revealLag(out report.Result[report.GroupLag]) report.Result[report.GroupLag] {
+func (r request) revealLag(out report.Result[report.GroupLag], q report.LagQuery) report.Result[report.GroupLag] {
 	out.Rows = keep(out.Rows, func(g *report.GroupLag) bool {
 		g.Topics = keep(g.Topics, func(t *report.TopicLag) bool { return r.reveal(acl.Describe, acl.Topic, &t.Topic) })
 		g.Backlog = report.Backlog{}
 		for _, t := range g.Topics {
 			g.Add(t.Backlog)
 		}
-		return r.reveal(acl.Describe, acl.Group, &g.Group) && (len(g.Topics) > 0 || len(r.query.Topics) == 0)
+		return r.reveal(acl.Describe, acl.Group, &g.Group) && (len(g.Topics) > 0 || len(q.Topics) == 0)
 	})
 	slices.SortFunc(out.Rows, func(a, b report.GroupLag) int {
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records), cmp.Compare(a.Group, b.Group))
@@ -67,8 +67,8 @@ func ServeLag(from *reportrpc.Gatherer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		group := r.PathValue("group")
 		params := r.URL.Query()
-		q := report.Query{Groups: []string{group}, Topics: params["topic"], Partitions: params.Get("partitions") == "true", WholeTopics: true}
-		result := lag(r.Context(), request{from: from, query: q})
+		q := report.LagQuery{Groups: []string{group}, Topics: params["topic"], Partitions: params.Get("partitions") == "true", WholeTopics: true}
+		result := lag(r.Context(), request{from: from}, q)
 		switch found := len(result.Rows) > 0; {
 		case !found && len(result.Missing) > 0:
 			http.Error(w, strings.Join(result.Missing, "; "), http.StatusServiceUnavailable)

@@ -51,8 +51,10 @@ func compareUsers(image metadata.Reader, row *report.MirrorLink) {
 }
 
 // tryLink has one instance connect to the source of a proposed link.
-func tryLink[T any](ctx context.Context, r request, kind report.Kind[T]) (out report.Result[T], _ error) {
-	link := r.query.ProposedLink
+func tryLink[T any](
+	ctx context.Context, r request, kind report.Kind[report.ProposedLinkQuery, T], q report.ProposedLinkQuery,
+) (out report.Result[T], _ error) {
+	link := q.ProposedLink
 	if err := r.MayChangeLink(link); err != nil {
 		return out, err
 	}
@@ -73,18 +75,18 @@ func tryLink[T any](ctx context.Context, r request, kind report.Kind[T]) (out re
 		}
 		link.Prefix = t.Prefix
 	}
-	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, kind, r.query)
+	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, kind, q)
 	if !found {
 		return out, noInstance()
 	}
 	return out, nil
 }
 
-func linkCheck(ctx context.Context, r request) (report.Result[report.Round], error) {
-	out, err := tryLink(ctx, r, report.LinkCheck)
+func linkCheck(ctx context.Context, r request, q report.ProposedLinkQuery) (report.Result[report.Round], error) {
+	out, err := tryLink(ctx, r, report.LinkCheck, q)
 	for i := range out.Rows {
 		row := &out.Rows[i]
-		link := r.query.ProposedLink
+		link := q.ProposedLink
 		row.UsersWithoutLogin = withoutLogin(r.from.Image(), link, row.UsersWithoutLogin)
 		if (len(link.ACLs.Include) > 0 || link.CopiesTenants()) && configdef.AuthorizerClassName.Of(metadata.Configs(r.from.Image(), r.from.Node)) == "" {
 			const why = "this cluster has no authorizer.class.name, so it would not enforce them"
@@ -94,19 +96,19 @@ func linkCheck(ctx context.Context, r request) (report.Result[report.Round], err
 	return out, err
 }
 
-func linkRounds(ctx context.Context, r request) (report.Result[report.Round], error) {
+func linkRounds(ctx context.Context, r request, q report.MirrorsQuery) (report.Result[report.Round], error) {
 	out := report.Result[report.Round]{Rows: []report.Round{}}
 	seen := map[string]bool{}
-	for _, m := range mirrorsInImage(r) {
+	for _, m := range mirrorsInImage(r, q) {
 		seen[m.Link] = true
 	}
 	links := slices.DeleteFunc(r.from.Image().Mirrors().Links(), func(l *mirror.Link) bool {
-		return cmp.Or(r.query.Link, l.Name) != l.Name || !seen[l.Name] && !r.isOperator()
+		return cmp.Or(q.Link, l.Name) != l.Name || !seen[l.Name] && !r.isOperator()
 	})
 	if len(links) == 0 {
 		return out, nil
 	}
-	parts := fromInstances(ctx, r, report.LinkRounds, r.query)
+	parts := fromInstances(ctx, r, report.LinkRounds, q)
 	for _, link := range links {
 		row := report.Round{Link: link.Name, AgeMs: -1, Error: strings.Join(parts.Missing, "; ")}
 		for _, part := range parts.Rows { // Two instances answer while a link moves between them.
@@ -129,7 +131,7 @@ func linkRounds(ctx context.Context, r request) (report.Result[report.Round], er
 	return out, nil
 }
 
-func revocations(_ context.Context, r request) (report.Result[report.Revoked], error) {
+func revocations(_ context.Context, r request, _ report.Query) (report.Result[report.Revoked], error) {
 	out := report.Result[report.Revoked]{Rows: []report.Revoked{}}
 	image := r.from.Image()
 	tookOver := map[string]bool{}

@@ -28,23 +28,23 @@ func (v Viewer) hide(text *string) {
 }
 
 // fromInstances gathers the mirroring instances' parts of a report.
-func fromInstances[T any](ctx context.Context, r request, kind report.Kind[T], q report.Query) report.Result[T] {
+func fromInstances[Q report.Querier, T any](ctx context.Context, r request, kind report.Kind[Q, T], q Q) report.Result[T] {
 	if !slices.ContainsFunc(r.from.Image().Services(metadata.Mirroring), func(s *metadata.Service) bool { return !s.Fenced }) {
-		return report.Result[T]{Missing: []string{report.NoMirroringInstance}}
+		return report.Lacking[T](report.NoMirroringInstance)
 	}
-	q.Limit = 0
+	q = report.WithLimit(q, 0)
 	return reportrpc.Gather(ctx, r.from, mtls.Mirroring, kind, q)
 }
 
-func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLink], error) {
+func mirrorLinks(ctx context.Context, r request, q report.LinkQuery) (report.Result[report.MirrorLink], error) {
 	out := report.Result[report.MirrorLink]{Rows: []report.MirrorLink{}}
 	image := r.from.Image()
-	links := slices.DeleteFunc(image.Mirrors().Links(), func(l *mirror.Link) bool { return cmp.Or(r.query.Link, l.Name) != l.Name })
+	links := slices.DeleteFunc(image.Mirrors().Links(), func(l *mirror.Link) bool { return cmp.Or(q.Link, l.Name) != l.Name })
 	if len(links) == 0 {
 		return out, nil
 	}
-	parts := fromInstances(ctx, r, report.Links, r.query)
-	out.Missing = parts.Missing
+	parts := fromInstances(ctx, r, report.Links, q)
+	out.Gaps = parts.Gaps
 	for _, link := range links {
 		row := report.MirrorLink{Instance: -1}
 		for _, part := range parts.Rows { // Two instances answer while a link moves between them.
@@ -59,21 +59,23 @@ func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLin
 	return out, nil
 }
 
-func mirrors(ctx context.Context, r request) (report.Result[report.Mirror], error) {
-	if t := r.from.Image().Tenants().Named(r.query.TenantName); t != nil && r.Tenant == "" {
-		r.query.Tenant = t.Prefix
+func mirrors(ctx context.Context, r request, q report.MirrorsQuery) (report.Result[report.Mirror], error) {
+	if t := r.from.Image().Tenants().Named(q.TenantName); t != nil && r.Tenant == "" {
+		q.Tenant = t.Prefix
 	}
-	out := report.Result[report.Mirror]{Rows: mirrorsInImage(r)}
+	out := report.Result[report.Mirror]{Rows: mirrorsInImage(r, q)}
 	if slices.ContainsFunc(out.Rows, func(m report.Mirror) bool { return r.from.Image().Mirrors().Link(m.Link) != nil }) {
 		var copies report.Result[report.Mirror]
 		var links report.Result[report.MirrorLink]
 		ask := []func(){
-			func() { copies = fromInstances(ctx, r, report.Mirrors, r.query) },
-			func() { links = fromInstances(ctx, r, report.Links, report.Query{Link: r.query.Link}) },
+			func() { copies = fromInstances(ctx, r, report.Mirrors, q) },
+			func() { links = fromInstances(ctx, r, report.Links, report.LinkQuery{Link: q.Link}) },
 		}
 		workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
 		addProgress(out.Rows, copies.Rows, links.Rows)
-		out.Missing = slices.Compact(slices.Sorted(slices.Values(slices.Concat(copies.Missing, links.Missing))))
+		out.AddGaps(copies.Gaps)
+		out.AddGaps(links.Gaps)
+		out.SortGaps()
 	}
 	for i := range out.Rows {
 		m := &out.Rows[i]
@@ -89,16 +91,16 @@ func mirrors(ctx context.Context, r request) (report.Result[report.Mirror], erro
 }
 
 // mirrorsInImage returns a row for each topic that the client may see, under its stored name and without progress.
-func mirrorsInImage(r request) []report.Mirror {
+func mirrorsInImage(r request, q report.MirrorsQuery) []report.Mirror {
 	image := r.from.Image()
-	selects := r.query.Selects(r.query.Topics)
+	selects := q.Selects(q.Topics)
 	rows := []report.Mirror{}
 	for id, state := range image.Mirrors().Topics() {
 		t := image.Topic(id)
 		if t == nil || state.Restore != nil && state.State != mirror.Fenced {
 			continue
 		}
-		if !selects(t.Name) || cmp.Or(r.query.Link, state.Link) != state.Link || !r.Access.Allows(acl.Describe, acl.Topic, t.Name) {
+		if !selects(t.Name) || cmp.Or(q.Link, state.Link) != state.Link || !r.Access.Allows(acl.Describe, acl.Topic, t.Name) {
 			continue
 		}
 		row := report.Mirror{Name: t.Name, TopicID: id.String(), Topic: *state}
@@ -157,15 +159,15 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 	}
 }
 
-func mirrorComparisons(ctx context.Context, r request) (out report.Result[report.Comparison], err error) {
+func mirrorComparisons(ctx context.Context, r request, q report.ComparisonQuery) (out report.Result[report.Comparison], err error) {
 	most := 1
-	if r.query.Link != "" && len(r.query.Positions) == 0 {
+	if q.Link != "" && len(q.Positions) == 0 {
 		most = report.MaxComparedTopics
 	}
-	if err := checkAllCompared(r, acl.Describe, most); err != nil {
+	if err := checkAllCompared(r, q, acl.Describe, most); err != nil {
 		return out, err
 	}
-	out, err = fromCopiers(ctx, r, report.MirrorComparisons)
+	out, err = fromCopiers(ctx, r, report.MirrorComparisons, q)
 	order := func(a, b report.Comparison) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	}
@@ -178,11 +180,11 @@ func mirrorComparisons(ctx context.Context, r request) (out report.Result[report
 	return out, err
 }
 
-func mirrorChecks(ctx context.Context, r request) (out report.Result[report.Check], err error) {
-	if err := checkAllCompared(r, acl.Read, 1); err != nil {
+func mirrorChecks(ctx context.Context, r request, q report.ComparisonQuery) (out report.Result[report.Check], err error) {
+	if err := checkAllCompared(r, q, acl.Read, 1); err != nil {
 		return out, err
 	}
-	out, err = fromCopiers(ctx, r, report.MirrorChecks)
+	out, err = fromCopiers(ctx, r, report.MirrorChecks, q)
 	slices.SortStableFunc(out.Rows, func(a, b report.Check) int { return cmp.Compare(a.Partition, b.Partition) })
 	out.Rows = slices.CompactFunc(out.Rows, func(a, b report.Check) bool { return a.Partition == b.Partition })
 	for i := range out.Rows {
@@ -192,19 +194,19 @@ func mirrorChecks(ctx context.Context, r request) (out report.Result[report.Chec
 }
 
 // checkAllCompared checks the query of a report that compares topics with a source.
-func checkAllCompared(r request, right acl.Operation, most int) error {
-	if n := len(r.query.Topics); n == 0 || n > most {
+func checkAllCompared(r request, q report.ComparisonQuery, right acl.Operation, most int) error {
+	if n := len(q.Topics); n == 0 || n > most {
 		return errcode.InvalidRequest.Errorf("This report is about at least one topic and at most %d, but the query names %d.", most, n)
 	}
-	for _, name := range r.query.Topics {
-		if err := checkCompared(r, right, name); err != nil {
+	for _, name := range q.Topics {
+		if err := checkCompared(r, q, right, name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkCompared(r request, right acl.Operation, name string) error {
+func checkCompared(r request, q report.ComparisonQuery, right acl.Operation, name string) error {
 	image := r.from.Image()
 	if r.Access.Denies(right, acl.Topic, name) {
 		return errcode.TopicAuthorizationFailed.Errorf("This report needs %s permission on the topic.", right)
@@ -213,7 +215,7 @@ func checkCompared(r request, right acl.Operation, name string) error {
 	if t == nil {
 		return errcode.UnknownTopicOrPartition.Errorf("The topic '%s' does not exist.", r.Tenant.Cut(name))
 	}
-	link := r.query.Link
+	link := q.Link
 	if link != "" {
 		if err := r.needOperator(); err != nil {
 			return err
@@ -233,8 +235,8 @@ func checkCompared(r request, right acl.Operation, name string) error {
 }
 
 // fromCopiers gathers a report in which each instance compares the partitions that it copies.
-func fromCopiers[T any](ctx context.Context, r request, kind report.Kind[T]) (report.Result[T], error) {
-	out := fromInstances(ctx, r, kind, r.query)
+func fromCopiers[Q report.Querier, T any](ctx context.Context, r request, kind report.Kind[Q, T], q Q) (report.Result[T], error) {
+	out := fromInstances(ctx, r, kind, q)
 	if slices.Contains(out.Missing, report.NoMirroringInstance) {
 		return out, noInstance()
 	}

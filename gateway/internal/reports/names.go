@@ -12,9 +12,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-func tenantDirectory(_ context.Context, r request) (out report.Result[report.Directory], _ error) {
+func tenantDirectory(_ context.Context, r request, q report.TenantQuery) (out report.Result[report.Directory], _ error) {
 	image := r.from.Image()
-	name := r.query.TenantName
+	name := q.TenantName
 	mayList := r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
 	hasListeners := len(configdef.TenantListenerNames.Of(r.from.Node)) > 0
 	d := report.Directory{Prefixes: map[string]tenant.Prefix{}, ForTenants: hasListeners || len(image.Tenants().All()) > 0}
@@ -33,10 +33,10 @@ func tenantDirectory(_ context.Context, r request) (out report.Result[report.Dir
 	return out, nil
 }
 
-func tenantACLs(_ context.Context, r request) (out report.Result[report.ACL], _ error) {
+func tenantACLs(_ context.Context, r request, q report.TenantQuery) (out report.Result[report.ACL], _ error) {
 	image := r.from.Image()
 	var selected tenant.Prefix
-	if name := r.query.TenantName; name != "" {
+	if name := q.TenantName; name != "" {
 		t := image.Tenants().Named(name)
 		if t == nil {
 			return out, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", name)
@@ -47,7 +47,7 @@ func tenantACLs(_ context.Context, r request) (out report.Result[report.ACL], _ 
 	for record := range image.ACLs() {
 		switch owner := tenant.PrefixOfPrincipal(record.Principal); {
 		case owner == "" || !selected.Owns(string(owner)):
-		case r.query.Limit > 0 && len(out.Rows) == r.query.Limit:
+		case q.Limit > 0 && len(out.Rows) == q.Limit:
 			out.Omitted++
 		default:
 			out.Rows = append(out.Rows, naming.ReportedACL(acl.FromRecord(record)))
@@ -56,7 +56,7 @@ func tenantACLs(_ context.Context, r request) (out report.Result[report.ACL], _ 
 	return out, nil
 }
 
-func literalNames(_ context.Context, r request) (out report.Result[report.LiteralName], _ error) {
+func literalNames(_ context.Context, r request, _ report.Query) (out report.Result[report.LiteralName], _ error) {
 	seesConfigs := r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
 	out.Rows = keep(naming.LiteralNames(r.from.Image()), func(row *report.LiteralName) bool {
 		switch row.Kind {

@@ -12,20 +12,20 @@ import (
 // Coordinators know a shared topic by its reader's name. Clients outside tenants ask and are answered by the owner's.
 
 // clientsLag is the lag in the names that the client can look up.
-func clientsLag(ctx context.Context, r request) (report.Result[report.GroupLag], error) {
+func clientsLag(ctx context.Context, r request, q report.LagQuery) (report.Result[report.GroupLag], error) {
 	if r.Tenant != "" {
-		return lag(ctx, r), nil
+		return lag(ctx, r, q), nil
 	}
 	image := r.from.Image()
-	if !r.query.WholeTopics { // It would count a topic once for each of its names.
-		r.query.Topics = withReadersNames(image, r.query.Topics)
+	if !q.WholeTopics { // It would count a topic once for each of its names.
+		q.Topics = withReadersNames(image, q.Topics)
 	}
-	out := gatherLag(ctx, r)
+	out := gatherLag(ctx, r, q)
 	for i := range out.Rows {
 		g := &out.Rows[i]
 		g.Topics = keep(g.Topics, func(t *report.TopicLag) bool { return useOwnersName(image, g.Group, &t.Topic) })
 	}
-	return r.revealLag(out), nil
+	return r.revealLag(out, q), nil
 }
 
 func withReadersNames(image metadata.Reader, topics []string) []string {

@@ -19,8 +19,8 @@ type partitionRow[T any] interface {
 }
 
 // gatherPartitions returns the rows about topics on which the client has a right, sorted by partition.
-func gatherPartitions[T any, P partitionRow[T]](ctx context.Context, r request, from mtls.Role, kind report.Kind[T], op acl.Operation) report.Result[T] {
-	return revealPartitions[T, P](r, reportrpc.Gather(ctx, r.from, from, kind, r.query), op)
+func gatherPartitions[Q report.Querier, T any, P partitionRow[T]](ctx context.Context, r request, from mtls.Role, kind report.Kind[Q, T], q Q, op acl.Operation) report.Result[T] {
+	return revealPartitions[T, P](r, reportrpc.Gather(ctx, r.from, from, kind, q), op)
 }
 
 func revealPartitions[T any, P partitionRow[T]](r request, out report.Result[T], op acl.Operation) report.Result[T] {
@@ -36,8 +36,8 @@ func revealPartitions[T any, P partitionRow[T]](r request, out report.Result[T],
 	return out
 }
 
-func hotPartitions(ctx context.Context, r request) (report.Result[report.PartitionLoad], error) {
-	out, remote := gatherTraffic(ctx, r, report.HotPartitions)
+func hotPartitions(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.PartitionLoad], error) {
+	out, remote := gatherTraffic(ctx, r, report.HotPartitions, q)
 	out.Rows = append(out.Rows, remote...)
 	out = revealPartitions(r, out, acl.Describe)
 	// Gateways, former leaders, and followers that serve consumers have a part of the traffic.
@@ -58,25 +58,25 @@ func hotPartitions(ctx context.Context, r request) (report.Result[report.Partiti
 	return out, nil
 }
 
-func throughput(ctx context.Context, r request) (out report.Result[report.Sample], _ error) {
-	if len(r.query.Topics) == 0 {
+func throughput(ctx context.Context, r request, q report.ThroughputQuery) (out report.Result[report.Sample], _ error) {
+	if len(q.Topics) == 0 {
 		if err := r.needCluster(acl.Describe); err != nil {
 			return out, err
 		}
 	}
-	for _, topic := range r.query.Topics {
+	for _, topic := range q.Topics {
 		if r.Access.Denies(acl.Describe, acl.Topic, topic) {
 			return out, errcode.TopicAuthorizationFailed.Errorf("This report needs Describe permission on topic %.249q.", r.Tenant.Cut(topic))
 		}
 	}
-	if name := r.query.TenantName; name != "" && r.isOperator() {
+	if name := q.TenantName; name != "" && r.isOperator() {
 		t := r.from.Image().Tenants().Named(name)
 		if t == nil {
 			return out, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", name)
 		}
-		r.query.Tenant = t.Prefix
+		q.Tenant = t.Prefix
 	}
-	out, remote := gatherTraffic(ctx, r, report.Throughput)
+	out, remote := gatherTraffic(ctx, r, report.Throughput, q)
 	// A sample that the nodes have not taken yet would show as a dip.
 	remote = keep(remote, func(s *report.Sample) bool {
 		return slices.ContainsFunc(out.Rows, func(local report.Sample) bool { return local.Time.Equal(s.Time) })
@@ -88,12 +88,12 @@ func throughput(ctx context.Context, r request) (out report.Result[report.Sample
 }
 
 // laggingReplicas joins what leaders know of their followers with what those know themselves, in rows that name no leader.
-func laggingReplicas(ctx context.Context, r request) (report.Result[report.ReplicaLag], error) {
+func laggingReplicas(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.ReplicaLag], error) {
 	type replica struct {
 		report.TopicPartition
 		node int32
 	}
-	out := gatherPartitions(ctx, r, mtls.Storage, report.LaggingReplicas, acl.Describe)
+	out := gatherPartitions(ctx, r, mtls.Storage, report.LaggingReplicas, q, acl.Describe)
 	out.Rows = merge(out.Rows, func(l *report.ReplicaLag) replica { return replica{l.TopicPartition, l.Follower} }, func(into, from *report.ReplicaLag) {
 		if into.Leader == metadata.NoLeader {
 			*into, *from = *from, *into
@@ -113,9 +113,9 @@ func laggingReplicas(ctx context.Context, r request) (report.Result[report.Repli
 }
 
 // byPartition serves the rows that gatherPartitions returns, without the internal errors that causes finds in a row.
-func byPartition[T any, P partitionRow[T]](kind report.Kind[T], from mtls.Role, causes func(*T) []*string) row {
-	return serve(kind, func(ctx context.Context, r request) (report.Result[T], error) {
-		out := gatherPartitions[T, P](ctx, r, from, kind, acl.Describe)
+func byPartition[Q report.Querier, T any, P partitionRow[T]](kind report.Kind[Q, T], from mtls.Role, causes func(*T) []*string) row {
+	return serve(kind, func(ctx context.Context, r request, q Q) (report.Result[T], error) {
+		out := gatherPartitions[Q, T, P](ctx, r, from, kind, q, acl.Describe)
 		for i := range out.Rows {
 			for _, text := range causes(&out.Rows[i]) {
 				r.redact(text)
@@ -125,22 +125,22 @@ func byPartition[T any, P partitionRow[T]](kind report.Kind[T], from mtls.Role, 
 	})
 }
 
-func contents(ctx context.Context, r request) (out report.Result[report.ReplicaContents], _ error) {
-	if len(r.query.Topics) != 1 || r.query.Read == nil {
+func contents(ctx context.Context, r request, q report.ContentsQuery) (out report.Result[report.ReplicaContents], _ error) {
+	if len(q.Topics) != 1 || q.Read == nil {
 		return out, errcode.InvalidRequest.Errorf("This report needs one topic and one partition.")
 	}
-	if topic := r.query.Topics[0]; r.Access.Denies(acl.Read, acl.Topic, topic) {
+	if topic := q.Topics[0]; r.Access.Denies(acl.Read, acl.Topic, topic) {
 		return out, errcode.TopicAuthorizationFailed.Errorf("This report needs Read permission on topic %.249q.", r.Tenant.Cut(topic))
 	}
-	out = gatherPartitions(ctx, r, mtls.Storage, report.Contents, acl.Read)
+	out = gatherPartitions(ctx, r, mtls.Storage, report.Contents, q, acl.Read)
 	for i := range out.Rows {
 		r.redact(&out.Rows[i].Error)
 	}
 	return out, nil
 }
 
-func openTransactions(ctx context.Context, r request) (report.Result[report.OpenTransaction], error) {
-	out := gatherPartitions(ctx, r, mtls.Storage, report.OpenTransactions, acl.Read)
+func openTransactions(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.OpenTransaction], error) {
+	out := gatherPartitions(ctx, r, mtls.Storage, report.OpenTransactions, q, acl.Read)
 	slices.SortStableFunc(out.Rows, func(a, b report.OpenTransaction) int { return cmp.Compare(b.AgeSeconds, a.AgeSeconds) })
 	return out, nil
 }

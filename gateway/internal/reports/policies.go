@@ -21,24 +21,24 @@ type policy struct {
 }
 
 // policies returns those that a query selects by their scope, and the prefix of the topics that it selects.
-func policies(r request, image metadata.Reader) (map[tenant.Prefix]policy, tenant.Prefix, error) {
+func policies(r request, q report.ViolationsQuery, image metadata.Reader) (map[tenant.Prefix]policy, tenant.Prefix, error) {
 	if err := r.needCluster(acl.DescribeConfigs); err != nil {
 		return nil, "", err
 	}
 	selected := r.Tenant
-	if name := r.query.TenantName; name != "" {
+	if name := q.TenantName; name != "" {
 		t := image.Tenants().Named(name)
 		if t == nil || !r.Tenant.Owns(string(t.Prefix)) {
 			return nil, "", errcode.ResourceNotFound.Errorf("there is no tenant %.100q", name)
 		}
 		selected = t.Prefix
 	}
-	if r.query.Rule != nil {
-		rule, err := topicpolicy.Compile(*r.query.Rule)
+	if q.Rule != nil {
+		rule, err := topicpolicy.Compile(*q.Rule)
 		if err != nil {
 			return nil, "", errcode.InvalidRequest.Errorf("%v", err)
 		}
-		return map[tenant.Prefix]policy{selected: {r.query.TenantName, []*topicpolicy.Compiled{rule}}}, selected, r.needOperator()
+		return map[tenant.Prefix]policy{selected: {q.TenantName, []*topicpolicy.Compiled{rule}}}, selected, r.needOperator()
 	}
 	all := map[tenant.Prefix]policy{}
 	cache := topicpolicy.Cache{}
@@ -50,8 +50,8 @@ func policies(r request, image metadata.Reader) (map[tenant.Prefix]policy, tenan
 	return all, selected, nil
 }
 
-func topicRules(_ context.Context, r request) (out report.Result[report.TopicRule], _ error) {
-	all, _, err := policies(r, r.from.Image())
+func topicRules(_ context.Context, r request, q report.TenantQuery) (out report.Result[report.TopicRule], _ error) {
+	all, _, err := policies(r, report.ViolationsQuery{TenantName: q.TenantName, Query: q.Query}, r.from.Image())
 	if err != nil {
 		return out, err
 	}
@@ -65,9 +65,9 @@ func topicRules(_ context.Context, r request) (out report.Result[report.TopicRul
 	return out, nil
 }
 
-func violations(ctx context.Context, r request) (out report.Result[report.Violation], _ error) {
+func violations(ctx context.Context, r request, q report.ViolationsQuery) (out report.Result[report.Violation], _ error) {
 	image := r.from.Image()
-	all, selected, err := policies(r, image)
+	all, selected, err := policies(r, q, image)
 	if err != nil {
 		return out, err
 	}
@@ -125,5 +125,5 @@ func (a Routes) changeRule(r *http.Request) ([]report.TopicRule, error) {
 	if err := a.forward(r.Context(), topicpolicy.Request(q.Get("tenant"), q.Get("subject"), q.Get("rule"))); err != nil {
 		return nil, err
 	}
-	return rowsOf(a.From, topicRules)(r)
+	return rowsOf(a.From, topicRules, report.ParseTenantQuery)(r)
 }

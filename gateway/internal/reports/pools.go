@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
-func pools(_ context.Context, r request) (report.Result[report.Pool], error) {
+func pools(_ context.Context, r request, _ report.Query) (report.Result[report.Pool], error) {
 	image := r.from.Image()
 	misplaced := metadata.Misplaced(image)
 	factors := map[nodepool.Name]int{}

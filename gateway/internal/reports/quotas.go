@@ -19,17 +19,17 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
-func throttles(ctx context.Context, r request) (out report.Result[report.Throttle], _ error) {
+func throttles(ctx context.Context, r request, q report.ThrottlesQuery) (out report.Result[report.Throttle], _ error) {
 	ownOnly := !r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
 	if ownOnly {
 		own := clientquota.User(r.Principal)
-		if own == "" || cmp.Or(r.query.User, own) != own {
+		if own == "" || cmp.Or(q.User, own) != own {
 			return out, r.needCluster(acl.DescribeConfigs)
 		}
-		r.query.User = own
+		q.User = own
 	}
-	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Throttles, r.query)
-	if ownOnly && r.query.ClientID == "" {
+	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Throttles, q)
+	if ownOnly && q.ClientID == "" {
 		// All users share these, so they would reveal the client ids of others.
 		out.Rows = keep(out.Rows, func(t *report.Throttle) bool { return !strings.HasPrefix(t.Clients, "client-id=") })
 	}
@@ -37,16 +37,16 @@ func throttles(ctx context.Context, r request) (out report.Result[report.Throttl
 	return out, nil
 }
 
-func quotaHistory(ctx context.Context, r request) (out report.Result[report.History], _ error) {
-	_, invalid := clientquota.Propose(r.query.Proposal, r.Tenant)
+func quotaHistory(ctx context.Context, r request, q report.QuotaHistoryQuery) (out report.Result[report.History], _ error) {
+	_, invalid := clientquota.Propose(q.Proposal, r.Tenant)
 	denied := r.needCluster(acl.DescribeConfigs)
 	if err := cmp.Or(denied, invalid); err != nil {
 		return out, err
 	}
-	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.QuotaHistory, r.query), nil
+	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.QuotaHistory, q), nil
 }
 
-func quotaScope(_ context.Context, r request) (out report.Result[report.Scope], _ error) {
+func quotaScope(_ context.Context, r request, _ report.Query) (out report.Result[report.Scope], _ error) {
 	if err := r.needCluster(acl.DescribeConfigs); err != nil {
 		return out, err
 	}
@@ -54,12 +54,12 @@ func quotaScope(_ context.Context, r request) (out report.Result[report.Scope], 
 	return out, nil
 }
 
-func tenants(_ context.Context, r request) (report.Result[report.Tenant], error) {
-	return ofTenants(r, tenantusage.Tenants)
+func tenants(_ context.Context, r request, q report.TenantQuery) (report.Result[report.Tenant], error) {
+	return ofTenants(r, q, tenantusage.Tenants)
 }
 
 // tenantUsage marks as unknown what the controller stops counting when the instance that has reported it is fenced.
-func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], error) {
+func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Result[report.Usage], error) {
 	lacking := map[string]string{}
 	if outage := tieringOutage(r.from.Image()); outage != "" {
 		lacking[tenant.RemoteBytes.Key()] = outage
@@ -68,9 +68,9 @@ func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], err
 		lacking[tenant.Groups.Key()] = orphanedGroups
 	}
 	isNodeDown := slices.ContainsFunc(r.from.Image().Brokers(), func(b *metadata.Broker) bool { return b.Fenced })
-	onlyInUse := r.query.InUse
-	r.query.InUse = onlyInUse && len(lacking) == 0 && !isNodeDown
-	out, err := ofTenants(r, r.from.Usage.Usage)
+	onlyInUse := q.InUse
+	q.InUse = onlyInUse && len(lacking) == 0 && !isNodeDown
+	out, err := ofTenants(r, q, r.from.Usage.Usage)
 	if len(out.Rows) == 0 {
 		return out, err
 	}
@@ -94,15 +94,15 @@ func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], err
 	return out, err
 }
 
-func bill(_ context.Context, r request) (report.Result[report.BillLine], error) {
-	return ofTenants(r, tenantusage.BillFor)
+func bill(_ context.Context, r request, q report.BillQuery) (report.Result[report.BillLine], error) {
+	return ofTenants(r, q, tenantusage.BillFor)
 }
 
 // ofTenants answers from this gateway alone. The source confines the rows to the query's tenant.
-func ofTenants[T any](r request, source func(metadata.Reader, report.Query) ([]T, error)) (out report.Result[T], err error) {
+func ofTenants[Q report.Querier, T any](r request, q Q, source func(metadata.Reader, Q) ([]T, error)) (out report.Result[T], err error) {
 	err = r.needCluster(acl.DescribeConfigs)
 	if err == nil {
-		out.Rows, err = source(r.from.Image(), r.query)
+		out.Rows, err = source(r.from.Image(), q)
 	}
 	return out, err
 }

@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
-func restoredBackup(_ context.Context, r request) (out report.Result[report.BackupRestore], _ error) {
+func restoredBackup(_ context.Context, r request, _ report.Query) (out report.Result[report.BackupRestore], _ error) {
 	image := r.from.Image()
 	if stage := metadata.BackupStage(image); stage != "" && !metadata.RestoreStage(image).IsPending() {
 		out.Rows = append(out.Rows, report.BackupRestore{Confirmed: !stage.IsPending()})
@@ -29,8 +29,8 @@ func restoredBackup(_ context.Context, r request) (out report.Result[report.Back
 
 // restorable joins the points' topics with the restores and purges that tiering instances work on. The states are this gateway's,
 // which has seen what its client has asked for.
-func restorable(ctx context.Context, r request) (report.Result[report.RestorableTopic], error) {
-	out := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Restorable, r.query)
+func restorable(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.RestorableTopic], error) {
+	out := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Restorable, q)
 	image := r.from.Image()
 	// The instance that writes the points adds a row without a topic.
 	if !slices.ContainsFunc(out.Rows, func(t report.RestorableTopic) bool { return t.Topic == "" }) {
@@ -53,7 +53,7 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 		into.KeptUntil = cmp.Or(into.KeptUntil, from.KeptUntil)
 		into.AwaitsUploads = into.AwaitsUploads || from.AwaitsUploads
 	})
-	selects := r.query.Selects(r.query.Topics)
+	selects := q.Selects(q.Topics)
 	out.Rows = keep(out.Rows, func(t *report.RestorableTopic) bool {
 		id, err := uuid.Parse(t.TopicID)
 		state := image.Mirrors().Topic(id)
@@ -114,19 +114,19 @@ func (v Viewer) restoreNote(note string) string {
 	return v.Tenant.CutFromText(note)
 }
 
-func restorePreview(ctx context.Context, r request) (out report.Result[report.TopicPreview], _ error) {
-	if len(r.query.Topics) != 1 {
+func restorePreview(ctx context.Context, r request, q report.RestoreQuery) (out report.Result[report.TopicPreview], _ error) {
+	if len(q.Topics) != 1 {
 		return out, errcode.InvalidRequest.Errorf("This report needs one topic.")
 	}
-	if topic := r.query.Topics[0]; r.Access.Denies(acl.Read, acl.Topic, topic) {
+	if topic := q.Topics[0]; r.Access.Denies(acl.Read, acl.Topic, topic) {
 		return out, errcode.TopicAuthorizationFailed.Errorf("A restore needs Read permission on topic %.249q.", r.Tenant.Cut(topic))
 	}
-	out, _ = reportrpc.AskOne(ctx, r.from, mtls.Tiering, report.RestorePreview, r.query)
+	out, _ = reportrpc.AskOne(ctx, r.from, mtls.Tiering, report.RestorePreview, q)
 	for i := range out.Rows {
 		p := &out.Rows[i]
 		p.Refusal = r.Tenant.CutFromText(p.Refusal)
 		p.Damage = r.Tenant.CutFromText(p.Damage)
-		p.NoRoom = r.tenantsRoom(p)
+		p.NoRoom = r.tenantsRoom(q, p)
 		if p.Doubt != "" && !r.isOperator() {
 			p.Doubt = "a partition or a coordinator could not take part in its cut" // The reason may name another tenant's topic.
 		}
@@ -135,11 +135,11 @@ func restorePreview(ctx context.Context, r request) (out report.Result[report.To
 }
 
 // tenantsRoom says which limit of its tenant a restored topic would exceed; empty for none.
-func (r request) tenantsRoom(p *report.TopicPreview) string {
-	if r.query.Restore == nil || p.Space == nil {
+func (r request) tenantsRoom(q report.RestoreQuery, p *report.TopicPreview) string {
+	if q.Restore == nil || p.Space == nil {
 		return ""
 	}
-	name := r.Tenant.Add(r.query.Restore.Topic)
+	name := r.Tenant.Add(q.Restore.Topic)
 	if r.Access.Denies(acl.Create, acl.Topic, name) && r.needCluster(acl.Create) != nil {
 		return "" // The restore will be refused, and the tenant's usage is not this client's business.
 	}

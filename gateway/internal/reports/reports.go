@@ -19,11 +19,10 @@ import (
 func table() []row {
 	describer := func(r request) error { return r.needCluster(acl.Describe) }
 	operator := request.needOperator
-	oneGroup := request.needOneGroup
 	return []row{
 		serve(report.Lag, clientsLag),
-		serve(report.LagHistory, lagHistory, oneGroup),
-		serve(report.Queue, queue, oneGroup),
+		serve(report.LagHistory, lagHistory),
+		serve(report.Queue, queue),
 		serve(report.Connections, connections, describer),
 		serve(report.Clients, clients, describer),
 		serve(report.UnsupportedClients, unsupportedClients),
@@ -94,27 +93,33 @@ func table() []row {
 	}
 }
 
-// request is a report in the making. The query has stored names.
+// request is who asks for a report, and where its parts come from.
 type request struct {
 	Viewer
-	from  *reportrpc.Gatherer
-	query report.Query
+	from *reportrpc.Gatherer
 }
+
+// builder makes a report. Its query has stored names.
+type builder[Q report.Querier, T any] = func(context.Context, request, Q) (report.Result[T], error)
 
 type row struct {
 	name  string
-	build func(context.Context, request) (any, error)
+	build func(context.Context, request, report.Request) (any, error)
 }
 
-func serve[T any](kind report.Kind[T], build func(context.Context, request) (report.Result[T], error), needs ...func(request) error) row {
-	return row{string(kind), func(ctx context.Context, r request) (any, error) {
+func serve[Q report.Querier, T any](kind report.Kind[Q, T], build builder[Q, T], needs ...func(request) error) row {
+	return row{string(kind), func(ctx context.Context, r request, asked report.Request) (any, error) {
+		q, err := kind.QueryOf(asked)
+		if err != nil {
+			return nil, err
+		}
 		for _, need := range needs {
 			if err := need(r); err != nil {
 				return nil, err
 			}
 		}
-		result, err := build(ctx, r)
-		result.Truncate(r.query.Limit)
+		result, err := build(ctx, r, report.Confine(q, r.Tenant))
+		result.Truncate(q.Common().Limit)
 		for i, sentence := range result.Missing {
 			result.Missing[i] = r.names().Show(sentence)
 		}
@@ -132,7 +137,7 @@ func Answer(ctx context.Context, from *reportrpc.Gatherer, v Viewer, body []byte
 		if r.name != asked.Name {
 			continue
 		}
-		result, err := r.build(ctx, request{v, from, v.stored(asked.Query)})
+		result, err := r.build(ctx, request{v, from}, asked)
 		if errors.Is(err, report.ErrUnsupported) { // The service that has it is older than this gateway.
 			return nil, nil
 		}

@@ -12,7 +12,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/access/adminport"
 	"chancery.example/chancery.git/services/extensions/report"
-	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/quota/clientquota"
@@ -30,11 +29,11 @@ type Routes struct {
 // Offer adds the routes.
 func (a Routes) Offer(admin *adminport.Server) {
 	admin.Handle("GET "+report.TenantsPath, adminport.Observe, asJSON(a.tenants))
-	admin.Handle("GET "+report.UsagePath, adminport.Observe, asJSON(rowsOf(a.From, tenantUsage)))
-	admin.Handle("GET "+report.BillPath, adminport.Observe, asJSON(rowsOf(a.From, bill)))
+	admin.Handle("GET "+report.UsagePath, adminport.Observe, asJSON(rowsOf(a.From, tenantUsage, report.ParseUsageQuery)))
+	admin.Handle("GET "+report.BillPath, adminport.Observe, asJSON(rowsOf(a.From, bill, report.ParseBillQuery)))
 	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", adminport.Operate, a.serveChange)
-	admin.Handle("GET "+report.RulesPath, adminport.Observe, asJSON(rowsOf(a.From, topicRules)))
-	admin.Handle("GET "+report.ViolationsPath, adminport.Inspect, asJSON(rowsOf(a.From, violations)))
+	admin.Handle("GET "+report.RulesPath, adminport.Observe, asJSON(rowsOf(a.From, topicRules, report.ParseTenantQuery)))
+	admin.Handle("GET "+report.ViolationsPath, adminport.Inspect, asJSON(rowsOf(a.From, violations, report.ParseViolationsQuery)))
 	admin.Handle("POST "+report.RulesPath, adminport.Operate, asJSON(a.changeRule))
 	admin.Handle("GET "+report.ThrottlesPath, adminport.Observe, asJSON(a.throttles))
 	admin.Handle("GET "+report.HistoryPath, adminport.Inspect, asJSON(a.history))
@@ -54,24 +53,20 @@ func asJSON[T any](answer func(*http.Request) (T, error)) http.HandlerFunc {
 	}
 }
 
-func rowsOf[T any](from *reportrpc.Gatherer, build func(context.Context, request) (report.Result[T], error)) func(*http.Request) ([]T, error) {
+// rowsOf answers with the rows of a report, for the query that a URL's parameters give.
+func rowsOf[Q report.Querier, T any](from *reportrpc.Gatherer, build builder[Q, T], parse func(url.Values) (Q, error)) func(*http.Request) ([]T, error) {
 	return func(r *http.Request) ([]T, error) {
-		params := r.URL.Query()
-		q := report.Query{TenantName: params.Get("tenant"), From: params.Get("from"), To: params.Get("to")}
-		if text := params.Get("rule"); text != "" && r.Method == http.MethodGet {
-			rule, err := topicpolicy.Decode(text)
-			if err != nil {
-				return nil, errcode.InvalidRequest.Errorf("%v", err)
-			}
-			q.Rule = &rule.Rule
+		q, err := parse(r.URL.Query())
+		if err != nil {
+			return nil, err
 		}
-		result, err := build(r.Context(), request{from: from, query: q})
+		result, err := build(r.Context(), request{from: from}, q)
 		return result.Rows, err
 	}
 }
 
 func (a Routes) tenants(r *http.Request) ([]report.AdminTenant, error) {
-	rows, err := rowsOf(a.From, tenants)(r)
+	rows, err := rowsOf(a.From, tenants, report.ParseTenantQuery)(r)
 	all := make([]report.AdminTenant, len(rows))
 	for i, t := range rows {
 		all[i] = report.AdminTenant(t)

@@ -33,17 +33,17 @@ type collisions struct {
 	out report.Result[report.SchemaCollision]
 }
 
-func schemaCollisions(ctx context.Context, r request) (_ report.Result[report.SchemaCollision], err error) {
+func schemaCollisions(ctx context.Context, r request, q report.CollisionsQuery) (_ report.Result[report.SchemaCollision], err error) {
 	ctx, cancel := context.WithTimeout(ctx, reportrpc.Timeout)
 	defer cancel()
 	c := &collisions{from: r.from, image: r.from.Image()}
 	switch {
-	case r.query.ProposedLink != nil:
-		err = c.ofProposedLink(ctx, r)
-	case r.query.Restore != nil:
-		err = c.ofProposedRestore(ctx, r)
+	case q.ProposedLink != nil:
+		err = c.ofProposedLink(ctx, r, q)
+	case q.Restore != nil:
+		err = c.ofProposedRestore(ctx, r, q)
 	default:
-		err = c.ofAll(ctx, r)
+		err = c.ofAll(ctx, r, q)
 	}
 	slices.SortFunc(c.out.Rows, func(a, b report.SchemaCollision) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Reader, b.Reader))
@@ -85,11 +85,11 @@ func CheckShare(ctx context.Context, from *reportrpc.Gatherer, change *kmsg.Incr
 	return nil
 }
 
-func (c *collisions) ofAll(ctx context.Context, r request) error {
+func (c *collisions) ofAll(ctx context.Context, r request, q report.CollisionsQuery) error {
 	if err := r.needOperator(); err != nil {
 		return err
 	}
-	c.topics = r.query.Topics
+	c.topics = q.Topics
 	var links sync.WaitGroup
 	for _, link := range c.image.Mirrors().Links() {
 		links.Go(func() { c.ofLink(ctx, link) })
@@ -109,11 +109,11 @@ func (c *collisions) ofAll(ctx context.Context, r request) error {
 	return nil
 }
 
-func (c *collisions) ofProposedRestore(ctx context.Context, r request) error {
-	if len(r.query.Topics) != 1 || r.Tenant != "" || r.Access.Denies(acl.Read, acl.Topic, r.query.Topics[0]) {
+func (c *collisions) ofProposedRestore(ctx context.Context, r request, q report.CollisionsQuery) error {
+	if len(q.Topics) != 1 || r.Tenant != "" || r.Access.Denies(acl.Read, acl.Topic, q.Topics[0]) {
 		return errcode.TopicAuthorizationFailed.Errorf("This report needs Read permission on one topic, and is not for tenants.")
 	}
-	row := report.SchemaCollision{Topic: r.query.Restore.Topic, RestoredFrom: r.query.Topics[0]}
+	row := report.SchemaCollision{Topic: q.Restore.Topic, RestoredFrom: q.Topics[0]}
 	owner := tenant.PrefixOf(row.RestoredFrom)
 	reader := tenant.PrefixOf(row.Topic)
 	c.compare(ctx, row, reader)
@@ -127,8 +127,8 @@ func (c *collisions) ofProposedRestore(ctx context.Context, r request) error {
 	return nil
 }
 
-func (c *collisions) ofProposedLink(ctx context.Context, r request) error {
-	link := r.query.ProposedLink
+func (c *collisions) ofProposedLink(ctx context.Context, r request, q report.CollisionsQuery) error {
+	link := q.ProposedLink
 	if err := r.MayChangeLink(link); err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (c *collisions) ofProposedLink(ctx context.Context, r request) error {
 	if !c.hasOwnRegistry(link) {
 		return nil
 	}
-	source, err := tryLink(ctx, r, report.SourceSchemas)
+	source, err := tryLink(ctx, r, report.SourceSchemas, report.ProposedLinkQuery{ProposedLink: link, Query: q.Query})
 	c.compareSource(ctx, link, source, func(local *metadata.Topic) bool { return local == nil })
 	return err
 }
@@ -151,7 +151,7 @@ func (c *collisions) ofLink(ctx context.Context, link *mirror.Link) {
 		copies = copies || isMirror(c.image.Topic(id))
 	}
 	if copies && c.hasOwnRegistry(link) {
-		source, _ := reportrpc.AskOne(ctx, c.from, mtls.Mirroring, report.SourceSchemas, report.Query{ProposedLink: link})
+		source, _ := reportrpc.AskOne(ctx, c.from, mtls.Mirroring, report.SourceSchemas, report.ProposedLinkQuery{ProposedLink: link})
 		c.compareSource(ctx, link, source, isMirror)
 	}
 }

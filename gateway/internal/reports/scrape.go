@@ -89,7 +89,7 @@ func (s *Scrapes) Serve(kafka *listener.Local, origin listener.Origin, w http.Re
 }
 
 func (s *Scrapes) respond(ctx context.Context, w http.ResponseWriter, t *tenant.Tenant, v Viewer) {
-	usage, err := tenantUsage(ctx, request{v, s.from, v.stored(report.Query{})})
+	usage, err := tenantUsage(ctx, request{v, s.from}, report.Confine(report.UsageQuery{}, v.Tenant))
 	if err != nil {
 		http.Error(w, errcode.Text(err), http.StatusForbidden)
 		return

@@ -19,7 +19,7 @@ import (
 const surveyAge = 10 * time.Second
 
 // tenantTraffic is a report among gateways, with a row for each tenant.
-const tenantTraffic report.Kind[gatewayTraffic] = "tenant-traffic"
+const tenantTraffic report.Kind[report.Query, gatewayTraffic] = "tenant-traffic"
 
 type gatewayTraffic struct {
 	Gateway int32         `json:"gateway"`
@@ -51,8 +51,10 @@ func takeSurvey(ctx context.Context, from *reportrpc.Gatherer) *survey {
 	var remote []report.PartitionLoad
 	ask := []func(){
 		func() { traffic = reportrpc.Gather(ctx, from, mtls.Gateway, tenantTraffic, report.Query{}) },
-		func() { groups = lag(ctx, request{from: from}) },
-		func() { loads, remote = gatherTraffic(ctx, request{from: from}, report.HotPartitions) },
+		func() { groups = lag(ctx, request{from: from}, report.LagQuery{}) },
+		func() {
+			loads, remote = gatherTraffic(ctx, request{from: from}, report.HotPartitions, report.TopicsQuery{})
+		},
 	}
 	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
 

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-func shares(_ context.Context, r request) (out report.Result[report.Share], _ error) {
+func shares(_ context.Context, r request, _ report.Query) (out report.Result[report.Share], _ error) {
 	if r.Tenant == "" {
 		if err := r.needCluster(acl.DescribeConfigs); err != nil {
 			return out, err
@@ -37,7 +37,7 @@ func shares(_ context.Context, r request) (out report.Result[report.Share], _ er
 	return out, nil
 }
 
-func sharedTopics(_ context.Context, r request) (out report.Result[string], _ error) {
+func sharedTopics(_ context.Context, r request, _ report.Query) (out report.Result[string], _ error) {
 	for _, t := range r.from.Image().SharedWith(r.Tenant).All() {
 		if name := t.Name; r.reveal(acl.Describe, acl.Topic, &name) {
 			out.Rows = append(out.Rows, name)
@@ -46,7 +46,7 @@ func sharedTopics(_ context.Context, r request) (out report.Result[string], _ er
 	return out, nil
 }
 
-func shareCounts(_ context.Context, r request) (out report.Result[report.ShareCount], _ error) {
+func shareCounts(_ context.Context, r request, _ report.Query) (out report.Result[report.ShareCount], _ error) {
 	image := r.from.Image()
 	readers := map[string]int{}
 	for _, reader := range image.Tenants().All() {

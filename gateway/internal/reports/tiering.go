@@ -16,15 +16,15 @@ import (
 )
 
 // tiering has a row for each tiered partition of the metadata, so that one which no instance reports on is unknown, and not absent.
-func tiering(ctx context.Context, r request) (report.Result[report.TierState], error) {
-	out := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Tiering, r.query)
+func tiering(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.TierState], error) {
+	out := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Tiering, q)
 	image := r.from.Image()
 	configs := metadata.Configs(image, r.from.Node)
 	isTiered := func(t *metadata.Topic) bool {
 		return !internaltopic.Is(t.Name) && configdef.RemoteStorageEnable.Of(configs.Layers(image.Config(metadata.ResourceTopic, t.Name)))
 	}
 	out.Rows = joinTiers(out.Rows, image)
-	out.Rows = append(out.Rows, unreportedTiers(out.Rows, r.selectedTopics(image), isTiered)...)
+	out.Rows = append(out.Rows, unreportedTiers(out.Rows, selectedTopics(image, q), isTiered)...)
 	out = revealPartitions(r, out, acl.Describe)
 	slices.SortStableFunc(out.Rows, func(a, b report.TierState) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(livingLast(a), livingLast(b)))
@@ -34,7 +34,7 @@ func tiering(ctx context.Context, r request) (report.Result[report.TierState], e
 			r.redact(text)
 		}
 	}
-	mayHaveDeleted := len(r.query.Topics) == 0 && r.Tenant == ""
+	mayHaveDeleted := len(q.Topics) == 0 && r.Tenant == ""
 	hasUnknown := slices.ContainsFunc(out.Rows, func(s report.TierState) bool { return !s.Measured() })
 	switch outage := tieringOutage(image); {
 	case hasUnknown && !tieringRuns(image):
@@ -75,13 +75,13 @@ func livingLast(s report.TierState) string {
 }
 
 // selectedTopics returns the topics of the query.
-func (r request) selectedTopics(image metadata.Reader) []*metadata.Topic {
-	if len(r.query.Topics) == 0 {
-		return slices.Collect(image.TopicsOf(r.query.Tenant))
+func selectedTopics(image metadata.Reader, q report.TopicsQuery) []*metadata.Topic {
+	if len(q.Topics) == 0 {
+		return slices.Collect(image.TopicsOf(q.Tenant))
 	}
-	return lists.Pick(lists.Distinct(r.query.Topics), func(name string) (*metadata.Topic, bool) {
+	return lists.Pick(lists.Distinct(q.Topics), func(name string) (*metadata.Topic, bool) {
 		t := image.TopicByName(name)
-		return t, t != nil && r.query.Tenant.Owns(name)
+		return t, t != nil && q.Tenant.Owns(name)
 	})
 }
 

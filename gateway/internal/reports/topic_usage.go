@@ -15,17 +15,17 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
-func topicUsages(ctx context.Context, r request) (out report.Result[report.TopicUsage], _ error) {
+func topicUsages(ctx context.Context, r request, q report.TopicsQuery) (out report.Result[report.TopicUsage], _ error) {
 	image := r.from.Image()
 	var groups map[string][]report.TopicGroup
-	var missingGroups []string
+	var missingGroups report.Gaps
 	ask := []func(){
-		func() { out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.TopicUsages, r.query) },
-		func() { groups, missingGroups = groupsByTopic(ctx, r) },
+		func() { out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.TopicUsages, q) },
+		func() { groups, missingGroups = groupsByTopic(ctx, r, q) },
 	}
 	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
 	out = joinUsages(out, image.Services(metadata.Gateway))
-	out.Missing = append(out.Missing, missingGroups...)
+	out.AddGaps(missingGroups)
 	seesClients := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
 	out.Rows = keep(out.Rows, func(u *report.TopicUsage) bool {
 		if t := image.TopicByName(u.Topic); t != nil {
@@ -81,9 +81,8 @@ func joinUsages(out report.Result[report.TopicUsage], gateways []*metadata.Servi
 }
 
 // groupsByTopic goes by the client's names. For the operator, a shared topic also has its readers' groups.
-func groupsByTopic(ctx context.Context, r request) (_ map[string][]report.TopicGroup, missing []string) {
-	r.query = report.Query{Tenant: r.Tenant, Topics: r.query.Topics}
-	lags, _ := clientsLag(ctx, r) // It refuses nobody.
+func groupsByTopic(ctx context.Context, r request, q report.TopicsQuery) (map[string][]report.TopicGroup, report.Gaps) {
+	lags, _ := clientsLag(ctx, r, report.LagQuery{Topics: q.Topics, Query: report.Query{Tenant: r.Tenant}}) // It refuses nobody.
 	groups := map[string][]report.TopicGroup{}
 	for _, g := range lags.Rows {
 		for _, t := range g.Topics {
@@ -97,5 +96,5 @@ func groupsByTopic(ctx context.Context, r request) (_ map[string][]report.TopicG
 			groups[t.Topic] = append(groups[t.Topic], row)
 		}
 	}
-	return groups, lags.Missing
+	return groups, lags.Gaps
 }

@@ -3,7 +3,6 @@ package reports
 import (
 	"chancery.example/chancery.git/services/access/authorizer"
 	"chancery.example/chancery.git/services/extensions/mirror"
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -20,20 +19,6 @@ type Viewer struct {
 	RegistryURL string
 	// Keys is nil for a client that gets none.
 	Keys Keys
-}
-
-// stored translates a query to stored names, and confines it to the tenant.
-func (v Viewer) stored(q report.Query) report.Query {
-	q.Tenant = v.Tenant
-	for _, names := range [][]string{q.Groups, q.Topics} {
-		for i := range names {
-			names[i] = v.Tenant.Add(names[i])
-		}
-	}
-	if q.User != "" {
-		q.User = v.Tenant.Add(q.User)
-	}
-	return q
 }
 
 // reveal reports whether the client has a right on a resource, and if so translates its stored name in place.

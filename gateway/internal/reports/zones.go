@@ -13,17 +13,17 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
-func crossZone(ctx context.Context, r request) (report.Result[report.ZoneFlow], error) {
+func crossZone(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.ZoneFlow], error) {
 	out := report.Result[report.ZoneFlow]{Rows: []report.ZoneFlow{}}
 	if len(metadata.Zones(r.from.Image())) < 2 {
 		return out, nil
 	}
 	roles := []mtls.Role{mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering}
 	parts := make([]report.Result[report.ZoneFlow], len(roles))
-	workers.Each(len(roles), len(roles), func(i int) { parts[i] = reportrpc.Gather(ctx, r.from, roles[i], report.CrossZone, r.query) })
+	workers.Each(len(roles), len(roles), func(i int) { parts[i] = reportrpc.Gather(ctx, r.from, roles[i], report.CrossZone, q) })
 	for _, part := range parts {
 		out.Rows = append(out.Rows, part.Rows...)
-		out.Missing = append(out.Missing, part.Missing...)
+		out.AddGaps(part.Gaps)
 	}
 	out.Rows = keep(out.Rows, func(f *report.ZoneFlow) bool { return r.reveal(acl.Describe, acl.Topic, &f.Topic) })
 	out.Rows = merge(out.Rows, func(f *report.ZoneFlow) report.ZoneFlow {

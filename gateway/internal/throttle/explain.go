@@ -14,7 +14,7 @@ import (
 )
 
 // Throttles is this gateway's part of report.Throttles. The query's User is a stored name; the rows have the tenant's names.
-func (m *Manager) Throttles(_ context.Context, q report.Query) report.Result[report.Throttle] {
+func (m *Manager) Throttles(_ context.Context, q report.ThrottlesQuery) report.Result[report.Throttle] {
 	var user, clientID *string
 	if q.User != "" {
 		user = &q.User
@@ -91,10 +91,10 @@ func (m *Manager) Matching(viewer tenant.Prefix, user, clientID *string) (rows [
 }
 
 // History is this gateway's part of report.QuotaHistory.
-func (m *Manager) History(_ context.Context, q report.Query) report.Result[report.History] {
+func (m *Manager) History(_ context.Context, q report.QuotaHistoryQuery) report.Result[report.History] {
 	p, err := clientquota.Propose(q.Proposal, q.Tenant)
 	if err != nil {
-		return report.Result[report.History]{Missing: []string{err.Error()}}
+		return report.Lacking[report.History](err.Error())
 	}
 	return report.Result[report.History]{Rows: []report.History{m.HistoryOf(p, q.Tenant)}}
 }

@@ -45,7 +45,7 @@ func (w *world) after(pause time.Duration, records ...metarecord.Record) {
 }
 
 func (w *world) usage() report.TopicUsage {
-	return w.Report(context.Background(), report.Query{Topics: []string{"a"}}).Rows[0]
+	return w.Report(context.Background(), report.TopicsQuery{Topics: []string{"a"}}).Rows[0]
 }
 
 func TestTheKnownPeriod(t *testing.T) {

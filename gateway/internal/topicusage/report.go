@@ -10,7 +10,7 @@ import (
 )
 
 // Report is the gateway's part of report.TopicUsages. It has ages and no times, so the gateways' clocks need not agree.
-func (l *Ledger) Report(_ context.Context, q report.Query) (out report.Result[report.TopicUsage]) {
+func (l *Ledger) Report(_ context.Context, q report.TopicsQuery) (out report.Result[report.TopicUsage]) {
 	began := l.follow()
 	image := l.image()
 	age := l.age(l.now())

@@ -16,20 +16,20 @@ const topClients = 10
 
 // Provide adds the gateway's part of the reports about clients.
 func (r *Registry) Provide(sources *reportrpc.Sources, gateway int32) {
-	reportrpc.Provide(sources, report.Connections, func(_ context.Context, q report.Query) report.Result[report.Connection] {
+	reportrpc.Provide(sources, report.Connections, func(_ context.Context, q report.ClientsQuery) report.Result[report.Connection] {
 		return r.connections(q, gateway)
 	})
-	reportrpc.Provide(sources, report.Clients, func(_ context.Context, q report.Query) report.Result[report.Client] {
+	reportrpc.Provide(sources, report.Clients, func(_ context.Context, q report.ClientsQuery) report.Result[report.Client] {
 		return report.Result[report.Client]{Rows: r.clients(q, func(who report.Identity) report.Identity { return who })}
 	})
 }
 
-func selects(q *report.Query, who report.Identity) bool {
+func selects(q *report.ClientsQuery, who report.Identity) bool {
 	user := clientquota.User(who.Principal)
 	return q.Tenant.Owns(user) && (q.User == "" || q.User == user) && (q.ClientID == "" || q.ClientID == who.ClientID)
 }
 
-func (r *Registry) connections(q report.Query, gateway int32) (out report.Result[report.Connection]) {
+func (r *Registry) connections(q report.ClientsQuery, gateway int32) (out report.Result[report.Connection]) {
 	r.each(func(c report.Connection, open bool) {
 		c.Gateway = gateway
 		if open && selects(&q, c.Identity) {
@@ -44,7 +44,7 @@ func (r *Registry) connections(q report.Query, gateway int32) (out report.Result
 }
 
 // clients sums the connections with the same key.
-func (r *Registry) clients(q report.Query, key func(report.Identity) report.Identity) (rows []report.Client) {
+func (r *Registry) clients(q report.ClientsQuery, key func(report.Identity) report.Identity) (rows []report.Client) {
 	index := map[report.Identity]int{}
 	r.each(func(c report.Connection, open bool) {
 		if !selects(&q, c.Identity) {
@@ -67,7 +67,7 @@ func (r *Registry) clients(q report.Query, key func(report.Identity) report.Iden
 
 // Collect names the heaviest and the slowest clients.
 func (r *Registry) Collect(to *telemetry.Scrape) {
-	rows := r.clients(report.Query{}, func(who report.Identity) report.Identity {
+	rows := r.clients(report.ClientsQuery{}, func(who report.Identity) report.Identity {
 		return report.Identity{Principal: who.Principal, ClientID: who.ClientID}
 	})
 	rows = slices.DeleteFunc(rows, func(c report.Client) bool { return c.Traffic == report.Traffic{} })

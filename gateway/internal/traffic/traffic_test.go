@@ -19,7 +19,7 @@ func TestClientsCoverTheLastMinute(t *testing.T) {
 	who := report.Identity{Principal: "User:alice", ClientID: "app"}
 	expect := func(want report.Traffic) {
 		t.Helper()
-		got := r.clients(report.Query{User: "alice"}, func(who report.Identity) report.Identity { return who })
+		got := r.clients(report.ClientsQuery{User: "alice"}, func(who report.Identity) report.Identity { return who })
 		if len(got) != 1 || got[0] != (report.Client{Identity: who, Connections: 1, Traffic: want}) {
 			t.Fatalf("got %+v, want one connection with %+v", got, want)
 		}

@@ -20,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/services/access/audit"
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/base/telemetry"
 )
 
@@ -192,18 +193,22 @@ func (a *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	}
 	status := http.StatusOK
 	text := "ok"
-	if err := a.config.Ready(); errors.Is(err, ErrStopping) {
+	unready := a.config.Ready()
+	if errors.Is(unready, ErrStopping) {
 		status = whileStopping
-		text = err.Error()
-	} else if err != nil {
+		text = unready.Error()
+	} else if unready != nil {
 		status = http.StatusServiceUnavailable
-		text = err.Error()
+		text = unready.Error()
 	}
+	var warning error
 	if a.config.Warning != nil {
-		if err := a.config.Warning(); err != nil && !strings.Contains(text, err.Error()) {
-			text += "\nwarning: " + err.Error()
-		}
+		warning = a.config.Warning()
 	}
+	if warning != nil && !strings.Contains(text, warning.Error()) {
+		text += "\nwarning: " + warning.Error()
+	}
+	readiness.Write(w.Header(), errors.Join(unready, warning))
 	writeText(w, status, text)
 }
 

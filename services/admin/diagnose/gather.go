@@ -111,7 +111,7 @@ func (g *gatherer) timedOut(what string) {
 // newReports are those that the last release does not have.
 var newReports = []string{string(report.RestoredBackup), string(report.ExposedProducers)}
 
-func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
+func rows[Q report.Querier, T any](ctx context.Context, g *gatherer, kind report.Kind[Q, T], q Q) []T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	result, err := kind.Get(limited, g.admin.Client(), q)
@@ -129,15 +129,15 @@ func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report
 	if err != nil || len(result.Missing) > 0 {
 		g.incomplete = append(g.incomplete, string(kind))
 	}
-	g.addMissing(result.Missing)
+	g.addGaps(result.Gaps)
 	return result.Rows
 }
 
-func (g *gatherer) addMissing(sentences []string) {
-	for _, text := range sentences {
-		g.unchecked = append(g.unchecked, plain(text))
-		if strings.HasSuffix(text, report.TimedOut) || strings.HasSuffix(text, report.Unreachable) {
-			g.unanswered = append(g.unanswered, plain(text))
+func (g *gatherer) addGaps(gaps report.Gaps) {
+	g.unchecked = append(g.unchecked, lists.Map(gaps.Missing, plain)...)
+	for _, u := range gaps.Unanswered {
+		if u.Why.IsFault() {
+			g.unanswered = append(g.unanswered, plain(u.String()))
 		}
 	}
 }
@@ -181,56 +181,56 @@ func (g *gatherer) gatherConfigs(ctx context.Context) {
 }
 
 func (g *gatherer) gatherReports(ctx context.Context) {
-	q := report.Query{Topics: g.scope}
-	g.services = rows(ctx, g, report.Services, q)
+	q := report.TopicsQuery{Topics: g.scope}
+	g.services = rows(ctx, g, report.Services, report.Query{})
 	if len(g.services) > 0 { // Only an operator sees either.
 		g.pools = rows(ctx, g, report.Pools, report.Query{})
 	}
 	if len(g.pools) > 1 {
 		g.pinned = rows(ctx, g, report.PinnedConnections, report.Query{})
 	}
-	g.paths = rows(ctx, g, report.Reachability, q)
-	g.throttles = rows(ctx, g, report.Throttles, q)
+	g.paths = rows(ctx, g, report.Reachability, report.Query{})
+	g.throttles = rows(ctx, g, report.Throttles, report.ThrottlesQuery{})
 	g.saturations = rows(ctx, g, report.Saturations, report.Query{})
 	g.unsupported = rows(ctx, g, report.UnsupportedClients, report.Query{})
 	if !g.narrowed() {
 		g.exposed = rows(ctx, g, report.ExposedProducers, report.Query{})
 	}
-	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
+	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.UsageQuery{})
 	if len(g.tenantUsage) > 0 && g.narrowed() {
 		g.prefixes = probe(ctx, g, "tenants", func(ctx context.Context) (kafkaadmin.Directory, error) { return g.admin.Directory(ctx, "") }).Prefixes
 	}
 	if len(g.tenantUsage) > 0 && len(g.services) == 0 { // Only an operator sees the services.
-		g.ownTenant = rows(ctx, g, report.Tenants, report.Query{})
+		g.ownTenant = rows(ctx, g, report.Tenants, report.TenantQuery{})
 	}
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.tierWaits = rows(ctx, g, report.TierWaits, q)
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
-	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
-	g.hungDisks = rows(ctx, g, report.HungDisks, q)
-	g.strays = rows(ctx, g, report.Strays, q)
+	g.ackWaits = rows(ctx, g, report.SlowReplicas, report.Query{})
+	g.hungDisks = rows(ctx, g, report.HungDisks, report.Query{})
+	g.strays = rows(ctx, g, report.Strays, report.Query{})
 	g.damages = rows(ctx, g, report.Damages, q)
-	g.fullDisks = rows(ctx, g, report.FullDisks, q)
+	g.fullDisks = rows(ctx, g, report.FullDisks, report.Query{})
 	g.refusals = rows(ctx, g, report.Refusals, q)
 	g.truncations = rows(ctx, g, report.Truncations, q)
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 	g.gatherMirrors(ctx)
 	if len(g.services) > 0 && (!g.narrowed() || len(g.scope) > 0) { // Only an operator sees the services.
-		g.schemaCollisions = rows(ctx, g, report.SchemaCollisions, q)
+		g.schemaCollisions = rows(ctx, g, report.SchemaCollisions, report.CollisionsQuery{Topics: g.scope})
 	}
 	if len(g.services) > 0 && !g.narrowed() {
-		g.stores = rows(ctx, g, report.Stores, q)
-		g.literalNames = rows(ctx, g, report.LiteralNames, q)
-		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)
-		g.disagreements = rows(ctx, g, report.Disagreements, q)
-		g.addresses = rows(ctx, g, report.SharedAddresses, q)
+		g.stores = rows(ctx, g, report.Stores, report.HistoryQuery{})
+		g.literalNames = rows(ctx, g, report.LiteralNames, report.Query{})
+		g.ignored = rows(ctx, g, report.IgnoredConfigs, report.Query{})
+		g.disagreements = rows(ctx, g, report.Disagreements, report.Query{})
+		g.addresses = rows(ctx, g, report.SharedAddresses, report.Query{})
 	}
 	if len(g.services) > 0 {
-		g.processes = rows(ctx, g, report.Processes, q)
+		g.processes = rows(ctx, g, report.Processes, report.Query{})
 		g.backups = rows(ctx, g, report.RestoredBackup, report.Query{})
 	}
 	if g.Production {
-		g.settings = rows(ctx, g, report.Settings, q)
+		g.settings = rows(ctx, g, report.Settings, report.SettingsQuery{})
 	}
 	if !g.narrowed() {
 		g.gatherACLs(ctx)
@@ -239,10 +239,10 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)
 	}
 	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.Rack != "" && !s.Fenced }) {
-		g.relays = rows(ctx, g, report.Relays, q)
+		g.relays = rows(ctx, g, report.Relays, report.Query{})
 	}
 	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.KeepsPoints }) {
-		g.recovery = rows(ctx, g, report.Recovery, q)
+		g.recovery = rows(ctx, g, report.Recovery, report.Query{})
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 // gatherGroups also finds out whether the broker provides reports.
 func (g *gatherer) gatherGroups(ctx context.Context) error {
 	before := len(g.unchecked)
-	q := report.Query{Groups: g.Groups, Partitions: len(g.Groups) > 0}
+	q := report.LagQuery{Groups: g.Groups, Partitions: len(g.Groups) > 0}
 	if len(g.Groups) == 0 {
 		q.Topics = g.Topics
 	}
@@ -42,7 +42,7 @@ func (g *gatherer) gatherGroups(ctx context.Context) error {
 	return nil
 }
 
-func (g *gatherer) detailSuspects(ctx context.Context, q report.Query) {
+func (g *gatherer) detailSuspects(ctx context.Context, q report.LagQuery) {
 	index := map[string]int{}
 	for i, l := range g.groups {
 		if l.Members > 0 && g.tooLong(l.Seconds) && len(index) < maxDetailedGroups {

@@ -19,7 +19,7 @@ const maxTransactions = 1000
 func (g *gatherer) gatherTransactions(ctx context.Context) {
 	var open []report.OpenTransaction
 	if g.reports {
-		open = rows(ctx, g, report.OpenTransactions, report.Query{Topics: g.scope, Limit: maxTransactions})
+		open = rows(ctx, g, report.OpenTransactions, report.TopicsQuery{Topics: g.scope, Query: report.Query{Limit: maxTransactions}})
 	} else if len(g.topics) > 0 {
 		open = probe(ctx, g, "producers", g.transactionsFromKafka)
 	}

@@ -25,17 +25,17 @@ const (
 func (g *gatherer) gatherMirrors(ctx context.Context) {
 	supported := true
 	g.mirrors = probe(ctx, g, "mirrors", func(ctx context.Context) ([]kafkaadmin.Mirror, error) {
-		mirrors, missing, err := g.admin.Mirrors(ctx, "", g.scope...)
+		mirrors, gaps, err := g.admin.Mirrors(ctx, "", g.scope...)
 		supported = !errors.Is(err, report.ErrUnsupported)
 		if !supported {
 			return nil, nil
 		}
-		g.addMissing(missing)
+		g.addGaps(gaps)
 		return mirrors, err
 	})
 	if supported && len(g.services) > 0 {
-		g.mirrorLinks = rows(ctx, g, report.Links, report.Query{})
-		g.mirroredTenants = rows(ctx, g, report.MirroredTenants, report.Query{})
+		g.mirrorLinks = rows(ctx, g, report.Links, report.LinkQuery{})
+		g.mirroredTenants = rows(ctx, g, report.MirroredTenants, report.MirroredTenantsQuery{})
 	}
 }
 

@@ -170,7 +170,7 @@ func TestRules(t *testing.T) {
 			f.dirs = f.dirs[:4]
 			f.unanswered = []string{"node 3"}
 		},
-		`warning .*does not answer.*coordinator 1.*`: func() { f.unanswered = []string{"coordinator 1 " + report.TimedOut} },
+		`warning .*does not answer.*coordinator 1.*`: func() { f.unanswered = []string{"coordinator 1 did not answer in time"} },
 		`warning 1 link down.*work of gateway 7.*gateway 7 cannot reach node 3.*`: func() {
 			f.dirs = f.dirs[:4]
 			f.unanswered = []string{"node 3"}

@@ -105,7 +105,7 @@ func (a *Admin) escapeACLs(ctx context.Context, acls []ACL) ([]ACL, error) {
 // TenantACLs returns the rules that match any of the filters among those of a tenant, or of all tenants for the empty name. It is
 // for the operator of Chancery.
 func (a *Admin) TenantACLs(ctx context.Context, tenantName string, filters ...ACL) ([]ACL, error) {
-	result, err := report.TenantACLs.Get(ctx, a.client, report.Query{TenantName: tenantName})
+	result, err := report.TenantACLs.Get(ctx, a.client, report.TenantQuery{TenantName: tenantName})
 	return sortACLs(lists.Filter(lists.Map(result.Rows, ReportedACL), func(r ACL) bool {
 		return slices.ContainsFunc(filters, func(f ACL) bool {
 			// The filter may name the principal and the resource with the tenant or without it.
@@ -122,7 +122,7 @@ func (a *Admin) HasTenantACLs(ctx context.Context) bool {
 	if err != nil || !d.ForTenants || d.Inside != "" {
 		return false
 	}
-	result, err := report.TenantACLs.Get(ctx, a.client, report.Query{Limit: 1})
+	result, err := report.TenantACLs.Get(ctx, a.client, report.TenantQuery{Query: report.Query{Limit: 1}})
 	return err != nil || len(result.Rows) > 0
 }
 

@@ -17,7 +17,7 @@ import (
 // Balancer returns the balancer's report with at most limit planned moves, or report.MaxMoves for 0. The preview may be nil. The
 // error is report.ErrUnsupported if the cluster has no balancer.
 func (a *Admin) Balancer(ctx context.Context, preview *balance.Preview, limit int) (balance.Status, error) {
-	result, err := report.Balancer.Get(ctx, a.client, report.Query{Limit: cmp.Or(limit, report.MaxMoves), Preview: preview})
+	result, err := report.Balancer.Get(ctx, a.client, report.BalancerQuery{Preview: preview, Query: report.Query{Limit: cmp.Or(limit, report.MaxMoves)}})
 	return onlyStatus(result.Rows, result.Missing, err)
 }
 
@@ -37,7 +37,7 @@ func onlyStatus(rows []balance.Status, missing []string, err error) (balance.Sta
 // ChangeBalancer marks nodes as leaving, takes that back, or asks the balancer for anything else. It returns once the change is
 // stored; Reached tells when its moves have ended.
 func (a *Admin) ChangeBalancer(ctx context.Context, change balance.Change) (balance.Status, error) {
-	rows, err := changeAndReport(ctx, a, change.Request(), report.Balancer, report.Query{Limit: 1})
+	rows, err := changeAndReport(ctx, a, change.Request(), report.Balancer, report.BalancerQuery{Query: report.Query{Limit: 1}})
 	return onlyStatus(rows, nil, err)
 }
 

@@ -31,7 +31,7 @@ func (a *Admin) Blockers(ctx context.Context, topics ...string) (out report.Resu
 	}
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
-	open, err := report.OpenTransactions.Get(ctx, a.client, report.Query{Topics: topics, Limit: maxBlockers})
+	open, err := report.OpenTransactions.Get(ctx, a.client, report.TopicsQuery{Topics: topics, Query: report.Query{Limit: maxBlockers}})
 	if errors.Is(err, report.ErrUnsupported) || Unsupported(err) {
 		return out, nil
 	}

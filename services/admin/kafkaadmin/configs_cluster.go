@@ -24,7 +24,7 @@ func (a *Admin) ClusterConfigs(ctx context.Context) ([]ClusterConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings, err := report.Settings.Get(ctx, a.Client(), report.Query{})
+	settings, err := report.Settings.Get(ctx, a.Client(), report.SettingsQuery{})
 	if err != nil && !errors.Is(err, report.ErrUnsupported) && errcode.Of(err) != errcode.ClusterAuthorizationFailed {
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func (a *Admin) cachedDirectory(ctx context.Context, tenantName string) (Directo
 func lacksReport(err error) bool { return errors.Is(err, report.ErrUnsupported) || Unsupported(err) }
 
 func (a *Admin) askForDirectory(ctx context.Context, tenantName string) (Directory, error) {
-	result, err := report.TenantDirectory.Get(ctx, a.client, report.Query{TenantName: tenantName})
+	result, err := report.TenantDirectory.Get(ctx, a.client, report.TenantQuery{TenantName: tenantName})
 	if len(result.Rows) > 0 {
 		return Directory{Directory: result.Rows[0], Resolves: true}, nil
 	}

@@ -131,7 +131,7 @@ type groupPartition struct {
 
 // reportedLag returns what Chancery knows; Apache Kafka reports nothing.
 func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartition]report.PartitionLag {
-	q := report.Query{Partitions: true, Groups: lists.Pick(groups, func(g Group) (string, bool) { return g.Name, len(g.Offsets) > 0 })}
+	q := report.LagQuery{Partitions: true, Groups: lists.Pick(groups, func(g Group) (string, bool) { return g.Name, len(g.Offsets) > 0 })}
 	bytes := lists.Sum(q.Groups, func(name string) int { return len(name) + len(`"",`) })
 	if bytes == 0 {
 		return nil

@@ -39,7 +39,7 @@ func (a *Admin) CheckOpening(ctx context.Context, deleted, added []ACL) error {
 }
 
 func (a *Admin) allowsEveryone(ctx context.Context) bool {
-	settings, _ := report.Settings.Get(ctx, a.client, report.Query{ACLDefault: true}) // Kafka has no such report, and refuses nothing either.
+	settings, _ := report.Settings.Get(ctx, a.client, report.SettingsQuery{ACLDefault: true}) // Kafka has no such report, and refuses nothing either.
 	return slices.ContainsFunc(settings.Rows, func(s report.Setting) bool { return s.Name == report.AllowEveryone && s.Value == "true" })
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Links returns the links to other clusters, and a sentence for each mirroring instance that did not answer.
 func (a *Admin) Links(ctx context.Context) (links []report.MirrorLink, missing []string, err error) {
-	result, err := report.Links.Get(ctx, a.client, report.Query{})
+	result, err := report.Links.Get(ctx, a.client, report.LinkQuery{})
 	return result.Rows, result.Missing, err
 }
 
@@ -35,7 +35,7 @@ func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.R
 	if err != nil {
 		return round, err
 	}
-	q := report.Query{ProposedLink: &link}
+	q := report.ProposedLinkQuery{ProposedLink: &link}
 	rounds, err := whole(report.LinkCheck.Get(ctx, gateway, q))
 	for err == nil && len(rounds) > 0 && rounds[0].Unfinished {
 		rounds, err = whole(report.LinkCheck.Get(ctx, gateway, q))
@@ -51,7 +51,7 @@ func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.R
 
 // LinkRounds returns what a link, or each for "", has last found at its source, and makes it look again soon.
 func (a *Admin) LinkRounds(ctx context.Context, link string) ([]report.Round, error) {
-	result, err := report.LinkRounds.Get(ctx, a.client, report.Query{Link: link})
+	result, err := report.LinkRounds.Get(ctx, a.client, report.MirrorsQuery{Link: link})
 	return result.Rows, err
 }
 
@@ -71,7 +71,7 @@ func CheckNothingLeftBehind(link report.MirrorLink) error {
 // ChangeLink creates, alters or deletes a link.
 func (a *Admin) ChangeLink(ctx context.Context, action mirror.Action, link mirror.Link, validateOnly bool) error {
 	change := mirror.Change{Action: action, Link: &link, LinkName: link.Name}
-	_, err := changeAndReport(ctx, a, mirror.Request(validateOnly, change), report.Links, report.Query{Limit: 1})
+	_, err := changeAndReport(ctx, a, mirror.Request(validateOnly, change), report.Links, report.LinkQuery{Query: report.Query{Limit: 1}})
 	return err
 }
 

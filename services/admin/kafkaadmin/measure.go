@@ -65,7 +65,7 @@ func (a *Admin) RemoteParts(ctx context.Context, topics []Topic) (parts map[Topi
 	if len(topics) == 0 {
 		return nil, nil
 	}
-	var q report.Query
+	var q report.TopicsQuery
 	if len(topics) <= maxNamed {
 		q.Topics = TopicNames(topics)
 	}

@@ -92,7 +92,7 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 	if err != nil {
 		return nil, err
 	}
-	rows, err := whole(report.MirrorComparisons.Get(ctx, a.client, report.Query{Topics: []string{topic}, Link: link}))
+	rows, err := whole(report.MirrorComparisons.Get(ctx, a.client, report.ComparisonQuery{Topics: []string{topic}, Link: link}))
 	slices.SortFunc(rows, func(a, b report.Comparison) int { return cmp.Compare(a.Partition, b.Partition) })
 	rows = slices.CompactFunc(rows, func(a, b report.Comparison) bool { return a.Partition == b.Partition })
 	if want := len(topics[0].Partitions); err == nil && len(rows) < want {
@@ -100,7 +100,7 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 	}
 	if err == nil {
 		err = completeComparisons(rows, func(left []report.Position) ([]report.Comparison, error) {
-			return whole(report.MirrorComparisons.Get(ctx, a.client, report.Query{Topics: []string{topic}, Link: link, Positions: left}))
+			return whole(report.MirrorComparisons.Get(ctx, a.client, report.ComparisonQuery{Topics: []string{topic}, Link: link, Positions: left}))
 		})
 	}
 	return rows, about("topic", topic, err)
@@ -240,7 +240,7 @@ func (a *Admin) compareTogether(ctx context.Context, names []string, link string
 		return nil
 	}
 	topics, _, _ := a.metadata(ctx, names) // The comparison of a single topic says what is wrong.
-	rows, err := whole(report.MirrorComparisons.Get(ctx, a.client, report.Query{Topics: names, Link: link}))
+	rows, err := whole(report.MirrorComparisons.Get(ctx, a.client, report.ComparisonQuery{Topics: names, Link: link}))
 	if err != nil {
 		return nil
 	}
@@ -334,7 +334,7 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		}
 		progress(left)
 		open = open[:min(len(open), checksAtOnce)]
-		checks, err := whole(report.MirrorChecks.Get(ctx, a.client, report.Query{Topics: []string{m.Name}, Positions: open}))
+		checks, err := whole(report.MirrorChecks.Get(ctx, a.client, report.ComparisonQuery{Topics: []string{m.Name}, Positions: open}))
 		if err == nil && !v.goesOn(checks) {
 			err = fmt.Errorf("the comparison does not advance at offset %d of partition %d: the source answers too slowly, "+
 				"or records are deleted faster than they can be compared", open[0].Offset, open[0].Partition)

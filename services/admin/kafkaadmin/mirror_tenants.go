@@ -13,7 +13,7 @@ import (
 // MirroredTenants returns the tenants that a link copies or has copied, or for "" those of all links and the fenced ones. A name
 // selects one. There are none for a client that is not the operator, and in Apache Kafka.
 func (a *Admin) MirroredTenants(ctx context.Context, link, name string) ([]report.MirroredTenant, error) {
-	result, err := report.MirroredTenants.Get(ctx, a.client, report.Query{Link: link, TenantName: name})
+	result, err := report.MirroredTenants.Get(ctx, a.client, report.MirroredTenantsQuery{Link: link, TenantName: name})
 	if errors.Is(err, report.ErrUnsupported) || errcode.Of(err) == errcode.ClusterAuthorizationFailed {
 		return nil, nil
 	}
@@ -22,7 +22,7 @@ func (a *Admin) MirroredTenants(ctx context.Context, link, name string) ([]repor
 
 // TenantPrefix returns the prefix of a tenant.
 func (a *Admin) TenantPrefix(ctx context.Context, name string) (tenant.Prefix, error) {
-	result, err := report.Tenants.Get(ctx, a.client, report.Query{TenantName: name})
+	result, err := report.Tenants.Get(ctx, a.client, report.TenantQuery{TenantName: name})
 	if err != nil {
 		return "", err
 	}

@@ -120,16 +120,16 @@ func (m *Mirror) Status() string {
 }
 
 // Mirrors returns the topics of a link, or of all for "", and a sentence for each mirroring instance that did not answer.
-func (a *Admin) Mirrors(ctx context.Context, link string, topics ...string) (mirrors []Mirror, missing []string, err error) {
-	return a.MirrorsOf(ctx, report.Query{Link: link, Topics: topics})
+func (a *Admin) Mirrors(ctx context.Context, link string, topics ...string) (mirrors []Mirror, gaps report.Gaps, err error) {
+	return a.MirrorsOf(ctx, report.MirrorsQuery{Link: link, Topics: topics})
 }
 
 // MirrorsOf is Mirrors for any query.
-func (a *Admin) MirrorsOf(ctx context.Context, q report.Query) (mirrors []Mirror, missing []string, err error) {
+func (a *Admin) MirrorsOf(ctx context.Context, q report.MirrorsQuery) (mirrors []Mirror, gaps report.Gaps, err error) {
 	result, err := report.Mirrors.Get(ctx, a.client, q)
 	mirrors = lists.Map(result.Rows, SummarizeMirror)
 	slices.SortFunc(mirrors, func(a, b Mirror) int { return cmp.Compare(a.Name, b.Name) })
-	return mirrors, result.Missing, err
+	return mirrors, result.Gaps, err
 }
 
 // partitionsAtOnce keeps the changes of whole tenants in one request below the controller's limit.

@@ -42,7 +42,7 @@ func (a *Admin) poolsOfTopics(ctx context.Context, pools Pools) (func(topic stri
 	if len(pools) < 2 {
 		return func(string) nodepool.Name { return nodepool.Default }, nil
 	}
-	tenants, err := report.Tenants.Get(ctx, a.client, report.Query{})
+	tenants, err := report.Tenants.Get(ctx, a.client, report.TenantQuery{})
 	owners := lists.Index(tenants.Rows, func(t report.Tenant) (string, string) { return t.Configs[tenant.PrefixKey], t.Name })
 	return func(topic string) nodepool.Name {
 		owner := owners[string(tenant.PrefixOf(topic))]

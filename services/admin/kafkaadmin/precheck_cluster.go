@@ -103,7 +103,7 @@ func (a *Admin) isReadOnly(ctx context.Context) bool {
 	if a.TenantOf(ctx, "") == "" {
 		return false
 	}
-	own, _ := report.Tenants.Get(ctx, a.client, report.Query{})
+	own, _ := report.Tenants.Get(ctx, a.client, report.TenantQuery{})
 	return len(own.Rows) > 0 && own.Rows[0].Configs[tenant.SuspendedKey] == string(tenant.ReadOnly)
 }
 
@@ -172,7 +172,7 @@ func (a *Admin) visibleUsage(ctx context.Context, tenantName string) []report.Us
 	if _, operations := a.clusterOperations(ctx); !grants(operations, kmsg.ACLOperationDescribeConfigs) {
 		return nil
 	}
-	usage, _ := report.TenantUsage.Get(ctx, a.client, report.Query{TenantName: tenantName})
+	usage, _ := report.TenantUsage.Get(ctx, a.client, report.UsageQuery{TenantName: tenantName})
 	return usage.Rows
 }
 

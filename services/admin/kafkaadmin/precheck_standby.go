@@ -24,7 +24,7 @@ func (a *Admin) LinkedTenants(ctx context.Context) (LinkedTenants, error) {
 	if _, operations := a.clusterOperations(ctx); !grants(operations, kmsg.ACLOperationDescribeConfigs) {
 		return nil, nil
 	}
-	all, err := report.Tenants.Get(ctx, a.client, report.Query{})
+	all, err := report.Tenants.Get(ctx, a.client, report.TenantQuery{})
 	linked := LinkedTenants{}
 	for _, t := range all.Rows {
 		if t.Mirror != nil {

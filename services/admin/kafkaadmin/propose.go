@@ -62,7 +62,7 @@ func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, select
 	// Without sizes and rates the planner balances by count.
 	details, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
-	loads, _ := report.HotPartitions.Get(details, a.client, report.Query{})
+	loads, _ := report.HotPartitions.Get(details, a.client, report.TopicsQuery{})
 	dirs, _ := a.logDirs(details, nil)
 	cluster := &planner.Cluster{Topics: plannerTopics(topics, running, dirs, loads.Rows)}
 	registered := lists.Index(c.Nodes, func(n Node) (int32, Node) { return n.ID, n })

@@ -19,7 +19,7 @@ const dropTimeout = 30 * time.Second
 
 // PlanRecopy returns the moves that take a node's replicas away. It refuses if one of them may have something that its leader lacks.
 func (a *Admin) PlanRecopy(ctx context.Context, node int32, selections ...Selection) ([]Move, error) {
-	damages, err := report.Damages.Get(ctx, a.client, report.Query{})
+	damages, err := report.Damages.Get(ctx, a.client, report.TopicsQuery{})
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (a *Admin) Recopy(ctx context.Context, away Move) (Move, error) {
 // awaitDrop waits for the node itself. One that saw both moves at once would keep its log.
 func (a *Admin) awaitDrop(ctx context.Context, away Move) error {
 	node := without(away.From, away.To)[0]
-	q := report.Query{Topics: []string{away.Topic}, Read: &report.ReplicaRead{Partition: away.Partition}}
+	q := report.ContentsQuery{Topics: []string{away.Topic}, Read: &report.ReplicaRead{Partition: away.Partition}}
 	for {
 		result, err := report.Contents.Get(ctx, a.client, q)
 		has := slices.ContainsFunc(result.Rows, func(row report.ReplicaContents) bool { return row.Node == node })

@@ -17,7 +17,7 @@ import (
 // Restorable returns the topics of the recovery points that have one of some names, or all. It waits while it may lack any.
 func (a *Admin) Restorable(ctx context.Context, names ...string) ([]report.RestorableTopic, error) {
 	for {
-		result, err := report.Restorable.Get(ctx, a.client, report.Query{Topics: names})
+		result, err := report.Restorable.Get(ctx, a.client, report.TopicsQuery{Topics: names})
 		if err != nil || len(result.Missing) == 0 {
 			report.LinkRestores(result.Rows)
 			return result.Rows, err
@@ -30,7 +30,7 @@ func (a *Admin) Restorable(ctx context.Context, names ...string) ([]report.Resto
 // PreviewRestore returns a topic as the newest recovery point of a time has it. The zero time means the last one with the topic.
 func (a *Admin) PreviewRestore(ctx context.Context, topic string, at time.Time, as report.ProposedRestore) (report.TopicPreview, error) {
 	for {
-		result, err := report.RestorePreview.Get(ctx, a.client, report.Query{Topics: []string{topic}, At: at, Restore: &as})
+		result, err := report.RestorePreview.Get(ctx, a.client, report.RestoreQuery{Topics: []string{topic}, At: at, Restore: &as})
 		switch {
 		case err != nil:
 			return report.TopicPreview{}, err
@@ -88,6 +88,6 @@ func (a *Admin) ConfirmBackup(ctx context.Context) error {
 
 // ChangeRecovery sends a recovery.Request.
 func (a *Admin) ChangeRecovery(ctx context.Context, action recovery.Action, name string) error {
-	_, err := changeAndReport(ctx, a, recovery.Request(action, name), report.Restorable, report.Query{Limit: 1})
+	_, err := changeAndReport(ctx, a, recovery.Request(action, name), report.Restorable, report.TopicsQuery{Query: report.Query{Limit: 1}})
 	return err
 }

@@ -62,7 +62,7 @@ func (a *Admin) FilePassword(ctx context.Context, user string) error {
 	if _, may := a.MayDescribeCluster(ctx); !may {
 		return nil
 	}
-	result, err := report.FilePasswords.Get(ctx, a.client, report.Query{User: user})
+	result, err := report.FilePasswords.Get(ctx, a.client, report.UserQuery{User: user})
 	listeners := lists.Distinct(lists.Map(result.Rows, func(p report.FilePassword) string { return p.Listener }))
 	const unknown = "user %q may also have a PLAIN password in a gateway's file, which would still work: %s"
 	switch {

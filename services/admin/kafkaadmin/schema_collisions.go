@@ -14,7 +14,7 @@ import (
 
 // CheckLinkSchemas refuses a link whose new mirrors have schema ids that mean other schemas here.
 func (a *Admin) CheckLinkSchemas(ctx context.Context, link mirror.Link) Objection {
-	return a.checkSchemas(ctx, report.Query{ProposedLink: &link})
+	return a.checkSchemas(ctx, report.CollisionsQuery{ProposedLink: &link})
 }
 
 // CheckRestoreSchemas refuses to restore a topic under a registry in which its schema ids mean other schemas. If they cannot be compared,
@@ -23,7 +23,7 @@ func (a *Admin) CheckRestoreSchemas(ctx context.Context, old, name string) Objec
 	if tenant.PrefixOf(old) == tenant.PrefixOf(name) {
 		return Objection{}
 	}
-	o := a.checkSchemas(ctx, report.Query{Topics: []string{old}, Restore: &report.ProposedRestore{Topic: name}})
+	o := a.checkSchemas(ctx, report.CollisionsQuery{Topics: []string{old}, Restore: &report.ProposedRestore{Topic: name}})
 	if o.Refusal != nil || o.Warning == nil {
 		return o
 	}
@@ -35,7 +35,7 @@ func (a *Admin) CheckRestoreSchemas(ctx context.Context, old, name string) Objec
 	return Objection{Refusal: fmt.Errorf(text, o.Warning, configdef.SchemaTopic, tenant.AcceptCollisionsKey)}
 }
 
-func (a *Admin) checkSchemas(ctx context.Context, q report.Query) Objection {
+func (a *Admin) checkSchemas(ctx context.Context, q report.CollisionsQuery) Objection {
 	gateway, err := a.oneGateway(ctx) // A link with credentials may need the loopback connection.
 	if err != nil {
 		return Objection{Refusal: err}

@@ -23,12 +23,12 @@ import (
 // ChangeTenant sends a request from tenant.Request, and returns the tenants after the change. It needs Chancery.
 func (a *Admin) ChangeTenant(ctx context.Context, change *kmsg.IncrementalAlterConfigsRequest) ([]report.Tenant, error) {
 	defer a.ForgetTenants()
-	return changeAndReport(ctx, a, change, report.Tenants, report.Query{})
+	return changeAndReport(ctx, a, change, report.Tenants, report.TenantQuery{})
 }
 
 // ChangePolicy sends a topicpolicy.Request, and returns the rules that apply to the tenant after the change. It needs Chancery.
 func (a *Admin) ChangePolicy(ctx context.Context, tenant, subject, rule string) ([]report.TopicRule, error) {
-	return changeAndReport(ctx, a, topicpolicy.Request(tenant, subject, rule), report.TopicRules, report.Query{TenantName: tenant})
+	return changeAndReport(ctx, a, topicpolicy.Request(tenant, subject, rule), report.TopicRules, report.TenantQuery{TenantName: tenant})
 }
 
 // PlainTenantValue turns a size or a time with a unit into the number that is stored, which every release can read.
@@ -74,9 +74,9 @@ func PlainRule(rule topicpolicy.Rule) (_ topicpolicy.Rule, err error) {
 	return rule, err
 }
 
-func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.IncrementalAlterConfigsRequest, kind report.Kind[T], q report.Query) ([]T, error) {
+func changeAndReport[Q report.Querier, T any](ctx context.Context, a *Admin, change *kmsg.IncrementalAlterConfigsRequest, kind report.Kind[Q, T], q Q) ([]T, error) {
 	// A cluster that has no such report would only complain of a resource type.
-	if _, err := kind.Get(ctx, a.client, report.Query{Limit: 1}); err != nil {
+	if _, err := kind.Get(ctx, a.client, report.WithLimit(*new(Q), 1)); err != nil {
 		return nil, err
 	}
 	gateway, err := a.oneGateway(ctx) // Another one might not show the change yet.

@@ -21,7 +21,7 @@ func (a *Admin) TopicUsages(ctx context.Context, names ...string) (out report.Re
 	if err != nil {
 		return out, err
 	}
-	out, err = report.TopicUsages.Get(ctx, a.Client(), report.Query{Topics: names})
+	out, err = report.TopicUsages.Get(ctx, a.Client(), report.TopicsQuery{Topics: names})
 	if err != nil {
 		return out, err
 	}

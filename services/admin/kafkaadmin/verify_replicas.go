@@ -37,7 +37,7 @@ type readReplicas func(from map[int32]int64) (map[int32]report.ReplicaContents, 
 
 func (a *Admin) replicasOf(ctx context.Context, p TopicPartition) readReplicas {
 	return func(from map[int32]int64) (map[int32]report.ReplicaContents, error) {
-		q := report.Query{Topics: []string{p.Topic}, Read: &report.ReplicaRead{Partition: p.Partition, From: from}}
+		q := report.ContentsQuery{Topics: []string{p.Topic}, Read: &report.ReplicaRead{Partition: p.Partition, From: from}}
 		result, err := report.Contents.Get(ctx, a.client, q)
 		rows := lists.Index(result.Rows, func(row report.ReplicaContents) (int32, report.ReplicaContents) { return row.Node, row })
 		return rows, p.wrap(err)

@@ -52,7 +52,7 @@ func (k Kind) onlyOperators() bool {
 func (t Target) isTenant(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	tenants, _ := report.Tenants.Get(ctx, t.Admin.Client(), report.Query{Limit: 1})
+	tenants, _ := report.Tenants.Get(ctx, t.Admin.Client(), report.TenantQuery{Query: report.Query{Limit: 1}})
 	return len(tenants.Rows) > 0 && tenants.Rows[0].Configs[tenant.PrefixKey] == ""
 }
 

@@ -67,7 +67,7 @@ func firstRule(name string) string {
 
 // listPolicies leaves out the rules that a tenant has started with, unless they are named. They protect other tenants.
 func (t Target) listPolicies(ctx context.Context, found resources, s selection) error {
-	rules, err := report.TopicRules.Get(ctx, t.Admin.Client(), report.Query{})
+	rules, err := report.TopicRules.Get(ctx, t.Admin.Client(), report.TenantQuery{})
 	for _, row := range rules.Rows {
 		if name := strings.TrimPrefix(row.Tenant+"/"+row.Subject, "/"); s.names[name] || row.Encode() != firstRule(name) {
 			found.add(Policy, name).settings[ruleKey] = value{text: formatRule(row.Rule)}
@@ -80,7 +80,7 @@ func (r run) policy(ctx context.Context, c *Change) (err error) {
 	owner, subject := splitPolicy(c.Name)
 	switch {
 	case r.checkOnly && !r.created[id{Tenant, owner}]: // It fails for an unknown tenant.
-		_, err = report.TopicRules.Get(ctx, r.Admin.Client(), report.Query{TenantName: owner, Limit: 1})
+		_, err = report.TopicRules.Get(ctx, r.Admin.Client(), report.TenantQuery{TenantName: owner, Query: report.Query{Limit: 1}})
 	case r.checkOnly:
 	case c.Action == Delete:
 		_, err = r.Admin.ChangePolicy(ctx, owner, subject, firstRule(c.Name))

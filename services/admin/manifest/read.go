@@ -186,7 +186,7 @@ func (t Target) listConfigOwners(ctx context.Context, found resources, kind Kind
 }
 
 func (t Target) listTenants(ctx context.Context, found resources) error {
-	tenants, err := report.Tenants.Get(ctx, t.Admin.Client(), report.Query{})
+	tenants, err := report.Tenants.Get(ctx, t.Admin.Client(), report.TenantQuery{})
 	for _, row := range tenants.Rows {
 		r := found.add(Tenant, row.Name)
 		r.settings[tenant.SuspendedKey] = value{text: tenant.NotSuspended, implied: true}

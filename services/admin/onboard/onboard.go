@@ -86,7 +86,7 @@ func Prepare(ctx context.Context, admin *kafkaadmin.Admin, r Request) (*Plan, er
 	if err != nil {
 		return nil, err
 	}
-	tenants, err := report.Tenants.Get(ctx, admin.Client(), report.Query{})
+	tenants, err := report.Tenants.Get(ctx, admin.Client(), report.TenantQuery{})
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/base/readiness"
 )
 
 // Client calls the admin ports of one kind of process.
@@ -100,7 +101,11 @@ func (c Client) Send(ctx context.Context, method, address, path string, q url.Va
 	}
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // A partial reason is still worth showing.
-		return fmt.Errorf("%s: %s: %s", address, resp.Status, strings.TrimSpace(string(text)))
+		refusal := fmt.Errorf("%s: %s: %s", address, resp.Status, strings.TrimSpace(string(text)))
+		for _, code := range readiness.Read(resp.Header, string(text)) {
+			refusal = code.Mark(refusal)
+		}
+		return refusal
 	}
 	if w, ok := into.(io.Writer); ok {
 		_, err := io.Copy(w, resp.Body)

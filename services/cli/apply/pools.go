@@ -33,7 +33,7 @@ func describeMoves(ctx context.Context, s *session.Session, changes []manifest.C
 	}
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
-	all, err := report.Tenants.Get(ctx, s.Client, report.Query{})
+	all, err := report.Tenants.Get(ctx, s.Client, report.TenantQuery{})
 	s.Warn(err)
 	for _, t := range all.Rows {
 		tenants.DescribeMove(ctx, s, t, newPools[t.Name])

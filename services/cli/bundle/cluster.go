@@ -80,7 +80,7 @@ func (c *collector) cluster(ctx context.Context) {
 		string(report.Reachability), string(report.Links), string(report.Mirrors),
 	} {
 		part(ctx, c, name, func(ctx context.Context) (any, error) {
-			result, err := report.Kind[json.RawMessage](name).Get(ctx, a.Client(), report.Query{Limit: maxReportRows})
+			result, err := report.Kind[report.Query, json.RawMessage](name).Get(ctx, a.Client(), report.Query{Limit: maxReportRows})
 			value, err := c.scrubbed(result, err)
 			if err == nil && len(result.Missing) > 0 {
 				err = errors.New(strings.Join(result.Missing, "; "))

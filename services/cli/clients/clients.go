@@ -41,9 +41,9 @@ func clientsConnections(f *pflag.FlagSet) session.Command {
 }
 
 func clientsCommand[T any](
-	f *pflag.FlagSet, spec session.Command, kind report.Kind[T], header string, cells func(T, report.Names) output.Row, moreOrders ...report.Order,
+	f *pflag.FlagSet, spec session.Command, kind report.Kind[report.ClientsQuery, T], header string, cells func(T, report.Names) output.Row, moreOrders ...report.Order,
 ) session.Command {
-	q := report.Query{By: report.ByBytes}
+	q := report.ClientsQuery{By: report.ByBytes}
 	spec.Long = session.LastMinute
 	orders := []string{string(report.ByBytes), string(report.ByRequests), string(report.ByLatency)}
 	for _, order := range moreOrders {
@@ -52,7 +52,7 @@ func clientsCommand[T any](
 	flags.Choice(f, (*string)(&q.By), "by", "", "sort by `KEY`", orders...)
 	f.StringVar(&q.User, "user", "", "only the user `NAME`")
 	f.StringVar(&q.ClientID, "client-id", "", "only the client `ID`")
-	flags.Limit(f, &q)
+	flags.Limit(f, &q.Query)
 	spec.Run = func(ctx context.Context, s *session.Session, _ []string) error {
 		q.User = strings.TrimPrefix(q.User, "User:")
 		rows, err := session.ReportRows(ctx, s, kind, q)

@@ -21,7 +21,7 @@ func gatewaysList(*pflag.FlagSet) session.Command {
 			"BUSY is the share that it uses of the CPU that it can get; add gateways if that stays above 60%. Apache Kafka has no gateways.",
 		Examples: []string{"gateways list", "gateways list -o json"},
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
-			rows, err := session.ReportRows(ctx, s, report.Gateways, report.Query{})
+			rows, err := session.ReportRows(ctx, s, report.Gateways, report.HistoryQuery{})
 			const header = "NAME ZONE VERSION STATE CONNECTIONS IN/S OUT/S REQUESTS/S BUSY MEMORY | CORES CPU-LIMIT MEMORY-LIMIT ID ADDRESS"
 			columns, cells := session.WithPools(rows, func(g report.Gateway) nodepool.Name { return g.Pool }, header, gatewayCells)
 			return session.List(s, "gateways", rows, err, columns, cells)

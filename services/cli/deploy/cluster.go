@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/access/clientconfig"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -65,29 +66,40 @@ const (
 	inSyncPage = "/readyz/replicas"
 )
 
-// probe returns a process's health, and its own words.
-func (c *cluster) probe(ctx context.Context, p plan.Process, page string) (plan.Health, string) {
+// readinessPage is what a process answers to a probe.
+type readinessPage struct {
+	isReady bool
+	codes   []readiness.Code
+	text    string
+}
+
+func (c *cluster) readPage(ctx context.Context, p plan.Process, page string) readinessPage {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.AdminAddress()+page, http.NoBody)
 	if err != nil {
-		return plan.Unready, err.Error()
+		return readinessPage{text: err.Error()}
 	}
 	response, err := c.probes.Do(request)
 	if err != nil {
-		return plan.Unready, "its admin port does not answer: " + errors.Unwrap(err).Error()
+		return readinessPage{text: "its admin port does not answer: " + errors.Unwrap(err).Error()}
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(response.Body, 4096)) // A part of the reason will do.
 	text := strings.Join(strings.Fields(string(body)), " ")
-	// A waiting controller names the command that it needs, in every release.
+	return readinessPage{isReady: response.StatusCode == http.StatusOK, codes: readiness.Read(response.Header, text), text: text}
+}
+
+// probe returns a process's health, and its own words.
+func (c *cluster) probe(ctx context.Context, p plan.Process, page string) (plan.Health, string) {
+	answer := c.readPage(ctx, p, page)
 	switch {
-	case response.StatusCode == http.StatusOK:
-		return plan.Ready, text
-	case strings.Contains(text, "controllerd join --replace"):
-		return plan.FormerVoter, text
-	case strings.Contains(text, "controllerd join"):
-		return plan.Candidate, text
+	case answer.isReady:
+		return plan.Ready, answer.text
+	case slices.Contains(answer.codes, readiness.FormerVoter):
+		return plan.FormerVoter, answer.text
+	case slices.Contains(answer.codes, readiness.Candidate):
+		return plan.Candidate, answer.text
 	}
-	return plan.Unready, text
+	return plan.Unready, answer.text
 }
 
 // healthOf returns the health of processes by their files.

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -17,8 +18,8 @@ const storeCheckTime = 3 * time.Second
 
 // lacksStore reads the warning of an instance of tiering, which is ready without its store.
 func (r *run) lacksStore(ctx context.Context, p plan.Process) bool {
-	health, text := r.cluster.probe(ctx, p, readyPage)
-	return health == plan.Ready && strings.Contains(text, report.ObjectStore)
+	answer := r.cluster.readPage(ctx, p, readyPage)
+	return answer.isReady && slices.Contains(answer.codes, readiness.LacksStore)
 }
 
 // storeFailures names the instances that cannot use the store.

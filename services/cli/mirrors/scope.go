@@ -71,7 +71,7 @@ func (m *mirrorScope) isWhole() bool {
 func (m *mirrorScope) read(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, missing []string, err error) {
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
-	mirrors, missing, err = s.Admin.MirrorsOf(ctx, report.Query{Link: m.link, TenantName: m.tenant})
+	mirrors, missing, err = s.Admin.MirrorsOf(ctx, report.MirrorsQuery{Link: m.link, TenantName: m.tenant})
 	mirrors = slices.DeleteFunc(mirrors, func(x kafkaadmin.Mirror) bool { return !m.prefix.Owns(x.Name) || m.only != nil && !m.only[x.Name] })
 	session.SortByShownName(s, mirrors, mirrorName)
 	return session.Matching(s.ShownTenants, mirrors, m.topics, mirrorName), missing, err

@@ -48,8 +48,8 @@ func nodesReachability(*pflag.FlagSet) session.Command {
 }
 
 func nodesSlowReplicas(f *pflag.FlagSet) session.Command {
-	var q report.Query
-	flags.Limit(f, &q)
+	var q report.TopicsQuery
+	flags.Limit(f, &q.Query)
 	return session.Command{
 		Use: "slow-replicas", Short: "Show the replicas that are behind, and the followers that acks=all waits for", Long: session.LastMinute,
 		Examples: []string{"nodes slow-replicas"},
@@ -58,7 +58,7 @@ func nodesSlowReplicas(f *pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
-			waits, err := session.ReportRows(ctx, s, report.SlowReplicas, q)
+			waits, err := session.ReportRows(ctx, s, report.SlowReplicas, q.Query)
 			if err != nil {
 				return err
 			}

@@ -59,7 +59,7 @@ type checkedRecovery struct {
 }
 
 func withRemoteCheck(ctx context.Context, s *session.Session, state report.RecoveryState) checkedRecovery {
-	tiers, err := report.Tiering.Get(ctx, s.Client, report.Query{})
+	tiers, err := report.Tiering.Get(ctx, s.Client, report.TopicsQuery{})
 	unchecked := cmp.Or(tiers.Missing...)
 	if err != nil {
 		unchecked = err.Error()

@@ -31,7 +31,7 @@ func changeRule(ctx context.Context, s *session.Session, tenant, subject, rule s
 }
 
 func checkRuleExists(ctx context.Context, s *session.Session, tenant, subject string) error {
-	rules, err := session.PortRows(ctx, s, report.TopicRules, report.RulesPath, report.Query{TenantName: tenant})
+	rules, err := session.PortRows(ctx, s, report.TopicRules, report.RulesPath, report.TenantQuery{TenantName: tenant})
 	if err == nil && !slices.ContainsFunc(rules, func(r report.TopicRule) bool { return r.Subject == subject && r.Tenant == tenant }) {
 		return fmt.Errorf("there is no such policy for %q: see 'chancery policies list'", subject)
 	}
@@ -49,7 +49,7 @@ func printRules(s *session.Session, rules []report.TopicRule, err error) error {
 // printViolations returns how many there are.
 func printViolations(ctx context.Context, s *session.Session, tenant string, rule *topicpolicy.Rule) (int, error) {
 	const header = "TOPIC SUBJECT VALUE MUST-BE RULE-OF"
-	rows, err := session.PortRows(ctx, s, report.Violations, report.ViolationsPath, report.Query{TenantName: tenant, Rule: rule})
+	rows, err := session.PortRows(ctx, s, report.Violations, report.ViolationsPath, report.ViolationsQuery{TenantName: tenant, Rule: rule})
 	session.SortByShownName(s, rows, func(v report.Violation) string { return v.Topic })
 	return len(rows), session.List(s, "violations", append([]report.Violation{}, rows...), err, header, func(v report.Violation) output.Row {
 		return output.Row{tenantname.Name(v.Topic), v.Rule.Subject, units.Readable(v.Rule.Subject, v.Value), kafkaadmin.Demand(v.Rule), ruleOwner(v.Rule)}
@@ -61,7 +61,7 @@ func policiesList(f *pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "list", Short: "List the policies", Examples: []string{"policies list --tenant acme"}, AdminPort: true,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
-			rules, err := session.PortRows(ctx, s, report.TopicRules, report.RulesPath, report.Query{TenantName: *tenant})
+			rules, err := session.PortRows(ctx, s, report.TopicRules, report.RulesPath, report.TenantQuery{TenantName: *tenant})
 			return printRules(s, rules, err)
 		},
 	}

@@ -37,7 +37,7 @@ func quotaRate(v float64) string {
 
 func throttles(ctx context.Context, s *session.Session, user, clientID *string) ([]report.Throttle, error) {
 	if !s.Port.Used() {
-		return session.ReportRows(ctx, s, report.Throttles, report.Query{User: *cmp.Or(user, new("")), ClientID: *cmp.Or(clientID, new(""))})
+		return session.ReportRows(ctx, s, report.Throttles, report.ThrottlesQuery{User: *cmp.Or(user, new("")), ClientID: *cmp.Or(clientID, new(""))})
 	}
 	q := url.Values{}
 	for key, value := range map[string]*string{"user": user, "client-id": clientID} {
@@ -105,7 +105,7 @@ func histories(ctx context.Context, s *session.Session, proposal *report.Proposa
 		return nil, session.Usagef("%s", errcode.Text(err))
 	}
 	if !s.Port.Used() {
-		result, err := report.QuotaHistory.Get(ctx, s.Client, report.Query{Proposal: proposal})
+		result, err := report.QuotaHistory.Get(ctx, s.Client, report.QuotaHistoryQuery{Proposal: proposal})
 		return result.Rows, errors.Join(append(output.Map(result.Missing, errors.New), err)...)
 	}
 	encoded, _ := json.Marshal(stored) // Its value is finite.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/cli/recovery"
 	"chancery.example/chancery.git/services/cli/session"
 )
@@ -51,7 +52,7 @@ func waitingControllers(ctx context.Context, p *session.PortCommand) (waiting []
 	}
 	errs := p.Probe(ctx, p.Addresses, "/readyz")
 	for i, err := range errs {
-		if err != nil && strings.Contains(err.Error(), controllerd.JoinCommand) {
+		if errors.Is(err, readiness.Candidate) || errors.Is(err, readiness.FormerVoter) {
 			waiting = append(waiting, p.Addresses[i])
 		}
 	}

@@ -84,7 +84,7 @@ func onlyAdminPortAnswers(ctx context.Context, s *Session) bool {
 	_ = port.Close()
 	ctx, cancel := context.WithTimeout(ctx, connect.DialTimeout)
 	defer cancel()
-	_, err = report.Tenants.Get(ctx, s.Client, report.Query{Limit: 1})
+	_, err = report.Tenants.Get(ctx, s.Client, report.TenantQuery{Query: report.Query{Limit: 1}})
 	return err != nil
 }
 
@@ -109,14 +109,10 @@ func AskEach[T any](ctx context.Context, p *adminPort, path string, q url.Values
 }
 
 // PortRows gets a report, or the same rows from a route of the admin port.
-func PortRows[T any](ctx context.Context, s *Session, kind report.Kind[T], path string, q report.Query) (rows []T, err error) {
+func PortRows[Q report.AdminQuerier, T any](ctx context.Context, s *Session, kind report.Kind[Q, T], path string, q Q) (rows []T, err error) {
 	if !s.Port.Used() {
 		return ReportRows(ctx, s, kind, q)
 	}
-	params := url.Values{"tenant": {q.TenantName}, "from": {q.From}, "to": {q.To}}
-	if q.Rule != nil {
-		params.Set("rule", q.Rule.Encode())
-	}
-	err = s.Port.Ask(ctx, http.MethodGet, s.Port.Addresses[0], path, params, &rows)
+	err = s.Port.Ask(ctx, http.MethodGet, s.Port.Addresses[0], path, q.Parameters(), &rows)
 	return rows, err
 }

@@ -10,12 +10,12 @@ import (
 )
 
 // ReportRows returns a report's rows, and warns of the parts of the cluster that they leave out.
-func ReportRows[T any](ctx context.Context, s *Session, kind report.Kind[T], q report.Query) ([]T, error) {
-	if q.Limit < 0 {
-		return nil, Usagef("--limit %d: expected 0 for all, or more", q.Limit)
+func ReportRows[Q report.Querier, T any](ctx context.Context, s *Session, kind report.Kind[Q, T], q Q) ([]T, error) {
+	if limit := q.Common().Limit; limit < 0 {
+		return nil, Usagef("--limit %d: expected 0 for all, or more", limit)
 	}
-	if len(q.Topics) > 0 { // a mistyped name would look idle
-		if _, err := s.Admin.Topics(ctx, q.Topics...); err != nil {
+	if selection, ok := any(q).(report.TopicsQuery); ok && len(selection.Topics) > 0 { // A mistyped name would look idle.
+		if _, err := s.Admin.Topics(ctx, selection.Topics...); err != nil {
 			return nil, err
 		}
 	}

@@ -44,7 +44,7 @@ func billLayout[Bytes ~int64](zones bool) (columns string, cells func(report.Bil
 }
 
 func tenantsBill(f *pflag.FlagSet) session.Command {
-	var q report.Query
+	var q report.BillQuery
 	f.StringVar(&q.From, "from", "", "first `DAY`, as YYYY-MM-DD in UTC")
 	f.StringVar(&q.To, "to", "", "last `DAY`")
 	asCSV := f.Bool("csv", false, "print CSV, with exact numbers")

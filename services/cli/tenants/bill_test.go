@@ -37,7 +37,7 @@ func TestBillAsCSV(t *testing.T) {
 		{From: "2026-01-02", To: "2026-01-01"}: "the first day 2026-01-02 is after the last day 2026-01-01",
 	} {
 		var got strings.Builder
-		if lines, err := tenantusage.BillFor(image, report.Query{TenantName: filter.Tenant, From: filter.From, To: filter.To}); err != nil {
+		if lines, err := tenantusage.BillFor(image, report.BillQuery{TenantName: filter.Tenant, From: filter.From, To: filter.To}); err != nil {
 			got.WriteString(errcode.Text(err))
 		} else {
 			writeBillCSV(&got, lines, false)

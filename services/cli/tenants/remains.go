@@ -17,7 +17,7 @@ import (
 func showTenantRemains(ctx context.Context, s *session.Session, t report.Tenant, purge bool) {
 	ctx, cancel := context.WithTimeout(ctx, min(s.Timeout, session.CostTimeout))
 	defer cancel()
-	usage, _ := session.PortRows(ctx, s, report.TenantUsage, report.UsagePath, report.Query{TenantName: t.Name})
+	usage, _ := session.PortRows(ctx, s, report.TenantUsage, report.UsagePath, report.UsageQuery{TenantName: t.Name})
 	if held := holdings(usage); held != "" {
 		s.Say("Deleted with the tenant: %s.", held)
 	}
@@ -49,7 +49,7 @@ func remainsInPoints(ctx context.Context, s *session.Session, prefix tenant.Pref
 	if !s.Port.Used() {
 		services, err := report.Services.Get(ctx, s.Client, report.Query{})
 		if err == nil && slices.ContainsFunc(services.Rows, func(x report.Service) bool { return x.KeepsPoints }) {
-			settings, _ := report.Settings.Get(ctx, s.Client, report.Query{}) // Without them, the key is named instead of the time.
+			settings, _ := report.Settings.Get(ctx, s.Client, report.SettingsQuery{}) // Without them, the key is named instead of the time.
 			retention, _ := lists.Find(settings.Rows, func(x report.Setting) bool { return x.Name == retentionKey })
 			if d, err := time.ParseDuration(retention.Value + "ms"); err == nil {
 				where = "in recovery points, until about " + time.Now().Add(d).UTC().Format("2006-01-02 15:04 UTC")

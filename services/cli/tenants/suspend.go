@@ -39,7 +39,7 @@ func warnOfLinksInto(ctx context.Context, s *session.Session, name string) {
 	if s.Port.Used() {
 		return
 	}
-	links, _ := report.Links.Get(ctx, s.Client, report.Query{}) // The suspension does not depend on it.
+	links, _ := report.Links.Get(ctx, s.Client, report.LinkQuery{}) // The suspension does not depend on it.
 	for _, l := range links.Rows {
 		if l.Tenant == name {
 			s.Say("warning: link %s goes on copying into tenant %s; 'chancery mirrors pause' stops its mirrors", l.Name, name)

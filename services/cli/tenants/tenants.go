@@ -34,7 +34,7 @@ func tenantNames(ctx context.Context, s *session.Session, args []string) []strin
 	if len(args) > 0 {
 		return nil
 	}
-	result, _ := report.Tenants.Get(ctx, s.Client, report.Query{}) // A completion has nowhere to show an error.
+	result, _ := report.Tenants.Get(ctx, s.Client, report.TenantQuery{}) // A completion has nowhere to show an error.
 	return output.Map(result.Rows, func(t report.Tenant) string { return t.Name })
 }
 
@@ -43,7 +43,7 @@ func tenantsList(*pflag.FlagSet) session.Command {
 		Use: "list", Short: "List the tenants", Examples: []string{"tenants list"},
 		AdminPort: true,
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
-			rows, err := session.PortRows(ctx, s, report.Tenants, report.TenantsPath, report.Query{})
+			rows, err := session.PortRows(ctx, s, report.Tenants, report.TenantsPath, report.TenantQuery{})
 			if s.Port.JSON && err == nil {
 				return s.Print(output.Map(rows, func(t report.Tenant) report.AdminTenant { return report.AdminTenant(t) }))
 			}
@@ -77,7 +77,7 @@ func tenantsDescribe(*pflag.FlagSet) session.Command {
 		Use: "describe NAME", Short: "Show a tenant's size, settings and limits", Examples: []string{"tenants describe acme"}, Complete: tenantNames,
 		AdminPort: true,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
-			rows, err := session.PortRows(ctx, s, report.Tenants, report.TenantsPath, report.Query{})
+			rows, err := session.PortRows(ctx, s, report.Tenants, report.TenantsPath, report.TenantQuery{})
 			return printTenant(s, rows, err, args[0])
 		},
 	}
@@ -220,7 +220,7 @@ func tenantsDelete(f *pflag.FlagSet) session.Command {
 			if *withTopics {
 				action = tenant.DeleteWithTopics
 			}
-			before, err := session.PortRows(ctx, s, report.Tenants, report.TenantsPath, report.Query{})
+			before, err := session.PortRows(ctx, s, report.Tenants, report.TenantsPath, report.TenantQuery{})
 			if err != nil {
 				return err
 			}

@@ -25,7 +25,7 @@ func tenantsUsage(*pflag.FlagSet) session.Command {
 		Long:     "NEAREST-LIMIT is the limit of which a tenant uses the largest share, and USE is that share. JSON always has every limit.",
 		Examples: []string{"tenants usage", "tenants usage acme"},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
-			rows, err := session.PortRows(ctx, s, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
+			rows, err := session.PortRows(ctx, s, report.TenantUsage, report.UsagePath, report.UsageQuery{TenantName: cmp.Or(args...)})
 			if len(args) == 0 && s.ForPeople() {
 				return session.List(s, "tenants", usageByTenant(rows), err, tenantUsageHeader, tenantUsageRow)
 			}

@@ -17,7 +17,7 @@ import (
 
 // ClusterStatus is Status for all instances of a cluster, through Kafka's protocol. It fails if an instance is missing.
 func ClusterStatus(ctx context.Context, out io.Writer, client *kgo.Client, tenants *tenantname.Tenants, asJSON bool) error {
-	result, err := report.Tiering.Get(ctx, client, report.Query{})
+	result, err := report.Tiering.Get(ctx, client, report.TopicsQuery{})
 	if err != nil {
 		return err
 	}

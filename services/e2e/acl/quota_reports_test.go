@@ -40,9 +40,9 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 		_, err = kadm.NewClient(in.client(superUser, kgo.ClientID(name+"-app"))).CreateTopic(t.Context(), 2, 1, nil, "orders")
 		testkit.Must(c.t, err)
 	}
-	ask := func(client *kgo.Client, name string, q report.Query) ([]byte, error) {
+	ask := func(client *kgo.Client, name string, q anyQuery) ([]byte, error) {
 		q.Proposal = &report.Proposal{DefaultClientID: true, Quota: "request_percentage", Value: 1}
-		result, err := report.Kind[json.RawMessage](name).Get(t.Context(), client, q)
+		result, err := report.Kind[anyQuery, json.RawMessage](name).Get(t.Context(), client, q)
 		return fmt.Appendf(nil, "%s", result.Rows), err
 	}
 	operator := c.client(superUser)
@@ -50,23 +50,23 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	nobody := views["acme"].client("nobody")
 	for _, name := range []string{"throttles", "quota-history", "tenants", "tenant-usage", "bill"} {
 		wait.For(c.t, "both tenants in the operator's "+name, func() bool {
-			body, err := ask(operator, name, report.Query{})
+			body, err := ask(operator, name, anyQuery{})
 			testkit.Must(c.t, err)
 			// The operator's default does not apply in tenants.
 			return name == "quota-history" || bytes.Contains(body, []byte("acme")) && bytes.Contains(body, []byte("globex"))
 		})
-		body, err := ask(acme, name, report.Query{})
+		body, err := ask(acme, name, anyQuery{})
 		c.lacks(name, body, append(prefixes, "globex", "operator", "super.users")...)
 		if !bytes.Contains(body, []byte("acme")) {
 			t.Errorf("%s in a tenant: got %s and %v, want its own rows", name, body, err)
 		}
-		body, _ = ask(acme, name, report.Query{TenantName: "globex", User: prefixes[1] + superUser})
+		body, _ = ask(acme, name, anyQuery{TenantName: "globex", User: prefixes[1] + superUser})
 		c.lacks(name, body, "globex")
-		if _, err := ask(nobody, name, report.Query{User: superUser}); errcode.Of(err) != errcode.ClusterAuthorizationFailed {
+		if _, err := ask(nobody, name, anyQuery{User: superUser}); errcode.Of(err) != errcode.ClusterAuthorizationFailed {
 			t.Errorf("%s without rights: got %v, want CLUSTER_AUTHORIZATION_FAILED", name, err)
 		}
 	}
-	own, err := report.Throttles.Get(t.Context(), nobody, report.Query{})
+	own, err := report.Throttles.Get(t.Context(), nobody, report.ThrottlesQuery{})
 	var got []string
 	for _, row := range own.Rows {
 		got = append(got, row.Clients+" on "+row.Entity)
@@ -76,7 +76,7 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 		t.Errorf("a user without rights got %q and %v, want %q", got, err, want)
 	}
 	wait.For(c.t, "a mutation rate", func() bool {
-		result, err := report.Throttles.Get(t.Context(), acme, report.Query{ClientID: "acme-app"})
+		result, err := report.Throttles.Get(t.Context(), acme, report.ThrottlesQuery{ClientID: "acme-app"})
 		testkit.Must(c.t, err)
 		return slices.ContainsFunc(result.Rows, func(r report.Throttle) bool { return r.Quota == "controller_mutation_rate" && r.ClusterRate > 0 })
 	})
@@ -109,4 +109,12 @@ func TestOnlyOperatorsChangeTenants(t *testing.T) {
 			t.Errorf("user %s: got %s, want %s", step.user, got.Name(), step.want.Name())
 		}
 	}
+}
+
+// anyQuery has the fields of several reports, each of which ignores those of the others.
+type anyQuery struct {
+	User       string           `json:"user,omitempty"`
+	TenantName string           `json:"tenant_name,omitempty"`
+	Proposal   *report.Proposal `json:"proposal,omitempty"`
+	report.Query
 }

@@ -2,7 +2,6 @@ package acl
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -86,7 +85,7 @@ func TestASharedTopicIsReadOnlyInEveryAPI(t *testing.T) {
 // wantUsage looks for texts in the report on a topic's usage. One that begins with "!" must not be there.
 func (c *secured) wantUsage(user, topic string, texts []string) {
 	c.t.Helper()
-	body, _ := json.Marshal(report.Request{Name: string(report.TopicUsages), Query: report.Query{Topics: []string{topic}}})
+	body, _ := report.Encode(string(report.TopicUsages), report.TopicsQuery{Topics: []string{topic}})
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.UnknownTags.Set(report.Tag, body)
 	got := string(report.Field(&c.must(user, req).(*kmsg.DescribeClusterResponse).UnknownTags))

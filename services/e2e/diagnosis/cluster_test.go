@@ -104,7 +104,7 @@ func (c *diagnosed) metrics(process string) func() string {
 	return c.page(c.Process(process).Addresses["admin"], "/metrics")
 }
 
-func reported[T any](c *diagnosed, kind report.Kind[T], q report.Query) func() string {
+func reported[Q report.Querier, T any](c *diagnosed, kind report.Kind[Q, T], q Q) func() string {
 	return func() string {
 		result, err := kind.Get(c.t.Context(), c.Client, q)
 		return fmt.Sprintf("%+v %v", result, err)

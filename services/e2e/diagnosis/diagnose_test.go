@@ -95,7 +95,7 @@ func BenchmarkLargeCluster(b *testing.B) {
 		})
 	}
 	c.Must(commits.Wait())
-	for want, q := range map[int]report.Query{groups: {}, 2: {Topics: names[:1]}, 1: {Groups: []string{"group-1"}}} {
+	for want, q := range map[int]report.LagQuery{groups: {}, 2: {Topics: names[:1]}, 1: {Groups: []string{"group-1"}}} {
 		b.Run(fmt.Sprint("lag-of-", want), func(b *testing.B) {
 			for b.Loop() {
 				if got, err := report.Lag.Get(b.Context(), c.Client, q); err != nil || len(got.Rows) != want || got.Missing != nil {

@@ -49,10 +49,10 @@ func TestReadsFromTheRemoteTierAreTraffic(t *testing.T) {
 	c := connect(t, all.Bootstrap)
 	c.archive("archive", 1)
 	c.Must(c.NewClient(kgo.ConsumeTopics("archive")).PollFetches(t.Context()).Err())
-	q := report.Query{Topics: []string{"archive"}}
+	q := report.TopicsQuery{Topics: []string{"archive"}}
 	c.await(`Leader:1 .*BytesOutPerSecond:[1-9]`, reported(c, report.HotPartitions, q))
 	c.await(`topic_bytes_out_total.from="tiering",topic="archive". 11\d\d\n`, c.page(all.Admin, "/metrics"))
-	c.await(`BytesOutPerSecond:[1-9]`, reported(c, report.Throughput, q))
+	c.await(`BytesOutPerSecond:[1-9]`, reported(c, report.Throughput, report.ThroughputQuery{Topics: q.Topics}))
 	// By now the node has counted the record both for a scrape and for a sample.
 	c.await(`topic_messages_in_total.topic="archive". 1\n`, c.page(all.Admin, "/metrics"))
 }

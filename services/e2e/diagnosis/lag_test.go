@@ -17,7 +17,7 @@ import (
 func (c *diagnosed) awaitLag(group, want string) {
 	c.t.Helper()
 	c.await("^"+want+"$", func() string {
-		result, err := report.Lag.Get(c.t.Context(), c.Client, report.Query{Groups: []string{group}})
+		result, err := report.Lag.Get(c.t.Context(), c.Client, report.LagQuery{Groups: []string{group}})
 		if err != nil || len(result.Rows) != 1 || result.Rows[0].Unknown > 0 || result.Rows[0].Estimated {
 			return fmt.Sprintf("%+v %v", result, err)
 		}
@@ -161,7 +161,7 @@ func TestLag(t *testing.T) {
 			c.await(`^404 `, c.page(all.Admin, "/api/v1/groups/team%2Fa%20b/lag?topic=other"))
 			c.await(`^404 `, c.page(all.Admin, "/api/v1/groups/nobody/lag"))
 			c.await(`group_lag_records\{group="team/a b",topic="http"\} 7\n.*group_lag_seconds\{group="team/a b",topic="http"\} 3`, c.page(all.Admin, "/metrics"))
-			c.await(`BytesInPerSecond:[1-9]`, reported(c, report.Throughput, report.Query{Topics: []string{topic}}))
+			c.await(`BytesInPerSecond:[1-9]`, reported(c, report.Throughput, report.ThroughputQuery{Topics: []string{topic}}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -181,16 +181,16 @@ func TestReportsAcrossProcessesThatFail(t *testing.T) {
 			c.Must(err)
 		}
 	}
-	probes := report.Query{ClientID: "probe"}
+	probes := report.ClientsQuery{ClientID: "probe"}
 	c.await(`SoftwareName:shop SoftwareVersion:1.2\} Connections:2 .*Missing:\[\]`, reported(c, report.Clients, probes))
-	c.await(`Omitted:1 Missing:\[\]`, reported(c, report.Connections, report.Query{ClientID: "probe", Limit: 1}))
+	c.await(`Omitted:1 Missing:\[\]`, reported(c, report.Connections, report.ClientsQuery{ClientID: "probe", Query: report.Query{Limit: 1}}))
 
 	c.CreateTopic("orders", 1, 1)
 	c.produce(c.Client, "orders", 10, time.Hour)
 	for i, group := range []string{"a", "b", "c", "d"} {
 		c.Commit(group, "orders", int64(10-i))
 	}
-	c.await(`Group:d .*Group:a .*Missing:\[\]`, reported(c, report.Lag, report.Query{Topics: []string{"orders"}}))
+	c.await(`Group:d .*Group:a .*Missing:\[\]`, reported(c, report.Lag, report.LagQuery{Topics: []string{"orders"}}))
 
 	c.Stop("coordinator-1") // the relay
 	c.await(`Connections:2 .*Missing:\[\]`, reported(c, report.Clients, probes))

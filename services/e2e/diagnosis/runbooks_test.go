@@ -109,7 +109,7 @@ func TestHotPartitionRunbook(t *testing.T) {
 	b.look("Find the partition and its producer", `orders.*exit 0\n.*orders:0: .* on node 1, 100%.*\n.*importer.*exit 0\n.*customer-7.*exit 0`)
 	b.await(`top_client_bytes_per_second\{client_id="importer"`, b.metrics("gateway-1"))
 	b.do("Relieve the node")
-	b.await(`Partition:0\} Leader:2 .*BytesOutPerSecond:[1-9]`, reported(b.diagnosed, report.HotPartitions, report.Query{}))
+	b.await(`Partition:0\} Leader:2 .*BytesOutPerSecond:[1-9]`, reported(b.diagnosed, report.HotPartitions, report.TopicsQuery{}))
 	b.do("Limit the producer")
 	b.await(`throttled: .*importer`, func() string {
 		importer.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 900<<10)}, nil)
@@ -237,7 +237,7 @@ func TestStoreAwayRunbook(t *testing.T) {
 	b.look("Gain time", `storage-1.*exit 0\n.*orders.*exit 0`)
 
 	proxy.Script(func(string, *http.Request) s3.Fault { return s3.Fault{} })
-	b.await(`RemoteSegments:[2-9] .*CopyLagSegments:0 `, reported(b.diagnosed, report.Tiering, report.Query{}))
+	b.await(`RemoteSegments:[2-9] .*CopyLagSegments:0 `, reported(b.diagnosed, report.Tiering, report.TopicsQuery{}))
 	b.awaitHealthy()
 	check := b.commands("Check")
 	check[1] += " --admin " + b.Process("tiering-1").Addresses["admin"]

@@ -71,7 +71,7 @@ func TestFailoverUnderStreams(t *testing.T) {
 	produceAll(t, m.source, numbered("behind", 7, 1))
 	client := m.client(m.destination)
 	wait.For(t, "the mirrors to see that", func() bool {
-		result, err := report.Mirrors.Get(t.Context(), client, report.Query{Topics: []string{"behind", "open"}})
+		result, err := report.Mirrors.Get(t.Context(), client, report.MirrorsQuery{Topics: []string{"behind", "open"}})
 		return err == nil && len(result.Rows) == 2 && result.Rows[0].Copies[0].SourceEnd == 7 && result.Rows[1].Copies[0].EndOffset == 1
 	})
 	source.kill(t)

@@ -27,7 +27,7 @@ func (s *site) unendedMoves() error {
 	if len(listed.Topics) > 0 || listed.ErrorCode != 0 {
 		return fmt.Errorf("the reassignments are %+v", listed)
 	}
-	result, err := report.Balancer.Get(s.l.context(), s.operator, report.Query{})
+	result, err := report.Balancer.Get(s.l.context(), s.operator, report.BalancerQuery{})
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (s *site) unendedUploads() error {
 		if !t.tieredAt[s.name] {
 			continue
 		}
-		result, err := report.Tiering.Get(s.l.context(), s.operator, report.Query{})
+		result, err := report.Tiering.Get(s.l.context(), s.operator, report.TopicsQuery{})
 		if err != nil {
 			return err
 		}

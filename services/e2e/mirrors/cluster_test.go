@@ -106,7 +106,7 @@ func (c *linkSide) awaitCopy(source *linkSide, topics ...string) {
 func (c *linkSide) awaitMirror(topic, what string, passes func(report.Mirror) bool) (row report.Mirror) {
 	c.t.Helper()
 	wait.Until(c.t, topic+" "+what, func() error {
-		result, err := report.Mirrors.Get(wait.Context(c.t), c.Client, report.Query{Topics: []string{topic}})
+		result, err := report.Mirrors.Get(wait.Context(c.t), c.Client, report.MirrorsQuery{Topics: []string{topic}})
 		if err != nil || len(result.Rows) != 1 || !passes(result.Rows[0]) {
 			return fmt.Errorf("got %+v (%w)", result, err)
 		}
@@ -125,7 +125,7 @@ func (c *linkSide) awaitState(topic string, state mirror.State) report.Mirror {
 func (c *linkSide) awaitLink(link, what string, passes func(report.MirrorLink) bool) (row report.MirrorLink) {
 	c.t.Helper()
 	wait.Until(c.t, "the link "+link+" "+what, func() error {
-		result, err := report.Links.Get(wait.Context(c.t), c.Client, report.Query{Link: link})
+		result, err := report.Links.Get(wait.Context(c.t), c.Client, report.LinkQuery{Link: link})
 		if err != nil || len(result.Rows) != 1 || !passes(result.Rows[0]) {
 			return fmt.Errorf("got %+v (%w)", result, err)
 		}

@@ -41,7 +41,7 @@ func wantChange(t *testing.T, client kmsg.Requestor, change mirror.Change, want 
 }
 
 // wantReport asks for a report, and checks the code of the answer.
-func wantReport[T any](t *testing.T, client *kgo.Client, kind report.Kind[T], q report.Query, want errcode.Code) []T {
+func wantReport[Q report.Querier, T any](t *testing.T, client *kgo.Client, kind report.Kind[Q, T], q Q, want errcode.Code) []T {
 	t.Helper()
 	result, err := kind.Get(wait.Context(t), client, q)
 	if errcode.Of(err) != want {
@@ -52,7 +52,7 @@ func wantReport[T any](t *testing.T, client *kgo.Client, kind report.Kind[T], q 
 
 func (c *linkSide) prefixOf(tenant string) string {
 	c.t.Helper()
-	return wantReport(c.t, c.Client, report.Tenants, report.Query{TenantName: tenant}, errcode.None)[0].Configs["prefix"]
+	return wantReport(c.t, c.Client, report.Tenants, report.TenantQuery{TenantName: tenant}, errcode.None)[0].Configs["prefix"]
 }
 
 func readValues(t *testing.T, client *kgo.Client, count int) (values []string) {
@@ -94,10 +94,10 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	wantChange(t, acme.Client, mirror.Change{Action: mirror.Pause, Topic: "outside"}, errcode.UnknownTopicOrPartition)
 	outsideID := c.awaitState("outside", mirror.Mirroring).TopicID
 	wantChange(t, acme.Client, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: "orders", TopicID: outsideID}, errcode.InconsistentTopicId)
-	wantReport(t, acme.Client, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
-	wantReport(t, acme.Client, report.LinkCheck, report.Query{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
-	wantReport(t, acme.Client, report.MirrorComparisons, report.Query{Topics: []string{"orders"}, Link: "out"}, errcode.ClusterAuthorizationFailed)
-	if rows := wantReport(t, acme.Client, report.Mirrors, report.Query{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
+	wantReport(t, acme.Client, report.Links, report.LinkQuery{}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.Client, report.LinkCheck, report.ProposedLinkQuery{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.Client, report.MirrorComparisons, report.ComparisonQuery{Topics: []string{"orders"}, Link: "out"}, errcode.ClusterAuthorizationFailed)
+	if rows := wantReport(t, acme.Client, report.Mirrors, report.MirrorsQuery{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
 		t.Errorf("got %+v, want the tenant's two mirrors", rows)
 	}
 	if out := c.Shell().Run("chancery tenants delete acme --delete-topics"); !strings.Contains(out, "link in") {
@@ -170,10 +170,10 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	}
 
 	owner := connect("owner", "another").Client
-	query := report.Query{Topics: []string{stored}}
+	query := report.ComparisonQuery{Topics: []string{stored}}
 	pause := mirror.Change{Action: mirror.Pause, Topic: stored}
 	wantChange(t, owner, pause, errcode.TopicAuthorizationFailed)
-	if rows := wantReport(t, owner, report.Mirrors, report.Query{}, errcode.None); len(rows) > 0 {
+	if rows := wantReport(t, owner, report.Mirrors, report.MirrorsQuery{}, errcode.None); len(rows) > 0 {
 		t.Errorf("got %+v without any right, want no rows", rows)
 	}
 	run("acls add --principal owner --topic %s --operation alter", stored)
@@ -183,7 +183,7 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	wantChange(t, owner, mirror.Change{Action: mirror.Resync, Partitions: skip, Topic: stored}, errcode.TopicAuthorizationFailed)
 	wantChange(t, owner, mirror.Change{Action: mirror.Fence, Topic: stored}, errcode.TopicAuthorizationFailed)
 	wantChange(t, owner, mirror.Change{Action: mirror.DeleteLink, LinkName: "self"}, errcode.ClusterAuthorizationFailed)
-	wantReport(t, owner, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, owner, report.Links, report.LinkQuery{}, errcode.ClusterAuthorizationFailed)
 	wantReport(t, owner, report.MirrorComparisons, query, errcode.None)
 	wantReport(t, owner, report.MirrorChecks, query, errcode.TopicAuthorizationFailed)
 	wantChange(t, c.Client, mirror.Change{Action: mirror.Seal, Topic: stored}, errcode.ClusterAuthorizationFailed)
@@ -200,7 +200,7 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	run("links describe self -o json > report")
 	p.Stop("mirroring-1")
 	wait.Until(t, "the instance to leave", func() error {
-		result, err := report.Mirrors.Get(wait.Context(t), c.Client, query)
+		result, err := report.Mirrors.Get(wait.Context(t), c.Client, report.MirrorsQuery{Topics: query.Topics})
 		if err != nil || len(result.Rows) != 1 || !slices.Contains(result.Missing, report.NoMirroringInstance) {
 			return fmt.Errorf("got %+v (%w)", result, err)
 		}

@@ -73,7 +73,7 @@ func (c *linkSide) wantSameRecords(source *linkSide, topic string) (uncommitted,
 func (c *linkSide) check(topic string) (total report.Check) {
 	c.t.Helper()
 	for total.EndOffset = -1; total.Offset != total.EndOffset && total.Difference == ""; {
-		result, err := report.MirrorChecks.Get(wait.Context(c.t), c.Client, report.Query{Topics: []string{topic}, Positions: []report.Position{total.Position}})
+		result, err := report.MirrorChecks.Get(wait.Context(c.t), c.Client, report.ComparisonQuery{Topics: []string{topic}, Positions: []report.Position{total.Position}})
 		if err != nil || len(result.Rows) != 1 || result.Rows[0].Error != "" {
 			c.t.Fatalf("the check of %s: %+v, %v", topic, result, err)
 		}
@@ -280,7 +280,7 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	if got := here.check("asks"); got.Offset != 2 || got.Difference == "" {
 		t.Errorf("the check of the stopped topic: got %+v, want a difference at offset 2", got)
 	}
-	compared, err := report.MirrorComparisons.Get(wait.Context(t), here.Client, report.Query{Topics: []string{"asks"}})
+	compared, err := report.MirrorComparisons.Get(wait.Context(t), here.Client, report.ComparisonQuery{Topics: []string{"asks"}})
 	if err != nil || len(compared.Rows) != 1 || compared.Rows[0].CommonOffset != 2 || compared.Rows[0].EndOffset != 4 || compared.Rows[0].Unrelated != "" {
 		t.Errorf("the comparison: got %+v, %v; want 2 of 4 offsets in common", compared, err)
 	}
@@ -339,7 +339,7 @@ func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
 	topic := here.prefixOf("acme") + "orders"
 	wait.For(t, "the tenant's limit", func() bool {
 		source.write("orders", 0, "more")
-		rows, err := report.Mirrors.Get(wait.Context(t), here.Client, report.Query{Topics: []string{topic}})
+		rows, err := report.Mirrors.Get(wait.Context(t), here.Client, report.MirrorsQuery{Topics: []string{topic}})
 		return err == nil && len(rows.Rows) == 1 && strings.Contains(rows.Rows[0].Copies[0].Error, "max.local.bytes")
 	})
 	here.Run("tenants alter acme max.local.bytes=104857600")
@@ -348,7 +348,7 @@ func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
 	here.awaitMirror(topic, "to catch up", func(m report.Mirror) bool { return m.Copies[0].EndOffset == ends[0] })
 	copied := here.check(topic).Bytes
 	wait.Until(t, "the bill", func() error {
-		bill, err := report.Bill.Get(wait.Context(t), here.Client, report.Query{TenantName: "acme"})
+		bill, err := report.Bill.Get(wait.Context(t), here.Client, report.BillQuery{TenantName: "acme"})
 		var in int64
 		for _, line := range bill.Rows {
 			in += line.BytesIn

@@ -27,7 +27,7 @@ func TestCutoverUnderLoadInCI(t *testing.T) {
 	front.SwitchTo(backend)
 	clients.Restart()
 	target.awaitWaitsFor(cutover.Topic, "the operator")
-	if result, err := report.Mirrors.Get(wait.Context(t), source.Client, report.Query{}); err != nil || len(result.Rows) > 0 {
+	if result, err := report.Mirrors.Get(wait.Context(t), source.Client, report.MirrorsQuery{}); err != nil || len(result.Rows) > 0 {
 		t.Errorf("the source has %+v (%v), want no fence while the promotion is held", result.Rows, err)
 	}
 	target.Runf("mirrors promote %s --execute", cutover.Topic)

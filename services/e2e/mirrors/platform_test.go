@@ -155,7 +155,7 @@ func (p *platform) refuses(line, text string) {
 func (p *platform) awaitTenant(name string, want mirror.State) {
 	p.t.Helper()
 	wait.Until(p.t, fmt.Sprintf("tenant %s to be %q in %s", name, want, p.name), func() error {
-		result, err := report.MirroredTenants.Get(wait.Context(p.t), p.Client, report.Query{TenantName: name})
+		result, err := report.MirroredTenants.Get(wait.Context(p.t), p.Client, report.MirroredTenantsQuery{TenantName: name})
 		if rows := append(result.Rows, report.MirroredTenant{}); err != nil || rows[0].State != want {
 			return fmt.Errorf("got %+v (%w)", result.Rows, err)
 		}

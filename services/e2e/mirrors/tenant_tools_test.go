@@ -147,7 +147,7 @@ func TestTheOperatorSeesWhatBecomesOfCopiedTenants(t *testing.T) {
 
 	// The record was far beyond the tenant's rate.
 	for _, p := range []*platform{east, west} {
-		throttles, err := report.Throttles.Get(wait.Context(t), p.Client, report.Query{})
+		throttles, err := report.Throttles.Get(wait.Context(t), p.Client, report.ThrottlesQuery{})
 		if err != nil || slices.ContainsFunc(throttles.Rows, func(r report.Throttle) bool { return r.Rate > 0 || !r.LastThrottled.IsZero() }) {
 			t.Errorf("%s: got %+v, %v; want none of the rate used", p.name, throttles.Rows, err)
 		}

@@ -312,7 +312,7 @@ func TestStoredKeysAreSecrets(t *testing.T) {
 	slots.Parallel(t)
 	east, west := startPlatforms(t, map[string]string{"log.level": "debug"}, map[string]string{"log.level": "debug"})
 	east.addTenant("acme")
-	whole := report.Query{Copy: &report.CopyQuery{Whole: true}}
+	whole := report.TenantCopiesQuery{Copy: &report.CopyQuery{Whole: true}}
 	east.setUser("viewer", "secret")
 	east.Run("acls add --principal viewer --cluster --operation describe,describe-configs,alter")
 	viewer := connectTo(t, east.secure, east.login("viewer", "secret")...)

@@ -54,7 +54,7 @@ func awaitCompacted(t testing.TB, a tabled) string {
 	defer client.Close()
 	var offsets int64
 	await(t, "the compaction of "+strings.Join(topics, ", "), func() error {
-		tiers, err := report.Tiering.Get(t.Context(), client, report.Query{Topics: topics})
+		tiers, err := report.Tiering.Get(t.Context(), client, report.TopicsQuery{Topics: topics})
 		if err != nil || len(tiers.Rows) < len(topics) {
 			return errors.Join(err, fmt.Errorf("got %d tiered partitions", len(tiers.Rows)))
 		}

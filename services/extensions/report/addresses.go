@@ -2,7 +2,7 @@ package report
 
 // SharedAddresses lists the listeners on which storage nodes have no address of their own. It needs Describe on the cluster, and is
 // refused to tenants.
-const SharedAddresses Kind[SharedAddress] = "shared-addresses"
+const SharedAddresses Kind[Query, SharedAddress] = "shared-addresses"
 
 // SharedAddress is one gateway's view of a listener whose own address stands for storage nodes.
 type SharedAddress struct {

@@ -8,14 +8,14 @@ import (
 // The reports about clients cover all gateways, and use User, ClientID and By. They need Describe on the cluster.
 const (
 	// Connections lists the open connections.
-	Connections Kind[Connection] = "connections"
+	Connections Kind[ClientsQuery, Connection] = "connections"
 	// Clients sums connections by identity, including those that closed within the last minute.
-	Clients Kind[Client] = "clients"
+	Clients Kind[ClientsQuery, Client] = "clients"
 )
 
 // UnsupportedClients lists some of the clients that have lately sent a version of a request which is not served. Without Describe on the
 // cluster, it has only those of the user who asks.
-const UnsupportedClients Kind[UnsupportedClient] = "unsupported-clients"
+const UnsupportedClients Kind[Query, UnsupportedClient] = "unsupported-clients"
 
 // UnsupportedWindow is how long such a client is listed.
 const UnsupportedWindow = 5 * time.Minute
@@ -31,7 +31,7 @@ type UnsupportedClient struct {
 
 // ExposedProducers lists the connected producers of librdkafka that add offsets to their transactions, which can hang unless they have
 // metadata.recovery.strategy=none. No request shows whether they have. Without Describe on the cluster, it has only those of the user who asks.
-const ExposedProducers Kind[Identity] = "exposed-producers"
+const ExposedProducers Kind[Query, Identity] = "exposed-producers"
 
 // CommandsSoftware is the name of the commands' software, and their client id unless the user sets another.
 const CommandsSoftware = "chancery-cli"

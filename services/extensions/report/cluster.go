@@ -5,13 +5,13 @@ import "chancery.example/chancery.git/services/kafka/nodepool"
 // The reports about the cluster itself need Describe on it, and are refused to tenants.
 const (
 	// SlowReplicas lists the followers that acks=all has waited for in the last minute, the longest total wait first.
-	SlowReplicas Kind[AckWait] = "slow-replicas"
+	SlowReplicas Kind[Query, AckWait] = "slow-replicas"
 	// FullDisks lists the log directories that are below log.dir.min.free.bytes, or short of inodes.
-	FullDisks Kind[FullDisk] = "full-disks"
+	FullDisks Kind[Query, FullDisk] = "full-disks"
 	// Services lists the registered gateways, coordinators and tiering instances.
-	Services Kind[Service] = "services"
+	Services Kind[Query, Service] = "services"
 	// Reachability lists the paths between processes that are broken, or have been a moment ago.
-	Reachability Kind[Path] = "reachability"
+	Reachability Kind[Query, Path] = "reachability"
 )
 
 // AckWait covers the appends on one leader for which one follower was the last to confirm.

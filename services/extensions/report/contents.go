@@ -4,7 +4,7 @@ import "encoding/binary"
 
 // Contents has a row for each replica of one partition, with a part of what it would give a read_committed consumer. It uses Read and
 // one of Topics, and needs Read on that topic.
-const Contents Kind[ReplicaContents] = "replica-contents"
+const Contents Kind[ContentsQuery, ReplicaContents] = "replica-contents"
 
 // ReplicaRead selects a partition, and the offset from which to read on each node. The other nodes give only their offsets.
 type ReplicaRead struct {

@@ -3,11 +3,11 @@ package report
 const (
 	// HungDisks lists the log directories that do not answer, or are not trusted again yet. It needs Describe on the cluster, and is
 	// refused to tenants.
-	HungDisks Kind[HungDisk] = "hung-disks"
+	HungDisks Kind[Query, HungDisk] = "hung-disks"
 	// Damages lists the offsets that replicas cannot read. It uses Topics. A client sees the topics that it may describe.
-	Damages Kind[Damage] = "damages"
+	Damages Kind[TopicsQuery, Damage] = "damages"
 	// Strays lists the replicas on disk that are not assigned to their nodes. It needs Describe on the cluster, and is refused to tenants.
-	Strays Kind[Stray] = "strays"
+	Strays Kind[Query, Stray] = "strays"
 )
 
 // Stray is the directory of a replica that its node keeps, because it has no proof that the records may go.

@@ -16,9 +16,9 @@ import (
 const (
 	// Gateways lists the registered gateways by name, with their load. It uses History. It needs Describe on the cluster, and is
 	// refused to tenants.
-	Gateways Kind[Gateway] = "gateways"
+	Gateways Kind[HistoryQuery, Gateway] = "gateways"
 	// GatewayNames has one row for the operator of the cluster, and none for other clients, who know gateways only by their ids.
-	GatewayNames Kind[Names] = "gateway-names"
+	GatewayNames Kind[Query, Names] = "gateway-names"
 )
 
 // A gateway closes the connections that others can take within SpreadTime after a POST to SpreadPath on its admin port.

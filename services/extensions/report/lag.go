@@ -2,7 +2,7 @@ package report
 
 // Lag lists groups with their lag, the furthest behind in seconds first. It uses Groups, Topics and Partitions. With Topics it
 // lists only the groups that have offsets for them. A client sees the groups and topics that it may describe.
-const Lag Kind[GroupLag] = "lag"
+const Lag Kind[LagQuery, GroupLag] = "lag"
 
 // Backlog is what a group has yet to read of the partitions for which it has committed offsets.
 type Backlog struct {
@@ -72,7 +72,7 @@ type PartitionLag struct {
 
 // LagHistory lists the recent lag of the one group in Groups, with a row for each topic. A client sees the group and the topics
 // that it may describe.
-const LagHistory Kind[LagSeries] = "lag-history"
+const LagHistory Kind[GroupQuery, LagSeries] = "lag-history"
 
 // LagSeries is a group's past lag in one topic.
 type LagSeries struct {

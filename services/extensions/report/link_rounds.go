@@ -4,10 +4,10 @@ import "chancery.example/chancery.git/services/extensions/mirror"
 
 // LinkRounds has a row for the link Query.Link, or for each. It makes their next rounds begin early. A client that is not the
 // operator gets only the links of which it may describe a mirror, and the topics that it may describe.
-const LinkRounds Kind[Round] = "link-rounds"
+const LinkRounds Kind[MirrorsQuery, Round] = "link-rounds"
 
 // LinkCheck has one row, for a round of the link Query.ProposedLink that changes nothing. It needs the right to create the link.
-const LinkCheck Kind[Round] = "link-check"
+const LinkCheck Kind[ProposedLinkQuery, Round] = "link-check"
 
 // Round is what a link has found at its source.
 type Round struct {
@@ -30,7 +30,7 @@ type Round struct {
 
 // Revocations has a row for each link into the client's tenant, or into none, of which a mirror has ended. It needs Describe on the
 // cluster. The former source asks for it when it becomes a mirror itself.
-const Revocations Kind[Revoked] = "revocations"
+const Revocations Kind[Query, Revoked] = "revocations"
 
 // Revoked has the rights that a cluster had in common with a link's source, and has deleted since.
 type Revoked struct {

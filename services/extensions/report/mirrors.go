@@ -8,7 +8,7 @@ import (
 
 // Links has a row for each link to another cluster, or for the one named by Query.Link. It needs Describe on the cluster, and is
 // refused to tenants.
-const Links Kind[MirrorLink] = "links"
+const Links Kind[LinkQuery, MirrorLink] = "links"
 
 // NoMirroringInstance is in Result.Missing of Links and Mirrors while nothing can be copied.
 const NoMirroringInstance = "no mirroring instance is running"
@@ -131,7 +131,7 @@ type SourceTopic struct {
 
 // Mirrors has a row for each topic with a mirror.State that the client may describe. It uses Query.Topics, Query.Link
 // and Query.TenantName.
-const Mirrors Kind[Mirror] = "mirrors"
+const Mirrors Kind[MirrorsQuery, Mirror] = "mirrors"
 
 // Mirror is a topic that is or was a mirror, or is fenced.
 type Mirror struct {
@@ -216,7 +216,7 @@ func (c *Copy) Problem() string {
 // the topic's link, and needs Describe on the topic. With Query.Link it compares any topic with that link's source, and needs the
 // rights of Links too. With Query.Positions it compares only those partitions. A query with a link and
 // without positions may have up to MaxComparedTopics topics.
-const MirrorComparisons Kind[Comparison] = "mirror-comparisons"
+const MirrorComparisons Kind[ComparisonQuery, Comparison] = "mirror-comparisons"
 
 // MaxComparedTopics is more than one report compares with a distant source.
 const MaxComparedTopics = 128
@@ -263,7 +263,7 @@ const NotCompared = "there was no time left to compare it"
 
 // MirrorChecks compares the batches of the one topic in Query.Topics with its source, for as long as a report may take. It has a
 // row for each of Query.Positions, and needs Read on the topic.
-const MirrorChecks Kind[Check] = "mirror-checks"
+const MirrorChecks Kind[ComparisonQuery, Check] = "mirror-checks"
 
 // Position is a range of offsets in a partition.
 type Position struct {

@@ -6,12 +6,12 @@ import "chancery.example/chancery.git/services/kafka/tenant"
 const (
 	// TenantDirectory has one row, and needs no right. It covers the tenant TenantName. Without that it covers all tenants for an
 	// operator with DescribeConfigs on the cluster, and none for others.
-	TenantDirectory Kind[Directory] = "tenant-directory"
+	TenantDirectory Kind[TenantQuery, Directory] = "tenant-directory"
 	// TenantACLs lists the rules of the tenant TenantName, or of all tenants. It needs Describe on the cluster, and is refused to tenants.
-	TenantACLs Kind[ACL] = "tenant-acls"
+	TenantACLs Kind[TenantQuery, ACL] = "tenant-acls"
 	// LiteralNames lists what is stored under a name that only looks like a tenant's. It is refused to tenants and needs Describe on
 	// the cluster, which shows users and ACLs. The other rows need DescribeConfigs as well.
-	LiteralNames Kind[LiteralName] = "literal-names"
+	LiteralNames Kind[Query, LiteralName] = "literal-names"
 )
 
 // Directory is what a client needs to resolve names as the cluster does.

@@ -5,22 +5,22 @@ import "time"
 // The reports about partitions use Topics. A client sees the topics that it may describe.
 const (
 	// HotPartitions lists the partitions with traffic in the last minute, the most bytes first.
-	HotPartitions Kind[PartitionLoad] = "hot-partitions"
+	HotPartitions Kind[TopicsQuery, PartitionLoad] = "hot-partitions"
 	// Throughput is the sum over the topics at every SampleInterval of the last HistoryLength, oldest first. Without Topics it
 	// covers all but the internal topics, and needs Describe on the cluster. The operator can select a tenant's with TenantName.
-	Throughput Kind[Sample] = "throughput"
+	Throughput Kind[ThroughputQuery, Sample] = "throughput"
 	// LaggingReplicas lists the followers that are outside the ISR or over a second behind, the furthest behind first.
-	LaggingReplicas Kind[ReplicaLag] = "lagging-replicas"
+	LaggingReplicas Kind[TopicsQuery, ReplicaLag] = "lagging-replicas"
 	// Refusals lists the partitions that refused appends in the last minute.
-	Refusals Kind[Refusal] = "refusals"
+	Refusals Kind[TopicsQuery, Refusal] = "refusals"
 	// Truncations lists the replicas that lost committed records within TruncationWindow, and since their node started. A
 	// loss of all records is listed until it is accepted.
-	Truncations Kind[Truncation] = "truncations"
+	Truncations Kind[TopicsQuery, Truncation] = "truncations"
 	// OpenTransactions lists the transactions that hold back last stable offsets, oldest first. Like DescribeProducers, it needs
 	// Read on the topic.
-	OpenTransactions Kind[OpenTransaction] = "open-transactions"
+	OpenTransactions Kind[TopicsQuery, OpenTransaction] = "open-transactions"
 	// Tiering lists the partitions of tiered topics by name, and those of deleted topics that are still in the store.
-	Tiering Kind[TierState] = "tiering"
+	Tiering Kind[TopicsQuery, TierState] = "tiering"
 )
 
 // How traffic is sampled.

@@ -6,9 +6,9 @@ import "chancery.example/chancery.git/services/extensions/topicpolicy"
 // tenant's rules and the cluster's, and that tenant's topics.
 const (
 	// TopicRules lists the rules, the cluster's first.
-	TopicRules Kind[TopicRule] = "topic-rules"
+	TopicRules Kind[TenantQuery, TopicRule] = "topic-rules"
 	// Violations lists the topics that break a rule. With Rule, which only the operator may set, it tries that rule instead.
-	Violations Kind[Violation] = "policy-violations"
+	Violations Kind[ViolationsQuery, Violation] = "policy-violations"
 )
 
 // The routes of a gateway's admin port for topic policies. The parameters are "tenant", and "rule" with a rule's JSON.

@@ -5,9 +5,9 @@ import "chancery.example/chancery.git/services/kafka/nodepool"
 // The reports about pools need Describe on the cluster, and are refused to tenants.
 const (
 	// Pools lists the pools by name, the default one first. A cluster without pools has only that one.
-	Pools Kind[Pool] = "pools"
+	Pools Kind[Query, Pool] = "pools"
 	// PinnedConnections lists the connections that a tenant's server name leads to a gateway outside the tenant's pool.
-	PinnedConnections Kind[Pinned] = "pinned-connections"
+	PinnedConnections Kind[Query, Pinned] = "pinned-connections"
 )
 
 // Pool is a pool with its members and those that use it.

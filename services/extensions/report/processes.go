@@ -7,11 +7,11 @@ import (
 )
 
 // Processes has a row for each registered process. It needs Describe on the cluster, and is refused to tenants.
-const Processes Kind[Process] = "processes"
+const Processes Kind[Query, Process] = "processes"
 
 // HiddenClients lists the listeners that see the address of a load balancer in place of their clients' own. Anybody may ask, because
 // tenants write ACLs too.
-const HiddenClients Kind[HidingListener] = "hidden-clients"
+const HiddenClients Kind[Query, HidingListener] = "hidden-clients"
 
 // HidingListener is a row of HiddenClients.
 type HidingListener struct {

@@ -2,7 +2,7 @@ package report
 
 // Queue lists the records that the one share group in Groups has in flight, with a row for each partition that it has fetched from
 // lately. A client sees the group and the topics that it may describe.
-const Queue Kind[QueuePartition] = "queue"
+const Queue Kind[GroupQuery, QueuePartition] = "queue"
 
 // MaxQueueRanges limits QueuePartition.Ranges.
 const MaxQueueRanges = 100

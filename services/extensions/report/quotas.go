@@ -7,11 +7,11 @@ const (
 	// Throttles lists the quotas and tenant rates that are in use or have throttled in the last hour, for each gateway, the most
 	// recently throttled first. It uses User and ClientID. A client without the right sees the limits that its own user is under,
 	// except those of client ids that it does not name.
-	Throttles Kind[Throttle] = "throttles"
+	Throttles Kind[ThrottlesQuery, Throttle] = "throttles"
 	// QuotaHistory has a row for each gateway. It needs Proposal.
-	QuotaHistory Kind[History] = "quota-history"
+	QuotaHistory Kind[QuotaHistoryQuery, History] = "quota-history"
 	// QuotaScope has one row, from the gateway that answers.
-	QuotaScope Kind[Scope] = "quota-scope"
+	QuotaScope Kind[Query, Scope] = "quota-scope"
 )
 
 // Scope says how many times clients can use their quotas.

@@ -10,13 +10,13 @@ import (
 
 const (
 	// Recovery has one row, from the tiering instance that writes the recovery points. It has none if they are off.
-	Recovery Kind[RecoveryState] = "recovery"
+	Recovery Kind[Query, RecoveryState] = "recovery"
 	// RestoredBackup has one row if the metadata was restored from a backup, unless a restore from the bucket is still to be confirmed.
-	RestoredBackup Kind[BackupRestore] = "restored-backup"
+	RestoredBackup Kind[Query, BackupRestore] = "restored-backup"
 	// Restorable has the topics that the points have, and those that were restored. It takes Topics.
-	Restorable Kind[RestorableTopic] = "restorable"
+	Restorable Kind[TopicsQuery, RestorableTopic] = "restorable"
 	// RestorePreview has one row for the one topic of Topics, and takes At. It has no row while it is being worked out.
-	RestorePreview Kind[TopicPreview] = "restore-preview"
+	RestorePreview Kind[RestoreQuery, TopicPreview] = "restore-preview"
 )
 
 // BackupRestore is the restore of a backup of the metadata.

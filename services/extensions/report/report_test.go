@@ -18,14 +18,36 @@ func (plainKafka) Request(_ context.Context, req kmsg.Request) (kmsg.Response, e
 }
 
 func TestABrokerThatIgnoresTheTag(t *testing.T) {
-	if _, err := Lag.Get(t.Context(), plainKafka{}, Query{}); !errors.Is(err, ErrUnsupported) {
+	if _, err := Lag.Get(t.Context(), plainKafka{}, LagQuery{}); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("got %v, want ErrUnsupported", err)
+	}
+}
+
+func parseLag(body []byte) (LagQuery, error) {
+	r, err := ParseRequest(body)
+	if err != nil {
+		return LagQuery{}, err
+	}
+	return Lag.QueryOf(r)
+}
+
+// Gateways choose an instance by a checksum of these bytes, so those of two releases must agree on them.
+func TestARequestIsOneFlatObject(t *testing.T) {
+	for want, q := range map[string]Querier{
+		`{"name":"r"}`: Query{},
+		`{"name":"r","groups":["g"],"partitions":true,"limit":3,"tenant":"p"}`: LagQuery{
+			Groups: []string{"g"}, Partitions: true, Query: Query{Limit: 3, Tenant: "p"},
+		},
+	} {
+		if got, err := Encode("r", q); err != nil || string(got) != want {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
 	}
 }
 
 func TestBadRequests(t *testing.T) {
 	for _, body := range []string{``, `[]`, `{"limit":-1}`, `{"by":"age"}`, `{"groups":"g"}`, `{}` + strings.Repeat(" ", MaxRequestBytes)} {
-		if _, err := ParseRequest([]byte(body)); errcode.Of(err) != errcode.InvalidRequest {
+		if _, err := parseLag([]byte(body)); errcode.Of(err) != errcode.InvalidRequest {
 			t.Errorf("%.20q: got %v, want INVALID_REQUEST", body, err)
 		}
 	}
@@ -34,7 +56,7 @@ func TestBadRequests(t *testing.T) {
 func FuzzParseRequest(f *testing.F) {
 	f.Add([]byte(`{"name":"lag","groups":["g"],"limit":3,"by":"bytes","future":1}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if r, err := ParseRequest(body); err == nil && r.Limit < 0 || err != nil && errcode.Of(err) != errcode.InvalidRequest {
+		if r, err := parseLag(body); err == nil && r.Limit < 0 || err != nil && errcode.Of(err) != errcode.InvalidRequest {
 			t.Errorf("got %+v, %v; want a valid request or INVALID_REQUEST", r, err)
 		}
 	})

@@ -2,10 +2,10 @@ package report
 
 // Saturations lists the resources that have been delaying clients for SaturatedAfter or longer. A client without Describe on the
 // cluster gets no rows. A tenant gets the resources that it uses, with nothing about instances or other tenants.
-const Saturations Kind[Saturation] = "saturations"
+const Saturations Kind[Query, Saturation] = "saturations"
 
 // InstanceLoads is what gateways ask storage nodes and tiering instances, to explain why they are slow. Clients cannot ask for it.
-const InstanceLoads Kind[InstanceLoad] = "instance-loads"
+const InstanceLoads Kind[Query, InstanceLoad] = "instance-loads"
 
 const (
 	// SaturatedAfter tells an overload from a burst.

@@ -10,10 +10,10 @@ import (
 
 // SchemaCollisions lists the shares, mirrors and restored topics whose schema ids mean other schemas in their readers' registry. It is
 // for the operator. With Query.ProposedLink, or with Query.Restore and the old name in Topics, it has those that the change would add.
-const SchemaCollisions Kind[SchemaCollision] = "schema-collisions"
+const SchemaCollisions Kind[CollisionsQuery, SchemaCollision] = "schema-collisions"
 
 // SourceSchemas is a mirroring instance's part of that. It has the topics with subjects that the link Query.ProposedLink selects.
-const SourceSchemas Kind[TopicSchemas] = "source-schemas"
+const SourceSchemas Kind[ProposedLinkQuery, TopicSchemas] = "source-schemas"
 
 // TopicSchemas is a topic at a link's source, with the schema.Meaning of each id.
 type TopicSchemas struct {

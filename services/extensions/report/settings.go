@@ -8,13 +8,13 @@ import (
 // The reports about settings need Describe on the cluster, and are refused to tenants.
 const (
 	// Stores has a row for each tiering instance that has an object store. It uses History.
-	Stores Kind[Store] = "stores"
+	Stores Kind[HistoryQuery, Store] = "stores"
 	// IgnoredConfigs lists the dynamic broker configs that are stored, and have no effect.
-	IgnoredConfigs Kind[IgnoredConfig] = "ignored-configs"
+	IgnoredConfigs Kind[Query, IgnoredConfig] = "ignored-configs"
 	// Settings has the value in force of each cluster-wide setting. It needs DescribeConfigs instead, except for Query.ACLDefault.
-	Settings Kind[Setting] = "settings"
+	Settings Kind[SettingsQuery, Setting] = "settings"
 	// Disagreements lists where the processes' files or clocks differ. Without DescribeConfigs, it hides the files' values.
-	Disagreements Kind[Disagreement] = "disagreements"
+	Disagreements Kind[Query, Disagreement] = "disagreements"
 )
 
 // Store is the state of a tiering instance's object store.

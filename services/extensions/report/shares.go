@@ -4,10 +4,10 @@ import "chancery.example/chancery.git/services/kafka/tenant"
 
 // Shares lists the topics that tenants may read although they belong to others, by reader and name. The operator needs DescribeConfigs
 // on the cluster. A tenant's client gets its own side of each share whose topic it may describe.
-const Shares Kind[Share] = "shares"
+const Shares Kind[Query, Share] = "shares"
 
 // SharedTopics names those of the client's topics that others have shared with its tenant. It needs no right.
-const SharedTopics Kind[string] = "shared-topics"
+const SharedTopics Kind[Query, string] = "shared-topics"
 
 // Share is one topic and one reader.
 type Share struct {
@@ -29,7 +29,7 @@ func (s Share) Source() string {
 }
 
 // ShareCounts lists those of the client's topics that other tenants may read. It needs no right.
-const ShareCounts Kind[ShareCount] = "share-counts"
+const ShareCounts Kind[Query, ShareCount] = "share-counts"
 
 // ShareCount is a topic with the number of tenants that it is shared with.
 type ShareCount struct {

@@ -7,7 +7,7 @@ import (
 
 // TenantCopies is what a link asks its source about whole tenants, with Query.Copy. It is the only answer that has users' stored keys.
 // It needs TLS and the rights to change a tenant, is refused where anybody has those, and is audited.
-const TenantCopies Kind[mirror.SourceTenant] = "tenant-copies"
+const TenantCopies Kind[TenantCopiesQuery, mirror.SourceTenant] = "tenant-copies"
 
 // CopyQuery selects the rows of TenantCopies.
 type CopyQuery struct {
@@ -23,7 +23,7 @@ type CopyQuery struct {
 
 // MirroredTenants has a row for each tenant that a link copies or has copied, or that is fenced. It uses Query.Link and
 // Query.TenantName, needs Describe on the cluster, and is refused to tenants.
-const MirroredTenants Kind[MirroredTenant] = "mirrored-tenants"
+const MirroredTenants Kind[MirroredTenantsQuery, MirroredTenant] = "mirrored-tenants"
 
 // MirroredTenant is a tenant with its state.
 type MirroredTenant struct {

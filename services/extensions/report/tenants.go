@@ -13,15 +13,15 @@ import (
 // and of its configs only the limits.
 const (
 	// Tenants lists the tenants by name.
-	Tenants Kind[Tenant] = "tenants"
+	Tenants Kind[TenantQuery, Tenant] = "tenants"
 	// TenantUsage lists each limit of each, with its use. It also uses InUse.
-	TenantUsage Kind[Usage] = "tenant-usage"
+	TenantUsage Kind[UsageQuery, Usage] = "tenant-usage"
 	// Bill lists the traffic and stored bytes by day and tenant. It also uses From and To.
-	Bill Kind[BillLine] = "bill"
+	Bill Kind[BillQuery, BillLine] = "bill"
 )
 
 // TenantListeners lists each gateway's listeners in tenant.listener.names. It needs Describe on the cluster, and is refused to tenants.
-const TenantListeners Kind[Listener] = "tenant-listeners"
+const TenantListeners Kind[Query, Listener] = "tenant-listeners"
 
 // Listener is what a client has to know of one gateway's listener.
 type Listener struct {
@@ -93,7 +93,7 @@ type BillLine struct {
 }
 
 // CheckDays validates From and To.
-func (q *Query) CheckDays() error {
+func (q *BillQuery) CheckDays() error {
 	for _, day := range []string{q.From, q.To} {
 		if _, err := time.Parse(time.DateOnly, day); day != "" && err != nil {
 			return errcode.InvalidRequest.Errorf("invalid day %.40q: expected YYYY-MM-DD, such as 2026-01-31", day)

@@ -1,7 +1,7 @@
 package report
 
 // TierWaits lists the replicas that wait for the remote tier.
-const TierWaits Kind[TierWait] = "tier-waits"
+const TierWaits Kind[TopicsQuery, TierWait] = "tier-waits"
 
 // RebuildingIndex begins the reason of a wait that ends by itself.
 const RebuildingIndex = "tiering is about to rebuild a lost index object"

@@ -4,7 +4,7 @@ import "time"
 
 // TopicUsages says who uses each topic that the client may describe, in the order of their names. It uses Topics, and lists clients
 // only for topics that are named there.
-const TopicUsages Kind[TopicUsage] = "topic-usage"
+const TopicUsages Kind[TopicsQuery, TopicUsage] = "topic-usage"
 
 // UsageResolution is how much more recent a use can be than the report says.
 const UsageResolution = 10 * time.Second

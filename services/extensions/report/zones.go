@@ -8,10 +8,10 @@ import (
 
 // CrossZone lists the records that went between zones in the last minute, the heaviest flow first. It uses Topics, and needs
 // Describe on each topic. A cluster without zones has no rows.
-const CrossZone Kind[ZoneFlow] = "cross-zone-flows"
+const CrossZone Kind[TopicsQuery, ZoneFlow] = "cross-zone-flows"
 
 // Relays has a row for each tiering instance that takes part in the relay. It needs Describe on the cluster, and is not for tenants.
-const Relays Kind[Relay] = "relays"
+const Relays Kind[Query, Relay] = "relays"
 
 // Relay is the relay of one tiering instance. Each text is an error, or empty if there is no such trouble.
 type Relay struct {

@@ -1,6 +1,10 @@
 package configdef
 
-import "math"
+import (
+	"math"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
 
 // IsUnprotected reports whether a topic's own configs turn the protection off by name.
 func IsUnprotected(configs map[string]string) bool {

@@ -43,7 +43,7 @@ func billRecord(day, key string, value *string) metarecord.Record {
 
 // readBill returns the lines of the tenants that a query selects, on all days, sorted by day and tenant. It decodes only those: a
 // thousand tenants have 100,000 lines.
-func readBill(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
+func readBill(image metadata.Reader, q report.BillQuery) ([]report.BillLine, error) {
 	var named string
 	if q.TenantName != "" {
 		named = `"tenant":` + strconv.Quote(q.TenantName)

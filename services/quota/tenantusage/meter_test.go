@@ -130,7 +130,7 @@ func (w *world) wantBill(want ...report.BillLine) {
 		want[i].Tenant = "acme"
 		want[i].Prefix = acme
 	}
-	if got, err := readBill(w.image.Load(), report.Query{}); err != nil || !slices.Equal(got, want) {
+	if got, err := readBill(w.image.Load(), report.BillQuery{}); err != nil || !slices.Equal(got, want) {
 		w.t.Errorf("bill: got %+v, %v; want %+v", got, err, want)
 	}
 }
@@ -449,7 +449,7 @@ func TestRemoteBytesAreUnknownWhileAShardIsInNoReport(t *testing.T) {
 		gateway := w.start(1, 0)
 		want := func(when string, bytes int64) {
 			t.Helper()
-			rows, err := gateway.Usage(w.image.Load(), report.Query{})
+			rows, err := gateway.Usage(w.image.Load(), report.UsageQuery{})
 			if err != nil || rows[tenant.RemoteBytes].Used != bytes {
 				t.Errorf("%s: got %+v (%v), want %d", when, rows[tenant.RemoteBytes], err, bytes)
 			}

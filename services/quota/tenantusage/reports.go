@@ -14,14 +14,14 @@ import (
 )
 
 // selected returns the tenants of a query. To a tenant's client, the others do not exist.
-func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err error) {
+func selected(image metadata.Reader, name string, q report.Query) (all []*tenant.Tenant, err error) {
 	for _, t := range image.Tenants().All() {
-		if q.Tenant.Owns(string(t.Prefix)) && (q.TenantName == "" || q.TenantName == t.Name) {
+		if q.Tenant.Owns(string(t.Prefix)) && (name == "" || name == t.Name) {
 			all = append(all, t)
 		}
 	}
-	if q.TenantName != "" && len(all) == 0 {
-		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", q.TenantName)
+	if name != "" && len(all) == 0 {
+		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", name)
 	}
 	return all, nil
 }
@@ -38,8 +38,8 @@ func mirrorState(image metadata.Reader, p tenant.Prefix, q report.Query) *mirror
 }
 
 // Tenants returns the rows of report.Tenants.
-func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
-	tenants, err := selected(image, q)
+func Tenants(image metadata.Reader, q report.TenantQuery) ([]report.Tenant, error) {
+	tenants, err := selected(image, q.TenantName, q.Query)
 	rows := make([]report.Tenant, len(tenants))
 	lost := map[string][]string{}
 	for claim, name := range metadata.FormerClaims(image) {
@@ -50,12 +50,12 @@ func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 		rows[i] = report.Tenant{
 			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: metadata.TenantConfigs(image, t.Name),
 		}
-		rows[i].Mirror = mirrorState(image, t.Prefix, q)
+		rows[i].Mirror = mirrorState(image, t.Prefix, q.Query)
 		if q.Tenant != "" {
 			rows[i].Configs = t.PublicConfigs()
 			continue
 		}
-		if len(t.Principals) == 0 && metadata.HadPrincipals(image, t) {
+		if len(t.Principals) == 0 && metadata.HadPrincipals(image, t.Prefix) {
 			rows[i].Configs = maps.Clone(rows[i].Configs)
 			rows[i].Configs[tenant.ClosedKey] = "true"
 		}
@@ -72,8 +72,8 @@ func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 }
 
 // Usage returns the rows of report.TenantUsage.
-func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, error) {
-	tenants, err := selected(image, q)
+func (m *Meter) Usage(image metadata.Reader, q report.UsageQuery) ([]report.Usage, error) {
+	tenants, err := selected(image, q.TenantName, q.Query)
 	rows := make([]report.Usage, 0, len(tenants)*int(tenant.LimitCount))
 	for _, t := range tenants {
 		tally := m.Of(t.Prefix)
@@ -97,12 +97,12 @@ func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, er
 }
 
 // BillFor returns the rows of report.Bill.
-func BillFor(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
+func BillFor(image metadata.Reader, q report.BillQuery) ([]report.BillLine, error) {
 	lines, err := readBill(image, q)
 	if err := cmp.Or(q.CheckDays(), err); err != nil {
 		return nil, err
 	}
-	if _, err := selected(image, q); err != nil && len(lines) == 0 {
+	if _, err := selected(image, q.TenantName, q.Query); err != nil && len(lines) == 0 {
 		return nil, errcode.ResourceNotFound.Errorf("%s, and none in the usage report", errcode.Text(err))
 	}
 	for i := range lines {

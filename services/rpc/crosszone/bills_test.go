@@ -54,7 +54,7 @@ func TestALinkOfWholeTenantsIsInNoBill(t *testing.T) {
 		usage.Start(t.Context())
 		m.AddRead(c.ctx, c.purpose, "b", orders, 100)
 		usage.Stop(t.Context())
-		if flows := m.Flows(report.Query{}); billed != c.billed || len(flows) != 1 {
+		if flows := m.Flows(report.TopicsQuery{}); billed != c.billed || len(flows) != 1 {
 			t.Errorf("%s: got billed=%v and the flows %+v, want %v and one flow", c.what, billed, flows, c.billed)
 		}
 	}

@@ -170,13 +170,13 @@ func (m *Meter) Update(delta *metadata.Delta) {
 
 // Provide adds the process's part of report.CrossZone.
 func (m *Meter) Provide(sources *reportrpc.Sources) {
-	reportrpc.Provide(sources, report.CrossZone, func(_ context.Context, q report.Query) report.Result[report.ZoneFlow] {
+	reportrpc.Provide(sources, report.CrossZone, func(_ context.Context, q report.TopicsQuery) report.Result[report.ZoneFlow] {
 		return report.Result[report.ZoneFlow]{Rows: m.Flows(q)}
 	})
 }
 
 // Flows returns the flows of the last minute that a query selects, in no order.
-func (m *Meter) Flows(q report.Query) (rows []report.ZoneFlow) {
+func (m *Meter) Flows(q report.TopicsQuery) (rows []report.ZoneFlow) {
 	if m == nil {
 		return nil
 	}

@@ -106,7 +106,7 @@ func TestRelayedBatchesCountAsTheirReferences(t *testing.T) {
 }
 
 func TestWithoutAZoneNothingIsWrapped(t *testing.T) {
-	if m := New(Config{}); m.Node(node{}, "b") != (node{}) || m.Flows(report.Query{}) != nil {
+	if m := New(Config{}); m.Node(node{}, "b") != (node{}) || m.Flows(report.TopicsQuery{}) != nil {
 		t.Error("got a counting node or flows, want the node itself and none")
 	}
 }
@@ -118,15 +118,15 @@ func TestRatesCoverTheLastMinuteAndTotalsOutliveTopics(t *testing.T) {
 		for second := 1; second <= 200; second++ {
 			m.Add(report.ZoneProduce, "b", orders, 1000)
 			time.Sleep(time.Second)
-			if got := m.Flows(report.Query{}); len(got) != 1 || got[0].BytesPerSecond != 1000 {
+			if got := m.Flows(report.TopicsQuery{}); len(got) != 1 || got[0].BytesPerSecond != 1000 {
 				t.Fatalf("after %d s: got %+v, want 1000 bytes a second", second, got)
 			}
 		}
-		if got := m.Flows(report.Query{Tenant: "_other00-"}); got != nil {
+		if got := m.Flows(report.TopicsQuery{Query: report.Query{Tenant: "_other00-"}}); got != nil {
 			t.Errorf("for another tenant: got %+v, want nothing", got)
 		}
 		time.Sleep(report.RateWindow + report.SampleInterval)
-		if got := m.Flows(report.Query{}); got != nil {
+		if got := m.Flows(report.TopicsQuery{}); got != nil {
 			t.Errorf("a minute later: got %+v, want nothing", got)
 		}
 		delta, err := image.Apply(3, 1, &metarecord.RemoveTopicRecord{TopicID: orders})
@@ -165,7 +165,7 @@ func TestTenantsAreBilledForWhatTheirClientsCause(t *testing.T) {
 		m.Add(purpose, "b", orders, bytes)
 	}
 	usage.Stop(t.Context())
-	lines, err := tenantusage.BillFor(image, report.Query{})
+	lines, err := tenantusage.BillFor(image, report.BillQuery{})
 	if err != nil || len(lines) != 1 || fmt.Sprint(lines[0].CrossZoneBytes.ByPurpose()) != "map[cold_read:40 produce:2]" {
 		t.Errorf("got %+v, %v; want 2 bytes of produce and 40 of remote reads from two processes", lines, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/rpc/transport"
@@ -242,7 +243,11 @@ func (w *Watcher) Warning() error {
 	if len(texts) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(texts, "; "))
+	err := errors.New(strings.Join(texts, "; "))
+	if w.storeUnavailable() {
+		return readiness.LacksStore.Mark(err)
+	}
+	return err
 }
 
 // Collect adds the watcher's metrics to a scrape.

@@ -16,7 +16,7 @@ type Controller interface {
 
 // AskController gets a report from the active controller, in the way in which clients get one from a gateway. A controller that
 // does not have it ignores the question, which gives report.ErrUnsupported.
-func AskController[T any](ctx context.Context, g *Gatherer, kind report.Kind[T], q report.Query) (report.Result[T], error) {
+func AskController[Q report.Querier, T any](ctx context.Context, g *Gatherer, kind report.Kind[Q, T], q Q) (report.Result[T], error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*Timeout) // This covers a failover.
 	defer cancel()
 	return kind.Get(ctx, controllerRequestor{g}, q)

@@ -2,9 +2,7 @@ package reportrpc
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"slices"
 	"sync"
@@ -45,10 +43,10 @@ type Gatherer struct {
 }
 
 // Gather asks all unfenced instances of a service at once, and concatenates their rows.
-func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[T], q report.Query) report.Result[T] {
+func Gather[Q report.Querier, T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[Q, T], q Q) report.Result[T] {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
+	request, _ := report.Encode(string(kind), q) // It holds only strings and integers.
 	instances := live(g.Image(), from)
 	if from == mtls.Gateway && !slices.ContainsFunc(instances, func(i instance) bool { return i.id == g.GatewayID }) {
 		instances = append(instances, instance{role: from, id: g.GatewayID})
@@ -59,10 +57,11 @@ func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 		wg.Go(func() {
 			answer, err := g.ask(ctx, to, &reportv1.Question{Request: request, Gateway: to.id})
 			if err == nil {
-				err = json.Unmarshal(answer.GetResult(), &parts[i])
+				err = parts[i].Decode(answer.GetResult())
 			}
 			if err != nil {
-				parts[i] = report.Result[T]{Missing: []string{fmt.Sprintf("%s %s", to, Explain(err))}}
+				parts[i] = report.Result[T]{}
+				parts[i].AddUnanswered(to.String(), SilenceOf(err))
 			}
 		})
 	}
@@ -70,19 +69,18 @@ func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 	out := report.Result[T]{Rows: []T{}}
 	for _, p := range parts {
 		out.Rows = append(out.Rows, p.Rows...)
-		out.Missing = append(out.Missing, p.Missing...)
+		out.AddGaps(p.Gaps)
 		out.Omitted = out.Omitted + p.Omitted
 	}
-	slices.Sort(out.Missing)
-	out.Missing = slices.Compact(out.Missing)
+	out.SortGaps()
 	return out
 }
 
 // AskOne asks one unfenced instance of a service, and the next if that one is unreachable. Found is false if there is none.
-func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[T], q report.Query) (out report.Result[T], found bool) {
+func AskOne[Q report.Querier, T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[Q, T], q Q) (out report.Result[T], found bool) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
+	request, _ := report.Encode(string(kind), q) // It holds only strings and integers.
 	instances := live(g.Image(), from)
 	if len(instances) > 1 { // A question that is repeated reaches the instance that is working on it.
 		first := crc32.ChecksumIEEE(request) % uint32(len(instances))
@@ -94,12 +92,12 @@ func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 		var part report.Result[T]
 		answer, err := g.ask(ctx, to, &reportv1.Question{Request: request})
 		if err == nil {
-			err = json.Unmarshal(answer.GetResult(), &part)
+			err = part.Decode(answer.GetResult())
 		}
 		if err == nil {
 			return part, true
 		}
-		out.Missing = append(out.Missing, fmt.Sprintf("%s %s", to, Explain(err)))
+		out.AddUnanswered(to.String(), SilenceOf(err))
 		if ctx.Err() != nil {
 			break
 		}
@@ -120,11 +118,11 @@ func avoidedLast(image metadata.Reader, instances []instance) []instance {
 	return append(sound, avoided...)
 }
 
-// Explain completes a sentence about an instance whose call failed. It leaves out addresses, which are not for every client.
-func Explain(err error) string {
+// SilenceOf classifies the failure of a call. Reports leave out the error itself, whose addresses are not for every client.
+func SilenceOf(err error) report.Silence {
 	switch code := errcode.Of(err); {
 	case code == errcode.UnsupportedVersion:
-		return "cannot provide this report until the cluster is upgraded"
+		return report.TooOld
 	case code == errcode.RequestTimedOut || errors.Is(err, context.DeadlineExceeded):
 		return report.TimedOut
 	}

@@ -16,27 +16,37 @@ import (
 // Sources are the reports to which one instance contributes. The zero value is ready for Provide.
 type Sources struct {
 	reportv1.UnimplementedReportsServer
-	byName map[string]func(context.Context, report.Query) any
+	byName map[string]func(context.Context, report.Request) (any, error)
 }
 
 // Provide adds a source. It must be called before the instance serves.
-func Provide[T any](s *Sources, kind report.Kind[T], source func(context.Context, report.Query) report.Result[T]) {
+func Provide[Q report.Querier, T any](s *Sources, kind report.Kind[Q, T], source func(context.Context, Q) report.Result[T]) {
 	if s.byName == nil {
-		s.byName = map[string]func(context.Context, report.Query) any{}
+		s.byName = map[string]func(context.Context, report.Request) (any, error){}
 	}
-	s.byName[string(kind)] = func(ctx context.Context, q report.Query) any { return source(ctx, q) }
+	s.byName[string(kind)] = func(ctx context.Context, r report.Request) (any, error) {
+		q, err := kind.QueryOf(r)
+		if err != nil {
+			return nil, err
+		}
+		return source(ctx, q), nil
+	}
 }
 
 // Get implements reportv1.ReportsServer.
 func (s *Sources) Get(ctx context.Context, q *reportv1.Question) (*reportv1.Answer, error) {
-	var r report.Request
-	if err := json.Unmarshal(q.GetRequest(), &r); err != nil {
-		return nil, errcode.InvalidRequest.Errorf("The report request is malformed: %v.", err)
+	r, err := report.ParseForwarded(q.GetRequest())
+	if err != nil {
+		return nil, err
 	}
 	source := s.byName[r.Name]
 	if source == nil {
 		return nil, errcode.UnsupportedVersion.Errorf("This release has no report named %q.", r.Name)
 	}
-	result, err := json.Marshal(source(ctx, r.Query))
+	part, err := source(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	result, err := json.Marshal(part)
 	return &reportv1.Answer{Result: result}, err
 }

@@ -20,11 +20,11 @@ import (
 // One answer covers at most contentsBytes of the log, and ends after maxDigests records or after maxHashedBytes of their contents.
 const contentsBytes, maxDigests, maxHashedBytes = 4 << 20, 32 << 10, 64 << 20
 
-func (m *Monitor) contents(_ context.Context, q report.Query) (out report.Result[report.ReplicaContents]) {
+func (m *Monitor) contents(_ context.Context, q report.ContentsQuery) (out report.Result[report.ReplicaContents]) {
 	if q.Read == nil || len(q.Topics) != 1 {
 		return out
 	}
-	for _, r := range m.selected(q) {
+	for _, r := range m.selected(report.TopicsQuery{Topics: q.Topics, Query: q.Query}) {
 		if r.Key().Partition != q.Read.Partition {
 			continue
 		}

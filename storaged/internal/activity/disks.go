@@ -20,7 +20,7 @@ func (m *Monitor) hungDisks(context.Context, report.Query) (out report.Result[re
 	return out
 }
 
-func (m *Monitor) damages(_ context.Context, q report.Query) (out report.Result[report.Damage]) {
+func (m *Monitor) damages(_ context.Context, q report.TopicsQuery) (out report.Result[report.Damage]) {
 	selects := q.Selects(q.Topics)
 	for _, f := range m.replicas.Damage() {
 		if selects(f.Replica.Topic()) {

@@ -43,7 +43,7 @@ func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, mi
 	return out, nil
 }
 
-func (m *Monitor) laggingReplicas(_ context.Context, q report.Query) report.Result[report.ReplicaLag] {
+func (m *Monitor) laggingReplicas(_ context.Context, q report.TopicsQuery) report.Result[report.ReplicaLag] {
 	now := time.Now()
 	selected := m.selected(q)
 	rows := m.ownLag(selected, now)

@@ -33,7 +33,7 @@ func (m *Monitor) Collect(to *telemetry.Scrape) {
 		int64(len(m.replicas.RecoveringLeaders())))
 	to.Gauge("chancery_storage_unconfirmed_replicas", "Replicas that have kept segments for a minute, because the store does not confirm them.",
 		int64(len(m.replicas.UnconfirmedReplicas())))
-	late := m.transactions(report.Query{}, true)
+	late := m.transactions(report.TopicsQuery{}, true)
 	to.Gauge("chancery_storage_partitions_with_late_transactions_count", "Partitions led here with a transaction open beyond transaction.max.timeout.ms.",
 		int64(len(late)))
 	slices.SortFunc(late, func(a, b report.OpenTransaction) int {

@@ -102,7 +102,7 @@ func (m *Monitor) timeOf(sample int) time.Time { return m.sampledAt[sample%len(m
 func (m *Monitor) windowStart() int { return max(0, m.samples-windowSlots) }
 
 // selected returns the replicas of the topics that a query is about.
-func (m *Monitor) selected(q report.Query) []*replica.Replica {
+func (m *Monitor) selected(q report.TopicsQuery) []*replica.Replica {
 	selects := q.Selects(q.Topics)
 	return slices.DeleteFunc(m.replicas.All(), func(r *replica.Replica) bool { return !selects(r.Topic()) })
 }

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-func (m *Monitor) refusals(_ context.Context, q report.Query) (out report.Result[report.Refusal]) {
+func (m *Monitor) refusals(_ context.Context, q report.TopicsQuery) (out report.Result[report.Refusal]) {
 	for _, r := range m.selected(q) {
 		last := r.Activity.LastRefusal.Load()
 		v := r.View()

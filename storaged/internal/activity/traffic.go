@@ -83,7 +83,7 @@ func (m *Monitor) perSecond(r *replica.Replica, now time.Time) (out [len(counts{
 	return out
 }
 
-func (m *Monitor) hotPartitions(_ context.Context, q report.Query) (out report.Result[report.PartitionLoad]) {
+func (m *Monitor) hotPartitions(_ context.Context, q report.TopicsQuery) (out report.Result[report.PartitionLoad]) {
 	now := time.Now()
 	for _, r := range m.selected(q) {
 		if rate := m.perSecond(r, now); rate[bytesIn]+rate[bytesOut] > 0 {
@@ -96,7 +96,7 @@ func (m *Monitor) hotPartitions(_ context.Context, q report.Query) (out report.R
 	return out
 }
 
-func (m *Monitor) throughput(_ context.Context, q report.Query) (out report.Result[report.Sample]) {
+func (m *Monitor) throughput(_ context.Context, q report.ThroughputQuery) (out report.Result[report.Sample]) {
 	selects := q.Selects(q.Topics)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -34,11 +34,11 @@ func (m *Monitor) sampleBlockages(all []*replica.Replica, now time.Time) {
 	m.blocked = next
 }
 
-func (m *Monitor) openTransactions(_ context.Context, q report.Query) report.Result[report.OpenTransaction] {
+func (m *Monitor) openTransactions(_ context.Context, q report.TopicsQuery) report.Result[report.OpenTransaction] {
 	return report.Result[report.OpenTransaction]{Rows: m.transactions(q, false)}
 }
 
-func (m *Monitor) transactions(q report.Query, onlyLate bool) (rows []report.OpenTransaction) {
+func (m *Monitor) transactions(q report.TopicsQuery, onlyLate bool) (rows []report.OpenTransaction) {
 	m.mu.Lock()
 	m.sampleBlockages(m.replicas.All(), time.Now())
 	blocked := m.blocked // It is replaced, never changed.

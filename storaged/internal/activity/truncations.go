@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-func (m *Monitor) truncations(_ context.Context, q report.Query) (out report.Result[report.Truncation]) {
+func (m *Monitor) truncations(_ context.Context, q report.TopicsQuery) (out report.Result[report.Truncation]) {
 	for _, r := range m.selected(q) {
 		if l := r.Log(); l != nil && l.Losses().LostAll() {
 			out.Rows = append(out.Rows, report.Truncation{TopicPartition: nameOf(r), Node: m.id, Leader: metadata.NoLeader, All: true})

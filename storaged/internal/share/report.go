@@ -7,7 +7,7 @@ import (
 )
 
 // Queue is this node's part of report.Queue. It loads no share-partition, because that would fix a new group's start offset.
-func (m *Manager) Queue(_ context.Context, q report.Query) (out report.Result[report.QueuePartition]) {
+func (m *Manager) Queue(_ context.Context, q report.GroupQuery) (out report.Result[report.QueuePartition]) {
 	if len(q.Groups) != 1 || !q.Tenant.Owns(q.Groups[0]) {
 		return out
 	}

@@ -150,7 +150,7 @@ func TestWhatKeepsATopicFromAPurge(t *testing.T) {
 			cards := Topic{Name: north + "cards", ID: uuid.Random()}
 			records := topicRecords(cards.Name, cards.ID)
 			if c.deletedMs != "" {
-				records = []metarecord.Record{metadata.DeletedTopics.Record(cards.ID.String(), &c.deletedMs)}
+				records = []metarecord.Record{configRecord(metadata.ResourcePast, metadata.DeletedTopics.Resource().Name, cards.ID.String(), c.deletedMs)}
 			}
 			e, store := envOf(t, append(records, configRecord(metadata.ResourceRecovery, recovery.PurgesResource, c.purged, "200"))...)
 			for _, b := range []Bucket{e.Bucket, e.Bucket.under("old")} {

@@ -28,7 +28,7 @@ func (s *Service) State(context.Context, report.Query) (out report.Result[report
 
 // Restorable is the source of report.Restorable. lagOf returns what the last pass over a partition has found.
 func (s *Service) Restorable(
-	ctx context.Context, q report.Query, lagOf func(kafka.TopicIDPartition) keeper.Lag,
+	ctx context.Context, q report.TopicsQuery, lagOf func(kafka.TopicIDPartition) keeper.Lag,
 ) (out report.Result[report.RestorableTopic]) {
 	p := s.points.Load()
 	if p == nil {
@@ -36,7 +36,9 @@ func (s *Service) Restorable(
 	}
 	image, err := p.env.CurrentImage(ctx) // It must have the purge or the restore that the client has just asked for.
 	if err != nil {
-		return report.Result[report.RestorableTopic]{Missing: []string{"the controller " + report.Unreachable}}
+		var unknown report.Result[report.RestorableTopic]
+		unknown.AddUnanswered("the controller", report.Unreachable)
+		return unknown
 	}
 	out.Rows = p.restorer.Topics()
 	if w := p.writer.Load(); w != nil {
@@ -62,7 +64,7 @@ func (s *Service) Restorable(
 }
 
 // RestorePreview is the source of report.RestorePreview.
-func (s *Service) RestorePreview(ctx context.Context, q report.Query) report.Result[report.TopicPreview] {
+func (s *Service) RestorePreview(ctx context.Context, q report.RestoreQuery) report.Result[report.TopicPreview] {
 	p := s.points.Load()
 	if p == nil || len(q.Topics) != 1 {
 		return report.Result[report.TopicPreview]{Rows: []report.TopicPreview{{Refusal: "a tiering instance has recovery.points.enable=false"}}}

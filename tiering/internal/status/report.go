@@ -31,7 +31,7 @@ func (s *Reporter) Reports() *reportrpc.Sources {
 	return sources
 }
 
-func (s *Reporter) tierStates(_ context.Context, q report.Query) (out report.Result[report.TierState]) {
+func (s *Reporter) tierStates(_ context.Context, q report.TopicsQuery) (out report.Result[report.TierState]) {
 	selects := q.Selects(q.Topics)
 	for _, p := range s.Partitions() {
 		if !selects(p.Topic) {
@@ -53,7 +53,7 @@ func (s *Reporter) tierStates(_ context.Context, q report.Query) (out report.Res
 	return out
 }
 
-func (s *Reporter) restorable(ctx context.Context, q report.Query) report.Result[report.RestorableTopic] {
+func (s *Reporter) restorable(ctx context.Context, q report.TopicsQuery) report.Result[report.RestorableTopic] {
 	lagOf := func(p kafka.TopicIDPartition) keeper.Lag { return s.deps.Passes.Of(p).Lag }
 	return s.deps.Points.Restorable(ctx, q, lagOf)
 }
@@ -63,7 +63,7 @@ func (s *Reporter) instanceLoad(context.Context, report.Query) report.Result[rep
 }
 
 // StoreState is the source of report.Stores.
-func (s *Reporter) StoreState(ctx context.Context, q report.Query) report.Result[report.Store] {
+func (s *Reporter) StoreState(ctx context.Context, q report.HistoryQuery) report.Result[report.Store] {
 	if !s.deps.Settings.Enabled {
 		return report.Result[report.Store]{}
 	}

@@ -97,7 +97,7 @@ func (c *contact) readPasts(ctx context.Context, topics []*topic) {
 	var result report.Result[report.Mirror]
 	var err error
 	for _, broker := range c.brokers {
-		result, err = report.Mirrors.Get(ctx, broker, report.Query{Topics: lists.Map(topics, (*topic).sourceName)})
+		result, err = report.Mirrors.Get(ctx, broker, report.MirrorsQuery{Topics: lists.Map(topics, (*topic).sourceName)})
 		if err == nil || errors.Is(err, report.ErrUnsupported) || c.metadata.Version < firstMetadataOfChancery {
 			err = nil
 			break

@@ -44,10 +44,10 @@ type reports struct {
 // Provide adds the reports.
 func Provide(sources *reportrpc.Sources, cluster *local.Cluster, codecs *recordbatch.Codecs, sessions *source.Sessions) {
 	r := &reports{cluster, codecs, make(chan struct{}, concurrentReports), newKeyChecks(), sessions}
-	reportrpc.Provide(sources, report.MirrorComparisons, func(ctx context.Context, q report.Query) report.Result[report.Comparison] {
+	reportrpc.Provide(sources, report.MirrorComparisons, func(ctx context.Context, q report.ComparisonQuery) report.Result[report.Comparison] {
 		return answer(ctx, r, q, comparisons)
 	})
-	reportrpc.Provide(sources, report.MirrorChecks, func(ctx context.Context, q report.Query) report.Result[report.Check] {
+	reportrpc.Provide(sources, report.MirrorChecks, func(ctx context.Context, q report.ComparisonQuery) report.Result[report.Check] {
 		return answer(ctx, r, q, func(ctx context.Context, topics []*topic) []report.Check { return topics[0].checks(ctx) })
 	})
 }
@@ -76,7 +76,7 @@ func SourceCompacts(state *mirror.Topic) bool {
 type topic struct {
 	*reports
 	image *metadata.Image
-	query report.Query
+	query report.ComparisonQuery
 	began time.Time
 	here  *metadata.Topic
 	// state is empty for a topic that has none.
@@ -90,7 +90,7 @@ type topic struct {
 	past report.Mirror
 }
 
-func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(context.Context, []*topic) []T) (result report.Result[T]) {
+func answer[T any](ctx context.Context, r *reports, q report.ComparisonQuery, rows func(context.Context, []*topic) []T) (result report.Result[T]) {
 	ctx, cancel := context.WithTimeout(ctx, reportTime)
 	defer cancel()
 	topics := r.topicsOf(q)
@@ -111,7 +111,7 @@ func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(co
 }
 
 // topicsOf leaves out the topics that do not exist.
-func (r *reports) topicsOf(q report.Query) []*topic {
+func (r *reports) topicsOf(q report.ComparisonQuery) []*topic {
 	image := r.cluster.Metadata.Image()
 	began := time.Now()
 	return lists.Pick(q.Topics, func(name string) (*topic, bool) {

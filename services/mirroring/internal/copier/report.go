@@ -3,10 +3,10 @@ package copier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
@@ -37,7 +37,7 @@ func (c *Copier) Provide(sources *reportrpc.Sources) {
 }
 
 // mirrors has the names of the topics, and the copies of this instance's partitions.
-func (c *Copier) mirrors(ctx context.Context, q report.Query) (result report.Result[report.Mirror]) {
+func (c *Copier) mirrors(ctx context.Context, q report.MirrorsQuery) (result report.Result[report.Mirror]) {
 	selects := q.Selects(q.Topics)
 	rows, err := inspect(ctx, c, func(l *link) (rows []report.Mirror) {
 		for _, t := range l.topics {
@@ -50,7 +50,7 @@ func (c *Copier) mirrors(ctx context.Context, q report.Query) (result report.Res
 		return rows
 	})
 	if err != nil {
-		result.Missing = []string{fmt.Sprintf("mirroring instance %d %s", c.cluster.ID, report.TimedOut)}
+		result.AddUnanswered(metadata.Member{Kind: metadata.Mirroring, ID: c.cluster.ID}.String(), report.TimedOut)
 	}
 	slices.SortFunc(rows, func(a, b report.Mirror) int { return strings.Compare(a.Name, b.Name) })
 	result.Rows = rows

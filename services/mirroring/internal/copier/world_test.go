@@ -388,7 +388,7 @@ func (w *world) wantStop(reason mirror.Reason, detail string, end int64) {
 func (w *world) copies() []report.Copy {
 	rows := make([]report.Copy, len(w.logs))
 	for c := range maps.Values(w.copiers) {
-		for _, m := range c.mirrors(w.t.Context(), report.Query{}).Rows {
+		for _, m := range c.mirrors(w.t.Context(), report.MirrorsQuery{}).Rows {
 			for _, row := range m.Copies {
 				rows[row.Number] = row
 			}

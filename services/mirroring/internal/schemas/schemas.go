@@ -35,7 +35,7 @@ const (
 
 // Provide adds report.SourceSchemas. Dir is the value of mirroring.credentials.dir.
 func Provide(sources *reportrpc.Sources, dir string) {
-	reportrpc.Provide(sources, report.SourceSchemas, func(ctx context.Context, q report.Query) (out report.Result[report.TopicSchemas]) {
+	reportrpc.Provide(sources, report.SourceSchemas, func(ctx context.Context, q report.ProposedLinkQuery) (out report.Result[report.TopicSchemas]) {
 		ctx, cancel := context.WithTimeout(ctx, answerTime)
 		defer cancel()
 		var err error

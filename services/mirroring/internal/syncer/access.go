@@ -124,7 +124,7 @@ func (w *worker) readPast(ctx context.Context) {
 
 // readRoles finds out whether this cluster is its source's primary. Nothing follows while that is not known.
 func (w *worker) readRoles(ctx context.Context) error {
-	rows, _, err := askChancery(ctx, w.remote, report.Mirrors, report.Query{})
+	rows, _, err := askChancery(ctx, w.remote, report.Mirrors, report.MirrorsQuery{})
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // proposed returns a worker for dry runs of a query's link.
-func (s *Syncer) proposed(q report.Query) (*worker, error) {
+func (s *Syncer) proposed(q report.ProposedLinkQuery) (*worker, error) {
 	if q.ProposedLink == nil {
 		return nil, errors.New("there is no link to check")
 	}
@@ -45,10 +45,10 @@ func unusable[T any](err error) report.Result[T] {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 		sentence += " It has hung up, as a listener for tenants does on the operator, or one with another security.protocol than the credentials'."
 	}
-	return report.Result[T]{Missing: []string{sentence}}
+	return report.Lacking[T](sentence)
 }
 
-func (s *Syncer) check(ctx context.Context, q report.Query) report.Result[report.Round] {
+func (s *Syncer) check(ctx context.Context, q report.ProposedLinkQuery) report.Result[report.Round] {
 	w, err := s.proposed(q)
 	if err != nil {
 		return unusable[report.Round](err)

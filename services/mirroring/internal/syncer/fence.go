@@ -291,7 +291,7 @@ func (r remote) mirrors(ctx context.Context, names []string) (map[string]*report
 	if len(names) > itemsPerRequest {
 		names = nil // All of them.
 	}
-	rows, isChancery, err := askChancery(ctx, r, report.Mirrors, report.Query{Topics: names})
+	rows, isChancery, err := askChancery(ctx, r, report.Mirrors, report.MirrorsQuery{Topics: names})
 	states := map[string]*report.Mirror{}
 	for i, row := range rows {
 		states[row.Name] = &rows[i]
@@ -300,7 +300,7 @@ func (r remote) mirrors(ctx context.Context, names []string) (map[string]*report
 }
 
 // askChancery returns a report of the source, and whether that is a Chancery which has it.
-func askChancery[T any](ctx context.Context, r remote, kind report.Kind[T], q report.Query) ([]T, bool, error) {
+func askChancery[Q report.Querier, T any](ctx context.Context, r remote, kind report.Kind[Q, T], q Q) ([]T, bool, error) {
 	versions, err := r.versions(ctx)
 	if _, has := versions[kmsg.DescribeCluster]; !has {
 		return nil, false, err

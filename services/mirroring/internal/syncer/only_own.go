@@ -47,7 +47,7 @@ func (w *worker) unclaimedGroups(ctx context.Context, configs map[string]map[str
 	if len(unclaimed) == 0 {
 		return nil, nil
 	}
-	directory, _, err := askChancery(ctx, w.remote, report.TenantDirectory, report.Query{})
+	directory, _, err := askChancery(ctx, w.remote, report.TenantDirectory, report.TenantQuery{})
 	if err != nil {
 		return nil, fmt.Errorf("ask whether the source is a tenant: %w", err)
 	}

@@ -128,7 +128,7 @@ func TestAPromotionWaitsWhileItsSourceIsAMirror(t *testing.T) {
 
 // lack returns what a check of the link reports under a name.
 func (w *world) lack(name string) string {
-	for _, k := range w.syncer.check(w.t.Context(), report.Query{ProposedLink: new(w.link)}).Rows[0].Skipped {
+	for _, k := range w.syncer.check(w.t.Context(), report.ProposedLinkQuery{ProposedLink: new(w.link)}).Rows[0].Skipped {
 		if k.Name == name {
 			return k.Reason
 		}

@@ -26,7 +26,7 @@ func (s *Syncer) running() map[string]*worker {
 }
 
 // links has a row for each link that this instance serves.
-func (s *Syncer) links(_ context.Context, q report.Query) (result report.Result[report.MirrorLink]) {
+func (s *Syncer) links(_ context.Context, q report.LinkQuery) (result report.Result[report.MirrorLink]) {
 	workers := s.running()
 	image := s.cluster.Metadata.Image()
 	for _, link := range image.Mirrors().Links() {
@@ -40,7 +40,7 @@ func (s *Syncer) links(_ context.Context, q report.Query) (result report.Result[
 	return result
 }
 
-func (s *Syncer) rounds(_ context.Context, q report.Query) (result report.Result[report.Round]) {
+func (s *Syncer) rounds(_ context.Context, q report.MirrorsQuery) (result report.Result[report.Round]) {
 	for name, w := range s.running() {
 		if cmp.Or(q.Link, name) == name && q.Tenant.Owns(string(w.home.prefix)) {
 			result.Rows = append(result.Rows, w.status.round(name))
@@ -52,7 +52,7 @@ func (s *Syncer) rounds(_ context.Context, q report.Query) (result report.Result
 }
 
 // promotedTenants has a row for each tenant that a link of this instance promotes.
-func (s *Syncer) promotedTenants(context.Context, report.Query) (result report.Result[report.MirroredTenant]) {
+func (s *Syncer) promotedTenants(context.Context, report.MirroredTenantsQuery) (result report.Result[report.MirroredTenant]) {
 	workers := s.running()
 	for p, state := range s.cluster.Metadata.Image().Mirrors().Tenants() {
 		if w := workers[state.Link]; w != nil && state.Is(mirror.Promoting) {

@@ -186,7 +186,8 @@ func (s *fakeSource) report(q *kmsg.DescribeClusterRequest) kmsg.Response {
 		result = report.Result[report.Directory]{Rows: []report.Directory{{Inside: s.tenant}}}
 	case string(report.Tiering):
 		var rows []report.TierState
-		for _, name := range asked.Topics {
+		query, _ := report.Tiering.QueryOf(asked)
+		for _, name := range query.Topics {
 			for n := range int32(len(s.topics[name].logs)) {
 				rows = append(rows, report.TierState{TopicPartition: report.TopicPartition{Topic: name, Partition: n}, RemoteBytes: s.topics[name].remoteBytes})
 			}

@@ -15,7 +15,7 @@ func (w *worker) measureTables(ctx context.Context, r *topicRound) {
 	if len(tables) == 0 || w.link.Start() != mirror.Earliest { // A later start copies an unknown part.
 		return
 	}
-	rows, isChancery, err := askChancery(ctx, w.remote, report.Tiering, report.Query{Topics: tables})
+	rows, isChancery, err := askChancery(ctx, w.remote, report.Tiering, report.TopicsQuery{Topics: tables})
 	if err == nil && !isChancery {
 		return
 	}

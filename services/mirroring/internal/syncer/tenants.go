@@ -148,7 +148,7 @@ func (f *tenantFollower) ask(ctx context.Context, link *mirror.Link, q report.Co
 	}
 	q.ClusterID = link.SourceClusterID
 	q.DryRun = f.home.dry
-	rows, isChancery, err := askChancery(ctx, f.remote, report.TenantCopies, report.Query{Copy: &q})
+	rows, isChancery, err := askChancery(ctx, f.remote, report.TenantCopies, report.TenantCopiesQuery{Copy: &q})
 	if err == nil && !isChancery {
 		err = errOldSource
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (w *world) round() report.Round {
-	return w.syncer.rounds(w.t.Context(), report.Query{}).Rows[0]
+	return w.syncer.rounds(w.t.Context(), report.MirrorsQuery{}).Rows[0]
 }
 
 func (w *world) stopOf(topic string) mirror.Reason {
@@ -200,7 +200,7 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 		before := w.Image()
 		link.Name = "old"
 		link.ACLs.Include = []string{"User:alice"}
-		got := w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Rows[0]
+		got := w.syncer.check(w.t.Context(), report.ProposedLinkQuery{ProposedLink: &link}).Rows[0]
 		w.want("the topics", got.Topics, []report.SourceTopic{
 			{Topic: "forbidden", Partitions: 1, Replicas: 1, Records: 10, Skipped: errcode.Text(errcode.PolicyViolation.Err())},
 			{Topic: "orders", Partitions: 1, Replicas: 1, Records: 10},
@@ -216,13 +216,13 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 		slow := report.Round{Unfinished: true}
 		asked := 0
 		for ; slow.Unfinished; asked++ {
-			slow = w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Rows[0]
+			slow = w.syncer.check(w.t.Context(), report.ProposedLinkQuery{ProposedLink: &link}).Rows[0]
 		}
 		w.want("whether a distant source took several reports", asked > 1, true)
 		w.want("what they have found", slow.Skipped, got.Skipped)
 
 		w.do(func() { w.source.down = true })
-		w.want("the report of a source that is away", w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Missing,
+		w.want("the report of a source that is away", w.syncer.check(w.t.Context(), report.ProposedLinkQuery{ProposedLink: &link}).Missing,
 			"[The source cannot be used: Metadata at the source: connection refused.]")
 	})
 }

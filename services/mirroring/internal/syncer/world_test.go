@@ -428,7 +428,7 @@ func (n fakeNode) EndMirror(_ context.Context, req *storagev1.EndMirrorRequest) 
 // The rest is for tests, and takes the lock.
 
 func (w *world) report() report.MirrorLink {
-	return w.syncer.links(w.t.Context(), report.Query{}).Rows[0]
+	return w.syncer.links(w.t.Context(), report.LinkQuery{}).Rows[0]
 }
 
 func (w *world) mirrors() plan.Mirrors {
