@@ -28,31 +28,39 @@ const (
 // everything is the name under which a source is skipped that gives no ACLs or quotas at all.
 const everything = "*"
 
+// accessFollower copies the ACLs, quotas and configs of groups that a link selects. Those of whole tenants are the tenantFollower's.
+type accessFollower struct {
+	*linkView
+	// past and roles are what the last round with configs has learnt from the source.
+	past  past
+	roles plan.Roles
+}
+
 // followAccess lets ACLs, quotas and the configs of groups follow. Groups is nil if they were not read in full.
-func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
-	if !w.hasOwnSelection() {
+func (f *accessFollower) followAccess(ctx context.Context, groups *groupView) error {
+	if !f.hasOwnSelection() {
 		return nil
 	}
-	w.readPast(ctx)
-	if err := w.readRoles(ctx); err != nil {
+	f.readPast(ctx)
+	if err := f.readRoles(ctx); err != nil {
 		return fmt.Errorf("ask whether the source mirrors this cluster: %w", err)
 	}
 	var passwords map[string]bool
-	if len(w.link.ACLs.Include) > 0 || w.link.Prefix != "" {
-		passwords = w.remote.users(ctx)
+	if len(f.link.ACLs.Include) > 0 || f.link.Prefix != "" {
+		passwords = f.remote.users(ctx)
 	}
-	acls, aclErr := w.followACLs(ctx, passwords)
-	if w.mirrors.Apart().Over() { // The plan has only tidied the ledger.
+	acls, aclErr := f.followACLs(ctx, passwords)
+	if f.mirrors.Apart().Over() { // The plan has only tidied the ledger.
 		return aclErr
 	}
-	quotas, quotaErr := w.followQuotas(ctx)
-	configs, configErr := w.followGroupConfigs(ctx, groups)
-	w.status.skip(report.SkippedACL, w.leftOut(acls, w.link.ACLs))
-	w.status.skip(report.SkippedQuota, w.leftOut(quotas, w.link.Quotas))
-	w.status.skip(report.SkippedGroupConfig, configs.Skipped)
+	quotas, quotaErr := f.followQuotas(ctx)
+	configs, configErr := f.followGroupConfigs(ctx, groups)
+	f.status.skip(report.SkippedACL, f.leftOut(acls, f.link.ACLs))
+	f.status.skip(report.SkippedQuota, f.leftOut(quotas, f.link.Quotas))
+	f.status.skip(report.SkippedGroupConfig, configs.Skipped)
 	users := slices.Compact(slices.Sorted(slices.Values(slices.Concat(sortedKeys(acls.Users), sortedKeys(quotas.Users)))))
 	// Only gateways have the logins. They take out the users who have one.
-	w.status.update(func(row *report.MirrorLink) {
+	f.status.update(func(row *report.MirrorLink) {
 		row.UsersWithoutLogin = users
 		row.SourceUsers = nil
 		if passwords != nil {
@@ -63,14 +71,14 @@ func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 }
 
 // hasOwnSelection reports whether a link is about more than whole tenants.
-func (w *worker) hasOwnSelection() bool {
-	return !w.link.CopiesTenants() || len(w.link.Topics.Include)+len(w.link.ACLs.Include)+len(w.link.Quotas.Include) > 0
+func (f *accessFollower) hasOwnSelection() bool {
+	return !f.link.CopiesTenants() || len(f.link.Topics.Include)+len(f.link.ACLs.Include)+len(f.link.Quotas.Include) > 0
 }
 
 // leftOut returns what a plan skips, and in a dry run also what the link does not select.
-func (w *worker) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
+func (f *accessFollower) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
 	switch {
-	case !w.home.dry || len(l.Unselected) == 0:
+	case !f.home.dry || len(l.Unselected) == 0:
 		return l.Skipped
 	case len(selection.Include) == 0:
 		return reasons{everything: fmt.Sprintf("the source has %d, and the link selects none", len(l.Unselected))}
@@ -78,15 +86,15 @@ func (w *worker) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
 	return reasons(l.Skipped).all(l.Unselected, "the link does not select it")
 }
 
-// access returns the input of a plan. After a cancellation the selection is wrong, but nothing can be carried out either.
-func (w *worker) access(ctx context.Context, selection mirror.Selection) (plan.Access, error) {
+// planInput returns the input of a plan. After a cancellation the selection is wrong, but nothing can be carried out either.
+func (f *accessFollower) planInput(ctx context.Context, selection mirror.Selection) (plan.Access, error) {
 	matcher, err := selection.Compile()
 	selects := func(name string) bool {
 		selected, _ := matcher.Selects(ctx, name)
 		return selected
 	}
 	return plan.Access{
-		Taken: w.past.taken, Roles: w.roles, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors.Apart(), Selects: selects,
+		Taken: f.past.taken, Roles: f.roles, Image: f.home.Metadata.Image(), Link: f.link, Mirrors: f.mirrors.Apart(), Selects: selects,
 	}, err
 }
 
@@ -95,46 +103,46 @@ func unreadable(err error) plan.Ledger {
 }
 
 // reads reports whether the source is asked for ACLs or quotas. A dry run also names those that are not selected.
-func (w *worker) reads(selection mirror.Selection) bool {
-	return len(selection.Include) > 0 || w.home.dry
+func (f *accessFollower) reads(selection mirror.Selection) bool {
+	return len(selection.Include) > 0 || f.home.dry
 }
 
 // readPast asks a source that has ended a mirror of this cluster what it has taken and revoked. It comes before the ACLs are read, so
 // that a right which is granted again is among those.
-func (w *worker) readPast(ctx context.Context) {
+func (f *accessFollower) readPast(ctx context.Context) {
 	var rows []report.Revoked
-	rows, _, w.past.err = askChancery(ctx, w.remote, report.Revocations, report.Query{})
-	w.past.acls = plan.SourceACLs{Revoked: map[string]bool{}}
-	w.past.taken = map[string]string{}
-	w.past.running = nil
+	rows, _, f.past.err = askChancery(ctx, f.remote, report.Revocations, report.Query{})
+	f.past.acls = plan.SourceACLs{Revoked: map[string]bool{}}
+	f.past.taken = map[string]string{}
+	f.past.running = nil
 	for _, row := range rows {
-		if row.SourceClusterID != w.home.clusterID() {
+		if row.SourceClusterID != f.home.clusterID() {
 			continue
 		}
-		w.past.acls.TookOver = true
-		maps.Copy(w.past.taken, row.Taken)
+		f.past.acls.TookOver = true
+		maps.Copy(f.past.taken, row.Taken)
 		if row.OldestMirror != nil {
-			w.past.running = append(w.past.running, report.Mirror{Topic: *row.OldestMirror})
+			f.past.running = append(f.past.running, report.Mirror{Topic: *row.OldestMirror})
 		}
 		for _, key := range row.ACLs {
-			w.past.acls.Revoked[key] = true
+			f.past.acls.Revoked[key] = true
 		}
 	}
 }
 
 // readRoles finds out whether this cluster is its source's primary. Nothing follows while that is not known.
-func (w *worker) readRoles(ctx context.Context) error {
-	rows, _, err := askChancery(ctx, w.remote, report.Mirrors, report.MirrorsQuery{})
+func (f *accessFollower) readRoles(ctx context.Context) error {
+	rows, _, err := askChancery(ctx, f.remote, report.Mirrors, report.MirrorsQuery{})
 	if err != nil {
 		return err
 	}
-	topics, err := w.access(ctx, w.link.Topics)
+	topics, err := f.planInput(ctx, f.link.Topics)
 	if err != nil {
 		return err
 	}
-	clusterID := w.home.clusterID()
-	theirs := slices.DeleteFunc(rows, func(m report.Mirror) bool { return m.SourceClusterID != clusterID || w.link.TenantOf(m.Name) != "" })
-	w.roles = plan.RolesOf(topics.Mirrors, topics.Selects, append(theirs, w.past.running...))
+	clusterID := f.home.clusterID()
+	theirs := slices.DeleteFunc(rows, func(m report.Mirror) bool { return m.SourceClusterID != clusterID || f.link.TenantOf(m.Name) != "" })
+	f.roles = plan.RolesOf(topics.Mirrors, topics.Selects, append(theirs, f.past.running...))
 	return nil
 }
 
@@ -147,33 +155,33 @@ type past struct {
 	err     error
 }
 
-func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
-	source = w.past.acls
-	err = w.past.err
+func (f *accessFollower) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
+	source = f.past.acls
+	err = f.past.err
 	if err == nil {
-		source.Bindings, err = w.remote.acls(ctx, kmsg.ACLResourceTypeAny)
+		source.Bindings, err = f.remote.acls(ctx, kmsg.ACLResourceTypeAny)
 	}
 	return source, err
 }
 
-func (w *worker) followACLs(ctx context.Context, passwords map[string]bool) (plan.Ledger, error) {
+func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bool) (plan.Ledger, error) {
 	var source plan.SourceACLs
 	var err error
-	if w.reads(w.link.ACLs) {
-		source, err = w.readACLs(ctx)
-		if err != nil && (len(w.link.ACLs.Include) > 0 || errcode.Of(err) != errcode.SecurityDisabled) {
+	if f.reads(f.link.ACLs) {
+		source, err = f.readACLs(ctx)
+		if err != nil && (len(f.link.ACLs.Include) > 0 || errcode.Of(err) != errcode.SecurityDisabled) {
 			return unreadable(err), nil
 		}
 	}
-	access, err := w.access(ctx, w.link.ACLs)
-	if err != nil || !w.reads(w.link.ACLs) && len(plan.Created(access.Image, w.link)) == 0 {
+	access, err := f.planInput(ctx, f.link.ACLs)
+	if err != nil || !f.reads(f.link.ACLs) && len(plan.Created(access.Image, f.link)) == 0 {
 		return plan.Ledger{}, err
 	}
 	source.Users = passwords
 	p := access.ACLs(source)
 	skip := func(b acl.Binding, why string) {
 		delete(p.Settle, mirror.ACLKey(b))
-		b.Principal = w.link.Prefix.CutFromPrincipal(b.Principal)
+		b.Principal = f.link.Prefix.CutFromPrincipal(b.Principal)
 		p.Skipped[b.String()] = why
 	}
 	noteRefused := func(refused map[acl.Binding]error) {
@@ -181,14 +189,14 @@ func (w *worker) followACLs(ctx context.Context, passwords map[string]bool) (pla
 			skip(b, errcode.Text(why))
 		}
 	}
-	if w.home.dry {
-		noteRefused(w.home.tryACLs(p.Create))
+	if f.home.dry {
+		noteRefused(f.home.tryACLs(p.Create))
 		for _, b := range p.Delete {
 			skip(b, "it would be deleted here, as at the source")
 		}
 		return p.Ledger, nil
 	}
-	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
+	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
 		return p.Ledger, err
 	}
 	// In this order, nobody has more rights on the way than before or after. So only revocations go on after a refusal.
@@ -208,17 +216,17 @@ func (w *worker) followACLs(ctx context.Context, passwords map[string]bool) (pla
 		bindings = slices.DeleteFunc(slices.Clone(bindings), func(b acl.Binding) bool { return b.Permission != step.permission })
 		for _, b := range bindings {
 			if !step.create {
-				w.logger.Info("deleting an ACL that the source has revoked, or that is no longer replicated", "acl", b.String())
+				f.logger.Info("deleting an ACL that the source has revoked, or that is no longer replicated", "acl", b.String())
 			}
 		}
-		refused, err := w.home.changeACLs(ctx, step.create, bindings)
+		refused, err := f.home.changeACLs(ctx, step.create, bindings)
 		noteRefused(refused)
 		if err != nil {
 			return p.Ledger, err
 		}
 		refusedSome = refusedSome || len(refused) > 0
 	}
-	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
+	return p.Ledger, f.home.remember(ctx, f.link, p.Settle)
 }
 
 // changeACLs creates or deletes ACLs, and returns those that are refused.

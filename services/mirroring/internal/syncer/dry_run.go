@@ -34,7 +34,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	if err := w.followTenants(ctx); err != nil {
 		return report.Round{}, err
 	}
-	r, err := w.followTopics(ctx, topics, true)
+	r, err := w.topics.followTopics(ctx, topics, true)
 	if err != nil {
 		lacks["checking the topics"] = err.Error()
 	}
@@ -46,7 +46,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 		lacks["group offsets"] = err.Error()
 	}
 	w.status.skip(report.SkippedGroup, groups.unread())
-	if err := w.followAccess(ctx, groups); err != nil {
+	if err := w.access.followAccess(ctx, groups); err != nil {
 		lacks["checking ACLs, quotas and group configs"] = err.Error()
 	}
 	w.findLacks(ctx, topics, round.Topics, lacks)
@@ -58,7 +58,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 		return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant || k.Kind == report.SkippedOfTenant && coming[w.follower.awaited[k.Name]]
 	})
 	users := row.UsersWithoutLogin
-	if w.hasOwnSelection() {
+	if w.access.hasOwnSelection() {
 		users = append(users, sortedKeys(w.remote.users(ctx))...)
 	}
 	round.UsersWithoutLogin = slices.Compact(slices.Sorted(slices.Values(users)))
@@ -66,13 +66,13 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 }
 
 // countRecords completes the rows of the selected topics.
-func (w *worker) countRecords(ctx context.Context, rows []report.SourceTopic) {
+func (v *linkView) countRecords(ctx context.Context, rows []report.SourceTopic) {
 	var partitions []kafka.TopicPartition
 	for _, row := range rows {
 		partitions = append(partitions, plan.PartitionsOf(row.Topic, 0, int(row.Partitions))...)
 	}
-	starts, startErr := w.remote.starts(ctx, partitions, w.link.Start())
-	ends, endErr := w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
+	starts, startErr := v.remote.starts(ctx, partitions, v.link.Start())
+	ends, endErr := v.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
 	for i := range rows {
 		row := &rows[i]
 		for _, p := range plan.PartitionsOf(row.Topic, 0, int(row.Partitions)) {
@@ -87,24 +87,24 @@ func (w *worker) countRecords(ctx context.Context, rows []report.SourceTopic) {
 }
 
 // findLacks names what a missing right or API at the source would prevent later.
-func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []report.SourceTopic, lacks reasons) {
-	versions, err := w.remote.versions(ctx)
+func (v *linkView) findLacks(ctx context.Context, topics sourceTopics, selected []report.SourceTopic, lacks reasons) {
+	versions, err := v.remote.versions(ctx)
 	apart := map[string]bool{}
 	for _, row := range selected {
-		if row.Skipped == "" && w.link.TenantOf(row.Topic) == "" {
+		if row.Skipped == "" && v.link.TenantOf(row.Topic) == "" {
 			apart[row.Topic] = true
 		}
 	}
-	states, isChancery, statesErr := w.remote.mirrors(ctx, append(sortedKeys(apart), noTopic))
+	states, isChancery, statesErr := v.remote.mirrors(ctx, append(sortedKeys(apart), noTopic))
 	err = cmp.Or(err, statesErr)
 	if err != nil {
 		lacks[report.CheckingAPIs] = err.Error()
 		return
 	}
 	const transactional = "knowing transactional groups"
-	if _, has := versions[kmsg.DescribeProducers]; !has && len(w.link.Groups.Include) > 0 {
+	if _, has := versions[kmsg.DescribeProducers]; !has && len(v.link.Groups.Include) > 0 {
 		lacks[transactional] = "the source has no DescribeProducers, so their offsets can get ahead of a topic that is far behind"
-	} else if topics[internaltopic.ConsumerOffsets].Denied&(1<<acl.Read) != 0 && len(w.link.Groups.Include) > 0 {
+	} else if topics[internaltopic.ConsumerOffsets].Denied&(1<<acl.Read) != 0 && len(v.link.Groups.Include) > 0 {
 		lacks[transactional] = "the link lacks Read on " + internaltopic.ConsumerOffsets
 	}
 	for _, row := range selected {
@@ -118,19 +118,19 @@ func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []
 		}
 	}
 	if !isChancery {
-		w.findFenceLacks(ctx, versions, selected, lacks)
+		v.findFenceLacks(ctx, versions, selected, lacks)
 	}
 }
 
 // findFenceLacks names what would keep a promotion from fencing a source with ACLs.
-func (w *worker) findFenceLacks(ctx context.Context, versions map[kmsg.Key]int16, selected []report.SourceTopic, lacks reasons) {
-	existing, err := w.fenceableACLs(ctx)
+func (v *linkView) findFenceLacks(ctx context.Context, versions map[kmsg.Key]int16, selected []report.SourceTopic, lacks reasons) {
+	existing, err := v.fenceableACLs(ctx)
 	if err != nil {
 		lacks[report.Fencing] = err.Error()
 		return
 	}
 	_, hasDescribeCluster := versions[kmsg.DescribeCluster]
-	if err := w.remote.checkMayAddACLs(ctx, hasDescribeCluster); err != nil {
+	if err := v.remote.checkMayAddACLs(ctx, hasDescribeCluster); err != nil {
 		lacks[report.Fencing] = err.Error()
 	}
 	if _, has := versions[kmsg.ListTransactions]; !has {
@@ -144,8 +144,8 @@ func (w *worker) findFenceLacks(ctx context.Context, versions map[kmsg.Key]int16
 }
 
 // findExcess names the tenant's limits that the link's groups and records alone would pass. No request can validate those.
-func (w *worker) findExcess(ctx context.Context, groups *groupView, selected []report.SourceTopic, lacks reasons) {
-	t := w.home.Metadata.Image().Tenants().Get(w.link.Prefix)
+func (v *linkView) findExcess(ctx context.Context, groups *groupView, selected []report.SourceTopic, lacks reasons) {
+	t := v.home.Metadata.Image().Tenants().Get(v.link.Prefix)
 	if t == nil {
 		return
 	}
@@ -164,9 +164,9 @@ func (w *worker) findExcess(ctx context.Context, groups *groupView, selected []r
 			needs[tenant.Offsets] += int64(len(positions))
 		}
 	}
-	if t.Limits[tenant.LocalBytes] > 0 && w.link.Start() == mirror.Earliest {
+	if t.Limits[tenant.LocalBytes] > 0 && v.link.Start() == mirror.Earliest {
 		var err error
-		needs[tenant.LocalBytes], err = w.remote.bytes(ctx, partitions)
+		needs[tenant.LocalBytes], err = v.remote.bytes(ctx, partitions)
 		if err != nil {
 			lacks["checking "+tenant.LocalBytes.Key()] = err.Error()
 		}

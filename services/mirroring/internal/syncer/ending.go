@@ -12,14 +12,22 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// end opens sealed topics for writes. It has a goroutine of its own and never calls the source, so a failover waits for nothing there.
-func (w *worker) end(ctx context.Context) {
+// ender opens sealed topics for writes, and confirms cuts. It has a goroutine of its own and never calls the source, so a failover waits
+// for nothing there.
+type ender struct {
+	home   home
+	link   *mirror.Link
+	logger *slog.Logger
+	status *status
+}
+
+func (e ender) run(ctx context.Context, wake signal) {
 	var since time.Time
-	for pause := time.Hour; w.wakeEnd.wait(ctx, pause); {
-		mirrors := plan.MirrorsOf(w.home.Metadata.Image(), w.first)
-		waitsFor := w.finish(ctx, mirrors.In(mirror.Sealed))
-		w.status.setWaits(mirror.Sealed, waitsFor)
-		if confirmed := w.confirmCuts(ctx, mirrors.Running()); confirmed && len(waitsFor) == 0 {
+	for pause := time.Hour; wake.wait(ctx, pause); {
+		mirrors := plan.MirrorsOf(e.home.Metadata.Image(), e.link)
+		waitsFor := e.finish(ctx, mirrors.In(mirror.Sealed))
+		e.status.setWaits(mirror.Sealed, waitsFor)
+		if confirmed := e.confirmCuts(ctx, mirrors.Running()); confirmed && len(waitsFor) == 0 {
 			since = time.Time{}
 			pause = time.Hour
 			continue
@@ -33,7 +41,7 @@ func (w *worker) end(ctx context.Context) {
 
 // confirmCuts lets truncated partitions copy again, once no group is beyond the cut: it would skip the records that replace the
 // dropped ones. It reports whether nothing is left to do.
-func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
+func (e ender) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 	cuts := offsets{}
 	cut := plan.Mirrors{}
 	for name, m := range mirrors {
@@ -48,14 +56,14 @@ func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 	if pending == 0 {
 		return true
 	}
-	ends := w.home.logs(ctx, cut, (*storagev1.MirrorLog).GetEndOffset)
+	ends := e.home.logs(ctx, cut, (*storagev1.MirrorLog).GetEndOffset)
 	maps.DeleteFunc(cuts, func(p kafka.TopicPartition, at int64) bool {
 		end, known := ends[p]
 		m := cut[p.Topic]
 		replicas := m.Local.Partitions[p.Partition]
 		return !known || end > at || m.Partitions[p.Partition].Recopy && len(replicas.ISR) < len(replicas.Replicas)
 	})
-	if len(cuts) == 0 || w.home.clamp(ctx, cuts, true) != nil {
+	if len(cuts) == 0 || e.home.clamp(ctx, cuts, true) != nil {
 		return false
 	}
 	var changes []mirror.Change
@@ -66,21 +74,21 @@ func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 		}
 		changes = append(changes, c)
 	}
-	return w.home.changeAll(ctx, changes...) == nil && len(cuts) == pending
+	return e.home.changeAll(ctx, changes...) == nil && len(cuts) == pending
 }
 
 // finish takes sealed topics as far as it can, and returns what the others wait for.
-func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
+func (e ender) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 	waitsFor := reasons{}
 	if len(sealed) == 0 {
 		return waitsFor
 	}
-	ends, failures := w.home.endMirrors(ctx, sealed)
+	ends, failures := e.home.endMirrors(ctx, sealed)
 	for name, err := range failures {
 		waitsFor[name] = "its leaders to end the open transactions and replicate the log: " + err.Error()
 		delete(sealed, name)
 	}
-	starts := w.home.logs(ctx, sealed, (*storagev1.MirrorLog).GetStartOffset)
+	starts := e.home.logs(ctx, sealed, (*storagev1.MirrorLog).GetStartOffset)
 	names := sealed.Names()
 	limits := offsets{}
 	changes := make([]mirror.Change, len(names))
@@ -98,10 +106,10 @@ func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 	if len(names) == 0 {
 		return waitsFor
 	}
-	if err := w.home.clamp(ctx, limits, false); err != nil {
+	if err := e.home.clamp(ctx, limits, false); err != nil {
 		return waitsFor.all(names, "the group offsets here to be checked against the log's end: "+err.Error())
 	}
-	refusals, err := w.home.change(ctx, changes)
+	refusals, err := e.home.change(ctx, changes)
 	if err != nil {
 		return waitsFor.all(names, "the controller: "+err.Error())
 	}
@@ -109,7 +117,7 @@ func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 		if refusals[i] != nil {
 			waitsFor[name] = "the controller: " + refusals[i].Error()
 		} else {
-			w.logger.Info("a mirror has ended", "topic", changes[i].Topic, "failover", sealed[name].Failover)
+			e.logger.Info("a mirror has ended", "topic", changes[i].Topic, "failover", sealed[name].Failover)
 		}
 	}
 	return waitsFor

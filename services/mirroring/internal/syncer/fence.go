@@ -35,10 +35,10 @@ type promotion struct {
 func promotionOf(name string, m plan.Mirror) promotion { return promotion{name, m.SinceMs, m.Fence} }
 
 // fence stops the source's writes to topics, as far as it can and has not done so.
-func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]plan.Fence {
+func (pr *promoter) fence(ctx context.Context, promoting plan.Mirrors) map[string]plan.Fence {
 	fences := map[string]plan.Fence{}
-	earlier := w.fences
-	w.fences = map[promotion]plan.Fence{}
+	earlier := pr.fences
+	pr.fences = map[promotion]plan.Fence{}
 	var open []string
 	for name, m := range promoting {
 		if f, done := earlier[promotionOf(name, m)]; done {
@@ -48,27 +48,27 @@ func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]p
 		}
 	}
 	if len(open) > 0 {
-		states, isChancery, err := w.remote.mirrors(ctx, open)
+		states, isChancery, err := pr.remote.mirrors(ctx, open)
 		switch {
 		case err != nil:
 			refuseFences(fences, open, err)
 		case isChancery:
-			w.fenceByState(ctx, fences, open, states)
+			pr.fenceByState(ctx, fences, open, states)
 		default:
-			w.fenceByACL(ctx, fences, slices.DeleteFunc(open, func(name string) bool { return !promoting[name].Fence }))
+			pr.fenceByACL(ctx, fences, slices.DeleteFunc(open, func(name string) bool { return !promoting[name].Fence }))
 		}
 	}
 	for name, m := range promoting {
 		if fences[name].Problem == "" {
-			w.fences[promotionOf(name, m)] = fences[name]
+			pr.fences[promotionOf(name, m)] = fences[name]
 		}
 	}
 	return fences
 }
 
 // holding returns a fence that is in place. At Amazon MSK the writers may log in with IAM even if the link does not.
-func (w *worker) holding(kind string) plan.Fence {
-	return plan.Fence{Holds: kind == byState || !isMSK(w.link), ByState: kind == byState}
+func (pr *promoter) holding(kind string) plan.Fence {
+	return plan.Fence{Holds: kind == byState || !isMSK(pr.link), ByState: kind == byState}
 }
 
 func refuseFences(fences map[string]plan.Fence, names []string, err error) {
@@ -78,8 +78,8 @@ func refuseFences(fences map[string]plan.Fence, names []string, err error) {
 }
 
 // setFences remembers fences, sets them, and notes the outcome.
-func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, names []string, kind string, set func([]string) ([]error, error)) {
-	created := plan.Created(w.home.Metadata.Image(), w.link)
+func (pr *promoter) setFences(ctx context.Context, fences map[string]plan.Fence, names []string, kind string, set func([]string) ([]error, error)) {
+	created := plan.Created(pr.home.Metadata.Image(), pr.link)
 	for some := range slices.Chunk(names, itemsPerRequest) {
 		entries := map[string]string{}
 		for _, name := range some {
@@ -88,7 +88,7 @@ func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, na
 			}
 		}
 		var refusals []error
-		err := w.home.remember(ctx, w.link, entries)
+		err := pr.home.remember(ctx, pr.link, entries)
 		if err == nil {
 			refusals, err = set(some)
 		}
@@ -97,7 +97,7 @@ func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, na
 			continue
 		}
 		for i, name := range some {
-			fences[name] = w.holding(kind)
+			fences[name] = pr.holding(kind)
 			if refusals[i] != nil {
 				fences[name] = plan.Fence{Problem: refusals[i].Error() + "; 'chancery mirrors failover' needs nothing of the source"}
 			}
@@ -105,7 +105,7 @@ func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, na
 	}
 }
 
-func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence, names []string, states map[string]*report.Mirror) {
+func (pr *promoter) fenceByState(ctx context.Context, fences map[string]plan.Fence, names []string, states map[string]*report.Mirror) {
 	names = slices.DeleteFunc(names, func(name string) bool {
 		switch state := states[name]; {
 		case state == nil:
@@ -115,28 +115,28 @@ func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence,
 		case state.HoldsClients() && state.State != mirror.Fenced:
 			fences[name] = plan.Fence{Problem: "its own mirror is being promoted"}
 		case state.HoldsClients():
-			fences[name] = w.holding(byState)
+			fences[name] = pr.holding(byState)
 		default:
 			return false
 		}
 		return true
 	})
-	w.setFences(ctx, fences, names, byState, func(some []string) ([]error, error) { return w.changeSource(ctx, mirror.Fence, some) })
+	pr.setFences(ctx, fences, names, byState, func(some []string) ([]error, error) { return pr.changeSource(ctx, mirror.Fence, some) })
 }
 
-func (w *worker) changeSource(ctx context.Context, action mirror.Action, names []string) ([]error, error) {
+func (pr *promoter) changeSource(ctx context.Context, action mirror.Action, names []string) ([]error, error) {
 	changes := make([]mirror.Change, len(names))
 	for i, name := range names {
-		changes[i] = mirror.Change{Action: action, Topic: name, TopicID: w.mirrors[name].SourceID}
+		changes[i] = mirror.Change{Action: action, Topic: name, TopicID: pr.mirrors[name].SourceID}
 	}
-	return w.remote.change(ctx, changes)
+	return pr.remote.change(ctx, changes)
 }
 
-func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, names []string) {
+func (pr *promoter) fenceByACL(ctx context.Context, fences map[string]plan.Fence, names []string) {
 	if len(names) == 0 {
 		return
 	}
-	existing, err := w.fenceableACLs(ctx)
+	existing, err := pr.fenceableACLs(ctx)
 	if err != nil {
 		refuseFences(fences, names, fmt.Errorf("%w; stop the writers there, and resume and promote without a fence", err))
 		return
@@ -144,7 +144,7 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 	names = slices.DeleteFunc(names, func(name string) bool {
 		switch {
 		case slices.Contains(existing, plan.FenceACL(name)):
-			fences[name] = w.holding(byACL)
+			fences[name] = pr.holding(byACL)
 		case !hasACL(existing, name):
 			fences[name] = plan.Fence{Problem: "the topic has no ACL there, so with allow.everyone.if.no.acl.found the first one would lock " +
 				"out its consumers and this link; allow them with an ACL, or resume and promote without a fence"}
@@ -153,18 +153,18 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 		}
 		return true
 	})
-	w.setFences(ctx, fences, names, byACL, func(some []string) ([]error, error) {
-		resp, err := createACLsRequest(fenceACLs(some)).RequestWith(ctx, w.remote)
+	pr.setFences(ctx, fences, names, byACL, func(some []string) ([]error, error) {
+		resp, err := createACLsRequest(fenceACLs(some)).RequestWith(ctx, pr.remote)
 		return createRefusals(resp, len(some), err)
 	})
 }
 
 // fenceableACLs returns the source's ACLs on topics, or why an ACL would not stop its writers.
-func (w *worker) fenceableACLs(ctx context.Context) ([]acl.Binding, error) {
-	if login := w.remote.mechanism(); login == "AWS_MSK_IAM" || login == "OAUTHBEARER" && isMSK(w.link) {
+func (v *linkView) fenceableACLs(ctx context.Context) ([]acl.Binding, error) {
+	if login := v.remote.mechanism(); login == "AWS_MSK_IAM" || login == "OAUTHBEARER" && isMSK(v.link) {
 		return nil, errors.New("it uses IAM authentication, to which Amazon MSK applies no ACLs")
 	}
-	existing, err := w.remote.acls(ctx, acl.Topic)
+	existing, err := v.remote.acls(ctx, acl.Topic)
 	if errcode.Of(err) == errcode.SecurityDisabled {
 		err = errors.New("it has no authorizer, and so no ACLs")
 	}
@@ -219,29 +219,29 @@ func fenceACLs(names []string) []acl.Binding {
 }
 
 // forgetFences drops the fences of mirrors that have ended, which stay in place. It needs no source.
-func (w *worker) forgetFences(ctx context.Context) error {
+func (pr *promoter) forgetFences(ctx context.Context) error {
 	entries := map[string]string{}
-	for key := range plan.Created(w.home.Metadata.Image(), w.link) {
-		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && !w.mirrors[name].IsMirror() {
+	for key := range plan.Created(pr.home.Metadata.Image(), pr.link) {
+		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && !pr.mirrors[name].IsMirror() {
 			entries[key] = ""
 		}
 	}
-	return w.home.remember(ctx, w.link, entries)
+	return pr.home.remember(ctx, pr.link, entries)
 }
 
 // unfence takes back the fences of promotions that were resumed.
-func (w *worker) unfence(ctx context.Context) (failure error) {
-	w.look()
+func (pr *promoter) unfence(ctx context.Context) (failure error) {
+	pr.look()
 	byKind := map[string][]string{}
-	for key, kind := range plan.Created(w.home.Metadata.Image(), w.link) {
-		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && w.mirrors[name].RefusesClients() {
+	for key, kind := range plan.Created(pr.home.Metadata.Image(), pr.link) {
+		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && pr.mirrors[name].RefusesClients() {
 			byKind[kind] = append(byKind[kind], name)
 		}
 	}
 	entries := map[string]string{}
 	for kind, names := range byKind {
 		for some := range slices.Chunk(names, itemsPerRequest) {
-			refusals, err := w.removeFences(ctx, kind, some)
+			refusals, err := pr.removeFences(ctx, kind, some)
 			failure = cmp.Or(failure, err)
 			for i, refused := range refusals {
 				if refused == nil {
@@ -254,28 +254,28 @@ func (w *worker) unfence(ctx context.Context) (failure error) {
 	if failure != nil {
 		failure = fmt.Errorf("taking back a fence at the source: %w", failure)
 	}
-	return errors.Join(failure, w.home.remember(ctx, w.link, entries))
+	return errors.Join(failure, pr.home.remember(ctx, pr.link, entries))
 }
 
 // removeFences returns a refusal only for a fence that is still there. One that the link was not allowed to set is not.
-func (w *worker) removeFences(ctx context.Context, kind string, names []string) (refusals []error, err error) {
+func (pr *promoter) removeFences(ctx context.Context, kind string, names []string) (refusals []error, err error) {
 	var stands func(name string) bool
 	if kind == byACL {
-		resp, deleteErr := deleteACLsRequest(fenceACLs(names)).RequestWith(ctx, w.remote)
+		resp, deleteErr := deleteACLsRequest(fenceACLs(names)).RequestWith(ctx, pr.remote)
 		refusals, err = deleteRefusals(resp, len(names), deleteErr)
 		if err != nil || errors.Join(refusals...) == nil {
 			return refusals, err
 		}
 		var existing []acl.Binding
-		existing, err = w.remote.acls(ctx, acl.Topic)
+		existing, err = pr.remote.acls(ctx, acl.Topic)
 		stands = func(name string) bool { return slices.Contains(existing, plan.FenceACL(name)) }
 	} else {
-		refusals, err = w.changeSource(ctx, mirror.Unfence, names)
+		refusals, err = pr.changeSource(ctx, mirror.Unfence, names)
 		if err != nil || errors.Join(refusals...) == nil {
 			return refusals, err
 		}
 		var states map[string]*report.Mirror
-		states, _, err = w.remote.mirrors(ctx, names)
+		states, _, err = pr.remote.mirrors(ctx, names)
 		stands = func(name string) bool { return states[name] != nil && states[name].State == mirror.Fenced }
 	}
 	for i, name := range names {

@@ -37,11 +37,11 @@ func (r remote) configuredGroups(ctx context.Context, existing []plan.Group) (na
 }
 
 // unrelatedGroups returns the groups that read other topics than the link mirrors. A group here may have the same name.
-func (w *worker) unrelatedGroups(groups *groupView) map[string]bool {
+func (f *accessFollower) unrelatedGroups(groups *groupView) map[string]bool {
 	mirrored := map[string]bool{}
 	unrelated := map[string]bool{}
-	for _, t := range w.status.round(w.link.Name).Topics {
-		mirrored[t.Topic] = w.mirrors[t.Topic].IsMirror() || w.mirrors[t.Topic].Local == nil && t.Skipped == ""
+	for _, t := range f.status.round(f.link.Name).Topics {
+		mirrored[t.Topic] = f.mirrors[t.Topic].IsMirror() || f.mirrors[t.Topic].Local == nil && t.Skipped == ""
 	}
 	related := groups.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return mirrored[p.Topic] })
 	for _, g := range groups.asked {
@@ -50,17 +50,17 @@ func (w *worker) unrelatedGroups(groups *groupView) map[string]bool {
 	return unrelated
 }
 
-func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (plan.Ledger, error) {
-	if groups == nil && w.roles.Primary {
+func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupView) (plan.Ledger, error) {
+	if groups == nil && f.roles.Primary {
 		groups = newGroupView(nil) // The differences are listed before any topic is mirrored.
 	}
-	access, err := w.access(ctx, w.link.Groups)
+	access, err := f.planInput(ctx, f.link.Groups)
 	if err != nil || groups == nil {
 		return plan.Ledger{}, err
 	}
 	var names []string
-	if len(w.link.Groups.Include) > 0 {
-		names, err = w.remote.configuredGroups(ctx, groups.asked)
+	if len(f.link.Groups.Include) > 0 {
+		names, err = f.remote.configuredGroups(ctx, groups.asked)
 		if err != nil {
 			return unreadable(err), nil
 		}
@@ -68,17 +68,17 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 	for _, c := range slices.Concat(access.FollowedGroupConfigs(), access.TakenGroupConfigs()) {
 		names = append(names, c.Group)
 	}
-	unrelated := w.unrelatedGroups(groups)
+	unrelated := f.unrelatedGroups(groups)
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return !access.Selects(name) || unrelated[name] && !w.roles.Primary || tenant.PrefixOf(name) != ""
+		return !access.Selects(name) || unrelated[name] && !f.roles.Primary || tenant.PrefixOf(name) != ""
 	})
 	slices.Sort(names)
-	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))
+	described, failures := f.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))
 	source := map[string]map[string]string{}
 	for name, d := range described {
 		source[name] = d.Own
 	}
-	unclaimed, err := w.unclaimedGroups(ctx, source, groups, access.FollowedGroupConfigs())
+	unclaimed, err := f.unclaimedGroups(ctx, source, groups, access.FollowedGroupConfigs())
 	if err != nil {
 		return unreadable(err), nil
 	}
@@ -93,7 +93,7 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 	for name, err := range failures {
 		p.Skipped[name] = "its configs cannot be read: " + err.Error()
 	}
-	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
+	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
 		return p.Ledger, err
 	}
 	// One key that is refused would take the group's others with it. Those that are valid only together follow in two rounds.
@@ -103,17 +103,17 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 	}
 	for _, key := range sortedKeys(byKey) {
 		for some := range slices.Chunk(byKey[key], itemsPerRequest) {
-			if err := w.alterGroupConfigs(ctx, &p, some); err != nil {
+			if err := f.alterGroupConfigs(ctx, &p, some); err != nil {
 				return p.Ledger, err
 			}
 		}
 	}
-	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
+	return p.Ledger, f.home.remember(ctx, f.link, p.Settle)
 }
 
 // alterGroupConfigs carries out a part of a plan, and notes in it what is refused.
-func (w *worker) alterGroupConfigs(ctx context.Context, p *plan.GroupConfigPlan, configs []plan.GroupConfig) error {
-	req := &kmsg.IncrementalAlterConfigsRequest{Version: configsVersion, ValidateOnly: w.home.dry}
+func (f *accessFollower) alterGroupConfigs(ctx context.Context, p *plan.GroupConfigPlan, configs []plan.GroupConfig) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{Version: configsVersion, ValidateOnly: f.home.dry}
 	for _, c := range configs {
 		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Key, Op: kmsg.IncrementalAlterConfigOpDelete}
 		if value := p.Set[c]; value != "" {
@@ -121,11 +121,11 @@ func (w *worker) alterGroupConfigs(ctx context.Context, p *plan.GroupConfigPlan,
 			change.Value = &value
 		}
 		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: w.link.Prefix.Add(c.Group),
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: f.link.Prefix.Add(c.Group),
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
 		})
 	}
-	resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, w.home, req)
+	resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, f.home, req)
 	if err != nil {
 		return err
 	}

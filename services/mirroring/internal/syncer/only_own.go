@@ -13,14 +13,14 @@ import (
 
 // sharedTopics returns those of some topics that the link leaves out because its tenant at the source only reads them. A mirror
 // of one would take the name that the share needs here, and would get none of the owner's records after a failover.
-func (w *worker) sharedTopics(ctx context.Context, names []string) (reasons, error) {
+func (f *topicFollower) sharedTopics(ctx context.Context, names []string) (reasons, error) {
 	skipped := reasons{}
-	if !w.link.OnlyOwn || len(names) == 0 {
+	if !f.link.OnlyOwn || len(names) == 0 {
 		return skipped, nil
 	}
-	shared, _, err := askChancery(ctx, w.remote, report.SharedTopics, report.Query{})
+	shared, _, err := askChancery(ctx, f.remote, report.SharedTopics, report.Query{})
 	for _, name := range shared {
-		if slices.Contains(names, name) && !w.link.Topics.Names(name) {
+		if slices.Contains(names, name) && !f.link.Topics.Names(name) {
 			skipped[name] = "it is only shared with the source's tenant; share its owner's mirror here, " +
 				"or to copy it, give --topics for its name and again for each pattern that the link has"
 		}
@@ -30,8 +30,8 @@ func (w *worker) sharedTopics(ctx context.Context, names []string) (reasons, err
 
 // unclaimedGroups returns the groups with configs of which nothing shows that they are the tenant's: the source has the groups of
 // others too, and these have no offsets. A group whose configs follow already stays the tenant's when its offsets expire.
-func (w *worker) unclaimedGroups(ctx context.Context, configs map[string]map[string]string, groups *groupView, followed []plan.GroupConfig) ([]string, error) {
-	if !w.link.OnlyOwn || w.link.Prefix == "" {
+func (f *accessFollower) unclaimedGroups(ctx context.Context, configs map[string]map[string]string, groups *groupView, followed []plan.GroupConfig) ([]string, error) {
+	if !f.link.OnlyOwn || f.link.Prefix == "" {
 		return nil, nil
 	}
 	claimed := map[string]bool{}
@@ -42,12 +42,12 @@ func (w *worker) unclaimedGroups(ctx context.Context, configs map[string]map[str
 		claimed[c.Group] = true
 	}
 	unclaimed := slices.DeleteFunc(sortedKeys(configs), func(name string) bool {
-		return len(configs[name]) == 0 || claimed[name] || w.link.Groups.Names(name)
+		return len(configs[name]) == 0 || claimed[name] || f.link.Groups.Names(name)
 	})
 	if len(unclaimed) == 0 {
 		return nil, nil
 	}
-	directory, _, err := askChancery(ctx, w.remote, report.TenantDirectory, report.TenantQuery{})
+	directory, _, err := askChancery(ctx, f.remote, report.TenantDirectory, report.TenantQuery{})
 	if err != nil {
 		return nil, fmt.Errorf("ask whether the source is a tenant: %w", err)
 	}

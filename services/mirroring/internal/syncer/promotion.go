@@ -22,12 +22,27 @@ import (
 // maxPromotionPoll is the longest pause between two looks at a source whose writers may stop at any moment.
 const maxPromotionPoll = 250 * time.Millisecond
 
+// promoter drives promotions up to their seal: it fences the source, waits until all records and offsets are here, and seals the topics.
+// The ender then opens them.
+type promoter struct {
+	*linkView
+	offsets    *offsetFollower
+	promotions plan.Promotions
+	// tenantPromotions has those of the last round.
+	tenantPromotions map[tenant.Prefix]*tenantPromotion
+	// fences has the promotions whose fence is settled.
+	fences map[promotion]plan.Fence
+	// nextAbort limits the attempts to abort transactions at the source, and abortErr is the outcome of the last one.
+	nextAbort time.Time
+	abortErr  error
+}
+
 // promote looks once at the topics and the whole tenants that are being promoted, and seals those that are ready.
-func (w *worker) promote(ctx context.Context, apart plan.Mirrors) {
+func (pr *promoter) promote(ctx context.Context, apart plan.Mirrors) {
 	var waitsFor reasons
-	ready, tenantWaits := w.readyTenants()
+	ready, tenantWaits := pr.readyTenants()
 	if len(apart)+len(ready) > 0 {
-		seen, err := w.observe(ctx, apart, ready)
+		seen, err := pr.observe(ctx, apart, ready)
 		if err != nil {
 			why := "the source, or a failover: " + err.Error()
 			waitsFor = reasons{}.all(apart.Names(), why)
@@ -35,27 +50,27 @@ func (w *worker) promote(ctx context.Context, apart plan.Mirrors) {
 				tenantWaits[p] = why
 			}
 		} else {
-			w.sealTenants(ctx, ready, seen, tenantWaits)
-			waitsFor = w.sealTopics(ctx, apart, seen.of(""))
+			pr.sealTenants(ctx, ready, seen, tenantWaits)
+			waitsFor = pr.sealTopics(ctx, apart, seen.of(""))
 		}
 	}
-	w.status.setWaits(mirror.Promoting, waitsFor)
-	w.status.setTenantWaits(tenantWaits)
+	pr.status.setWaits(mirror.Promoting, waitsFor)
+	pr.status.setTenantWaits(tenantWaits)
 }
 
 // sealTopics seals the topics that are ready, and returns what the others wait for.
-func (w *worker) sealTopics(ctx context.Context, promoting plan.Mirrors, o *plan.Observation) reasons {
-	v := w.promotions.Observe(promoting, o)
+func (pr *promoter) sealTopics(ctx context.Context, promoting plan.Mirrors, o *plan.Observation) reasons {
+	v := pr.promotions.Observe(promoting, o)
 	waitsFor := reasons(v.WaitsFor)
-	if len(v.Abort) > 0 && time.Now().After(w.nextAbort) {
-		w.nextAbort, w.abortErr = time.Now().Add(time.Second), w.abortTransactions(ctx, v.Abort)
+	if len(v.Abort) > 0 && time.Now().After(pr.nextAbort) {
+		pr.nextAbort, pr.abortErr = time.Now().Add(time.Second), pr.abortTransactions(ctx, v.Abort)
 	}
-	if w.abortErr != nil {
+	if pr.abortErr != nil {
 		for name := range byTopic(v.Abort) {
-			waitsFor[name] += ", as the link cannot abort it: " + w.abortErr.Error()
+			waitsFor[name] += ", as the link cannot abort it: " + pr.abortErr.Error()
 		}
 	}
-	failures := w.commit(ctx, v.Final)
+	failures := pr.offsets.commit(ctx, v.Final)
 	maps.DeleteFunc(failures, func(_ plan.Group, err error) bool { return errors.Is(err, errMembers) })
 	for g := range failures {
 		for p := range v.Final[g] {
@@ -66,13 +81,13 @@ func (w *worker) sealTopics(ctx context.Context, promoting plan.Mirrors, o *plan
 		}
 	}
 	// The observation says nothing about a promotion that was taken back and begun again meanwhile.
-	w.look()
-	names := v.Seal.Where(func(m plan.Mirror) bool { return w.mirrors[w.link.Prefix.Cut(m.Local.Name)].Topic == m.Topic }).Names()
+	pr.look()
+	names := v.Seal.Where(func(m plan.Mirror) bool { return pr.mirrors[pr.link.Prefix.Cut(m.Local.Name)].Topic == m.Topic }).Names()
 	changes := make([]mirror.Change, len(names))
 	for i, name := range names {
 		changes[i] = v.Seal[name].Seal(o.Topics[name])
 	}
-	refusals, err := w.home.change(ctx, changes)
+	refusals, err := pr.home.change(ctx, changes)
 	for i, name := range names {
 		if err != nil {
 			waitsFor[name] = "the controller: " + err.Error()
@@ -83,49 +98,49 @@ func (w *worker) sealTopics(ctx context.Context, promoting plan.Mirrors, o *plan
 	return waitsFor
 }
 
-func (w *worker) observe(ctx context.Context, apart plan.Mirrors, tenants map[tenant.Prefix]*tenantPromotion) (*observations, error) {
+func (pr *promoter) observe(ctx context.Context, apart plan.Mirrors, tenants map[tenant.Prefix]*tenantPromotion) (*observations, error) {
 	// Nothing is fenced before it is known that the link's source answers.
-	if _, err := w.contact(ctx, []string{}); err != nil {
+	if _, err := pr.contact(ctx, []string{}); err != nil {
 		return nil, err
 	}
-	o := &observations{Observation: plan.Observation{Fences: w.fence(ctx, apart)}}
+	o := &observations{Observation: plan.Observation{Fences: pr.fence(ctx, apart)}}
 	watched := maps.Clone(apart)
-	for name, m := range w.mirrors.Running() {
-		if tenants[w.link.TenantOf(name)] != nil {
+	for name, m := range pr.mirrors.Running() {
+		if tenants[pr.link.TenantOf(name)] != nil {
 			watched[name] = m
-			o.Fences[name] = w.holding(byState)
+			o.Fences[name] = pr.holding(byState)
 		}
 	}
 	o.Began = time.Now()
-	groups, err := w.readGroups(ctx, func(p tenant.Prefix) bool { return tenants[p] != nil })
+	groups, err := pr.offsets.readGroups(ctx, func(p tenant.Prefix) bool { return tenants[p] != nil })
 	if err != nil {
 		o.GroupsProblem = err.Error()
 	}
-	o.addGroups(w, groups)
-	o.limits = w.sharedLimits(ctx, o.sharedOffsets())
+	o.addGroups(pr.linkView, groups)
+	o.limits = pr.offsets.sharedLimits(ctx, o.sharedOffsets())
 	for p, limit := range o.limits {
 		if limit == plan.UpToCopy {
-			watched[p.Topic] = w.mirrors[p.Topic]
+			watched[p.Topic] = pr.mirrors[p.Topic]
 		}
 	}
-	o.Topics, err = w.contact(ctx, append([]string{}, watched.Names()...))
+	o.Topics, err = pr.contact(ctx, append([]string{}, watched.Names()...))
 	if err != nil {
 		return nil, err
 	}
-	partitions := w.intact(o.Topics).Partitions()
+	partitions := pr.intact(o.Topics).Partitions()
 	var endsErr, stableErr error
-	o.Ends, endsErr = w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
-	o.Stable, stableErr = w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadCommitted)
+	o.Ends, endsErr = pr.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
+	o.Stable, stableErr = pr.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadCommitted)
 	o.EndsProblem = orNoAnswer(cmp.Or(endsErr, stableErr)).Error()
-	o.Copied = w.home.logs(ctx, watched, (*storagev1.MirrorLog).GetHighWatermark)
+	o.Copied = pr.home.logs(ctx, watched, (*storagev1.MirrorLog).GetHighWatermark)
 	o.Ended = time.Now()
 	return o, nil
 }
 
 // abortTransactions ends the open transactions of fenced partitions as a restart of their producers would. Those can write nothing
 // more there, and one that has moved cannot even abort, so the promotion would wait for transaction.timeout.ms.
-func (w *worker) abortTransactions(ctx context.Context, partitions []kafka.TopicPartition) error {
-	producers, err := w.remote.producers(ctx, partitions)
+func (pr *promoter) abortTransactions(ctx context.Context, partitions []kafka.TopicPartition) error {
+	producers, err := pr.remote.producers(ctx, partitions)
 	list := kmsg.NewPtrListTransactionsRequest()
 	list.StateFilters = []string{"Ongoing"}
 	for _, p := range slices.Concat(slices.Collect(maps.Values(producers))...) {
@@ -136,14 +151,14 @@ func (w *worker) abortTransactions(ctx context.Context, partitions []kafka.Topic
 	if len(list.ProducerIDFilters) == 0 {
 		return err
 	}
-	answers, listErr := askEach[*kmsg.ListTransactionsResponse](ctx, w.remote, list)
+	answers, listErr := askEach[*kmsg.ListTransactionsResponse](ctx, pr.remote, list)
 	for _, resp := range answers {
 		for _, t := range resp.TransactionStates {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.TransactionalID = &t.TransactionalID
 			req.TransactionTimeoutMillis = 1000
-			w.logger.Warn("aborting a transaction that is open at the fenced source", "transactional_id", t.TransactionalID)
-			resp, initErr := req.RequestWith(ctx, w.remote)
+			pr.logger.Warn("aborting a transaction that is open at the fenced source", "transactional_id", t.TransactionalID)
+			resp, initErr := req.RequestWith(ctx, pr.remote)
 			if initErr == nil && errcode.Code(resp.ErrorCode) != errcode.ConcurrentTransactions {
 				initErr = refusal(resp.ErrorCode, nil)
 			}
@@ -154,16 +169,16 @@ func (w *worker) abortTransactions(ctx context.Context, partitions []kafka.Topic
 }
 
 // watchPromoted measures what the source has written to topics that were promoted lately.
-func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
-	watched := w.mirrors.In(mirror.Promoted).Where(func(m plan.Mirror) bool {
-		t, listed := topics[w.link.Prefix.Cut(m.Local.Name)]
-		return listed && t.Code == errcode.None && t.ID == cmp.Or(m.SourceID, t.ID) && w.home.Clock.Now().Sub(time.UnixMilli(m.SinceMs)) < w.watch
+func (pr *promoter) watchPromoted(ctx context.Context, topics sourceTopics) error {
+	watched := pr.mirrors.In(mirror.Promoted).Where(func(m plan.Mirror) bool {
+		t, listed := topics[pr.link.Prefix.Cut(m.Local.Name)]
+		return listed && t.Code == errcode.None && t.ID == cmp.Or(m.SourceID, t.ID) && pr.home.Clock.Now().Sub(time.UnixMilli(m.SinceMs)) < pr.watch
 	})
 	var partitions []kafka.TopicPartition
 	for name := range watched {
 		partitions = append(partitions, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
 	}
-	ends, err := w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
+	ends, err := pr.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
 	if err != nil {
 		return err
 	}
@@ -176,7 +191,7 @@ func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
 		}
 	}
 	if len(grown) > 0 {
-		states, _, err := w.remote.mirrors(ctx, grown)
+		states, _, err := pr.remote.mirrors(ctx, grown)
 		if err != nil {
 			return err
 		}
@@ -184,6 +199,6 @@ func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
 			growth[name] = watched[name].Growth(name, ends, len(topics[name].Epochs), states[name])
 		}
 	}
-	w.status.setGrowth(growth)
+	pr.status.setGrowth(growth)
 	return nil
 }

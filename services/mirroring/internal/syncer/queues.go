@@ -16,8 +16,8 @@ import (
 //
 // A share group's stored start offset lags behind its last acknowledgements until there are further ones. A group that is without lag
 // after the ends were read has finished all records below those. That holds until it is reset, which its lag then shows.
-func (w *worker) readGroups(ctx context.Context, hasTenant func(tenant.Prefix) bool) (*groupView, error) {
-	v, err := w.remote.groups(ctx, w.link, hasTenant)
+func (f *offsetFollower) readGroups(ctx context.Context, hasTenant func(tenant.Prefix) bool) (*groupView, error) {
+	v, err := f.remote.groups(ctx, f.link, hasTenant)
 	partitions := map[kafka.TopicPartition]bool{}
 	for _, lags := range v.lags {
 		for p := range lags {
@@ -28,17 +28,17 @@ func (w *worker) readGroups(ctx context.Context, hasTenant func(tenant.Prefix) b
 		return v, err
 	}
 	// Without an end, the start offset holds.
-	ends, _ := w.remote.listOffsets(ctx, slices.Collect(maps.Keys(partitions)), mirror.Latest, storage.ReadUncommitted)
+	ends, _ := f.remote.listOffsets(ctx, slices.Collect(maps.Keys(partitions)), mirror.Latest, storage.ReadUncommitted)
 	groups := slices.Collect(maps.Keys(v.lags))
 	later := newGroupView(groups)
-	drained := w.groups.drained.Where(func(g plan.Group, _ kafka.TopicPartition) bool {
-		p := w.link.TenantOf(g.Name)
-		return w.copies(p) && !hasTenant(p)
+	drained := f.drained.Where(func(g plan.Group, _ kafka.TopicPartition) bool {
+		p := f.link.TenantOf(g.Name)
+		return f.copies(p) && !hasTenant(p)
 	})
-	w.remote.fetchOffsets(ctx, later, groups, false)
+	f.remote.fetchOffsets(ctx, later, groups, false)
 	for g, lags := range later.lags {
 		for p, lag := range lags {
-			finished := w.groups.drained[g][p]
+			finished := f.drained[g][p]
 			if lag.Offset == 0 {
 				finished.Offset = ends[p]
 			}
@@ -48,6 +48,6 @@ func (w *worker) readGroups(ctx context.Context, hasTenant func(tenant.Prefix) b
 			}
 		}
 	}
-	w.groups.drained = drained
+	f.drained = drained
 	return v, err
 }

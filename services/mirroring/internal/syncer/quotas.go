@@ -40,21 +40,21 @@ func (r remote) quotas(ctx context.Context) (map[plan.Quota]float64, error) {
 	return quotas, refusal(resp.ErrorCode, resp.ErrorMessage)
 }
 
-func (w *worker) followQuotas(ctx context.Context) (plan.Ledger, error) {
+func (f *accessFollower) followQuotas(ctx context.Context) (plan.Ledger, error) {
 	var source map[plan.Quota]float64
 	var err error
-	if w.reads(w.link.Quotas) {
-		source, err = w.remote.quotas(ctx)
+	if f.reads(f.link.Quotas) {
+		source, err = f.remote.quotas(ctx)
 		if err != nil {
 			return unreadable(err), nil
 		}
 	}
-	access, err := w.access(ctx, w.link.Quotas)
+	access, err := f.planInput(ctx, f.link.Quotas)
 	if err != nil {
 		return plan.Ledger{}, err
 	}
 	p := access.Quotas(source)
-	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
+	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
 		return p.Ledger, err
 	}
 	// A request may name an entity only once, and one key that is refused would take the others with it.
@@ -64,17 +64,17 @@ func (w *worker) followQuotas(ctx context.Context) (plan.Ledger, error) {
 	}
 	for _, quotas := range byKey {
 		for some := range slices.Chunk(quotas, itemsPerRequest) {
-			if err := w.alterQuotas(ctx, &p, some); err != nil {
+			if err := f.alterQuotas(ctx, &p, some); err != nil {
 				return p.Ledger, err
 			}
 		}
 	}
-	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
+	return p.Ledger, f.home.remember(ctx, f.link, p.Settle)
 }
 
 // alterQuotas carries out a part of a plan, and notes in it what is refused.
-func (w *worker) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []plan.Quota) error {
-	req := &kmsg.AlterClientQuotasRequest{Version: quotasVersion, ValidateOnly: w.home.dry}
+func (f *accessFollower) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []plan.Quota) error {
+	req := &kmsg.AlterClientQuotasRequest{Version: quotasVersion, ValidateOnly: f.home.dry}
 	for _, q := range quotas {
 		value, set := p.Set[q]
 		entry := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: value, Remove: !set}}}
@@ -83,7 +83,7 @@ func (w *worker) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []pl
 		}
 		req.Entries = append(req.Entries, entry)
 	}
-	resp, err := askController[*kmsg.AlterClientQuotasResponse](ctx, w.home, req)
+	resp, err := askController[*kmsg.AlterClientQuotasResponse](ctx, f.home, req)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (w *worker) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []pl
 	}
 	for i, e := range resp.Entries {
 		if refused := refusal(e.ErrorCode, e.ErrorMessage); refused != nil {
-			p.Skipped[w.link.Prefix.CutFromText(quotas[i].String())] = errcode.Text(refused)
+			p.Skipped[f.link.Prefix.CutFromText(quotas[i].String())] = errcode.Text(refused)
 			delete(p.Settle, quotas[i].LedgerKey())
 		}
 	}

@@ -13,28 +13,28 @@ import (
 // be a mirror in either cluster, or in none.
 
 // sharedTest returns a test for whether a group may read a topic here that does not change clusters with it.
-func (w *worker) sharedTest() func(plan.Group, kafka.TopicPartition) bool {
-	image := w.home.Metadata.Image()
+func (v *linkView) sharedTest() func(plan.Group, kafka.TopicPartition) bool {
+	image := v.home.Metadata.Image()
 	return func(g plan.Group, p kafka.TopicPartition) bool {
-		reader := w.link.TenantOf(g.Name)
+		reader := v.link.TenantOf(g.Name)
 		t := image.TopicByName(p.Topic)
 		switch {
-		case t == nil || int(p.Partition) >= len(t.Partitions) || reader == w.link.TenantOf(p.Topic):
+		case t == nil || int(p.Partition) >= len(t.Partitions) || reader == v.link.TenantOf(p.Topic):
 			return false
 		case reader == "":
-			return w.mirrors[p.Topic].IsMirror()
+			return v.mirrors[p.Topic].IsMirror()
 		}
 		return image.SharedWith(reader).Topic(t.ID) != nil
 	}
 }
 
 // sharedLimits returns plan.Reading.Shared for offsets that have just been read. It leaves out the partitions that are changing sides.
-func (w *worker) sharedLimits(ctx context.Context, shared plan.GroupOffsets) offsets {
+func (f *offsetFollower) sharedLimits(ctx context.Context, shared plan.GroupOffsets) offsets {
 	limits := offsets{}
 	others := map[string][]kafka.TopicPartition{}
 	for _, positions := range shared {
 		for p := range positions {
-			if w.mirrors[p.Topic].IsMirror() {
+			if f.mirrors[p.Topic].IsMirror() {
 				limits[p] = plan.UpToCopy
 			} else {
 				others[p.Topic] = append(others[p.Topic], p)
@@ -44,27 +44,43 @@ func (w *worker) sharedLimits(ctx context.Context, shared plan.GroupOffsets) off
 	if len(others) == 0 {
 		return limits
 	}
-	states, _, err := w.remote.mirrors(ctx, sortedKeys(others))
+	states, _, err := f.remote.mirrors(ctx, sortedKeys(others))
 	if err != nil {
 		return limits
 	}
 	for name, partitions := range others {
 		there := states[name]
-		ledBack := there != nil && there.IsMirror() && there.SourceClusterID == w.home.clusterID()
-		isCut := ledBack && slices.ContainsFunc(there.Copies, func(c report.Copy) bool { return c.CutOffset != nil })
-		// The offsets count only if the source had cut its log, and moved its groups back, before they were read.
-		wasLedBack := w.groups.ledBack[name]
-		w.groups.ledBack[name] = ledBack && !isCut
-		for _, p := range partitions {
-			m := w.mirrors[name]
-			if ledBack && wasLedBack && !isCut {
+		isReversed := there != nil && there.IsMirror() && there.SourceClusterID == f.home.clusterID()
+		if !isReversed {
+			f.reversed[name] = false
+			addEnds(limits, partitions, f.mirrors[name], there)
+			continue
+		}
+		// The source mirrors the topic from here, so any offset there is valid here too. But a reversal first cuts the source's log, and
+		// moves its groups back. The offsets count only if that was over before they were read, which the previous look must show.
+		wasReversed := f.reversed[name]
+		f.reversed[name] = !slices.ContainsFunc(there.Copies, func(c report.Copy) bool { return c.CutOffset != nil })
+		if wasReversed && f.reversed[name] {
+			for _, p := range partitions {
 				limits[p] = plan.UnknownEnd
-			} else if !ledBack && m.Local != nil && m.Partitions[p.Partition].End != nil {
-				limits[p] = max(m.Partitions[p.Partition].End.Offset, 0)
-			} else if !ledBack && there != nil && int(p.Partition) < len(there.Copies) && there.Copies[p.Partition].End != nil {
-				limits[p] = max(there.Copies[p.Partition].End.Offset, 0)
 			}
 		}
 	}
 	return limits
+}
+
+// addEnds limits the offsets in a topic whose mirror has ended, in this cluster or at the source. The two logs agree only up to that end.
+func addEnds(limits offsets, partitions []kafka.TopicPartition, here plan.Mirror, there *report.Mirror) {
+	for _, p := range partitions {
+		var end *mirror.End
+		if here.Local != nil {
+			end = here.Partitions[p.Partition].End
+		}
+		if end == nil && there != nil && int(p.Partition) < len(there.Copies) {
+			end = there.Copies[p.Partition].End
+		}
+		if end != nil {
+			limits[p] = max(end.Offset, 0)
+		}
+	}
 }

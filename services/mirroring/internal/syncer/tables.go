@@ -10,12 +10,12 @@ import (
 
 // measureTables reads the sizes of the new topics that are compacted and tiered at the source. Their mirrors are on disks, so the
 // controller leaves out those that do not fit.
-func (w *worker) measureTables(ctx context.Context, r *topicRound) {
+func (f *topicFollower) measureTables(ctx context.Context, r *topicRound) {
 	tables := lists.Filter(r.fresh, func(name string) bool { return r.topics[name].IsTable() })
-	if len(tables) == 0 || w.link.Start() != mirror.Earliest { // A later start copies an unknown part.
+	if len(tables) == 0 || f.link.Start() != mirror.Earliest { // A later start copies an unknown part.
 		return
 	}
-	rows, isChancery, err := askChancery(ctx, w.remote, report.Tiering, report.TopicsQuery{Topics: tables})
+	rows, isChancery, err := askChancery(ctx, f.remote, report.Tiering, report.TopicsQuery{Topics: tables})
 	if err == nil && !isChancery {
 		return
 	}
@@ -37,7 +37,7 @@ func (w *worker) measureTables(ctx context.Context, r *topicRound) {
 		r.topics[name] = t
 		if measured[name] < len(t.Epochs) {
 			r.skipped[name] = "it is compacted and tiered, and the disk space for its mirror is not known: " + why
-			r.unfinished[w.link.TenantOf(name)] = true
+			r.unfinished[f.link.TenantOf(name)] = true
 		}
 	}
 }

@@ -26,16 +26,16 @@ type tenantPromotion struct {
 }
 
 // noteCovered follows a round's topics, which were listed after the tenants had the given states.
-func (w *worker) noteCovered(states plan.Tenants, selected []report.SourceTopic) {
-	byTenant := lists.Group(selected, func(t report.SourceTopic) tenant.Prefix { return w.link.TenantOf(t.Topic) })
-	earlier := w.tenantPromotions
-	w.tenantPromotions = map[tenant.Prefix]*tenantPromotion{}
+func (pr *promoter) noteCovered(states plan.Tenants, selected []report.SourceTopic) {
+	byTenant := lists.Group(selected, func(t report.SourceTopic) tenant.Prefix { return pr.link.TenantOf(t.Topic) })
+	earlier := pr.tenantPromotions
+	pr.tenantPromotions = map[tenant.Prefix]*tenantPromotion{}
 	for _, p := range states.Released() {
 		state := states[p]
 		if !state.SourceFenced {
 			continue
 		}
-		now := &tenantPromotion{TenantPromotion: plan.NewTenantPromotion(w.quiet), epoch: state.Epoch}
+		now := &tenantPromotion{TenantPromotion: plan.NewTenantPromotion(pr.quiet), epoch: state.Epoch}
 		if old := earlier[p]; old != nil && old.epoch == state.Epoch {
 			now.TenantPromotion = old.TenantPromotion
 		}
@@ -44,18 +44,18 @@ func (w *worker) noteCovered(states plan.Tenants, selected []report.SourceTopic)
 		} else if listed := len(byTenant[p]); listed < state.SourceTopics {
 			now.gap = fmt.Sprintf("all its topics to be listed: the source has %d, and shows the link %d", state.SourceTopics, listed)
 		}
-		w.tenantPromotions[p] = now
+		pr.tenantPromotions[p] = now
 	}
 }
 
 // readyTenants returns the promotions that can be observed, and what the others wait for.
-func (w *worker) readyTenants() (map[tenant.Prefix]*tenantPromotion, map[tenant.Prefix]string) {
+func (pr *promoter) readyTenants() (map[tenant.Prefix]*tenantPromotion, map[tenant.Prefix]string) {
 	ready := map[tenant.Prefix]*tenantPromotion{}
 	waitsFor := map[tenant.Prefix]string{}
-	for _, p := range w.tenants.Released() {
-		switch promotion := w.tenantPromotions[p]; {
-		case !w.tenants[p].SourceFenced:
-		case promotion == nil || promotion.epoch != w.tenants[p].Epoch:
+	for _, p := range pr.tenants.Released() {
+		switch promotion := pr.tenantPromotions[p]; {
+		case !pr.tenants[p].SourceFenced:
+		case promotion == nil || promotion.epoch != pr.tenants[p].Epoch:
 			waitsFor[p] = "the source to list its topics"
 		case promotion.gap != "":
 			waitsFor[p] = promotion.gap
@@ -67,8 +67,8 @@ func (w *worker) readyTenants() (map[tenant.Prefix]*tenantPromotion, map[tenant.
 }
 
 // sealTenants seals those of the tenants that are ready, and notes what the others wait for.
-func (w *worker) sealTenants(ctx context.Context, ready map[tenant.Prefix]*tenantPromotion, seen *observations, waitsFor map[tenant.Prefix]string) {
-	topics := w.mirrors.Running().ByTenant(w.link)
+func (pr *promoter) sealTenants(ctx context.Context, ready map[tenant.Prefix]*tenantPromotion, seen *observations, waitsFor map[tenant.Prefix]string) {
+	topics := pr.mirrors.Running().ByTenant(pr.link)
 	final := plan.GroupOffsets{}
 	owners := map[plan.Group][]tenant.Prefix{}
 	for p, promotion := range ready {
@@ -79,7 +79,7 @@ func (w *worker) sealTenants(ctx context.Context, ready map[tenant.Prefix]*tenan
 			owners[g] = append(owners[g], p)
 		}
 	}
-	for g, err := range w.commit(ctx, final) {
+	for g, err := range pr.offsets.commit(ctx, final) {
 		if errors.Is(err, errMembers) {
 			continue
 		}
@@ -98,7 +98,7 @@ func (w *worker) sealTenants(ctx context.Context, ready map[tenant.Prefix]*tenan
 		}
 		changes = append(changes, c)
 	}
-	refusals, err := w.home.change(ctx, changes)
+	refusals, err := pr.home.change(ctx, changes)
 	for i, c := range changes {
 		if err != nil {
 			waitsFor[c.Tenant] = "the controller: " + err.Error()
@@ -130,21 +130,21 @@ func (all *observations) of(p tenant.Prefix) *plan.Observation {
 }
 
 // addGroups divides a view. The offsets of the operator's groups go with their topics, and those of a tenant's with the tenant.
-func (all *observations) addGroups(w *worker, v *groupView) {
+func (all *observations) addGroups(view *linkView, v *groupView) {
 	ownerOf := func(g plan.Group, p kafka.TopicPartition) tenant.Prefix {
-		if own := w.link.TenantOf(g.Name); own != "" {
+		if own := view.link.TenantOf(g.Name); own != "" {
 			return own
 		}
-		return w.link.TenantOf(p.Topic)
+		return view.link.TenantOf(p.Topic)
 	}
 	all.offsets = map[tenant.Prefix]plan.GroupOffsets{}
 	all.shared = map[tenant.Prefix]plan.GroupOffsets{}
-	isShared := w.sharedTest()
+	isShared := view.sharedTest()
 	for g, positions := range v.offsets {
 		for p, c := range positions {
 			owner := ownerOf(g, p)
 			into := all.offsets
-			if owner != w.link.TenantOf(p.Topic) {
+			if owner != view.link.TenantOf(p.Topic) {
 				into = all.shared
 				if !isShared(g, p) {
 					continue
@@ -168,7 +168,7 @@ func (all *observations) addGroups(w *worker, v *groupView) {
 	}
 	all.problems = map[tenant.Prefix]string{}
 	for g, err := range v.failures {
-		owner := w.link.TenantOf(g.Name)
+		owner := view.link.TenantOf(g.Name)
 		all.problems[owner] = max(all.problems[owner], fmt.Sprintf("group %s: %v", g.Name, err))
 	}
 	if problem := all.problems[""]; all.GroupsProblem == "" { // The operator's groups may read any topic.

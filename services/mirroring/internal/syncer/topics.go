@@ -22,15 +22,23 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
+// topicFollower gives each topic that a link selects a mirror with the same partitions and configs, and stops the mirrors of topics that
+// the source has lost.
+type topicFollower struct {
+	*linkView
+	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
+	suspects map[string]time.Time
+}
+
 // selectTopics returns the names of the topics that a link selects, in order.
-func (w *worker) selectTopics(ctx context.Context, topics sourceTopics) (names []string, err error) {
-	matcher, err := w.link.Topics.Compile()
+func (f *topicFollower) selectTopics(ctx context.Context, topics sourceTopics) (names []string, err error) {
+	matcher, err := f.link.Topics.Compile()
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range sortedKeys(topics) {
-		if p := w.link.TenantOf(name); p != "" {
-			if w.copies(p) {
+		if p := f.link.TenantOf(name); p != "" {
+			if f.copies(p) {
 				names = append(names, name)
 			}
 			continue
@@ -39,7 +47,7 @@ func (w *worker) selectTopics(ctx context.Context, topics sourceTopics) (names [
 		if err != nil {
 			return nil, err
 		}
-		if selected && plan.Eligible(w.link, topics[name]) {
+		if selected && plan.Eligible(f.link, topics[name]) {
 			names = append(names, name)
 		}
 	}
@@ -62,87 +70,87 @@ type topicRound struct {
 }
 
 // followTopics creates the mirrors of new topics, and brings partitions and leader epochs up to date, and configs too if asked.
-func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConfigs bool) (*topicRound, error) {
+func (f *topicFollower) followTopics(ctx context.Context, topics sourceTopics, withConfigs bool) (*topicRound, error) {
 	r := &topicRound{
 		topics: topics, skipped: reasons{}, skippedConfigs: reasons{}, configs: map[string]map[string]string{}, unfinished: map[tenant.Prefix]bool{},
 	}
-	if err := w.sortTopics(ctx, r); err != nil {
+	if err := f.sortTopics(ctx, r); err != nil {
 		return r, err
 	}
-	intact := w.intact(topics)
+	intact := f.intact(topics)
 	existing := intact.Names()
 	if withConfigs {
-		w.readConfigs(ctx, r, slices.Concat(r.fresh, existing))
+		f.readConfigs(ctx, r, slices.Concat(r.fresh, existing))
 	} else { // The topics of a tenant that is being promoted follow one last time.
-		w.readConfigs(ctx, r, slices.Concat(r.fresh, intact.Released().Where(func(m plan.Mirror) bool { return m.WithTenant }).Names()))
+		f.readConfigs(ctx, r, slices.Concat(r.fresh, intact.Released().Where(func(m plan.Mirror) bool { return m.WithTenant }).Names()))
 	}
-	w.measureTables(ctx, r)
-	starts, startErr := w.readStarts(ctx, r, existing)
-	image := w.home.Metadata.Image()
+	f.measureTables(ctx, r)
+	starts, startErr := f.readStarts(ctx, r, existing)
+	image := f.home.Metadata.Image()
 	var changes []mirror.Change
 	for _, name := range slices.Concat(r.fresh, existing) {
-		m := w.mirrors[name]
+		m := f.mirrors[name]
 		if r.configs[name] == nil && m.Local != nil {
 			r.configs[name] = m.Followed
 		}
-		r.configs[name] = plan.WithoutInheritedLimits(image, w.link, m, r.configs[name])
-		if change, needed := plan.Follow(image, w.link, m, topics[name], r.configs[name], starts); needed && r.skipped[name] == "" {
+		r.configs[name] = plan.WithoutInheritedLimits(image, f.link, m, r.configs[name])
+		if change, needed := plan.Follow(image, f.link, m, topics[name], r.configs[name], starts); needed && r.skipped[name] == "" {
 			changes = append(changes, change)
 		}
 	}
-	outcomes, refusals, err := w.home.follow(ctx, w.link, changes)
+	outcomes, refusals, err := f.home.follow(ctx, f.link, changes)
 	for i, refused := range refusals {
 		if refused != nil {
-			r.skipped[w.link.Prefix.Cut(changes[i].Topic)] = errcode.Text(refused)
+			r.skipped[f.link.Prefix.Cut(changes[i].Topic)] = errcode.Text(refused)
 		}
 	}
-	w.look()
+	f.look()
 	if err == nil {
-		w.noteDifferences(r, outcomes)
+		f.noteDifferences(r, outcomes)
 	}
-	r.rows = w.selection(r)
+	r.rows = f.selection(r)
 	r.followed = err == nil
-	w.status.skip(report.SkippedTopic, r.skipped)
+	f.status.skip(report.SkippedTopic, r.skipped)
 	if withConfigs {
-		w.status.skip(report.SkippedConfig, r.skippedConfigs)
+		f.status.skip(report.SkippedConfig, r.skippedConfigs)
 	} else {
-		w.status.skipMore(report.SkippedConfig, r.skippedConfigs)
+		f.status.skipMore(report.SkippedConfig, r.skippedConfigs)
 	}
 	return r, errors.Join(err, startErr)
 }
 
 // sortTopics finds the topics that the link selects, and those of them that can become mirrors.
-func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
-	matching, err := w.selectTopics(ctx, r.topics)
+func (f *topicFollower) sortTopics(ctx context.Context, r *topicRound) error {
+	matching, err := f.selectTopics(ctx, r.topics)
 	if err != nil {
 		return err
 	}
 	var states map[string]*report.Mirror
 	var statesErr error
-	others := slices.DeleteFunc(slices.Clone(matching), func(name string) bool { return w.mirrors[name].Local != nil })
+	others := slices.DeleteFunc(slices.Clone(matching), func(name string) bool { return f.mirrors[name].Local != nil })
 	if len(others) > 0 {
-		states, _, statesErr = w.remote.mirrors(ctx, others)
+		states, _, statesErr = f.remote.mirrors(ctx, others)
 	}
-	shared, sharedErr := w.sharedTopics(ctx, others)
-	w.status.skip(report.SkippedShared, shared)
-	image := w.home.Metadata.Image()
+	shared, sharedErr := f.sharedTopics(ctx, others)
+	f.status.skip(report.SkippedShared, shared)
+	image := f.home.Metadata.Image()
 	loops := reasons{}
 	for _, name := range matching {
-		if w.mirrors[name].Local != nil {
+		if f.mirrors[name].Local != nil {
 			r.selected = append(r.selected, name)
 			continue
 		}
 		if shared[name] != "" {
 			continue
 		}
-		if there := states[name]; there != nil && there.IsReadOnly() && there.SourceClusterID == w.home.clusterID() {
-			if image.TopicByName(w.link.Prefix.Add(name)) == nil { // Otherwise it is just a primary's topic.
+		if there := states[name]; there != nil && there.IsReadOnly() && there.SourceClusterID == f.home.clusterID() {
+			if image.TopicByName(f.link.Prefix.Add(name)) == nil { // Otherwise it is just a primary's topic.
 				loops[name] = "the source has it as a mirror of this cluster"
 			}
 			continue
 		}
 		r.selected = append(r.selected, name)
-		if obstacle := plan.Obstacle(image, w.link, r.topics[name]); obstacle != "" {
+		if obstacle := plan.Obstacle(image, f.link, r.topics[name]); obstacle != "" {
 			r.skipped[name] = obstacle
 		} else if statesErr != nil {
 			r.skipped[name] = "it may be a mirror of this cluster: " + statesErr.Error()
@@ -152,15 +160,15 @@ func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
 			r.fresh = append(r.fresh, name)
 		}
 	}
-	w.status.skip(report.SkippedLoop, loops)
+	f.status.skip(report.SkippedLoop, loops)
 	return nil
 }
 
 // readConfigs reads the configs of some of a round's topics.
-func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string) {
-	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeTopic, names)
+func (f *topicFollower) readConfigs(ctx context.Context, r *topicRound, names []string) {
+	described, failures := f.remote.configs(ctx, kmsg.ConfigResourceTypeTopic, names)
 	for name, err := range failures {
-		if why := "its configs cannot be read: " + err.Error(); w.mirrors[name].Local == nil {
+		if why := "its configs cannot be read: " + err.Error(); f.mirrors[name].Local == nil {
 			r.skipped[name] = why // With this cluster's defaults, retention could delete what the source keeps.
 		} else {
 			r.skippedConfigs[name] = why
@@ -175,8 +183,8 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 		t.MinISR, _ = strconv.Atoi(d.Effective[mirror.MinISRConfig]) // A source that does not tell demands none.
 		t.Own = d.Own
 		configs, invalid := plan.Configs(d.Effective)
-		w.mirrors[name].AddChosen(configs, d)
-		w.mirrors[name].AddTiering(w.home.Metadata.Image(), w.link, configs, d)
+		f.mirrors[name].AddChosen(configs, d)
+		f.mirrors[name].AddTiering(f.home.Metadata.Image(), f.link, configs, d)
 		r.topics[name] = t
 		r.configs[name] = configs
 		for config, why := range invalid {
@@ -186,57 +194,57 @@ func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string)
 }
 
 // readStarts returns where the partitions begin that do not exist here.
-func (w *worker) readStarts(ctx context.Context, r *topicRound, existing []string) (offsets, error) {
+func (f *topicFollower) readStarts(ctx context.Context, r *topicRound, existing []string) (offsets, error) {
 	var first, added []kafka.TopicPartition
 	for _, name := range r.fresh {
 		first = append(first, plan.PartitionsOf(name, 0, len(r.topics[name].Epochs))...)
 	}
 	for _, name := range existing {
-		added = append(added, plan.PartitionsOf(name, len(w.mirrors[name].Local.Partitions), len(r.topics[name].Epochs))...)
+		added = append(added, plan.PartitionsOf(name, len(f.mirrors[name].Local.Partitions), len(r.topics[name].Epochs))...)
 	}
-	starts, firstErr := w.remote.starts(ctx, first, w.link.Start())
-	addedStarts, addedErr := w.remote.starts(ctx, added, mirror.Earliest)
+	starts, firstErr := f.remote.starts(ctx, first, f.link.Start())
+	addedStarts, addedErr := f.remote.starts(ctx, added, mirror.Earliest)
 	maps.Copy(starts, addedStarts)
 	err := cmp.Or(firstErr, addedErr)
 	for _, p := range slices.Concat(first, added) {
 		if _, known := starts[p]; !known && r.skipped[p.Topic] == "" {
 			r.skipped[p.Topic] = "the start of a new partition is not known: " + orNoAnswer(err).Error()
-			r.unfinished[w.link.TenantOf(p.Topic)] = true
+			r.unfinished[f.link.TenantOf(p.Topic)] = true
 		}
 	}
 	return starts, err
 }
 
 // noteDifferences names the settings in which mirrors are not like the source's topics. Outcomes has those that a dry run would create.
-func (w *worker) noteDifferences(r *topicRound, outcomes map[string]mirror.Outcome) {
-	image := w.home.Metadata.Image()
+func (f *topicFollower) noteDifferences(r *topicRound, outcomes map[string]mirror.Outcome) {
+	image := f.home.Metadata.Image()
 	for name, o := range outcomes {
-		for config, value := range w.link.Configs {
+		for config, value := range f.link.Configs {
 			if o.Configs[config] != value {
 				r.skippedConfigs[name+" "+config] = "the source's configs do not go with the link's value, " + value
 			}
 		}
 	}
-	for name, m := range w.intact(r.topics) {
+	for name, m := range f.intact(r.topics) {
 		outcomes[name] = m.Outcome(image)
-		if w.home.dry || r.skipped[name] != "" {
+		if f.home.dry || r.skipped[name] != "" {
 			delete(r.configs, name) // It has not been given them.
 		}
 	}
-	node := metadata.Configs(image, w.home.Node)
+	node := metadata.Configs(image, f.home.Node)
 	for name, o := range outcomes {
-		for config, why := range plan.Differences(w.link, r.topics[name], r.configs[name], o, node) {
+		for config, why := range plan.Differences(f.link, r.topics[name], r.configs[name], o, node) {
 			r.skippedConfigs[name+" "+config] = why
 		}
 	}
 }
 
 // selection returns a row for each selected topic. It is called after the round's changes.
-func (w *worker) selection(r *topicRound) []report.SourceTopic {
+func (f *topicFollower) selection(r *topicRound) []report.SourceTopic {
 	rows := make([]report.SourceTopic, len(r.selected))
 	for i, name := range r.selected {
 		t := r.topics[name]
-		m := w.mirrors[name]
+		m := f.mirrors[name]
 		if m.IsMirror() && t.Code != errcode.None {
 			r.skipped[name] = "the source answers " + t.Code.Name()
 		} else if m.IsMirror() && !m.Matches(t) {
@@ -245,14 +253,6 @@ func (w *worker) selection(r *topicRound) []report.SourceTopic {
 		rows[i] = report.SourceTopic{Topic: name, Partitions: int32(len(t.Epochs)), Replicas: t.Replicas, Skipped: r.skipped[name]}
 	}
 	return rows
-}
-
-// intact returns the running mirrors whose topics the source still has.
-func (w *worker) intact(topics sourceTopics) plan.Mirrors {
-	return w.mirrors.Where(func(m plan.Mirror) bool {
-		t, listed := topics[w.link.Prefix.Cut(m.Local.Name)]
-		return listed && m.IsMirror() && m.Matches(t)
-	})
 }
 
 // starts returns where new partitions begin. Those that begin at the end do so before the transactions that are open.
@@ -280,13 +280,13 @@ const startPatience = 5 * time.Minute
 
 // stopLost stops the mirrors whose topics were deleted or recreated. A list of all topics also lacks those that the link may not
 // describe, and one broker's metadata can be stale. So several brokers are asked by name, and must agree twice, a round apart.
-func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
-	if time.Since(w.outage) < startPatience {
-		w.suspects = nil
+func (f *topicFollower) stopLost(ctx context.Context, topics sourceTopics) error {
+	if time.Since(f.outage) < startPatience {
+		f.suspects = nil
 		return nil
 	}
-	doubtful := w.mirrors.Where(func(m plan.Mirror) bool {
-		t, listed := topics[w.link.Prefix.Cut(m.Local.Name)]
+	doubtful := f.mirrors.Where(func(m plan.Mirror) bool {
+		t, listed := topics[f.link.Prefix.Cut(m.Local.Name)]
 		if !m.IsMirror() || listed && m.Matches(t) {
 			return false
 		}
@@ -297,10 +297,10 @@ func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
 		_, isNews := m.StopAll(suspicion)
 		return isNews
 	})
-	earlier := w.suspects
+	earlier := f.suspects
 	unseen := reasons{}
-	w.suspects = map[string]time.Time{}
-	views := w.remote.opinions(ctx, w.link, doubtful.Names())
+	f.suspects = map[string]time.Time{}
+	views := f.remote.opinions(ctx, f.link, doubtful.Names())
 	var changes []mirror.Change
 	for name, m := range doubtful {
 		var stop *mirror.Stop
@@ -318,14 +318,14 @@ func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
 		if stop == nil {
 			continue
 		}
-		w.suspects[name] = cmp.Or(earlier[name], time.Now())
-		if change, isNews := m.StopAll(*stop); isNews && time.Since(w.suspects[name]) >= w.interval/2 {
+		f.suspects[name] = cmp.Or(earlier[name], time.Now())
+		if change, isNews := m.StopAll(*stop); isNews && time.Since(f.suspects[name]) >= f.interval/2 {
 			changes = append(changes, change)
-			w.logger.Warn("stopping a mirror", "topic", m.Local.Name, "reason", stop.Reason, "detail", stop.Detail)
+			f.logger.Warn("stopping a mirror", "topic", m.Local.Name, "reason", stop.Reason, "detail", stop.Detail)
 		}
 	}
-	w.status.skipMore(report.SkippedTopic, unseen)
-	return w.home.changeAll(ctx, changes...)
+	f.status.skipMore(report.SkippedTopic, unseen)
+	return f.home.changeAll(ctx, changes...)
 }
 
 // opinions returns what each broker that answers says of some topics.

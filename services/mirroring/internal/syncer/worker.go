@@ -23,17 +23,15 @@ import (
 // minRest is the pause before a round that a client asks for, so that none can keep the source busy.
 const minRest = 200 * time.Millisecond
 
-// worker serves one link.
+// worker serves one link, with three goroutines.
+//
+// The first runs rounds. In each, the parts for topics, offsets and access bring this cluster up to date, and between them the promoter
+// looks at the source. Each part has its own state, and they share a linkView. The other two goroutines do what must not wait for a round:
+// the ender opens sealed topics, and the tenantFollower copies revocations.
 type worker struct {
-	settings
-	home   home
-	open   func(*mirror.Link) (connection, error)
-	logger *slog.Logger
-	// first is the link as it was at the worker's start.
-	first  *mirror.Link
+	*linkView
 	cancel context.CancelFunc
-	status status
-	// wake is for the goroutine that runs follow, wakeEnd for the one that runs end, and wakeTenants for the follower's.
+	// wake is for the goroutine that runs follow, wakeEnd for the ender's, and wakeTenants for the follower's.
 	wake, wakeEnd, wakeTenants signal
 	follower                   *tenantFollower
 	// hurry asks for an early round.
@@ -42,47 +40,33 @@ type worker struct {
 	notified *metadata.Mirrors
 
 	// The other fields belong to the goroutine that runs follow.
-	remote remote
-	// image, link, mirrors and tenants are those of the last look at the metadata.
-	image   *metadata.Image
-	link    *mirror.Link
-	mirrors plan.Mirrors
-	tenants plan.Tenants
-	// expected are the tenants that a dry run would create.
-	expected               map[tenant.Prefix]bool
-	nextRound, nextConfigs time.Time
-	past                   past
-	roles                  plan.Roles
+	topics   *topicFollower
+	offsets  *offsetFollower
+	access   *accessFollower
+	promoter *promoter
+	// nextRound, nextConfigs and nextCommit say when each is due. The zero time makes the first two due now, and the last one never.
+	nextRound, nextConfigs, nextCommit time.Time
 	// lastRound is when the last one ended.
 	lastRound, failingSince time.Time
-	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
-	suspects map[string]time.Time
-	// outage is when the source last failed to answer. It is zero once the source has listed a topic again.
-	outage     time.Time
-	groups     groupState
-	nextCommit time.Time
-	promotions plan.Promotions
-	// tenantPromotions has those of the last round.
-	tenantPromotions map[tenant.Prefix]*tenantPromotion
-	// fences has the promotions whose fence is settled.
-	fences    map[promotion]plan.Fence
-	nextAbort time.Time
-	abortErr  error
 }
 
 // newWorker returns a worker that is not started. The changes of a dry one are only validated.
 func newWorker(s *Syncer, link *mirror.Link, dry bool) *worker {
-	w := &worker{
+	v := &linkView{
 		settings: s.settings, home: home{Cluster: s.cluster, prefix: link.Prefix, dry: dry}, open: s.open, first: link,
-		logger: s.cluster.Logger.With("link", link.Name), wake: make(signal, 1), wakeEnd: make(signal, 1), wakeTenants: make(signal, 1),
-		promotions: plan.Promotions{Quiet: s.settings.quiet, AbortAfter: s.settings.abortAfter}, groups: newGroupState(),
+		logger: s.cluster.Logger.With("link", link.Name), status: &status{started: time.Now()},
+		outage: time.Now(), // It may have begun before this worker.
 	}
+	w := &worker{
+		linkView: v, wake: make(signal, 1), wakeEnd: make(signal, 1), wakeTenants: make(signal, 1),
+		topics: &topicFollower{linkView: v}, offsets: newOffsetFollower(v), access: &accessFollower{linkView: v},
+	}
+	w.promoter = &promoter{linkView: v, offsets: w.offsets, promotions: plan.Promotions{Quiet: v.quiet, AbortAfter: v.abortAfter}}
 	w.follower = &tenantFollower{
-		settings: w.settings, home: w.home, open: w.open, logger: w.logger, status: &w.status, lastWhole: time.Now(),
+		settings: v.settings, home: v.home, open: v.open, logger: v.logger, status: v.status, lastWhole: time.Now(),
 		followed: map[tenant.Prefix]*followed{},
 	}
-	w.status.started = time.Now()
-	w.outage = time.Now() // It may have begun before this worker.
+	v.changed = w.reschedule
 	return w
 }
 
@@ -90,7 +74,7 @@ func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *syn
 	w := newWorker(s, link, false)
 	ctx, w.cancel = context.WithCancel(ctx)
 	running.Go(func() { w.follow(ctx) })
-	running.Go(func() { w.end(ctx) })
+	running.Go(func() { ender{home: w.home, link: link, logger: w.logger, status: w.status}.run(ctx, w.wakeEnd) })
 	running.Go(func() { w.follower.watch(ctx, link.Name, w.wakeTenants) })
 	return w
 }
@@ -112,53 +96,28 @@ func (w *worker) follow(ctx context.Context) {
 	}
 }
 
-// look reads the metadata, and reports whether the link still exists. A change of the link or its topics makes a round due.
-func (w *worker) look() bool {
-	image := w.home.Metadata.Image()
-	link := image.Mirrors().Link(w.first.Name)
-	if w.home.dry {
-		link = w.first
-	}
-	if link == nil {
-		return false
-	}
-	if image == w.image {
-		return true
-	}
-	mirrors := plan.MirrorsOf(image, link)
-	tenants := plan.TenantsOf(image, link)
-	if link != w.link {
+// reschedule makes a round, or one with the configs, due at once if a change of the metadata needs it.
+func (w *worker) reschedule(earlier snapshot) {
+	sameState := func(a, b plan.Mirror) bool { return a.Topic == b.Topic }
+	if w.link != earlier.link {
 		w.nextRound = time.Time{}
 		w.nextConfigs = time.Time{}
-	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) || !maps.EqualFunc(tenants, w.tenants, sameStage) {
+	} else if !maps.EqualFunc(w.mirrors, earlier.mirrors, sameState) || !maps.EqualFunc(w.tenants, earlier.tenants, sameStage) {
 		w.nextRound = time.Time{}
 	}
-	if w.roles.Primary && !slices.Equal(mirrors.Running().Names(), w.mirrors.Running().Names()) {
-		w.nextConfigs = time.Time{} // A reversal may have swapped the roles.
+	if w.access.roles.Primary && !slices.Equal(w.mirrors.Running().Names(), earlier.mirrors.Running().Names()) {
+		w.nextConfigs = time.Time{} // A reversal may have made this cluster the standby, whose ACLs follow.
 	}
-	for name, m := range mirrors.Released().Apart() {
-		if earlier := w.mirrors[name]; earlier.Local == nil || earlier.SinceMs != m.SinceMs {
-			w.nextConfigs = time.Time{} // They follow one last time.
+	for name, m := range w.mirrors.Released().Apart() {
+		if was := earlier.mirrors[name]; was.Local == nil || was.SinceMs != m.SinceMs {
+			w.nextConfigs = time.Time{} // The topic's promotion has begun, so its configs follow one last time.
 		}
 	}
-	w.image = image
-	w.link = link
-	w.mirrors = mirrors
-	w.tenants = tenants
-	return true
 }
 
 // sameStage reports whether two states of a tenant differ in nothing that a round acts on.
 func sameStage(a, b *mirror.Tenant) bool {
 	return a.State == b.State && a.Hold == b.Hold && a.Epoch == b.Epoch && (a.SourceFenced == b.SourceFenced || a.HasEnded())
-}
-
-// copies reports whether the topics and groups of a tenant follow.
-func (w *worker) copies(p tenant.Prefix) bool { return w.tenants[p].IsCopied() || w.expected[p] }
-
-// hasCopies reports whether any offsets can follow.
-func (w *worker) hasCopies() bool {
-	return len(w.mirrors.Running()) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(w.tenants)), w.copies)
 }
 
 // step does what is due, and returns the pause until the next step.
@@ -167,7 +126,7 @@ func (w *worker) step(ctx context.Context) time.Duration {
 		return w.interval
 	}
 	promoting := w.mirrors.Released().Apart()
-	w.promote(ctx, promoting)
+	w.promoter.promote(ctx, promoting)
 	if early := w.lastRound.Add(minRest); w.hurry.Swap(false) && early.Before(w.nextRound) {
 		w.nextRound = early
 	}
@@ -177,7 +136,7 @@ func (w *worker) step(ctx context.Context) time.Duration {
 		w.lastRound = time.Now()
 	}
 	if !w.nextCommit.IsZero() && !time.Now().Before(w.nextCommit) {
-		w.nextCommit = w.commitReadings(ctx)
+		w.nextCommit = w.offsets.commitReadings(ctx)
 	}
 	pause := time.Until(w.nextRound)
 	if !w.nextCommit.IsZero() {
@@ -218,58 +177,86 @@ func (w *worker) conclude(ctx context.Context, err error) {
 }
 
 // round brings everything up to date once. The groups are read first, so that the topics and ends that are read afterwards have
-// all that their applications had written.
+// all that their applications had written. A step that fails holds up no other, unless it is the contact with the source.
 func (w *worker) round(ctx context.Context) error {
-	forgetErr := w.forgetFences(ctx)
+	errs := []error{w.promoter.forgetFences(ctx)}
 	if _, err := w.contact(ctx, []string{}); err != nil {
 		return err
 	}
-	unfenceErr := w.unfence(ctx)
+	errs = append(errs, w.promoter.unfence(ctx))
 	listedAt := time.Now()
 	tenantsErr := w.followTenants(ctx)
-	states := w.tenants
-	hadCopies := w.hasCopies()
-	readAt := time.Now()
-	groups := newGroupView(nil)
-	var groupsErr error
-	if hadCopies {
-		groups, groupsErr = w.readGroups(ctx, w.copies)
-	}
+	tenantsBeforeTopics := w.tenants
+	groups := w.readRoundsGroups(ctx)
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return err
 	}
-	withConfigs := !time.Now().Before(w.nextConfigs)
-	if withConfigs {
-		w.nextConfigs = time.Now().Add(w.configsInterval)
-		// The kind of the source is known before its first mirror exists, since a promotion depends on it.
-		if _, isChancery, err := w.remote.mirrors(ctx, []string{noTopic}); err == nil {
-			w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
-		}
-	}
-	r, topicsErr := w.followTopics(ctx, topics, withConfigs)
+	withConfigs := w.beginConfigs(ctx)
+	r, topicsErr := w.topics.followTopics(ctx, topics, withConfigs)
+	errs = append(errs, tenantsErr, groups.err, topicsErr)
 	if r.rows != nil && tenantsErr == nil {
 		w.status.setSelected(listedAt, r.rows)
 	}
 	if r.followed {
-		w.noteCovered(states, r.rows)
+		w.promoter.noteCovered(tenantsBeforeTopics, r.rows)
 	}
-	var endsErr, accessErr error
-	if hadCopies || !w.hasCopies() {
-		complete := completeness{all: groupsErr == nil && r.followed, except: r.unfinished}
-		endsErr = w.addReading(ctx, readAt, groups, topics, complete, withConfigs)
-		w.nextCommit = time.Now()
-	}
-	if !hadCopies || groupsErr != nil {
-		groups = nil
-	}
-	if !hadCopies && w.hasCopies() {
-		w.nextConfigs = time.Time{} // The next round is the first with the groups.
-	}
+	errs = append(errs, w.followOffsets(ctx, groups, r, withConfigs))
 	if withConfigs {
-		accessErr = w.followAccess(ctx, groups)
+		errs = append(errs, w.access.followAccess(ctx, groups.ifComplete()))
 	}
-	return errors.Join(forgetErr, unfenceErr, tenantsErr, groupsErr, topicsErr, endsErr, accessErr, w.stopLost(ctx, topics), w.watchPromoted(ctx, topics))
+	errs = append(errs, w.topics.stopLost(ctx, topics), w.promoter.watchPromoted(ctx, topics))
+	return errors.Join(errs...)
+}
+
+// roundsGroups is what a round has read of the source's groups.
+type roundsGroups struct {
+	*groupView
+	at time.Time
+	// wereAsked is false while the link has no mirror and no tenant, so that no offset could follow.
+	wereAsked bool
+	err       error
+}
+
+func (w *worker) readRoundsGroups(ctx context.Context) roundsGroups {
+	g := roundsGroups{groupView: newGroupView(nil), at: time.Now(), wereAsked: w.hasCopies()}
+	if g.wereAsked {
+		g.groupView, g.err = w.offsets.readGroups(ctx, w.copies)
+	}
+	return g
+}
+
+// ifComplete returns nil unless all groups were read.
+func (g roundsGroups) ifComplete() *groupView {
+	if !g.wereAsked || g.err != nil {
+		return nil
+	}
+	return g.groupView
+}
+
+// beginConfigs reports whether this round also copies configs, ACLs and quotas, which happens less often than rounds do.
+func (w *worker) beginConfigs(ctx context.Context) bool {
+	if time.Now().Before(w.nextConfigs) {
+		return false
+	}
+	w.nextConfigs = time.Now().Add(w.configsInterval)
+	// The kind of the source is known before its first mirror exists, since a promotion depends on it.
+	if _, isChancery, err := w.remote.mirrors(ctx, []string{noTopic}); err == nil {
+		w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
+	}
+	return true
+}
+
+// followOffsets hands a round's groups to the offsetFollower, which commits them once the records that they have read are here.
+func (w *worker) followOffsets(ctx context.Context, groups roundsGroups, r *topicRound, withConfigs bool) error {
+	if hasFirstCopies := !groups.wereAsked && w.hasCopies(); hasFirstCopies {
+		w.nextConfigs = time.Time{} // The next round is the first with the groups, whose configs must not wait.
+		return nil
+	}
+	complete := completeness{all: groups.err == nil && r.followed, except: r.unfinished}
+	err := w.offsets.addReading(ctx, groups.at, groups.groupView, r.topics, complete, withConfigs)
+	w.nextCommit = time.Now()
+	return err
 }
 
 // followTenants comes before the topics, so that a new tenant has its ACLs before its records.
@@ -292,35 +279,4 @@ func (w *worker) followTenants(ctx context.Context) error {
 		return fmt.Errorf("copying tenants: %w", err)
 	}
 	return nil
-}
-
-// noTopic is a name that no topic can have.
-const noTopic = "."
-
-// contact reads the source's topics, all of them for nil. It fails unless the cluster is the link's source.
-func (w *worker) contact(ctx context.Context, names []string) (sourceTopics, error) {
-	var topics sourceTopics
-	var clusterID string
-	err := w.remote.connect(w.open, w.link)
-	if err == nil {
-		topics, clusterID, err = describeTopics(ctx, w.remote, w.link, names, w.home.dry)
-	}
-	w.status.setReachable(err == nil)
-	if err != nil {
-		w.outage = time.Now()
-	} else if topics.hasAny() {
-		w.outage = time.Time{}
-	}
-	if err != nil || w.link.SourceClusterID != "" || w.home.dry {
-		return topics, err
-	}
-	link := *w.link
-	link.SourceClusterID = clusterID
-	if err := w.home.changeAll(ctx, mirror.Change{Action: mirror.Identify, LinkName: link.Name, Link: &link}); err != nil {
-		return nil, err
-	}
-	if !w.look() || w.link.SourceClusterID != clusterID {
-		return nil, source.ErrOtherCluster
-	}
-	return topics, nil
 }
