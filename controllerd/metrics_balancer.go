@@ -27,7 +27,7 @@ func (s *Server) collectBalancer(to *telemetry.Scrape) {
 	planned := map[balance.Goal]int64{}
 	for _, t := range last.Planned {
 		planned[t.Goal] = int64(t.Moves)
-		advised = advised + int64(t.Waiting)
+		advised += int64(t.Waiting)
 	}
 	for _, goal := range balance.Goals() {
 		to.Gauge("chancery_balancer_planned_moves", "Moves that are planned and have not started.", planned[goal], "goal", string(goal))

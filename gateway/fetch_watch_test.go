@@ -73,7 +73,7 @@ func TestFetchSkipsIdlePartitions(t *testing.T) {
 		req.MaxWaitMillis = 0
 		resp := ask[*kmsg.FetchResponse](k, req)
 		id = resp.SessionID
-		epoch = epoch + 1
+		epoch++
 		return resp.Topics
 	}
 	listed := func() int { return c.Node(1).TakeListed() + c.Node(2).TakeListed() }

@@ -181,7 +181,7 @@ func TestASessionFollowsTheReplicaInItsZone(t *testing.T) {
 		req.SessionEpoch = epoch
 		resp := ask[*kmsg.FetchResponse](k, req)
 		id = resp.SessionID
-		epoch = epoch + 1
+		epoch++
 		return resp.Topics
 	}
 	var all []kmsg.FetchRequestTopicPartition

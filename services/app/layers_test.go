@@ -30,7 +30,7 @@ var shared = slices.Concat(formats, []string{"proto", "services/cluster", "servi
 
 // order is the picture of ARCHITECTURE.md, from the bottom up. A folder imports only those before it.
 var order = slices.Concat(shared, []string{".", "docs", "services/admin", "services/console"}, services,
-	[]string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "services/bench", "deploy"})
+	[]string{"services/app", "services/operations", "services/cli", "services/cmd", "services/testkit", "services/e2e", "services/bench", "deploy"})
 
 // limit keeps some folders from importing all that stands before them.
 type limit struct {
@@ -44,8 +44,10 @@ var limits = []limit{
 	{[]string{"proto", "deploy/dist"}, nil, "contracts and packaging know nothing of the code"},
 	{[]string{"services/admin"}, formats, "clients of Kafka's protocol work against any Kafka"},
 	{services, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"services/cli/servers", "services/cli/recovery"}, order, ""},
-	{[]string{"services/cli"}, append([]string{"services/admin", "docs"}, shared...), "commands for a running cluster see it from outside"},
+	{[]string{"services/cli/servers", "services/cli/recovery", "services/operations/controllerport"}, order, ""},
+	{[]string{"services/operations"}, append([]string{"services/admin", "docs"}, shared...), "these start and ask processes, and are none"},
+	{[]string{"services/cli"}, append([]string{"services/admin", "services/operations/adminclient", "docs"}, shared...),
+		"commands for a running cluster see it from outside"},
 	{[]string{"services/cmd"}, []string{"services/cli"}, "main is thin"},
 	{leaves, leaves, "the tests of every package may use these"},
 	{[]string{"services/testkit/sim"}, slices.Concat(shared, simulations), "the simulator plays services and has none"},
@@ -53,7 +55,7 @@ var limits = []limit{
 }
 
 // testClients start clusters and talk to them, list the console's routes, or give a yardstick the product's certificates and buffers.
-var testClients = []string{"services/testkit", "services/admin", "services/cli/playground", "services/access/mtls", "services/access/oauth",
+var testClients = []string{"services/testkit", "services/admin", "services/operations/playground", "services/access/mtls", "services/access/oauth",
 	"services/access/tlsconfig", "services/rpc/transport", "services/console"}
 
 // simulations are what the simulator, and nobody else, sees of the insides of services.
@@ -64,7 +66,7 @@ var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services
 	"services/testkit/fakeregistry", "services/testkit/golden", "services/testkit/fetchmodel", "services/testkit/proxy"}
 
 // testedWithClusters are the folders before testkit whose own tests start whole clusters.
-var testedWithClusters = []string{"docs", "services/app", "services/cli"}
+var testedWithClusters = []string{"docs", "services/app", "services/operations", "services/cli"}
 
 // external are packages of others that only some folders may import.
 var external = map[string][]string{
@@ -104,7 +106,7 @@ var pure = []string{
 	"services/schema",
 	"services/extensions",
 	"services/planner",
-	"services/cli/clusterdir/plan",
+	"services/operations/clusterdir/plan",
 	"storaged/internal/partition",
 	"storaged/internal/producerstate",
 	"storaged/internal/leaderepoch",

@@ -23,8 +23,8 @@ import (
 	"chancery.example/chancery.git/services/access/mtls"
 	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/access/mtls/mtlstest"
-	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/operations/playground"
 	"chancery.example/chancery.git/services/rpc/transport"
 	"chancery.example/chancery.git/services/testkit"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
-	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/operations/playground"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 

@@ -42,8 +42,8 @@ func kafkaProperties(node, nodes, firstPort int, dir string) []string {
 	roles := "broker"
 	listeners := "CLIENT://" + address(node, 0) + ",BROKER://" + address(node, 1)
 	if node == 0 {
-		roles = roles + ",controller"
-		listeners = listeners + ",CONTROLLER://" + address(node, 2)
+		roles += ",controller"
+		listeners += ",CONTROLLER://" + address(node, 2)
 	}
 	return []string{
 		"process.roles=" + roles, fmt.Sprint("node.id=", node+1), "listeners=" + listeners, "log.dirs=" + dir,

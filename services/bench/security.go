@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
-	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/operations/playground"
 )
 
 // user is who the load is in a secure cluster.

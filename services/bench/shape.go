@@ -124,7 +124,7 @@ func shapesNamed(names string) (found []shape, err error) {
 
 // inRelease is the same shape with the binary of --release.
 func (s shape) inRelease() shape {
-	s.name = s.name + releaseSuffix
+	s.name += releaseSuffix
 	s.released = true
 	return s
 }

@@ -78,7 +78,7 @@ func TestCopySurvivesKills(t *testing.T) {
 		}
 		last[key] = n
 		home[key] = r.Partition
-		copied = copied + 1
+		copied++
 		return nil
 	})
 	if err != nil || copied != records {

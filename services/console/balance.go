@@ -181,8 +181,8 @@ func arcsOf(running []balance.Running, centers map[int32]float64, width float64)
 		// Arcs from different sources end beside each other.
 		to += (from - to) / width * 40
 		if from == to {
-			from = from - 14
-			to = to + 14
+			from -= 14
+			to += 14
 		}
 		top := arcsHeight - (arcsHeight+20)*(0.45+0.55*distance)
 		arcs = append(arcs, arc{

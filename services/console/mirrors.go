@@ -17,14 +17,14 @@ func mirrors(r *request) (*page, error) {
 	if r.tenant == "" {
 		data["Links"] = loadReport(r, report.Links, report.LinkQuery{})
 	}
-	all, missing, err := r.admin.Mirrors(r.Context(), "")
+	all, gaps, err := r.admin.Mirrors(r.Context(), "")
 	if err != nil {
 		return nil, err
 	}
 	type row = *kafkaadmin.Mirror
 	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
 	slices.SortStableFunc(rows, byShownName(r, func(m row) string { return m.Name }))
-	data["Missing"] = append(missing, kafkaadmin.UnknownLags(all)...)
+	data["Missing"] = append(gaps.Missing, kafkaadmin.UnknownLags(all)...)
 	data["Count"] = len(all)
 	data["Table"] = paginate(r, matching(r, rows, func(m row) string { return m.Name }), orders[row]{
 		"lag":    by(func(m row) float64 { return number(m.LagRecords) }),
@@ -34,14 +34,14 @@ func mirrors(r *request) (*page, error) {
 }
 
 func (r *request) mirror() (m *kafkaadmin.Mirror, missing []string, err error) {
-	found, missing, err := r.admin.Mirrors(r.Context(), "", r.PathValue("topic"))
+	found, gaps, err := r.admin.Mirrors(r.Context(), "", r.PathValue("topic"))
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(found) == 0 {
 		return nil, nil, refuse(http.StatusNotFound, "Topic %.300q is not a mirror.", r.PathValue("topic"))
 	}
-	return &found[0], append(missing, kafkaadmin.UnknownLags(found)...), nil
+	return &found[0], append(gaps.Missing, kafkaadmin.UnknownLags(found)...), nil
 }
 
 func mirrorPartitions(r *request) (*page, error) {

@@ -107,7 +107,7 @@ func (c *columns) read(ctx context.Context, r *browse.Record) recordFields {
 		shown := slices.Contains(c.Paths, f.path)
 		if !shown && c.found < maxSearchedColumns && (named || at >= 0 && !whole || at >= visibleCharacters) {
 			c.Paths = slices.Insert(c.Paths, c.found, f.path)
-			c.found = c.found + 1
+			c.found++
 			shown = true
 		}
 		if !shown && len(row.byPath) >= maxKeptFields {

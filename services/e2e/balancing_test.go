@@ -45,9 +45,9 @@ func TestNodeJoinsAndLeavesInCI(t *testing.T) {
 		var replicas, leaders int64
 		bytes = 0
 		for _, n := range s.Nodes {
-			replicas = replicas + n.Now.Replicas
-			leaders = leaders + n.Now.Leaders
-			bytes = bytes + n.Now.Bytes
+			replicas += n.Now.Replicas
+			leaders += n.Now.Leaders
+			bytes += n.Now.Bytes
 		}
 		near := func(got, total int64) bool { return max(4*got-total, total-4*got) <= max(total/10, 3) }
 		return s.Rests() && !slices.ContainsFunc(s.Nodes, func(n testkit.NodeBalance) bool {

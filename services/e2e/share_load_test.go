@@ -265,7 +265,7 @@ func (l *queueLoad) finish() map[string][]string {
 			found[v] = append(found[v], fmt.Sprintf("record %q: %+v", value, *j))
 		}
 		for _, d := range j.deliveries {
-			deliveries = deliveries + 1
+			deliveries++
 			longestHold = max(longestHold, j.heldFor(d))
 		}
 	}

@@ -166,7 +166,7 @@ func (s *rawShareSession) acquires(maxRecords int32, want string) {
 		if err != nil || resp.ErrorCode != 0 {
 			s.t.Fatalf("ShareFetch = %+v, %v; want success", resp, err)
 		}
-		s.req.ShareSessionEpoch = s.req.ShareSessionEpoch + 1
+		s.req.ShareSessionEpoch++
 		s.req.Topics = nil
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {

@@ -181,7 +181,7 @@ func (c *Cluster) carryOut(t testing.TB, moves []balance.Move) (copied int64) {
 		p.ISR = isr
 		p.Leader = isr[0]
 		p.Lost = slices.DeleteFunc(p.Lost, func(id int32) bool { return !slices.Contains(m.To, id) })
-		copied = copied + m.Bytes
+		copied += m.Bytes
 	}
 	return copied
 }

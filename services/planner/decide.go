@@ -157,8 +157,8 @@ func (pl *planner) nodeBalances() []balance.NodeBalance {
 			Now: n.now, After: loadOf(&n.load), Share: loadOf(&n.share),
 		}
 		for _, d := range n.Dirs {
-			b.TotalBytes = b.TotalBytes + d.TotalBytes
-			b.FreeBytes = b.FreeBytes + d.FreeBytes
+			b.TotalBytes += d.TotalBytes
+			b.FreeBytes += d.FreeBytes
 		}
 		all[i] = b
 	}

@@ -150,8 +150,8 @@ func (pl *planner) survey() (partitions, replicas int, traffic float64) {
 	for i := range pl.cluster.Topics {
 		for j := range pl.cluster.Topics[i].Partitions {
 			p := &pl.cluster.Topics[i].Partitions[j]
-			partitions = partitions + 1
-			replicas = replicas + len(p.Replicas)
+			partitions++
+			replicas += len(p.Replicas)
 			traffic += p.InBytesPerSec + p.OutBytesPerSec
 			for _, id := range p.Replicas {
 				if pl.byID[id] == nil {

@@ -77,7 +77,7 @@ func (pl *planner) rebuild() {
 			case renewals >= renewalsPerSlot*pl.settings.MaxMovesPerNode:
 				pl.obstacles.add(balance.Rebuild, balance.Waiting, p, "replicas of a failed log directory are rebuilt on their own node a few at a time")
 			default:
-				renewals = renewals + 1
+				renewals++
 				p.renewing = true
 				pl.move(p, p.succeeded(without(p.at, n)), balance.Rebuild, balance.Normal,
 					fmt.Sprintf("a log directory of node %d has failed; its replica is removed, and then added in another directory", n.ID))
@@ -222,8 +222,8 @@ type candidate struct {
 func (pl *planner) bestTarget(p *part, from *node, allowed func(*node) bool) *node {
 	var replicas, bytes float64
 	for _, n := range pl.open {
-		replicas = replicas + n.load[AllReplicas]
-		bytes = bytes + n.load[Bytes]
+		replicas += n.load[AllReplicas]
+		bytes += n.load[Bytes]
 	}
 	var best candidate
 	for _, n := range pl.open {

@@ -35,8 +35,8 @@ func measureJSON(text []byte) (values, schemas, levels int, _ error) {
 			values++
 		case c == '{' || c == '[':
 			depth++
-			values = values + 1
-			schemas = schemas + 1
+			values++
+			schemas++
 			levels = max(levels, depth)
 		case c == '}' || c == ']':
 			depth--

@@ -98,7 +98,7 @@ func (b *Balanced) Metric(process, series string) (sum float64) {
 	for line := range strings.Lines(text) {
 		if fields := strings.Fields(line); strings.HasPrefix(line, series) {
 			value, _ := strconv.ParseFloat(fields[len(fields)-1], 64)
-			sum = sum + value
+			sum += value
 			found = true
 		}
 	}

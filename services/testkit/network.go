@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/operations/playground"
 	"chancery.example/chancery.git/services/testkit/proxy"
 )
 

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/operations/playground"
 	"chancery.example/chancery.git/services/testkit/ports"
 	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/operations/playground"
 )
 
 // SecureEnv names the variable that makes every playground of a test run secure.

@@ -93,8 +93,8 @@ func (r *round) status(d *planner.Decision) balance.Status {
 		row.Bytes = max(run.copiedBytes, 0) + row.BytesLeft
 		row.SecondsLeft = seconds(row.BytesLeft, row.BytesPerSec)
 		s.Running = append(s.Running, row)
-		s.BytesLeft = s.BytesLeft + row.BytesLeft
-		s.BytesPerSec = s.BytesPerSec + row.BytesPerSec
+		s.BytesLeft += row.BytesLeft
+		s.BytesPerSec += row.BytesPerSec
 	}
 	for i := range d.Moves {
 		if d.Moves[i].Waits == "" {

@@ -297,7 +297,7 @@ func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 		b := metarecord.Encode(r)
 		records = append(records, r)
 		chunk.Records = append(chunk.Records, b)
-		size = size + len(b)
+		size += len(b)
 		if size >= snapshotChunkBytes {
 			if err := flush(); err != nil {
 				return nil, err

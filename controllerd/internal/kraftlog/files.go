@@ -156,7 +156,7 @@ func scan(path string, base int64) (scanned, error) {
 			out.epochs = append(out.epochs, kafka.EpochStart{Epoch: h.LeaderEpoch(), StartOffset: h.BaseOffset()})
 		}
 		out.next = h.NextOffset()
-		out.bytes = out.bytes + int64(size)
+		out.bytes += int64(size)
 	}
 }
 

@@ -151,7 +151,7 @@ func (c *Copy) clean(now time.Time) error {
 			return err
 		}
 		c.snapshots = c.snapshots[1:]
-		total = total - oldest.bytes
+		total -= oldest.bytes
 		freed, err := c.dropSegments(c.snapshots[0].end)
 		if err != nil {
 			return err

@@ -284,7 +284,7 @@ func TestAFlappingLinkCausesFewMoves(t *testing.T) {
 			}
 			n.run(1)
 			if n.avoided() != last {
-				moves = moves + 1
+				moves++
 				last = n.avoided()
 			}
 		}

@@ -43,7 +43,7 @@ func (m *Manager) RaiseEpochs() Decision {
 		switch r := record.(type) {
 		case *metarecord.PartitionRecord:
 			r.LeaderEpoch = max(r.LeaderEpoch+1, floor)
-			r.PartitionEpoch = r.PartitionEpoch + 1
+			r.PartitionEpoch++
 			records = append(records, r)
 		case *metarecord.ShardRecord:
 			r.Epoch = max(r.Epoch+1, floor)

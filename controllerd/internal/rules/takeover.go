@@ -25,7 +25,7 @@ func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records [
 		}
 		r := p.Record(l.TopicID, l.Partition)
 		r.LeaderEpoch = l.HighestEpoch + 1
-		r.PartitionEpoch = r.PartitionEpoch + 1
+		r.PartitionEpoch++
 		records = append(records, r)
 		const kind = internaltopic.TransactionShard
 		if shard := m.image.Shard(kind, l.Partition); m.image.Topic(l.TopicID).Name == kind.Topic() && shard.Epoch <= r.LeaderEpoch {

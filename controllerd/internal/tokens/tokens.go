@@ -111,7 +111,7 @@ func (all *Table) Create(req *kmsg.CreateDelegationTokenRequest, requester strin
 		}
 		renewer := principal.User(r.PrincipalName)
 		t.Renewers = append(t.Renewers, renewer)
-		size = size + len(renewer)
+		size += len(renewer)
 	}
 	switch {
 	case all.secret == "":

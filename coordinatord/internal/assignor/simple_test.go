@@ -24,7 +24,7 @@ func TestSharedAssignment(t *testing.T) {
 				id := uuid.UUID{byte(i)}
 				assignable[id] = []int32{0, 2, 3, 4, 5, 6, 9}[:n]
 				topics[id] = struct{}{}
-				total = total + n
+				total += n
 			}
 			var members []Member
 			for _, n := range rapid.SliceOfNDistinct(rapid.IntRange(0, 30), 1, 20, rapid.ID).Draw(t, "members") {

@@ -60,8 +60,8 @@ func (m *Machine) checkJoin(now time.Time, g *Group, c *Join, protocols []protoc
 func (m *Machine) checkAssignments(g *Group, assignments map[string][]byte) error {
 	var before, after int64
 	for _, mem := range g.order {
-		before = before + int64(len(mem.assignment))
-		after = after + int64(len(assignments[mem.id]))
+		before += int64(len(mem.assignment))
+		after += int64(len(assignments[mem.id]))
 	}
 	if after <= ordinaryMemberBytes*int64(len(g.order)) {
 		return nil

@@ -364,8 +364,8 @@ func TestStreamsModel(t *testing.T) {
 		}
 		var active, standby int
 		for _, c := range threads {
-			active = active + len(c.partitions(streams.Active))
-			standby = standby + len(c.partitions(streams.Standby))
+			active += len(c.partitions(streams.Active))
+			standby += len(c.partitions(streams.Standby))
 		}
 		if state := w.describeStreams().State; state != "Stable" || active != 5 || standby != 5*w.settings.StandbyReplicas {
 			rt.Fatalf("group is %s with %d active and %d standby tasks, want Stable with 5 and %d", state, active, standby, 5*w.settings.StandbyReplicas)

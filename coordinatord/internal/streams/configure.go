@@ -102,8 +102,8 @@ func (t *Topology) Configure(image metadata.Reader) (*Configured, error) {
 	}
 	inputs := 0
 	for id, n := range c.tasks {
-		c.taskCount = c.taskCount + int(n)
-		inputs = inputs + int(n)*len(t.sources[id])
+		c.taskCount += int(n)
+		inputs += int(n) * len(t.sources[id])
 	}
 	if c.taskCount > maxTasks || inputs > maxTaskInputs {
 		return nil, errcode.StreamsInvalidTopology.Errorf("The topology has %d tasks that read %d partitions in all; the limits are %d and %d.",

@@ -86,7 +86,7 @@ func TestDialogue(t *testing.T) {
 	} {
 		now = now.Add(time.Duration(step.afterMs) * time.Millisecond)
 		if step.metrics != "" {
-			img.offset = img.offset + 1
+			img.offset++
 			img.configs["s"] = map[string]string{"metrics": step.metrics, "interval.ms": "100"}
 		}
 		var got errcode.Code

@@ -68,10 +68,10 @@ func (c *coldPlan) next(leads bool) []*coldPart {
 			p.maxBytes = int32(max(1, c.room))
 		}
 		p.allowed = min(p.maxBytes, c.quota)
-		c.room = c.room - int(p.maxBytes)
-		c.quota = c.quota - p.allowed
+		c.room -= int(p.maxBytes)
+		c.quota -= p.allowed
 		c.wave = append(c.wave, p)
-		c.started = c.started + 1
+		c.started++
 	}
 	// As for local reads, the first partition gives something even if it is more than was asked for.
 	first := slices.IndexFunc(c.parts, func(p coldPart) bool { return p.resumed || p.allowed > 0 })

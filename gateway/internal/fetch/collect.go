@@ -86,7 +86,7 @@ func (f *fetching) tailPosition(i int) (p tail.Position, skips bool) {
 	}
 	p.FetchOffset = at.end
 	p.LastFetchedEpoch = -1
-	p.MaxBytes = p.MaxBytes - int32(at.skippedBytes)
+	p.MaxBytes -= int32(at.skippedBytes)
 	return p, true
 }
 

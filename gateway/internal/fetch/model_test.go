@@ -153,8 +153,8 @@ func (w *world) produce(partition, size int) { w.change(func() { w.logs[partitio
 func (w *world) count(messages, bytes int) (allMessages, allBytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.messages = w.messages + messages
-	w.bytes = w.bytes + bytes
+	w.messages += messages
+	w.bytes += bytes
 	return w.messages, w.bytes
 }
 

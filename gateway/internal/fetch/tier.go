@@ -197,7 +197,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 			continue
 		}
 		size := p.read.bytes
-		room = room - size
+		room -= size
 		leads = leads && size == 0
 		res := &f.results[p.index]
 		got := p.read.result.Swap(nil)

@@ -70,7 +70,7 @@ func (e *Exporter) Export(item []byte) {
 		return
 	}
 	e.queue = append(e.queue, item)
-	e.bytes = e.bytes + len(item)
+	e.bytes += len(item)
 	lifecycle.Wake(e.wake)
 }
 

@@ -145,7 +145,7 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 	}
 	u := uploads[len(uploads)-1]
 	u.parts = append(u.parts, r)
-	u.bytes = u.bytes + r.part.size
+	u.bytes += r.part.size
 	for _, zone := range zones {
 		if !slices.Contains(u.zones, zone) {
 			u.zones = append(u.zones, zone)

@@ -146,8 +146,8 @@ func (r *Registry) Collect(to *telemetry.Scrape) {
 	}
 	var versions, bytes int64
 	r.sizes(func(_ string, v, b int64) {
-		versions = versions + v
-		bytes = bytes + b
+		versions += v
+		bytes += b
 	})
 	to.Gauge("chancery_gateway_schema_versions", "Versions of subjects in memory, of all tenants.", versions)
 	to.Gauge("chancery_gateway_schema_bytes", "Their size, as max.schema.bytes counts it.", bytes)

@@ -21,7 +21,7 @@ func TestUsageIsKnownOnlyAsLongAsEveryGatewayKnowsIt(t *testing.T) {
 		"one is old":    {missing: []string{"gateway 3 cannot provide this report until the cluster is upgraded"}},
 		"one is fenced": {fenced: true},
 	} {
-		parts := report.Result[report.TopicUsage]{Rows: []report.TopicUsage{part(900, 500), part(60, 7)}, Missing: test.missing}
+		parts := report.Result[report.TopicUsage]{Rows: []report.TopicUsage{part(900, 500), part(60, 7)}, Gaps: report.Gaps{Missing: test.missing}}
 		got := joinUsages(parts, []*metadata.Service{{ID: 3, Fenced: test.fenced}}).Rows[0]
 		if got.KnownSeconds != test.want || *got.Read != 7 || len(got.Clients) != 1 || *got.Clients[0].Read != 7 {
 			t.Errorf("%s: got %+v, want %v known seconds, and one client that read 7 s ago", name, got, test.want)

@@ -122,7 +122,7 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 			least := 1.0
 			for i := range used {
 				part := float64(used[i].Load()) / measured.Seconds() / perSecond
-				total = total + part
+				total += part
 				least = min(least, part*float64(len(used)))
 			}
 			t.Logf("%+v: %.3f of the limit", c, total)

@@ -72,7 +72,7 @@ func (s *tlsSocket) Read(p []byte) (int, error) {
 	}
 	n := copy(p, s.unread[:min(len(s.unread), s.recordLeft)])
 	s.unread = s.unread[n:]
-	s.recordLeft = s.recordLeft - n
+	s.recordLeft -= n
 	if len(s.unread) < recordHeaderBytes {
 		s.Reclaim()
 	}

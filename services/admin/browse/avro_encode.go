@@ -64,8 +64,8 @@ type avroFitter struct {
 }
 
 func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *schema.FieldError) {
-	f.steps = f.steps - 1
-	f.depth = f.depth + 1
+	f.steps--
+	f.depth++
 	defer func() { f.depth-- }()
 	if f.steps < 0 || f.depth > 3*schema.MaxNesting { // A level can be a record, a union and an array.
 		f.steps = -1

@@ -61,14 +61,14 @@ func diffLines(a, b []string) (lines []string) {
 		switch {
 		case i < len(a) && j < len(b) && a[i] == b[j]:
 			lines = append(lines, " "+a[i])
-			i = i + 1
-			j = j + 1
+			i++
+			j++
 		case j == len(b) || i < len(a) && (!small || common[(i+1)*width+j] >= common[i*width+j+1]):
 			lines = append(lines, "-"+a[i])
-			i = i + 1
+			i++
 		default:
 			lines = append(lines, "+"+b[j])
-			j = j + 1
+			j++
 		}
 	}
 	slices.Reverse(tail)

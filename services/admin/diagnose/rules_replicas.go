@@ -80,7 +80,7 @@ func checkTruncations(f *facts, c *findings) {
 		}
 		if t.AgeSeconds > recentTruncationSeconds {
 			finding.Severity = f.ifAsked()
-			finding.Cause = finding.Cause + " That was over an hour ago."
+			finding.Cause += " That was over an hour ago."
 		}
 		c.add(finding, "replica", "%s:%d: node %d lost offsets %d to %d, %s ago",
 			tenantname.Name(t.Topic), t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds)).about(t.Topic)

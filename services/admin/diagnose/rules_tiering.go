@@ -148,7 +148,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		out.Cause = "Only segments below the last stable offset are copied, and a transaction holds it back."
 		out.Next = "End the transaction; its own finding says how."
 		out.Runbook = "hanging-transaction"
-		proof = proof + "; " + held.Show(f.Tenants)
+		proof += "; " + held.Show(f.Tenants)
 	case !slices.Contains(f.Topics, t.Topic):
 	case t.CopyLagSegments > 0:
 		out.Severity = Info

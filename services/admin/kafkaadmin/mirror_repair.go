@@ -326,7 +326,7 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		for _, t := range totals {
 			if (t.Offset != t.EndOffset || t.KeysRunning) && t.Difference+t.Error == "" {
 				open = append(open, t.Position)
-				left = left + max(t.EndOffset-t.Offset, 0)
+				left += max(t.EndOffset-t.Offset, 0)
 			}
 		}
 		if len(open) == 0 {
@@ -379,9 +379,9 @@ func addChecks(totals, checks []report.Check) (advanced bool) {
 			c.Offset = min(c.Offset, c.EndOffset)
 		}
 		before := totals[i]
-		c.Batches = c.Batches + before.Batches
-		c.Bytes = c.Bytes + before.Bytes
-		c.Uncompared = c.Uncompared + before.Uncompared
+		c.Batches += before.Batches
+		c.Bytes += before.Bytes
+		c.Uncompared += before.Uncompared
 		totals[i] = c
 		advanced = advanced || c != before || c.KeysRunning
 	}

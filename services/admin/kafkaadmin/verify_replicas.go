@@ -240,16 +240,16 @@ func (c *comparison) describe(r, reference *replicaState) string {
 	first := c.end
 	for key, v := range r.values {
 		if theirs, ok := reference.values[key]; !ok {
-			extra = extra + 1
+			extra++
 			first = min(first, v.offset)
 		} else if theirs != v {
-			other = other + 1
+			other++
 			first = min(first, v.offset)
 		}
 	}
 	for key, v := range reference.values {
 		if _, ok := r.values[key]; !ok {
-			lacking = lacking + 1
+			lacking++
 			first = min(first, v.offset)
 		}
 	}

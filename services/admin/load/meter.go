@@ -21,8 +21,8 @@ type Figures struct {
 
 // Add counts other records too.
 func (f *Figures) Add(other *Figures) {
-	f.Records = f.Records + other.Records
-	f.Bytes = f.Bytes + other.Bytes
+	f.Records += other.Records
+	f.Bytes += other.Bytes
 	f.Max = max(f.Max, other.Max)
 	for i, n := range other.counts {
 		f.counts[i] += n
@@ -53,8 +53,8 @@ func (m *Meter) Observe(bytes int, latency time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f := &m.figures
-	f.Records = f.Records + 1
-	f.Bytes = f.Bytes + int64(bytes)
+	f.Records++
+	f.Bytes += int64(bytes)
 	f.Max = max(f.Max, latency)
 	f.counts[bucket]++
 }

@@ -120,7 +120,7 @@ func batches(changes []Change) (all [][]*Change) {
 		if last < 0 || singly[c.Kind] != nil || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind ||
 			all[last][0].Action != c.Action || all[last][0].resource.acl.Permission != c.resource.acl.Permission {
 			all = append(all, nil)
-			last = last + 1
+			last++
 		}
 		all[last] = append(all[last], c)
 	}

@@ -43,7 +43,7 @@ func TestPlan(t *testing.T) {
 	} {
 		in := cluster{
 			tenants: []report.Tenant{{Name: "globex", Configs: map[string]string{"prefix": "_t2bbbbb-", "listeners": "GLOBEX"}}},
-			listeners: report.Result[report.Listener]{Missing: c.missing, Rows: []report.Listener{
+			listeners: report.Result[report.Listener]{Gaps: report.Gaps{Missing: c.missing}, Rows: []report.Listener{
 				listener("OAUTH", "a:1", "OAUTHBEARER"), listener("GLOBEX", "a:2", "SCRAM-SHA-512"), listener("SHARED", "a:3", "SCRAM-SHA-512"),
 				listener("SPARE", "a:4", "SCRAM-SHA-256"), listener("SHARED", "b:3", "SCRAM-SHA-512"), listener("SHARED", "b:3", "SCRAM-SHA-512"),
 			}},

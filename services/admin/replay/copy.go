@@ -75,8 +75,8 @@ func (p *Plan) Run(ctx context.Context, progress func(copied int64)) (copied int
 		}
 		c.advance(rest, scanned.Rest)
 		committed, commitErr := c.commit(context.WithoutCancel(ctx))
-		copied = copied + committed
-		deleted = deleted + scanned.Deleted
+		copied += committed
+		deleted += scanned.Deleted
 		rest = scanned.Rest
 		if commitErr != nil {
 			return copied, commitErr
@@ -187,8 +187,8 @@ func (c *copier) send(ctx context.Context, r *kgo.Record) error {
 		}
 	}
 	c.unflushed[tp] += size
-	c.records = c.records + 1
-	c.bytes = c.bytes + int64(size)
+	c.records++
+	c.bytes += int64(size)
 	partition := r.Partition
 	offset := r.Offset
 	c.client.Produce(ctx, out, func(_ *kgo.Record, err error) {

@@ -234,7 +234,7 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 		}
 		p.rest = append(p.rest, browse.Span{Partition: s.Partition, Next: s.From, End: max(s.To, s.From)})
 		p.from[s.Partition] = s.From
-		p.Unstable = p.Unstable + s.Unstable
+		p.Unstable += s.Unstable
 	}
 	// With a registry, the same filter selects other records than without one.
 	if p.Resumed && p.saved.Choice == p.choice {

@@ -106,8 +106,8 @@ func readHistory(b *testing.B, p *testkit.Playground) (bytes float64) {
 		fetches := cl.PollFetches(b.Context())
 		testkit.Must(b, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) {
-			got = got + 1
-			bytes = bytes + float64(len(r.Value))
+			got++
+			bytes += float64(len(r.Value))
 		})
 	}
 	return bytes

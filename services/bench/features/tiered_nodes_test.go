@@ -76,7 +76,7 @@ func changeNodes(b *testing.B, unitBytes, times int64) map[string]nodeChange {
 			var records, most int64
 			ends.Each(func(end kadm.ListedOffset) {
 				left := end.Offset - remote["history"][end.Partition].Offset - 1
-				records = records + left
+				records += left
 				most = max(most, left)
 			})
 			bytes = float64(records * recordBytes)

@@ -243,7 +243,7 @@ func readCold(ctx context.Context, cl *kgo.Client, topic kadm.TopicID, end int64
 		if n > 0 && first == 0 {
 			first = time.Since(began)
 		}
-		read = read + int64(n)
+		read += int64(n)
 		offset = next
 	}
 	return read, first, nil

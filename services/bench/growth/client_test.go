@@ -135,7 +135,7 @@ func (s *consumer) poll(wait time.Duration) (fetched, error) {
 	resp := answer.(*kmsg.FetchResponse)
 	got := fetched{}
 	s.req.SessionID = resp.SessionID
-	s.req.SessionEpoch = s.req.SessionEpoch + 1
+	s.req.SessionEpoch++
 	s.req.Topics = nil
 	s.req.ForgottenTopics = nil
 	for _, topic := range resp.Topics {

@@ -17,7 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/adminclient"
+	"chancery.example/chancery.git/services/operations/adminclient"
 )
 
 // Options say what to collect.

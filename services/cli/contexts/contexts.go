@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/operations/adminclient"
 )
 
 func contextsUse(*pflag.FlagSet) session.Command {

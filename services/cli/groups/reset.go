@@ -297,8 +297,8 @@ func printResets(s *session.Session, f session.Found, outcomes []resetOutcome) e
 	}
 	for _, o := range outcomes {
 		for _, c := range o.Changes {
-			replayed = replayed + c.Replayed
-			skipped = skipped + c.Skipped
+			replayed += c.Replayed
+			skipped += c.Skipped
 			r := output.Row{c.Shown(), c.Old, c.New, c.Replayed, c.Skipped, ""}
 			if c.Clamped {
 				r[len(r)-1] = "the nearest offset in the log"

@@ -68,13 +68,13 @@ func (m *mirrorScope) isWhole() bool {
 }
 
 // read returns the topics as they are now, whether or not each name stands for any.
-func (m *mirrorScope) read(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, missing []string, err error) {
+func (m *mirrorScope) read(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, gaps report.Gaps, err error) {
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
-	mirrors, missing, err = s.Admin.MirrorsOf(ctx, report.MirrorsQuery{Link: m.link, TenantName: m.tenant})
+	mirrors, gaps, err = s.Admin.MirrorsOf(ctx, report.MirrorsQuery{Link: m.link, TenantName: m.tenant})
 	mirrors = slices.DeleteFunc(mirrors, func(x kafkaadmin.Mirror) bool { return !m.prefix.Owns(x.Name) || m.only != nil && !m.only[x.Name] })
 	session.SortByShownName(s, mirrors, mirrorName)
-	return session.Matching(s.ShownTenants, mirrors, m.topics, mirrorName), missing, err
+	return session.Matching(s.ShownTenants, mirrors, m.topics, mirrorName), gaps, err
 }
 
 // readTenants is read for the whole tenants.
@@ -89,11 +89,11 @@ func (m *mirrorScope) readTenants(ctx context.Context, s *session.Session) ([]re
 
 // find is read for the start of a command: a name that stands for nothing is an error. It also sets the whole tenants.
 func (m *mirrorScope) find(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
-	mirrors, missing, err := m.read(ctx, s)
+	mirrors, gaps, err := m.read(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	s.WarnMissing(missing)
+	s.WarnMissing(gaps.Missing)
 	m.whole, err = m.readTenants(ctx, s)
 	if err != nil || len(m.whole) > 0 {
 		return mirrors, err

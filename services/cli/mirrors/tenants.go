@@ -100,7 +100,7 @@ func (n *ending) warnOfLeftBehind(s *session.Session, links []report.MirrorLink,
 				phrase.Count(len(l.UsersOnlyHere), "user"), l.Name, strings.Join(l.UsersOnlyHere, ", "))
 		}
 		for _, k := range l.Skipped {
-			if name, _, _ := strings.Cut(k.Name, " "); k.Kind == report.SkippedOfTenant && inScope[name] {
+			if k.Kind == report.SkippedOfTenant && inScope[k.Tenant()] {
 				s.Say("warning: the link leaves out %s: %s", k.Name, tenantname.Message(k.Reason))
 			} else if k.Kind == report.SkippedTenant && isLive[k.Name] {
 				s.Say("warning: tenant %s does not follow: %s", k.Name, tenantname.Message(k.Reason))

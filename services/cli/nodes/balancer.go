@@ -61,9 +61,9 @@ func lacksBalancer(status *balance.Status, err error) bool {
 
 func plannedTotal(status *balance.Status) (total balance.Total) {
 	for _, t := range status.Planned {
-		total.Moves = total.Moves + t.Moves
-		total.Bytes = total.Bytes + t.Bytes
-		total.Waiting = total.Waiting + t.Waiting
+		total.Moves += t.Moves
+		total.Bytes += t.Bytes
+		total.Waiting += t.Waiting
 	}
 	return total
 }

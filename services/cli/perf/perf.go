@@ -87,7 +87,7 @@ func perfCommand(f *pflag.FlagSet, spec session.Command, r *perfRun) session.Com
 	r.spec.Configs = map[string]string{"retention.ms": "3600000"}
 	r.acks = "all"
 	r.compression = "none"
-	spec.Long = spec.Long + "\n" + perfHelp
+	spec.Long += "\n" + perfHelp
 	spec.Unbounded = true
 	spec.Risky = true
 	spec.Exclusive = []string{"topic", "partitions", "replication-factor", "config"}

@@ -76,7 +76,7 @@ func readProtos(paths []string) (map[string]string, error) {
 			}
 			text, err := session.ReadStart(path, left+1)
 			files[name] = string(text)
-			left = left - int64(len(text))
+			left -= int64(len(text))
 			return err
 		})
 		if err != nil {

@@ -209,9 +209,9 @@ func scanAll(ctx context.Context, s *session.Session, selections []kafkaadmin.Se
 	}
 	var all scanned
 	for _, r := range results {
-		all.Scanned = all.Scanned + r.Scanned
-		all.Deleted = all.Deleted + r.Deleted
-		all.offsets = all.offsets + r.offsets
+		all.Scanned += r.Scanned
+		all.Deleted += r.Deleted
+		all.offsets += r.offsets
 		all.Inverted = all.Inverted || r.Inverted
 	}
 	if all.Scanned == 0 && all.Inverted {

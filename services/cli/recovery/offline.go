@@ -1,3 +1,6 @@
+// Package recovery is what the commands for backups and disaster recovery do.
+//
+// It owns their checks and output. It must never know a file's layout: each service restores its own directories.
 package recovery
 
 import (
@@ -71,7 +74,7 @@ func (s Stopped) RestoreController(path string, dryRun bool) error {
 	if err := backup.Read(path, &m); err != nil {
 		return err
 	}
-	summary, err := summarize(&m)
+	summary, err := m.Summary()
 	if err != nil {
 		return err
 	}

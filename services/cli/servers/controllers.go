@@ -11,8 +11,8 @@ import (
 
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/services/base/readiness"
-	"chancery.example/chancery.git/services/cli/recovery"
 	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/operations/controllerport"
 )
 
 // controllerCommand makes a command call the admin ports of controllers.
@@ -29,12 +29,12 @@ func controllerCommand(env session.Env, c *cobra.Command, run func(ctx context.C
 	return ports
 }
 
-func controllerAt(p *session.PortCommand, address string) recovery.Controller {
-	return recovery.Controller{Address: address, Keystore: p.Keystore, Truststore: p.Truststore}
+func controllerAt(p *session.PortCommand, address string) controllerport.Controller {
+	return controllerport.Controller{Address: address, Keystore: p.Keystore, Truststore: p.Truststore}
 }
 
 // readyController returns one that can answer for the cluster. A single one says itself why it cannot.
-func readyController(ctx context.Context, p *session.PortCommand) (recovery.Controller, error) {
+func readyController(ctx context.Context, p *session.PortCommand) (controllerport.Controller, error) {
 	if len(p.Addresses) == 1 {
 		return controllerAt(p, p.Addresses[0]), nil
 	}
@@ -42,7 +42,7 @@ func readyController(ctx context.Context, p *session.PortCommand) (recovery.Cont
 	if i := slices.Index(errs, nil); i >= 0 {
 		return controllerAt(p, p.Addresses[i]), nil
 	}
-	return recovery.Controller{}, fmt.Errorf("no controller is ready:\n%w", errors.Join(errs...))
+	return controllerport.Controller{}, fmt.Errorf("no controller is ready:\n%w", errors.Join(errs...))
 }
 
 // waitingControllers returns the addresses of those that are to join.
@@ -89,9 +89,9 @@ func joinCommand(env session.Env) *cobra.Command {
 		case replace && len(waiting) > 1: // One of them may only lack a mount.
 			return fmt.Errorf("the controllers at %s all wait to join: name the one to replace with --admin", strings.Join(waiting, " and "))
 		}
-		join := recovery.Controller.PreviewJoin
+		join := controllerport.Controller.PreviewJoin
 		if !dryRun {
-			join = recovery.Controller.Join
+			join = controllerport.Controller.Join
 			err = ports.ConfirmRisk(ctx)
 		}
 		for _, address := range waiting {

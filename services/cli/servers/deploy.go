@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/cli/deploy"
 	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/operations/deploy"
 )
 
 // DeployCommand returns the command that makes a cluster's machines match its folder.

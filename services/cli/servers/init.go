@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/cli/clusterdir"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/operations/clusterdir"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // InitCommand returns the command that writes a production cluster's files.

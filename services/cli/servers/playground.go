@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/operations/playground"
 )
 
 func playgroundCommand() *cobra.Command {

@@ -15,9 +15,9 @@ import (
 
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
-	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/kafka/nodepool"
+	"chancery.example/chancery.git/services/operations/playground"
 )
 
 // controlling makes a command act on the playground that runs in the directory of --data.

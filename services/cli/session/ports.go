@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/operations/adminclient"
 )
 
 const (

@@ -98,16 +98,16 @@ func printTenant(s *session.Session, all []report.Tenant, err error, name string
 	cells := output.Row{t.Name, t.Topics, t.Partitions}
 	for _, key := range append([]string{tenant.PrefixKey, tenant.ClusterIDKey}, tenant.Keys()...) {
 		if value := t.Configs[key]; value != "" {
-			header = header + " " + key
+			header += " " + key
 			cells = append(cells, units.Readable(key, value))
 		}
 	}
 	if len(t.FormerPrincipals) > 0 {
-		header = header + " former.principals"
+		header += " former.principals"
 		cells = append(cells, strings.Join(t.FormerPrincipals, ";"))
 	}
 	if len(t.FormerListeners) > 0 {
-		header = header + " former.listeners"
+		header += " former.listeners"
 		cells = append(cells, strings.Join(t.FormerListeners, ","))
 	}
 	return s.Print(t, output.Fields(header, cells))

@@ -56,7 +56,7 @@ func TakeOver(ctx context.Context, out io.Writer, of Instances, warn func(text s
 	err := askAll(ctx, of, http.MethodPost, tieringclient.TakeOverPath, nil, func(address string, r tieringclient.TakeOverReport) {
 		r.Instance = address
 		reports = append(reports, r)
-		shards = shards + r.Shards
+		shards += r.Shards
 		all = max(all, r.ShardsInAll)
 	})
 	if err := errors.Join(err, show(out, of, reports, printTakeOvers)); err != nil {

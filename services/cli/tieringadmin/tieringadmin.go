@@ -22,8 +22,8 @@ import (
 
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/base/workers"
-	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/operations/adminclient"
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
@@ -218,7 +218,7 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 	all := 0
 	for _, r := range reports {
 		failures += len(r.Errors)
-		shards = shards + r.Shards
+		shards += r.Shards
 		all = max(all, r.ShardsInAll)
 		if r.NotOwner != "" {
 			left++

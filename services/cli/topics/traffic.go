@@ -17,7 +17,7 @@ import (
 // topicsReport is a command that lists a report's rows for some topics, or for all.
 func topicsReport[T any](f *pflag.FlagSet, spec session.Command, kind report.Kind[report.TopicsQuery, T], what, header string, cells func(T) output.Row) session.Command {
 	var q report.TopicsQuery
-	spec.Long = spec.Long + "\n" + session.LastMinute
+	spec.Long += "\n" + session.LastMinute
 	spec.Complete = session.TopicNames
 	flags.Limit(f, &q.Query)
 	spec.Run = session.After((*session.Session).FindTopics, func(ctx context.Context, s *session.Session, f session.Found) error {

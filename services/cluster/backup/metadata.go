@@ -45,3 +45,12 @@ func (m *Metadata) Image() (*metadata.Image, error) {
 	}
 	return loader.Image(), nil
 }
+
+// Summary describes a backup, and proves that it can be replayed.
+func (m *Metadata) Summary() (string, error) {
+	image, err := m.Image()
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("the metadata of cluster %s as of %s (%d topics)", m.ClusterID, m.Created.Format(time.RFC3339), image.TopicCount()), nil
+}

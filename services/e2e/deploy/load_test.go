@@ -116,7 +116,7 @@ func underLoad(t *testing.T, options []kgo.Opt, disturb func()) {
 				if took := time.Since(begin); took > max(slowest+100*time.Millisecond, time.Second) {
 					t.Logf("a record sent at %s took %s", begin.Format(time.StampMilli), took)
 				}
-				acked = acked + 1
+				acked++
 				slowest = max(slowest, time.Since(begin))
 			})
 		}

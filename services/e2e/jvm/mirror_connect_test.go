@@ -43,7 +43,7 @@ func startThreeBrokers(t *testing.T, k *tools, authority *pki.Authority) *threeB
 		listeners += behind
 		if id == 1 {
 			roles = "broker,controller"
-			listeners = listeners + ",CONTROLLER://" + controller
+			listeners += ",CONTROLLER://" + controller
 		}
 		b := &kafka{tools: k, config: filepath.Join(dir, "server.properties"), bootstrap: plain}
 		pki.Write(t, b.config, []byte(strings.Join([]string{

@@ -70,8 +70,8 @@ func TestStreamsGoesOnInARestoredCluster(t *testing.T) {
 	application = run(restored)
 	after.awaitTotal(t, total+500)
 	for word, n := range writer.stop(t) {
-		written[word] = written[word] + n
-		total = total + n
+		written[word] += n
+		total += n
 	}
 	after.awaitTotal(t, total)
 	application.stop(t)

@@ -66,7 +66,7 @@ func (l *life) replaceNode(t *topic, n int) {
 	}
 	s.awaitInSync()
 	old := nodeName(s.replica(t, n))
-	s.addedNodes = s.addedNodes + 1
+	s.addedNodes++
 	s.backup = ""
 	s.AddStorage(s.Process(old).Zone)
 	l.whileWriting(t, n, true, func() { s.RemoveStorage(l.context(), old) })

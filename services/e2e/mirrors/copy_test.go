@@ -78,9 +78,9 @@ func (c *linkSide) check(topic string) (total report.Check) {
 			c.t.Fatalf("the check of %s: %+v, %v", topic, result, err)
 		}
 		row := result.Rows[0]
-		row.Batches = row.Batches + total.Batches
-		row.Bytes = row.Bytes + total.Bytes
-		row.Uncompared = row.Uncompared + total.Uncompared
+		row.Batches += total.Batches
+		row.Bytes += total.Bytes
+		row.Uncompared += total.Uncompared
 		total = row
 	}
 	return total

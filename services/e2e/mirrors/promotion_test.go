@@ -32,7 +32,7 @@ func (c *linkSide) ownerOf(link string) (name string) {
 			metrics := testkit.Metrics(c.t, p.Addresses["admin"])
 			if strings.Contains(metrics, `chancery_mirroring_source_reachable{link="`+link+`"} 1`) {
 				name = p.Name
-				owners = owners + 1
+				owners++
 			}
 		}
 		return owners == 1

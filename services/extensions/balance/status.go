@@ -75,8 +75,8 @@ func Totals(moves []Move) []Total {
 		t := Total{Goal: goal}
 		for i := range moves {
 			if m := &moves[i]; m.Goal == goal {
-				t.Moves = t.Moves + 1
-				t.Bytes = t.Bytes + m.Bytes
+				t.Moves++
+				t.Bytes += m.Bytes
 				if m.Waits != "" {
 					t.Waiting++
 				}

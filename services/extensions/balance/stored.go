@@ -120,7 +120,7 @@ func SetOf(flags []bool) PartitionSet {
 			part += "-" + strconv.Itoa(first+length-1)
 		}
 		parts = append(parts, part)
-		first = first + length
+		first += length
 	}
 	return PartitionSet(strings.Join(parts, ","))
 }

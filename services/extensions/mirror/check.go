@@ -88,7 +88,7 @@ func isAddress(s string) bool {
 	allowed := alphanumerics + "._-"
 	if len(host) > 2 && host[0] == '[' && host[len(host)-1] == ']' {
 		host = host[1 : len(host)-1]
-		allowed = allowed + ":%"
+		allowed += ":%"
 	}
 	port, err := strconv.ParseUint(s[colon+1:], 10, 16)
 	return err == nil && port > 0 && strings.Trim(host, allowed) == ""

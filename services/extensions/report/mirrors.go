@@ -86,7 +86,16 @@ const CheckingAPIs = "checking the source's APIs"
 func FencingOf(topic string) string { return Fencing + " of " + topic }
 
 // FenceOfTenant is the Name under which a link reports that a tenant's source is a standby, and so cannot be fenced.
-func FenceOfTenant(name string) string { return "@" + name + " fence" }
+func FenceOfTenant(name string) string { return PartOfTenant(name, "fence") }
+
+// PartOfTenant returns the Name of a SkippedOfTenant, such as "@acme user alice".
+func PartOfTenant(tenantName, part string) string { return "@" + tenantName + " " + part }
+
+// Tenant returns the tenant in the Name of a SkippedOfTenant, with its "@".
+func (s Skipped) Tenant() string {
+	name, _, _ := strings.Cut(s.Name, " ")
+	return name
+}
 
 // The kinds of what is skipped. SkippedOffsets names a partition whose group offsets do not follow, or hold up those of others.
 const (

@@ -80,7 +80,7 @@ func addressKey(addr netip.Addr, bits int) string {
 	const mappedPrefixBits = 96
 	if addr.Is4In6() && bits >= mappedPrefixBits {
 		addr = addr.Unmap()
-		bits = bits - mappedPrefixBits
+		bits -= mappedPrefixBits
 	}
 	raw := addr.AsSlice()
 	key := [1 + 128]byte{byte(len(raw))}

@@ -126,7 +126,7 @@ func (s *spill) readKeysOf(segment int, txns *transactions) (full bool, err erro
 		if err != nil {
 			return false, err
 		}
-		s.ranks = s.ranks + ranksIn(h)
+		s.ranks += ranksIn(h)
 		s.latest = h.LastOffset()
 	}
 	return false, nil

@@ -85,7 +85,7 @@ func (w *blockWriter) Write(p []byte) (int, error) {
 	for done := 0; done < len(p); {
 		n := min(len(p)-done, w.blockSize-len(w.block))
 		w.block = append(w.block, p[done:done+n]...)
-		done = done + n
+		done += n
 		if len(w.block) < w.blockSize {
 			break
 		}

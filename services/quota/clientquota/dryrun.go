@@ -77,7 +77,7 @@ func (t *Throttled) replay(rates map[int64]float64, quota float64) {
 		t.PeakRate = max(t.PeakRate, rates[start])
 		t.LagSeconds = max(t.LagSeconds, doneAt-float64(start)-slot)
 		if rates[start] > quota {
-			t.OverSeconds = t.OverSeconds + slot
+			t.OverSeconds += slot
 			t.LastOver = time.Unix(start, 0)
 		}
 	}

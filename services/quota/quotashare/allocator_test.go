@@ -130,8 +130,8 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 			if !c.muted && t >= c.wants && (!s.bursts || (t+c.phase)%(4*time.Second) < 2*time.Second) && c.mayRun(now, t, pace) {
 				size := c.size
 				pace.Charge(now, c.flow, size)
-				total = total + size
-				c.sent = c.sent + size
+				total += size
+				c.sent += size
 				c.wants = max(c.wants, t-100*time.Millisecond) + ratelimit.DelayOf(size/c.demand*(0.5+random.Float64()))
 				c.muted = true
 				c.wakeAt = t

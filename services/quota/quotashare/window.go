@@ -99,9 +99,9 @@ func (w *Window) Withdraw(now time.Time, f *Flow) {
 	for _, behind := range w.waiting[at:] {
 		behind.due -= f.wanted
 	}
-	w.charged = w.charged - f.wanted
-	w.last = w.last - f.wanted
-	f.prepaid = f.prepaid - f.wanted
+	w.charged -= f.wanted
+	w.last -= f.wanted
+	f.prepaid -= f.wanted
 	w.jumper = min(w.jumper, w.last)
 }
 

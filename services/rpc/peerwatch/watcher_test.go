@@ -81,8 +81,8 @@ func startScene(t *testing.T) *scene {
 		Dial: func(metadata.Member, string) (conn transport.Conn, _ error) {
 			s.set(func() {
 				conn = fakeConn{s: s, number: s.dialed}
-				s.dialed = s.dialed + 1
-				s.open = s.open + 1
+				s.dialed++
+				s.open++
 			})
 			return conn, nil
 		},

@@ -70,7 +70,7 @@ func Gather[Q report.Querier, T any](ctx context.Context, g *Gatherer, from mtls
 	for _, p := range parts {
 		out.Rows = append(out.Rows, p.Rows...)
 		out.AddGaps(p.Gaps)
-		out.Omitted = out.Omitted + p.Omitted
+		out.Omitted += p.Omitted
 	}
 	out.SortGaps()
 	return out

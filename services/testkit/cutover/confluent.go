@@ -35,7 +35,7 @@ func produceWithConfluent(address string, values <-chan string, acknowledged fun
 			pending++
 		case e := <-p.Events():
 			if m, ok := e.(*kafka.Message); ok {
-				pending = pending - 1
+				pending--
 				failure = cmp.Or(failure, m.TopicPartition.Error)
 				acknowledged()
 			}

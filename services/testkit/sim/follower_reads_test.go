@@ -16,8 +16,8 @@ func TestFollowerReads(t *testing.T) {
 		if p.err != nil {
 			t.Errorf("seed %d: %v", first+uint64(i), p.err)
 		}
-		reads = reads + p.report.FollowerReads
-		refusals = refusals + p.report.FollowerRefusals
+		reads += p.report.FollowerReads
+		refusals += p.report.FollowerRefusals
 	}
 	t.Logf("followers have returned records %d times, and an error %d times", reads, refusals)
 	if reads == 0 || count > 10 && refusals == 0 {

@@ -15,10 +15,10 @@ func TestMirror(t *testing.T) {
 		if p.err != nil {
 			t.Errorf("seed %d: %v", first+uint64(i), p.err)
 		}
-		total.Mirrored = total.Mirrored + p.report.Mirrored
-		total.Cuts = total.Cuts + p.report.Cuts
-		total.Aborted = total.Aborted + p.report.Aborted
-		total.Acknowledged = total.Acknowledged + p.report.Acknowledged
+		total.Mirrored += p.report.Mirrored
+		total.Cuts += p.report.Cuts
+		total.Aborted += p.report.Aborted
+		total.Acknowledged += p.report.Acknowledged
 	}
 	t.Logf("%d batches copied, %d cuts, %d transactions aborted, %d records of clients", total.Mirrored, total.Cuts, total.Aborted, total.Acknowledged)
 	if count > 10 && min(total.Mirrored, total.Cuts, total.Aborted, total.Acknowledged) == 0 {

@@ -16,8 +16,8 @@ func TestRelay(t *testing.T) {
 		if p.err != nil {
 			t.Errorf("seed %d: %v", first+uint64(i), p.err)
 		}
-		relayed = relayed + p.report.Relayed
-		unresolved = unresolved + p.report.Unresolved
+		relayed += p.report.Relayed
+		unresolved += p.report.Unresolved
 	}
 	t.Logf("followers have taken %d batches from the relay, and asked for bytes %d times", relayed, unresolved)
 	if relayed == 0 || count > 10 && unresolved == 0 {

@@ -122,7 +122,7 @@ func (s *source) read(from int64, count int) (records []byte, next int64) {
 		if b.BaseOffset() >= from && count > 0 {
 			records = append(records, b...)
 			next = b.NextOffset()
-			count = count - 1
+			count--
 		}
 	}
 	return records, next

@@ -110,7 +110,7 @@ func addDigests(
 				d := report.Digest{Offset: r.Offset, Key: [16]byte(hash(r.Key)), Value: [8]byte(hash(r.Value))}
 				row.Digests = d.AppendTo(row.Digests)
 				row.NextOffset = r.Offset + 1
-				hashed = hashed + len(r.Key) + len(r.Value)
+				hashed += len(r.Key) + len(r.Value)
 			}
 		}
 		if err := records.Err(); err != nil {

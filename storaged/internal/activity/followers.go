@@ -22,7 +22,7 @@ const (
 )
 
 // stragglers asks only the leaders whose view shows that they have any.
-func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, missing []string) {
+func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, gaps report.Gaps) {
 	of = slices.DeleteFunc(of, func(r *replica.Replica) bool {
 		v := r.View()
 		return !v.Leads() || r.Disk().Hung || v.HighWatermark == v.LogEnd && len(v.ISR) == len(v.Replicas)
@@ -37,17 +37,18 @@ func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, mi
 		case some := <-answers:
 			out = append(out, some...)
 		case <-timeout:
-			return out, []string{fmt.Sprintf("%d partitions on node %d did not answer in time", len(of)-i, m.id)}
+			gaps.AddUnanswered(fmt.Sprintf("%d partitions on node %d", len(of)-i, m.id), report.TimedOut)
+			return out, gaps
 		}
 	}
-	return out, nil
+	return out, gaps
 }
 
 func (m *Monitor) laggingReplicas(_ context.Context, q report.TopicsQuery) report.Result[report.ReplicaLag] {
 	now := time.Now()
 	selected := m.selected(q)
 	rows := m.ownLag(selected, now)
-	stragglers, missing := m.stragglers(selected)
+	stragglers, gaps := m.stragglers(selected)
 	limited := m.replicas.Env().LeaderQuota.Bound() < math.MaxInt64
 	for _, s := range stragglers {
 		throttled, _ := s.Of.Throttled()
@@ -67,7 +68,7 @@ func (m *Monitor) laggingReplicas(_ context.Context, q report.TopicsQuery) repor
 			rows = append(rows, row)
 		}
 	}
-	return report.Result[report.ReplicaLag]{Rows: rows, Missing: missing}
+	return report.Result[report.ReplicaLag]{Rows: rows, Gaps: gaps}
 }
 
 // ownLag describes this node's followers that fail or are outside the ISR, for the gateway to join with their leaders' rows.
@@ -95,7 +96,7 @@ func (m *Monitor) ownLag(of []*replica.Replica, now time.Time) (rows []report.Re
 func (m *Monitor) slowReplicas(context.Context, report.Query) (out report.Result[report.AckWait]) {
 	rows := m.ackWaits()
 	var stragglers []replica.Straggler
-	stragglers, out.Missing = m.stragglers(m.replicas.All())
+	stragglers, out.Gaps = m.stragglers(m.replicas.All())
 	for _, s := range stragglers {
 		if !s.AwaitedSince.IsZero() {
 			row := entry(rows, s.Follower)

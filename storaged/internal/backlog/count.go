@@ -56,7 +56,7 @@ func (c *count) extend(to int64, read reader, codecs *recordbatch.Codecs) error 
 		case c.next == before:
 			c.next = to
 		case !c.sparse:
-			c.records = c.records + to - c.next
+			c.records += to - c.next
 			c.next = to
 		case c.records > 0:
 			c.inspectedBytes += len(got.data)

@@ -38,7 +38,7 @@ func (m *model) append(producer int64, records, bytes int) (offsets []int64) {
 	for range records {
 		b.Append(m.end*10_000, nil, make([]byte, bytes))
 		offsets = append(offsets, m.end)
-		m.end = m.end + 1
+		m.end++
 	}
 	batch, err := b.Build()
 	if err != nil {
@@ -55,7 +55,7 @@ func (m *model) finish(producer, first int64, abort bool) {
 	batch := recordbatch.MarkerBatch(producer, 0, recordbatch.EndTxnMarker{}, 0)
 	recordbatch.Header(batch).SetBaseOffset(m.end)
 	m.batches = append(m.batches, batch)
-	m.end = m.end + 1
+	m.end++
 }
 
 func (m *model) read(from, to int64, maxBytes int) (got chunk, _ error) {

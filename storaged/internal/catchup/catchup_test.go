@@ -49,7 +49,7 @@ func (n *node) run(d time.Duration) float64 {
 		if c.Wait(n.now, n.offset, n.end) == 0 {
 			records := min(mib/recordBytes, n.end-n.offset)
 			c.Copied(n.now, int(records*recordBytes))
-			n.offset = n.offset + records
+			n.offset += records
 			n.lastCopy = n.now
 		}
 		if n.latency != nil && n.set.Samples(n.now) {

@@ -355,8 +355,8 @@ func (c *Cleaner) Metrics() Metrics {
 	for _, s := range c.last {
 		m.MaxBufferUtilizationPercent = max(m.MaxBufferUtilizationPercent, int64(100*s.BufferUtilization))
 		m.MaxCleanTime = max(m.MaxCleanTime, s.Time)
-		read = read + s.BytesRead
-		written = written + s.BytesWritten
+		read += s.BytesRead
+		written += s.BytesWritten
 	}
 	m.CleanerRecopyPercent = 100 * written / max(1, read)
 	now := c.o.Clock.Now()

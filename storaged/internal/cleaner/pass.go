@@ -88,9 +88,9 @@ func groupFrom(sources []log.CleanSource, end int64, segmentBytes, indexBytes in
 	n := 1
 	for ; n < len(sources) && sources[n].Base < end; n++ {
 		s := &sources[n]
-		size = size + s.SizeBytes
-		offsets = offsets + s.IndexBytes
-		times = times + s.TimeIndexBytes
+		size += s.SizeBytes
+		offsets += s.IndexBytes
+		times += s.TimeIndexBytes
 		if size > int64(segmentBytes) || offsets > int64(indexBytes) || times > int64(indexBytes) ||
 			s.SizeBytes > 0 && s.End-1-first.Base > maxOffsetRange {
 			break

@@ -205,7 +205,7 @@ func (l *Ledger) measure(d *dir) bool {
 	}
 	change := bytes - d.measured - written
 	d.measured = bytes
-	d.written = d.written - written
+	d.written -= written
 	d.gone = gone
 	// What was written meanwhile may now count twice.
 	done := d.written <= leastUnmeasuredBytes

@@ -66,7 +66,7 @@ func BenchmarkAppendAsFollower(b *testing.B) {
 	for len(run) < 1<<20 {
 		x := makeBatch(b, offset, 1, spec{bytes: 10000})
 		run = append(run, x...)
-		offset = offset + 1
+		offset++
 	}
 	pieces := buffers(run, 16<<10)
 	b.SetBytes(int64(len(run)))

@@ -167,7 +167,7 @@ func (c *indexCheck) batch(batch header, position int64) {
 func (c *indexCheck) checkOffsets(h header, position int64) {
 	if len(c.offsets) == 0 {
 		if position-c.lastEntry > c.interval {
-			c.unindexed = c.unindexed + 1
+			c.unindexed++
 			c.lastEntry = position
 		}
 		return

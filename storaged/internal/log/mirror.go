@@ -108,7 +108,7 @@ func (l *Log) checkMirrored(m *Mirrored, next int64) (records int64, err error) 
 		}
 		next = h.NextOffset()
 		epoch = h.LeaderEpoch()
-		records = records + int64(h.Count())
+		records += int64(h.Count())
 	}
 	switch {
 	case it.Position() < m.Records.Len():

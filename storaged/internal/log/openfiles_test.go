@@ -44,7 +44,7 @@ func TestReadsOutliveEvictionAndDeletion(t *testing.T) {
 			t.Fatal(err)
 		}
 		held = append(held, r)
-		pinned = pinned + len(r.Files)
+		pinned += len(r.Files)
 	}
 	if pinned != 4 {
 		t.Errorf("%d reads pinned a file, want 4 and the rest copied", pinned)

@@ -189,7 +189,7 @@ func (w *walker) step(from int64) ([]byte, error) {
 		w.segment.sparse.Store(true)
 		w.compacted = true
 	}
-	w.position = w.position + int64(h.Size())
+	w.position += int64(h.Size())
 	w.next = h.NextOffset()
 	w.last = batchHeader(batch)
 	w.follows = true
@@ -309,7 +309,7 @@ func (w *walker) search(from int64) (position, offset int64, err error) {
 		case readErr == nil:
 			from += readAheadBytes
 		case w.log.dir.isFileFault(readErr):
-			from = from + int64(n) + stride
+			from += int64(n) + stride
 			stride = min(2*stride, largeBatchBytes)
 		default:
 			return 0, 0, readErr

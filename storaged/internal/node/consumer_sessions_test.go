@@ -65,7 +65,7 @@ func TestConsumerSession(t *testing.T) {
 			for _, position.Partition = range listed {
 				req.Partitions = append(req.Partitions, position)
 			}
-			session.Epoch = session.Epoch + 1
+			session.Epoch++
 			session.Forgotten = nil
 			return c.node(1).Fetch(t.Context(), req)
 		}

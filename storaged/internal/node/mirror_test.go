@@ -42,8 +42,8 @@ func newMirror(t *testing.T, replicas ...int32) *mirrored {
 
 func (m *mirrored) newEpoch(add int32) *metarecord.PartitionRecord {
 	r := m.partition(m.topic).Record(m.topic, 0)
-	r.LeaderEpoch = r.LeaderEpoch + add
-	r.PartitionEpoch = r.PartitionEpoch + 1
+	r.LeaderEpoch += add
+	r.PartitionEpoch++
 	return r
 }
 

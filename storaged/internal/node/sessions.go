@@ -343,7 +343,7 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 	e.fresh = false
 	size := out.RecordBytes()
 	c.left = max(0, c.left-size)
-	c.bytes = c.bytes + size
+	c.bytes += size
 	if out.ExpectsPosition(p) {
 		// The follower must also learn immediately that records were deleted: DeleteRecords waits for it.
 		e.waiting = true

@@ -87,7 +87,7 @@ func ReadChunk(l *log.Log, start, end int64) (Chunk, error) {
 			next = end
 			break
 		}
-		keep = keep + it.Header().Size()
+		keep += it.Header().Size()
 		next = it.Header().NextOffset()
 	}
 	out.Records = data[:keep]

@@ -101,7 +101,7 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 			d.result.WithheldBytes = int32(b.size)
 			break
 		}
-		d.bytesLeft = d.bytesLeft - b.size
+		d.bytesLeft -= b.size
 		d.minOne = false
 		offered = true
 		// Java's consumer stops fetching until its poll ends if it gets only markers, so none comes before the first record.

@@ -108,7 +108,7 @@ func (s *batchScanner) moveTo(out *storage.Records, from, to int) {
 		return
 	}
 	part := *s.region
-	part.Offset = part.Offset + int64(from)
+	part.Offset += int64(from)
 	part.Length = to - from
 	s.region.Done = nil
 	out.Files = append(out.Files, part)

@@ -52,7 +52,7 @@ func (f *forwarding) shrink(letters int64) bool {
 		f.maxLetters = letters / 2
 	case f.form < bare:
 		f.maxLetters = 1
-		f.form = f.form + 1
+		f.form++
 	default:
 		return false
 	}

@@ -67,8 +67,8 @@ func (s *source) ReadAt(b []byte, at int64) (int, error) {
 		if int(at%sourceChunk)+k == len(data) {
 			s.drop(at - at%sourceChunk)
 		}
-		n = n + k
-		at = at + int64(k)
+		n += k
+		at += int64(k)
 	}
 	return n, nil
 }

@@ -166,7 +166,7 @@ func (r *Relay) collect(req *storagerpc.RelayBytes) (c *collection, position int
 	c = r.open
 	position = r.open.bytes
 	c.payload = append(c.payload, req.Payload...)
-	c.bytes = c.bytes + n
+	c.bytes += n
 	req.Payload = nil
 	for _, zone := range req.Zones {
 		if zone != r.config.Zone && !slices.Contains(c.zones, zone) {

@@ -103,7 +103,7 @@ func (x *expiry) measure(lineage *Lineage, localBytes int64) error {
 			return err
 		}
 		x.sizes[i] = size
-		excess = excess + size
+		excess += size
 	}
 	x.excess = excess
 	return nil
@@ -143,7 +143,7 @@ func (x *expiry) walk(lineage *Lineage) error {
 	for i, r := range lineage.runs {
 		if r.index != nil {
 			if x.excess >= x.sizes[i] || x.tooOld(r.index.NewestMs) {
-				x.excess = x.excess - x.sizes[i]
+				x.excess -= x.sizes[i]
 				x.LogStart = r.last + 1
 				continue
 			}
@@ -155,7 +155,7 @@ func (x *expiry) walk(lineage *Lineage) error {
 			if err != nil || x.excess < s.bytes() && !x.tooOld(AgeTime(s.Segment)) {
 				return err
 			}
-			x.excess = x.excess - s.bytes()
+			x.excess -= s.bytes()
 			x.LogStart = s.Last + 1
 			if r.index == nil {
 				x.Segments = append(x.Segments, s.Entry)

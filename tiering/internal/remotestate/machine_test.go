@@ -57,7 +57,7 @@ func write(t *testing.T, m *Machine, r remotelog.Record) {
 	answers := 0
 	code := errcode.None
 	e.Answers(func(_ statemachine.Ticket, _ Reply, c errcode.Code, durable bool) {
-		answers = answers + 1
+		answers++
 		code = c
 		if !durable {
 			t.Fatalf("%+v is answered before it is durable", r)

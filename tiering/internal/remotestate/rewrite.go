@@ -182,7 +182,7 @@ func (m *Machine) count(offset int64, r remotelog.Record) {
 	m.logged += itemsOf(r)
 	if w := m.rewrite; w != nil && w.last == r {
 		m.trimOffset = w.offset
-		m.logged = m.logged - w.obsolete
+		m.logged -= w.obsolete
 		m.rewrite = nil
 	}
 }

@@ -38,11 +38,11 @@ func randomHistory(random *rand.Rand, count, oddEvery int) ([]Entry, *Log) {
 			e.LeaderEpochs = append(e.LeaderEpochs, ep(1<<30, log.End+5))
 		}
 		entries[i] = e
-		log.End = log.End + 10
+		log.End += 10
 	}
 	log.Start = random.Int64N(30)
 	log.LocalStart = random.Int64N(2 * log.End)
-	log.End = log.End - random.Int64N(30)
+	log.End -= random.Int64N(30)
 	return entries, log
 }
 

@@ -49,7 +49,7 @@ func (p *Pair) verify(ctx context.Context, c *report.Check) (err error) {
 	skipTo := func(offset int64) {
 		offset = min(offset, c.EndOffset)
 		if offset > c.Offset {
-			c.Uncompared = c.Uncompared + offset - c.Offset
+			c.Uncompared += offset - c.Offset
 			c.Offset = offset
 			skippedTo = offset
 		}
@@ -107,7 +107,7 @@ func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int6
 			return err
 		}
 		c.Offset = s.end
-		c.Uncompared = c.Uncompared + s.uncompared
+		c.Uncompared += s.uncompared
 		c.Difference = s.difference
 		c.KeysLeft = c.KeysLeft || s.uncompared > 0 && (p.LocalCompacts || p.SourceCompacts)
 		if s.difference != "" {
@@ -122,8 +122,8 @@ func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int6
 			c.Difference = "the batch does not match its checksum"
 			return nil
 		}
-		c.Batches = c.Batches + 1
-		c.Bytes = c.Bytes + int64(len(a))
+		c.Batches++
+		c.Bytes += int64(len(a))
 	}
 	return nil
 }

@@ -499,7 +499,7 @@ func TestCompactionWhileBehind(t *testing.T) {
 				w.do(func() {
 					w.source.down[0] = false
 					l.batches = l.batches[1:]
-					l.end = l.end + 1
+					l.end++
 					l.start = c.sourceStart
 					l.write(strings.Split(c.written, "")...)
 				})
@@ -537,7 +537,7 @@ func TestAHoleIsSuspectWhateverTheConfigsSaid(t *testing.T) {
 				w.do(func() {
 					l := w.source.logs[0]
 					l.batches = l.batches[1:]
-					l.end = l.end + 1
+					l.end++
 					l.write("a")
 				})
 				if restarts {

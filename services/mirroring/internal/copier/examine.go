@@ -196,9 +196,9 @@ func (l *link) skipToStart(p *partition, f compare.Finding) {
 	l.logger.Warn("the source has deleted records before they were copied, and the mirror goes on after them",
 		"topic", p.topic.here.Name, "partition", p.number, "from", p.next, "to", f.SourceStart)
 	gap := f.SourceStart - p.next
-	p.skipped = p.skipped + gap
+	p.skipped += gap
 	p.skippedAt = l.now
-	p.topic.skipped = p.topic.skipped + gap
+	p.topic.skipped += gap
 	p.next = f.SourceStart
 	p.floor = f.SourceStart
 	p.fetchEpoch = -1

@@ -171,10 +171,10 @@ func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 	p.movedAt = l.now
 	p.movedAfter = p.broker.count
 	p.shortSince = time.Time{}
-	p.restamped = p.restamped + got.restamped
-	p.converted = p.converted + got.converted
-	p.topic.restamped = p.topic.restamped + got.restamped
-	p.topic.converted = p.topic.converted + got.converted
+	p.restamped += got.restamped
+	p.converted += got.converted
+	p.topic.restamped += got.restamped
+	p.topic.converted += got.converted
 	queued := piece{runs: got.runs, bytes: got.bytes, end: got.tail, timestampMs: got.timestampMs, from: from, to: p.share}
 	from.pin(p.share)
 	p.queuedBytes += got.bytes
@@ -229,7 +229,7 @@ func (l *link) append(p *partition) {
 	pieces := slices.Clone(p.queue[:n])
 	c := claim{p, p.generation}
 	p.queue = slices.Delete(p.queue, 0, n)
-	p.queuedBytes = p.queuedBytes - bytes
+	p.queuedBytes -= bytes
 	p.appending = true
 	node.Append(&storage.AppendRequest{
 		Acks: storage.AcksAll, TimeoutMs: int32(callTimeout.Milliseconds()), MetadataOffset: l.image.Offset(), WriterEpoch: storage.NoWriterEpoch,

@@ -24,7 +24,7 @@ func (l *link) figures() (all []topicFigures) {
 			skipped: t.skipped, stopped: map[mirror.Reason]int64{},
 		}
 		for _, c := range l.copies(t) {
-			f.lagRecords = f.lagRecords + max(c.LagRecords(), 0)
+			f.lagRecords += max(c.LagRecords(), 0)
 			f.lagMs = max(f.lagMs, c.LagMs)
 			if f.catchUpMs >= 0 {
 				f.catchUpMs = max(f.catchUpMs, c.CatchUpMs)

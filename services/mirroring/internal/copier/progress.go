@@ -169,7 +169,7 @@ func (r *rate) add(now time.Time, n float64) {
 	if r.sum < 1e-3 {
 		r.first = now
 	}
-	r.sum = r.sum + n
+	r.sum += n
 	r.at = now
 }
 

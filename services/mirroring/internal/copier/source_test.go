@@ -292,7 +292,7 @@ func (b *fakeBroker) read(session *fakeSession, room int) (answers []kmsg.FetchR
 			a.ErrorCode = int16(errcode.OffsetOutOfRange)
 		case !l.cold || p.FetchOffset >= l.localStart:
 			a.RecordBatches = l.read(p.FetchOffset, a.HighWatermark, min(room, int(p.PartitionMaxBytes)), first)
-			room = room - len(a.RecordBatches)
+			room -= len(a.RecordBatches)
 			first = first && len(a.RecordBatches) == 0
 		}
 		answers = append(answers, a)

@@ -352,7 +352,7 @@ func batchOf(offset int64, epoch int32, values ...string) []byte {
 
 func (l *sourceLog) write(values ...string) {
 	l.batches = append(l.batches, batchOf(l.end, l.epoch, values...))
-	l.end = l.end + int64(len(values))
+	l.end += int64(len(values))
 }
 
 func (w *world) write(partition int, values ...string) {

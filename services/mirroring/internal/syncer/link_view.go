@@ -1,5 +1,19 @@
 package syncer
 
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
 // linkView is what the parts of a link's worker have in common: the link as this cluster's metadata last showed it, and the connections
 // to both clusters. It belongs to the goroutine that runs the rounds.
 type linkView struct {
@@ -62,7 +76,6 @@ func (v *linkView) intact(topics sourceTopics) plan.Mirrors {
 		return listed && m.IsMirror() && m.Matches(t)
 	})
 }
-
 
 // noTopic is a name that no topic can have.
 const noTopic = "."

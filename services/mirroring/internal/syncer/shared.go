@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"

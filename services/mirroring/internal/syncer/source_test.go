@@ -335,7 +335,7 @@ func (s *fakeSource) administer(req kmsg.Request) kmsg.Response {
 		for _, t := range s.topics {
 			if l := t.logs[0]; l.openSince > 0 {
 				l.openSince = 0
-				l.end = l.end + 1
+				l.end++
 			}
 		}
 		return new(kmsg.InitProducerIDResponse)

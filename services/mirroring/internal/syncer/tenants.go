@@ -346,7 +346,7 @@ func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, p
 				p.Skipped = errcode.Text(last.refusal)
 			}
 			for name, why := range last.LeftOut {
-				part := "@" + p.Name + " " + p.Prefix.CutFromText(name)
+				part := report.PartOfTenant(p.Name, p.Prefix.CutFromText(name))
 				parts[part] = why
 				f.awaited[part] = last.Awaits[name]
 			}

@@ -79,7 +79,7 @@ func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, 
 			return err
 		}
 		d.Repaired = true
-		d.Detail = d.Detail + "; adopted"
+		d.Detail += "; adopted"
 	case decision.Fate == remotestate.Keep && c.options.ForgetOrphans:
 		d.Detail += "; --forget-orphans discards it"
 		return c.deleteOrphan(ctx, j.Shard, o, d)

@@ -347,7 +347,7 @@ func TestTheSampleReachesEveryBlockWithinItsBudget(t *testing.T) {
 		seen := map[Part]bool{}
 		for round := range blocks * stride {
 			if block, ok := NewSample(round, total, maxBytes).block(e); ok {
-				reads = reads + 1
+				reads++
 				seen[block] = true
 			}
 		}

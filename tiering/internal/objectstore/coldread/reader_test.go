@@ -456,7 +456,7 @@ func TestReadAheadOfASlowReader(t *testing.T) {
 				t.Fatal(err)
 			}
 			offset = result.NextOffset
-			got = got + int64(len(data))
+			got += int64(len(data))
 			synctest.Wait()
 			var asked int64
 			for _, g := range f.requests() {

@@ -102,7 +102,7 @@ func TestSpeed(t *testing.T) {
 		begun := time.Now()
 		for offset := int64(0); offset < h.end; {
 			n, next, took := fetch(r, offset)
-			total = total + n
+			total += n
 			offset = next
 			times = append(times, took)
 		}

@@ -180,7 +180,7 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 	for ai < len(segments) && ahead+int64(count)*objectstore.BlockBytes <= st.window {
 		left := segmentobject.Blocks(segments[ai].SizeBytes) - int64(at)
 		if left <= 0 {
-			ai = ai + 1
+			ai++
 			at = 0
 			continue
 		}

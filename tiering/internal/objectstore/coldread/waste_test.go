@@ -49,7 +49,7 @@ func backfill(t *testing.T, r *coldread.Reader, h *history, partitions [][]coldr
 				t.Fatalf("partition %d at %d: got %d bytes and %v, want the next batches", p, next[p], len(data), err)
 			}
 			synctest.Wait()
-			delivered = delivered + int64(len(data))
+			delivered += int64(len(data))
 			next[p] = result.NextOffset
 			left[p] = left[p][len(data):]
 		}

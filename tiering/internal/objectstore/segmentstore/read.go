@@ -200,7 +200,7 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		if len(r.ahead) > 0 {
 			n := copy(p, r.ahead)
 			r.ahead = r.ahead[n:]
-			r.at = r.at + int64(n)
+			r.at += int64(n)
 			return n, nil
 		}
 		if r.body == nil {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // releasedFolder unpacks what a release's init has written. Its keys have never protected anything. The time is that of its files,

@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/balance"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // refusal is the cluster's answer to a change that no waiting would allow.

@@ -17,8 +17,8 @@ import (
 	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/access/tlsconfig"
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // noticeTime is how long before its end a certificate that the folder cannot renew gets a warning.

@@ -19,8 +19,8 @@ import (
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/base/vfs"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // Options are the request, and where its outcome goes.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 const (

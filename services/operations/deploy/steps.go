@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // take carries a step out, and returns when the next may begin.

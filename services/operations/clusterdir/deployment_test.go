@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 var upgrade = plan.Wishes{Package: packageOf(thisVersion)}

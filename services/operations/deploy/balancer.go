@@ -6,8 +6,8 @@ import (
 	"net/http"
 
 	"chancery.example/chancery.git/services/base/lifecycle"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // reload takes one load balancer at a time, so that a file which one refuses reaches no other.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/cluster/config"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // machinesWithTemporaryData were set up by the last release, which took such a directory.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // folder is a cluster's folder in memory.

@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"testing"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 const (

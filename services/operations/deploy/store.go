@@ -9,8 +9,8 @@ import (
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/readiness"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // storeCheckTime is how long a new instance of tiering takes to report that the store refuses it.

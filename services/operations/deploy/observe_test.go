@@ -3,7 +3,7 @@ package deploy
 import (
 	"testing"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 func TestTheOldestVersionIsFoundByItsNumbers(t *testing.T) {

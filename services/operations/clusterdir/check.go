@@ -12,8 +12,8 @@ import (
 	"regexp"
 	"slices"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // CheckFile is `chancery configs check`.

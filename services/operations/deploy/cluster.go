@@ -21,8 +21,8 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/readiness"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // requestTimeout bounds one exchange with a process, with the login of ssh.

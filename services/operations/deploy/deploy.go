@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/cli/clusterdir"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/clusterdir"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // Options are the command line. With DryRun, the run is a preview.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/cli/adminclient"
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
-	"chancery.example/chancery.git/services/cli/recovery"
+	"chancery.example/chancery.git/services/operations/adminclient"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/controllerport"
 )
 
 // adminPorts calls with the folder's admin certificate.
@@ -21,9 +21,9 @@ func (r *run) adminPorts(of string) adminclient.Client {
 	return adminclient.Client{Of: of, Keystore: filepath.Join(r.Dir, plan.AdminKeyStore), Truststore: filepath.Join(r.Dir, plan.CAFile), Dial: r.ssh.dial}
 }
 
-func (r *run) controller(p plan.Process) recovery.Controller {
+func (r *run) controller(p plan.Process) controllerport.Controller {
 	ports := r.adminPorts("a controller")
-	return recovery.Controller{Address: p.AdminAddress(), Keystore: ports.Keystore, Truststore: ports.Truststore, Dial: ports.Dial}
+	return controllerport.Controller{Address: p.AdminAddress(), Keystore: ports.Keystore, Truststore: ports.Truststore, Dial: ports.Dial}
 }
 
 // backup takes the first controller that gives one.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"chancery.example/chancery.git/services/cli/clusterdir/plan"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
 // packageFile is in memory, so that every machine gets the same one.

@@ -1,7 +1,5 @@
-// Package recovery is what the commands for backups and disaster recovery do.
-//
-// It owns their checks and output. It must never know a file's layout: each service restores its own directories.
-package recovery
+// Package controllerport asks a running controller's admin port for backups, passwords and joins, and says what has happened.
+package controllerport
 
 import (
 	"context"
@@ -11,11 +9,10 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"chancery.example/chancery.git/controllerd"
-	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cluster/backup"
+	"chancery.example/chancery.git/services/operations/adminclient"
 )
 
 // Controller is the admin port of a running controller.
@@ -58,7 +55,7 @@ func (c Controller) Backup(ctx context.Context, out io.Writer, path string) erro
 	if err := c.call(ctx, http.MethodPost, controllerd.BackupPath, nil, &m); err != nil {
 		return err
 	}
-	summary, err := summarize(&m)
+	summary, err := m.Summary()
 	if err != nil {
 		return err
 	}
@@ -74,15 +71,6 @@ func (c Controller) Backup(ctx context.Context, out io.Writer, path string) erro
 	}
 	fmt.Fprintf(out, "Saved %s to %s.\n", summary, path)
 	return nil
-}
-
-// summarize describes a backup, and proves that it can be replayed.
-func summarize(m *backup.Metadata) (string, error) {
-	image, err := m.Image()
-	if err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("the metadata of cluster %s as of %s (%d topics)", m.ClusterID, m.Created.Format(time.RFC3339), image.TopicCount()), nil
 }
 
 // Join makes a waiting controller a voter.
