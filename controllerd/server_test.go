@@ -45,9 +45,9 @@ func addressOf(id int32) string { return transport.LocalAddress(fmt.Sprintf("con
 
 func newCluster(t testing.TB, n int) *cluster {
 	t.Helper()
-	pool := transport.NewPool()
+	pool := transport.NewBuffers()
 	c := &cluster{t: t, local: transport.NewLocal(pool)}
-	c.dialer = transport.NewDialer(transport.Options{Pool: pool}, c.local)
+	c.dialer = transport.NewDialer(transport.Options{Buffers: pool}, c.local)
 	var voters []controllerd.Voter
 	if n > 1 {
 		for i, a := range freeAddresses(t, n) {

@@ -215,7 +215,7 @@ type cluster struct {
 
 func newCluster(t *testing.T, partitions int32) *cluster {
 	c := &cluster{t: t, metadata: &fakeMetadata{image: metadata.Empty("c"), moved: make(chan struct{})},
-		controller: &fakeController{}, local: transport.NewLocal(transport.NewPool())}
+		controller: &fakeController{}, local: transport.NewLocal(transport.NewBuffers())}
 	c.properties = map[string]string{"group.initial.rebalance.delay.ms": "0"}
 	c.node = &fakeNode{image: c.metadata.Image, logs: map[int32]*fakeLog{}}
 	records := []metarecord.Record{

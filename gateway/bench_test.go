@@ -49,7 +49,7 @@ func (d discard) Fetch(_ context.Context, req *storage.FetchRequest) (*storage.F
 func benchGateway(b *testing.B, c *fake.Cluster, d storage.Node) *gateway.Gateway {
 	b.Helper()
 	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"}}, gateway.Deps{
-		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Controller: c, Buffers: transport.NewPool(),
+		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Controller: c, Buffers: transport.NewBuffers(),
 		Storage: func(int32) (storage.Node, error) { return d, nil }, Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 	if err != nil {

@@ -50,7 +50,7 @@ func startTroubled(t *testing.T) *troubled {
 		deps.Relay = c
 		deps.Coordinator = c
 		deps.Now = newClock().now
-		deps.Buffers = transport.NewPool()
+		deps.Buffers = transport.NewBuffers()
 		deps.Tiering = c
 	})
 	for _, name := range []string{"healthy", "large", "tiered", "unreplicated", metadata.GroupShard.Topic()} {
@@ -68,7 +68,7 @@ func overGRPC(t *testing.T, node storage.Node) storage.Node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	served := storagerpc.Register(server, node, storagerpc.ServerConfig{Pool: transport.NewPool(), Logger: logger})
+	served := storagerpc.Register(server, node, storagerpc.ServerConfig{Buffers: transport.NewBuffers(), Logger: logger})
 	if err := server.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}

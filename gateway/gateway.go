@@ -83,7 +83,7 @@ type Deps struct {
 	// *metadata.Follower.
 	Image func() metadata.Reader
 	Await func(ctx context.Context, offset int64) error
-	// Storage finds storage nodes; Node of a *storageclient.Pool.
+	// Storage finds storage nodes; Node of a *storageclient.Nodes.
 	Storage     func(nodeID int32) (storage.Node, error)
 	Controller  Controller
 	Coordinator Coordinator
@@ -104,7 +104,7 @@ type Deps struct {
 	NewMember func(controllerclient.MemberConfig) Member
 	// NewConsole creates the web console. Nil leaves the gateway without one.
 	NewConsole func(ConsoleHost) (Console, error)
-	// Buffers lends the buffers of produce requests; a *transport.Pool is one.
+	// Buffers lends the buffers of produce requests; a *transport.Buffers is one.
 	Buffers mem.BufferPool
 	// Metrics registers the gateway's metrics; it may be nil.
 	Metrics *telemetry.Metrics
@@ -195,7 +195,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.load = load.New(config.NodeID)
 	shared := inbound.Gateway{
 		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Load: g.load, Addresses: g.addresses,
-		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger), Turns: g.turns,
+		Messages: new(wire.MessageCache), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger), Turns: g.turns,
 		TopicUsage: topicusage.New(deps.Image, deps.Now),
 	}
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})

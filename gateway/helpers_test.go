@@ -57,7 +57,7 @@ func startAt(t testing.TB, now func() time.Time, c *fake.Cluster, properties map
 	}
 	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: all, Version: "test"}, gateway.Deps{
 		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Storage: c.Storage, Controller: c, Tiering: c,
-		Buffers: transport.NewDebugPool(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Now: now,
+		Buffers: transport.NewDebugBuffers(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Now: now,
 		Allocator: func(context.Context, *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
 			return nil, errcode.RequestTimedOut.Err()
 		},

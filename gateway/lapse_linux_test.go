@@ -64,7 +64,7 @@ func TestCommitsLapseWithTheirClient(t *testing.T) {
 			now := newClock()
 			g, err := gateway.New(gateway.Config{NodeID: 1, Properties: map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"}, Version: "test"}, gateway.Deps{
 				Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: slow,
-				Buffers: transport.NewDebugPool(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
+				Buffers: transport.NewDebugBuffers(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 				Now: now.now,
 			})
 			if err != nil {

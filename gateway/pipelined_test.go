@@ -94,7 +94,7 @@ func serveCommits(t *testing.T, properties map[string]string) (*gateway.Gateway,
 func serveCoordinated(t *testing.T, c *fake.Cluster, coordinator gateway.Coordinator, properties map[string]string) *gateway.Gateway {
 	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: properties, Version: "test"}, gateway.Deps{
 		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: coordinator,
-		Buffers: transport.NewDebugPool(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
+		Buffers: transport.NewDebugBuffers(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -60,7 +60,7 @@ func startRelayed(t *testing.T, properties map[string]string, edits ...func(*rel
 		all[key] = value
 	}
 	deps := gateway.Deps{
-		Image: r.Image, Await: r.Await, Controller: r.Cluster, Relay: r, Buffers: transport.NewDebugPool(), Logger: slog.New(slog.DiscardHandler),
+		Image: r.Image, Await: r.Await, Controller: r.Cluster, Relay: r, Buffers: transport.NewDebugBuffers(), Logger: slog.New(slog.DiscardHandler),
 		Storage: func(id int32) (storage.Node, error) { return resolvingNode{r.Node(id), r}, nil },
 	}
 	for _, edit := range edits {

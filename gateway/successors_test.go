@@ -38,7 +38,7 @@ func startTwoListeners(t *testing.T) *twoListeners {
 		"connection.max.age.ms": "20",
 	}}, gateway.Deps{
 		Image: c.Image, Await: c.Await, Storage: c.Storage, Controller: c, Peers: g.cut, Now: g.clock.now,
-		Buffers: transport.NewDebugPool(), Logger: slog.New(slog.DiscardHandler),
+		Buffers: transport.NewDebugBuffers(), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

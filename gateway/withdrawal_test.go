@@ -47,7 +47,7 @@ func TestAWithdrawnGatewayAnswersWhatWaitsForACoordinator(t *testing.T) {
 			c.AddGateway(2, "", metarecord.Endpoint{Name: "PLAINTEXT", Host: "gw2", Port: 9092})
 			g, err := gateway.New(gateway.Config{NodeID: 1, Properties: map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"}}, gateway.Deps{
 				Image: c.Image, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: cut, Peers: cut,
-				Buffers: transport.NewDebugPool(), Logger: slog.New(slog.DiscardHandler),
+				Buffers: transport.NewDebugBuffers(), Logger: slog.New(slog.DiscardHandler),
 			})
 			if err != nil {
 				t.Fatal(err)

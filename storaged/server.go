@@ -48,7 +48,7 @@ type Server struct {
 	node      *node.Node
 	activity  *activity.Monitor
 	backlogs  *backlog.Server
-	diskUsage *diskusage.Ledger
+	diskUsage *diskusage.Meter
 	resolver  *resolver.Resolver
 
 	// The following are made by Start.
@@ -169,7 +169,7 @@ func (s *Server) membership() registration.Config {
 		FullDirs:      s.replicas.FullDirs,
 		Disks:         s.replicas.Disks,
 		Logs:          s.replicas.LogReports,
-		Heeded:        s.replicas.HeededNotices,
+		ReadyNotices:  s.replicas.ReadyNotices,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,
 		Registered: func(epoch int64) {

@@ -52,7 +52,7 @@ func (loaded) Await(ctx context.Context, _ int64) error { <-ctx.Done(); return c
 func (loaded) Subscribe(metadata.Publisher)             {}
 
 func TestMembership(t *testing.T) {
-	local := transport.NewLocal(transport.NewPool())
+	local := transport.NewLocal(transport.NewBuffers())
 	controller := &fakeController{beat: make(chan struct{}, 1)}
 	controllerv1.RegisterControllerServer(local.Channel("controller"), controller)
 	client, err := controllerclient.New(controllerclient.Config{
@@ -129,7 +129,7 @@ func TestMetrics(t *testing.T) {
 	}
 	client, err := controllerclient.New(controllerclient.Config{
 		Targets: []string{transport.LocalAddress("nobody")},
-		Dialer:  transport.NewDialer(transport.Options{}, transport.NewLocal(transport.NewPool())),
+		Dialer:  transport.NewDialer(transport.Options{}, transport.NewLocal(transport.NewBuffers())),
 		Logger:  slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

@@ -66,7 +66,7 @@ type parts struct {
 	unreachable atomic.Pointer[error]
 	metrics     *telemetry.Metrics
 	clock       *clustertime.Clock
-	buffers     *transport.Pool
+	buffers     *transport.Buffers
 	fds         *fdbudget.Budget
 	local       *transport.Local
 	dialer      *transport.Dialer
@@ -83,7 +83,7 @@ type parts struct {
 	registrars   []grpc.ServiceRegistrar
 	controllers  *controllerclient.Client
 	follower     *metadata.Follower
-	nodes        *storageclient.Pool
+	nodes        *storageclient.Nodes
 	coordinators *coordinatorclient.Client
 	tiers        *tieringclient.Client
 	relay        *tieringclient.Relay
@@ -108,7 +108,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		return nil, err
 	}
 	node := o.Settings.Node()
-	buffers := transport.NewPool()
+	buffers := transport.NewBuffers()
 	p := &parts{
 		target:    o.Target,
 		version:   o.Version,
@@ -126,7 +126,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		clock:     clustertime.NewClock(),
 		buffers:   buffers,
 		local:     transport.NewLocal(buffers),
-		options:   transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: configdef.SocketRequestMaxBytes.Of(node)},
+		options:   transport.Options{Buffers: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: configdef.SocketRequestMaxBytes.Of(node)},
 	}
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds

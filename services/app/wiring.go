@@ -284,7 +284,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	}
 	served := servedStorage{Server: p.storage, identity: p.identity}
 	served.streams = storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{
-		Pool: p.buffers, AppendBytes: configdef.GRPCAppendMemoryBytes.Of(p.node), Logger: p.logger,
+		Buffers: p.buffers, AppendBytes: configdef.GRPCAppendMemoryBytes.Of(p.node), Logger: p.logger,
 	})
 	if configdef.FetchFilePassingEnable.Of(p.node) {
 		served.filesAddress = transport.JoinAddress(endpoint.Host, endpoint.Port)

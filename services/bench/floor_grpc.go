@@ -53,7 +53,7 @@ func serveGRPCFloor(ctx context.Context, dir string, firstPort, process int, rea
 	if process == 0 {
 		return serveResponses(ctx, l, filepath.Join(dir, "responses"), ready)
 	}
-	link, err := grpc.NewClient(node, grpc.WithTransportCredentials(insecure.NewCredentials()), experimental.WithBufferPool(transport.NewPool()),
+	link, err := grpc.NewClient(node, grpc.WithTransportCredentials(insecure.NewCredentials()), experimental.WithBufferPool(transport.NewBuffers()),
 		grpc.WithStaticStreamWindowSize(grpcFloorWindowBytes), grpc.WithStaticConnWindowSize(grpcFloorWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(buffersCodec{}), grpc.MaxCallRecvMsgSize(grpcFloorWindowBytes)))
 	if err != nil {
@@ -90,7 +90,7 @@ func serveResponses(ctx context.Context, l net.Listener, path string, ready func
 	if err != nil {
 		return err
 	}
-	pool := transport.NewPool()
+	pool := transport.NewBuffers()
 	server := grpc.NewServer(grpc.ForceServerCodecV2(buffersCodec{}), grpc.WriteBufferSize(grpcFloorBufferBytes),
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) (err error) {
 			for i := 0; err == nil; i++ {

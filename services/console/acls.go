@@ -217,7 +217,7 @@ func deleteACL(r *request) (*page, error) {
 	if err := r.admin.CheckOpening(r.Context(), []kafkaadmin.ACL{rule}, nil); err != nil {
 		return nil, badInput("%v.", err)
 	}
-	if err := r.foresee(r.mayAlterCluster); err != nil {
+	if err := r.precheck(r.mayAlterCluster); err != nil {
 		return nil, err
 	}
 	text := describeRule(rule, rule.Operation)

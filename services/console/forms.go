@@ -79,8 +79,8 @@ func (r *request) pinTopic(name string) error {
 	return nil
 }
 
-// foresee runs a check before a form asks for a confirmation, and returns its refusal. Once the form is sent, the cluster decides.
-func (r *request) foresee(check func() error) error {
+// precheck runs a check before a form asks for a confirmation, and returns its refusal. Once the form is sent, the cluster decides.
+func (r *request) precheck(check func() error) error {
 	if r.posted() {
 		return nil
 	}

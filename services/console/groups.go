@@ -73,7 +73,7 @@ func group(r *request) (*page, error) {
 
 func deleteGroup(r *request) (*page, error) {
 	name := groupName(r.PathValue("group"))
-	if err := r.foresee(func() error { return r.admin.CheckGroupDeletion(r.Context(), name) }); err != nil {
+	if err := r.precheck(func() error { return r.admin.CheckGroupDeletion(r.Context(), name) }); err != nil {
 		return nil, err
 	}
 	const consequence = "This deletes the group's offsets. Consumers that return start where their auto.offset.reset says."

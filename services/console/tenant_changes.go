@@ -154,7 +154,7 @@ func unshareTopic(r *request, reader report.Tenant) (*page, error) {
 	topic := r.FormValue("topic")
 	back := tenantPath(cmp.Or(r.FormValue("from"), reader.Name))
 	share := url.Values{tenant.SharedTopicKey: {topic}}
-	if err := r.foresee(func() error { return r.changeTenant(reader.Name, tenant.Unshare.DryRun(true), share) }); err != nil {
+	if err := r.precheck(func() error { return r.changeTenant(reader.Name, tenant.Unshare.DryRun(true), share) }); err != nil {
 		return nil, err
 	}
 	consequence := "For tenant " + reader.Name + " the topic is then deleted, and its groups lose their offsets in it. The owner keeps the topic."

@@ -75,7 +75,7 @@ func (r *request) destroyTopic(kind kafkaadmin.TopicChange, verb, name, conseque
 	if err := r.pin("topic "+r.shown(name), found[0].ID); err != nil {
 		return nil, err
 	}
-	if err := r.foresee(func() error { _, err := r.admin.Admitted(r.Context(), kind, name); return err }); err != nil {
+	if err := r.precheck(func() error { _, err := r.admin.Admitted(r.Context(), kind, name); return err }); err != nil {
 		return nil, err
 	}
 	cost := func() kafkaadmin.Cost { return r.admin.Cost(r.Context(), kafkaadmin.Deletions(name)...) }

@@ -40,7 +40,7 @@ func transactions(r *request) (*page, error) {
 
 func terminateTransaction(r *request) (*page, error) {
 	id := r.FormValue("id")
-	if err := r.foresee(func() error { _, err := r.admin.Transactions(r.Context(), id); return err }); err != nil {
+	if err := r.precheck(func() error { _, err := r.admin.Transactions(r.Context(), id); return err }); err != nil {
 		return nil, err
 	}
 	const consequence = "This aborts the open transaction and fences its producer, which fails until it is restarted."
@@ -54,7 +54,7 @@ func abortTransaction(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.foresee(func() error { _, err := r.admin.PlanAbort(r.Context(), tp, offset, false); return err }); err != nil {
+	if err := r.precheck(func() error { _, err := r.admin.PlanAbort(r.Context(), tp, offset, false); return err }); err != nil {
 		return nil, err
 	}
 	subject := fmt.Sprintf("the transaction at offset %d of %s", offset, r.shown(tp.Name()))

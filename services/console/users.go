@@ -74,7 +74,7 @@ func changePassword(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.foresee(r.mayAlterCluster); err != nil {
+	if err := r.precheck(r.mayAlterCluster); err != nil {
 		return nil, err
 	}
 	remains := r.admin.FilePassword(r.Context(), u.Name)
@@ -143,7 +143,7 @@ func deleteUser(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.foresee(r.mayAlterCluster); err != nil {
+	if err := r.precheck(r.mayAlterCluster); err != nil {
 		return nil, err
 	}
 	if r.isOnlySuperUser(u.Name) && r.mayAlterCluster() == nil {

@@ -88,7 +88,7 @@ type hosted struct {
 	queued []func()
 	// suspects are the segments in which reads have met damage, and verdict is the damage that awaits repair.
 	suspects []int64
-	verdict  *log.Verdict
+	verdict  *log.Findings
 }
 
 // Asked is what a node's replicas have asked for.
@@ -175,7 +175,7 @@ func (n *Node) applyNewest() {
 	}
 	for _, notice := range plan.Notices {
 		r := n.replicas[notice.Key]
-		n.post(r, false, func() { r.Heed(notice.Stamp, func() {}) })
+		n.post(r, false, func() { r.PrepareHandover(notice.Stamp, func() {}) })
 	}
 	for _, r := range n.sorted() {
 		if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {

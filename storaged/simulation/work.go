@@ -252,10 +252,10 @@ func (n *Node) directories(failed bool) (ids [][16]byte) {
 	return ids
 }
 
-// HeededNotices returns the offsets of the notices that the replicas have heeded last.
-func (n *Node) HeededNotices() (offsets []int64) {
+// ReadyNotices returns the offsets of the notices that the replicas were last ready for.
+func (n *Node) ReadyNotices() (offsets []int64) {
 	for _, r := range n.sorted() {
-		if offset := r.Heeded(); offset != 0 {
+		if offset := r.ReadyNotice(); offset != 0 {
 			offsets = append(offsets, offset)
 		}
 	}

@@ -294,7 +294,7 @@ func (w *world) finishHandovers() {
 		w.apply(w.manager.FollowUp())
 		for k, stamp := range metadata.Notices(w.image()) {
 			var req kmsg.BrokerHeartbeatRequest
-			heartbeat.SetHeeded(&req, []int64{stamp.Offset})
+			heartbeat.SetReadyNotices(&req, []int64{stamp.Offset})
 			w.beat(w.image().Partition(k.TopicID, k.Partition).Leader, req)
 		}
 	}

@@ -161,7 +161,7 @@ type setup struct {
 func newSetup(t *testing.T) *setup {
 	s := &setup{feed: newFeed(t), acks: NewAcks(), stop: make(chan struct{})}
 	s.contact.Store(true)
-	channel := transport.NewLocal(transport.NewPool()).Channel("controller")
+	channel := transport.NewLocal(transport.NewBuffers()).Channel("controller")
 	controllerv1.RegisterControllerServer(channel, followable{server: &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, EndOffset: s.endOffset, Stopping: s.stop}})
 	s.source = &source{channel: channel}
 	return s

@@ -36,10 +36,10 @@ func (m *Rules) followTenant(q *request, c *mirror.Change) ([]metarecord.Record,
 		return nil, errcode.PolicyViolation.Errorf("it was deleted here after it had been taken over; " +
 			"exclude it from the link, and selecting it afterwards copies it again")
 	}
-	leadsBack := source.State != nil && source.State.SourceClusterID == m.Image.ClusterID()
+	isReversed := source.State != nil && source.State.SourceClusterID == m.Image.ClusterID()
 	rules := *m.Tenants
 	rules.Logger = q.logger
-	f, err := rules.Follow(q.localCopy(c.Tenant), source.Copy, leadsBack)
+	f, err := rules.Follow(q.localCopy(c.Tenant), source.Copy, isReversed)
 	if err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ func (m *Manager) noteHeartbeat(s *sessions.Session, req *kmsg.BrokerHeartbeatRe
 	confirmReplicas(s)
 	s.FullDirs = heartbeat.FullDirs(req)
 	m.noteDisks(req.BrokerID, s, heartbeat.DisksOf(req))
-	m.notices.confirm(heartbeat.Heeded(req))
+	m.notices.confirm(heartbeat.ReadyNotices(req))
 }
 
 // isCaughtUp reports whether a node has applied its own registration, and so knows what it has lost while it was away.

@@ -45,7 +45,7 @@ func (w *world) reportNotices(node int32) {
 	for _, stamp := range metadata.Notices(w.m.Image()) {
 		offsets = append(offsets, stamp.Offset)
 	}
-	w.beat(node, func(req *kmsg.BrokerHeartbeatRequest) { heartbeat.SetHeeded(req, offsets) })
+	w.beat(node, func(req *kmsg.BrokerHeartbeatRequest) { heartbeat.SetReadyNotices(req, offsets) })
 	w.followUp()
 }
 
@@ -119,7 +119,7 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 				w := worldOfThree(t)
 				plan(w)
 				w.followUp()
-				w.beat(1, func(req *kmsg.BrokerHeartbeatRequest) { heartbeat.SetHeeded(req, []int64{1}) })
+				w.beat(1, func(req *kmsg.BrokerHeartbeatRequest) { heartbeat.SetReadyNotices(req, []int64{1}) })
 				w.followUp()
 				if p, notices := w.partition("t", 0), metadata.Notices(w.m.Image()); p.Leader != 1 || len(notices) != 1 {
 					t.Fatalf("got the leader %d and the notices %v, want node 1 under notice", p.Leader, notices)

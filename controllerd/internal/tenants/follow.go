@@ -37,8 +37,8 @@ type Following struct {
 	members map[string][]string
 }
 
-// Follow decides on a copy. Local is this cluster's, or nil. LeadsBack says that the source has the tenant from this cluster.
-func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Following, error) {
+// Follow decides on a copy. Local is this cluster's, or nil. IsReversed says that the source has the tenant from this cluster.
+func (at *Rules) Follow(local, source *mirror.TenantCopy, isReversed bool) (*Following, error) {
 	f := &Following{
 		Ledger: tenantcopy.Ledger{}, at: at, local: local, source: source, old: tenantcopy.LedgerOf(at.Image, source.Prefix),
 		configs: map[string]string{}, members: map[string][]string{},
@@ -53,7 +53,7 @@ func (at *Rules) Follow(local, source *mirror.TenantCopy, leadsBack bool) (*Foll
 		f.configs[tenant.PrefixKey] = string(source.Prefix)
 		f.configs[tenant.ClusterIDKey] = source.ClusterID
 	}
-	f.followSettings(leadsBack)
+	f.followSettings(isReversed)
 	f.followUsers()
 	f.followACLs()
 	f.followShares()

@@ -41,7 +41,7 @@ func byName(settings []mirror.Setting) map[mirror.SettingName]mirror.Setting {
 	return all
 }
 
-func (f *Following) followSettings(leadsBack bool) {
+func (f *Following) followSettings(isReversed bool) {
 	here := byName(f.local.Settings)
 	there := byName(f.source.Settings)
 	if t := f.at.Image.Tenants().Get(f.source.Prefix); t != nil {
@@ -59,11 +59,11 @@ func (f *Following) followSettings(leadsBack bool) {
 			if isThere && wanted.Value != local.Value && name.Kind != mirror.Past {
 				f.LeftOut[f.describe(name)] = fmt.Sprintf("it is set to %.200s here, and to %.200s at the source", local.Value, wanted.Value)
 			}
-		case isHere && isThere && (local.Value == wanted.Value || wanted.Override && leadsBack):
+		case isHere && isThere && (local.Value == wanted.Value || wanted.Override && isReversed):
 			f.Ledger.SetFollowed(name, local.Value)
 		case !isThere:
 			_ = f.set(name, nil) // What is here was accepted, and so can be removed.
-		case wanted.Override && leadsBack:
+		case wanted.Override && isReversed:
 		default:
 			if err := f.set(name, &wanted.Value); err == nil {
 				f.Ledger.SetFollowed(name, wanted.Value)

@@ -118,7 +118,7 @@ type Sender struct {
 	config  Config
 	ctx     context.Context // ends all requests; it is not a request's
 	cancel  context.CancelFunc
-	workers *workers.Pool
+	workers *workers.Runner
 
 	mu      sync.Mutex
 	closed  bool

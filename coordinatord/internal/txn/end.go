@@ -86,6 +86,6 @@ func (m *Machine) endWithBump(now time.Time, t *Transaction, c *End, out *Effect
 	}
 	prepared := t.prepared(c.Commit, c.Version, next, now.UnixMilli())
 	m.write(prepared, out)
-	goesOn := prepared.completed(now.UnixMilli())
-	return ProducerReply{Producer: Producer{goesOn.ProducerID, goesOn.Epoch}}
+	completed := prepared.completed(now.UnixMilli())
+	return ProducerReply{Producer: Producer{completed.ProducerID, completed.Epoch}}
 }

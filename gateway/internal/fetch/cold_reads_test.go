@@ -13,7 +13,7 @@ import (
 func TestKeptColdReadsAreCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mib = 1 << 20
-		pool := memory.NewPool(64 * mib)
+		pool := memory.NewBudget(64 * mib)
 		late := func(ctx context.Context, _ *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()

@@ -72,7 +72,7 @@ type world struct {
 	ctx     context.Context
 	cluster *fake.Cluster
 	handler *fetch.Handler
-	pool    *memory.Pool
+	pool    *memory.Budget
 
 	mu       sync.Mutex
 	changed  chan struct{}
@@ -102,7 +102,7 @@ func inWorld(t *testing.T, nodes int, test func(*testing.T, *world)) {
 func inWorldOf(t *testing.T, leaders []int32, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
-		w := &world{t: t, ctx: ctx, pool: memory.NewPool(memoryBytes), changed: make(chan struct{})}
+		w := &world{t: t, ctx: ctx, pool: memory.NewBudget(memoryBytes), changed: make(chan struct{})}
 		w.sessions = map[uint64]map[int32]*watched{}
 		w.polling = map[uint64]bool{}
 		for range leaders {
@@ -111,7 +111,7 @@ func inWorldOf(t *testing.T, leaders []int32, test func(*testing.T, *world)) {
 		w.cluster = fake.NewCluster(slices.Compact(slices.Sorted(slices.Values(leaders)))...)
 		w.cluster.AddTopic("t", leaders...)
 		w.handler = fetch.New(inbound.Gateway{
-			Node: configdef.NewNode(nil), Image: w.cluster.Image, Await: w.cluster.Await, Messages: new(wire.Pool), Now: time.Now,
+			Node: configdef.NewNode(nil), Image: w.cluster.Image, Await: w.cluster.Await, Messages: new(wire.MessageCache), Now: time.Now,
 			Storage: func(int32) (storage.Node, error) { return w, nil }, Logger: slog.New(slog.DiscardHandler),
 			Pacer: pacer.New(configdef.NewNode(nil), time.Now),
 		}, 1, fetchsession.NewCache(100, time.Minute), w, nil)

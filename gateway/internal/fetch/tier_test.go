@@ -420,7 +420,7 @@ func TestLateColdReadIsNotDeliveredAfterASeek(t *testing.T) {
 func TestALargeReadThatNobodyFetchesGivesWayToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 40 << 20
-		pool := memory.NewPool(64 << 20)
+		pool := memory.NewBudget(64 << 20)
 		f := tierFetch(&fakeTier{answer: func(_ context.Context, q *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 			if q.GetMaxFirstBatchBytes() < size {
 				return &storagerpc.TierRead{WithheldBytes: size}, nil

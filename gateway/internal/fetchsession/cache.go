@@ -37,7 +37,7 @@ type Cache struct {
 	partitions int
 	evictions  int64
 	// slots and weights divide the sessions and their memory among tenants.
-	slots, weights quotashare.Pool
+	slots, weights quotashare.Allowance
 }
 
 // NewCache creates a cache for at most limit sessions; with none, every fetch is without a session. A session keeps its place

@@ -239,7 +239,7 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 			return nil, errcode.BrokerNotAvailable.Err()
 		},
 		Addresses: routing.NewAddresses(map[string]metadata.Listener{"PLAINTEXT": {Host: "gw", Port: 9092}}, nodepool.Default),
-		Messages:  &wire.Pool{},
+		Messages:  &wire.MessageCache{},
 		Now:       time.Now,
 		Logger:    slog.New(slog.DiscardHandler),
 	}})

@@ -44,7 +44,7 @@ func (noCoordinator) HandleAll(context.Context, metadata.ShardKind, *commonv1.En
 func handlersOf(c *fake.Cluster) *Handlers {
 	node := configdef.NewNode(map[string]string{"request.timeout.ms": "1000"})
 	g := inbound.Gateway{
-		Node: node, Image: c.Image, Await: c.Await, Storage: c.Storage, Addresses: routing.NewAddresses(nil, nodepool.Default), Messages: new(wire.Pool),
+		Node: node, Image: c.Image, Await: c.Await, Storage: c.Storage, Addresses: routing.NewAddresses(nil, nodepool.Default), Messages: new(wire.MessageCache),
 		Now: time.Now, Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler),
 	}
 	return New(NewConfig(node), Deps{
@@ -71,7 +71,7 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 	defer cancel()
 	r := &Request{
 		Key: a.Key, Version: version, CorrelationID: 1, Body: body, Frame: mem.SliceBuffer(body), Arrived: time.Now(),
-		Lease: new(memory.Lease), Records: &memory.Records{Account: memory.NewPool(1 << 30).Open(memory.Owner{})},
+		Lease: new(memory.Lease), Records: &memory.Records{Account: memory.NewBudget(1 << 30).Open(memory.Owner{})},
 		Conn: &inbound.Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: inbound.UnknownNode, Gone: func() bool { return false }},
 	}
 	serve(ctx, h, r)

@@ -52,11 +52,11 @@ type Gateway struct {
 	// Load is told how long other services take; it may be nil.
 	Load *load.Monitor
 	// TopicUsage is told who uses which topic; it may be nil.
-	TopicUsage *topicusage.Ledger
+	TopicUsage *topicusage.Tracker
 	// Addresses gives each node the address of a gateway.
 	Addresses *routing.Addresses
 	// Messages are the buffers of responses.
-	Messages *wire.Pool
+	Messages *wire.MessageCache
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Audit    *audit.Log

@@ -9,7 +9,7 @@ import (
 )
 
 // fillResponses starts readers that never read, until some have to wait. It returns the first.
-func fillResponses(t *testing.T, p *Pool, who tenant.Prefix, recordBytes int32) *Account {
+func fillResponses(t *testing.T, p *Budget, who tenant.Prefix, recordBytes int32) *Account {
 	readers := make([]*Account, 40)
 	for i := range readers {
 		readers[i] = p.Open(Owner{Tenant: who})
@@ -33,7 +33,7 @@ func TestOnlyAFullGatewayAffectsOtherTenants(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := NewPool(poolBytes)
+				p := NewBudget(poolBytes)
 				other := p.Open(Owner{Tenant: "other"})
 				other.AddUnsent(mib)
 				full := fillResponses(t, p, "full", c.recordBytes)
@@ -61,7 +61,7 @@ func TestOnlyAFullGatewayAffectsOtherTenants(t *testing.T) {
 
 func TestWaitingWorkClosesOnlyItsOwnersConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(poolBytes)
+		p := NewBudget(poolBytes)
 		full := p.Open(Owner{Tenant: "full"})
 		full.AddEncoded(100 * mib)
 		other := p.Open(Owner{Tenant: "other"})
@@ -75,7 +75,7 @@ func TestWaitingWorkClosesOnlyItsOwnersConnections(t *testing.T) {
 }
 
 func TestTheBacklogsOfOtherTenantsDoNotKeepOneFromItsNode(t *testing.T) {
-	p := NewPool(poolBytes)
+	p := NewBudget(poolBytes)
 	for i := range 2000 {
 		if l := tryRead(p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 8))}), sized(mib, 1)); l != nil {
 			l.Queue()

@@ -54,7 +54,7 @@ func (r *Records) Forget() { r.arrivedBytes = 0 }
 
 // Grow implements storage.Room.
 func (r *Records) Grow(has, more int) bool {
-	p := r.Account.pool
+	p := r.Account.budget
 	p.fetches.Lock()
 	defer p.fetches.Unlock()
 	bytes := r.arrivedBytes + int64(more)
@@ -81,15 +81,15 @@ func (r *Records) ownersPart(bytes int64) int64 {
 }
 
 // mostRecordBytes is the most that a fetch needs to find free.
-func (p *Pool) mostRecordBytes() int64 { return p.gateway.limitBytes / 4 * 3 }
+func (p *Budget) mostRecordBytes() int64 { return p.gateway.limitBytes / 4 * 3 }
 
 // lackingLevel returns the level that has no room for the fetch to hold bytes, or nil. A fetch must leave room for smaller ones, and
 // for the excess of other owners.
 func (r *Records) lackingLevel(bytes int64) *level {
 	owner := r.Account.owner
-	gateway := r.Account.pool.gateway
+	gateway := r.Account.budget.gateway
 	part := r.ownersPart(bytes)
-	left := gateway.freeBytes() + r.heldBytes - min(bytes, r.Account.pool.mostRecordBytes())
+	left := gateway.freeBytes() + r.heldBytes - min(bytes, r.Account.budget.mostRecordBytes())
 	otherExcess := owner.excessBytes - (r.heldBytes - r.ownerBytes)
 	switch {
 	case bytes > part && otherExcess > 0 && otherExcess+bytes-part > left:
@@ -110,7 +110,7 @@ func (r *Records) set(bytes int64) {
 	if !r.ahead {
 		a.unsent.Add(more)
 	}
-	a.pool.gateway.unsent.Add(more)
+	a.budget.gateway.unsent.Add(more)
 	a.owner.unsent.Add(ownerMore)
 	a.owner.excessBytes += more - ownerMore
 	r.heldBytes = bytes
@@ -146,12 +146,12 @@ func (r *Records) Contended() bool { return r.Account.contended() }
 
 // contended reports whether a fetch waits for the memory of this owner or of the gateway. Another owner's limit is that owner's affair.
 func (a *Account) contended() bool {
-	return a.owner.lackingReaders.Load() > 0 || a.pool.gateway.lackingReaders.Load() > 0
+	return a.owner.lackingReaders.Load() > 0 || a.budget.gateway.lackingReaders.Load() > 0
 }
 
 // TakeOver moves the charge of a read to the fetch that delivers it.
 func (r *Records) TakeOver(read *Records) {
-	p := r.Account.pool
+	p := r.Account.budget
 	p.fetches.Lock()
 	defer p.fetches.Unlock()
 	r.set(r.heldBytes + read.heldBytes)
@@ -161,7 +161,7 @@ func (r *Records) TakeOver(read *Records) {
 // Detach returns memory of the fetch's owner for records that may outlast the connection, or nil if there is no room. With waited, it
 // uses the room that the fetch has waited for. The caller settles the result and closes its account.
 func (r *Records) Detach(bytes int64, waited bool) *Records {
-	detached := &Records{Account: r.Account.pool.Open(r.Account.key)}
+	detached := &Records{Account: r.Account.budget.Open(r.Account.key)}
 	if waited {
 		detached.TakeOver(r)
 	}
@@ -173,7 +173,7 @@ func (r *Records) Detach(bytes int64, waited bool) *Records {
 }
 
 func (r *Records) await(ctx context.Context, bytes int64) bool {
-	p := r.Account.pool
+	p := r.Account.budget
 	waiter := &recordsWaiter{records: r, bytes: bytes, granted: make(chan struct{})}
 	p.waitingReaders.Add(1)
 	defer p.waitingReaders.Add(-1)
@@ -195,7 +195,7 @@ func (r *Records) await(ctx context.Context, bytes int64) bool {
 // ReservedBytes is the memory that the fetch holds. With any, it must not wait for records.
 func (r *Records) ReservedBytes() int32 { return int32(r.heldBytes) }
 
-func (p *Pool) admitReaders() {
+func (p *Budget) admitReaders() {
 	p.readers = slices.DeleteFunc(p.readers, func(w *recordsWaiter) bool {
 		w.setLacks(w.records.lackingLevel(w.bytes))
 		fits := w.lacks == nil
@@ -217,7 +217,7 @@ func (r *Records) Settle(bytes int64) bool {
 }
 
 func (r *Records) resize(bytes int64) {
-	p := r.Account.pool
+	p := r.Account.budget
 	p.fetches.Lock()
 	defer p.fetches.Unlock()
 	r.set(bytes)

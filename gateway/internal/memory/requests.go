@@ -36,7 +36,7 @@ type Request struct {
 	Bytes, BufferBytes int64
 }
 
-// requestLevel is a level's part in the accounting of requests; the pool's mutex for requests guards it.
+// requestLevel is a level's part in the accounting of requests; the budget's mutex for requests guards it.
 type requestLevel struct {
 	// heldBytes is wholeBytes, except that no request counts as more than mostBytes. So even the largest is served, and beside others.
 	wholeBytes, heldBytes, mostBytes int64
@@ -74,7 +74,7 @@ type Lease struct {
 	// windowBytes is its part of what the connection may have unanswered.
 	windowBytes, wholeBytes int64
 	holding                 atomic.Bool
-	// The pool's mutex for requests guards the rest. behindQueue means that its party had a queue when the request began to wait;
+	// The budget's mutex for requests guards the rest. behindQueue means that its party had a queue when the request began to wait;
 	// lacks is the level that has no room for it.
 	behindQueue bool
 	lacks       *level
@@ -116,7 +116,7 @@ func (l *level) headroom(bytes int64) int64 {
 
 // Acquire waits for the memory of a request, and fills in the lease. Call Release afterwards, unless it fails.
 func (a *Account) Acquire(ctx context.Context, r Request, l *Lease) (err error) {
-	p := a.pool
+	p := a.budget
 	window, ok := a.window.TryAcquire(r.Bytes)
 	l.Delayed = !ok
 	if l.Delayed {
@@ -150,7 +150,7 @@ func (a *Account) Acquire(ctx context.Context, r Request, l *Lease) (err error) 
 }
 
 func (l *Lease) await(ctx context.Context) error {
-	p := l.account.pool
+	p := l.account.budget
 	p.waiting.Add(1)
 	defer p.waiting.Add(-1)
 	select {
@@ -229,7 +229,7 @@ func (l *Lease) setQueued(bytes, divisor int64) {
 }
 
 // admitRequests lets the waiting requests in that fit now, from the lines in turn.
-func (p *Pool) admitRequests() {
+func (p *Budget) admitRequests() {
 	for i := 0; i < len(p.lines); {
 		if l := p.lines[i].next(); l != nil {
 			p.leaveLine(l)
@@ -260,7 +260,7 @@ func (s *share) next() *Lease {
 }
 
 // leaveLine removes a waiter, and puts the rest of its line last.
-func (p *Pool) leaveLine(l *Lease) {
+func (p *Budget) leaveLine(l *Lease) {
 	line := l.owner.share
 	l.setLacks(nil)
 	line.waiters = slices.DeleteFunc(line.waiters, func(x *Lease) bool { return x == l })
@@ -275,7 +275,7 @@ func (l *Lease) Queue() {
 	if l.Spare {
 		return
 	}
-	p := l.account.pool
+	p := l.account.budget
 	p.requests.Lock()
 	defer p.requests.Unlock()
 	l.setQueued(l.wholeBytes, 1)
@@ -286,7 +286,7 @@ func (l *Lease) Free() {
 	if !l.holding.Swap(false) {
 		return
 	}
-	p := l.account.pool
+	p := l.account.budget
 	p.requests.Lock()
 	defer p.requests.Unlock()
 	l.addHeld(-1)
@@ -302,7 +302,7 @@ func (l *Lease) Release() {
 
 // BlocksRequests reports whether other connections wait for room in the memory that this one's requests take.
 func (a *Account) BlocksRequests() bool {
-	a.pool.requests.Lock()
-	defer a.pool.requests.Unlock()
-	return a.owner.lacking > 0 || a.pool.gateway.lacking > 0
+	a.budget.requests.Lock()
+	defer a.budget.requests.Unlock()
+	return a.owner.lacking > 0 || a.budget.gateway.lacking > 0
 }

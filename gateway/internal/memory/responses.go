@@ -15,7 +15,9 @@ func (l *level) freeBytes() int64 { return l.limitBytes - l.unsent.Load() }
 func (l *level) scarce() bool { return l.freeBytes() < l.limitBytes/4 }
 
 // allowance is the connection's limit for responses: a quarter of what is free, since others ask at the same time.
-func (a *Account) allowance() int64 { return min(a.owner.freeBytes(), a.pool.gateway.freeBytes()) / 4 }
+func (a *Account) allowance() int64 {
+	return min(a.owner.freeBytes(), a.budget.gateway.freeBytes()) / 4
+}
 
 // AddUnsent charges a finished response. A negative size releases one that was sent or dropped.
 func (a *Account) AddUnsent(bytes int64) {
@@ -24,7 +26,7 @@ func (a *Account) AddUnsent(bytes int64) {
 }
 
 func (a *Account) addShared(bytes int64) {
-	p := a.pool
+	p := a.budget
 	a.owner.unsent.Add(bytes)
 	p.gateway.unsent.Add(bytes)
 	if bytes < 0 && p.waitingReaders.Load() > 0 {
@@ -42,7 +44,7 @@ func (a *Account) Backlogged() bool {
 
 // BlocksResponses reports whether the connection holds response memory that is running out.
 func (a *Account) BlocksResponses() bool {
-	short := a.owner.scarce() || a.pool.gateway.scarce() || a.contended()
+	short := a.owner.scarce() || a.budget.gateway.scarce() || a.contended()
 	return a.unsent.Load() > minResponseBytes && (short || a.blocksWork())
 }
 
@@ -52,10 +54,10 @@ func (a *Account) ReserveFetch(wanted int32) int32 {
 	if a == nil || wanted <= 0 {
 		return wanted
 	}
-	a.pool.fetches.Lock()
-	defer a.pool.fetches.Unlock()
+	a.budget.fetches.Lock()
+	defer a.budget.fetches.Unlock()
 	granted := min(int64(wanted), max(a.allowance()-a.unsent.Load()-a.reserved.Load(), minResponseBytes))
-	for _, l := range [...]*level{a.owner, a.pool.gateway} {
+	for _, l := range [...]*level{a.owner, a.budget.gateway} {
 		// Idle consumers can hold half of the memory. The rest is for those that have shown that they fill their fetches.
 		if fetching := l.fetching.Load(); fetching > l.limitBytes/2 {
 			granted = min(granted, max(smallFetchBytes, min(fetchGrowth*a.fetched.Load(), (l.freeBytes()-fetching)/4)))
@@ -77,7 +79,7 @@ func (a *Account) addFetching(granted, sign int64) {
 	a.reserved.Add(sign * granted)
 	if large := granted - smallFetchBytes; large > 0 {
 		a.owner.fetching.Add(sign * large)
-		a.pool.gateway.fetching.Add(sign * large)
+		a.budget.gateway.fetching.Add(sign * large)
 	}
 }
 
@@ -87,9 +89,9 @@ func (a *Account) Keep(bytes int64) bool {
 	if a == nil {
 		return true
 	}
-	a.pool.fetches.Lock()
-	defer a.pool.fetches.Unlock()
-	if bytes > min(a.owner.freeBytes(), a.pool.gateway.freeBytes())/2 {
+	a.budget.fetches.Lock()
+	defer a.budget.fetches.Unlock()
+	if bytes > min(a.owner.freeBytes(), a.budget.gateway.freeBytes())/2 {
 		return false
 	}
 	a.addShared(bytes)
@@ -100,7 +102,7 @@ func (a *Account) Keep(bytes int64) bool {
 // last half of its owner's memory. Of the gateway's it leaves a half too, or for a tenant a quarter, since one other tenant with huge
 // records can fill more than half.
 func (a *Account) Share(bytes int64) bool {
-	gateway := a.pool.gateway
+	gateway := a.budget.gateway
 	reserve := gateway.limitBytes / 2
 	if a.key.Tenant != "" {
 		reserve = gateway.limitBytes / 4

@@ -3,7 +3,7 @@ package memory
 import "chancery.example/chancery.git/services/kafka/tenant"
 
 // BytesByTenant returns what the requests and responses of each tenant with a connection hold.
-func (p *Pool) BytesByTenant() map[tenant.Prefix]float64 {
+func (p *Budget) BytesByTenant() map[tenant.Prefix]float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.requests.Lock()

@@ -24,7 +24,7 @@ var (
 	ErrBusy     = errors.New("other requests have held the memory for too long")
 )
 
-// workLevel is a level's part in the accounting of work; the pool's mutex guards it.
+// workLevel is a level's part in the accounting of work; the budget's mutex guards it.
 type workLevel struct {
 	// sharedBytes is the work of requests that are not wide, encodedBytes their results until they are sent.
 	sharedBytes, encodedBytes int64
@@ -41,7 +41,7 @@ type Work struct {
 	mu          sync.Mutex
 	neededBytes int64
 	err         error
-	// heldBytes and wide change under both mutexes, or under the pool's while the holder of this one waits.
+	// heldBytes and wide change under both mutexes, or under the budget's while the holder of this one waits.
 	heldBytes int64
 	wide      bool
 }
@@ -81,8 +81,8 @@ func (w *Work) need(ctx context.Context, more, atLeast int64) error {
 		w.err = ErrTooLarge
 	case w.neededBytes <= max(w.heldBytes, trivialBytes):
 	default:
-		// The surplus spares a response that is charged entry by entry most trips to the pool.
-		w.err = w.Account.pool.hold(ctx, w, min(w.neededBytes+w.heldBytes/8, w.LimitBytes()))
+		// The surplus spares a response that is charged entry by entry most trips to the budget.
+		w.err = w.Account.budget.hold(ctx, w, min(w.neededBytes+w.heldBytes/8, w.LimitBytes()))
 	}
 	return w.err
 }
@@ -121,7 +121,7 @@ func (w *Work) Shrink(bytes int64) {
 	if w.heldBytes <= bytes {
 		return
 	}
-	p := w.Account.pool
+	p := w.Account.budget
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.setHeld(w, 0)
@@ -139,7 +139,7 @@ func (a *Account) AddEncoded(bytes int64) {
 	if max(bytes, -bytes) <= trivialBytes {
 		return
 	}
-	p := a.pool
+	p := a.budget
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a.encodedBytes += bytes
@@ -152,14 +152,14 @@ func (a *Account) AddEncoded(bytes int64) {
 
 // blocksWork reports whether the connection has a large response, and work waits for the memory that it takes.
 func (a *Account) blocksWork() bool {
-	a.pool.mu.Lock()
-	defer a.pool.mu.Unlock()
-	gatewayIsFull := a.pool.gateway.encodedBytes >= a.pool.gateway.limitBytes
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	gatewayIsFull := a.budget.gateway.encodedBytes >= a.budget.gateway.limitBytes
 	blocked := func(w *workWaiter) bool { return gatewayIsFull || w.work.Account.owner == a.owner }
-	return a.encodedBytes > ownWorkBytes && slices.ContainsFunc(a.pool.waiters, blocked)
+	return a.encodedBytes > ownWorkBytes && slices.ContainsFunc(a.budget.waiters, blocked)
 }
 
-func (p *Pool) hold(ctx context.Context, w *Work, bytes int64) error {
+func (p *Budget) hold(ctx context.Context, w *Work, bytes int64) error {
 	p.mu.Lock()
 	if w.wide || p.fitsShared(w, bytes) {
 		p.setHeld(w, bytes)
@@ -184,7 +184,7 @@ func (p *Pool) hold(ctx context.Context, w *Work, bytes int64) error {
 
 // fitsShared reports whether work may grow without becoming wide. An owner never gets more than it leaves free, so however many
 // owners take all they can, there is some for the next.
-func (p *Pool) fitsShared(w *Work, bytes int64) bool {
+func (p *Budget) fitsShared(w *Work, bytes int64) bool {
 	a := w.Account
 	more := bytes - w.heldBytes
 	if a.workBytes+more <= ownWorkBytes {
@@ -195,7 +195,7 @@ func (p *Pool) fitsShared(w *Work, bytes int64) bool {
 	return own <= free && own+a.owner.encodedBytes <= a.owner.limitBytes/2 && p.gateway.encodedBytes < p.gateway.limitBytes
 }
 
-func (p *Pool) setHeld(w *Work, bytes int64) {
+func (p *Budget) setHeld(w *Work, bytes int64) {
 	more := bytes - w.heldBytes
 	w.heldBytes = bytes
 	w.Account.workBytes += more
@@ -207,7 +207,7 @@ func (p *Pool) setHeld(w *Work, bytes int64) {
 }
 
 // admitWaiters lets work go on that fits now, and gives the free places for wide requests to the owners in turn.
-func (p *Pool) admitWaiters() {
+func (p *Budget) admitWaiters() {
 	for {
 		p.waiters = slices.DeleteFunc(p.waiters, func(x *workWaiter) bool {
 			fits := x.work.wide || p.fitsShared(x.work, x.bytes)
@@ -230,7 +230,7 @@ func (p *Pool) admitWaiters() {
 	}
 }
 
-func (p *Pool) nextWide() (next *Work) {
+func (p *Budget) nextWide() (next *Work) {
 	if p.gateway.wide >= maxWide || p.gateway.encodedBytes >= p.gateway.limitBytes {
 		return nil
 	}

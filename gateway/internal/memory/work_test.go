@@ -13,14 +13,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-func workOf(p *Pool, name string) *Work {
+func workOf(p *Budget, name string) *Work {
 	return &Work{Account: p.Open(Owner{Tenant: tenant.Prefix(name)})}
 }
 
 // Requests that grow in steps never wait for each other forever, and stay within the budget together.
 func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(poolBytes)
+		p := NewBudget(poolBytes)
 		var all sync.WaitGroup
 		for i := range 300 {
 			random := rand.New(rand.NewPCG(1, uint64(i)))
@@ -40,14 +40,14 @@ func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
 		}
 		all.Wait()
 		if p.Stats() != (Stats{}) || p.gateway.sharedBytes != 0 || p.gateway.wide != 0 {
-			t.Errorf("afterwards: %+v and %+v, want an empty pool", p.Stats(), p.gateway.workLevel)
+			t.Errorf("afterwards: %+v and %+v, want an empty budget", p.Stats(), p.gateway.workLevel)
 		}
 	})
 }
 
 func TestWorkIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(poolBytes)
+		p := NewBudget(poolBytes)
 		huge := workOf(p, "a")
 		if err := huge.Add(t.Context(), 129*mib); !errors.Is(err, ErrTooLarge) || !errors.Is(huge.Reach(t.Context(), 1), ErrTooLarge) {
 			t.Errorf("129 MiB: got %v, want ErrTooLarge for good", err)
@@ -73,7 +73,7 @@ func TestWorkIsRefused(t *testing.T) {
 
 func TestTenantsTakeTurnsToBeWide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(poolBytes)
+		p := NewBudget(poolBytes)
 		order := make(chan string, 21)
 		var all sync.WaitGroup
 		for _, name := range append(slices.Repeat([]string{"a", "b"}, 10), "late") {
@@ -96,7 +96,7 @@ func TestTenantsTakeTurnsToBeWide(t *testing.T) {
 
 func TestWorkThatShrinksStopsBeingWide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(poolBytes)
+		p := NewBudget(poolBytes)
 		for i := range 10 {
 			w := workOf(p, "a")
 			if err := w.Add(t.Context(), 100*mib); err != nil || !w.Wide() {
@@ -112,7 +112,7 @@ func TestWorkThatShrinksStopsBeingWide(t *testing.T) {
 
 func TestFetchesInFlightAndKeptRecordsCount(t *testing.T) {
 	const connections, tenantBytes = 100, poolBytes / tenantDivisor
-	p := NewPool(poolBytes)
+	p := NewBudget(poolBytes)
 	var granted, kept int64
 	for range connections {
 		a := p.Open(Owner{Tenant: "a"})

@@ -45,7 +45,7 @@ type Deps struct {
 	Quotas    *throttle.Manager
 	Load      *load.Monitor
 	// TopicUsage gets its ticks from the server; it may be nil.
-	TopicUsage *topicusage.Ledger
+	TopicUsage *topicusage.Tracker
 	// AskGateways returns the load of the gateways that answer, by id.
 	AskGateways func(context.Context) map[int32]report.Gateway
 	// Tracer is nil if tracing is off.

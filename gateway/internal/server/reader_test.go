@@ -36,9 +36,9 @@ func (p *pieces) Read(b []byte) (int, error) {
 func testReader(nc net.Conn, max int32) *frameReader {
 	r := newFrameReader(nc)
 	r.chunks = new(chunkPool)
-	r.buffers = transport.NewDebugPool()
+	r.buffers = transport.NewDebugBuffers()
 	r.max = max
-	r.memory = memory.NewPool(1 << 30).Open(memory.Owner{})
+	r.memory = memory.NewBudget(1 << 30).Open(memory.Owner{})
 	r.received = func(int) {}
 	return r
 }

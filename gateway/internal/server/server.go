@@ -29,11 +29,11 @@ const idleWorkers = 16
 type Server struct {
 	config  Config
 	deps    Deps
-	memory  *memory.Pool
+	memory  *memory.Budget
 	metrics *metrics
 	traffic *traffic.Registry
 	chunks  chunkPool
-	workers *workers.Pool
+	workers *workers.Runner
 	began   time.Time
 
 	// ctx is cancelled when the server has stopped.
@@ -52,16 +52,16 @@ type Server struct {
 	conns    map[*conn]struct{}
 	draining bool
 	// shares divides the connections among tenants.
-	shares   quotashare.Pool
+	shares   quotashare.Allowance
 	shareLog ratelimit.Log
 	// reserved counts the connections in each tenant's reserve.
-	reserved quotashare.Pool
+	reserved quotashare.Allowance
 }
 
 // New creates a server.
 func New(config Config, deps Deps) *Server {
 	s := &Server{
-		config: config, deps: deps, memory: memory.NewPool(config.MaxQueuedBytes), began: deps.Now(),
+		config: config, deps: deps, memory: memory.NewBudget(config.MaxQueuedBytes), began: deps.Now(),
 		conns: make(map[*conn]struct{}), traffic: traffic.NewRegistry(deps.Now), workers: workers.New(idleWorkers),
 	}
 	s.pauses.began = time.Now()

@@ -112,7 +112,7 @@ type session struct {
 type Cache struct {
 	mu                   sync.Mutex
 	members              map[Member][]*session
-	sessions, partitions quotashare.Pool
+	sessions, partitions quotashare.Allowance
 }
 
 // Size returns the number of sessions and of their partitions.

@@ -12,29 +12,29 @@ import (
 // sweepInterval is how late a topic may be found, which only shortens its known period.
 const sweepInterval = time.Minute
 
-// period tracks since when the running gateways together have seen every use. A gateway that stops takes its ledger along, so the
+// period tracks since when the running gateways together have seen every use. A gateway that stops takes its tracker along, so the
 // period begins again whenever a process is gone from the registrations.
 type period struct {
 	mu       sync.Mutex
 	gateways []*metadata.Service
-	// began and swept are ages of the ledger.
+	// began and swept are ages of the tracker.
 	began, swept time.Duration
 }
 
 // Tick follows the metadata. It must be called about once a second, so that no gateway comes and goes unnoticed.
-func (l *Ledger) Tick() {
-	if l != nil {
-		l.follow()
+func (tr *Tracker) Tick() {
+	if tr != nil {
+		tr.follow()
 	}
 }
 
-// follow returns the ledger's age at the beginning of the known period.
-func (l *Ledger) follow() time.Duration {
-	p := &l.period
+// follow returns the tracker's age at the beginning of the known period.
+func (tr *Tracker) follow() time.Duration {
+	p := &tr.period
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	image := l.image()
-	age := l.age(l.now())
+	image := tr.image()
+	age := tr.age(tr.now())
 	for _, before := range p.gateways {
 		if now := image.Service(metadata.Gateway, before.ID); now == nil || now.IncarnationID != before.IncarnationID {
 			p.began = age
@@ -43,41 +43,41 @@ func (l *Ledger) follow() time.Duration {
 	p.gateways = image.Services(metadata.Gateway)
 	if p.swept == 0 || age-p.swept >= sweepInterval {
 		p.swept = age
-		l.sweep(image, age)
+		tr.sweep(image, age)
 	}
 	return p.began
 }
 
 // sweep finds new topics, and forgets deleted ones and old clients.
-func (l *Ledger) sweep(image metadata.Reader, age time.Duration) {
+func (tr *Tracker) sweep(image metadata.Reader, age time.Duration) {
 	for t := range image.Topics() {
-		l.mu.Lock()
-		l.topic(t.ID, age)
-		l.mu.Unlock()
+		tr.mu.Lock()
+		tr.topic(t.ID, age)
+		tr.mu.Unlock()
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, t := range l.topics {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for id, t := range tr.topics {
 		// Requests get their turn here. They only add topics, which a range over a map tolerates. The image is read again, since
 		// such a topic can be newer than the one above.
-		l.mu.Unlock()
-		exists := l.image().Topic(id) != nil
-		l.mu.Lock()
-		l.expire(id, t, exists, age)
+		tr.mu.Unlock()
+		exists := tr.image().Topic(id) != nil
+		tr.mu.Lock()
+		tr.expire(id, t, exists, age)
 	}
 }
 
-func (l *Ledger) expire(id uuid.UUID, t *topic, exists bool, age time.Duration) {
-	l.clients -= len(t.clients)
+func (tr *Tracker) expire(id uuid.UUID, t *topic, exists bool, age time.Duration) {
+	tr.clients -= len(t.clients)
 	if !exists {
-		delete(l.topics, id)
+		delete(tr.topics, id)
 		return
 	}
 	t.clients = slices.DeleteFunc(t.clients, func(c clientUse) bool { return age-c.latest() > clientsKeptFor })
 	if cap(t.clients) > 2*max(len(t.clients), assuredClients) {
 		t.clients = slices.Clone(t.clients)
 	}
-	l.clients += len(t.clients)
+	tr.clients += len(t.clients)
 	if age-t.crowded > clientsKeptFor {
 		t.crowded = 0
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 // Report is the gateway's part of report.TopicUsages. It has ages and no times, so the gateways' clocks need not agree.
-func (l *Ledger) Report(_ context.Context, q report.TopicsQuery) (out report.Result[report.TopicUsage]) {
-	began := l.follow()
-	image := l.image()
-	age := l.age(l.now())
+func (tr *Tracker) Report(_ context.Context, q report.TopicsQuery) (out report.Result[report.TopicUsage]) {
+	began := tr.follow()
+	image := tr.image()
+	age := tr.age(tr.now())
 	selects := q.Selects(q.Topics)
 	for listed := range metadata.ReadBy(image, q.Tenant).TopicsOf(q.Tenant) {
 		if !selects(listed.Name) {
@@ -21,8 +21,8 @@ func (l *Ledger) Report(_ context.Context, q report.TopicsQuery) (out report.Res
 		}
 		onlyReads := image.SharedWith(q.Tenant).Topic(listed.ID) != nil
 		row := report.TopicUsage{Topic: listed.Name}
-		l.mu.Lock()
-		t := l.topic(listed.ID, age)
+		tr.mu.Lock()
+		t := tr.topic(listed.ID, age)
 		row.KnownSeconds = seconds(age - max(began, t.found))
 		for _, u := range t.tenants {
 			if onlyReads && u.prefix != q.Tenant {
@@ -34,7 +34,7 @@ func (l *Ledger) Report(_ context.Context, q report.TopicsQuery) (out report.Res
 			row.Clients = t.clientsOf(q.Tenant, age)
 			row.MoreClients = t.crowded != 0
 		}
-		l.mu.Unlock()
+		tr.mu.Unlock()
 		out.Rows = append(out.Rows, row)
 	}
 	return out

@@ -13,8 +13,8 @@ const lengthSize = 4
 // maxKept is the largest buffer that goes back to a pool: a rare huge answer must not stay in memory.
 const maxKept = 64 << 10
 
-// Pool keeps the buffers of messages that have been sent.
-type Pool struct{ messages sync.Pool }
+// MessageCache keeps the buffers of messages that have been sent.
+type MessageCache struct{ messages sync.Pool }
 
 // Message is one response frame: bytes, and record batches between them that the connection sends from where they are.
 // One goroutine at a time uses it; whoever has it last calls Release.
@@ -24,7 +24,7 @@ type Message struct {
 	cuts []cut
 	// records is the size of all cuts.
 	records int
-	pool    *Pool
+	pool    *MessageCache
 }
 
 // cut is a place in B where records go.
@@ -34,7 +34,7 @@ type cut struct {
 }
 
 // New begins a response: room for the length, then the header.
-func (p *Pool) New(correlationID int32, flexible bool) *Message {
+func (p *MessageCache) New(correlationID int32, flexible bool) *Message {
 	m, _ := p.messages.Get().(*Message)
 	if m == nil {
 		m = &Message{pool: p}

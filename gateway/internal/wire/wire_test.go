@@ -69,7 +69,7 @@ func FuzzReader(f *testing.F) {
 }
 
 func TestMessageKeepsThePlacesOfRecords(t *testing.T) {
-	var pool Pool
+	var pool MessageCache
 	for range 2 { // the second one is used again
 		m := pool.New(7, true)
 		records := func(s string) storage.Records {

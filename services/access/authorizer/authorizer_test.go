@@ -54,7 +54,7 @@ func (f *fixture) access(key int16) *Access {
 	})
 }
 
-func (f *fixture) check(req kmsg.Request) Verdict { return f.access(req.Key()).Check(req) }
+func (f *fixture) check(req kmsg.Request) Decision { return f.access(req.Key()).Check(req) }
 
 func TestEveryAPIHasARule(t *testing.T) {
 	for spec := range api.On(api.Broker | api.Controller) {

@@ -8,9 +8,9 @@ import (
 )
 
 // Check authorizes a request, from which it may remove the denied items.
-func (a *Access) Check(req kmsg.Request) Verdict {
+func (a *Access) Check(req kmsg.Request) Decision {
 	if a == nil {
-		return Verdict{}
+		return Decision{}
 	}
 	if rule := ruleFor(a.spec); rule != nil {
 		return rule(a, req)
@@ -19,7 +19,7 @@ func (a *Access) Check(req kmsg.Request) Verdict {
 	return whole(req, errcode.ClusterAuthorizationFailed)
 }
 
-type rule func(*Access, kmsg.Request) Verdict
+type rule func(*Access, kmsg.Request) Decision
 
 // ruleFor returns nil for an API whose rights are missing from the API table, or whose resources no rule finds.
 func ruleFor(spec *api.Spec) rule {
@@ -29,15 +29,15 @@ func ruleFor(spec *api.Spec) rule {
 	case own != nil:
 		return own
 	case needs == api.Rights{None: true}:
-		return func(*Access, kmsg.Request) Verdict { return Verdict{} }
+		return func(*Access, kmsg.Request) Decision { return Decision{} }
 	case needs == api.Rights{Cluster: needs.Cluster, OrCluster: needs.OrCluster}:
-		return func(a *Access, q kmsg.Request) Verdict { return a.onCluster(q, a.spec.Needs.Cluster) }
+		return func(a *Access, q kmsg.Request) Decision { return a.onCluster(q, a.spec.Needs.Cluster) }
 	}
 	return nil
 }
 
-func typed[Q kmsg.Request](check func(*Access, Q) Verdict) rule {
-	return func(a *Access, q kmsg.Request) Verdict { return check(a, q.(Q)) }
+func typed[Q kmsg.Request](check func(*Access, Q) Decision) rule {
+	return func(a *Access, q kmsg.Request) Decision { return check(a, q.(Q)) }
 }
 
 // rules has the APIs that name resources other than the cluster.

@@ -10,16 +10,16 @@ import (
 )
 
 // onCluster fails the whole request unless the client has a right on the cluster.
-func (a *Access) onCluster(q kmsg.Request, op acl.Operation) Verdict {
+func (a *Access) onCluster(q kmsg.Request, op acl.Operation) Decision {
 	if code := a.cluster(op); code != errcode.None {
-		return Verdict{Response: api.ErrorResponse(q, code.Errorf("%s needs %s permission on the cluster.", a.spec.Name, op))}
+		return Decision{Response: api.ErrorResponse(q, code.Errorf("%s needs %s permission on the cluster.", a.spec.Name, op))}
 	}
-	return Verdict{}
+	return Decision{}
 }
 
 // describeCluster is open on gateways, where clients bootstrap with it; only administrators talk to controllers.
-func (a *Access) describeCluster(q *kmsg.DescribeClusterRequest) Verdict {
-	var v Verdict
+func (a *Access) describeCluster(q *kmsg.DescribeClusterRequest) Decision {
+	var v Decision
 	if a.client.On == api.Controller {
 		v = a.onCluster(q, acl.Alter)
 	}
@@ -40,21 +40,21 @@ func (a *Access) config(kind kmsg.ConfigResourceType, name string) error {
 	}
 }
 
-func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Verdict {
+func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Decision {
 	return each(q, &q.Resources, describeConfigsResults, func(r kmsg.DescribeConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }
 
-func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Verdict {
+func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Decision {
 	return each(q, &q.Resources, alterConfigsResults, func(r kmsg.AlterConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }
 
-func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest) Verdict {
+func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest) Decision {
 	if metadata.OwnChange(q).Own().Prefixed && a.client.On != api.Controller {
-		return Verdict{} // The rights depend on each change's action, so the gateway's handler checks them.
+		return Decision{} // The rights depend on each change's action, so the gateway's handler checks them.
 	}
 	return each(q, &q.Resources, incrementalAlterConfigsResults, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)

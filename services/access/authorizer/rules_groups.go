@@ -44,7 +44,7 @@ func (a *Access) subscription(group string, topics []string) errcode.Code {
 	return a.topics(topics)
 }
 
-func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Verdict {
+func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Decision {
 	check := a.group
 	switch {
 	case q.CoordinatorType == transactionKey:
@@ -52,13 +52,13 @@ func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Verdict {
 	case q.CoordinatorType == shareKey && q.Version >= 6:
 		return a.onCluster(q, acl.ClusterAction)
 	case q.CoordinatorType != groupKey:
-		return Verdict{} // the handler rejects the key type
+		return Decision{} // the handler rejects the key type
 	}
 	if q.Version < 4 {
 		if err := check(q.CoordinatorKey).WithMessage(); err != nil {
-			return Verdict{Response: api.ErrorResponse(q, err)}
+			return Decision{Response: api.ErrorResponse(q, err)}
 		}
-		return Verdict{}
+		return Decision{}
 	}
 	denied := split(&q.CoordinatorKeys, func(key string) *kmsg.FindCoordinatorResponseCoordinator {
 		if code := check(key); code != errcode.None {
@@ -69,45 +69,45 @@ func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Verdict {
 	return narrowed(denied, findCoordinatorResults)
 }
 
-func (a *Access) joinGroup(q *kmsg.JoinGroupRequest) Verdict {
+func (a *Access) joinGroup(q *kmsg.JoinGroupRequest) Decision {
 	// Unlike a coordinator's error, a denial does not echo the member id.
 	return whole(&kmsg.JoinGroupRequest{Version: q.Version}, a.group(q.Group))
 }
 
-func (a *Access) syncGroup(q *kmsg.SyncGroupRequest) Verdict {
+func (a *Access) syncGroup(q *kmsg.SyncGroupRequest) Decision {
 	if q.Version >= 5 && (q.ProtocolType == nil || q.Protocol == nil) {
 		return whole(q, errcode.InconsistentGroupProtocol) // Kafka checks this first
 	}
 	return whole(q, a.group(q.Group))
 }
 
-func (a *Access) heartbeat(q *kmsg.HeartbeatRequest) Verdict {
+func (a *Access) heartbeat(q *kmsg.HeartbeatRequest) Decision {
 	return whole(q, a.group(q.Group))
 }
 
-func (a *Access) leaveGroup(q *kmsg.LeaveGroupRequest) Verdict {
+func (a *Access) leaveGroup(q *kmsg.LeaveGroupRequest) Decision {
 	return whole(q, a.group(q.Group))
 }
 
-func (a *Access) consumerGroupHeartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) Verdict {
+func (a *Access) consumerGroupHeartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) Decision {
 	return whole(q, a.subscription(q.Group, q.SubscribedTopicNames))
 }
 
-func (a *Access) listGroups(*kmsg.ListGroupsRequest) Verdict {
+func (a *Access) listGroups(*kmsg.ListGroupsRequest) Decision {
 	if a.clusterGrants(a.spec.Needs.OrCluster) {
-		return Verdict{}
+		return Decision{}
 	}
-	return amending(Verdict{}, func(r *kmsg.ListGroupsResponse) {
+	return amending(Decision{}, func(r *kmsg.ListGroupsResponse) {
 		r.Groups = slices.DeleteFunc(r.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !a.may(a.spec.Needs.Group, acl.Group, g.Group) })
 	})
 }
 
-func (a *Access) deleteGroups(q *kmsg.DeleteGroupsRequest) Verdict {
+func (a *Access) deleteGroups(q *kmsg.DeleteGroupsRequest) Decision {
 	q.Groups = slices.Compact(slices.Sorted(slices.Values(q.Groups)))
 	return each(q, &q.Groups, deleteGroupsResults, a.groupError)
 }
 
-func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Verdict {
+func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Decision {
 	v := each(q, &q.Groups, describeGroupsResults, a.groupError)
 	return amending(v, func(r *kmsg.DescribeGroupsResponse) {
 		for i := range r.Groups {
@@ -116,7 +116,7 @@ func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Verdict {
 	})
 }
 
-func (a *Access) consumerGroupDescribe(q *kmsg.ConsumerGroupDescribeRequest) Verdict {
+func (a *Access) consumerGroupDescribe(q *kmsg.ConsumerGroupDescribeRequest) Decision {
 	v := each(q, &q.Groups, consumerGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range r.Groups {

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-func (a *Access) offsetCommit(q *kmsg.OffsetCommitRequest) Verdict {
+func (a *Access) offsetCommit(q *kmsg.OffsetCommitRequest) Decision {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
@@ -18,7 +18,7 @@ func (a *Access) offsetCommit(q *kmsg.OffsetCommitRequest) Verdict {
 	})
 }
 
-func (a *Access) offsetDelete(q *kmsg.OffsetDeleteRequest) Verdict {
+func (a *Access) offsetDelete(q *kmsg.OffsetDeleteRequest) Decision {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
@@ -28,7 +28,7 @@ func (a *Access) offsetDelete(q *kmsg.OffsetDeleteRequest) Verdict {
 	return narrowed(denied, offsetDeleteResults)
 }
 
-func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Verdict {
+func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Decision {
 	if q.Version >= 8 {
 		return a.offsetFetchGroups(q)
 	}
@@ -41,7 +41,7 @@ func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Verdict {
 	})
 }
 
-func (a *Access) offsetFetchGroups(q *kmsg.OffsetFetchRequest) Verdict {
+func (a *Access) offsetFetchGroups(q *kmsg.OffsetFetchRequest) Decision {
 	byID := q.Version >= 10
 	v := each(q, &q.Groups, offsetFetchGroupResults, func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
 	denied := map[string][]kmsg.OffsetFetchResponseGroupTopic{}

@@ -10,27 +10,27 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-func (a *Access) shareGroupHeartbeat(q *kmsg.ShareGroupHeartbeatRequest) Verdict {
+func (a *Access) shareGroupHeartbeat(q *kmsg.ShareGroupHeartbeatRequest) Decision {
 	return whole(q, a.subscription(q.GroupID, q.SubscribedTopicNames))
 }
 
-func (a *Access) shareFetch(q *kmsg.ShareFetchRequest) Verdict {
+func (a *Access) shareFetch(q *kmsg.ShareFetchRequest) Decision {
 	return a.shareSession(q, q.GroupID)
 }
 
-func (a *Access) shareAcknowledge(q *kmsg.ShareAcknowledgeRequest) Verdict {
+func (a *Access) shareAcknowledge(q *kmsg.ShareAcknowledgeRequest) Decision {
 	return a.shareSession(q, q.GroupID)
 }
 
 // shareSession checks the group. The handler checks the topics, since a session has more of them than its requests name.
-func (a *Access) shareSession(q kmsg.Request, group *string) Verdict {
+func (a *Access) shareSession(q kmsg.Request, group *string) Decision {
 	if group == nil {
 		return whole(q, errcode.InvalidRequest)
 	}
 	return whole(q, a.group(*group))
 }
 
-func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
+func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Decision {
 	v := each(q, &q.GroupIDs, shareGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.ShareGroupDescribeResponse) {
 		for i := range r.Groups {
@@ -53,7 +53,7 @@ func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
 	})
 }
 
-func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequest) Verdict {
+func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequest) Decision {
 	v := each(q, &q.Groups, describeShareGroupOffsetsResults, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error {
 		return a.groupError(g.GroupID)
 	})
@@ -89,9 +89,9 @@ func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequ
 	})
 }
 
-func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) Verdict {
+func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) Decision {
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
-		return Verdict{Response: api.ErrorResponse(q, err)}
+		return Decision{Response: api.ErrorResponse(q, err)}
 	}
 	denied := refuse[kmsg.AlterShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error {
 		return a.topic(t.Topic).WithMessage()
@@ -99,9 +99,9 @@ func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) V
 	return narrowed(denied, alterShareGroupOffsetsResults)
 }
 
-func (a *Access) deleteShareGroupOffsets(q *kmsg.DeleteShareGroupOffsetsRequest) Verdict {
+func (a *Access) deleteShareGroupOffsets(q *kmsg.DeleteShareGroupOffsetsRequest) Decision {
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
-		return Verdict{Response: api.ErrorResponse(q, err)}
+		return Decision{Response: api.ErrorResponse(q, err)}
 	}
 	denied := refuse[kmsg.DeleteShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error {
 		return a.topic(t.Topic).WithMessage()

@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-func (a *Access) streamsGroupHeartbeat(q *kmsg.StreamsGroupHeartbeatRequest) Verdict {
+func (a *Access) streamsGroupHeartbeat(q *kmsg.StreamsGroupHeartbeatRequest) Decision {
 	var topics []string
 	if q.Topology != nil {
 		for _, s := range q.Topology.Subtopologies {
@@ -28,11 +28,11 @@ func subtopologyTopics(sources, sinks []string, repartitions, changelogs []kmsg.
 	return names
 }
 
-func (a *Access) streamsGroupTopologyDescriptionUpdate(q *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) Verdict {
+func (a *Access) streamsGroupTopologyDescriptionUpdate(q *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) Decision {
 	return whole(q, a.group(q.Group))
 }
 
-func (a *Access) streamsGroupDescribe(q *kmsg.StreamsGroupDescribeRequest) Verdict {
+func (a *Access) streamsGroupDescribe(q *kmsg.StreamsGroupDescribeRequest) Decision {
 	v := each(q, &q.Groups, streamsGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.StreamsGroupDescribeResponse) {
 		for i := range r.Groups {

@@ -12,23 +12,23 @@ import (
 
 // createDelegationToken needs a right only for a token that somebody else will own. A token has no groups, so the members of a group
 // to which an ACL denies something get none of their own: it would be a way round that ACL.
-func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Verdict {
+func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Decision {
 	switch owner := delegation.Owner(q, a.client.Principal); {
 	case owner != a.client.Principal:
 		if a.demand(acl.CreateTokens, acl.User, owner) {
-			return Verdict{}
+			return Decision{}
 		}
 	case a.super || !a.image.ACLIndex().DeniesGroupOf(&a.subject):
-		return Verdict{}
+		return Decision{}
 	}
 	resp := delegation.NewCreateResponse(q, a.client.Principal)
 	resp.Version = q.Version
 	resp.ErrorCode = int16(errcode.DelegationTokenAuthorizationFailed)
-	return Verdict{Response: resp}
+	return Decision{Response: resp}
 }
 
-func (a *Access) describeDelegationToken(*kmsg.DescribeDelegationTokenRequest) Verdict {
-	return amending(Verdict{}, func(r *kmsg.DescribeDelegationTokenResponse) {
+func (a *Access) describeDelegationToken(*kmsg.DescribeDelegationTokenRequest) Decision {
+	return amending(Decision{}, func(r *kmsg.DescribeDelegationTokenResponse) {
 		r.TokenDetails = slices.DeleteFunc(r.TokenDetails, func(t kmsg.DescribeDelegationTokenResponseTokenDetail) bool { return !a.seesToken(t.TokenID) })
 	})
 }

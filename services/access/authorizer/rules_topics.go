@@ -13,10 +13,10 @@ import (
 )
 
 // metadata works on the response alone, which also covers topics that are requested by id or all at once.
-func (a *Access) metadata(q *kmsg.MetadataRequest) Verdict {
+func (a *Access) metadata(q *kmsg.MetadataRequest) Decision {
 	all := q.Topics == nil || q.Version == 0 && len(q.Topics) == 0
 	byID := slices.ContainsFunc(q.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != uuid.Zero })
-	return amending(Verdict{}, func(r *kmsg.MetadataResponse) {
+	return amending(Decision{}, func(r *kmsg.MetadataResponse) {
 		a.operations(&r.AuthorizedOperations, acl.Cluster, acl.ClusterName)
 		if all {
 			r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool { return a.Hides(*t.Topic) })
@@ -43,8 +43,8 @@ func deniedMetadata(t kmsg.MetadataResponseTopic) kmsg.MetadataResponseTopic {
 }
 
 // describeTopicPartitions relies on the handler to skip hidden topics, so that they neither fill a page nor become its cursor.
-func (a *Access) describeTopicPartitions(q *kmsg.DescribeTopicPartitionsRequest) Verdict {
-	return amending(Verdict{}, func(r *kmsg.DescribeTopicPartitionsResponse) {
+func (a *Access) describeTopicPartitions(q *kmsg.DescribeTopicPartitionsRequest) Decision {
+	return amending(Decision{}, func(r *kmsg.DescribeTopicPartitionsResponse) {
 		answered := make(map[string]bool, len(r.Topics))
 		for i := range r.Topics {
 			t := &r.Topics[i]
@@ -65,23 +65,23 @@ func (a *Access) describeTopicPartitions(q *kmsg.DescribeTopicPartitionsRequest)
 	})
 }
 
-func (a *Access) listOffsets(q *kmsg.ListOffsetsRequest) Verdict {
+func (a *Access) listOffsets(q *kmsg.ListOffsetsRequest) Decision {
 	return each(q, &q.Topics, listOffsetsResults, func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
 }
 
-func (a *Access) deleteRecords(q *kmsg.DeleteRecordsRequest) Verdict {
+func (a *Access) deleteRecords(q *kmsg.DeleteRecordsRequest) Decision {
 	return each(q, &q.Topics, deleteRecordsResults, func(t kmsg.DeleteRecordsRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 }
 
-func (a *Access) offsetForLeaderEpoch(q *kmsg.OffsetForLeaderEpochRequest) Verdict {
+func (a *Access) offsetForLeaderEpoch(q *kmsg.OffsetForLeaderEpochRequest) Decision {
 	return each(q, &q.Topics, offsetForLeaderEpochResults, func(t kmsg.OffsetForLeaderEpochRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 }
 
-func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Verdict {
+func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Decision {
 	return each(q, &q.Topics, describeProducersResults, func(t kmsg.DescribeProducersRequestTopic) error {
 		if err := kafka.CheckTopicName(t.Topic); err != nil {
 			return err // Kafka checks this first
@@ -105,13 +105,13 @@ func denyOnce[I any](items *[]I, name func(I) string, check func(string) error) 
 	return func(item I) error { return denied[name(item)] }
 }
 
-func (a *Access) createPartitions(q *kmsg.CreatePartitionsRequest) Verdict {
+func (a *Access) createPartitions(q *kmsg.CreatePartitionsRequest) Decision {
 	check := denyOnce(&q.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic },
 		func(name string) error { return a.topic(name).Err() })
 	return each(q, &q.Topics, createPartitionsResults, check)
 }
 
-func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
+func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Decision {
 	check := denyOnce(&q.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }, func(name string) error {
 		if code := a.topic(name); code != errcode.None {
 			return code.Errorf("Authorization failed.")
@@ -135,9 +135,9 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
 	})
 }
 
-func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
+func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Decision {
 	if a.shared == nil && a.clusterGrants(a.spec.Needs.OrCluster) {
-		return Verdict{}
+		return Decision{}
 	}
 	if q.Version < 6 {
 		return each(q, &q.TopicNames, deleteTopicsResults, func(name string) error { return a.deleteByName(name).WithMessage() })

@@ -11,19 +11,19 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
-func (a *Access) initProducerID(q *kmsg.InitProducerIDRequest) Verdict {
+func (a *Access) initProducerID(q *kmsg.InitProducerIDRequest) Decision {
 	if q.TransactionalID != nil {
 		return whole(q, a.transaction(*q.TransactionalID))
 	}
 	if d := a.image.ACLIndex().AuthorizeAny(&a.subject, acl.Write, acl.Topic); d.Allowed && !a.shutOut {
 		a.record(action{acl.Write, acl.Topic, ""}, d)
-		return Verdict{}
+		return Decision{}
 	}
 	return whole(q, a.cluster(acl.IdempotentWrite))
 }
 
 // addPartitionsToTxn adds all partitions or none. From version 4 on it is a request between brokers.
-func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Verdict {
+func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Decision {
 	if q.Version >= 4 {
 		return a.onCluster(q, acl.ClusterAction)
 	}
@@ -31,7 +31,7 @@ func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Verdict {
 		return whole(q, code)
 	}
 	resp := api.ErrorResponse(q, errcode.OperationNotAttempted.Err()).(*kmsg.AddPartitionsToTxnResponse)
-	var v Verdict
+	var v Decision
 	for _, t := range resp.Topics {
 		denied := internaltopic.Is(t.Topic) || a.topic(t.Topic) != errcode.None
 		known := a.image.TopicByName(t.Topic)
@@ -48,18 +48,18 @@ func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Verdict {
 	return v
 }
 
-func (a *Access) addOffsetsToTxn(q *kmsg.AddOffsetsToTxnRequest) Verdict {
+func (a *Access) addOffsetsToTxn(q *kmsg.AddOffsetsToTxnRequest) Decision {
 	if code := a.transaction(q.TransactionalID); code != errcode.None {
 		return whole(q, code)
 	}
 	return whole(q, a.group(q.Group))
 }
 
-func (a *Access) endTxn(q *kmsg.EndTxnRequest) Verdict {
+func (a *Access) endTxn(q *kmsg.EndTxnRequest) Decision {
 	return whole(q, a.transaction(q.TransactionalID))
 }
 
-func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Verdict {
+func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Decision {
 	if code := a.transaction(q.TransactionalID); code != errcode.None {
 		return whole(q, code)
 	}
@@ -71,7 +71,7 @@ func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Verdict {
 	})
 }
 
-func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Verdict {
+func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Decision {
 	v := each(q, &q.TransactionalIDs, describeTransactionsResults, func(id string) error {
 		return a.transaction(id).Err()
 	})
@@ -83,8 +83,8 @@ func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Verdi
 	})
 }
 
-func (a *Access) listTransactions(*kmsg.ListTransactionsRequest) Verdict {
-	return amending(Verdict{}, func(r *kmsg.ListTransactionsResponse) {
+func (a *Access) listTransactions(*kmsg.ListTransactionsRequest) Decision {
+	return amending(Decision{}, func(r *kmsg.ListTransactionsResponse) {
 		r.TransactionStates = slices.DeleteFunc(r.TransactionStates, func(s kmsg.ListTransactionsResponseTransactionState) bool {
 			return !a.may(a.spec.Needs.TransactionalID, acl.TransactionalID, s.TransactionalID)
 		})

@@ -106,7 +106,7 @@ func (a *Admin) CostIfAdmitted(ctx context.Context, change TopicChange, losses .
 	var c Cost
 	var wg sync.WaitGroup
 	wg.Go(func() { c = a.Cost(ctx, losses...) })
-	refused, _ := a.foresee(ctx, change, lists.Distinct(lists.Map(losses, func(l Loss) string { return l.Topic }))) // Without an answer, the losses stand.
+	refused, _ := a.predictRefusals(ctx, change, lists.Distinct(lists.Map(losses, func(l Loss) string { return l.Topic }))) // Without an answer, the losses stand.
 	wg.Wait()
 	c.topics = slices.DeleteFunc(c.topics, func(t topicCost) bool { return isForbidden(refused[t.Topic]) })
 	return c

@@ -335,7 +335,7 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		progress(left)
 		open = open[:min(len(open), checksAtOnce)]
 		checks, err := whole(report.MirrorChecks.Get(ctx, a.client, report.ComparisonQuery{Topics: []string{m.Name}, Positions: open}))
-		if err == nil && !v.goesOn(checks) {
+		if err == nil && !v.isWorthRepeating(checks) {
 			err = fmt.Errorf("the comparison does not advance at offset %d of partition %d: the source answers too slowly, "+
 				"or records are deleted faster than they can be compared", open[0].Offset, open[0].Partition)
 		}
@@ -359,8 +359,8 @@ type verification struct {
 	inVain int
 }
 
-// goesOn takes in a report, and says whether another is worth asking for.
-func (v *verification) goesOn(checks []report.Check) bool {
+// isWorthRepeating takes in a report, and says whether another is worth asking for.
+func (v *verification) isWorthRepeating(checks []report.Check) bool {
 	v.inVain++
 	if addChecks(v.totals, checks) {
 		v.inVain = 0

@@ -109,7 +109,7 @@ func TestAVerificationOutlastsItsLogins(t *testing.T) {
 	v := verification{totals: []report.Check{{}}}
 	var got []bool
 	for _, offset := range []int64{0, 0, 0, 5, 5, 5, 5, 5} {
-		got = append(got, v.goesOn([]report.Check{{Position: report.Position{Offset: offset, EndOffset: min(offset*2, 10)}}}))
+		got = append(got, v.isWorthRepeating([]report.Check{{Position: report.Position{Offset: offset, EndOffset: min(offset*2, 10)}}}))
 	}
 	if want := "[true true true true true true true false]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)

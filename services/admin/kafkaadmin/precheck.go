@@ -31,14 +31,14 @@ const (
 // Admitted returns those of the topics for which nothing is known to stand against a change, and joins an error for each other one. It
 // is for previews: only the cluster decides, and it may have reasons that this user cannot see.
 func (a *Admin) Admitted(ctx context.Context, change TopicChange, topics ...string) ([]string, error) {
-	refused, err := a.foresee(ctx, change, lists.Distinct(topics))
+	refused, err := a.predictRefusals(ctx, change, lists.Distinct(topics))
 	if err != nil {
 		return nil, err
 	}
 	return lists.Filter(topics, func(topic string) bool { return refused[topic] == nil }), refused.Err()
 }
 
-func (a *Admin) foresee(ctx context.Context, change TopicChange, topics []string) (Refusals, error) {
+func (a *Admin) predictRefusals(ctx context.Context, change TopicChange, topics []string) (Refusals, error) {
 	refused := Refusals{}
 	if len(topics) == 0 { // The requests would be about all.
 		return refused, nil

@@ -345,7 +345,7 @@ func (a *Admin) Trim(ctx context.Context, plan []Trim) error {
 // explainRefusedTrims looks for the reason of each POLICY_VIOLATION, for which the response has no room.
 func (a *Admin) explainRefusedTrims(ctx context.Context, topics []string) error {
 	const anyReason = "it cannot be trimmed: it may be compacted, protected from deletion or a mirror, or its tenant may be read-only"
-	reasons, _ := a.foresee(ctx, Trimming, topics) // The refusal stands without a reason too.
+	reasons, _ := a.predictRefusals(ctx, Trimming, topics) // The refusal stands without a reason too.
 	return errors.Join(lists.Map(topics, func(topic string) error {
 		if err := reasons[topic]; err != nil {
 			return err

@@ -4,8 +4,8 @@ package workers
 
 import "sync"
 
-// Pool runs each task on a goroutine of its own, and never queues one. A nil *Pool reuses none.
-type Pool struct {
+// Runner runs each task on a goroutine of its own, and never queues one. A nil *Runner reuses none.
+type Runner struct {
 	mu   sync.Mutex
 	keep int
 	// idle holds the inboxes of the waiting goroutines. The last one is used first, because its stack is still in the cache.
@@ -13,10 +13,10 @@ type Pool struct {
 }
 
 // New returns a pool that keeps up to keep idle goroutines until Close.
-func New(keep int) *Pool { return &Pool{keep: keep} }
+func New(keep int) *Runner { return &Runner{keep: keep} }
 
 // Go runs a task without blocking.
-func (p *Pool) Go(task func()) {
+func (p *Runner) Go(task func()) {
 	if p == nil {
 		go task()
 		return
@@ -34,7 +34,7 @@ func (p *Pool) Go(task func()) {
 	inbox <- task
 }
 
-func (p *Pool) work(task func()) {
+func (p *Runner) work(task func()) {
 	for inbox := make(chan func(), 1); task != nil; task = <-inbox {
 		task()
 		if !p.rest(inbox) {
@@ -44,7 +44,7 @@ func (p *Pool) work(task func()) {
 }
 
 // rest lists a goroutine as idle, unless there are enough.
-func (p *Pool) rest(inbox chan func()) bool {
+func (p *Runner) rest(inbox chan func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.idle) >= p.keep {
@@ -55,7 +55,7 @@ func (p *Pool) rest(inbox chan func()) bool {
 }
 
 // Close stops the idle goroutines; busy ones exit when done. Go may still be called.
-func (p *Pool) Close() {
+func (p *Runner) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, inbox := range p.idle {

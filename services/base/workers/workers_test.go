@@ -11,7 +11,7 @@ import (
 func TestWorkersDoEverything(t *testing.T) {
 	for _, keep := range []int{-1, 0, 3} {
 		synctest.Test(t, func(t *testing.T) {
-			var w *Pool
+			var w *Runner
 			if keep >= 0 {
 				w = New(keep)
 			}
@@ -47,7 +47,7 @@ func TestWorkersDoEverything(t *testing.T) {
 
 // BenchmarkWorkers compares goroutines that grow their stacks with those that have.
 func BenchmarkWorkers(b *testing.B) {
-	for name, w := range map[string]*Pool{"new": nil, "kept": New(4)} {
+	for name, w := range map[string]*Runner{"new": nil, "kept": New(4)} {
 		b.Run(name, func(b *testing.B) {
 			done := make(chan byte)
 			for range b.N {

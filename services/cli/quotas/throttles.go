@@ -159,7 +159,7 @@ func quotasDryRun(f *pflag.FlagSet) session.Command {
 	}
 }
 
-func printTrial(s *session.Session, quota string, v clientquota.Verdict, names report.Names) error {
+func printTrial(s *session.Session, quota string, v clientquota.DryRunResult, names report.Names) error {
 	if s.Port.JSON {
 		type untagged struct {
 			Clients, Gateway                  string

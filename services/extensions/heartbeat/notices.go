@@ -7,23 +7,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const heededTag = 10_130
+const readyNoticesTag = 10_130
 
-// SetHeeded reports notices by their offsets. For each, the in-sync replicas have everything that this leader has acknowledged.
-func SetHeeded(req *kmsg.BrokerHeartbeatRequest, notices []int64) {
+// SetReadyNotices reports notices by their offsets. For each, the in-sync replicas have everything that this leader has acknowledged.
+func SetReadyNotices(req *kmsg.BrokerHeartbeatRequest, notices []int64) {
 	var b []byte
 	for _, offset := range notices {
 		b = binary.BigEndian.AppendUint64(b, uint64(offset))
 	}
 	if b != nil {
-		req.UnknownTags.Set(heededTag, b)
+		req.UnknownTags.Set(readyNoticesTag, b)
 	}
 }
 
-// Heeded returns what SetHeeded has set.
-func Heeded(req *kmsg.BrokerHeartbeatRequest) (notices []int64) {
+// ReadyNotices returns what SetReadyNotices has set.
+func ReadyNotices(req *kmsg.BrokerHeartbeatRequest) (notices []int64) {
 	const entryBytes = 8
-	for b := range slices.Chunk(value(&req.UnknownTags, heededTag), entryBytes) {
+	for b := range slices.Chunk(value(&req.UnknownTags, readyNoticesTag), entryBytes) {
 		if len(b) == entryBytes {
 			notices = append(notices, int64(binary.BigEndian.Uint64(b)))
 		}

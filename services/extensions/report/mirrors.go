@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"strings"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
 )

@@ -255,9 +255,9 @@ func TestASilentClusterIsNotTakenForOneInSync(t *testing.T) {
 func TestADrainIsJudgedAtOnceUnlessANodeIsToCome(t *testing.T) {
 	m := runningMachines(newFolder(t), thisVersion)
 	m.edit(machineWithoutController, "")
-	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).Foreseeable), `^\[storaged on m2\]$`)
+	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).PrecheckedDrain), `^\[storaged on m2\]$`)
 	m.edit("machines:\n", addMachine)
-	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).Foreseeable), `^\[\]$`)
+	m.want(fmt.Sprint(m.begin(plan.Request{}, upgrade).PrecheckedDrain), `^\[\]$`)
 }
 
 func TestWhatAStopCosts(t *testing.T) {

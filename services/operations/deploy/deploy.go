@@ -69,7 +69,7 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	r.steps.Unconfirmed = errors.Join(r.steps.Unconfirmed, r.foreseeDrain(ctx, r.steps.Foreseeable))
+	r.steps.Unconfirmed = errors.Join(r.steps.Unconfirmed, r.precheckDrain(ctx, r.steps.PrecheckedDrain))
 	r.show()
 	if o.DryRun {
 		r.showPreview(ctx)

@@ -88,8 +88,8 @@ func tryDrain(ctx context.Context, admin *kafkaadmin.Admin, change balance.Chang
 	return refusal{fmt.Errorf("%s\nAdd a storage node, or begin the drain yourself with 'chancery nodes drain' and the flags that it needs", preview.Refusal)}
 }
 
-// foreseeDrain returns the refusal that the drain of some nodes would meet, so that a run does not end halfway. The step finds any other failure.
-func (r *run) foreseeDrain(ctx context.Context, nodes []plan.Process) error {
+// precheckDrain returns the refusal that the drain of some nodes would meet, so that a run does not end halfway. The step finds any other failure.
+func (r *run) precheckDrain(ctx context.Context, nodes []plan.Process) error {
 	if len(nodes) == 0 {
 		return nil
 	}

@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-// Verdict is the result of a dry run.
-type Verdict struct {
+// DryRunResult is the result of a dry run.
+type DryRunResult struct {
 	// Since is the start of the shortest history.
 	Since      time.Time `json:"since"`
 	Incomplete bool      `json:"incomplete"`
@@ -33,8 +33,8 @@ type Throttled struct {
 }
 
 // Judge replays the histories of all gateways under a quota.
-func Judge(histories []report.History, quota float64) Verdict {
-	v := Verdict{Throttled: []Throttled{}}
+func Judge(histories []report.History, quota float64) DryRunResult {
+	v := DryRunResult{Throttled: []Throttled{}}
 	series := map[Throttled]map[int64]float64{}
 	groups := map[string]bool{}
 	for _, h := range histories {

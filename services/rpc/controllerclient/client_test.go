@@ -97,7 +97,7 @@ func hang(ctx context.Context) error {
 // quorum is controllers c1 to c3, of which a test makes some; the others do not answer a dial.
 func quorum(t *testing.T, controllers map[string]*fakeController) *Client {
 	t.Helper()
-	local := transport.NewLocal(transport.NewPool())
+	local := transport.NewLocal(transport.NewBuffers())
 	for name, c := range controllers {
 		controllerv1.RegisterControllerServer(local.Channel(name), c)
 	}

@@ -96,7 +96,7 @@ type fixture struct {
 
 func newFixture(image *fakeImage) *fixture {
 	f := &fixture{image: image, moved: make(chan struct{}), instances: map[int32]*fakeCoordinator{1: {}, 2: {}}}
-	local := transport.NewLocal(transport.NewPool())
+	local := transport.NewLocal(transport.NewBuffers())
 	coordinatorv1.RegisterCoordinatorServer(local.Channel("1"), f.instances[1])
 	coordinatorv1.RegisterCoordinatorServer(local.Channel("2"), f.instances[2])
 	f.client = New(instances.Config{Image: f.current, Await: f.await, Dialer: transport.NewDialer(transport.Options{}, local)})
@@ -243,7 +243,7 @@ func TestHandleAll(t *testing.T) {
 
 func TestLocalInstancesAndUpdates(t *testing.T) {
 	f := newFixture(&fakeImage{owners: []int32{1, 9}, members: []int32{1}})
-	local := transport.NewLocal(transport.NewPool())
+	local := transport.NewLocal(transport.NewBuffers())
 	here := &fakeCoordinator{}
 	coordinatorv1.RegisterCoordinatorServer(local.Channel("x"), here)
 	f.client.AddLocal(9, local.Channel("x"))

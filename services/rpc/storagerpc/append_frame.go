@@ -71,7 +71,7 @@ func resolvedBytes(req *storage.AppendRequest) int {
 }
 
 // MarshalBuffers encodes the frame and transfers ownership of the requests' buffers.
-func (f *appendFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
+func (f *appendFrame) MarshalBuffers(pool *transport.Buffers) (mem.BufferSlice, error) {
 	payload := f.payloadBytes()
 	header := 16
 	buffers := 1
@@ -340,7 +340,7 @@ type numberedResult struct {
 var _ transport.Message = (*appendResultFrame)(nil)
 
 // MarshalBuffers writes the frame into one buffer.
-func (f *appendResultFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
+func (f *appendResultFrame) MarshalBuffers(pool *transport.Buffers) (mem.BufferSlice, error) {
 	size := 16
 	for _, r := range f.results {
 		size += 16 + 64*len(r.result.Partitions)

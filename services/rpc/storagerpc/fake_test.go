@@ -69,8 +69,8 @@ type fixture struct {
 	client     *Client
 	rpcServer  *Server
 	grpcServer *transport.Server
-	clientPool *transport.Pool
-	serverPool *transport.Pool
+	clientPool *transport.Buffers
+	serverPool *transport.Buffers
 	address    string
 	stopped    sync.Once
 }
@@ -92,23 +92,23 @@ func serveLimited(t testing.TB, address string, node storage.Node, maxRequestByt
 // serveWith is serve with the node's options and its memory for appends.
 func serveWith(t testing.TB, address string, node storage.Node, options transport.Options, appendBytes int64) *fixture {
 	t.Helper()
-	f := &fixture{clientPool: transport.NewDebugPool(), serverPool: transport.NewDebugPool()}
+	f := &fixture{clientPool: transport.NewDebugBuffers(), serverPool: transport.NewDebugBuffers()}
 	if _, ok := t.(*testing.B); ok {
-		f.clientPool = transport.NewPool()
-		f.serverPool = transport.NewPool()
+		f.clientPool = transport.NewBuffers()
+		f.serverPool = transport.NewBuffers()
 	}
 	var err error
-	options.Pool = f.serverPool
+	options.Buffers = f.serverPool
 	f.grpcServer, err = transport.NewServer(address, options, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Pool: f.serverPool, AppendBytes: appendBytes, Logger: discard()})
+	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Buffers: f.serverPool, AppendBytes: appendBytes, Logger: discard()})
 	if err := f.grpcServer.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	f.address = f.grpcServer.Address()
-	dialer := transport.NewDialer(transport.Options{Pool: f.clientPool}, nil)
+	dialer := transport.NewDialer(transport.Options{Buffers: f.clientPool}, nil)
 	f.client, err = NewClient(f.address, ClientConfig{Dialer: dialer, Descriptors: testBudget(), Logger: discard()})
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func (f *fixture) stopServer() {
 }
 
 // pooled makes records of n bytes, each of the given value, in a buffer of the pool.
-func pooled(pool *transport.Pool, n int, value byte) storage.Buffers {
+func pooled(pool *transport.Buffers, n int, value byte) storage.Buffers {
 	buffer, b := pool.Buffer(n)
 	for i := range b {
 		b[i] = value

@@ -24,7 +24,7 @@ type fetchFrame struct {
 var _ transport.Message = (*fetchFrame)(nil)
 
 // MarshalBuffers writes the frame into one buffer.
-func (f *fetchFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
+func (f *fetchFrame) MarshalBuffers(pool *transport.Buffers) (mem.BufferSlice, error) {
 	if f.req == nil {
 		b := appendBool(appendNumber(make([]byte, 0, 16), 1, f.id), 2, f.cancel)
 		return mem.BufferSlice{mem.SliceBuffer(b)}, nil
@@ -240,7 +240,7 @@ type partitionPart struct {
 var _ transport.Message = (*fetchResultFrame)(nil)
 
 // MarshalBuffers encodes the frame and transfers ownership of the payload.
-func (f *fetchResultFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
+func (f *fetchResultFrame) MarshalBuffers(pool *transport.Buffers) (mem.BufferSlice, error) {
 	header := 56
 	for i := range f.partitions {
 		header += 124 + 24*len(f.partitions[i].AbortedTransactions) + (4+storage.RelayedBatchSize)*len(f.partitions[i].Relayed)

@@ -200,7 +200,7 @@ func (c *chunker) withhold(aboveBytes int) {
 }
 
 // next fills a frame with the next chunk.
-func (c *chunker) next(frame *fetchResultFrame, pool *transport.Pool) error {
+func (c *chunker) next(frame *fetchResultFrame, pool *transport.Buffers) error {
 	frame.partitions = make([]partitionPart, 0, len(c.partitions)-c.partition)
 	from := *c
 	room := chunkBytes
@@ -233,7 +233,7 @@ func (c *chunker) next(frame *fetchResultFrame, pool *transport.Pool) error {
 
 // read fills the payload of a frame that begins at the chunker's position: references to buffers, and one new buffer for
 // everything that comes from files.
-func (c *chunker) read(frame *fetchResultFrame, pool *transport.Pool, total int) error {
+func (c *chunker) read(frame *fetchResultFrame, pool *transport.Buffers, total int) error {
 	if total == 0 {
 		return nil
 	}

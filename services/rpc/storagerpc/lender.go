@@ -18,7 +18,7 @@ func lendableBytes(processors int, appendBytes int64) int64 {
 
 // lender is a storage.Lender, and the pool to which its buffers return.
 type lender struct {
-	*transport.Pool
+	*transport.Buffers
 	limitBytes int64
 	lentBytes  atomic.Int64
 }
@@ -40,5 +40,5 @@ func (l *lender) Lend(size int) (mem.Buffer, []byte) {
 // Put implements mem.BufferPool.
 func (l *lender) Put(b *[]byte) {
 	l.lentBytes.Add(-int64(cap(*b)))
-	l.Pool.Put(b)
+	l.Buffers.Put(b)
 }

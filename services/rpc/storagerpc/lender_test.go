@@ -11,7 +11,7 @@ import (
 func TestLoansAreBoundedAndComeBack(t *testing.T) {
 	const limitBytes = 16 << 20
 	for _, size := range []int{70, 600 << 10, limitBytes / 4} {
-		l := &lender{Pool: transport.NewDebugPool(), limitBytes: limitBytes}
+		l := &lender{Buffers: transport.NewDebugBuffers(), limitBytes: limitBytes}
 		var parts mem.BufferSlice
 		for range limitBytes / transport.BufferBytes(size) {
 			loan, _ := l.Lend(size)

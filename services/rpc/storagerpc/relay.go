@@ -22,7 +22,7 @@ type RelayBytes struct {
 var _ transport.Message = (*RelayBytes)(nil)
 
 // MarshalBuffers encodes the message and transfers ownership of the payload.
-func (r *RelayBytes) MarshalBuffers(*transport.Pool) (mem.BufferSlice, error) {
+func (r *RelayBytes) MarshalBuffers(*transport.Buffers) (mem.BufferSlice, error) {
 	var b []byte
 	for _, zone := range r.Zones {
 		b = appendString(b, 1, zone)

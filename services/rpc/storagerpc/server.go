@@ -31,8 +31,8 @@ const idleFetchWorkers = 128
 
 // ServerConfig configures a Server.
 type ServerConfig struct {
-	// Pool supplies the buffers for file reads.
-	Pool *transport.Pool
+	// Buffers supplies the buffers for file reads.
+	Buffers *transport.Buffers
 	// AppendBytes bounds the records of all clients that wait to be written; 0 means 256 MiB. An append that waits for followers
 	// holds none. The streams share as much again for records on their way, which would otherwise fill each stream's window.
 	AppendBytes int64
@@ -46,12 +46,12 @@ type Server struct {
 	// Node serves the unary calls directly. The server adds only the Append and Fetch streams.
 	storage.Node
 
-	pool    *transport.Pool
+	pool    *transport.Buffers
 	checked *lender
 	budget  *ratelimit.Budget
 	logger  *slog.Logger
 	files   fileChannels
-	fetches *workers.Pool
+	fetches *workers.Runner
 
 	appendBytes   int64
 	appendStreams atomic.Int64
@@ -67,8 +67,8 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 	s := &Server{
 		appendBytes: appendBytes,
 		Node:        node,
-		pool:        config.Pool,
-		checked:     &lender{Pool: config.Pool, limitBytes: lendableBytes(runtime.GOMAXPROCS(0), appendBytes)},
+		pool:        config.Buffers,
+		checked:     &lender{Buffers: config.Buffers, limitBytes: lendableBytes(runtime.GOMAXPROCS(0), appendBytes)},
 		budget:      ratelimit.NewBudget(appendBytes),
 		logger:      config.Logger,
 		fetches:     workers.New(idleFetchWorkers),

@@ -54,7 +54,7 @@ const (
 )
 
 // MarshalBuffers encodes the records after the other fields and transfers ownership of them.
-func (r *TierRead) MarshalBuffers(*transport.Pool) (mem.BufferSlice, error) {
+func (r *TierRead) MarshalBuffers(*transport.Buffers) (mem.BufferSlice, error) {
 	b := appendNumber(make([]byte, 0, 48+24*len(r.AbortedTransactions)), 3, uint64(r.EndOffset))
 	b = appendNumber(b, 6, uint64(r.WithheldBytes))
 	for _, a := range r.AbortedTransactions {

@@ -26,7 +26,7 @@ func (i copyingInstance) Read(context.Context, *tieringv1.ReadRequest) (*tiering
 // and between two ends of a TCP connection.
 func BenchmarkTierRead(b *testing.B) {
 	const size = 1 << 20
-	pool := transport.NewPool()
+	pool := transport.NewBuffers()
 	buffer, _ := pool.Buffer(size)
 	byReference := func(r grpc.ServiceRegistrar) {
 		RegisterTiering(r, tieringInstance{buffer})
@@ -76,9 +76,9 @@ func BenchmarkTierRead(b *testing.B) {
 }
 
 // dialTier starts a server on TCP and connects to it.
-func dialTier(t testing.TB, pool *transport.Pool, register func(grpc.ServiceRegistrar)) (conn transport.Conn, stop func()) {
+func dialTier(t testing.TB, pool *transport.Buffers, register func(grpc.ServiceRegistrar)) (conn transport.Conn, stop func()) {
 	t.Helper()
-	server, err := transport.NewServer("127.0.0.1:0", transport.Options{Pool: pool}, discard())
+	server, err := transport.NewServer("127.0.0.1:0", transport.Options{Buffers: pool}, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func dialTier(t testing.TB, pool *transport.Pool, register func(grpc.ServiceRegi
 	if err := server.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	conn, err = transport.NewDialer(transport.Options{Pool: pool}, nil).Dial(server.Address())
+	conn, err = transport.NewDialer(transport.Options{Buffers: pool}, nil).Dial(server.Address())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,15 +57,15 @@ func (l *farLink) direction(own, opposite, total *atomic.Int64) proxy.Filter {
 // serveFar starts a node with the default window, and a client that reaches it over a farLink.
 func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
 	t.Helper()
-	f := &fixture{clientPool: transport.NewPool()}
+	f := &fixture{clientPool: transport.NewBuffers()}
 	link := &farLink{over: make(chan struct{})}
-	options := transport.Options{Pool: f.clientPool, WindowBytes: int32(configdef.GRPCWindowBytes.Of(configdef.NewNode(nil)))}
+	options := transport.Options{Buffers: f.clientPool, WindowBytes: int32(configdef.GRPCWindowBytes.Of(configdef.NewNode(nil)))}
 	var err error
 	f.grpcServer, err = transport.NewServer("127.0.0.1:0", options, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Pool: f.clientPool, Logger: discard()})
+	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Buffers: f.clientPool, Logger: discard()})
 	if err := f.grpcServer.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}

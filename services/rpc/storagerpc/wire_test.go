@@ -102,7 +102,7 @@ func toProtoAppends(appends []numberedAppend) *storagev1.AppendFrame {
 }
 
 func marshal(t *rapid.T, m transport.Message) []byte {
-	data, err := m.MarshalBuffers(transport.NewDebugPool())
+	data, err := m.MarshalBuffers(transport.NewDebugBuffers())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -475,7 +475,7 @@ func (tieringInstance) FindEnd(context.Context, *tieringv1.FindEndRequest) (*tie
 
 // In one process the records of a read are the very buffer that the instance has given.
 func TestTierReadIsNotCopied(t *testing.T) {
-	pool := transport.NewDebugPool()
+	pool := transport.NewDebugBuffers()
 	buffer, data := pool.Buffer(1 << 20)
 	copy(data, "records")
 	local := transport.NewLocal(pool)

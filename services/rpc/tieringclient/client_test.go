@@ -47,7 +47,7 @@ func owned(t *testing.T) *metadata.Image {
 }
 
 func newTestClient(image *metadata.Image, i *instance) *Client {
-	local := transport.NewLocal(transport.NewPool())
+	local := transport.NewLocal(transport.NewBuffers())
 	tieringv1.RegisterTieringServer(local.Channel("tiering"), i)
 	c := New(Config{Config: instances.Config{
 		Image:  func() metadata.Reader { return image },
@@ -115,7 +115,7 @@ func TestReadFollowsItsShardFromAnInstanceThatHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := newTestClient(before, &instance{})
-		local := transport.NewLocal(transport.NewPool())
+		local := transport.NewLocal(transport.NewBuffers())
 		began := time.Now()
 		tieringv1.RegisterTieringServer(local.Channel("one"), hanging{})
 		tieringv1.RegisterTieringServer(local.Channel("two"), &instance{})

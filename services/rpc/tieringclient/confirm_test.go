@@ -37,7 +37,7 @@ func TestOnlyAnAnswerConfirmsOffsets(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newTestClient(owned(t), &instance{})
-			channel := transport.NewLocal(transport.NewPool()).Channel("owner")
+			channel := transport.NewLocal(transport.NewBuffers()).Channel("owner")
 			tieringv1.RegisterTieringServer(channel, tt.owner)
 			c.AddLocal(1, channel)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

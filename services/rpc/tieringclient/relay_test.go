@@ -71,7 +71,7 @@ func newRelayZones(t *testing.T) *relayZones {
 
 func (z *relayZones) client(zone string) *Relay {
 	r := NewRelay(instances.Config{Image: func() metadata.Reader { return z.image }}, metadata.Member{}, zone)
-	local := transport.NewLocal(transport.NewPool())
+	local := transport.NewLocal(transport.NewBuffers())
 	for id := int32(1); id <= 6; id++ {
 		channel := local.Channel(strconv.Itoa(int(id)))
 		storagerpc.RegisterRelay(channel, relayInstance{id, &z.calls, &z.hangs})

@@ -68,7 +68,7 @@ func TestReadPrefersTheCallersZone(t *testing.T) {
 				began := time.Now()
 				fenced := with(t, image, registered(2, "b", true))
 				c := newTestClient(image, owner)
-				local := transport.NewLocal(transport.NewPool())
+				local := transport.NewLocal(transport.NewBuffers())
 				tieringv1.RegisterTieringServer(local.Channel("near"), tt.near)
 				c.AddLocal(2, local.Channel("near"))
 				c.config.Zone = tt.zone

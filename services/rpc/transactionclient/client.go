@@ -75,7 +75,7 @@ type Client struct {
 	config  Config
 	ctx     context.Context // cancels all requests; not scoped to any one of them
 	cancel  context.CancelFunc
-	workers *workers.Pool
+	workers *workers.Runner
 
 	mu     sync.Mutex
 	closed bool

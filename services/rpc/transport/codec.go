@@ -13,7 +13,7 @@ import (
 type Message interface {
 	// MarshalBuffers returns the encoded message and transfers ownership of the buffers: the message must drop its own
 	// references, so that releasing it afterwards is harmless. On an error it still owns them.
-	MarshalBuffers(pool *Pool) (mem.BufferSlice, error)
+	MarshalBuffers(pool *Buffers) (mem.BufferSlice, error)
 	// UnmarshalBuffers decodes the message. The buffers are freed when it returns; it takes references to what it keeps.
 	UnmarshalBuffers(data mem.BufferSlice) error
 }
@@ -22,7 +22,7 @@ type Message interface {
 type Encoded []byte
 
 // MarshalBuffers returns the bytes themselves, which must not be modified afterwards.
-func (e Encoded) MarshalBuffers(*Pool) (mem.BufferSlice, error) {
+func (e Encoded) MarshalBuffers(*Buffers) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(e)}, nil
 }
 
@@ -33,9 +33,9 @@ func (e Encoded) UnmarshalBuffers(mem.BufferSlice) error {
 
 // NewCodec creates the "proto" codec, which supports Message, and treats every other message as the stock codec does, with
 // temporary buffers from pool.
-func NewCodec(pool *Pool) encoding.CodecV2 { return codec{pool: pool} }
+func NewCodec(pool *Buffers) encoding.CodecV2 { return codec{pool: pool} }
 
-type codec struct{ pool *Pool }
+type codec struct{ pool *Buffers }
 
 func (codec) Name() string { return "proto" }
 

@@ -50,8 +50,8 @@ const (
 
 // Options are what both ends of a connection agree on. The zero value works for plain connections.
 type Options struct {
-	// Pool supplies message buffers; nil creates a new pool.
-	Pool *Pool
+	// Buffers supplies message buffers; nil creates a new pool.
+	Buffers *Buffers
 	// MaxRequestBytes is the largest client request, which a message must be able to carry; 0 means Kafka's default of
 	// socket.request.max.bytes.
 	MaxRequestBytes int
@@ -69,8 +69,8 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Pool == nil {
-		o.Pool = NewPool()
+	if o.Buffers == nil {
+		o.Buffers = NewBuffers()
 	}
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, defaultMaxRequestBytes)
 	if o.WindowBytes == 0 {
@@ -102,8 +102,8 @@ func NewDialer(o Options, local *Local) *Dialer {
 	return &Dialer{options: o.withDefaults(), local: local}
 }
 
-// Pool returns the buffer pool of the dialer's connections.
-func (d *Dialer) Pool() *Pool { return d.options.Pool }
+// Buffers returns the buffer pool of the dialer's connections.
+func (d *Dialer) Buffers() *Buffers { return d.options.Buffers }
 
 // Dial creates a channel to an address without blocking: it connects on first use and reconnects as needed. After a failed
 // connection attempt, calls fail immediately while disconnected, with an error for which Unsent is true.
@@ -143,7 +143,7 @@ func (d *Dialer) dialOptions(marks callMarks) []grpc.DialOption {
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDefaultCallOptions(
-			grpc.ForceCodecV2(NewCodec(o.Pool)),
+			grpc.ForceCodecV2(NewCodec(o.Buffers)),
 			grpc.MaxCallRecvMsgSize(maxBytes),
 			grpc.MaxCallSendMsgSize(maxBytes)),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
@@ -153,7 +153,7 @@ func (d *Dialer) dialOptions(marks callMarks) []grpc.DialOption {
 			MinConnectTimeout: dialTimeout}),
 		grpc.WithUnaryInterceptor(marks.unaryClient),
 		grpc.WithStreamInterceptor(marks.streamClient),
-		experimental.WithBufferPool(o.Pool),
+		experimental.WithBufferPool(o.Buffers),
 	}
 }
 
@@ -168,13 +168,13 @@ func (o Options) serverOptions() []grpc.ServerOption {
 		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.MaxRecvMsgSize(maxBytes),
 		grpc.MaxSendMsgSize(maxBytes),
-		grpc.ForceServerCodecV2(NewCodec(o.Pool)),
+		grpc.ForceServerCodecV2(NewCodec(o.Buffers)),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 		grpc.InTapHandle(o.Self.admit),
 		grpc.UnaryInterceptor(o.unaryServer),
 		grpc.StreamInterceptor(o.streamServer),
-		experimental.BufferPool(o.Pool),
+		experimental.BufferPool(o.Buffers),
 	}
 }
 

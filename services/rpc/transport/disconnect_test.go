@@ -30,7 +30,7 @@ func TestDisconnect(t *testing.T) {
 			if err := s.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			conn, err := NewDialer(Options{Pool: NewPool()}, nil).Dial(s.Address())
+			conn, err := NewDialer(Options{Buffers: NewBuffers()}, nil).Dial(s.Address())
 			if err != nil {
 				t.Fatal(err)
 			}

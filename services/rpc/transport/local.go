@@ -25,7 +25,7 @@ type Local struct {
 }
 
 // NewLocal creates an empty registry whose messages use buffers of pool.
-func NewLocal(pool *Pool) *Local {
+func NewLocal(pool *Buffers) *Local {
 	return &Local{codec: NewCodec(pool), channels: map[string]*Channel{}}
 }
 

@@ -30,7 +30,7 @@ type callServer struct {
 	// methods holds the methods of all services, by full name. Services are registered before the server starts.
 	methods map[string]unaryMethod
 	options Options
-	workers *workers.Pool
+	workers *workers.Runner
 	// leaving is closed when the server is about to stop.
 	leaving chan struct{}
 	once    sync.Once

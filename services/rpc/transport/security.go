@@ -22,14 +22,14 @@ func (d *Dialer) credentials() credentials.TransportCredentials {
 	if !d.options.Identity.Dials() {
 		return socketCredentials{insecure.NewCredentials(), nil}
 	}
-	return socketCredentials{credentials.NewTLS(d.options.Identity.ClientConfig(d.server)), &d.options.Pool.ciphertext}
+	return socketCredentials{credentials.NewTLS(d.options.Identity.ClientConfig(d.server)), &d.options.Buffers.ciphertext}
 }
 
 func (o Options) serverCredentials() credentials.TransportCredentials {
 	if o.Identity == nil {
 		return insecure.NewCredentials()
 	}
-	return socketCredentials{roleCredentials{credentials.NewTLS(nil), o.Identity}, &o.Pool.ciphertext}
+	return socketCredentials{roleCredentials{credentials.NewTLS(nil), o.Identity}, &o.Buffers.ciphertext}
 }
 
 // roleCredentials replaces the server handshake of gRPC's TLS by one that knows roles and modes.

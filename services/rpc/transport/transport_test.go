@@ -52,14 +52,14 @@ func overEachTransport(t *testing.T, impl controllerv1.ControllerServer, test fu
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			address := way.address
-			pool := NewDebugPool()
+			pool := NewDebugBuffers()
 			local := NewLocal(pool)
 			controllerv1.RegisterControllerServer(local.Channel("controller"), impl)
 			if address != LocalAddress("controller") {
 				s := startServer(t, address, impl)
 				address = s.Address()
 			}
-			conn, err := NewDialer(Options{Pool: pool}, local).Dial(address)
+			conn, err := NewDialer(Options{Buffers: pool}, local).Dial(address)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -172,7 +172,7 @@ func TestDeadlinesEndCalls(t *testing.T) {
 }
 
 func TestUnsent(t *testing.T) {
-	local := NewLocal(NewPool())
+	local := NewLocal(NewBuffers())
 	s := startServer(t, "127.0.0.1:0", &fakeController{})
 	gone := s.Address()
 	if err := s.Stop(t.Context()); err != nil {
@@ -272,7 +272,7 @@ func TestStream(t *testing.T) {
 func TestLocalStreamEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ended := make(chan error, 1)
-		local := NewLocal(NewPool())
+		local := NewLocal(NewBuffers())
 		controllerv1.RegisterControllerServer(local.Channel("c"), &fakeController{
 			follow: func(s grpc.BidiStreamingServer[controllerv1.FollowMetadataRequest, controllerv1.FollowMetadataResponse]) error {
 				_, err := s.Recv()
@@ -296,7 +296,7 @@ func TestLocalStreamEndsWithItsContext(t *testing.T) {
 
 func TestPool(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := NewDebugPool()
+		p := NewDebugBuffers()
 		n := rapid.IntRange(0, 1<<24).Draw(t, "n")
 		b := p.Get(n)
 		if len(*b) != n || cap(*b) < n {
@@ -313,7 +313,7 @@ func TestPool(t *testing.T) {
 }
 
 func TestDebugPoolPoisons(t *testing.T) {
-	p := NewDebugPool()
+	p := NewDebugBuffers()
 	buffer, b := p.Buffer(5000)
 	copy(b, "secret")
 	shared := mem.BufferSlice{buffer, buffer.Slice(0, 10)}
@@ -377,7 +377,7 @@ func TestServerLifecycle(t *testing.T) {
 }
 
 func BenchmarkLocalCall(b *testing.B) {
-	local := NewLocal(NewPool())
+	local := NewLocal(NewBuffers())
 	controllerv1.RegisterControllerServer(local.Channel("c"), &fakeController{handle: func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		return &commonv1.EnvelopeReply{}, nil
 	}})

@@ -266,7 +266,7 @@ func (w *World) beat(n *node, epoch, previous int64) {
 	if !w.o.Wrong.HideLostDisks {
 		heartbeat.SetLogs(req, n.core.LogReports())
 	}
-	heartbeat.SetHeeded(req, n.core.HeededNotices())
+	heartbeat.SetReadyNotices(req, n.core.ReadyNotices())
 	if !w.o.Wrong.HideDiskTrouble {
 		heartbeat.SetDisks(req, n.core.Disks())
 	}

@@ -100,7 +100,7 @@ type Cleaner struct {
 	delay    time.Duration
 	// last is what each thread's last pass did.
 	last    []Stats
-	tenants fairqueue.Ledger
+	tenants fairqueue.WorkerTime
 }
 
 // New creates a cleaner that does nothing until it is started.

@@ -7,12 +7,12 @@ import (
 	"chancery.example/chancery.git/services/base/vfs"
 )
 
-// FS returns the ledger's file system, through which all changes to logs must go.
-func (l *Ledger) FS() vfs.FS { return watched{l.fs, l} }
+// FS returns the meter's file system, through which all changes to logs must go.
+func (m *Meter) FS() vfs.FS { return watched{m.fs, m} }
 
 type watched struct {
 	vfs.FS
-	ledger *Ledger
+	meter *Meter
 }
 
 func (w watched) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
@@ -20,64 +20,64 @@ func (w watched) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, er
 	if err != nil || flag&(os.O_WRONLY|os.O_RDWR) == 0 {
 		return f, err
 	}
-	d := w.ledger.find(name, false)
+	d := w.meter.find(name, false)
 	if d == nil {
 		return f, nil
 	}
 	if flag&os.O_CREATE != 0 {
-		w.ledger.wrote(d, blockBytes)
-		w.ledger.find(name, true)
+		w.meter.wrote(d, blockBytes)
+		w.meter.find(name, true)
 	}
-	return &file{f, w.ledger, d}, nil
+	return &file{f, w.meter, d}, nil
 }
 
-// ReadDir is how the ledger learns of a log that is opened and not written to.
+// ReadDir is how the meter learns of a log that is opened and not written to.
 func (w watched) ReadDir(name string) ([]fs.DirEntry, error) {
-	defer w.ledger.find(name, false)
+	defer w.meter.find(name, false)
 	return w.FS.ReadDir(name)
 }
 
 func (w watched) MkdirAll(name string, perm os.FileMode) error {
-	defer w.ledger.find(name, true)
+	defer w.meter.find(name, true)
 	return w.FS.MkdirAll(name, perm)
 }
 
 func (w watched) Rename(from, to string) error {
-	defer w.ledger.renamed(from, to)
+	defer w.meter.renamed(from, to)
 	return w.FS.Rename(from, to)
 }
 
 func (w watched) Remove(name string) error {
-	defer w.ledger.find(name, true)
+	defer w.meter.find(name, true)
 	return w.FS.Remove(name)
 }
 
 func (w watched) RemoveAll(name string) error {
-	defer w.ledger.find(name, true)
+	defer w.meter.find(name, true)
 	return w.FS.RemoveAll(name)
 }
 
 // file is a writable file of a tenant.
 type file struct {
 	vfs.File
-	ledger *Ledger
-	dir    *dir
+	meter *Meter
+	dir   *dir
 }
 
 func (f *file) WriteAt(p []byte, offset int64) (int, error) {
 	n, err := f.File.WriteAt(p, offset)
-	f.ledger.wrote(f.dir, int64(n))
+	f.meter.wrote(f.dir, int64(n))
 	return n, err
 }
 
 func (f *file) WriteBuffers(buffers [][]byte, offset int64) (int64, error) {
 	n, err := f.File.WriteBuffers(buffers, offset)
-	f.ledger.wrote(f.dir, n)
+	f.meter.wrote(f.dir, n)
 	return n, err
 }
 
 func (f *file) Truncate(size int64) error {
-	defer f.ledger.find(f.dir.path, true)
+	defer f.meter.find(f.dir.path, true)
 	return f.File.Truncate(size)
 }
 

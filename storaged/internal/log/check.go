@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
-// Verdict is what Check has found in a segment.
-type Verdict struct {
+// Findings is what Check has found in a segment.
+type Findings struct {
 	BaseOffset, EndOffset int64
 	Active                bool
 	// Damage lists the parts that cannot be read, in order.
@@ -22,12 +22,12 @@ type Verdict struct {
 }
 
 // Intact reports whether there is nothing to repair.
-func (v *Verdict) Intact() bool { return len(v.Damage) == 0 && v.IndexFault == "" }
+func (v *Findings) Intact() bool { return len(v.Damage) == 0 && v.IndexFault == "" }
 
 // Check reads the segment that holds an offset, or the first one, and its indexes. pace is called with the size of each batch, and
 // ends the check with its error. ErrNoSegment means that the log ends before the offset, or that the segment has changed meanwhile.
 // It is safe for concurrent use.
-func (l *Log) Check(offset int64, pace func(bytes int) error) (*Verdict, error) {
+func (l *Log) Check(offset int64, pace func(bytes int) error) (*Findings, error) {
 	l.mu.RLock()
 	v, ok := l.viewOf(offset)
 	cuts := l.cuts
@@ -50,10 +50,10 @@ func (l *Log) Check(offset int64, pace func(bytes int) error) (*Verdict, error) 
 }
 
 // check shows each intact batch to visit.
-func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)) (*Verdict, error) {
+func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)) (*Findings, error) {
 	l := v.log
 	s := v.segment
-	verdict := &Verdict{BaseOffset: s.base, EndOffset: v.end, Active: v.active}
+	verdict := &Findings{BaseOffset: s.base, EndOffset: v.end, Active: v.active}
 	// The log's own descriptor would go on reading a file that was removed or replaced.
 	file, err := l.dir.fs.OpenFile(s.path(logSuffix), os.O_RDONLY, 0)
 	if err != nil {
@@ -90,7 +90,7 @@ func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)
 }
 
 // note records damage, and returns any other error.
-func (v *Verdict) note(err error) error {
+func (v *Findings) note(err error) error {
 	if d, ok := errors.AsType[*Damage](err); ok {
 		v.Damage = append(v.Damage, *d)
 		return nil

@@ -122,7 +122,7 @@ func (r *rotting) wantIntact(when string) {
 }
 
 // wantFound checks that the second segment is found damaged, and that a reader gets the right batch or an error at each offset.
-func (r *rotting) wantFound(when string) *Verdict {
+func (r *rotting) wantFound(when string) *Findings {
 	r.t.Helper()
 	verdict, err := r.Check(r.base, unpaced)
 	if err != nil || verdict.Intact() {

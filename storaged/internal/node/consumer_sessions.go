@@ -32,7 +32,7 @@ type consumerSessions struct {
 	// waiting has the sessions whose fetch waits for records.
 	waiting map[uint64]*consumerSession
 	// partitions is the sum of what all sessions have reserved, including those in use.
-	partitions quotashare.Pool
+	partitions quotashare.Allowance
 }
 
 type consumerSession struct {

@@ -256,7 +256,7 @@ func TestARepairTakesNoBatchOfAnotherEpochOrWithDamage(t *testing.T) {
 			c.stop(2)
 			c.flip(1, 1, recordByte)
 			offered := scrub.Copy{Name: "node 2", Read: func(context.Context, int64, int64) (scrub.Chunk, error) { return chunk, nil }}
-			verdict := &log.Verdict{Damage: []log.Damage{{StartOffset: 1, EndOffset: 2}}}
+			verdict := &log.Findings{Damage: []log.Damage{{StartOffset: 1, EndOffset: 2}}}
 			_, err = scrub.Repair(t.Context(), c.replica(1), verdict, []scrub.Copy{offered}, nil)
 			if refused := errors.As(err, new(*scrub.NoCopyError)); refused != (changedByte >= 0) || !refused && err != nil {
 				t.Errorf("%s: got %v, want a repair only from the intact copy", name, err)

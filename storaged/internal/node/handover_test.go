@@ -46,15 +46,15 @@ func TestALeaderUnderNoticePromisesOnlyWhatItsFollowersHave(t *testing.T) {
 			k := kafka.TopicIDPartition{TopicID: topic}
 			c.commit(metadata.NoticeRecord(k, metadata.Stamp{LeaderEpoch: c.partition(topic).LeaderEpoch, Offset: 77}))
 			answer := c.appendAcksOne(topic)
-			heeded := c.node(1).Replicas().HeededNotices
-			if len(answer) != 0 || len(heeded()) != 0 {
-				t.Fatalf("got %d answers and the heeded notices %v while the follower lags, want none", len(answer), heeded())
+			ready := c.node(1).Replicas().ReadyNotices
+			if len(answer) != 0 || len(ready()) != 0 {
+				t.Fatalf("got %d answers and the ready notices %v while the follower lags, want none", len(answer), ready())
 			}
 			c.set(func() { c.cut[2] = false })
 			if got := <-answer; got != errcode.None {
 				t.Errorf("got %s once the follower has the record, want no error", got.Name())
 			}
-			eventually(t, "the notice is heeded", func() bool { return slices.Equal(heeded(), []int64{77}) })
+			eventually(t, "the notice is ready", func() bool { return slices.Equal(ready(), []int64{77}) })
 
 			c.set(func() { c.cut[2] = true })
 			c.appendAcksOne(topic)

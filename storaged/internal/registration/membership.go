@@ -56,8 +56,8 @@ type Config struct {
 	Disks func() heartbeat.Disks
 	// Logs describes the logs that the controller needs to know about.
 	Logs func() []heartbeat.Log
-	// Heeded returns the offsets of the notices whose leaders are ready to be replaced.
-	Heeded func() []int64
+	// ReadyNotices returns the offsets of the notices whose leaders are ready to be replaced.
+	ReadyNotices func() []int64
 	// PreviousEpoch is that of the last run when it ended cleanly; -1 otherwise.
 	PreviousEpoch int64
 	// Applied is the metadata offset that the node has applied.
@@ -315,7 +315,7 @@ func (m *Member) beat(ctx context.Context) bool {
 		heartbeat.SetDisks(req, m.config.Disks())
 	}
 	heartbeat.SetLogs(req, m.config.Logs()) // After the offset, so that the node is never unfenced on the logs of an earlier one.
-	heartbeat.SetHeeded(req, m.config.Heeded())
+	heartbeat.SetReadyNotices(req, m.config.ReadyNotices())
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
 	sent := time.Now()

@@ -94,7 +94,7 @@ func start(t *testing.T) *fixture {
 		Endpoints:   []metadata.Endpoint{{Name: metadata.GRPCEndpoint, Host: "h", Port: 1}},
 		LogDirs:     func() []uuid.UUID { return []uuid.UUID{{2}, {1}} },
 		OfflineDirs: none, Cordoned: none, FullDirs: none, Logs: func() []heartbeat.Log { return nil },
-		Heeded:        func() []int64 { return nil },
+		ReadyNotices:  func() []int64 { return nil },
 		PreviousEpoch: -1,
 		TurnTimeout:   time.Minute,
 		Applied: func() int64 {

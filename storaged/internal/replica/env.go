@@ -56,7 +56,7 @@ type Env struct {
 	// Usage has the tenants' limits and what they use; nil has none.
 	Usage *tenantusage.Meter
 	// Workers run the loops of replicas; nil starts a goroutine for each.
-	Workers *workers.Pool
+	Workers *workers.Runner
 	// StartSync, if set, arranges a call of the replica's Sync in place of Workers.
 	StartSync func(*Replica)
 	// Damaged, if set, reports whether a replica's log is waiting for a repair.
@@ -78,7 +78,7 @@ type Env struct {
 	// leaving is set once the node shuts down.
 	leaving atomic.Bool
 	// copies lends the buffers in which followers copy from files.
-	copies transport.Pool
+	copies transport.Buffers
 }
 
 func (e *Env) now() time.Time {

@@ -8,12 +8,12 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 )
 
-// handover keeps a planned change of leader from losing what was acknowledged with acks=1. The loop owns all of it but heeded.
+// handover keeps a planned change of leader from losing what was acknowledged with acks=1. The loop owns all of it but ready.
 type handover struct {
 	// notice is the controller's word that this leader is about to be replaced.
 	notice metadata.Stamp
-	// heeded is the offset of the last notice for which the followers have caught up.
-	heeded atomic.Int64
+	// readyNotice is the offset of the last notice for which the followers have caught up.
+	readyNotice atomic.Int64
 	// promisedTo is the end of the last append that was acknowledged with acks=1 in this leadership.
 	promisedTo int64
 	// promisedEarlier is the same for the leaderships that have ended, as far as the log still has those records.
@@ -59,8 +59,8 @@ func (h *handover) end(fail func(*storage.PartitionAppendResult)) {
 // Leave makes all leaders of a node that shuts down behave as under a notice.
 func (e *Env) Leave() { e.leaving.Store(true) }
 
-// Heed takes a notice, or with the zero Stamp its end. It calls report from the loop once Heeded has the notice's offset.
-func (r *Replica) Heed(notice metadata.Stamp, report func()) {
+// PrepareHandover takes a notice, or with the zero Stamp its end. It calls report from the loop once ReadyNotice has the notice's offset.
+func (r *Replica) PrepareHandover(notice metadata.Stamp, report func()) {
 	r.post(event{do: func() {
 		r.handover.notice = notice
 		// If the notice has ended and this replica still leads, its producers need not wait for the followers any longer.
@@ -74,13 +74,13 @@ func (r *Replica) Heed(notice metadata.Stamp, report func()) {
 		return
 	}
 	r.WhenCopied(func() {
-		r.handover.heeded.Store(notice.Offset)
+		r.handover.readyNotice.Store(notice.Offset)
 		report()
 	})
 }
 
-// Heeded returns the offset of the last notice for which the in-sync replicas have everything that was acknowledged.
-func (r *Replica) Heeded() int64 { return r.handover.heeded.Load() }
+// ReadyNotice returns the offset of the last notice for which the in-sync replicas have everything that was acknowledged.
+func (r *Replica) ReadyNotice() int64 { return r.handover.readyNotice.Load() }
 
 // WhenCopied calls done from the loop once the in-sync replicas have everything that was acknowledged, or the leadership has ended.
 func (r *Replica) WhenCopied(done func()) {

@@ -44,7 +44,7 @@ func (s *Set) execute(plan *reconcile.Plan) bool {
 	s.trackAdditions()
 	s.assignRoles(plan.Roles)
 	for _, notice := range plan.Notices {
-		s.Lookup(notice.Key).Heed(notice.Stamp, s.o.Heartbeat)
+		s.Lookup(notice.Key).PrepareHandover(notice.Stamp, s.o.Heartbeat)
 	}
 	if len(plan.Brokers) > 0 {
 		for _, r := range s.All() {

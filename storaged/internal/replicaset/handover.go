@@ -8,10 +8,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// HeededNotices returns the offsets of the notices whose leaders on this node can be replaced without a loss.
-func (s *Set) HeededNotices() (offsets []int64) {
+// ReadyNotices returns the offsets of the notices whose leaders on this node can be replaced without a loss.
+func (s *Set) ReadyNotices() (offsets []int64) {
 	for k, notice := range metadata.Notices(s.Newest()) {
-		if r := s.Lookup(k); r != nil && r.Heeded() == notice.Offset {
+		if r := s.Lookup(k); r != nil && r.ReadyNotice() == notice.Offset {
 			offsets = append(offsets, notice.Offset)
 		}
 	}

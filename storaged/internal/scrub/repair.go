@@ -111,7 +111,7 @@ func (e *NoCopyError) Error() string {
 
 // Repair rewrites the segment of a verdict, with the damaged parts from the first copies that have them. It changes nothing and
 // returns a *NoCopyError if some offsets are in none, unless they are among the accepted losses. It returns those that it gave up.
-func Repair(ctx context.Context, r *replica.Replica, verdict *log.Verdict, copies []Copy, accepted []configdef.Loss) (lost []Range, err error) {
+func Repair(ctx context.Context, r *replica.Replica, verdict *log.Findings, copies []Copy, accepted []configdef.Loss) (lost []Range, err error) {
 	l := r.Log()
 	own := Copy{Name: ownName, Read: func(_ context.Context, start, end int64) (Chunk, error) { return ReadChunk(l, start, end) }}
 	x := &repair{log: l, copies: append([]Copy{own}, copies...), failures: map[string]error{}, cleanedTo: math.MaxInt64}
@@ -171,7 +171,7 @@ type repair struct {
 }
 
 // survey finds out whether the damaged parts are to be had, before a whole segment is written in vain.
-func (x *repair) survey(ctx context.Context, verdict *log.Verdict) error {
+func (x *repair) survey(ctx context.Context, verdict *log.Findings) error {
 	for _, d := range verdict.Damage {
 		if err := x.gather(ctx, Range{d.StartOffset, d.EndOffset}, func([]byte) error { return nil }, func(_, _ int64) error { return nil }); err != nil {
 			return err

@@ -68,7 +68,7 @@ type caseKey struct {
 // damageCase is a segment that is under suspicion, or known to be damaged. The scrubber's mutex guards it.
 type damageCase struct {
 	// verdict is nil until the segment has been checked, and again after each repair.
-	verdict *log.Verdict
+	verdict *log.Findings
 	// failure is that of the last repair.
 	failure  error
 	attempts int
@@ -179,7 +179,7 @@ func (s *Scrubber) attend(ctx context.Context, key caseKey, c *damageCase) {
 	s.conclude(ctx, r, c, err)
 }
 
-func (s *Scrubber) announce(r *replica.Replica, v *log.Verdict) {
+func (s *Scrubber) announce(r *replica.Replica, v *log.Findings) {
 	if len(v.Damage) == 0 {
 		s.o.Logger.Warn("an index is damaged; rebuilding it", "partition", r.String(), "reason", v.IndexFault)
 		return
@@ -189,7 +189,7 @@ func (s *Scrubber) announce(r *replica.Replica, v *log.Verdict) {
 		"last_offset", v.Damage[len(v.Damage)-1].EndOffset-1, "places", len(v.Damage), "reason", d.Reason)
 }
 
-func (s *Scrubber) repair(ctx context.Context, r *replica.Replica, v *log.Verdict) error {
+func (s *Scrubber) repair(ctx context.Context, r *replica.Replica, v *log.Findings) error {
 	lost, err := Repair(ctx, r, v, s.o.Copies(r), s.o.Config().AcceptedLosses())
 	if err != nil {
 		return err

@@ -64,7 +64,7 @@ type Service struct {
 
 	mu    sync.Mutex
 	tasks map[kafka.TopicIDPartition]*task
-	time  fairqueue.Ledger
+	time  fairqueue.WorkerTime
 }
 
 // task is a compacted partition of this instance.
@@ -233,7 +233,7 @@ func (s *Service) newRound(t *task, j passes.Job) *round {
 			return s.withLeader(ctx, j, step)
 		},
 		spend: func(ctx context.Context, bytes int64) error {
-			if err := s.goesOn(t, j); err != nil {
+			if err := s.checkStillCompacted(t, j); err != nil {
 				return err
 			}
 			return s.rate.Wait(ctx, bytes)
@@ -244,8 +244,8 @@ func (s *Service) newRound(t *task, j passes.Job) *round {
 	}
 }
 
-// goesOn ends the round of a topic that is deleted or not compacted any more. It also forgets why the last attempt has waited.
-func (s *Service) goesOn(t *task, j passes.Job) error {
+// checkStillCompacted ends the round of a topic that is deleted or not compacted any more. It also forgets why the last attempt has waited.
+func (s *Service) checkStillCompacted(t *task, j passes.Job) error {
 	s.mu.Lock()
 	if t.failures == 0 {
 		t.wait = keeper.Wait{}

@@ -134,7 +134,7 @@ func TestTenantsTakeTurns(t *testing.T) {
 		tasks[kafka.TopicIDPartition{Partition: int32(len(tasks))}] = added
 		return added
 	}
-	var ledger fairqueue.Ledger
+	var ledger fairqueue.WorkerTime
 	expect := func(what string, want *task) {
 		t.Helper()
 		if got := nextTask(tasks, 2, &ledger); got != want {

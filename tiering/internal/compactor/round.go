@@ -115,7 +115,7 @@ func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) 
 	}
 	for next = first; next == first || r.isMapped(next) && out.takes(r.plan.Spans[next], r.mergeBytes); next++ {
 		if err := r.filter(next, &rules, out); err != nil {
-			return next + 1, r.unlessExpired(ctx, r.plan.Spans[next], err)
+			return next + 1, r.ignoreIfExpired(ctx, r.plan.Spans[next], err)
 		}
 	}
 	if err := out.finish(r.sources.indexes); err != nil {
@@ -158,9 +158,9 @@ func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
 	return nil
 }
 
-// unlessExpired drops the error of a span that retention has removed meanwhile, with all before it. A round that began again for each
+// ignoreIfExpired drops the error of a span that retention has removed meanwhile, with all before it. A round that began again for each
 // of those might never get past its first phase.
-func (r *round) unlessExpired(ctx context.Context, s remotestate.Span, failure error) error {
+func (r *round) ignoreIfExpired(ctx context.Context, s remotestate.Span, failure error) error {
 	expired := false
 	err := r.betweenPasses(ctx, func(p *keeper.Pass, _ *keeper.Lag) (err error) {
 		expired, err = p.HasExpired(ctx, r.plan, s)

@@ -10,7 +10,7 @@ import (
 
 // nextTask returns the partition for a free slot: of the tenant that has had the least time, the one that has waited longest.
 // A round may take hours, so no tenant gets all slots while another one has compacted partitions.
-func nextTask(tasks map[kafka.TopicIDPartition]*task, slots int, time *fairqueue.Ledger) (next *task) {
+func nextTask(tasks map[kafka.TopicIDPartition]*task, slots int, time *fairqueue.WorkerTime) (next *task) {
 	free := slots
 	tenants := map[tenant.Prefix]bool{}
 	running := map[tenant.Prefix]int{}

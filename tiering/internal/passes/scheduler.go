@@ -73,7 +73,7 @@ type Scheduler struct {
 	mu       sync.Mutex
 	tasks    map[kafka.TopicIDPartition]*task
 	turns    map[string]turn
-	passTime fairqueue.Ledger
+	passTime fairqueue.WorkerTime
 	// listedShards are those whose partitions all have a task. The slice is replaced, and never changed.
 	listedShards []int32
 	// running counts the passes in progress.

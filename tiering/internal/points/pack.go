@@ -44,7 +44,7 @@ func (e *Env) pack(ctx context.Context, req *tieringv1.PackRequest) (packed, err
 	for _, r := range req.GetRanges() {
 		result := &tieringv1.PackedRange{NextOffset: r.GetFromOffset()}
 		resp.Ranges = append(resp.Ranges, result)
-		if p.goesOn() {
+		if p.mayReadMore() {
 			logs.Go(func() error {
 				p.copyRange(ctx, r, result)
 				return ctx.Err()
@@ -94,7 +94,7 @@ func (r *run) stored(key string, position int) {
 	r.result.NextOffset = r.readTo
 }
 
-func (p *packer) goesOn() bool {
+func (p *packer) mayReadMore() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.storeFailure == nil && p.readBytes < p.req.GetMaxBytes()
@@ -128,7 +128,7 @@ func (p *packer) copyRange(ctx context.Context, r *tieringv1.PackRange, result *
 		}
 		p.storeOwn(ctx, next)
 		// A range that has begun gets two packs, so that the end of a step does not cut a merge in two.
-		if result.GetNextOffset() != next.readTo || len(result.GetPieces()) > 1 && !p.goesOn() {
+		if result.GetNextOffset() != next.readTo || len(result.GetPieces()) > 1 && !p.mayReadMore() {
 			return
 		}
 	}

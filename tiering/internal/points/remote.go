@@ -74,13 +74,13 @@ func (p *remotePart) spans(ctx context.Context, from int64) iter.Seq2[remotestat
 	return func(yield func(remotestate.Span, error) bool) {
 		load := remoteindex.Fetch(ctx, p.reader.segments)
 		for s, err := range p.line.Spans(from, load) {
-			var goesOn bool
+			var wantsMore bool
 			if failed, ok := errors.AsType[*remotestate.IndexError](err); ok && isUnreadable(err) {
-				goesOn = p.recover(ctx, failed, max(from, s.First), s.Last+1, yield)
+				wantsMore = p.recover(ctx, failed, max(from, s.First), s.Last+1, yield)
 			} else {
-				goesOn = yield(s, err)
+				wantsMore = yield(s, err)
 			}
-			if !goesOn {
+			if !wantsMore {
 				return
 			}
 		}

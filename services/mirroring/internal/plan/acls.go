@@ -32,7 +32,7 @@ type SourceACLs struct {
 
 // ACLPlan has the ACLs to create and to delete, in their stored form.
 type ACLPlan struct {
-	Ledger
+	LedgerPlan
 	Create, Delete []acl.Binding
 }
 
@@ -62,7 +62,7 @@ type aclPlanner struct {
 // ACLs plans for the source's ACLs. Only the principal gets a tenant's prefix: that alone confines an ACL to the tenant, with its
 // wildcards.
 func (a Access) ACLs(source SourceACLs) ACLPlan {
-	p := aclPlanner{Access: a, ACLPlan: ACLPlan{Ledger: a.newLedger()}, source: source, over: a.Mirrors.Over()}
+	p := aclPlanner{Access: a, ACLPlan: ACLPlan{LedgerPlan: a.newLedger()}, source: source, over: a.Mirrors.Over()}
 	all := p.known()
 	p.noteUsers(all)
 	for _, k := range all {
@@ -157,7 +157,7 @@ func (p *aclPlanner) followAllow(k knownACL) {
 	switch entry := p.created[k.key]; {
 	case k.here && entry == "":
 		p.Settle[k.key] = mirror.ACLAdopted
-	case entry == "" && p.Ledger.taken(k.key) != "":
+	case entry == "" && p.LedgerPlan.taken(k.key) != "":
 		p.Skipped[k.String()] = "the source took it from here, where it was deleted; delete it there too, or add it here again"
 		return
 	case p.primary && !k.here && (entry == "" || entry == mirror.ACLCreating):

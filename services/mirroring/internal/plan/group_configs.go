@@ -18,7 +18,7 @@ func (c GroupConfig) String() string { return c.Group + " " + c.Key }
 
 // GroupConfigPlan has the values to write. An empty one removes its config.
 type GroupConfigPlan struct {
-	Ledger
+	LedgerPlan
 	Set map[GroupConfig]string
 }
 
@@ -40,7 +40,7 @@ func groupConfigsIn(ledger map[string]string) (all []GroupConfig) {
 
 // GroupConfigs plans for the configs that are set on selected groups at the source. A group that was not read stays as it is.
 func (a Access) GroupConfigs(source map[string]map[string]string) GroupConfigPlan {
-	p := GroupConfigPlan{Ledger: a.newLedger(), Set: map[GroupConfig]string{}}
+	p := GroupConfigPlan{LedgerPlan: a.newLedger(), Set: map[GroupConfig]string{}}
 	local := func(c GroupConfig) string {
 		return a.Image.Config(metadata.ResourceGroup, a.Link.Prefix.Add(c.Group))[c.Key]
 	}

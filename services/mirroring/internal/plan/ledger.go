@@ -36,9 +36,9 @@ func Created(image metadata.Reader, link *mirror.Link) map[string]string {
 // Over reports whether all of a link's mirrors have ended. Nothing follows then, because the source is about to be taken apart.
 func (all Mirrors) Over() bool { return len(all) > 0 && len(all.Running()) == 0 }
 
-// Ledger is the part of a plan that is about the link itself. Remember is stored before the plan is carried out and Settle after it,
+// LedgerPlan is the part of a plan that is about the link itself. Remember is stored before the plan is carried out and Settle after it,
 // so that a crash in between leaves nothing that the link has made but does not know.
-type Ledger struct {
+type LedgerPlan struct {
 	Remember, Settle map[string]string
 	Skipped          map[string]string
 	// Unselected names what the source has and the link does not select.
@@ -51,8 +51,8 @@ type Ledger struct {
 	primary bool
 }
 
-func (a Access) newLedger() Ledger {
-	return Ledger{
+func (a Access) newLedger() LedgerPlan {
+	return LedgerPlan{
 		Remember: map[string]string{}, Settle: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
 		created: Created(a.Image, a.Link), taken: a.taken, primary: a.Roles.Primary,
 	}
@@ -60,13 +60,13 @@ func (a Access) newLedger() Ledger {
 
 // hasSet reports whether a setting's local value is one that the link has written, or that the source has taken from here.
 // Any other is an override, and stays.
-func (l Ledger) hasSet(key, local string) bool {
+func (l LedgerPlan) hasSet(key, local string) bool {
 	values := strings.Fields(l.created[key] + " " + l.taken(key))
 	return slices.Contains(values, url.QueryEscape(local))
 }
 
 // follow reports whether a setting must be given the source's value. Local is empty if it has none here.
-func (l Ledger) follow(key, name, value, local string) bool {
+func (l LedgerPlan) follow(key, name, value, local string) bool {
 	switch {
 	case len(key)+len(value) > maxKeyBytes:
 		l.Skipped[name] = "it is too long"
@@ -84,7 +84,7 @@ func (l Ledger) follow(key, name, value, local string) bool {
 }
 
 // unfollow reports whether a setting that the link has written, and that the source lacks, must be removed.
-func (l Ledger) unfollow(key, name, local string) bool {
+func (l LedgerPlan) unfollow(key, name, local string) bool {
 	isOwn := l.hasSet(key, local)
 	if isOwn && l.primary {
 		l.Skipped[name] = "the source has none and this cluster " + local + "; it is removed" + untilSwap
@@ -95,14 +95,14 @@ func (l Ledger) unfollow(key, name, local string) bool {
 }
 
 // noteMissing lists a setting that the source was to take from here, and lacks. It stays, because the source may have refused it.
-func (l Ledger) noteMissing(key, name, local string) {
+func (l LedgerPlan) noteMissing(key, name, local string) {
 	if local != "" && l.created[key] == "" {
 		l.Skipped[name] = l.onlyHere()
 	}
 }
 
 // onlyHere is the reason for what a source that has taken over from this cluster lacks. In a primary it still applies.
-func (l Ledger) onlyHere() string {
+func (l LedgerPlan) onlyHere() string {
 	if l.primary {
 		return "only this cluster has it, and keeps it while it is the primary"
 	}

@@ -62,8 +62,8 @@ type progress struct {
 	hadOpen, leaks bool
 }
 
-// Verdict is what to do after an observation.
-type Verdict struct {
+// NextSteps is what to do after an observation.
+type NextSteps struct {
 	// Seal has the topics that may be sealed, once Final is committed.
 	Seal  Mirrors
 	Final GroupOffsets
@@ -78,8 +78,8 @@ type Verdict struct {
 const togetherQuiets = 3
 
 // Observe takes in an observation of the mirrors that are being promoted.
-func (ps *Promotions) Observe(promoting Mirrors, o *Observation) Verdict {
-	v := Verdict{Seal: Mirrors{}, WaitsFor: map[string]string{}}
+func (ps *Promotions) Observe(promoting Mirrors, o *Observation) NextSteps {
+	v := NextSteps{Seal: Mirrors{}, WaitsFor: map[string]string{}}
 	offsets := map[string]GroupOffsets{}
 	for name := range promoting {
 		offsets[name] = GroupOffsets{}
@@ -157,7 +157,7 @@ func obstacle(name string, m Mirror, o *Observation) string {
 }
 
 // advance notes what has moved, and says what the topic waits for.
-func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o *Observation, v *Verdict) string {
+func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o *Observation, v *NextSteps) string {
 	partitions := PartitionsOf(name, 0, len(o.Topics[name].Epochs))
 	fence := o.Fences[name]
 	ends := make(map[kafka.TopicPartition]int64, len(partitions))

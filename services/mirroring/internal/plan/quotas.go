@@ -20,7 +20,7 @@ type Quota struct {
 
 // QuotaPlan has the quotas to set and to remove, in their stored form.
 type QuotaPlan struct {
-	Ledger
+	LedgerPlan
 	Set    map[Quota]float64
 	Remove []Quota
 }
@@ -57,7 +57,7 @@ func (q Quota) String() string {
 
 // Quotas plans for the source's quotas. Those on addresses belong to a cluster's network, and do not follow.
 func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
-	p := QuotaPlan{Ledger: a.newLedger(), Set: map[Quota]float64{}}
+	p := QuotaPlan{LedgerPlan: a.newLedger(), Set: map[Quota]float64{}}
 	wanted := map[string]bool{}
 	for q, value := range source {
 		if !Visible(a.Link, q.Entity.User.Name) || !Visible(a.Link, q.Entity.ClientID.Name) {

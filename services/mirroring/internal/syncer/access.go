@@ -76,7 +76,7 @@ func (f *accessFollower) hasOwnSelection() bool {
 }
 
 // leftOut returns what a plan skips, and in a dry run also what the link does not select.
-func (f *accessFollower) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
+func (f *accessFollower) leftOut(l plan.LedgerPlan, selection mirror.Selection) reasons {
 	switch {
 	case !f.home.dry || len(l.Unselected) == 0:
 		return l.Skipped
@@ -98,8 +98,8 @@ func (f *accessFollower) planInput(ctx context.Context, selection mirror.Selecti
 	}, err
 }
 
-func unreadable(err error) plan.Ledger {
-	return plan.Ledger{Skipped: reasons{everything: "they cannot be read: " + err.Error()}}
+func unreadable(err error) plan.LedgerPlan {
+	return plan.LedgerPlan{Skipped: reasons{everything: "they cannot be read: " + err.Error()}}
 }
 
 // reads reports whether the source is asked for ACLs or quotas. A dry run also names those that are not selected.
@@ -164,7 +164,7 @@ func (f *accessFollower) readACLs(ctx context.Context) (source plan.SourceACLs, 
 	return source, err
 }
 
-func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bool) (plan.Ledger, error) {
+func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bool) (plan.LedgerPlan, error) {
 	var source plan.SourceACLs
 	var err error
 	if f.reads(f.link.ACLs) {
@@ -175,7 +175,7 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 	}
 	access, err := f.planInput(ctx, f.link.ACLs)
 	if err != nil || !f.reads(f.link.ACLs) && len(plan.Created(access.Image, f.link)) == 0 {
-		return plan.Ledger{}, err
+		return plan.LedgerPlan{}, err
 	}
 	source.Users = passwords
 	p := access.ACLs(source)
@@ -194,10 +194,10 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 		for _, b := range p.Delete {
 			skip(b, "it would be deleted here, as at the source")
 		}
-		return p.Ledger, nil
+		return p.LedgerPlan, nil
 	}
 	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
-		return p.Ledger, err
+		return p.LedgerPlan, err
 	}
 	// In this order, nobody has more rights on the way than before or after. So only revocations go on after a refusal.
 	refusedSome := false
@@ -207,7 +207,7 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 	}{{true, acl.Deny}, {false, acl.Allow}, {true, acl.Allow}, {false, acl.Deny}} {
 		if refusedSome && step.create {
 			p.Skipped[everything] = "no right is added while a DENY or a revocation is refused"
-			return p.Ledger, nil
+			return p.LedgerPlan, nil
 		}
 		bindings := p.Delete
 		if step.create {
@@ -222,11 +222,11 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 		refused, err := f.home.changeACLs(ctx, step.create, bindings)
 		noteRefused(refused)
 		if err != nil {
-			return p.Ledger, err
+			return p.LedgerPlan, err
 		}
 		refusedSome = refusedSome || len(refused) > 0
 	}
-	return p.Ledger, f.home.remember(ctx, f.link, p.Settle)
+	return p.LedgerPlan, f.home.remember(ctx, f.link, p.Settle)
 }
 
 // changeACLs creates or deletes ACLs, and returns those that are refused.

@@ -50,13 +50,13 @@ func (f *accessFollower) unrelatedGroups(groups *groupView) map[string]bool {
 	return unrelated
 }
 
-func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupView) (plan.Ledger, error) {
+func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupView) (plan.LedgerPlan, error) {
 	if groups == nil && f.roles.Primary {
 		groups = newGroupView(nil) // The differences are listed before any topic is mirrored.
 	}
 	access, err := f.planInput(ctx, f.link.Groups)
 	if err != nil || groups == nil {
-		return plan.Ledger{}, err
+		return plan.LedgerPlan{}, err
 	}
 	var names []string
 	if len(f.link.Groups.Include) > 0 {
@@ -94,7 +94,7 @@ func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupVi
 		p.Skipped[name] = "its configs cannot be read: " + err.Error()
 	}
 	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
-		return p.Ledger, err
+		return p.LedgerPlan, err
 	}
 	// One key that is refused would take the group's others with it. Those that are valid only together follow in two rounds.
 	byKey := map[string][]plan.GroupConfig{}
@@ -104,11 +104,11 @@ func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupVi
 	for _, key := range sortedKeys(byKey) {
 		for some := range slices.Chunk(byKey[key], itemsPerRequest) {
 			if err := f.alterGroupConfigs(ctx, &p, some); err != nil {
-				return p.Ledger, err
+				return p.LedgerPlan, err
 			}
 		}
 	}
-	return p.Ledger, f.home.remember(ctx, f.link, p.Settle)
+	return p.LedgerPlan, f.home.remember(ctx, f.link, p.Settle)
 }
 
 // alterGroupConfigs carries out a part of a plan, and notes in it what is refused.

@@ -40,7 +40,7 @@ func (r remote) quotas(ctx context.Context) (map[plan.Quota]float64, error) {
 	return quotas, refusal(resp.ErrorCode, resp.ErrorMessage)
 }
 
-func (f *accessFollower) followQuotas(ctx context.Context) (plan.Ledger, error) {
+func (f *accessFollower) followQuotas(ctx context.Context) (plan.LedgerPlan, error) {
 	var source map[plan.Quota]float64
 	var err error
 	if f.reads(f.link.Quotas) {
@@ -51,11 +51,11 @@ func (f *accessFollower) followQuotas(ctx context.Context) (plan.Ledger, error) 
 	}
 	access, err := f.planInput(ctx, f.link.Quotas)
 	if err != nil {
-		return plan.Ledger{}, err
+		return plan.LedgerPlan{}, err
 	}
 	p := access.Quotas(source)
 	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
-		return p.Ledger, err
+		return p.LedgerPlan, err
 	}
 	// A request may name an entity only once, and one key that is refused would take the others with it.
 	byKey := map[string][]plan.Quota{}
@@ -65,11 +65,11 @@ func (f *accessFollower) followQuotas(ctx context.Context) (plan.Ledger, error) 
 	for _, quotas := range byKey {
 		for some := range slices.Chunk(quotas, itemsPerRequest) {
 			if err := f.alterQuotas(ctx, &p, some); err != nil {
-				return p.Ledger, err
+				return p.LedgerPlan, err
 			}
 		}
 	}
-	return p.Ledger, f.home.remember(ctx, f.link, p.Settle)
+	return p.LedgerPlan, f.home.remember(ctx, f.link, p.Settle)
 }
 
 // alterQuotas carries out a part of a plan, and notes in it what is refused.

@@ -35,8 +35,8 @@ type Deployment struct {
 	From, To string
 	Steps    []Step
 	Notes    []string
-	// Foreseeable are the storage nodes to be drained, if the cluster can judge that before the first step.
-	Foreseeable []Process
+	// PrecheckedDrain are the storage nodes to be drained, if the cluster can judge that before the first step.
+	PrecheckedDrain []Process
 	// Unconfirmed says why the steps must not begin; nil if they may.
 	Unconfirmed error
 	// Incomplete says what the steps leave undone; nil if they do everything.
@@ -57,7 +57,7 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	if others := r.otherVersions(); len(others) > 0 {
 		d.From = others[0]
 	}
-	d.Foreseeable = r.foreseeableDrain()
+	d.PrecheckedDrain = r.drainToPrecheck()
 	d.Notes = r.notes(d.Steps)
 	d.Unconfirmed = errors.Join(
 		r.refuseTemporaryData(d.Steps), r.confirmRetention(), r.confirmHiddenClients(),
@@ -87,9 +87,9 @@ func (r *rollout) isGone(host string) bool {
 	return slices.Contains(r.Gone, host) && (!r.answers(host) || r.foreignness(host) != "")
 }
 
-// foreseeableDrain leaves out a pool while one of its nodes is still to come, which may take the replicas.
+// drainToPrecheck leaves out a pool while one of its nodes is still to come, which may take the replicas.
 // A dead node's drain must hold nothing up.
-func (r *rollout) foreseeableDrain() []Process {
+func (r *rollout) drainToPrecheck() []Process {
 	isLive := func(p Process) bool {
 		m, _ := r.member(p)
 		return m.Live

@@ -41,12 +41,12 @@ type level struct {
 	requestLevel
 	// unsent is responses and kept records; fetching is what large fetches in flight may return.
 	unsent, fetching atomic.Int64
-	// excessBytes is what an owner's fetches hold beyond unsent; the pool's mutex for fetches guards it.
+	// excessBytes is what an owner's fetches hold beyond unsent; the budget's mutex for fetches guards it.
 	excessBytes int64
 	// lackingReaders counts the fetches that wait because this level has no room.
 	lackingReaders atomic.Int64
 	workLevel
-	// accounts counts an owner's connections; the pool's mutex guards it.
+	// accounts counts an owner's connections; the budget's mutex guards it.
 	accounts int
 }
 
@@ -54,8 +54,8 @@ func newLevel(limitBytes, mostBytes int64) *level {
 	return &level{limitBytes: limitBytes, requestLevel: requestLevel{mostBytes: mostBytes, parties: make(map[Party]*share)}}
 }
 
-// Pool is the memory of a gateway.
-type Pool struct {
+// Budget is the memory of a gateway.
+type Budget struct {
 	gateway *level
 	waiting atomic.Int64
 
@@ -74,16 +74,16 @@ type Pool struct {
 	waiters   []*workWaiter
 }
 
-// NewPool creates a pool with limitBytes for requests, and as much again for responses.
-func NewPool(limitBytes int64) *Pool {
-	return &Pool{gateway: newLevel(limitBytes, limitBytes/8*7), owners: make(map[Owner]*level)}
+// NewBudget creates a budget with limitBytes for requests, and as much again for responses.
+func NewBudget(limitBytes int64) *Budget {
+	return &Budget{gateway: newLevel(limitBytes, limitBytes/8*7), owners: make(map[Owner]*level)}
 }
 
-// Stats is the current use of a pool.
+// Stats is the current use of a budget.
 type Stats struct{ RequestBytes, WorkBytes, ResponseBytes, WaitingConnections int64 }
 
 // Stats returns the current use.
-func (p *Pool) Stats() Stats {
+func (p *Budget) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.requests.Lock()
@@ -92,7 +92,7 @@ func (p *Pool) Stats() Stats {
 }
 
 // await waits for a grant, but not for so long that the client gives up.
-func (p *Pool) await(ctx context.Context, granted <-chan struct{}) {
+func (p *Budget) await(ctx context.Context, granted <-chan struct{}) {
 	p.waiting.Add(1)
 	defer p.waiting.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
@@ -105,20 +105,20 @@ func (p *Pool) await(ctx context.Context, granted <-chan struct{}) {
 
 // Account is the memory of a connection. It is safe for concurrent use.
 type Account struct {
-	pool  *Pool
-	key   Owner
-	owner *level
+	budget *Budget
+	key    Owner
+	owner  *level
 	// window bounds the unanswered requests, whether or not their bytes are still held.
 	window           *ratelimit.Budget
 	unsent, reserved atomic.Int64
 	// fetched is the size of the latest fetch's records, and lacked the room that it needed if it had to drop some.
 	fetched, lacked atomic.Int64
-	// The pool's mutex guards these.
+	// The budget's mutex guards these.
 	workBytes, encodedBytes int64
 }
 
 // Open creates the account of a new connection.
-func (p *Pool) Open(key Owner) *Account {
+func (p *Budget) Open(key Owner) *Account {
 	limitBytes := p.gateway.limitBytes / clientDivisor
 	if key.Tenant != "" {
 		key = Owner{Tenant: key.Tenant}
@@ -132,18 +132,18 @@ func (p *Pool) Open(key Owner) *Account {
 		p.owners[key] = owner
 	}
 	owner.accounts++
-	return &Account{pool: p, key: key, owner: owner, window: ratelimit.NewBudget(max(p.gateway.limitBytes/connectionDivisor, 1))}
+	return &Account{budget: p, key: key, owner: owner, window: ratelimit.NewBudget(max(p.gateway.limitBytes/connectionDivisor, 1))}
 }
 
 // OpenShared creates an account for what the connections of this one's tenant share. Outside tenants, they all share one owner.
-func (a *Account) OpenShared() *Account { return a.pool.Open(Owner{Tenant: a.key.Tenant}) }
+func (a *Account) OpenShared() *Account { return a.budget.Open(Owner{Tenant: a.key.Tenant}) }
 
 // Close is called once, after the account has released everything.
 func (a *Account) Close() {
-	a.pool.mu.Lock()
-	defer a.pool.mu.Unlock()
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
 	a.owner.accounts--
 	if a.owner.accounts == 0 {
-		delete(a.pool.owners, a.key)
+		delete(a.budget.owners, a.key)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestALedgerDividesTimeAndSavesNothingUp(t *testing.T) {
-	var l Ledger
+	var l WorkerTime
 	jobs := map[tenant.Prefix]time.Duration{"long": 10 * time.Second, "short": time.Second, "late": time.Second}
 	for _, waiting := range [][]tenant.Prefix{{"long", "short"}, {"long", "short", "late"}} {
 		got := map[tenant.Prefix]time.Duration{}

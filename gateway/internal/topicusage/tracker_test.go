@@ -13,9 +13,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// world has a ledger, the topic "a" with the id 1, and gateway 2.
+// world has a tracker, the topic "a" with the id 1, and gateway 2.
 type world struct {
-	*Ledger
+	*Tracker
 	t       testing.TB
 	current *metadata.Image
 	at      time.Time
@@ -23,7 +23,7 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	w := &world{t: t, current: metadata.Empty("c"), at: time.Now()}
-	w.Ledger = New(func() metadata.Reader { return w.current }, func() time.Time { return w.at })
+	w.Tracker = New(func() metadata.Reader { return w.current }, func() time.Time { return w.at })
 	w.after(0, &metarecord.TopicRecord{Name: "a", TopicID: uuid.UUID{1}}, registration(1))
 	return w
 }

@@ -40,7 +40,7 @@ func (r *fakeRemote) Close() error {
 }
 
 type fixture struct {
-	pool    *Pool
+	pool    *Nodes
 	image   *fakeImage
 	remotes []*fakeRemote
 }

@@ -2,21 +2,21 @@ package quotashare
 
 import "chancery.example/chancery.git/services/kafka/tenant"
 
-// reserveDivisor says which part of a pool each tenant can count on.
+// reserveDivisor says which part of a allowance each tenant can count on.
 const reserveDivisor = 64
 
-// Pool divides something that a process has only so much of, such as sessions, among tenants. The zero value is empty. It is not
+// Allowance divides something that a process has only so much of, such as sessions, among tenants. The zero value is empty. It is not
 // safe for concurrent use.
 //
 // A tenant never gets more than it leaves free. Since that could still leave nothing for the last of many, each also has a reserve,
-// for which the pool grows to twice its capacity. Clients outside tenants may fill the pool.
-type Pool struct {
+// for which the allowance grows to twice its capacity. Clients outside tenants may fill the allowance.
+type Allowance struct {
 	used  map[tenant.Prefix]int
 	total int
 }
 
 // Fits reports whether an owner may take n more. Giving back always fits.
-func (p *Pool) Fits(owner tenant.Prefix, n, capacity int) bool {
+func (p *Allowance) Fits(owner tenant.Prefix, n, capacity int) bool {
 	own := p.used[owner] + n
 	free := capacity - p.total - n
 	if owner == "" || n <= 0 {
@@ -26,7 +26,7 @@ func (p *Pool) Fits(owner tenant.Prefix, n, capacity int) bool {
 }
 
 // Add changes what an owner holds.
-func (p *Pool) Add(owner tenant.Prefix, n int) {
+func (p *Allowance) Add(owner tenant.Prefix, n int) {
 	if p.used == nil {
 		p.used = map[tenant.Prefix]int{}
 	}
@@ -38,7 +38,7 @@ func (p *Pool) Add(owner tenant.Prefix, n int) {
 }
 
 // Total is what all owners hold.
-func (p *Pool) Total() int { return p.total }
+func (p *Allowance) Total() int { return p.total }
 
 // Held is what an owner holds.
-func (p *Pool) Held(owner tenant.Prefix) int { return p.used[owner] }
+func (p *Allowance) Held(owner tenant.Prefix) int { return p.used[owner] }

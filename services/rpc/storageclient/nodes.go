@@ -25,7 +25,7 @@ type RemoteNode interface {
 	Close() error
 }
 
-// Config configures a Pool.
+// Config configures Nodes.
 type Config struct {
 	// Self is the member that calls.
 	Self metadata.Member
@@ -37,8 +37,8 @@ type Config struct {
 	CrossZone *crosszone.Meter
 }
 
-// Pool is the storage nodes of the cluster. It is safe for concurrent use.
-type Pool struct {
+// Nodes is the storage nodes of the cluster. It is safe for concurrent use.
+type Nodes struct {
 	config Config
 
 	mu     sync.RWMutex
@@ -65,19 +65,19 @@ type endpoint struct {
 }
 
 // New creates an empty pool.
-func New(c Config) *Pool {
-	return &Pool{config: c, local: map[int32]storage.Node{}, remote: map[int32]remote{}}
+func New(c Config) *Nodes {
+	return &Nodes{config: c, local: map[int32]storage.Node{}, remote: map[int32]remote{}}
 }
 
 // AddLocal registers a node that runs in this process.
-func (p *Pool) AddLocal(id int32, node storage.Node) {
+func (p *Nodes) AddLocal(id int32, node storage.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.local[id] = node
 }
 
 // Node returns the node with an id, or BrokerNotAvailable if it is not registered. Callers must not cache the result.
-func (p *Pool) Node(id int32) (storage.Node, error) {
+func (p *Nodes) Node(id int32) (storage.Node, error) {
 	p.mu.RLock()
 	local := p.local[id]
 	known := p.remote[id]
@@ -96,7 +96,7 @@ func (p *Pool) Node(id int32) (storage.Node, error) {
 }
 
 // locate returns a node's address and state without creating a client.
-func (p *Pool) locate(image metadata.Reader, id int32) (remote, error) {
+func (p *Nodes) locate(image metadata.Reader, id int32) (remote, error) {
 	broker := image.Broker(id)
 	if broker == nil {
 		return remote{}, errcode.BrokerNotAvailable.Wrap(fmt.Errorf("storage node %d is not registered", id))
@@ -110,7 +110,7 @@ func (p *Pool) locate(image metadata.Reader, id int32) (remote, error) {
 }
 
 // replace connects to an incarnation of a node, unless another caller already has.
-func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
+func (p *Nodes) replace(id int32, at remote) (storage.Node, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -134,7 +134,7 @@ func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
 }
 
 // Update closes the clients of nodes that were unregistered, have moved or restarted, or were just lost.
-func (p *Pool) Update(image metadata.Reader) {
+func (p *Nodes) Update(image metadata.Reader) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, r := range p.remote {
@@ -153,7 +153,7 @@ func (p *Pool) Update(image metadata.Reader) {
 }
 
 // Close closes every client.
-func (p *Pool) Close() error {
+func (p *Nodes) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true

@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// Verdict says what to do with a request. The zero value passes request and response through untouched.
-type Verdict struct {
+// Decision says what to do with a request. The zero value passes request and response through untouched.
+type Decision struct {
 	// Response, if not nil, is the whole answer: the request must not be executed.
 	Response kmsg.Response
 	// Narrowed means that denied items were removed from the request, which must be encoded again.
@@ -19,10 +19,10 @@ type Verdict struct {
 }
 
 // Amends reports whether Amend changes the handler's response.
-func (v Verdict) Amends() bool { return v.amend != nil }
+func (v Decision) Amends() bool { return v.amend != nil }
 
 // Amend turns the handler's response body into the client's: it adds the denied items and removes what the client may not see.
-func (v Verdict) Amend(key, version int16, body []byte) ([]byte, error) {
+func (v Decision) Amend(key, version int16, body []byte) ([]byte, error) {
 	if v.amend == nil {
 		return body, nil
 	}
@@ -36,15 +36,15 @@ func (v Verdict) Amend(key, version int16, body []byte) ([]byte, error) {
 }
 
 // whole fails the whole request unless the code is None.
-func whole(q kmsg.Request, code errcode.Code) Verdict {
+func whole(q kmsg.Request, code errcode.Code) Decision {
 	if code == errcode.None {
-		return Verdict{}
+		return Decision{}
 	}
-	return Verdict{Response: api.ErrorResponse(q, code.Err())}
+	return Decision{Response: api.ErrorResponse(q, code.Err())}
 }
 
-// amending adds a step that sees the handler's response before the verdict's other amendments.
-func amending[R kmsg.Response](v Verdict, step func(R)) Verdict {
+// amending adds a step that sees the handler's response before the decision's other amendments.
+func amending[R kmsg.Response](v Decision, step func(R)) Decision {
 	rest := v.amend
 	v.amend = func(resp kmsg.Response) {
 		step(resp.(R))
@@ -80,12 +80,12 @@ func refuse[O, I any](items *[]I, check func(I) error) []O {
 	})
 }
 
-// narrowed is the verdict on a request that split has run on. The response gets the denied items, unless it has failed as a whole.
-func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Verdict {
+// narrowed is the decision on a request that split has run on. The response gets the denied items, unless it has failed as a whole.
+func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Decision {
 	if len(denied) == 0 {
-		return Verdict{}
+		return Decision{}
 	}
-	return amending(Verdict{Narrowed: true}, func(resp R) {
+	return amending(Decision{Narrowed: true}, func(resp R) {
 		if list := results(resp); list != nil {
 			*list = append(*list, denied...)
 		}
@@ -94,7 +94,7 @@ func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Verdict 
 
 // each checks the items of a request one by one. A denied item gets the result O that it would have in the error response to a
 // request for it alone. If no item is left, the request is answered here. results must not return nil.
-func each[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results func(R) *[]O, check func(I) error) Verdict {
+func each[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results func(R) *[]O, check func(I) error) Decision {
 	denied := split(items, func(item I) *O {
 		err := check(item)
 		if err == nil {
@@ -108,11 +108,11 @@ func each[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results fu
 	return answerIfEmpty(q, len(*items), narrowed(denied, results))
 }
 
-func answerIfEmpty(q kmsg.Request, left int, v Verdict) Verdict {
+func answerIfEmpty(q kmsg.Request, left int, v Decision) Decision {
 	if left > 0 || !v.Narrowed {
 		return v
 	}
 	resp := q.ResponseKind()
 	v.amend(resp)
-	return Verdict{Response: resp}
+	return Decision{Response: resp}
 }

@@ -58,7 +58,7 @@ func TestAFloodLeavesRoomForABystander(t *testing.T) {
 	} {
 		for _, limitBytes := range []int64{poolBytes, 128 * mib} {
 			t.Run(fmt.Sprint(name, " in ", limitBytes/mib), func(t *testing.T) {
-				p := NewPool(limitBytes)
+				p := NewBudget(limitBytes)
 				var leases []*Lease
 				for i := range 2000 {
 					if l := tryRead(p.Open(c.owner(i)), c.flood); l != nil {
@@ -80,7 +80,7 @@ func TestAFloodLeavesRoomForABystander(t *testing.T) {
 					l.Release()
 				}
 				if p.Stats() != (Stats{}) || p.gateway.heldBytes != 0 || p.gateway.lacking != 0 || len(p.lines) > 0 {
-					t.Errorf("afterwards: %+v and %+v, want an empty pool", p.Stats(), p.gateway.requestLevel)
+					t.Errorf("afterwards: %+v and %+v, want an empty budget", p.Stats(), p.gateway.requestLevel)
 				}
 			})
 		}
@@ -89,7 +89,7 @@ func TestAFloodLeavesRoomForABystander(t *testing.T) {
 
 func TestASlowNodeLetsItsLineInOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(poolBytes)
+		p := NewBudget(poolBytes)
 		read := make(chan *Lease, 1000)
 		for range cap(read) {
 			go func() {
@@ -112,7 +112,7 @@ func TestASlowNodeLetsItsLineInOneByOne(t *testing.T) {
 }
 
 func TestAConnectionsWindowOutlastsItsBytes(t *testing.T) {
-	p := NewPool(poolBytes)
+	p := NewBudget(poolBytes)
 	a := p.Open(Owner{})
 	unanswered := 0
 	for l := tryRead(a, sized(mib, 1)); l != nil; l = tryRead(a, sized(mib, 1)) {
@@ -128,10 +128,10 @@ func TestAConnectionsWindowOutlastsItsBytes(t *testing.T) {
 func TestAllRequestsAndFetchesEndWithinTheBudget(t *testing.T) {
 	const limitBytes = 128 * mib
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(limitBytes)
+		p := NewBudget(limitBytes)
 		hold := func() {
 			if s := p.Stats(); max(s.RequestBytes, s.ResponseBytes) > limitBytes {
-				t.Errorf("the pool holds %+v, want at most %d of each", s, limitBytes)
+				t.Errorf("the budget holds %+v, want at most %d of each", s, limitBytes)
 			}
 			time.Sleep(time.Millisecond)
 		}
@@ -173,7 +173,7 @@ func TestAllRequestsAndFetchesEndWithinTheBudget(t *testing.T) {
 		over.Store(true)
 		busy.Wait()
 		if p.Stats() != (Stats{}) {
-			t.Errorf("afterwards: %+v, want an empty pool", p.Stats())
+			t.Errorf("afterwards: %+v, want an empty budget", p.Stats())
 		}
 	})
 }
@@ -196,7 +196,7 @@ func fetchChunks(t *testing.T, a *Account, chunks int, pause func()) bool {
 }
 
 func TestUnreadResponsesShrinkOnlyTheOwnersFetches(t *testing.T) {
-	p := NewPool(poolBytes)
+	p := NewBudget(poolBytes)
 	first := p.Open(Owner{Tenant: "slow"})
 	first.AddUnsent(int64(first.ReserveFetch(50 * mib)))
 	if !first.Backlogged() || first.BlocksResponses() {

@@ -32,8 +32,8 @@ const (
 	restFactor, maxRest = 20, 10 * time.Second
 )
 
-// Ledger has the directories of tenants' replicas. It is safe for concurrent use.
-type Ledger struct {
+// Meter has the directories of tenants' replicas. It is safe for concurrent use.
+type Meter struct {
 	fs  vfs.FS
 	add func(p tenant.Prefix, bytes int64)
 
@@ -59,9 +59,9 @@ type dir struct {
 	waived bool
 }
 
-// New returns a ledger of a file system, which tells add how the bytes of a tenant change.
-func New(fsys vfs.FS, add func(p tenant.Prefix, bytes int64)) *Ledger {
-	return &Ledger{fs: fsys, add: add, dirs: map[string]*dir{}, stale: map[string]map[*dir]struct{}{}}
+// New returns a meter of a file system, which tells add how the bytes of a tenant change.
+func New(fsys vfs.FS, add func(p tenant.Prefix, bytes int64)) *Meter {
+	return &Meter{fs: fsys, add: add, dirs: map[string]*dir{}, stale: map[string]map[*dir]struct{}{}}
 }
 
 // replicaDirOf returns the directory of a tenant's replica that a name is, or is in; empty if there is none.
@@ -76,28 +76,28 @@ func replicaDirOf(name string) string {
 }
 
 // find returns the directory of a name, or nil if it is no tenant's. One that is new or changed will be measured.
-func (l *Ledger) find(name string, changed bool) *dir {
+func (m *Meter) find(name string, changed bool) *dir {
 	path := replicaDirOf(name)
 	if path == "" {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	d := l.dirs[path]
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	d := m.dirs[path]
 	if d == nil {
 		d = &dir{path: path, tenant: tenant.PrefixOf(filepath.Base(path))}
 		changed = true
-		l.dirs[path] = d
+		m.dirs[path] = d
 	}
 	if changed {
-		l.markStale(d)
+		m.markStale(d)
 	}
 	return d
 }
 
 // Charge says whether a replica's directory counts, as it does at first. The extra replica of a move does not.
-func (l *Ledger) Charge(path string, charged bool) {
-	d := l.find(path, false)
+func (m *Meter) Charge(path string, charged bool) {
+	d := m.find(path, false)
 	if d == nil {
 		return
 	}
@@ -108,34 +108,34 @@ func (l *Ledger) Charge(path string, charged bool) {
 	d.mu.Unlock()
 	switch {
 	case changed && charged:
-		l.add(d.tenant, bytes)
+		m.add(d.tenant, bytes)
 	case changed:
-		l.add(d.tenant, -bytes)
+		m.add(d.tenant, -bytes)
 	}
 }
 
 // renamed keeps a waiver with its directory, so that a replica that has moved away does not count again until it is deleted.
-func (l *Ledger) renamed(from, to string) {
-	if d := l.find(from, true); d != nil && d.path == from {
+func (m *Meter) renamed(from, to string) {
+	if d := m.find(from, true); d != nil && d.path == from {
 		d.mu.Lock()
 		waived := d.waived
 		d.mu.Unlock()
-		l.Charge(to, !waived)
+		m.Charge(to, !waived)
 	}
-	l.find(to, true)
+	m.find(to, true)
 }
 
-// markStale needs l.mu.
-func (l *Ledger) markStale(d *dir) {
+// markStale needs m.mu.
+func (m *Meter) markStale(d *dir) {
 	logDir := filepath.Dir(d.path)
-	if l.stale[logDir] == nil {
-		l.stale[logDir] = map[*dir]struct{}{}
+	if m.stale[logDir] == nil {
+		m.stale[logDir] = map[*dir]struct{}{}
 	}
-	l.stale[logDir][d] = struct{}{}
+	m.stale[logDir][d] = struct{}{}
 }
 
 // wrote charges bytes at once, so that a limit holds between two measurements.
-func (l *Ledger) wrote(d *dir, bytes int64) {
+func (m *Meter) wrote(d *dir, bytes int64) {
 	d.mu.Lock()
 	if d.gone {
 		d.mu.Unlock()
@@ -147,31 +147,31 @@ func (l *Ledger) wrote(d *dir, bytes int64) {
 	waived := d.waived
 	d.mu.Unlock()
 	if !waived {
-		l.add(d.tenant, bytes)
+		m.add(d.tenant, bytes)
 	}
 	if due {
-		l.find(d.path, true)
+		m.find(d.path, true)
 	}
 }
 
 // Measure measures the changed directories in a log directory. Each log directory has its own caller, so that a disk that hangs
 // does not hold up the others.
-func (l *Ledger) Measure(logDir string) {
-	l.mu.Lock()
-	stale := l.stale[logDir]
-	delete(l.stale, logDir)
-	l.mu.Unlock()
+func (m *Meter) Measure(logDir string) {
+	m.mu.Lock()
+	stale := m.stale[logDir]
+	delete(m.stale, logDir)
+	m.mu.Unlock()
 	for d := range stale {
-		if !l.measureIfRested(d) {
-			l.mu.Lock()
-			l.markStale(d)
-			l.mu.Unlock()
+		if !m.measureIfRested(d) {
+			m.mu.Lock()
+			m.markStale(d)
+			m.mu.Unlock()
 		}
 	}
 }
 
 // measureIfRested keeps a directory of very many files, which changes all the time, from taking the caller's whole time.
-func (l *Ledger) measureIfRested(d *dir) bool {
+func (m *Meter) measureIfRested(d *dir) bool {
 	if !d.measuring.TryLock() {
 		return false
 	}
@@ -180,13 +180,13 @@ func (l *Ledger) measureIfRested(d *dir) bool {
 	if began.Before(d.restUntil) {
 		return false
 	}
-	done := l.measure(d)
+	done := m.measure(d)
 	d.restUntil = time.Now().Add(min(restFactor*time.Since(began), maxRest))
 	return done
 }
 
 // measure reports whether it is done with a directory. One that cannot be read keeps its charge.
-func (l *Ledger) measure(d *dir) bool {
+func (m *Meter) measure(d *dir) bool {
 	d.mu.Lock()
 	written := d.written
 	gone := d.gone
@@ -194,11 +194,11 @@ func (l *Ledger) measure(d *dir) bool {
 	if gone {
 		return true
 	}
-	bytes, err := l.sizeOf(d.path)
+	bytes, err := m.sizeOf(d.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	gone = err != nil && l.forget(d)
+	gone = err != nil && m.forget(d)
 	d.mu.Lock()
 	if gone {
 		written = d.written
@@ -212,28 +212,28 @@ func (l *Ledger) measure(d *dir) bool {
 	waived := d.waived
 	d.mu.Unlock()
 	if !waived {
-		l.add(d.tenant, change)
+		m.add(d.tenant, change)
 	}
 	return done
 }
 
 // forget drops a directory that does not exist, unless one of that name has been made since it was looked for.
-func (l *Ledger) forget(d *dir) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, again := l.stale[filepath.Dir(d.path)][d]; again {
+func (m *Meter) forget(d *dir) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, again := m.stale[filepath.Dir(d.path)][d]; again {
 		return false
 	}
-	delete(l.dirs, d.path)
+	delete(m.dirs, d.path)
 	return true
 }
 
-func (l *Ledger) sizeOf(path string) (int64, error) {
-	info, err := l.fs.Stat(path)
+func (m *Meter) sizeOf(path string) (int64, error) {
+	info, err := m.fs.Stat(path)
 	if err != nil {
 		return 0, err
 	}
-	entries, err := l.fs.ReadDir(path)
+	entries, err := m.fs.ReadDir(path)
 	if err != nil {
 		return 0, err
 	}

@@ -43,7 +43,7 @@ const (
 // Client is who uses a topic. The principal is the stored one.
 type Client struct{ Principal, ID string }
 
-// lastUse has the ledger's age at the last use of each kind, or 0 for none.
+// lastUse has the tracker's age at the last use of each kind, or 0 for none.
 type lastUse [kinds]time.Duration
 
 func (u *lastUse) latest() time.Duration { return slices.Max(u[:]) }
@@ -61,14 +61,14 @@ type tenantUse struct {
 }
 
 type topic struct {
-	// found is the ledger's age when it learnt of the topic, and crowded when it last forgot a client for lack of room.
+	// found is the tracker's age when it learnt of the topic, and crowded when it last forgot a client for lack of room.
 	found, crowded time.Duration
 	tenants        []tenantUse
 	clients        []clientUse
 }
 
-// Ledger is a gateway's memory of uses. It is safe for concurrent use. Note and Tick accept a nil ledger.
-type Ledger struct {
+// Tracker is a gateway's memory of uses. It is safe for concurrent use. Note and Tick accept a nil tracker.
+type Tracker struct {
 	image   func() metadata.Reader
 	now     func() time.Time
 	started time.Time
@@ -81,20 +81,20 @@ type Ledger struct {
 	period period
 }
 
-// New creates a ledger.
-func New(image func() metadata.Reader, now func() time.Time) *Ledger {
-	return &Ledger{image: image, now: now, started: now(), topics: map[uuid.UUID]*topic{}}
+// New creates a tracker.
+func New(image func() metadata.Reader, now func() time.Time) *Tracker {
+	return &Tracker{image: image, now: now, started: now(), topics: map[uuid.UUID]*topic{}}
 }
 
 // age is never 0, which stands for no time.
-func (l *Ledger) age(at time.Time) time.Duration { return max(1, at.Sub(l.started)) }
+func (tr *Tracker) age(at time.Time) time.Duration { return max(1, at.Sub(tr.started)) }
 
 type use struct {
 	topic uuid.UUID
 	kind  Kind
 }
 
-// Conn has what one connection has lately told the ledger. The zero value is ready to use.
+// Conn has what one connection has lately told the tracker. The zero value is ready to use.
 type Conn struct {
 	mu       sync.Mutex
 	until    time.Time
@@ -127,16 +127,16 @@ func (c *Conn) isNews(u use, clientID string, at time.Time) bool {
 }
 
 // Note records the use of a topic that exists.
-func (l *Ledger) Note(c *Conn, who Client, id uuid.UUID, kind Kind, at time.Time) {
-	if l == nil || !c.isNews(use{id, kind}, who.ID, at) {
+func (tr *Tracker) Note(c *Conn, who Client, id uuid.UUID, kind Kind, at time.Time) {
+	if tr == nil || !c.isNews(use{id, kind}, who.ID, at) {
 		return
 	}
 	who.ID = strings.ToValidUTF8(clientquota.Shorten(who.ID), "\uFFFD")
-	age := l.age(at)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	t := l.topic(id, age)
-	l.ofClient(t, who, age).note(kind, age)
+	age := tr.age(at)
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	t := tr.topic(id, age)
+	tr.ofClient(t, who, age).note(kind, age)
 	if kind == Read && mirror.IsClientID(who.ID) {
 		kind = linkRead
 	}
@@ -144,11 +144,11 @@ func (l *Ledger) Note(c *Conn, who Client, id uuid.UUID, kind Kind, at time.Time
 }
 
 // topic finds or adds a topic. It needs the lock.
-func (l *Ledger) topic(id uuid.UUID, age time.Duration) *topic {
-	if l.topics[id] == nil {
-		l.topics[id] = &topic{found: age}
+func (tr *Tracker) topic(id uuid.UUID, age time.Duration) *topic {
+	if tr.topics[id] == nil {
+		tr.topics[id] = &topic{found: age}
 	}
-	return l.topics[id]
+	return tr.topics[id]
 }
 
 func (t *topic) ofTenant(prefix tenant.Prefix) *lastUse {
@@ -161,14 +161,14 @@ func (t *topic) ofTenant(prefix tenant.Prefix) *lastUse {
 }
 
 // ofClient finds or adds a client. It needs the lock.
-func (l *Ledger) ofClient(t *topic, who Client, age time.Duration) *lastUse {
+func (tr *Tracker) ofClient(t *topic, who Client, age time.Duration) *lastUse {
 	if i := slices.IndexFunc(t.clients, func(u clientUse) bool { return u.Client == who }); i >= 0 {
 		return &t.clients[i].lastUse
 	}
 	i := len(t.clients)
-	if i < assuredClients || (i < maxClients && l.clients < spareClients) {
+	if i < assuredClients || (i < maxClients && tr.clients < spareClients) {
 		t.clients = append(t.clients, clientUse{})
-		l.clients++
+		tr.clients++
 	} else {
 		i = t.leastMissed()
 		t.crowded = age

@@ -17,31 +17,31 @@ const (
 	poisonByte   = 0xdb
 )
 
-// MinBufferBytes is the least memory that a buffer from a Pool holds.
+// MinBufferBytes is the least memory that one of Buffers holds.
 const MinBufferBytes = 1 << minPoolShift
 
-// Pool lends byte buffers, one sync.Pool for each power of two from 2 KiB to 8 MiB. Buffers are not zeroed: the caller must
+// Buffers lends byte buffers, one sync.Pool for each power of two from 2 KiB to 8 MiB. Buffers are not zeroed: the caller must
 // overwrite all of a buffer before exposing it. Larger buffers are allocated and left to the garbage collector.
 //
-// A Pool is a mem.BufferPool, so gRPC itself and mem.NewBuffer can use it.
-type Pool struct {
+// Buffers is a mem.BufferPool, so gRPC itself and mem.NewBuffer can use it.
+type Buffers struct {
 	classes     [poolClasses]sync.Pool
 	ciphertext  socket.GatherBuffers
 	debug       bool
 	outstanding atomic.Int64
 }
 
-var _ mem.BufferPool = (*Pool)(nil)
+var _ mem.BufferPool = (*Buffers)(nil)
 
-// NewPool creates a pool.
-func NewPool() *Pool { return &Pool{} }
+// NewBuffers creates a pool.
+func NewBuffers() *Buffers { return &Buffers{} }
 
-// NewDebugPool creates a pool that overwrites returned buffers, to expose any use after the last Free, and counts outstanding
+// NewDebugBuffers creates a pool that overwrites returned buffers, to expose any use after the last Free, and counts outstanding
 // ones. It is for tests.
-func NewDebugPool() *Pool { return &Pool{debug: true} }
+func NewDebugBuffers() *Buffers { return &Buffers{debug: true} }
 
 // Get lends a buffer of the given length.
-func (p *Pool) Get(length int) *[]byte {
+func (p *Buffers) Get(length int) *[]byte {
 	if p.debug {
 		p.outstanding.Add(1)
 	}
@@ -59,7 +59,7 @@ func (p *Pool) Get(length int) *[]byte {
 }
 
 // Put returns a buffer to the pool. Buffers whose capacity matches no size class are left to the garbage collector.
-func (p *Pool) Put(b *[]byte) {
+func (p *Buffers) Put(b *[]byte) {
 	whole := (*b)[:cap(*b)]
 	if p.debug {
 		p.outstanding.Add(-1)
@@ -75,22 +75,22 @@ func (p *Pool) Put(b *[]byte) {
 
 // Buffer returns a reference-counted buffer, which goes back to the pool on its last Free. The caller writes to the slice
 // before it shares the buffer with anyone, and never after.
-func (p *Pool) Buffer(length int) (mem.Buffer, []byte) {
+func (p *Buffers) Buffer(length int) (mem.Buffer, []byte) {
 	b := p.Get(length)
 	return mem.NewBuffer(b, p), *b
 }
 
 // Build returns a reference-counted buffer with what write appends, which is expected to be at most size bytes.
-func (p *Pool) Build(size int, write func([]byte) []byte) mem.Buffer {
+func (p *Buffers) Build(size int, write func([]byte) []byte) mem.Buffer {
 	b := p.Get(size)
 	*b = write((*b)[:0])
 	return mem.NewBuffer(b, p)
 }
 
 // Outstanding is how many buffers are in use; only a debug pool counts them.
-func (p *Pool) Outstanding() int64 { return p.outstanding.Load() }
+func (p *Buffers) Outstanding() int64 { return p.outstanding.Load() }
 
-// BufferBytes is the memory that a buffer of some length from a Pool holds.
+// BufferBytes is the memory that one of Buffers holds at some length.
 func BufferBytes(length int) int {
 	if class, ok := poolClass(length); ok {
 		return MinBufferBytes << class
