@@ -35,11 +35,12 @@ const (
 	mergeBytes  = 128 << 20
 	loadFactor  = 0.9
 	spillFactor = 32
-	// The pauses are in multiples of remote.log.manager.task.interval.ms. Looking for an orphan again takes a listing, and a round
-	// that fails may have read the whole partition.
+	// The pauses are in multiples of remote.log.manager.task.interval.ms. orphanPause follows an attempt that an orphan has held up, because
+	// each attempt lists the partition's objects. maxFailurePause caps the backoff after failed rounds, each of which may have read the whole
+	// partition.
 	orphanPause     = 20
 	maxFailurePause = 120
-	// leaderPatience is how long a round waits for a leader before it gives up its map.
+	// leaderPatience is how long a round waits for the partition to get a leader. After that the round fails, and its map of keys is lost.
 	leaderPatience = time.Minute
 	leaderPoll     = 200 * time.Millisecond
 )
@@ -70,10 +71,11 @@ type Service struct {
 // task is a compacted partition of this instance.
 type task struct {
 	job passes.Job
-	// dueSince is zero unless a round should be tried, which is not before notBefore.
+	// dueSince is when the partition began to wait for a slot; it is zero if no round is due. notBefore ends the pause after a failure or an
+	// orphan, during which no round becomes due.
 	dueSince, notBefore time.Time
 	running             bool
-	// wait is what the last attempt has found, and failures counts those that have failed in a row.
+	// wait is why the last attempt could not compact, and failures counts the attempts that have failed in a row.
 	wait     keeper.Wait
 	failures int
 }
@@ -87,7 +89,8 @@ func New(deps Deps) *Service {
 	}
 }
 
-// NotePass takes what a pass has found.
+// NotePass takes the state of a partition's compaction as a pass has found it, and queues a round if one is due. A pass reports a due round as
+// WaitsForSlot.
 func (s *Service) NotePass(j passes.Job, found report.RemoteCompaction) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +136,8 @@ func (s *Service) Follow(managed []passes.Job) {
 	s.tasks = kept
 }
 
-// Report completes what a pass has found with what the rounds know.
+// Report refines a pass's WaitsForSlot, which only says that a round is due: the round may be running, or may have met an obstacle that a pass
+// does not look for, such as a replica that does not answer.
 func (s *Service) Report(p kafka.TopicIDPartition, found report.RemoteCompaction) report.RemoteCompaction {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,13 +207,14 @@ func (s *Service) attempt(ctx context.Context, t *task, j passes.Job) {
 		t.notBefore = time.Now().Add(backoff.Policy{Base: interval, Max: maxFailurePause * interval}.Delay(t.failures))
 	case wait.For == report.WaitsForOrphan:
 		t.notBefore = time.Now().Add(orphanPause * interval)
-	case err == nil && r.plan != nil: // Its map may have been full.
+	case err == nil && r.plan != nil: // The round may have stopped short of its goal, because its map of keys was full.
 		t.dueSince = time.Now()
 	}
 	lifecycle.Wake(s.kick)
 }
 
-// noteFailure passes the fault of an object on to the check, which repairs it.
+// noteFailure counts and logs a failed round, and returns what the partition now waits for. If a segment's object was at fault, it names that
+// segment to the continuous check, which repairs it.
 func (s *Service) noteFailure(r *round, j passes.Job, err error) keeper.Wait {
 	r.counters.CompactionErrors.Add(1)
 	r.logger.Warn("the compaction of a partition's remote segments has failed", "error", err)
@@ -258,7 +263,8 @@ func (s *Service) checkStillCompacted(t *task, j passes.Job) error {
 	return nil
 }
 
-// withLeader runs a step of a round, and waits out an election. A step changes nothing before it has the leader's log.
+// withLeader runs a step of a round, and repeats it for up to leaderPatience while the partition has no leader that answers. Repeating is
+// safe, because a step changes nothing before the leader has described its log.
 func (s *Service) withLeader(ctx context.Context, j passes.Job, step func(*keeper.Pass, *keeper.Lag) error) error {
 	for deadline := time.Now().Add(leaderPatience); ; {
 		if s.deps.View.Newest().Topic(j.Partition.TopicID) == nil {

@@ -17,7 +17,7 @@ import (
 
 const (
 	writeBufferBytes = 256 << 10
-	// mergesPerRetention is into how many parts of retention.ms merges keep a topic's records, so that the oldest still expire.
+	// mergesPerRetention is the number of windows into which expireTogether divides retention.ms.
 	mergesPerRetention = 8
 )
 
@@ -31,7 +31,8 @@ type output struct {
 	indexes segmentindex.Builder
 }
 
-// newOutput begins a segment with a span. A batch may straddle the log's start, so the first span keeps its segment's base.
+// newOutput begins a segment with its first span. isLogStart says that the span is the first of the log. The log start offset may lie inside a
+// batch, which is kept whole, so the new segment then begins at the old segment's base offset.
 func newOutput(dir string, config *configdef.Topic, first remotestate.Span, isLogStart bool) (*output, error) {
 	file, err := newScratch(dir)
 	if err != nil {
@@ -53,7 +54,9 @@ func (o *output) takes(next remotestate.Span, maxBytes int64) bool {
 	return fits && next.First == last.Last+1 && o.expireTogether(last, next)
 }
 
-// expireTogether keeps a merge from giving old records the age of new ones, round after round.
+// expireTogether reports whether two spans are close enough in age to be merged. A merged segment expires with its newest record, so with
+// cleanup.policy=compact,delete, merging round after round would keep old records for ever. Time is therefore divided into fixed windows, and
+// only spans of the same window merge: with a retention of 8 days, a window is one day.
 func (o *output) expireTogether(a, b remotestate.Span) bool {
 	if !o.config.CleanupDelete || o.config.RetentionMs < 0 {
 		return true
@@ -70,7 +73,8 @@ func (o *output) append(batch []byte) error {
 	return err
 }
 
-// finish completes the replacement. ofLast are the indexes of the last source.
+// finish completes the replacement. ofLast are the indexes of the last source. Data stays nil if the result is identical to its only source,
+// so that nothing is uploaded.
 func (o *output) finish(ofLast *objectstore.Indexes) error {
 	last := o.Sources[len(o.Sources)-1]
 	if o.SizeBytes == 0 { // A segment without a batch would look like a placeholder, or like damage.
@@ -92,13 +96,13 @@ func (o *output) finish(ofLast *objectstore.Indexes) error {
 		Log: o.file.file, CRC32C: crc, HasCRC: true,
 		Indexes: objectstore.Indexes{Offset: o.indexes.Offsets, Time: o.indexes.Times, Transaction: aborted},
 	}
-	if last.Last == last.EndOffset { // The snapshot of a diverged segment is of another history.
+	if last.Last == last.EndOffset { // Otherwise the source ends in another history, and its snapshot describes that end.
 		o.Data.Indexes.ProducerSnapshot = ofLast.ProducerSnapshot
 	}
 	return nil
 }
 
-// noteTombstones adds a batch in which tombstones stay.
+// noteTombstones adds a batch that still has tombstones to the summary of their delete horizons. It ignores a batch without a horizon.
 func noteTombstones(t *remotelog.Tombstones, h recordbatch.Header) {
 	horizonMs, hasHorizon := h.DeleteHorizon()
 	switch {

@@ -67,7 +67,8 @@ func (r *round) run(ctx context.Context) (wait keeper.Wait, _ error) {
 	return wait, err
 }
 
-// mapKeys is the first phase.
+// mapKeys is the first phase of a round. It reads the dirty segments to find the records that a later one of the same key replaces. result.End
+// is the offset up to which it got, which is short of the round's goal if there were too many keys.
 func (r *round) mapKeys(ctx context.Context) (err error) {
 	r.sources = &sources{ctx: ctx, store: r.store, dir: r.dir, spans: r.plan.Spans, count: func(n int64) { r.counters.CompactionReadBytes.Add(n) }}
 	if err := r.sources.gatherAborts(slices.Concat(r.plan.Spans, r.plan.Later)); err != nil {
@@ -93,12 +94,13 @@ func (r *round) mapKeys(ctx context.Context) (err error) {
 	return err
 }
 
-// isMapped reports whether there is a span at a position, with offsets that the map covers.
+// isMapped reports whether the plan has a span at an index, and that span begins below the offset up to which mapKeys got.
 func (r *round) isMapped(at int) bool {
 	return at < len(r.plan.Spans) && r.plan.Spans[at].First < r.result.End
 }
 
-// replaceFrom filters the spans from one on into one segment, and returns the position of the next.
+// replaceFrom is a step of the second phase. It filters the span at index first, and as many following spans as may be merged with it, into
+// one segment that replaces them. It returns the index of the next span to filter.
 func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) {
 	out, err := newOutput(r.dir, r.plan.Config, r.plan.Spans[first], first == 0)
 	if err != nil {
@@ -113,7 +115,7 @@ func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) 
 		// Objects that were replaced after the limit's time may still have records of a transaction whose marker has a later horizon.
 		MarkersExpireMs: min(nowMs, r.plan.Limit.Ms),
 	}
-	for next = first; next == first || r.isMapped(next) && out.takes(r.plan.Spans[next], r.mergeBytes); next++ {
+	for next = first; next == first || (r.isMapped(next) && out.takes(r.plan.Spans[next], r.mergeBytes)); next++ {
 		if err := r.filter(next, &rules, out); err != nil {
 			return next + 1, r.ignoreIfExpired(ctx, r.plan.Spans[next], err)
 		}
@@ -144,7 +146,8 @@ func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
 		if kept.Batch == nil {
 			continue
 		}
-		// The entry stays as long as its marker, because an older object may still have the transaction's records.
+		// An abort stays in the transaction index as long as its marker stays in the log, even if this round has removed all records of the
+		// transaction. An older object may still have those records, and may be adopted.
 		if kept.Aborted != nil {
 			out.indexes.Aborted = append(out.indexes.Aborted, *kept.Aborted)
 		}
@@ -158,8 +161,9 @@ func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
 	return nil
 }
 
-// ignoreIfExpired drops the error of a span that retention has removed meanwhile, with all before it. A round that began again for each
-// of those might never get past its first phase.
+// ignoreIfExpired returns the failure to read a span, unless retention has removed that span during the round. The spans before it have then
+// expired too, and the round goes on with the next one. If it began again each time, a round that takes longer than the time between two
+// expiries might never get past its first phase.
 func (r *round) ignoreIfExpired(ctx context.Context, s remotestate.Span, failure error) error {
 	expired := false
 	err := r.betweenPasses(ctx, func(p *keeper.Pass, _ *keeper.Lag) (err error) {

@@ -12,7 +12,7 @@ type scratch struct {
 	size int64
 }
 
-// newScratch creates one in a directory; empty for the system's temporary one.
+// newScratch creates a scratch file in dir, or in the system's temporary directory if dir is empty.
 func newScratch(dir string) (*scratch, error) {
 	if dir == "" {
 		dir = os.TempDir()

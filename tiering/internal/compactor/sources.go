@@ -106,7 +106,10 @@ func (s *sources) read(span remotestate.Span, visit func(batch []byte) bool) (er
 			return fmt.Errorf("at byte %d: %w", m.SizeBytes-left, err)
 		}
 		h := recordbatch.Header(s.batch)
-		if h.BaseOffset() > span.Last || h.LastOffset() >= span.First && !visit(s.batch) {
+		if h.BaseOffset() > span.Last {
+			break
+		}
+		if h.LastOffset() >= span.First && !visit(s.batch) {
 			break
 		}
 	}
@@ -133,12 +136,15 @@ func (s *sources) readBatch(log *bufio.Reader, left int64) error {
 	return err
 }
 
-// verified passes on only the blocks of a log that have their checksums. That of a batch does not cover its offsets.
+// verified reads a segment's log block by block, and passes a block on only if its checksum is right. The batches' own CRCs would not do,
+// because they do not cover the base offsets.
 type verified struct {
 	*sources
 	body io.Reader
+	// left counts the bytes that are not downloaded yet, and crcs has the checksums of their blocks.
 	left int64
 	crcs []uint32
+	// rest is the part of the current block that has not been passed on.
 	rest []byte
 }
 

@@ -8,8 +8,9 @@ import (
 	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
-// nextTask returns the partition for a free slot: of the tenant that has had the least time, the one that has waited longest.
-// A round may take hours, so no tenant gets all slots while another one has compacted partitions.
+// nextTask returns the partition that gets a free slot, or nil. It picks the tenant that has used the slots least, and then that tenant's
+// partition that has waited longest. A round may take hours, so while several tenants have compacted partitions, one tenant gets at most all
+// slots but one. If there is only one slot, any tenant may have it.
 func nextTask(tasks map[kafka.TopicIDPartition]*task, slots int, time *fairqueue.WorkerTime) (next *task) {
 	free := slots
 	tenants := map[tenant.Prefix]bool{}

@@ -45,8 +45,9 @@ func (p *Pass) adoptLost(ctx context.Context, lag *Lag) error {
 	return failure
 }
 
-// listUnrecorded returns the partition's objects whose copy the metadata does not know to have ended, by base offset.
-// It leaves out those that a lost index object may list, and searches some former prefixes too.
+// listUnrecorded lists the partition's objects, and returns those that the shard does not know, or knows only as a started copy. They are
+// sorted by base offset. It lists formerPrefixes as well as the current prefix. Objects in the range of a lost index object are left out,
+// because that index may have listed them.
 func (p *Pass) listUnrecorded(ctx context.Context, formerPrefixes ...string) ([]objectstore.Object, error) {
 	recorded := map[uuid.UUID]bool{}
 	var lost []*remotelog.Index
@@ -108,6 +109,8 @@ func (p *Pass) AdoptOrphan(ctx context.Context, o objectstore.Object) error {
 	return p.adoptIfLacking(ctx, o)
 }
 
+// judge reads an orphan's footer and indexes, and decides its fate. It also returns the record with which to adopt the orphan, or nil if the
+// object is damaged.
 func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.OrphanDecision, *remotelog.Segment, error) {
 	m, x, err := p.Env.Store.Describe(ctx, o)
 	if errors.Is(err, objectstore.ErrCorrupt) {
@@ -124,7 +127,8 @@ func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.Orp
 	return decision, segment, nil
 }
 
-// Adopt records a segment that was found in the store. It takes one record, because a pass deletes copies that are only started.
+// Adopt records a segment that was found in the store. It writes a single record in the state CopyFinished. With the usual two records, a
+// crash between them would leave a started copy, whose object a later pass could delete.
 func (p *Pass) Adopt(ctx context.Context, s *remotelog.Segment) error {
 	if err := p.Metadata.Write(ctx, s); err != nil {
 		return err

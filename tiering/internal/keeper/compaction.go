@@ -20,7 +20,7 @@ type Patience struct {
 
 func (p *Pass) compaction() remotelog.CompactionState { return p.view.Segments.Compaction() }
 
-// recordCompaction writes the partition's state if it is news, and reloads the view.
+// recordCompaction writes the partition's compaction state to the shard and reloads the view, unless the state is unchanged.
 func (p *Pass) recordCompaction(ctx context.Context, state remotelog.CompactionState) error {
 	if state == p.compaction() {
 		return nil
@@ -31,7 +31,9 @@ func (p *Pass) recordCompaction(ctx context.Context, state remotelog.CompactionS
 	return p.reload(ctx)
 }
 
-// reviewCompaction gives a compacted partition its state, which must precede its first copy, and fits that to the leader's history.
+// reviewCompaction keeps the compaction state in the shard up to date. A compacted partition gets its first state here, which must be on
+// record before its first segment is copied. If the leader lacks records that earlier rounds have relied on, as after an unclean election, the
+// progress of those rounds is forgotten, so the next round starts from the beginning.
 func (p *Pass) reviewCompaction(ctx context.Context) error {
 	state := p.compaction()
 	isNew := state.RoundMs == 0
@@ -56,8 +58,8 @@ func (p *Pass) reviewCompaction(ctx context.Context) error {
 	return p.recordCompaction(ctx, state)
 }
 
-// hindrance returns what keeps all rounds from running; empty for nothing.
-func (p *Pass) hindrance(ctx context.Context) (report.CompactionWait, error) {
+// whyNoRoundMayRun returns the reason for which the partition must not be compacted now, whatever its backlog; empty if there is none.
+func (p *Pass) whyNoRoundMayRun(ctx context.Context) (report.CompactionWait, error) {
 	claimState, err := p.Owner.ClaimState(ctx)
 	switch {
 	case err != nil:
@@ -76,12 +78,13 @@ func (p *Pass) hindrance(ctx context.Context) (report.CompactionWait, error) {
 	return "", nil
 }
 
-// backlog measures what is left to compact below an offset.
+// backlog measures what is left to compact below an offset. obstacle is the reason to report for not compacting beyond that offset.
 func (p *Pass) backlog(ctx context.Context, below int64, obstacle report.CompactionWait) (remotestate.Backlog, error) {
 	return remotestate.BacklogOf(p.view.Segments, &p.line, &p.leader.log, p.Config, p.Env.Now().UnixMilli(), below, obstacle, p.loader(ctx))
 }
 
-// surveyCompaction brings the lag's part on compaction up to date. It asks only the leader, so a round may still find that it must wait.
+// surveyCompaction updates lag.Compaction. It goes by the leader alone, whereas BeginRound asks all replicas and the store. So a round that is
+// reported as due here may still have to wait.
 func (p *Pass) surveyCompaction(ctx context.Context, lag *Lag) {
 	lag.Compaction = report.RemoteCompaction{}
 	if !p.Config.CompactsRemotely() {
@@ -102,7 +105,7 @@ func (p *Pass) surveyCompaction(ctx context.Context, lag *Lag) {
 	patience := p.Env.Patience()
 	overdueMs, forDeletions := b.Overdue(saturate.Add(p.Config.FileDeleteDelayMs, patience.Points.Milliseconds()))
 	out.OverdueMs = max(0, overdueMs-patience.Grace.Milliseconds())
-	switch hindrance, err := p.hindrance(ctx); {
+	switch hindrance, err := p.whyNoRoundMayRun(ctx); {
 	case err != nil:
 		out.WaitsFor = report.WaitsForRetry
 		out.Detail = oneLine(err)

@@ -70,7 +70,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 	p.note(lag, p.waitReason(due))
 	turnIsOver := p.beginTurn()
 	for _, s := range due {
-		if p.Outdated != nil && p.Outdated() {
+		if p.isOutdated() {
 			return errOutdated
 		}
 		if s.EndOffset <= p.line.End {
@@ -102,8 +102,10 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		if err := p.updateLeader(ctx, -1); err != nil {
 			return err
 		}
-		// This holds after the last segment too, because others may have been closed meanwhile.
-		if turnIsOver() || from != &p.leader && p.line.End >= p.compaction().LocallyCleanedOffset {
+		// Only the first upload of a compacted log is read from another replica. Once it is complete, the next pass copies from the leader.
+		firstUploadIsDone := from != &p.leader && p.line.End >= p.compaction().LocallyCleanedOffset
+		// The pass counts as unfinished even after the last due segment, because more may have been closed during the copies.
+		if turnIsOver() || firstUploadIsDone {
 			p.unfinished = true
 			p.note(lag, waitsForSlot)
 			return nil
@@ -214,7 +216,8 @@ func (p *Pass) checkCustom(custom []byte) error {
 	return nil
 }
 
-// copyError is the error of a failed copy. That what it may have left could not be deleted, for the same reason, is no news.
+// copyError combines the error of a failed copy with left, the error of deleting its leftovers. It omits left if both are the same kind of
+// store error, because an outage that fails both need not be reported twice.
 func copyError(failed, left error) error {
 	if kind := objectstore.KindName(left); kind != "none" && kind != "other" && kind == objectstore.KindName(failed) {
 		return failed

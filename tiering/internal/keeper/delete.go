@@ -19,7 +19,7 @@ import (
 // maxDelete is how many segments are deleted at a time: S3's limit for one request.
 const maxDelete = 1000
 
-// headsAtOnce is for how many deleted objects a purge asks at a time.
+// headsAtOnce is how many HEAD requests a purge sends at a time to verify that deleted objects are gone.
 const headsAtOnce = 16
 
 // maxUnfinishedGrace bounds file.delete.delay.ms for copies that were never finished: too many of them stop further copies.
@@ -86,6 +86,7 @@ func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 // deleteOrPostpone deletes marked segments and indexes if the store is this cluster's, and no recovery point needs them. The others
 // stay marked for a later pass.
 func (p *Pass) deleteOrPostpone(ctx context.Context, due []remotestate.Entry, indexes []*remotelog.Index) error {
+	// Only a finished copy has custom metadata, and no recovery point needs an upload that was never finished.
 	isNeeded := func(markedMs int64) bool {
 		return p.Env.Needed != nil && p.Env.Needed(ctx, p.Topic, p.Partition.TopicID, time.UnixMilli(markedMs))
 	}
@@ -156,7 +157,8 @@ func (p *Pass) deleteObjects(ctx context.Context, batch []remotestate.Entry) []e
 	return errs
 }
 
-// checkGone asks for a deleted segment's object. If that is still there it returns a refusal, which ends the wait for the purge.
+// checkGone verifies with a HEAD request that a deleted segment's object is gone. If the object still exists, the error is a refusal
+// (objectstore.ErrRejected), so that whoever waits for the purge is told instead of waiting on.
 func (p *Pass) checkGone(ctx context.Context, s *objectstore.SegmentMetadata) error {
 	key, err := p.Env.Store.ObjectKey(s)
 	if err != nil {
@@ -201,7 +203,9 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 	if err != nil || p.view == nil {
 		return err
 	}
-	if !p.view.Deleting { // The topic may be compacted on disks, and tiered again, before its segments have gone.
+	// The compaction state is cleared first, because it can become outdated before the segments are gone: the storage nodes may compact
+	// the untiered topic, and tiering may then be switched on again.
+	if !p.view.Deleting {
 		if err := p.recordCompaction(ctx, remotelog.CompactionState{}); err != nil {
 			return err
 		}
@@ -210,7 +214,9 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 	if p.view.Deleting {
 		begin = p.view.Delete + 1
 	}
-	// A partition that is marked copies nothing, and recovery points may keep its segments for longer than it stays untiered.
+	// marks says whether the partition as a whole is marked for deletion, after which it can copy nothing until all its segments are gone.
+	// Recovery points (Env.Needed) may keep the segments for long, and a topic whose tiering was only switched off may be tiered again
+	// meanwhile. In that case only the segments are marked.
 	marks := p.Deleted || p.view.Deleting || p.Env.Needed == nil
 	for state := begin; marks && state <= remotelog.PartitionStarted; state++ {
 		if err := p.mark(ctx, state); err != nil {

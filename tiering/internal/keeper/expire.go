@@ -27,7 +27,8 @@ func (p *Pass) retentionApplies(claimState remotestate.ClaimState) bool {
 	return claimState.Owns() && !p.RetentionWaits
 }
 
-// expired returns what retention removes, and the limits that it applies. After an error that is only a part.
+// expired returns the segments that retention removes, and the limits that it has applied. If an index object cannot be read, it returns an
+// error together with the expired segments that it has found without that object.
 func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Limits, error) {
 	localBytes := int64(0)
 	for _, s := range p.leader.segments {
@@ -43,7 +44,8 @@ func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Li
 	return gone, limits, err
 }
 
-// expire advances the log start offset and starts deleting expired segments. Those that its turn leaves are below that offset.
+// expire advances the log start offset and then marks the expired segments for deletion. If its turn ends before all are marked, the rest is
+// already below the log start offset, and the next pass marks it.
 func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	gone, limits, loadErr := p.expired(ctx)
 	claimState, err := p.Owner.ClaimState(ctx)
@@ -74,7 +76,8 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	return loadErr
 }
 
-// markExpired needs no upload, so that a full bucket can be emptied.
+// markExpired marks expired segments and indexes for deletion. An index that has expired in part is split into a marked range and a living
+// range of the same index object. No new object is uploaded, so retention also works in a full bucket.
 func (p *Pass) markExpired(ctx context.Context, gone remotestate.Expired, lag *Lag, reasonOf func(endOffset int64) string) error {
 	count := func(segments, bytes int64) {
 		lag.UnmarkedSegments -= segments

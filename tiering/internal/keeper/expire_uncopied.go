@@ -10,8 +10,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// expireUncopied moves the log start offset past the local segments that have outlived the total retention while they could not be
-// copied. That gives up everything before them too, so the log must begin with them already.
+// expireUncopied applies retention.ms and retention.bytes to local segments while copies fail, so that an outage of the store does not keep
+// them for ever. It moves the log start offset past them, which would also drop all earlier offsets. So it does nothing while the log still
+// begins in the remote tier.
 func (p *Pass) expireUncopied(ctx context.Context) error {
 	start := p.leader.log.Start
 	if start < max(p.line.End, p.leader.log.LocalStart) {
@@ -24,7 +25,7 @@ func (p *Pass) expireUncopied(ctx context.Context) error {
 	limits := p.limits()
 	end, checkErr := p.endOfExpired(ctx, limits)
 	// The failed copy may have taken minutes, in which the operator may have raised the retention.
-	if end == start || p.Outdated != nil && p.Outdated() {
+	if end == start || p.isOutdated() {
 		return checkErr
 	}
 	if err := p.updateLeader(ctx, end); err != nil {
@@ -35,8 +36,8 @@ func (p *Pass) expireUncopied(ctx context.Context) error {
 	return checkErr
 }
 
-// endOfExpired returns the end of the leader's first closed segments that exceed a limit, as far as one turn gets. The offset is valid
-// after an error too.
+// endOfExpired returns the offset at which the leader's expired local segments end; the log start offset if there are none. It checks closed
+// segments from the oldest on, for at most one turn. With an error, the offset covers the segments checked so far.
 func (p *Pass) endOfExpired(ctx context.Context, limits remotestate.Limits) (int64, error) {
 	end := p.leader.log.Start
 	segments := slices.DeleteFunc(slices.Clone(p.leader.segments), func(s Local) bool { return s.EndOffset <= end })
@@ -65,8 +66,8 @@ func (p *Pass) endOfExpired(ctx context.Context, limits remotestate.Limits) (int
 	return end, nil
 }
 
-// isOlder reports whether all records of a local segment are past a retention. The listed time is that of an index, which may be
-// damaged, so the leader checks the segment as it does for a copy.
+// isOlder reports whether all records of a local segment are older than retentionMs. s.MaxTimestampMs comes from the segment's time index,
+// which may be damaged. So before the answer is yes, the leader validates the segment as it does for a copy.
 func (p *Pass) isOlder(ctx context.Context, s Local, retentionMs int64) (bool, error) {
 	tooOld := func(timeMs int64) bool { return retentionMs >= 0 && p.Env.Now().UnixMilli()-timeMs > retentionMs }
 	if !tooOld(s.MaxTimestampMs) {

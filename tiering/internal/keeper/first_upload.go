@@ -11,16 +11,24 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// The replicas of a log that storage nodes have compacted differ: one may still have a value, and another may have dropped its
-// tombstone. A piece of the first before a piece of the second would bring the key back. So all that lies below the locally cleaned
-// offset is uploaded from one replica, nothing counts as remote until that is done, and Confirm lets a replica delete it only at once.
+// This file handles the first upload of a log that the storage nodes have compacted before it was tiered.
 //
-// That replica is not on record, because its disk may be replaced. It is whichever has exactly the segments that the store has.
+// Each replica has compacted its own log, so the replicas differ. Say a key has a value at offset 10 and a tombstone at offset 90. Replica A
+// still has both, and replica B has dropped both. A log made of A's offsets 0-49 and B's offsets 50-99 would have the value without the
+// tombstone, and the deleted key would be back.
+//
+// The locally cleaned offset is the offset below which the replicas may differ. Three rules keep their logs apart below it: all segments are
+// uploaded from one replica, none counts as remote until that upload is complete, and Confirm lets a replica delete its local segments only
+// all at once.
+//
+// The shard does not record which replica is the source, because a node keeps its id when its disk is replaced. The source is whichever
+// replica has segments with exactly the offsets and sizes of those uploaded so far.
 
 // sourcePatience is how long the first upload waits for a silent replica before it begins again with the leader.
 const sourcePatience = 10 * time.Minute
 
-// describeReplicas asks all replicas for their segments behind an offset. silent is one that has not answered, if there is any.
+// describeReplicas asks all replicas in parallel for their logs, and for their segments that end after from. silent is the error of a replica
+// that has not answered; nil if all have.
 func (p *Pass) describeReplicas(ctx context.Context, from int64) (answered []*replica, silent error) {
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
@@ -48,17 +56,20 @@ func (p *Pass) describeReplicas(ctx context.Context, from int64) (answered []*re
 	return answered, silent
 }
 
-// locallyCleanedOffset returns the offset to record. It is the high watermark from when the nodes stopped compacting, and not the
-// highest cleaned offset: a replica that has copied a compacted log lacks the aborts of removed records, also behind that.
+// locallyCleanedOffset returns the offset below which the replicas may differ, or 0 if no first upload from one replica is needed or possible.
+// isNew says that the partition has no compaction state yet.
+//
+// The offset is the high watermark from when the nodes stopped compacting. The highest offset that a cleaner has reached would be too low: a
+// replica that has copied a compacted log lacks the aborts of removed records, even if their markers lie beyond that offset.
 func (p *Pass) locallyCleanedOffset(ctx context.Context, isNew bool) int64 {
 	log := &p.leader.log
 	offset := p.compaction().LocallyCleanedOffset
 	switch {
-	case !isNew && p.line.End >= offset:
+	case !isNew && p.line.End >= offset: // The store has everything below the recorded offset.
 		return offset
 	case log.LocalStart > log.Start: // The store has the only copy of the beginning, whichever replica that was from.
 		return 0
-	case !isNew && offset <= log.End && p.leader.cleanedOffset <= offset:
+	case !isNew && offset <= log.End && p.leader.cleanedOffset <= offset: // The recorded offset still fits the leader's log.
 		return offset
 	}
 	replicas, silent := p.describeReplicas(ctx, beyondAll)
@@ -69,10 +80,15 @@ func (p *Pass) locallyCleanedOffset(ctx context.Context, isNew bool) int64 {
 	return p.leader.highWatermark
 }
 
+// lacksBeginning reports whether a replica's disk lacks the first offsets of the log.
 func (p *Pass) lacksBeginning(r *replica) bool { return r.log.LocalStart > p.leader.log.Start }
 
-// awaitsFirstUpload reports whether the leader's log would still continue the store's below the locally cleaned offset. A new follower
-// skips to the leader's segment that has the remote end, so that must begin behind that offset too.
+// awaitsFirstUpload reports whether the first upload is incomplete. It is complete when the leader's local segment that continues the remote
+// part begins at or after the locally cleaned offset. Uploading up to that offset is not enough, because a new follower starts to fetch at the
+// beginning of that segment.
+//
+// For example, the locally cleaned offset is 100, offsets 0-109 were uploaded from another replica, and the leader has a segment with offsets
+// 80-149. A new follower would take the leader's offsets from 80 on, behind the other replica's 0-79.
 func (p *Pass) awaitsFirstUpload() bool {
 	continues := p.leader.log.LocalStart
 	for _, s := range p.leader.segments {
@@ -103,7 +119,9 @@ func (p *Pass) sourceOfCopies(ctx context.Context) (*replica, error) {
 	return from, nil
 }
 
-// sourceOfFirstUpload returns the replica that the remote segments are from. If there is none, it discards them.
+// sourceOfFirstUpload returns the replica from which the first upload goes on: the one whose segments match those uploaded so far, or the
+// leader if there are none yet. It returns nil while it waits for a silent replica. If no replica matches, it discards the uploaded segments
+// and returns nil, and the next pass begins again.
 func (p *Pass) sourceOfFirstUpload(ctx context.Context) (*replica, error) {
 	uploaded, err := p.firstUpload(ctx)
 	if err != nil || len(uploaded) == 0 {
@@ -121,7 +139,7 @@ func (p *Pass) sourceOfFirstUpload(ctx context.Context) (*replica, error) {
 		return nil, nil
 	}
 	if p.lacksBeginning(&p.leader) || slices.ContainsFunc(replicas, p.lacksBeginning) {
-		return &p.leader, nil // The remote segments cannot be done without.
+		return &p.leader, nil // A replica has deleted its own copy of the beginning, so the uploaded segments must stay.
 	}
 	return nil, p.discardFirstUpload(ctx, uploaded)
 }
@@ -137,7 +155,7 @@ func (p *Pass) firstUpload(ctx context.Context) (spans []remotestate.Span, _ err
 	return spans, nil
 }
 
-// has reports whether the replica has segments with the offsets and sizes of some remote ones.
+// has reports whether the replica has a local segment with exactly the offsets and the size of each span's remote segment.
 func (l *replica) has(spans []remotestate.Span) bool {
 	own := map[Local]bool{}
 	for _, s := range l.segments {
@@ -148,12 +166,13 @@ func (l *replica) has(spans []remotestate.Span) bool {
 	})
 }
 
-// discardFirstUpload marks segments that no replica can continue. All that have answered still have these offsets on their disks.
+// discardFirstUpload marks the segments of a first upload that no replica can continue. No record is lost, because the caller has checked that
+// every replica that answers still has these offsets on its disk.
 func (p *Pass) discardFirstUpload(ctx context.Context, uploaded []remotestate.Span) error {
 	p.Env.Logger.Info("uploading a compacted log again, because no replica has the segments that were uploaded so far",
 		"partition", p.name(), "segments", len(uploaded))
 	for _, s := range slices.Backward(uploaded) {
-		if err := p.takeOut(ctx, s.Entry); err != nil {
+		if err := p.unindexSegment(ctx, s.Entry); err != nil {
 			return err
 		}
 		if err := p.update(ctx, s.ID, remotelog.DeleteStarted, nil); err != nil {
@@ -164,7 +183,9 @@ func (p *Pass) discardFirstUpload(ctx context.Context, uploaded []remotestate.Sp
 	return p.reload(ctx)
 }
 
-// mayRepairFrom returns ErrNoReplica if a replica's segment could bring a deleted key back.
+// mayRepairFrom returns ErrNoReplica if uploading a replica's segment could bring a deleted key back. That is so if rounds have dropped
+// tombstones beyond the segment's start, or if the segment begins below the locally cleaned offset and the replica is not the source of the
+// first upload.
 func (p *Pass) mayRepairFrom(ctx context.Context, from *replica, s Local) error {
 	state := p.compaction()
 	first := max(s.BaseOffset, p.leader.log.Start)

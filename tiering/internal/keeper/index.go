@@ -15,8 +15,12 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// An index object goes through the states of a segment: it is recorded before its upload, counts from one record on, and is marked
-// before it is deleted. Whatever drops a living index leaves a marked one for the same object, because recovery points may need that.
+// An index object holds the metadata of many old segments. The shard's log has only an index (remotelog.Index), which names the object and
+// summarizes a range of its segments.
+//
+// An index has the states of a segment: CopyStarted is recorded before the object's upload, one record then swaps the finished index for its
+// segments, and DeleteStarted precedes the object's deletion. A recovery point may still need the object of an index that is replaced. So
+// every change that drops a living index adds a marked index for the same object, whose time says how long points keep it.
 
 const (
 	// maxFailedIndexes is how many failed uploads may wait for deletion before a partition stops trying.
@@ -36,7 +40,8 @@ func (p *Pass) change(ctx context.Context, dropped []uuid.UUID, segments []remot
 	return p.reload(ctx)
 }
 
-// inState returns an index that has had a state from now on.
+// inState returns a copy of an index with a new state, the current time and a new id. Each change gives an index a new id, so that the shard
+// can refuse a change that was made from an outdated view: it would drop an id that no longer exists.
 func (p *Pass) inState(x remotelog.Index, state remotelog.SegmentState) *remotelog.Index {
 	x.ID = p.Env.NewID()
 	x.State = state
@@ -44,7 +49,7 @@ func (p *Pass) inState(x remotelog.Index, state remotelog.SegmentState) *remotel
 	return &x
 }
 
-// retired returns the index that keeps an object, without its segments, until it may be deleted.
+// retired returns a marked index without segments. Deleting it deletes the index object, and none of the segments that the object lists.
 func (p *Pass) retired(o remotelog.IndexObject) *remotelog.Index {
 	return p.inState(remotelog.Index{Object: o}, remotelog.DeleteStarted)
 }
@@ -54,7 +59,10 @@ func (p *Pass) markIndex(ctx context.Context, x *remotelog.Index) error {
 	return p.change(ctx, []uuid.UUID{x.ID}, nil, p.inState(*x, remotelog.DeleteStarted))
 }
 
-// index moves the metadata of the oldest segments from the shard's log into index objects.
+// index moves the metadata of the oldest segments from the shard's log into index objects, in batches of IndexSegments.
+//
+// A batch extends the last index object, by replacing it with a longer one, up to remotestate.MaxIndexSegments. An object for each batch would
+// leave many indexes in the shard's log, and waiting for a full object would leave many segments there.
 func (p *Pass) index(ctx context.Context) error {
 	if p.IndexSegments == 0 {
 		return nil
@@ -79,7 +87,7 @@ func (p *Pass) index(ctx context.Context) error {
 	return nil
 }
 
-// prefixIfIndexable is remoteindex.PrefixOf, except for the segments that rounds of compaction work on.
+// prefixIfIndexable is remoteindex.PrefixOf, but refuses the segments that are compacted or being compacted. unindexRange says why.
 func (p *Pass) prefixIfIndexable(e remotestate.Entry) (string, bool) {
 	if state := p.compaction(); e.StartOffset < max(state.CleanOffset, state.GoalOffset) {
 		return "", false
@@ -87,7 +95,8 @@ func (p *Pass) prefixIfIndexable(e remotestate.Entry) (string, bool) {
 	return remoteindex.PrefixOf(e)
 }
 
-// indexAgain follows the repair of one index, so that a repair of many does not take a whole history into memory.
+// indexAgain moves segments back into index objects after a repair has taken them out of one index. Without it, a repair of many indexes would
+// bring all segments of the partition into the shard's memory.
 func (p *Pass) indexAgain(ctx context.Context) {
 	if err := p.index(ctx); err != nil {
 		p.Env.Logger.Debug("repaired segments stay in the shard's log until the next pass", "partition", p.name(), "error", err)
@@ -103,6 +112,8 @@ func (p *Pass) failedIndexes() (count int) {
 	return count
 }
 
+// indexBatch records, uploads and reads back a new index object, and then swaps it for the batch's segments with one record. The object has a
+// new id, so nothing is overwritten, and a crash leaves only an upload that the next pass abandons.
 func (p *Pass) indexBatch(ctx context.Context, batch remotestate.Batch) error {
 	chain, replaced, err := p.extended(ctx, batch)
 	if err != nil {
@@ -139,8 +150,9 @@ func (p *Pass) indexBatch(ctx context.Context, batch remotestate.Batch) error {
 	return p.change(ctx, dropped, nil, added...)
 }
 
-// extended returns a batch's segments behind those of the index that it continues, and that index. If its object is lost or archived,
-// or the segments would not be sorted, the batch begins a new one.
+// extended returns the segments for a new index object, and the index that the object replaces. Normally these are the segments of batch.After
+// followed by the batch's own. If the object of batch.After is lost or archived, or the result would not be sorted by offset, they are only
+// the batch's own, and no index is replaced.
 func (p *Pass) extended(ctx context.Context, batch remotestate.Batch) ([]remotestate.Entry, *remotelog.Index, error) {
 	if batch.After == nil {
 		return batch.Segments, nil, nil
@@ -162,8 +174,9 @@ func (p *Pass) unindex(ctx context.Context, x *remotelog.Index, segments []remot
 	return p.change(ctx, []uuid.UUID{x.ID}, segments, p.retired(x.Object))
 }
 
-// takeOut makes sure that a living segment is in the shard's log, and not in an index.
-func (p *Pass) takeOut(ctx context.Context, e remotestate.Entry) error {
+// unindexSegment makes sure that a living segment is listed in the shard's log itself, where it can be changed. If it is in an index, all
+// segments of that index are taken back into the log.
+func (p *Pass) unindexSegment(ctx context.Context, e remotestate.Entry) error {
 	if err := p.reload(ctx); err != nil {
 		return err
 	}
@@ -197,7 +210,9 @@ func (p *Pass) deleteIndexes(ctx context.Context, due []*remotelog.Index) error 
 	return errors.Join(failed...)
 }
 
-// deleteIndex deletes the object last, and only after the log has recorded that its list is no longer needed.
+// deleteIndex deletes a marked index in three steps: the objects of its segments, then their list in the shard's log, and then the index
+// object. In this order, a pass that is interrupted never needs an index object that is already gone. The object stays if another index has a
+// range of it.
 func (p *Pass) deleteIndex(ctx context.Context, x *remotelog.Index) error {
 	if err := p.deleteIndexed(ctx, x); err != nil {
 		return err
@@ -229,8 +244,8 @@ func (p *Pass) deleteIndex(ctx context.Context, x *remotelog.Index) error {
 	return fmt.Errorf("delete an index object of %s: %w", p.name(), err)
 }
 
-// deleteIndexed deletes the objects of an index's segments. If that works only for some, the others take the index's place, so that
-// the next pass does not begin anew.
+// deleteIndexed deletes the objects of a marked index's segments. If only some deletions succeed, the remaining segments replace the index in
+// the shard's log, so that the next pass tries only those.
 func (p *Pass) deleteIndexed(ctx context.Context, x *remotelog.Index) error {
 	segments, err := p.segmentsOf(ctx, x)
 	if err != nil {

@@ -4,6 +4,17 @@
 // It owns the order of these steps, which makes each safe to interrupt: a copy is recorded before it starts and counts once it is
 // finished, the log start offset moves before segments expire, and readers lose sight of a segment before its object is deleted.
 // It must never keep state outside the shard's log.
+//
+// The package uses these words:
+//
+//   - The shard is the partition of __remote_log_metadata that records which remote segments a partition has.
+//   - A segment is living in the state CopyFinished, and marked in the state DeleteStarted.
+//   - A log's history is its sequence of leader epochs. After an unclean election, some segments belong to another history.
+//   - A span is the range of offsets that readers take from one segment, and the lineage is all spans of the leader's history.
+//   - A stray is a living segment without a span, such as a duplicate. An orphan is an object that the shard does not list.
+//   - An index stands in the shard for a range of older segments, whose metadata is in an index object.
+//   - A placeholder stands for offsets whose segments were lost together with their index object.
+//   - A turn is the time that one step of a pass may take, and a round is one compaction of the remote segments.
 package keeper
 
 import (
@@ -108,8 +119,10 @@ type Pass struct {
 	Outdated func() bool
 
 	leader replica
-	view   *remotestate.View
-	line   remotestate.Lineage
+	// view is what the shard has of the partition, and line the part of that which belongs to the leader's history. Both are
+	// snapshots, which show the pass's own records only after a reload.
+	view *remotestate.View
+	line remotestate.Lineage
 	// unfinished is set by a step whose turn has ended.
 	unfinished bool
 	// removing is set in a pass that deletes everything.
@@ -207,8 +220,8 @@ func (p *Pass) load(ctx context.Context) error {
 	return err
 }
 
-// loadForRepair is load for the repairs that go by the store alone. A new leader may serve nothing until they are done, so they do
-// without it. Its log then counts as starting at 0, which only keeps more.
+// loadForRepair is load for the repairs that need only the store, and succeeds even if the leader does not answer: a new leader may serve
+// nothing until such a repair is done. The log then counts as starting at offset 0, so no segment is taken for expired.
 func (p *Pass) loadForRepair(ctx context.Context) error {
 	err := p.load(ctx)
 	if !errors.Is(err, ErrLeader) {
@@ -243,6 +256,8 @@ func (p *Pass) updateLeader(ctx context.Context, logStart int64) error {
 	return p.sendUpdate(ctx, logStart)
 }
 
+// remoteEnd returns the offset below which the leader may consider its log remote. An unfinished first upload of a compacted log does not
+// count; see first_upload.go.
 func (p *Pass) remoteEnd() int64 {
 	expired := min(p.leader.remoteEnd, p.leader.log.Start)
 	if p.awaitsFirstUpload() {
@@ -262,6 +277,9 @@ func (p *Pass) sendUpdate(ctx context.Context, logStart int64) error {
 	p.leader.log.Start = max(p.leader.log.Start, start)
 	return nil
 }
+
+// isOutdated reports whether the topic, its configs or its leader have changed since the pass began.
+func (p *Pass) isOutdated() bool { return p.Outdated != nil && p.Outdated() }
 
 // name identifies the partition in logs and errors.
 func (p *Pass) name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition) }

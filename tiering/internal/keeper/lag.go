@@ -27,14 +27,14 @@ type Lag struct {
 	FailedSegments, FailedBytes int64
 	// UnmarkedSegments and UnmarkedBytes count segments whose deletion is due, and waits for a later turn to begin.
 	UnmarkedSegments, UnmarkedBytes int64
-	// DeleteFailure is the first error of the last deletion. DeleteRefused is set if that will not pass by itself.
+	// DeleteFailure is the first error of the last deletion. DeleteRefused is set if the store has refused it, so that retries will not help.
 	DeleteFailure string
 	DeleteRefused bool
 	// ExpiredSegments and ExpiredBytes count segments that stay only because this cluster does not own the store, or its restore is not confirmed.
 	ExpiredSegments, ExpiredBytes int64
 	// RemoteSegments and RemoteBytes count the segments whose copy is finished.
 	RemoteSegments, RemoteBytes int64
-	// OldestMs is the time by which the first of those expires.
+	// OldestMs is the timestamp from which retention counts the age of the first of those segments.
 	OldestMs int64
 	// KnownSegments counts all segments in the metadata. SizeBytes is the size of the remote data, including pending deletions, as
 	// Kafka counts it.
@@ -45,9 +45,9 @@ type Lag struct {
 	LeftBehind report.OffsetRange
 	// UnreadableIndex is the first index whose object could not be read recently, and is not rebuilt.
 	UnreadableIndex *remotestate.IndexError
-	// Compaction is as far as the leader and the shard tell.
+	// Compaction is the state of compaction as surveyCompaction has found it.
 	Compaction report.RemoteCompaction
-	// searched are the gaps that the store is known not to fill.
+	// searched sums up the gaps that were left after adoptLost last searched the store. It searches again only if the gaps change.
 	searched extent
 	// versionsListed is when the store was last asked for the versions that it has refused to delete.
 	versionsListed time.Time
@@ -117,7 +117,7 @@ func (p *Pass) note(lag *Lag, reason string) {
 // waitsForSlot is the reason while other partitions have their turn.
 const waitsForSlot = "waits for remote.log.manager.copier.thread.pool.size"
 
-// Measure brings the lag of a partition up to date whose pass has to wait. It changes nothing else, so it may overlap a pass.
+// Measure updates the lag of a partition whose pass waits for a slot. It changes nothing but lag, so it may run beside a pass.
 func (p *Pass) Measure(ctx context.Context, lag *Lag) error {
 	if err := p.load(ctx); err != nil {
 		return err

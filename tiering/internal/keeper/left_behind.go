@@ -8,7 +8,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 )
 
-// recordLeftBehind must precede retention, which would take the segments of another history for deleted once the log starts after them.
+// recordLeftBehind records in the shard which remote records an unclean election has taken out of the log. It must run before retention. The
+// new leader reuses their offsets, so once the log start offset has passed those, the segments would look like deleted ones, although they
+// have not reached their own retention.
 func (p *Pass) recordLeftBehind(ctx context.Context, lag *Lag) error {
 	found, changed := p.line.FindLeftBehind(p.view.Segments, &p.leader.log, p.firstUncutEpoch())
 	if changed && !p.view.Deleting {
@@ -32,7 +34,9 @@ func (p *Pass) recordLeftBehind(ctx context.Context, lag *Lag) error {
 	return nil
 }
 
-// firstUncutEpoch returns the epoch from which only an election takes records out of the log. A mirror is also cut on request.
+// firstUncutEpoch returns the lowest leader epoch whose records count as left behind if the log no longer has them. That is every epoch of an
+// ordinary topic. A mirror is also truncated on purpose, so no epoch of a running mirror counts, and of a former mirror normally only the
+// epochs since it was sealed.
 func (p *Pass) firstUncutEpoch() int32 {
 	if p.Mirror == nil {
 		return 0

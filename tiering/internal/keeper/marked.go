@@ -15,8 +15,8 @@ type Marked struct {
 	Indexes  []uuid.UUID
 }
 
-// ForgetMarked records that the operator does without lost objects which only recovery points need. It deletes nothing, so a restore
-// still finds an object that is put back. No other pass over the partition may be running.
+// ForgetMarked records that the operator has given up lost objects that are marked for deletion, and were kept only for recovery points. It
+// deletes nothing, so a restore still finds an object that is put back. No other pass over the partition may be running.
 func (p *Pass) ForgetMarked(ctx context.Context, lost Marked) error {
 	if err := p.RequireOwnStore(ctx); err != nil {
 		return err
@@ -61,14 +61,16 @@ func (p *Pass) forgetMarkedSegment(ctx context.Context, lost remotestate.Entry) 
 	return p.writeGivenUp(ctx, e)
 }
 
-// writeGivenUp marks a segment of the shard's log, with the time that the entry has.
+// writeGivenUp marks a segment of the shard's log as given up. The mark gets the entry's time instead of the current one, because recovery
+// points keep an object by the time of its mark.
 func (p *Pass) writeGivenUp(ctx context.Context, e remotestate.Entry) error {
 	return p.Metadata.Write(ctx, &remotelog.SegmentUpdate{
 		Topic: p.Topic, Partition: p.Partition, ID: e.ID, BrokerID: remotestate.GivenUpBy, EventTimestampMs: e.EventTimestampMs, State: remotelog.DeleteStarted,
 	})
 }
 
-// unindexMarked replaces a marked index by some of its segments, each with a mark of its own, and by its bare object.
+// unindexMarked replaces a marked index by the given segments, each marked separately, and by a retired index for its object. All keep the
+// time of the index's mark.
 func (p *Pass) unindexMarked(ctx context.Context, x *remotelog.Index, segments []remotestate.Entry) error {
 	for i := range segments {
 		segments[i].State = remotelog.DeleteStarted

@@ -19,7 +19,7 @@ func placeholderOf(x *remotelog.Index) *remotelog.Segment {
 	return remotestate.PlaceholderOf(x, custom.Encode())
 }
 
-// overlapping returns the living segments, other than placeholders, that may share offsets with one.
+// overlapping returns the living segments, other than placeholders, that may share offsets with an entry. It skips lost index objects.
 func (p *Pass) overlapping(ctx context.Context, with remotestate.Entry) (others []remotestate.Entry, _ error) {
 	if err := p.reload(ctx); err != nil {
 		return nil, err
@@ -36,8 +36,8 @@ func (p *Pass) overlapping(ctx context.Context, with remotestate.Entry) (others 
 	return others, nil
 }
 
-// isReplaced reports whether a placeholder is gone. fsck and the continuous check may both have found it, so it is an error if the
-// other has left smaller ones.
+// isReplaced reports whether a placeholder is no longer in the shard. fsck and the continuous check may both set out to repair the same
+// placeholder. If the first has repaired only a part, and has left smaller placeholders, the second gets an error.
 func (p *Pass) isReplaced(ctx context.Context, placeholder remotestate.Entry) (replaced bool, failure error) {
 	for e, err := range p.view.Segments.Within(placeholder.StartOffset, placeholder.EndOffset).Walk(p.loader(ctx)) {
 		switch {
@@ -53,8 +53,9 @@ func (p *Pass) isReplaced(ctx context.Context, placeholder remotestate.Entry) (r
 	return failure == nil, failure
 }
 
-// shrink takes from a placeholder the offsets that other segments hold, and returns what is left. It records those of the orphans
-// that it needs, with the same record.
+// shrink removes from a placeholder the offsets that recorded segments or the given orphans hold, and returns the placeholders that are left.
+// The orphans that it uses are adopted in the same record. For example, a placeholder for offsets 0-299 and an orphan with 100-199 become a
+// segment between two placeholders, for 0-99 and 200-299.
 func (p *Pass) shrink(ctx context.Context, e remotestate.Entry, orphans []remotestate.Entry) ([]remotestate.Entry, error) {
 	unchanged := []remotestate.Entry{e}
 	recorded, err := p.overlapping(ctx, e)
@@ -67,12 +68,12 @@ func (p *Pass) shrink(ctx context.Context, e remotestate.Entry, orphans []remote
 	case replaced:
 		return nil, nil
 	}
-	orphans = without(orphans, recorded) // One may reach into two placeholders.
+	orphans = without(orphans, recorded) // An orphan that reaches into two placeholders may have been adopted for the other.
 	chain, _ := remotestate.Cover(e.Segment, p.leader.log.Start, slices.Concat(recorded, orphans))
 	if len(chain) == 0 {
 		return unchanged, nil
 	}
-	if err := p.takeOut(ctx, e); err != nil {
+	if err := p.unindexSegment(ctx, e); err != nil {
 		return unchanged, err
 	}
 	rest := remotestate.Remainder(e.Segment, p.leader.log.Start, chain, p.Env.NewID)

@@ -35,7 +35,8 @@ func (p *Pass) rebuildLost(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
-// unlessLostIndex drops an error that lasts until the rebuild. The pauses after failed passes would hold up the copies.
+// unlessLostIndex returns err, or nil if it is about a lost index object. Such an error recurs in each pass until the index is rebuilt, and
+// the backoff after failed passes would delay the partition's copies.
 func unlessLostIndex(err error) error {
 	if failed, ok := errors.AsType[*remotestate.IndexError](err); ok && remoteindex.IsLost(failed) {
 		return nil
@@ -88,9 +89,9 @@ func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index) (missing []remot
 	return missing, err
 }
 
-// Recover returns the segments of an index without its object, from the footers of those that the store has. all are the partition's
-// segments. whole means that the result has every offset of the index from one on. With a log, it leaves out what compaction has
-// made of another history. It changes nothing.
+// Recover returns the segments of an index whose object is lost, by listing the store and reading the segments' footers. It changes nothing.
+// all are the partition's recorded segments. whole reports whether the result has all of the index's offsets at or above from. If log is not
+// nil, compacted objects are left out if their round relied on records that this log lacks.
 func Recover(ctx context.Context, store objectstore.Manager, all remotestate.Segments, x *remotelog.Index, from int64,
 	log *remotestate.Log, load remotestate.Loader,
 ) (segments []remotestate.Entry, whole bool, _ error) {
@@ -109,7 +110,7 @@ func archivedError(o objectstore.Object) error {
 	return &objectstore.Error{Kind: objectstore.ErrArchived, Op: "get", Key: o.Key}
 }
 
-// findIndexed describes the objects that may be an index's.
+// findIndexed lists and describes the objects that a lost index may have listed: those that begin in its range, and are recorded nowhere else.
 func findIndexed(ctx context.Context, store objectstore.Manager, all remotestate.Segments, x *remotelog.Index, log *remotestate.Log,
 	load remotestate.Loader,
 ) (found []remotestate.Entry, archived []objectstore.Object, _ error) {
@@ -160,10 +161,11 @@ func describeObjects(ctx context.Context, store objectstore.Manager, topic strin
 	return found, archived, err
 }
 
-// otherSegments returns the ids of the segments that may have offsets of an index, and are not its own. A partition that was tiered
-// twice has two segments for the same offsets, of which only one is to be deleted.
+// otherSegments returns the ids of the recorded segments that do not belong to the index x, as far as they could be mistaken for its own. A
+// partition that was tiered twice has two segments for the same offsets, of which only one is to be deleted.
 //
-// Two lost indexes cannot be told apart. The living one then chooses first, and the marked one gets what is left.
+// If an overlapping index has lost its object too, nothing tells whose a segment is. A living index then takes the segments first. If x is
+// marked and the other index is living, this function fails until the other is rebuilt.
 func otherSegments(all remotestate.Segments, x *remotelog.Index, load remotestate.Loader) (map[uuid.UUID]bool, error) {
 	ids := map[uuid.UUID]bool{}
 	for e := range all.All() {

@@ -10,7 +10,12 @@ import (
 // their offsets adopts them again. The shard, a partition of __remote_log_metadata, is the record of which segments exist. Its
 // claimState says whether the objects are this cluster's, which is in doubt after a restore or another cluster's claim.
 
-// Release drops a partition's segments from the shard, and leaves their objects in the store.
+// Release drops a partition's segments from the shard, and leaves their objects in the store. It is for the cases in which a deletion
+// could destroy records that are still wanted:
+//
+//   - The metadata lacks the partition, and has no record of its deletion.
+//   - The partition's log has started again after a restore, so its start offset says nothing about the old segments.
+//   - The cluster deleted the topic or switched its tiering off before a take-over, while the former owner may have used it.
 func (p *Pass) Release(ctx context.Context, reason string) error {
 	p.Env.Logger.Warn("keeping the objects of a partition as orphans; 'chancery tiering fsck' lists them",
 		"partition", p.name(), "topic_id", p.Partition.TopicID, "reason", reason)
@@ -26,8 +31,9 @@ func (p *Pass) Disown(ctx context.Context, lag *Lag) error {
 	return p.Release(ctx, "the metadata has neither the partition nor a record of its deletion")
 }
 
-// releaseShadowed takes the segments of a lost history out of the reach of the new log's retention, before that log is copied.
-// They are shadowed when a log that began again after a restore of the metadata reuses their offsets.
+// releaseShadowed releases the remote segments of a partition whose log has begun anew after a restore of the metadata, and reuses their
+// offsets. The new log's retention would otherwise delete them. It must run before the new log is copied, because Release drops all segments
+// of the partition.
 func (p *Pass) releaseShadowed(ctx context.Context) error {
 	if !p.line.Shadowed(&p.leader.log) {
 		return nil

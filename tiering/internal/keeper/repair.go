@@ -186,7 +186,8 @@ func (p *Pass) AdoptReturned(ctx context.Context, isIntact func(*objectstore.Seg
 		if m.Custom == nil || p.line.JudgeOrphan(e.Segment, &p.leader.log).Fate != remotestate.Adopt || !isIntact(m) {
 			continue
 		}
-		// A mark cannot be taken back. After a crash between the two records, the object is an orphan that a pass adopts.
+		// A segment cannot go back from DeleteStarted, so its deletion is recorded as finished, and it is then adopted anew. After a crash
+		// between the two records, the object is an orphan that a pass adopts.
 		if err := p.update(ctx, e.ID, remotelog.DeleteFinished, nil); err != nil {
 			return adopted, err
 		}
@@ -198,11 +199,13 @@ func (p *Pass) AdoptReturned(ctx context.Context, isIntact func(*objectstore.Seg
 	return adopted, nil
 }
 
-// giveUp removes missing or damaged segments, which are sorted, without a grace period. It goes index by index.
+// giveUp marks missing or damaged segments, which must be sorted, and deletes them without waiting for file.delete.delay.ms. Each iteration
+// takes one index back into the shard's log and gives up all lost segments that are then in the log. So each index object is rewritten once,
+// however many of its segments are lost.
 func (p *Pass) giveUp(ctx context.Context, lost []remotestate.Entry, reason string) error {
 	var deleteErr error
 	for len(lost) > 0 {
-		if err := p.takeOut(ctx, lost[0]); err != nil {
+		if err := p.unindexSegment(ctx, lost[0]); err != nil {
 			return err
 		}
 		logged := slices.Collect(p.view.Segments.InState(remotelog.CopyFinished))
@@ -215,7 +218,7 @@ func (p *Pass) giveUp(ctx context.Context, lost []remotestate.Entry, reason stri
 		if deleteErr == nil {
 			deleteErr = err
 		}
-		lost = without(elsewhere, lost[:1]) // If the first is not in the log now, it has expired.
+		lost = without(elsewhere, lost[:1]) // If lost[0] is not in the shard's log even now, it has expired.
 		if len(lost) > 0 {
 			p.indexAgain(ctx)
 		}
@@ -233,7 +236,7 @@ func (p *Pass) markLost(ctx context.Context, lost []remotestate.Entry, reason st
 	}
 	size := remotestate.MaxIndexSegments
 	if p.IndexSegments == 0 {
-		size = 1 // A cluster that is not converted has no record for several segments.
+		size = 1 // Until the controller has enabled index objects, a record can mark only one segment.
 	}
 	for batch := range slices.Chunk(marked, size) {
 		if err := p.writeMarks(ctx, batch); err != nil {

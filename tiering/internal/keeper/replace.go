@@ -17,7 +17,7 @@ import (
 // ErrOvertaken ends a round whose plan does not hold any more. The next one may begin at once.
 var ErrOvertaken = errors.New("the partition's segments or configs have changed during the round")
 
-// link is a span, as far as a round depends on it.
+// link identifies a span by its segment and its last offset. A round keeps the links of its spans, to notice if they change.
 type link struct {
 	id   uuid.UUID
 	last int64
@@ -31,16 +31,19 @@ type Replacement struct {
 	// Data is nil if the only source stays as it is. Its indexes lack the stamp.
 	Data      *objectstore.SegmentData
 	SizeBytes int64
-	// CleanOffset is where the round's map ends. PurgedBelow follows the last tombstone or marker that the new segment lacks.
+	// CleanOffset is the offset up to which the round has mapped keys. PurgedBelow is the offset after the last tombstone or marker that was
+	// dropped from the sources.
 	CleanOffset, PurgedBelow int64
 }
 
-// resume checks that a round's plan still holds. Only retention may have changed its segments.
+// resume begins each step of a round after the first. It reloads the partition, and returns ErrOvertaken if the round's plan no longer holds:
+// the configs, the compaction state or the leader's history have changed, or the spans are no longer the planned ones, as after a repair.
+// Spans that retention has removed from the log's start do no harm.
 func (p *Pass) resume(ctx context.Context, r *Round) error {
 	if err := p.load(ctx); err != nil {
 		return err
 	}
-	hindrance, err := p.hindrance(ctx)
+	hindrance, err := p.whyNoRoundMayRun(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,9 @@ func (p *Pass) HasExpired(ctx context.Context, r *Round, s remotestate.Span) (bo
 	return s.Last < p.leader.log.Start, err
 }
 
-// Replace puts a filtered segment in the place of its sources, and of their hidden duplicates, with one record.
+// Replace uploads a filtered segment, and then swaps it for its sources with one record. The same record marks the strays in that range:
+// duplicates that no reader uses, and what an unclean election has left behind. They would keep the values that the round has removed, so they
+// are marked even if the source stays as it is.
 func (p *Pass) Replace(ctx context.Context, r *Round, with *Replacement, lag *Lag) error {
 	last := with.Sources[len(with.Sources)-1].Last
 	if err := p.unindexRange(ctx, with.Sources[0].First, last); err != nil {
@@ -117,15 +122,17 @@ func (p *Pass) Replace(ctx context.Context, r *Round, with *Replacement, lag *La
 	return nil
 }
 
-// relink notes the segment that has the offsets from one on, up to its last.
+// relink replaces the links for the offsets from first to l.last by l, so that resume expects the round's own new segment there.
 func (r *Round) relink(first int64, l link) {
 	from := slices.IndexFunc(r.chain, func(old link) bool { return old.last >= first })
 	to := slices.IndexFunc(r.chain, func(old link) bool { return old.last == l.last })
 	r.chain = slices.Replace(r.chain, from, to+1, l)
 }
 
-// unindexRange takes the segments with some offsets back into the shard's log. Compacted segments stay there: one that a round leaves
-// unchanged has an old stamp, so a lost index could not be rebuilt without trusting any old object.
+// unindexRange takes the segments with the offsets from first to last back into the shard's log, where compacted segments stay.
+//
+// They are never indexed again, because a lost index object is rebuilt from a listing, in which only the stamp tells a current object from an
+// outdated one. A segment that rounds leave unchanged keeps its old stamp, so it would look outdated.
 func (p *Pass) unindexRange(ctx context.Context, first, last int64) error {
 	if err := p.reload(ctx); err != nil {
 		return err
@@ -151,12 +158,12 @@ func (p *Pass) storeReplacement(ctx context.Context, r *Round, with *Replacement
 	if err != nil {
 		return remotestate.Entry{}, err
 	}
-	// This precedes the upload, because the object may be adopted as soon as it exists.
+	// The purged offset is recorded before the upload, because the object may be adopted as soon as it exists.
 	r.state.PurgedOffset = max(r.state.PurgedOffset, with.PurgedBelow)
 	if err := p.recordCompaction(ctx, r.state); err != nil {
 		return remotestate.Entry{}, err
 	}
-	// A Segment record would count as dirty.
+	// The start of the copy is recorded as a Change. A Segment record would make the shard lower the clean offset to this segment.
 	e := remotestate.EntryOf(segment)
 	e.EventTimestampMs = p.Env.Now().UnixMilli()
 	if err := p.change(ctx, nil, []remotestate.Entry{e}); err != nil {

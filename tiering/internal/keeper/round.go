@@ -14,13 +14,15 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// Round is one compaction of a partition's remote part. Passes run between its steps, each of which takes the place of one.
+// Round is the plan for one compaction of a partition's remote part. Its steps are BeginRound, a Replace for each new segment, and EndRound.
+// No pass over the partition runs during a step, but passes run between the steps.
 type Round struct {
-	// Spans are the segments to filter, from the log's start on. Later ones have markers of their transactions.
+	// Spans are the segments to filter, from the log's start on. Later are the following segments, up to where all transactions of Spans have
+	// ended. Only their aborts are read.
 	Spans, Later []remotestate.Span
 	// FirstDirty is where the keys to map begin. CleanBytes lie before it.
 	FirstDirty, CleanBytes int64
-	// Limit is the purge limit.
+	// Limit is the purge limit: tombstones and markers may be dropped only below it.
 	Limit   remotelog.CleanMark
 	Config  *configdef.Topic
 	BeganMs int64
@@ -47,16 +49,17 @@ func (e *SegmentError) Error() string {
 }
 func (e *SegmentError) Unwrap() error { return e.Err }
 
-// BeginRound plans a round and records its goal. It returns nil if none is due, or can run.
+// BeginRound plans a round and records its goal. If no round is due or none may run, it returns nil and the reason.
 func (p *Pass) BeginRound(ctx context.Context, lag *Lag) (*Round, Wait, error) {
 	if err := p.load(ctx); err != nil || !p.Config.CompactsRemotely() {
 		return nil, Wait{}, err
 	}
 	defer p.surveyCompaction(ctx, lag)
-	if hindrance, err := p.hindrance(ctx); err != nil || hindrance != "" {
+	if hindrance, err := p.whyNoRoundMayRun(ctx); err != nil || hindrance != "" {
 		return nil, Wait{For: hindrance}, err
 	}
-	// A pass has yet to fit the state to this leader, or to search the store for what the log lacks.
+	// A pass must come first if the leader lacks records that rounds have relied on (reviewCompaction), or if the log has gaps for which the
+	// store has not been searched (adoptLost).
 	if !p.leader.log.Has(p.compaction().Reliance) || extentOf(p.line.Lacks(&p.leader.log)) != lag.searched {
 		return nil, Wait{For: report.WaitsForRepair}, nil
 	}
@@ -80,16 +83,20 @@ func (p *Pass) BeginRound(ctx context.Context, lag *Lag) (*Round, Wait, error) {
 	return r, Wait{}, err
 }
 
+// waitOf returns the reason to report for a backlog that is not due. obstacle is what has limited the backlog's boundary.
 func waitOf(b *remotestate.Backlog, obstacle Wait) Wait {
-	// What the leader's disk allows is due, so it is the obstacle that keeps the rest from being enough.
-	if b.Obstacle == obstacle.For && b.DirtyBytes > b.CleanableBytes || b.WaitsFor() == obstacle.For {
+	// BeginRound is called when a pass has found a round due, going by the leader's disk alone. So if the obstacle holds dirty bytes
+	// back, the obstacle is the reason, and not the dirty ratio of the bytes that remain.
+	holdsBytesBack := b.Obstacle == obstacle.For && b.DirtyBytes > b.CleanableBytes
+	if holdsBytesBack || b.WaitsFor() == obstacle.For {
 		return obstacle
 	}
 	return Wait{For: b.WaitsFor()}
 }
 
-// offsetOnNoDisk returns the offset below which no assigned replica has a record, and why it is no higher. No repair and no follower
-// can then bring a value back that a round has removed.
+// offsetOnNoDisk returns the offset below which no assigned replica has a record on its disk, and what keeps that offset from being higher. A
+// round compacts only below it, so that neither a repair nor a follower can bring back a value that the round has removed. If a replica does
+// not answer, the offset is the log's start.
 func (p *Pass) offsetOnNoDisk(ctx context.Context) (int64, Wait) {
 	replicas, silent := p.describeReplicas(ctx, beyondAll)
 	if silent != nil {
@@ -99,7 +106,8 @@ func (p *Pass) offsetOnNoDisk(ctx context.Context) (int64, Wait) {
 	wait := Wait{For: report.WaitsForLocalRetention}
 	ancestry := remotestate.AncestryOf(p.leader.log.Epochs)
 	for _, r := range replicas {
-		// One that has yet to truncate another history could be elected with it.
+		// A replica limits the offset to its local start. If its epochs diverge from the leader's before that, the limit is the divergence:
+		// the replica has yet to truncate another history, and could still be elected with it.
 		shared := min(r.log.LocalStart, max(p.leader.log.Start-1, min(r.log.LocalStart, ancestry.SharedUntil(r.log.Epochs)))+1)
 		if shared < below {
 			below = shared
@@ -109,8 +117,12 @@ func (p *Pass) offsetOnNoDisk(ctx context.Context) (int64, Wait) {
 	return below, wait
 }
 
-// endOfTransactions returns the end of the first segment by which all transactions below a boundary have ended. If none is remote yet,
-// firstOpen is the lower boundary for which that holds. An abort that the round did not know would replace a committed value.
+// endOfTransactions finds out whether all transactions that begin below a boundary have ended in the remote tier. A round must know each
+// abort, or it would let an aborted value replace a committed one.
+//
+// It reads the producer snapshots of the segments from the boundary on, until one shows no open transaction from below the boundary. end is
+// the end of the last segment whose snapshot was usable, and firstOpen the start of the oldest transaction still open there, or math.MaxInt64
+// for none. If firstOpen is below the boundary, a round may only go up to firstOpen. Without any usable snapshot, both are the log's start.
 func (p *Pass) endOfTransactions(ctx context.Context, boundary int64) (end, firstOpen int64, _ error) {
 	firstOpen = p.leader.log.Start
 	end = firstOpen
@@ -123,7 +135,7 @@ func (p *Pass) endOfTransactions(ctx context.Context, boundary int64) (end, firs
 			return 0, 0, &SegmentError{s, err}
 		}
 		producers, err := producersnapshot.Parse(x.ProducerSnapshot)
-		if err != nil || s.Last != s.EndOffset { // The snapshot of a diverged segment is of another history.
+		if err != nil || s.Last != s.EndOffset { // If the span ends before its segment, the snapshot describes another history.
 			continue
 		}
 		end = s.Last + 1
@@ -140,7 +152,8 @@ func (p *Pass) endOfTransactions(ctx context.Context, boundary int64) (end, firs
 	return end, firstOpen, nil
 }
 
-// limitByOrphans lowers the purge limit to the first object of this history that the metadata does not know.
+// limitByOrphans lowers the purge limit to the start of the first orphan that may belong to the leader's history. Such an object could be
+// adopted later, and would bring values back whose tombstones had been dropped.
 func (p *Pass) limitByOrphans(ctx context.Context, b *remotestate.Backlog) (Wait, error) {
 	if b.Limit.Offset <= p.leader.log.Start {
 		return Wait{}, nil
@@ -162,6 +175,7 @@ func (p *Pass) limitByOrphans(ctx context.Context, b *remotestate.Backlog) (Wait
 		case errors.Is(err, objectstore.ErrCorrupt), errors.Is(err, objectstore.ErrArchived): // Somebody may yet make it readable.
 		case err != nil:
 			return Wait{}, fmt.Errorf("read %s: %w", o.Key, err)
+		// The orphan is harmless if it was compacted in another history, or has no offset that is still in this log.
 		case !p.leader.log.Has(x.Stamp.Reliance), min(m.EndOffset, ancestry.SharedUntil(m.LeaderEpochs)) < max(m.BaseOffset, p.leader.log.Start):
 			continue
 		}
@@ -171,12 +185,16 @@ func (p *Pass) limitByOrphans(ctx context.Context, b *remotestate.Backlog) (Wait
 	return Wait{}, nil
 }
 
-// recordRound records a round's goal, which keeps its segments out of index objects and lets the next owner go on at once.
+// recordRound builds the plan of a round, and records its goal offset. The goal keeps the round's segments out of index objects, and lets the
+// shard's next owner go on at once. reliesOn is the offset by which all transactions in those segments have ended. The round is nil if no
+// segment is left to filter.
 func (p *Pass) recordRound(ctx context.Context, b *remotestate.Backlog, reliesOn int64) (*Round, error) {
 	state := b.State
 	r := &Round{FirstDirty: max(state.CleanOffset, p.leader.log.Start), CleanBytes: b.CleanBytes, Limit: b.Limit, Config: p.Config, BeganMs: b.NowMs}
 	goal := b.Boundary
-	if state.GoalOffset > r.FirstDirty { // Under steady writes, a round that needs several maps would otherwise never end.
+	// An earlier round has stopped short of its goal, as when its map of keys was full. That goal is kept until it is reached. Under
+	// steady writes, a goal that moved on with each round might never be.
+	if state.GoalOffset > r.FirstDirty {
 		goal = min(goal, state.GoalOffset)
 	}
 	for s, err := range p.line.Spans(p.leader.log.Start, p.loader(ctx)) {

@@ -115,7 +115,7 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	defer cancel()
 	go func() {
 		for lifecycle.Sleep(ctx, chunkTimeout) == nil {
-			if p.Outdated != nil && p.Outdated() {
+			if p.isOutdated() {
 				cancel()
 			}
 		}

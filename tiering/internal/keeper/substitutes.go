@@ -14,8 +14,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// The store may have a lost segment's records under an id that the metadata does not know: a placeholder's objects have been put
-// back, or the bucket and the disks are from different sides of a repair.
+// A substitute is an orphan that holds the records of a lost segment under another id. There are two ways to get one. The operator puts the
+// objects of a placeholder back, whose ids were lost with their index object. Or a repair has uploaded a segment again under a new id, and
+// then either the bucket or the disks are restored to a time before that repair.
 
 // maxEarlier is how many orphans that begin before a lost segment are searched for its records. Each repair may have added one.
 const maxEarlier = 4
@@ -91,7 +92,8 @@ func (p *Pass) substituteWhole(ctx context.Context, e remotestate.Entry, orphans
 	if len(chain) == 0 || len(gaps) > 0 {
 		return unchanged, nil
 	}
-	// Only the ends of the orphans have been read, so they do not replace an object of which most can still be read.
+	// Only the footers and indexes of the orphans have been read, so their records may be damaged too. They therefore replace only an object
+	// whose own footer is missing or damaged, and not one of which most may still be readable.
 	if err := p.Env.Store.CheckFooter(ctx, SegmentMetadata(&e)); !remoteindex.IsLost(err) {
 		return unchanged, err
 	}

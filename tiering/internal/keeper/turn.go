@@ -6,7 +6,7 @@ import "time"
 // such as one copy, and begins no further piece after this time.
 const Turn = 2 * time.Second
 
-// beginTurn starts a step, and returns the question whether its time is over.
+// beginTurn starts the turn of a step, and returns a function that reports whether the turn is over.
 func (p *Pass) beginTurn() (isOver func() bool) {
 	began := p.Env.Now()
 	return func() bool { return p.Env.Now().Sub(began) >= Turn }

@@ -52,7 +52,8 @@ func (p *Pass) store(ctx context.Context, from *replica, s *remotelog.Segment, d
 		return p.upload(ctx, from, u)
 	}
 	if err == nil {
-		// An instance that was set up with another store would succeed too, and the leader would then delete the only usable copy.
+		// Reading the indexes back proves that the uploader uses the same store. Its upload into another store would succeed too, and the
+		// leader would then delete the only usable copy.
 		u.Segment.Custom = custom
 		_, err = p.Env.Store.FetchIndexes(ctx, u.Segment)
 	}

@@ -17,8 +17,9 @@ import (
 // versionsInterval is how often a partition with kept versions looks whether they have gone.
 const versionsInterval = 10 * time.Minute
 
-// deleteSegments deletes the objects of marked segments, and returns an error or nil for each. Where the store refuses to delete the
-// versions of a replaced one, that gets an ordinary deletion, so that tombstones and the metadata do not pile up behind it.
+// deleteSegments deletes the objects of marked segments, and returns an error or nil for each. Segments that compaction has replaced are
+// deleted with all their versions. If the store refuses that, they get an ordinary deletion instead, and the refusal is recorded. Otherwise
+// they would stay marked for ever, and no tombstone after them could be dropped.
 func (p *Pass) deleteSegments(ctx context.Context, list []*objectstore.SegmentMetadata) []error {
 	errs := make([]error, len(list))
 	var replaced, ordinary []int
@@ -62,8 +63,9 @@ func (p *Pass) segmentObjects() objectstore.Objects {
 	return p.Env.Store.Objects(objectstore.ForSegments)
 }
 
-// needsErasure reports whether a marked segment is one that compaction has replaced or abandoned, and whose versions an ordinary
-// deletion would leave against the operator's wish. Retention marks only segments below the log's start.
+// needsErasure reports whether a marked segment must be deleted by version here. That is for segments that compaction has replaced or
+// abandoned. Unlike expired segments, those still have offsets of the log. It is false if ordinary deletions remove the versions anyway, or if
+// the operator has chosen to keep versions.
 func (p *Pass) needsErasure(s *objectstore.SegmentMetadata) bool {
 	if p.removing || p.compaction().RoundMs == 0 || s.EndOffset < p.leader.log.Start {
 		return false
@@ -71,7 +73,8 @@ func (p *Pass) needsErasure(s *objectstore.SegmentMetadata) bool {
 	return !p.segmentObjects().DeletesVersions() && !p.segmentObjects().KeepsVersions()
 }
 
-// noteKeptVersions puts the first refusal on record. It must precede the record of the deletion, after which nothing names the object.
+// noteKeptVersions records the store's first refusal to delete versions in the compaction state. That must happen before the segment's
+// deletion is recorded, after which nothing in the shard would show that versions are left.
 func (p *Pass) noteKeptVersions(ctx context.Context, refusal error) error {
 	state := p.compaction()
 	if state.KeptVersions != "" {

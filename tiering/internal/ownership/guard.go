@@ -30,7 +30,8 @@ const (
 	// written the record to disk, so that a power failure does not look like a snapshot.
 	renewIntervals  = 10
 	settleIntervals = 2
-	// A new holder's claim stays tentative for longer than that, so that an original that still runs gets ahead of a copy.
+	// A new holder's first claim is tentative for waitIntervals, which is longer than a renewal takes. If the new holder is a copy of a
+	// cluster that still runs, the original stores a higher claim in that time, and the copy never deletes.
 	waitIntervals = 15
 	// takeOverSteps put a take-over ahead of claims that the former owner has recorded, but has failed to store.
 	takeOverSteps = 1000
@@ -83,7 +84,7 @@ type Guard struct {
 
 	// turn guards what follows, and is held during requests, so that claims are written in order.
 	turn *semaphore.Weighted
-	// incumbent is set once the store has had a claim of this guard, and held once that was a firm one.
+	// incumbent is set once this guard has stored a claim, and held if its last stored claim is firm. Only a firm claim allows deletions.
 	incumbent, held bool
 	// unblocked is set once the operator has confirmed that this cluster is no copy. It stands in for held.
 	unblocked bool
@@ -165,8 +166,9 @@ func (g *Guard) Renew(ctx context.Context) error {
 // isEntitled reports whether the guard needs no further claim in order to delete.
 func (g *Guard) isEntitled() bool { return g.held || g.unblocked }
 
-// tendUnlessEntitled leaves the renewals of a holder to Tend. An upload that fails is no evidence of another owner, and a full
-// store could never be emptied if each deletion needed one.
+// tendUnlessEntitled takes the next due step towards a claim that allows deletions. A guard that may delete already leaves its renewals to
+// Tend, so that no deletion depends on an upload. A failed upload is no evidence of another owner, and a full store could otherwise never be
+// emptied.
 func (g *Guard) tendUnlessEntitled(ctx context.Context) error {
 	if g.isEntitled() {
 		return nil
@@ -287,11 +289,11 @@ func (g *Guard) tend(ctx context.Context) error {
 		g.postpone(waitIntervals)
 	case claimState == remotestate.Unclaimed:
 		return g.claimNow(ctx, remotestate.FirmAfter(0, 1))
-	case g.unstored != nil:
+	case g.unstored != nil: // The second half of a renewal, or the retry of an upload that has failed.
 		return g.store(ctx)
-	case !g.incumbent:
+	case !g.incumbent: // A new holder's tentative claim.
 		return g.claimNow(ctx, recorded.Number+1)
-	default:
+	default: // The first half of a renewal: a firm claim is recorded now, and stored after settleIntervals.
 		if err := g.record(ctx, remotestate.FirmAfter(recorded.Number, 1)); err != nil {
 			return err
 		}
@@ -300,7 +302,8 @@ func (g *Guard) tend(ctx context.Context) error {
 	return nil
 }
 
-// look updates claimState, and returns the last recorded claim.
+// look reads the shard's claims under some prefixes, compares them with the last claim in the shard's log, and updates claimState. It returns
+// the claim from the log. If the store cannot be read, an earlier claimState stays.
 func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, error) {
 	recorded, err := g.config.Shard.Claim(ctx)
 	if err != nil {
@@ -384,12 +387,16 @@ func (g *Guard) store(ctx context.Context) error {
 	return nil
 }
 
+// storeUnder stores the pending claim under one prefix. A claim overwrites one object, so that an ordinary bucket collects nothing, and
+// because older releases know only that object. It becomes a numbered object only if the bucket refuses to overwrite. Every look reads both
+// kinds.
 func (g *Guard) storeUnder(ctx context.Context, prefix string) error {
 	numbered, err := g.config.Claims.write(ctx, prefix, g.config.Number, *g.unstored)
 	if err != nil {
 		return err
 	}
-	// The lock of the overwritten object has ended, and with it the locks of all claims from before that was last written.
+	// The bucket allows overwriting again, so its lock on the ordinary claim object has ended. The locks on numbered claims from before that
+	// object was last written have then ended too, and those claims can be deleted.
 	if g.numbered[prefix] && !numbered {
 		if err := g.config.Claims.prune(ctx, prefix, g.config.Number, g.unstored.Number); err != nil {
 			g.config.Logger.Debug("some outdated claims stay in the object store", "shard", g.config.Number, "error", err)

@@ -17,8 +17,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// Names cannot tell whether two instances have one store. So the first that writes leaves a marker there, which the controller records.
-// An instance whose store lacks it writes nothing and reports the store as unavailable, and the controller moves its work.
+// Settings cannot tell whether two instances use the same store: one directory name, for example, may be a different disk on each host. So the
+// first instance that writes leaves a marker object in its store, and the controller records the marker's id. An instance whose store lacks
+// that marker writes nothing and reports the store as unavailable, and the controller moves its work.
 
 const (
 	// markerTick is how often the metadata is checked for a new marker.
@@ -41,6 +42,8 @@ func (s *Tracker) RecognizeStore(ctx context.Context) error {
 	return s.inTurn(ctx, func() error { return s.searchStore(ctx) })
 }
 
+// searchStore finds out whether this instance's store is the cluster's, unless the last result is still valid. It looks for the recorded
+// marker, or for the cluster's objects if no marker is recorded. The caller holds the turn.
 func (s *Tracker) searchStore(ctx context.Context) error {
 	m := s.recorded()
 	if known := s.known(); !known.MustSearch(m.ID, time.Now()) {
@@ -84,7 +87,9 @@ func (s *Tracker) findMarker(ctx context.Context, m clustersettings.StoreMarker)
 	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it lacks the object %s", ErrWrongStore, s.Claims().MarkerKey(m.Prefix, m.ID))}, nil
 }
 
-// hasOwnClaims reports whether a store without the marker has claims of this cluster from since the last take-over.
+// hasOwnClaims reports whether a store without the marker has recent claims of this cluster, from since the last take-over. The store is then
+// the right one, and has only lost its marker, as to a lifecycle rule, which takes the oldest object first. A store that the cluster has left
+// has only older claims, and a drill finds newer ones than it knows.
 func (s *Tracker) hasOwnClaims(ctx context.Context, m clustersettings.StoreMarker) (bool, error) {
 	if s.deps.View.Unconfirmed() {
 		return false, nil
@@ -147,6 +152,8 @@ func (s *Tracker) UseStore(ctx context.Context) error {
 	})
 }
 
+// markFirst writes the cluster's first marker, if none is recorded and nothing speaks against this store. That happens only at the first
+// write, so the operator can change an unused store freely.
 func (s *Tracker) markFirst(ctx context.Context) error {
 	if s.recorded().ID != "" || !s.known().IsMarkDue(time.Now()) {
 		return nil
@@ -207,7 +214,8 @@ func (s *Tracker) mark(ctx context.Context, replaces string) error {
 	return nil
 }
 
-// rewriteMarker replaces a marker that is gone, or lets the operator delete everything under a former prefix.
+// rewriteMarker writes the recorded marker under the current prefix, if the store is the right one but lacks it there. Either the marker has
+// been deleted, or it is only under a former prefix, which the operator may then empty.
 func (s *Tracker) rewriteMarker(ctx context.Context) error {
 	known := s.known()
 	if !known.LacksMarker() {
@@ -225,7 +233,8 @@ func (s *Tracker) rewriteMarker(ctx context.Context) error {
 	return nil
 }
 
-// AdoptStore makes this instance's store the cluster's, unless another instance still has that.
+// AdoptStore makes this instance's store the cluster's, by replacing the marker. It refuses while another instance can still use the store
+// that has the recorded marker.
 func (s *Tracker) AdoptStore(ctx context.Context) error {
 	return s.inTurn(ctx, func() error {
 		s.become(s.known().Doubted())
@@ -295,7 +304,8 @@ func (s *Tracker) tendMarker(ctx context.Context, usesStore func() bool) error {
 	})
 }
 
-// keepMarker writes the marker again if it has gone from the cluster's store.
+// keepMarker looks for the marker again from time to time, and writes it again if it has gone. A recheck never turns a known store into a
+// wrong one: replicas must be able to refill an emptied store while they still have the records.
 func (s *Tracker) keepMarker(ctx context.Context, usesStore func() bool) error {
 	if err := s.searchStore(ctx); err != nil {
 		return err
@@ -317,7 +327,9 @@ func (s *Tracker) keepMarker(ctx context.Context, usesStore func() bool) error {
 	return s.rewriteMarker(ctx)
 }
 
-// recheckPause is short while an instance cannot use the store. That one gets no shards, so it has no claims to go by.
+// recheckPause returns the time between two looks for the marker. It is short while some instance reports that it lacks the store, because the
+// cause may be a deleted marker. That instance gets no shards, so it has no claims by which to recognize the store, and depends on another
+// instance to write the marker again.
 func (s *Tracker) recheckPause() time.Duration {
 	image := s.deps.View.Newest()
 	for _, other := range image.Services(metadata.Tiering) {

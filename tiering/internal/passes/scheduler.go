@@ -49,7 +49,7 @@ type Deps struct {
 	Logger    *slog.Logger
 	// Needed is keeper.Env.Needed; it is nil while recovery points are off.
 	Needed func(ctx context.Context, topic string, id uuid.UUID, marked time.Time) bool
-	// KeptByPoints is how long that normally holds.
+	// KeptByPoints is how long recovery points normally need a segment after it was marked for deletion.
 	KeptByPoints func() time.Duration
 	// OnCompaction gets what each pass has found to compact.
 	OnCompaction func(Job, report.RemoteCompaction)
@@ -333,12 +333,14 @@ func (s *Scheduler) runPass(j Job, image *metadata.Image) {
 		t.Failures++
 		t.Due = time.Now().Add(backoff.Shorten(s.deps.Settings.Retry.Delay(t.Failures), s.deps.Settings.Jitter*rand.Float64()))
 		log := s.deps.Logger.Debug
-		if !errors.Is(err, keeper.ErrLeader) && t.Failures == 1 || t.Failures%warnEvery == 0 {
+		isFirstRealFailure := !errors.Is(err, keeper.ErrLeader) && t.Failures == 1 // A change of the leader is routine.
+		if isFirstRealFailure || t.Failures%warnEvery == 0 {
 			log = s.deps.Logger.Warn
 		}
 		log("tiering of a partition failed", "topic", j.Topic, "partition", j.Partition.Partition, "failures", t.Failures, "error", err)
 	}
-	// This holds after a failure too: deletions that fail must not slow the copying of a backlog, nor the reverse.
+	// A pass whose turn has ended with work left is due again at once, even if another of its steps has failed. Failing deletions must not
+	// slow the copying of a backlog, nor the reverse.
 	if p.Unfinished() && !t.changed {
 		t.Due = t.Ended
 	}

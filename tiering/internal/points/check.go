@@ -90,7 +90,9 @@ func (c *checker) check(ctx context.Context, p *Point, topic uuid.UUID) error {
 	return fmt.Errorf("the recovery point of %s %w: %s; %s", stamp(p.Time), ErrDamaged, strings.Join(parts, "; "), c.newestWhole(ctx, topic, time.Time{}))
 }
 
-// newestWhole returns a sentence about the newest point up to a time that has a topic, or everything, without damage.
+// newestWhole searches backwards from the time at for the newest point without damage, and returns a sentence about the result. It checks one
+// topic, or everything if the id is zero. After a damaged point it skips to before the oldest damaged object was written, because the points
+// in between are likely to need that object too.
 func (c *checker) newestWhole(ctx context.Context, topic uuid.UUID, at time.Time) string {
 	isTopic := func(t Topic) bool { return t.ID == topic }
 	for {
@@ -107,7 +109,7 @@ func (c *checker) newestWhole(ctx context.Context, topic uuid.UUID, at time.Time
 			return "the search for a whole point has failed: " + err.Error()
 		case p != nil && !topic.IsZero() && slices.ContainsFunc(p.Deleted, isTopic):
 			at = p.Deleted[slices.IndexFunc(p.Deleted, isTopic)].To
-		case p == nil || !topic.IsZero() && !slices.ContainsFunc(p.Topics, isTopic):
+		case p == nil, !topic.IsZero() && !slices.ContainsFunc(p.Topics, isTopic):
 			return "no point is whole"
 		case len(found) == 0:
 			return "the newest whole point is that of " + stamp(p.Time)
@@ -181,7 +183,8 @@ func (f *findings) note(err error) error {
 	return err
 }
 
-// remotePart looks for a log's remote segments. A restored cluster goes on with the point's own, so no others can replace them.
+// remotePart checks a log's remote segments, and adds their damage to found. The restore of a topic may read other objects in place of a lost
+// segment. A restored cluster (ofCluster) goes on with exactly the segments that the point lists, so those must be intact.
 func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Log, ofCluster bool, found *findings) error {
 	if c.segments == nil || l.Start >= l.Base {
 		return nil

@@ -135,7 +135,8 @@ func (f *filler) note(format string, args ...any) {
 	})
 }
 
-// skip lets a partial restore go on behind damage, and any restore behind a gap that the cluster had too.
+// skip returns nil for damage that the restore may leave out, and notes it. A partial restore leaves out any damage. Other restores leave out
+// only the gaps that the cluster already had when the point was cut.
 func (f *filler) skip(err error) error {
 	if d, ok := errors.AsType[*damage](err); ok && (f.from.Partial || errors.Is(err, errGivenUp)) {
 		f.note("skipped %v", d)
@@ -204,11 +205,18 @@ func (f *filler) fill(ctx context.Context, number int32) error {
 			return err
 		}
 	}
-	return add(nil, l.End) // It is answered when the in-sync replicas have it all, moves the start, and tells followers what is remote.
+	// The last append has no records. It is answered when the in-sync replicas have the whole log. It also moves the log start offset,
+	// and tells the followers what is remote.
+	return add(nil, l.End)
 }
 
-// startBehindSegments lets an empty log begin where the last whole remote segment ends, and returns that offset. If there is a gap
-// behind that, it begins at its base, without producers: a gap in the local log would be tiered, and replace a segment that can be found again.
+// startBehindSegments is for the restore of a cluster, which leaves a tiered log's history in the store. It lets the empty local log begin
+// where the last whole remote segment ends, with that segment's producer state, and returns that offset. It returns 0 if no such segment is
+// left.
+//
+// If the point has no segment for the offsets just below the log's base, the local log begins at the base, without producers. Beginning
+// earlier would put the gap into the local log. The gap would then be tiered, and take the place of a segment that may still be found and
+// adopted.
 func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, leaderEpoch int32) (int64, error) {
 	remote, err := f.source.remotePart(ctx, of, l) // The cluster reports the gaps.
 	if err != nil {

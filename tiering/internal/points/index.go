@@ -36,8 +36,9 @@ type index struct {
 
 func (x index) parts() []Piece { return slices.Concat(x.Snapshot, x.Changes) }
 
-// needsSnapshot reports whether the next point should begin a new index. An index keeps all packs that any of its parts names, so
-// one with changes must not grow older than the retention.
+// needsSnapshot reports whether the next point should begin a new index with a snapshot, instead of adding its changes. That is so if a part
+// is missing, after maxChanges parts, or if an index with changes is older than the retention. The last rule lets packs expire: a sweep keeps
+// every pack that any part names, even if a later part has removed its pieces.
 func (x index) needsSnapshot(oldBefore ID, missing map[string]bool) bool {
 	switch {
 	case len(x.Snapshot) == 0 || anyIn(x.parts(), missing):
@@ -180,7 +181,8 @@ func (b *partBuilder) addLog(topic string, number int, old, l *Log) {
 	b.pieces += logWeight
 }
 
-// diffPieces walks through two lists that are sorted by offset. Each stretch between common pieces becomes an edit.
+// diffPieces returns the edits that turn one list of pieces into another. Both are sorted by offset, so it walks through them as in a merge.
+// Each stretch between two common pieces becomes an edit: from [a b c d] to [a x d], one edit replaces b and c by x.
 func (b *partBuilder) diffPieces(from, to []Piece) (edits []*tieringv1.PieceEdit) {
 	var i, j int
 	ended := func() bool { return i == len(from) && j == len(to) }
@@ -194,7 +196,7 @@ func (b *partBuilder) diffPieces(from, to []Piece) (edits []*tieringv1.PieceEdit
 		firstRemoved := i
 		firstAdded := j
 		for !ended() && !common() {
-			if j == len(to) || i < len(from) && from[i].Next <= to[j].Next {
+			if j == len(to) || (i < len(from) && from[i].Next <= to[j].Next) {
 				i++
 			} else {
 				j++
@@ -316,7 +318,7 @@ func applyEdit(pieces []Piece, e *tieringv1.PieceEdit, packs []string) ([]Piece,
 		offset += e.GetOffsetDeltas()[i]
 		added[i] = Piece{Key: packs[pack], Position: e.GetPositions()[i], Bytes: e.GetSizes()[i], CRC32C: e.GetChecksums()[i], Next: offset}
 	}
-	// Pieces are most of a point's memory, so a list keeps little room to spare. That of append would double it.
+	// Pieces are most of a point's memory, so a list grows with only an eighth to spare, where append could double its capacity.
 	length := len(pieces) - (end - at) + count
 	if length > cap(pieces) || length < cap(pieces)/2 {
 		resized := make([]Piece, 0, length+length/8)

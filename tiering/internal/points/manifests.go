@@ -54,7 +54,8 @@ func manifestOf(p *Point) manifest {
 type listedPoint struct {
 	blob.Info
 	id, parent ID
-	// cut is when it was cut. If a later point shows that it is misdated, that is only the latest possible time.
+	// cut is the time at which the point was cut. misdated is set if the name has a later time than the next point's, because the clock was
+	// ahead. cut is then the next point's time, which is only an upper bound.
 	cut      ID
 	misdated bool
 }
@@ -210,7 +211,7 @@ func (b Bucket) loadTopics(ctx context.Context, p *Point) (*Point, error) {
 	return p, nil
 }
 
-// load reads a point. It returns nil if that was not complete at a time; the zero time sets no bound.
+// load reads a point with its topics. It returns nil if the point was completed after the time at, unless at is zero.
 func (b Bucket) load(ctx context.Context, o listedPoint, at time.Time) (*Point, error) {
 	// The name only saves reading the manifest, so the system's clock is good enough to doubt it.
 	isNameRight := !o.misdated && !o.cut.Time().After(time.Now())
@@ -221,7 +222,7 @@ func (b Bucket) load(ctx context.Context, o listedPoint, at time.Time) (*Point, 
 	if err != nil {
 		return nil, err
 	}
-	namedByCut := o.cut.Time().Equal(at) // Some reports do that.
+	namedByCut := o.cut.Time().Equal(at) // Some reports name a point by the time of its cut, which precedes its completion.
 	if !at.IsZero() && p.Time.After(at) && !namedByCut {
 		return nil, nil
 	}
@@ -263,8 +264,8 @@ func (b Bucket) checkpoint(ctx context.Context, parent *Point) (*Point, error) {
 	return nil, nil
 }
 
-// newest returns the newest readable point that was complete at a time, or nil. The zero time sets no bound. skipped is the error of
-// the newest point in between that is damaged, or missing although a later one names it as its parent.
+// newest returns the newest readable point that was complete at the time at, or nil. The zero time sets no bound. If a newer point would have
+// been chosen, but is damaged or missing, skipped is its error. A point is known to be missing if a later one names it as its parent.
 func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ error) {
 	points, err := b.listPoints(ctx, pointsFolder)
 	if err != nil {

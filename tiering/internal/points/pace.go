@@ -26,6 +26,9 @@ const (
 //
 // An append waits while more than one segment's worth of closed segments is not remote, and adds at most half a segment. With the
 // active segment, and the one by which local retention may exceed its size, a replica has at most four more than that retention keeps.
+//
+// The log rolls at the size of the largest old segment, but not below minPacedBytes. segment.bytes would not do: for a topic that rolls
+// each hour, it may be many times the local retention.
 type pace struct {
 	*filler
 	of partition

@@ -84,7 +84,8 @@ func (d *damage) Unwrap() error { return d.cause }
 // isUnreadable reports whether an object cannot be read until somebody acts.
 func isUnreadable(err error) bool { return isDamage(err) || errors.Is(err, objectstore.ErrArchived) }
 
-// damageOf passes on an error that says nothing about the object.
+// damageOf turns the error of an unreadable object into damage for the offsets in [from, next). It returns other errors, such as an outage,
+// unchanged.
 func damageOf(err error, of partition, from, next int64, key string, since ID) error {
 	if !isUnreadable(err) {
 		return err
@@ -96,7 +97,8 @@ func newDamage(cause error, of partition, from, next int64, key string, since ID
 	return &damage{fmt.Sprintf("offsets %d to %d of %s", from, next-1, of), key, since, cause}
 }
 
-// spanDamage is spanFault for a restore, which may skip damage. It must not skip records for a refusal, which may be over in a moment.
+// spanDamage is spanFault for a restore, which may skip damage. A refused read does not count as damage here: the refusal may be over in a
+// moment, and no records must be skipped for it.
 func (r *reader) spanDamage(err error, of partition, s remotestate.Span) error {
 	if !isUnreadable(err) {
 		return err
@@ -133,7 +135,7 @@ func (r *reader) suspects(ctx context.Context, of partition) ([]remotelog.Suspec
 	return replayed.Suspects(kafka.TopicIDPartition{TopicID: of.ID, Partition: of.Number}), nil
 }
 
-// shard is replay, once. The caller has the lock.
+// shard returns a partition of __remote_log_metadata, which it replays at the first call. The caller has the lock.
 func (r *reader) shard(ctx context.Context, t *Topic, number int32) (*shard, error) {
 	if s := r.shards[number]; s != nil {
 		return s, nil
@@ -310,8 +312,8 @@ func (r *reader) positions(ctx context.Context, of *Topic) (map[position]*groupr
 		at     int64
 	}
 	newest := map[position]commit{}
-	// A tenant with which the topic is shared commits under its own name for it. The id in a commit reveals that name, by which the
-	// later tombstones go.
+	// A tenant with which the topic is shared commits offsets under its own name for the topic. Such a commit is recognized by its topic id.
+	// The name is then remembered, because the tombstone that deletes the offset has only the name.
 	names := map[string]bool{of.Name: true}
 	isOfTopic := func(name string, o *grouprecord.Offset) bool {
 		if o != nil && o.TopicID == of.ID && tenant.PrefixOf(name) != tenant.PrefixOf(of.Name) {

@@ -47,7 +47,7 @@ func newPurge(name, key string, until time.Time) *purge {
 }
 
 func (p *purge) covers(topic string, id uuid.UUID) bool {
-	named := topic == p.name || p.mark.Tenant != "" && p.mark.Tenant.Owns(topic)
+	named := topic == p.name || (p.mark.Tenant != "" && p.mark.Tenant.Owns(topic))
 	return named && p.isPurged(topic, id)
 }
 
@@ -66,7 +66,8 @@ func (p *purge) done() mark {
 	return m
 }
 
-// clear removes every copy under a bucket's prefix, or names what is left. The mark comes first, so that no restore takes that for damage.
+// clear removes every copy of the purged records under a bucket's prefix, or returns an error that names what is left. It stores the purge's
+// mark first, so that no restore takes the removed records for damage.
 func (p *purge) clear(ctx context.Context, b Bucket) error {
 	if err := b.put(ctx, p.key, backup.Compress(p.mark)); err != nil {
 		return fmt.Errorf("all records are left under %s: %w", b.root(), err)
@@ -114,6 +115,7 @@ func (p *purge) isSegment(b Bucket) func(key string) bool {
 	}
 }
 
+// deleteMatching deletes the matching objects under a prefix, and then lists the prefix again to verify that they are gone.
 func deleteMatching(ctx context.Context, b Bucket, prefix string, matches func(key string) bool) error {
 	var failures []error
 	deleted := 0
@@ -148,7 +150,8 @@ func deleteMatching(ctx context.Context, b Bucket, prefix string, matches func(k
 	return leftBehind("objects", prefix, failures)
 }
 
-// stillThere is a refusal, so that whoever waits for the purge learns of it.
+// stillThere is the error for records that the store has agreed to remove, but still has. It counts as a refusal, because only a refusal is
+// reported to whoever waits for the purge.
 func stillThere(key string) error {
 	return &objectstore.Error{Kind: objectstore.ErrRejected, Op: "delete", Key: key, Err: errors.New("the store has agreed, but still has the records")}
 }
@@ -212,8 +215,9 @@ func (p *purge) scrubPack(ctx context.Context, b Bucket, o blob.Info) error {
 	return nil
 }
 
-// deleteVersions removes what a versioned bucket has kept. Reading a former version would need another right, so those of all shared
-// packs from before the purge go: no point needs any of them.
+// deleteVersions removes the former versions that a versioned bucket has kept of the purged packs and segments. Finding out which versions of
+// a shared pack have purged records would need the right to read versions. So it deletes the former versions of all of the tenant's shared
+// packs from before the purge, none of which a point needs.
 func (p *purge) deleteVersions(ctx context.Context, b Bucket) error {
 	versioned, err := p.keepsVersions(ctx, b)
 	if err != nil || !versioned {
@@ -268,8 +272,10 @@ func eraseVersions(ctx context.Context, store objectstore.Objects, prefix string
 	}
 }
 
-// checkListingEnd fails if a listing of versions has ended early, at lastKey, without saying so. An object behind that key may be new.
-// It shows a cut only if a second listing does not reach it either, and it still exists after that.
+// checkListingEnd fails if the store has cut a listing of versions short at lastKey without saying so.
+//
+// An ordinary listing shows whether there is an object after lastKey. Such an object may have been written since, so it proves a cut only if a
+// second listing of versions does not reach it either, and it still exists after that.
 func checkListingEnd(ctx context.Context, store objectstore.Objects, prefix, lastKey string) error {
 	behind := lastKey
 	err := store.List(ctx, prefix, func(page []blob.Info) error {

@@ -47,10 +47,10 @@ type Writer struct {
 	resumeAt time.Time
 	// chain is nil while the place to go on from must be read from the store.
 	chain *chain
-	// sealed is the metadata that this writer has stored last, and sealedOffset its offset.
+	// sealed is the encrypted backup of the metadata that this writer has stored last, and sealedOffset its metadata offset.
 	sealed       Piece
 	sealedOffset int64
-	// unsavedSince is when the copying began that no point or checkpoint has; zero if there is none.
+	// unsavedSince is when the writer began the copying that no point or checkpoint records yet; zero if there is none.
 	unsavedSince time.Time
 
 	// At most one purge and one sweep run, and points wait for neither. sweptAt belongs to the sweep.
@@ -62,8 +62,9 @@ type Writer struct {
 	// shown is the newest point, without its logs.
 	shown    *Point
 	progress *report.PointProgress
-	// readAt is when the newest point was last read from the store, and outdated what a restore had lost there by then. blindAt is
-	// when that last failed or took over an interval, or when the writer began.
+	// readAt is when the newest point was last read from the store. outdated says what the store had lost by then of the point from which this
+	// cluster was restored, as by a purge or by expiry. blindAt is the last time at which the writer may have missed another cluster's points:
+	// when it began, or when such a read failed or took more than an interval.
 	readAt, blindAt time.Time
 	outdated        string
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
@@ -122,7 +123,7 @@ func (w *Writer) Run(ctx context.Context) {
 	}
 }
 
-// attempt makes a round, and returns why that has given no atomic point.
+// attempt runs one round. It returns nil if the round has written an atomic point, and otherwise the reason.
 func (w *Writer) attempt(ctx context.Context) error {
 	if err := w.busy.Acquire(ctx, 1); err != nil {
 		return err
@@ -196,7 +197,8 @@ func (w *Writer) prepare(ctx context.Context) error {
 	if w.chain != nil && w.chain.last.RestoreEpoch == restoreEpoch {
 		return w.mayWrite(ctx, image)
 	}
-	// A sweep spares only what descends from the point that it began with, and the new chain may not.
+	// A running sweep must end first. It spares only the objects of the point that it began with and of that point's descendants, and the
+	// new chain may go on from another point.
 	_ = w.sweeping.Wait()
 
 	// A cluster that may not write comes here in each round, and so watches the points of the one that does.

@@ -20,7 +20,7 @@ import (
 const footersAtOnce = 16
 
 // Confirm is part of the Tiering service. It remembers no answer: the replica that asks last has the last copy, and the object may
-// have gone since another has asked.
+// have gone since another has asked. That costs only two more GETs for a segment with three replicas.
 func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*tieringv1.ConfirmResponse, error) {
 	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
@@ -81,6 +81,8 @@ func beforeDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // sharedUntil returns the first offset of a range that a replica must keep because of its epochs, or else the range's end. There its
 // log diverges from the leader's, or it would not recognize the remote segment if it were elected.
+// A replica may delete only what it would find in the store as the leader. After compaction, replicas may disagree about the epoch of a
+// segment's last offsets. If that segment names no later epoch, it looks like one of a diverged history until it is in an index.
 func (h *history) sharedUntil(sender []kafka.EpochStart, from, end int64) int64 {
 	if len(sender) == 0 {
 		return end

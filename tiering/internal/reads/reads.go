@@ -188,6 +188,8 @@ func (s *Service) read(ctx context.Context, o metashards.Shard, p kafka.TopicIDP
 	if err != nil {
 		return nil, err
 	}
+	// The limit is the replica's local start. A replica deletes all that it has compacted itself at once, but a crash may have interrupted
+	// that. Its remaining records must not follow the remote ones, which may be another replica's; see keeper/first_upload.go.
 	if limit := req.GetLimitOffset(); h.log.Start < limit && limit < h.view.Segments.Compaction().LocallyCleanedOffset {
 		return nil, errcode.KafkaStorageError.Errorf("the replica has yet to delete the rest of what it has compacted itself, from offset %d on", limit)
 	}
@@ -230,7 +232,8 @@ func (s *Service) readWithAborts(ctx context.Context, h *history, segments []col
 	return got, err
 }
 
-// foundOnlyHole reports whether compaction has left no batch between a read's offset and its end.
+// foundOnlyHole reports whether compaction has left no batch between a read's offset and its end. The consumer then gets an empty batch for
+// that range, or it would ask for the same offset for ever.
 func foundOnlyHole(got *coldread.ReadResult, offset int64) bool {
 	return got.Records.Len() == 0 && got.WithheldBytes == 0 && got.NextOffset > offset
 }
@@ -278,8 +281,9 @@ func (s *Service) addLaterAborts(ctx context.Context, got *coldread.ReadResult, 
 	return nil
 }
 
-// transactionsEndBefore reports whether the transactions that began below an offset have all ended before a lost segment. It asks the
-// segment of that offset, and the last before the lost one.
+// transactionsEndBefore reports whether all transactions that began below the offset below have ended before the offset lost, where an
+// unreadable segment begins. A read then does without that segment's aborts, so one lost segment does not hide the intact ones before it. The
+// evidence is the producer snapshots of two segments: the one with the read's last offset, and the last before the lost one.
 func (s *Service) transactionsEndBefore(ctx context.Context, h *history, below, lost int64) bool {
 	var segments []coldread.Segment
 	for _, offset := range []int64{below - 1, lost - 1} {
@@ -310,7 +314,8 @@ func (s *Service) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.Re
 	return min(end, lostBelow), nil
 }
 
-// errorOfReadIn is ErrorOfRead, unless compaction may have replaced a segment of the history that was read. The next read then finds
+// errorOfReadIn is ErrorOfRead for a read that has used the history h. If an object was not found, and the segments of a compacted partition
+// have changed since h, a round may have replaced that object. The error is then retriable and raises no suspicion. The next read either finds
 // the new segment, or shows a real loss.
 func (s *Service) errorOfReadIn(ctx context.Context, o metashards.Shard, h *history, offset int64, failure error) error {
 	p := h.view.Partition
@@ -330,9 +335,10 @@ func (s *Service) errorOfReadIn(ctx context.Context, o metashards.Shard, h *hist
 	return errcode.KafkaStorageError.Wrap(failure)
 }
 
-// ErrorOfRead chooses the error code of a failed read, which the reader has logged. An unreadable object is UNKNOWN_SERVER_ERROR,
-// as in Kafka; an outage gets a code that every client retries. So does an index object, which may just have been replaced, and which
-// the next pass rebuilds if it is lost, and a segment that is about to be repaired.
+// ErrorOfRead chooses the error code of a failed read, which the reader has logged. An unreadable object is UNKNOWN_SERVER_ERROR, as in Kafka.
+//
+// Failures that should pass get KAFKA_STORAGE_ERROR, which every client retries: an outage of the store, a segment that is about to be
+// repaired, and any failure of an index object, which may just have been replaced, and which the next pass rebuilds if it is lost.
 func (s *Service) ErrorOfRead(ctx context.Context, o metashards.Shard, p kafka.TopicIDPartition, offset int64, err error) error {
 	_, ofIndex := errors.AsType[*remotestate.IndexError](err)
 	switch {

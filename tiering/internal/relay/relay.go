@@ -66,7 +66,8 @@ type Relay struct {
 	metrics metrics
 	// usedAt is when an object was last stored or loaded.
 	usedAt atomic.Pointer[time.Time]
-	stuck  atomic.Int32
+	// stuck counts the requests that have outlived their context.
+	stuck atomic.Int32
 	// hasListedObjects is set once a listing has shown an object of the relay.
 	hasListedObjects atomic.Bool
 
@@ -256,7 +257,8 @@ func (r *Relay) send(c *collection) {
 // maxStuck bounds the requests that have outlived their context, since they still hold memory.
 const maxStuck = 8
 
-// within returns when the context ends even if a request does not, as one to a file system that hangs.
+// within runs a request to the store, and returns when the context ends even if the request ignores that, as one to a hanging file system
+// does. Such a request goes on in the background, and counts towards maxStuck.
 func (r *Relay) within(ctx context.Context, request func() error) error {
 	if r.stuck.Load() >= maxStuck {
 		return errors.New("earlier requests to the object store still hang")

@@ -100,7 +100,8 @@ func (r run) spans(f filter, load Loader) iter.Seq2[Span, error] {
 		if !f.accepts(r.last, r.index.MaxTimestampMs, r.index.HasAborts) {
 			return
 		}
-		// of the row that was seen last
+		// The callback sets first and last to the span of the row that it has just seen. The rows are selected lazily, so the two are current
+		// whenever the loop below gets an entry.
 		first := r.first
 		last := r.first - 1
 		entries, err := selectFrom(r.index, load, func(s *remotelog.Segment) bool {
@@ -223,7 +224,7 @@ func LineageOf(segments Segments, log *Log) Lineage {
 	return f.Lineage
 }
 
-// follower builds a lineage from segments and indexes, in the order of their start offsets.
+// follower builds a lineage by following segments and indexes in the order of their start offsets. It is unrelated to follower replicas.
 type follower struct {
 	Lineage
 	log *Log
@@ -242,7 +243,8 @@ func (f *follower) followAll(segments Segments) {
 	f.followIndexes(math.MaxInt64)
 }
 
-// follow extends the lineage by the next subtree.
+// follow extends the lineage by the next subtree of the segments' B-tree. A subtree becomes one run, without a visit to its segments, if they
+// are consecutive and of one leader epoch (uniform), no index begins among them, and they continue the lineage within the log's history.
 func (f *follower) follow(n *node) {
 	if n == nil || n.byState[remotelog.CopyFinished].Segments == 0 {
 		return

@@ -38,7 +38,7 @@ type AllClaims struct{}
 
 // History sums a shard's claims up.
 type History struct {
-	// Prefixes are the values of rsm.config.prefix that they were made with, sorted. Home is that of the last, if it has told.
+	// Prefixes are the values of rsm.config.prefix that they were made with, sorted. Home is the prefix of the last claim; nil if that names none.
 	Prefixes []string
 	Home     *string
 	// Highest has each holder's last number, by its token.
@@ -248,21 +248,29 @@ func (m *Machine) mayFollow(r remotelog.Record) bool {
 	return false
 }
 
-// admits refuses a change that was made from an outdated view. An index gets a new id whenever it changes, so what the change drops
-// must still be there. A partition that is being deleted gets nothing that lives.
+// admits reports whether a change may be written. It refuses one that was made from an outdated view: each id that the change drops must be
+// that of a finished copy or of a current index, and an index gets a new id whenever it changes. A partition that is being deleted admits only
+// segments and indexes that are marked for deletion.
 func (p *partition) admits(c *remotelog.Change) bool {
 	for _, id := range c.Dropped {
-		if e, known := p.segments[id]; known && e.State != remotelog.CopyFinished || !known && p.index(id) == nil {
+		e, isSegment := p.segments[id]
+		if isSegment && e.State != remotelog.CopyFinished {
+			return false
+		}
+		if !isSegment && p.index(id) == nil {
 			return false
 		}
 	}
 	lives := func(x *remotelog.Index) bool { return x.State != remotelog.DeleteStarted }
 	segmentLives := func(e Entry) bool { return e.State != remotelog.DeleteStarted }
-	return !p.deleting || !slices.ContainsFunc(c.Segments, segmentLives) && !slices.ContainsFunc(c.Indexes, lives)
+	if !p.deleting {
+		return true
+	}
+	return !slices.ContainsFunc(c.Segments, segmentLives) && !slices.ContainsFunc(c.Indexes, lives)
 }
 
-// latest returns a copy of a partition, which may be nil, as the records on their way will leave it. Of the durable segments it has
-// only some.
+// latest returns a copy of the partition as it will be once its pending records are durable. p may be nil. To stay cheap, the copy has only
+// those durable segments that ids or a pending Change names.
 func (p *partition) latest(ids []uuid.UUID) *partition {
 	next := &partition{segments: map[uuid.UUID]Entry{}}
 	if p == nil {
@@ -277,7 +285,7 @@ func (p *partition) latest(ids []uuid.UUID) *partition {
 	next.compaction = p.compaction
 	ids = slices.Clip(ids)
 	for _, r := range p.pending {
-		if c, ok := r.(*remotelog.Change); ok { // It would take a segment that it finishes for a new one.
+		if c, ok := r.(*remotelog.Change); ok { // Without its segments, commit would take a copy that c finishes for an adopted one.
 			for _, e := range c.Segments {
 				ids = append(ids, e.ID)
 			}

@@ -6,7 +6,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 )
 
-// Fate is what becomes of an orphan, which is an object that the metadata does not know.
+// Fate is what becomes of an orphan, which is an object that the metadata does not know. 'fsck --repair' goes by these rules:
+//
+//   - It adopts an orphan that holds offsets which its partition lacks, and belongs to the leader's history.
+//   - It keeps one from before a restore of the metadata, if the partition's log begins after that restore.
+//   - It deletes one that is below the log start offset, or whose records are all in other remote segments, unless the partition has a
+//     missing or damaged segment.
+//   - It deletes one of a partition whose remote segments this cluster has deleted.
+//   - It deletes a damaged one, if the partition lacks nothing from its first offset on.
+//   - It keeps any other, such as an object of an unknown topic or beyond the log's end.
 type Fate int
 
 // The fates. Keep is the one that needs no evidence.

@@ -33,7 +33,9 @@ import (
 )
 
 // The continuous check compares each partition with the store once in a round, and at once when a read or Confirm has met a fault.
-// Its result is the only source of findings and of automatic repairs.
+//
+// Its result is the only source of findings and of automatic repairs. Reads and Confirm only name a suspect, so that one place decides what is
+// lost. The whole partition is then checked, because a fault seldom comes alone.
 
 const (
 	// maxTick bounds how often the loop looks for checks that are due.
@@ -121,6 +123,8 @@ func (s *Checker) Follow(managed []passes.Job) {
 	s.tasks = tasks
 }
 
+// firstState returns the state of a partition that this instance has just got. Its place in each round is a hash of the partition, so it is
+// the same on every instance, and restarts starve no partition. The first check comes early, at a random time.
 func (s *Checker) firstState(p kafka.TopicIDPartition, partitions int) *inspect.State {
 	interval := s.deps.Settings.CheckInterval
 	place := rand.NewPCG(binary.BigEndian.Uint64(p.TopicID[:]), uint64(p.Partition)).Uint64()
@@ -174,7 +178,8 @@ func (s *Checker) Run(ctx context.Context) {
 	}
 }
 
-// StartChecks returns when all checks that were due have a slot, or earlier to let an urgent one go first.
+// StartChecks starts the checks that are due, as slots become free, and reports whether it has started all. It gives up after maxTick, so that
+// the caller sorts the checks again, and one that has become urgent meanwhile goes first.
 func (s *Checker) StartChecks(ctx context.Context, checks *sync.WaitGroup) (all bool) {
 	began := time.Now()
 	for _, j := range s.dueChecks() {
@@ -216,6 +221,7 @@ func (s *Checker) dueChecks() (due []check) {
 	return due
 }
 
+// beginCheck returns the plan of a check. Each partition gets an equal share of the bytes that a round may read as a sample.
 func (s *Checker) beginCheck(j check) inspect.Plan {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -283,7 +289,8 @@ func (s *Checker) beginExtraRound(now time.Time) {
 	s.deps.Points.Suspect()
 }
 
-// forgetFailedReads ends the reports of the reads that have met faults which are gone. The mutex is held.
+// forgetFailedReads makes the reader forget its failures in the segments that had a fault before this check and have none now, so that they
+// are no longer reported. The mutex is held.
 func (s *Checker) forgetFailedReads(j check, before []report.RemoteFault) {
 	if len(before) == 0 {
 		return

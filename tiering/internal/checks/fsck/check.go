@@ -114,7 +114,8 @@ func (s *Fsck) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRepo
 	return &c.report, nil
 }
 
-// checkPartitions takes the partitions in turn. Only their segments are read side by side, because each may have few of them.
+// checkPartitions checks all listed partitions. Only the goroutine that holds c.turn works on the report. With Verify, several partitions are
+// in progress, and give up the turn while they list and read: one partition may have too few segments to keep all reads busy.
 func (c *check) checkPartitions(ctx context.Context) error {
 	atOnce := 1
 	if c.options.Verify {
@@ -142,7 +143,7 @@ func (c *check) checkPartition(ctx context.Context, p kafka.TopicIDPartition) {
 	c.updateFindings(p)
 }
 
-// outOfTurn lets other partitions go on during work that must not touch the check's fields.
+// outOfTurn releases c.turn while work runs, so that other partitions go on. work must not touch the fields that the turn guards.
 func (c *check) outOfTurn(work func()) {
 	<-c.turn
 	defer func() { c.turn <- struct{}{} }()
@@ -210,8 +211,9 @@ func (c *check) failed(err error) {
 	}
 }
 
-// updateFindings lets the continuous check follow: at once where its findings may be outdated, and soon where it has missed something.
-// The pause keeps a command that only reports from causing repairs while the operator reads its answer.
+// updateFindings brings the partition's next continuous check forward. If that check has findings, which fsck may just have repaired, it runs
+// at once. If only fsck has found a fault, it runs in a minute: the continuous check repairs by itself, and should not do so while the
+// operator reads the answer of a command that only reports.
 func (c *check) updateFindings(p kafka.TopicIDPartition) {
 	c.deps.Checks.WithObjects(p, func(objects *inspect.State) {
 		if now := time.Now(); len(objects.Report(now).Faults) > 0 {
@@ -235,7 +237,8 @@ func (c *check) views(ctx context.Context) (all []*remotestate.View) {
 		views, err := owned.List(ctx)
 		c.failed(err)
 		for _, v := range views {
-			// Otherwise the topic has got more partitions, and another shard has adopted these segments.
+			// A partition is left out if it hashes to another shard, because __remote_log_metadata has got more partitions. That shard has
+			// adopted its segments.
 			if now, here := c.shardOf(v.Partition); here && now.Number == owned.Number && c.isAskedFor(v.Topic) {
 				all = append(all, v)
 			}
@@ -255,7 +258,8 @@ func (c *check) suspectsOf(ctx context.Context, owned metashards.Shard, p kafka.
 	return suspects, err
 }
 
-// compare runs the check of a partition's segments, and then looks for what nobody needs.
+// compare lists a partition again and checks its segments against that listing, unless this is a sweep. It then reports the unfinished copies
+// and deletions, and the orphans.
 func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed) error {
 	owned, here := c.shardOf(p)
 	if !here {
@@ -356,7 +360,8 @@ func (c *check) isOverdue(ctx context.Context, e *remotestate.Entry) bool {
 	if e.State != remotelog.DeleteStarted || c.began.Sub(marked) < grace {
 		return false
 	}
-	// A finished copy's grace begins when recovery points let it go. It is over when they would let go one that was marked that much later.
+	// For a finished copy, the grace begins only when recovery points stop needing it. That time is not recorded. But points release
+	// segments in the order of their marks, so the grace counts as over when they would release a segment marked one grace later.
 	return e.CustomMetadata == nil || !c.deps.Points.Need(ctx, e.Topic, e.Partition.TopicID, marked.Add(max(0, grace)))
 }
 

@@ -23,7 +23,9 @@ import (
 )
 
 // A listing of the store comes in any order, and is too large to keep. A check therefore keeps only a digest of each partition's
-// objects. It lists a partition again, alone, if that digest differs from the one of its metadata.
+// objects. It lists a partition again, alone, if that digest differs from the one of its metadata. So it does for an archive's storage
+// class, a suspect, or a bad answer to a HEAD for the partition's oldest segment. That HEAD is sent for each topic's first partition, and
+// for all partitions in Intelligent-Tiering.
 
 // digest stands for a set of objects with their sizes, whatever their order.
 type digest struct {

@@ -26,6 +26,9 @@ const (
 
 // Judge says whether the objects of one partition's segments can be read. The continuous check, fsck and the check of a recovery point
 // all ask it, in the order of the offsets. It lists each folder once, so the segments must have been copied before the first question.
+//
+// An object that the store refuses to read counts as missing only if a complete listing lacks its key, and otherwise as unreadable. Some
+// stores answer 403 for a missing object.
 type Judge struct {
 	Reader
 	// Prefix is the current rsm.config.prefix.

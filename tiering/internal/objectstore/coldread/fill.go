@@ -88,7 +88,8 @@ func (r *Reader) giveUp(f *flight) {
 	}
 }
 
-// demand finds a block, or the flight that is fetching it, or starts one. It waits while there is no memory for it.
+// demand returns a flight for a block that a reader needs now: a finished one if the block is cached, the running one if there is one, or else
+// a new one, for which own is true. It waits while there is no memory for a new one.
 func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key blockKey, count int32) (f *flight, own bool, err error) {
 	for {
 		r.mu.Lock()
@@ -133,7 +134,8 @@ func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32
 		}
 		n := blockBytes(s, i)
 		// Read-ahead leaves half of the memory for demand reads and blocks already prefetched.
-		if !demand && r.memory.inFlight+n > r.memory.capacity/2 || !r.memory.reserve(n) {
+		exceedsReadAhead := !demand && r.memory.inFlight+n > r.memory.capacity/2
+		if exceedsReadAhead || !r.memory.reserve(n) {
 			break
 		}
 		f := &flight{segment: s, key: key, bytes: int(n), done: make(chan struct{})}
@@ -177,6 +179,8 @@ func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight) {
 	if err == nil {
 		defer r.slots.Release(1)
 		for len(left) > 0 && err == nil {
+			// The next n blocks are not on disk, and are read with one request. If n is 0, the next block is read from disk, or alone from the
+			// store if that fails.
 			n := 0
 			for n < len(left) && (r.disk == nil || !r.disk.has(left[n].key)) {
 				n++

@@ -142,7 +142,7 @@ func (r *Reader) Forget(segments ...*objectstore.SegmentMetadata) {
 // when there is none.
 func segmentAt(segments []Segment, offset int64) int {
 	i := sort.Search(len(segments), func(i int) bool { return segments[i].LastOffset >= offset })
-	if i == len(segments) || i == 0 && segments[0].FirstOffset > offset {
+	if i == len(segments) || (i == 0 && segments[0].FirstOffset > offset) {
 		return -1
 	}
 	return i
@@ -164,7 +164,8 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	partitions := r.streams.notePartition(began, kafka.TopicIDPartition{TopicID: topic, Partition: partition})
 	if sequential {
 		r.streams.grow(began, &st, r.config.ReadAheadMaxBytes)
-		// What is read ahead must stay until its turn, beside the current block of every partition.
+		// Each partition that is being read gets an equal share of the cache. Its current block and its read-ahead must both fit into that
+		// share, or blocks would be evicted before they are read.
 		st.window = min(st.window, max(0, r.memory.capacity/partitions-objectstore.BlockBytes))
 		if req.NoReadAhead {
 			st.window = 0
@@ -194,7 +195,8 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 		}
 	}
 	// A reader whose next batch was too large is remembered too, or each attempt would download that batch's beginning.
-	if w.bytes > 0 || w.stream.batchBytes > 0 && w.next == req.Offset {
+	stoppedAtLargeBatch := w.stream.batchBytes > 0 && w.next == req.Offset
+	if w.bytes > 0 || stoppedAtLargeBatch {
 		w.stream.consumed += int64(w.bytes)
 		w.stream.took(began, int64(w.bytes))
 		r.mu.Lock()
@@ -341,10 +343,12 @@ func (w *walk) run(ctx context.Context) error {
 	}
 }
 
-// nextHeader is header, but starts the segment over if the index has led to no batch, or past the next offset: the log may be intact.
+// nextHeader is header with a fallback for a wrong offset index. If the position from the index has no batch, or a batch beyond the wanted
+// offset, the walk scans the segment from its first byte, because the log itself may be intact.
 func (w *walk) nextHeader(ctx context.Context) (recordbatch.Header, error) {
 	h, err := w.header(ctx)
-	if w.guessed && w.position > 0 && (errors.Is(err, errNoBatch) || h != nil && h.BaseOffset() > w.next) {
+	isPastOffset := h != nil && h.BaseOffset() > w.next
+	if w.guessed && w.position > 0 && (errors.Is(err, errNoBatch) || isPastOffset) {
 		w.position = 0
 		h, err = w.header(ctx)
 	}
@@ -396,7 +400,7 @@ func (w *walk) isFull(size int) bool {
 	return w.bytes+size > w.req.MaxBytes && (w.bytes > 0 || !w.req.MinOneBatch)
 }
 
-// withholds reports whether a first batch exceeds its own bound.
+// withholds reports whether a batch is too large to be returned even alone: it exceeds both MaxBytes and MaxFirstBatchBytes.
 func (w *walk) withholds(size int) bool {
 	return w.req.MaxFirstBatchBytes > 0 && size > max(w.req.MaxBytes, w.req.MaxFirstBatchBytes)
 }

@@ -54,7 +54,7 @@ const opPut = "put"
 type Store struct {
 	config Config
 	root   string
-	// marked is set once .unfinished has been seen.
+	// marked is set once the directory .unfinished has been seen, which tells the store from an empty mount point; see mount.go.
 	marked atomic.Bool
 }
 
@@ -391,7 +391,8 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 	return page, err
 }
 
-// isWalkedBefore reports whether a walk is done with a file or a directory when it comes to another directory.
+// isWalkedBefore reports whether a walk in lexical order has finished with the file or directory key by the time that it reaches dir. For dir
+// "b/c", that is true of "a" and "b/a", but not of "b", which the walk is still in.
 func isWalkedBefore(key, dir string) bool {
 	return !strings.HasPrefix(dir, key+"/") && slices.Compare(strings.Split(key, "/"), strings.Split(dir, "/")) < 0
 }

@@ -32,7 +32,8 @@ type Store struct {
 	client   *s3.Client
 	http     *http.Client
 	settings s3wire.Settings
-	// credentials are replaced by what options lead to now, once they are outdated.
+	// credentials is the current cache of credentials. After a failure that may be due to them, outdated is set, and the next request loads
+	// the configuration again with options, and replaces the cache.
 	credentials atomic.Pointer[aws.CredentialsCache]
 	outdated    atomic.Bool
 	options     []func(*config.LoadOptions) error
@@ -356,7 +357,8 @@ func (s *Store) ListVersions(ctx context.Context, prefix string, visit func(blob
 		}
 		key := aws.ToString(out.NextKeyMarker)
 		id := aws.ToString(out.NextVersionIdMarker)
-		if key == "" || key == aws.ToString(in.KeyMarker) && id == aws.ToString(in.VersionIdMarker) {
+		repeatsPage := key == aws.ToString(in.KeyMarker) && id == aws.ToString(in.VersionIdMarker)
+		if key == "" || repeatsPage {
 			return s.failed("list_versions", prefix, errors.New("the listing is truncated, but does not say where it goes on"))
 		}
 		in.KeyMarker = &key

@@ -101,7 +101,8 @@ func (m *Manager) verifyOnce(ctx context.Context, s *objectstore.SegmentMetadata
 	return nil
 }
 
-// object joins log and indexes. It reads the log only if the caller has no block checksums, which it returns as blocks.
+// object builds the upload of a segment: its log, followed by the indexes and the footer. It also returns the segment's custom metadata and
+// the checksums of the log's blocks. It reads the log only if the caller has not supplied those checksums.
 func (m *Manager) object(key string, s *objectstore.SegmentMetadata, d *objectstore.SegmentData,
 ) (o blob.PutObject, custom []byte, blocks []uint32, err error) {
 	x := d.Indexes
@@ -158,7 +159,9 @@ func (m *Manager) confirm(ctx context.Context, o blob.PutObject) error {
 	if err != nil {
 		return err
 	}
-	if crc, ok := info.Metadata[metaCRC]; info.Bytes != o.Bytes || ok && crc != o.Metadata[metaCRC] {
+	crc, hasCRC := info.Metadata[metaCRC]
+	crcDiffers := hasCRC && crc != o.Metadata[metaCRC]
+	if info.Bytes != o.Bytes || crcDiffers {
 		return &objectstore.Error{
 			Kind: objectstore.ErrCorrupt, Op: "head", Key: o.Key,
 			Err: fmt.Errorf("there is another object, of %d bytes with checksum %s, expected %d and %s", info.Bytes, crc, o.Bytes, o.Metadata[metaCRC]),
@@ -259,7 +262,8 @@ func (m *Manager) part(o blob.PutObject, blocks []uint32, start, size int64) (bl
 	return p, err
 }
 
-// combineBlocks returns the checksum of the first bytes of consecutive blocks, which end where a block ends.
+// combineBlocks computes the CRC-32C of length bytes from the checksums of their blocks. The bytes must end with a whole block, or with the
+// log's last block, which may be shorter.
 func combineBlocks(blocks []uint32, length int64) (crc uint32) {
 	for i := 0; i < len(blocks) && length > 0; i, length = i+1, length-objectstore.BlockBytes {
 		crc = segmentobject.CombineChecksums(crc, blocks[i], min(length, objectstore.BlockBytes))
