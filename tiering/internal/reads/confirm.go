@@ -20,7 +20,7 @@ import (
 const footersAtOnce = 16
 
 // Confirm is part of the Tiering service. It remembers no answer: the replica that asks last has the last copy, and the object may
-// have gone since another has asked. That costs only two more GETs for a segment with three replicas.
+// have gone since another has asked. A remembered answer would save only two GETs.
 func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*tieringv1.ConfirmResponse, error) {
 	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
