@@ -1,6 +1,9 @@
 // Package planner plans where replicas and leaders belong. The active controller runs it for new partitions and the balancer,
 // and the commands run it against clusters that have no balancer, such as Apache Kafka.
 //
+// Read Decide in decide.go first. It plans one goal after another on a working copy of the cluster (planner.go): repairs (repair.go),
+// relief for full disks (relieve.go), and evening out the load (even.go, measures.go, search.go). placer.go places new partitions.
+//
 // It is pure, and must never change its input or depend on a map's order.
 package planner
 
@@ -51,15 +54,18 @@ type Node struct {
 	// Draining nodes are emptied. DrainingBy is the Change.By of whoever asked for that.
 	Draining   bool
 	DrainingBy string
-	// Demoted nodes are made no partition's preferred leader. They keep the places that they have, for the time after.
+	// Demoted means that the node is unfit to lead, so no move makes it a preferred leader. Where it is the preferred leader already
+	// it stays so, and leads again once the demotion ends.
 	Demoted bool
 	// Filling nodes are new or have returned, and have yet to get their share.
 	Filling bool
 	Dirs    []Dir
 
+	// imagined means that the node exists only in a preview.
 	imagined bool
-	// foreign means that it is Draining only of the replicas of another pool, which is being planned.
-	foreign bool
+	// ofOtherPool means that the node is not really being drained. It holds replicas of the pool that is being planned but belongs to
+	// another pool, so Draining is set in this copy of it to move those replicas away.
+	ofOtherPool bool
 }
 
 // Dir is a log directory that is online.
@@ -67,10 +73,10 @@ type Dir struct {
 	ID                    uuid.UUID
 	Path                  string
 	TotalBytes, FreeBytes int64
-	// FreeingBytes have moved away, but may not be deleted yet.
+	// FreeingBytes are the bytes of replicas that have moved away, and whose files may still be on the disk.
 	FreeingBytes int64
 	Cordoned     bool
-	// Relieving means that it has passed the high mark, and has not come down to the low one since.
+	// Relieving means that the last plan moved replicas off the directory for space. Relief then goes on down to Settings.DiskLow.
 	Relieving bool
 }
 
@@ -83,7 +89,8 @@ type Topic struct {
 	MinISR int
 	// TargetReplicas is the replication factor that an operator has asked for, or 0.
 	TargetReplicas int
-	// Rebuilding means that the target is the topic's own factor, and that partitions below it have lost a replica.
+	// Rebuilding means that the balancer has set TargetReplicas itself, to the topic's own factor. Partitions with fewer replicas
+	// have lost one with a failed log directory; see renewalsPerSlot.
 	Rebuilding bool
 	// Excluded means that the balance that was asked for is confined to other topics.
 	Excluded   bool

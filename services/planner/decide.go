@@ -19,7 +19,7 @@ type Options struct {
 
 // PoolOptions are those of one pool.
 type PoolOptions struct {
-	// Due are the measures that have been skewed for long enough. They stay due until nothing is left to move for them.
+	// Due are the measures that have been skewed for long enough to be evened out. They stay due until nothing is left to move for them.
 	Due Measures
 	// BudgetSpent means that unasked evening out has copied its bytes for the day.
 	BudgetSpent bool
@@ -60,7 +60,7 @@ func (pl *planner) decide() {
 	}
 }
 
-// stage is one part of a plan. If waits is set, its moves are only advice.
+// stage plans the moves for one goal. If waits is set, those moves are only advice, and waits says why they do not start.
 type stage struct {
 	waits string
 	plan  func()
@@ -68,6 +68,7 @@ type stage struct {
 
 // run plans the stages by priority, but all advice last, so that no move that can start depends on one that cannot.
 func (pl *planner) run() {
+	// These are the reasons for which stages wait that need at least the mode repair, or the mode full. They are empty if the mode suffices.
 	var unlessRepairing, unlessFull string
 	if !pl.cluster.Asked && pl.settings.Mode != balance.Full {
 		unlessFull = fmt.Sprintf("balancer.mode is %s", pl.settings.Mode)
@@ -105,13 +106,14 @@ func (pl *planner) whyNotDue() string {
 	return fmt.Sprintf("the imbalance has not lasted for %s", pl.settings.ImbalanceDelay)
 }
 
-// outage returns why too much is down to rebuild anything, or "". Nodes that are empty or draining are not missed.
+// outage returns why too much is down to rebuild anything, or "": a whole rack of several nodes, or more than a third of all nodes.
+// Draining nodes do not count, and neither do nodes that are down and hold nothing.
 func (pl *planner) outage() string {
 	var all, down int
 	inRack := make([]int, pl.rackCount)
 	downInRack := make([]int, pl.rackCount)
 	for _, n := range pl.nodes {
-		if n.Draining || n.Down && n.now.Replicas == 0 {
+		if n.Draining || (n.Down && n.now.Replicas == 0) {
 			continue
 		}
 		all++
@@ -132,8 +134,9 @@ func (pl *planner) outage() string {
 	return ""
 }
 
-// unrest returns why racks and evenness have to wait, or "". The wait after a start bridges the gaps in a rolling restart.
-func (pl *planner) unrest() string {
+// whyHold returns why spreading over racks and evening out have to wait, or "". They also wait for a while after a node has started,
+// so that they do not begin between two restarts of a rolling restart.
+func (pl *planner) whyHold() string {
 	if why := pl.outage(); why != "" {
 		return why
 	}

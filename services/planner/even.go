@@ -21,35 +21,40 @@ func maxWork(m Measure) int {
 	return 500_000
 }
 
-// evening is one stage's search.
-type evening struct {
+// rebalancer is the state that the searches of one stage share.
+type rebalancer struct {
 	*planner
 	// filling confines its copies to those onto filling nodes.
 	filling bool
+	// changed are the partitions that a step has touched.
 	changed []*part
-	work    [MeasureCount]int
-	// barren has an entry for each pair of nodes, which equals searches if the current search has found no step between them.
-	barren   []uint32
+	// work is what is left of maxWork for each measure.
+	work [MeasureCount]int
+	// noStepIn has, for each ordered pair of nodes, the number of the last search that found no step between them. searches is the
+	// number of the current search, so a new search forgets all entries without clearing them.
+	noStepIn []uint32
 	searches uint32
 	// leadersStuck means that this sweep has left numbers of leaders uneven.
 	leadersStuck bool
-	// rigid means that every partition has one replica in each rack, so no replica can change its rack.
-	rigid bool
+	// onePerRack means that fractions.onePerRack holds for all topics, so no replica can change its rack.
+	onePerRack bool
 }
 
+// evenAskedOrFill evens out all measures if an operator has asked for a balance, or else fills the nodes that have yet to get their share.
 func (pl *planner) evenAskedOrFill() {
 	filling := slices.ContainsFunc(pl.open, func(n *node) bool { return n.Filling })
 	switch {
 	case !filling && !pl.cluster.Asked:
-	case pl.held != "":
-		pl.obstacles.add(balance.Even, balance.Waiting, nil, pl.held)
+	case pl.holdReason != "":
+		pl.obstacles.add(balance.Even, balance.Waiting, nil, pl.holdReason)
 	default:
 		pl.even(allMeasures, !pl.cluster.Asked)
 	}
 }
 
+// evenDue notes which measures are skewed, and evens out those that have been skewed for long enough.
 func (pl *planner) evenDue() {
-	if pl.held != "" || pl.cluster.Asked {
+	if pl.holdReason != "" || pl.cluster.Asked {
 		return
 	}
 	pl.computeShares()
@@ -71,19 +76,24 @@ func (pl *planner) due() Measures {
 // evenSkewed shows what will be done if the skew lasts.
 func (pl *planner) evenSkewed() { pl.even(pl.out.Skewed&^pl.due(), false) }
 
+// even evens out some measures, and adds the net result to the plan. With filling, replicas are copied only to filling nodes, which
+// keeps the copied bytes near the minimum.
+//
+// It first puts the partitions where the last plan intended them. If that plan was complete and is still possible, no search follows:
+// a new search would follow the noise in the reports, and the moves would no longer be those of the preview.
 func (pl *planner) even(measures Measures, filling bool) {
 	if measures == 0 || len(pl.open) < 2 || pl.evened {
 		return
 	}
 	measures |= leaderMeasures // Leaders move with their replicas, and with each other.
-	e := &evening{planner: pl, filling: filling, barren: make([]uint32, len(pl.nodes)*len(pl.nodes))}
+	e := &rebalancer{planner: pl, filling: filling, noStepIn: make([]uint32, len(pl.nodes)*len(pl.nodes))}
 	pl.computeShares()
-	e.rigid = !slices.ContainsFunc(pl.topics, func(t topic) bool { return len(t.parts) > 0 && !t.fractions.rigid })
+	e.onePerRack = !slices.ContainsFunc(pl.topics, func(t topic) bool { return len(t.parts) > 0 && !t.fractions.onePerRack })
 	follow := pl.options.Follow && pl.waits == ""
 	for i := range pl.parts {
 		p := &pl.parts[i]
-		p.even = !p.Manual && !p.topic.Excluded && p.isHealthy() && (p.Mark == nil || p.Mark.Dir == nil)
-		p.why = MeasureCount
+		p.movable = !p.Manual && !p.topic.Excluded && p.isHealthy() && (p.Mark == nil || p.Mark.Dir == nil)
+		p.changedFor = MeasureCount
 		if p.Intended != nil && p.IntendedFor < MeasureCount && !e.resume(p) {
 			follow = false
 		}
@@ -107,11 +117,11 @@ func (pl *planner) even(measures Measures, filling bool) {
 
 // sweep goes through the measures, and reports whether it changed anything. Counts come first because they need no exchanges, and
 // leaders last because they can follow wherever replicas have gone.
-func (e *evening) sweep(measures Measures) (changed bool) {
+func (e *rebalancer) sweep(measures Measures) (changed bool) {
 	e.leadersStuck = false
 	for _, m := range [...]Measure{TopicReplicas, AllReplicas, Bytes, Traffic, TopicLeaders, AllLeaders, LeaderTraffic} {
 		switch {
-		case !measures.Has(m) || !m.isCount() && !e.measured:
+		case !measures.Has(m) || (!m.isCount() && !e.measured):
 		case !m.perTopic():
 			changed = e.search(m, nil, false) || changed
 		default:
@@ -122,24 +132,30 @@ func (e *evening) sweep(measures Measures) (changed bool) {
 			}
 		}
 	}
-	// At the edge of its band, the traffic forbids every step for the numbers. Exchanges that leave those as they are can free them.
-	return e.leadersStuck && e.measured && e.search(LeaderTraffic, nil, true) || changed
+	// If a node's leader traffic is at the edge of its band, every step that would even out its number of leaders harms the traffic,
+	// and is refused. Exchanges of leaders keep the numbers, and bring the traffic closer to the share. The next sweep then has room.
+	if e.leadersStuck && e.measured {
+		changed = e.search(LeaderTraffic, nil, true) || changed
+	}
+	return changed
 }
 
 // resume takes a partition to where the last plan had it, and reports whether that is still allowed.
-func (e *evening) resume(p *part) bool {
-	if !p.even || len(p.Intended) != len(p.at) {
+func (e *rebalancer) resume(p *part) bool {
+	if !p.movable || len(p.Intended) != len(p.at) {
 		return false
 	}
 	to := make([]*node, len(p.Intended))
 	for i, id := range p.Intended {
 		n := e.byID[id]
-		if n == nil || slices.Contains(to, n) || !p.isOn(n) && !e.mayReceive(p, firstAbsent(p.at, p.Intended), n) {
+		if n == nil || slices.Contains(to, n) || (!p.isOn(n) && !e.mayReceive(p, firstAbsent(p.at, p.Intended), n)) {
 			return false
 		}
 		to[i] = n
 	}
-	if racksOf(to) < racksOf(p.at) || (!to[0].open || to[0].Demoted && p.isOn(to[0])) && to[0] != p.at[0] {
+	leader := to[0]
+	isUnfit := !leader.open || (leader.Demoted && p.isOn(leader))
+	if racksOf(to) < racksOf(p.at) || (isUnfit && leader != p.at[0]) {
 		return false
 	}
 	e.change(p, to, p.IntendedFor)
@@ -156,39 +172,44 @@ func firstAbsent(nodes []*node, ids []int32) *node {
 	return nil
 }
 
-func (e *evening) change(p *part, to []*node, m Measure) {
-	if p.why == MeasureCount {
-		p.why, e.changed = m, append(e.changed, p)
+func (e *rebalancer) change(p *part, to []*node, m Measure) {
+	if p.changedFor == MeasureCount {
+		p.changedFor = m
+		e.changed = append(e.changed, p)
 	}
 	p.assign(to)
 }
 
 // mayReceive reports whether a node may get a replica that it does not have yet.
-func (e *evening) mayReceive(p *part, from, to *node) bool {
-	if p.planned || e.filling && !to.Filling || !to.takesNow(p.topic) {
+func (e *rebalancer) mayReceive(p *part, from, to *node) bool {
+	if p.planned || (e.filling && !to.Filling) || !to.takesNow(p.topic) {
 		return false
 	}
 	return !slices.Contains(p.Avoid, to.ID) && !slices.Contains(p.Replicas, to.ID) && e.fitsEasily(p, from, to)
 }
 
 // mayStep reports whether a partition's replica, or for a measure of leaders its leadership, may go from one open node to another.
-func (e *evening) mayStep(m Measure, p *part, from, to *node) bool {
-	if !p.even {
+func (e *rebalancer) mayStep(m Measure, p *part, from, to *node) bool {
+	if !p.movable {
 		return false
 	}
 	// Nothing can come back from a filling node, so the cooldown is not needed on the way there.
-	rested := !p.resting || to.Filling && !from.Filling
+	rested := !p.resting || (to.Filling && !from.Filling)
 	if m.ofLeaders() {
-		return p.at[0] == from && p.isOn(to) && !to.Demoted && (p.why != MeasureCount || rested)
+		return p.at[0] == from && p.isOn(to) && !to.Demoted && (p.changedFor != MeasureCount || rested)
 	}
 	if p.planned || !p.isOn(from) || p.isOn(to) || !keepsRacks(p.at, from, to) {
 		return false
 	}
-	return slices.Contains(p.base, to) || (rested || !slices.Contains(p.base, from)) && e.mayReceive(p, from, to)
+	if slices.Contains(p.base, to) {
+		return true // The step takes an earlier one back, which copies nothing.
+	}
+	// The cooldown does not hold back a replica that the search has moved already, since only the target of its copy changes.
+	return (rested || !slices.Contains(p.base, from)) && e.mayReceive(p, from, to)
 }
 
 // emitNet adds the moves from a partition's base to where the search has left it, one replica at a time.
-func (e *evening) emitNet(p *part) {
+func (e *rebalancer) emitNet(p *part) {
 	final := p.at
 	var added, removed []*node
 	for i := range final {
@@ -205,10 +226,10 @@ func (e *evening) emitNet(p *part) {
 	}
 	if len(added) == 0 {
 		goal := balance.Even
-		if p.why == LeaderTraffic {
+		if p.changedFor == LeaderTraffic {
 			goal = balance.Leaders
 		}
-		e.emit(p, final, goal, balance.Low, e.reason(p, p.base[0], final[0], true)).Measure = int(p.why)
+		e.emit(p, final, goal, balance.Low, e.reason(p, p.base[0], final[0], true)).Measure = int(p.changedFor)
 	}
 	for len(added) > 0 {
 		from, to := nextPair(p.base, removed, added)
@@ -218,7 +239,7 @@ func (e *evening) emitNet(p *part) {
 		if len(added) > 0 {
 			next = replaced(p.base, from, to)
 		}
-		e.emit(p, next, balance.Even, balance.Low, e.reason(p, from, to, false)).Measure = int(p.why)
+		e.emit(p, next, balance.Even, balance.Low, e.reason(p, from, to, false)).Measure = int(p.changedFor)
 	}
 }
 
@@ -234,9 +255,9 @@ func nextPair(list, removed, added []*node) (from, to *node) {
 	return removed[0], added[0]
 }
 
-func (e *evening) reason(p *part, from, to *node, leadership bool) string {
+func (e *rebalancer) reason(p *part, from, to *node, leadership bool) string {
 	var what string
-	switch m := p.why; {
+	switch m := p.changedFor; {
 	case m == LeaderTraffic && leadership:
 		what = "leaders' traffic"
 	case m == TopicLeaders && leadership:
@@ -259,7 +280,7 @@ func (e *evening) reason(p *part, from, to *node, leadership bool) string {
 }
 
 // noteManual names the manual placements on nodes that the search has left with too many replicas.
-func (e *evening) noteManual() {
+func (e *rebalancer) noteManual() {
 	if e.waits != "" {
 		return
 	}

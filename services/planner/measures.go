@@ -7,10 +7,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 )
 
-// Measure is something of which each node should have its share.
+// Measure is a kind of load of which each node should have its share, such as replicas or stored bytes.
 type Measure int
 
-// The measures, by priority.
+// The measures, by priority: a step that evens out one measure must not make an earlier one worse (see harmsNothing).
+// TopicReplicas and TopicLeaders are counted for each topic separately, AllReplicas and AllLeaders over all topics.
 const (
 	LeaderTraffic Measure = iota
 	TopicReplicas
@@ -39,7 +40,7 @@ func (m Measure) ofLeaders() bool { return leaderMeasures.Has(m) }
 func (m Measure) perTopic() bool  { return m == TopicReplicas || m == TopicLeaders }
 func (m Measure) isCount() bool   { return m.perTopic() || m == AllReplicas || m == AllLeaders }
 
-// amounts has a figure for each measure but those per topic.
+// amounts has a figure for each Measure. The entries of the measures per topic are unused.
 type amounts [MeasureCount]float64
 
 func loadOf(a *amounts) balance.Load {
@@ -50,11 +51,12 @@ func loadOf(a *amounts) balance.Load {
 }
 
 const (
-	// A measure is skewed when a node is further from its share than startAt, and is then evened out to within stopAt. That is a
-	// little under a tenth, so that the result is still within a tenth after the figures have drifted.
+	// A measure is skewed when a node is further from its share than startAt, and is then evened out to within stopAt. With a share of
+	// 100 GB, evening out starts above 120 GB and aims for 92 to 108 GB. stopAt is a little under a tenth, so that the result is still
+	// within a tenth after the figures have drifted.
 	startAt = 0.2
 	stopAt  = 0.08
-	// Leaders' traffic is evened out to within closelyAt if that leaves room for evening out their number.
+	// closelyAt is a narrower band for the leaders' traffic. It is used when the numbers of leaders cannot be evened out otherwise; see sweep.
 	closelyAt = 0.03
 	// A partition with less than this part of the mean traffic counts as idle, so that its leader is free to move.
 	idleBelow = 0.01
@@ -62,12 +64,13 @@ const (
 	stopCountsAt = 0.02
 	// minCountSkew is the difference in replicas or leaders that is never a skew.
 	minCountSkew = 2
-	// noiseDivisor gives the difference in bytes or traffic that is never worth a move, from the one that starts evening out.
+	// A difference in bytes or traffic is noise, and never worth a move, if it is below the least skew (minSkew) divided by noiseDivisor.
 	noiseDivisor = 1024
 	// epsilon absorbs the rounding of sums.
 	epsilon = 1e-6
 )
 
+// weight is what one replica of the partition, or for a measure of leaders its leader, adds to the load of a node.
 func (p *part) weight(m Measure) float64 {
 	switch m {
 	case Bytes:
@@ -85,13 +88,13 @@ func (p *part) weight(m Measure) float64 {
 func (t *topic) countOn(m Measure, n *node) float64 {
 	if t.counts != nil {
 		if m == TopicLeaders {
-			return float64(t.counts[n.index][1])
+			return float64(t.counts[n.index].leaders)
 		}
-		return float64(t.counts[n.index][0])
+		return float64(t.counts[n.index].replicas)
 	}
 	count := 0.0
 	for i := range t.parts {
-		if p := &t.parts[i]; p.at[0] == n || m == TopicReplicas && p.isOn(n) {
+		if p := &t.parts[i]; p.at[0] == n || (m == TopicReplicas && p.isOn(n)) {
 			count++
 		}
 	}
@@ -108,21 +111,22 @@ func (pl *planner) level(m Measure, t *topic, n *node) level {
 	switch m {
 	case TopicReplicas:
 		l.load = t.countOn(m, n)
-		l.share = t.totals[0] * t.fractions.ofCount[n.index]
+		l.share = t.openReplicas * t.fractions.ofCount[n.index]
 	case TopicLeaders:
 		l.load = t.countOn(m, n)
-		l.share = t.totals[1] / float64(len(pl.open))
+		l.share = t.openLeaders / float64(len(pl.open))
 	case AllReplicas, AllLeaders:
 		slack = stopCountsAt * l.share
 	default:
 		return l.within(stopAt, pl.noise(m))
 	}
+	// The band of a count has whole numbers, and includes both neighbours of the share: with a share of 2.4, both 2 and 3 are even.
 	l.low = min(math.Floor(l.share+epsilon), math.Ceil(l.share-slack))
 	l.high = max(math.Ceil(l.share-epsilon), math.Floor(l.share+slack))
 	return l
 }
 
-// within returns the level with a band of another width. That is never narrower than the noise.
+// within returns the level with a band of part times the share on either side of the share, or of noise if that is wider.
 func (l level) within(part, noise float64) level {
 	slack := max(part*l.share, noise)
 	l.low = l.share - slack
@@ -130,7 +134,8 @@ func (l level) within(part, noise float64) level {
 	return l
 }
 
-// cost is the square of the distance from the band, after a change of the load.
+// cost is the squared distance of the load from the band, after a change of the load. Because of the square, one node that is far
+// outside the band costs more than several that are a little outside.
 func (l *level) cost(change float64) float64 {
 	excess := max(l.low-l.load-change, l.load+change-l.high, 0)
 	return excess * excess
@@ -143,6 +148,7 @@ func gain(from, to *level, amount float64) float64 {
 
 func (pl *planner) noise(m Measure) float64 { return pl.minSkew(m) / noiseDivisor }
 
+// minSkew is the distance from its share up to which a node is never skewed, however small the share is.
 func (pl *planner) minSkew(m Measure) float64 {
 	switch {
 	case m.isCount():
@@ -153,17 +159,21 @@ func (pl *planner) minSkew(m Measure) float64 {
 	return pl.settings.MinImbalanceBytesPerSec
 }
 
-// fractions are the open nodes' parts of the replicas of topics with one replication factor, by the index of the node.
+// fractions says which fraction of the replicas each open node should hold, for all topics with one replication factor.
+// The factor matters because a rack can hold only so many replicas of a partition; see nodeFractions.
 type fractions struct {
+	// Both are indexed by node.index. ofCount treats all nodes as equal, and ofBytes weighs them by the size of their disks.
 	ofCount, ofBytes []float64
-	largest          float64
-	// rigid means that each rack holds exactly one replica of each partition.
-	rigid bool
+	// largest is the maximum of ofCount.
+	largest float64
+	// onePerRack means that there are as many racks with open nodes as replicas, so each rack should hold one replica of each partition.
+	onePerRack bool
 	// totals is the load of those topics on open nodes.
 	totals amounts
 }
 
-// computeShares divides what the open nodes hold among them.
+// computeShares sets each open node's share of what all open nodes hold together. Leaders and their traffic are divided equally.
+// Replicas, bytes and traffic are summed up for each replication factor, and divided by the fractions for that factor.
 func (pl *planner) computeShares() {
 	var byFactor []*fractions
 	var leaders amounts
@@ -194,8 +204,10 @@ func (pl *planner) computeShares() {
 	}
 }
 
+// addTotals recounts the topic's replicas and leaders on open nodes. It adds their load to the totals of its fractions, and to leaders.
 func (t *topic) addTotals(leaders *amounts) {
-	t.totals = [2]float64{}
+	t.openReplicas = 0
+	t.openLeaders = 0
 	for i := range t.parts {
 		p := &t.parts[i]
 		open := 0.0
@@ -204,12 +216,12 @@ func (t *topic) addTotals(leaders *amounts) {
 				open++
 			}
 		}
-		t.totals[0] += open
+		t.openReplicas += open
 		for _, m := range [...]Measure{AllReplicas, Bytes, Traffic} {
 			t.fractions.totals[m] += open * p.weight(m)
 		}
 		if p.at[0].open {
-			t.totals[1]++
+			t.openLeaders++
 			leaders[AllLeaders]++
 			leaders[LeaderTraffic] += p.weight(LeaderTraffic)
 		}
@@ -217,7 +229,7 @@ func (t *topic) addTotals(leaders *amounts) {
 }
 
 func (pl *planner) fractionsFor(factor int) *fractions {
-	f := &fractions{ofCount: pl.divide(factor, func(*node) float64 { return 1 }), rigid: factor == pl.openRacks}
+	f := &fractions{ofCount: pl.nodeFractions(factor, func(*node) float64 { return 1 }), onePerRack: factor == pl.openRacks}
 	f.ofBytes = f.ofCount
 	sized := true
 	for _, n := range pl.open {
@@ -225,36 +237,45 @@ func (pl *planner) fractionsFor(factor int) *fractions {
 		sized = sized && len(n.dirs) > 0
 	}
 	if sized {
-		f.ofBytes = pl.divide(factor, (*node).capacity)
+		f.ofBytes = pl.nodeFractions(factor, (*node).capacity)
 	}
 	return f
 }
 
-// divide returns the open nodes' parts of a partition's replicas, in proportion to their weights as far as racks allow. With enough
-// racks, none holds more than one replica. With fewer, each holds at least one. So a node alone in its rack may have a larger part.
-func (pl *planner) divide(factor int, weight func(*node) float64) []float64 {
-	weights := make([]float64, pl.rackCount)
-	sizes := make([]float64, pl.rackCount)
+// nodeFractions returns the fraction of a partition's replicas that each open node should hold on average, indexed by node.index.
+// The fractions add up to 1. They are proportional to the nodes' weights, as far as the racks allow:
+//   - With at least as many racks as replicas, no rack holds more than one replica.
+//   - With fewer racks, each rack holds at least one replica, and no more than it has nodes.
+//
+// For example, take a factor of 3 and equal nodes in racks of 2, 2 and 1. Each rack holds one replica, so the node that is alone in
+// its rack gets 1/3, and the others get 1/6 each.
+func (pl *planner) nodeFractions(factor int, weight func(*node) float64) []float64 {
+	rackWeights := make([]float64, pl.rackCount)
+	rackNodes := make([]float64, pl.rackCount)
 	lightest := math.Inf(1)
 	for _, n := range pl.open {
-		weights[n.rack] += weight(n)
-		sizes[n.rack]++
+		rackWeights[n.rack] += weight(n)
+		rackNodes[n.rack]++
 		lightest = min(lightest, weight(n))
 	}
-	held := func(rack int, perWeight float64) float64 {
+	// replicasIn is how many replicas a rack holds if each unit of weight gets perWeight replicas, within the rack's limits.
+	replicasIn := func(rack int, perWeight float64) float64 {
 		if factor <= pl.openRacks {
-			return min(perWeight*weights[rack], 1)
+			return min(perWeight*rackWeights[rack], 1)
 		}
-		return min(max(perWeight*weights[rack], 1), sizes[rack])
+		return min(max(perWeight*rackWeights[rack], 1), rackNodes[rack])
 	}
+	// Bisection finds the perWeight at which all racks together hold factor replicas. Their total never falls as perWeight rises,
+	// and at 1/lightest every rack has reached its upper limit.
+	const bisections = 64
 	low := 0.0
 	high := 1 / lightest
 	total := 0.0
-	for range 64 {
+	for range bisections {
 		middle := (low + high) / 2
 		total = 0
-		for rack := range weights {
-			total += held(rack, middle)
+		for rack := range rackWeights {
+			total += replicasIn(rack, middle)
 		}
 		if total < float64(factor) {
 			low = middle
@@ -262,20 +283,22 @@ func (pl *planner) divide(factor int, weight func(*node) float64) []float64 {
 			high = middle
 		}
 	}
-	parts := make([]float64, len(pl.nodes))
+	// A rack's fraction is divided among its nodes by their weights.
+	byNode := make([]float64, len(pl.nodes))
 	for _, n := range pl.open {
-		parts[n.index] = held(n.rack, high) / total * weight(n) / weights[n.rack]
+		byNode[n.index] = replicasIn(n.rack, high) / total * weight(n) / rackWeights[n.rack]
 	}
-	return parts
+	return byNode
 }
 
-// anyLevel reports whether a test holds for an open node's level in a topic. Where every share is below one, only the nodes that
-// hold a part of the topic can be uneven, so a small topic costs little however many nodes there are.
+// anyLevel reports whether a test holds for the level of some open node in a topic. If every node's share of the topic is below one
+// replica, a node that holds none is within its band. Only the nodes that hold the topic are then tested, so a small topic costs little
+// however many nodes there are.
 func (pl *planner) anyLevel(m Measure, t *topic, test func(level) bool) bool {
 	if len(t.parts) < 2 {
 		return false
 	}
-	if t.counts != nil || t.totals[0]*t.fractions.largest >= 1-epsilon {
+	if t.counts != nil || t.openReplicas*t.fractions.largest >= 1-epsilon {
 		return slices.ContainsFunc(pl.open, func(n *node) bool { return test(pl.level(m, t, n)) })
 	}
 	for i := range t.parts {
@@ -308,6 +331,7 @@ func (pl *planner) isSkewed(m Measure) bool {
 		}
 		return false
 	}
+	// Bytes and traffic are skewed only by a node above its share. The loop goes on after one, so that each oversized partition is noted.
 	skewed := false
 	for _, n := range pl.open {
 		switch l := pl.level(m, nil, n); {
@@ -321,11 +345,13 @@ func (pl *planner) isSkewed(m Measure) bool {
 	return skewed
 }
 
-// isOutweighed reports whether a node is above its share because of one partition, and has little else to give up.
+// isOutweighed reports whether a node is above its share because of one oversized partition, and has little else to give up. Moving
+// that partition would only overload another node. An oversized partition is noted as an obstacle, whatever the result is.
 func (pl *planner) isOutweighed(m Measure, n *node, l level) bool {
 	var heaviest *part
 	for _, p := range n.parts {
-		if (p.at[0] == n || !m.ofLeaders() && p.isOn(n)) && (heaviest == nil || p.weight(m) > heaviest.weight(m)) {
+		addsLoad := p.at[0] == n || (!m.ofLeaders() && p.isOn(n))
+		if addsLoad && (heaviest == nil || p.weight(m) > heaviest.weight(m)) {
 			heaviest = p
 		}
 	}

@@ -30,7 +30,7 @@ func (o *obstacles) add(goal balance.Goal, lack balance.Lack, p *part, text stri
 		o.all = append(o.all, obstacle{Obstacle: balance.Obstacle{Goal: goal, Lack: lack, Text: o.prefix + text}})
 	}
 	entry := &o.all[i]
-	if p == nil || len(entry.parts) > 0 && entry.parts[len(entry.parts)-1] == p {
+	if p == nil || (len(entry.parts) > 0 && entry.parts[len(entry.parts)-1] == p) {
 		return
 	}
 	entry.parts = append(entry.parts, p)

@@ -183,8 +183,9 @@ func (in *Placement) namePool(err error) error {
 	return errcode.Of(err).Errorf("%s Only the brokers of pool %s count.", errcode.Text(err), in.Topic.Pool)
 }
 
-// beginWithEmptiest orders the first round, which is all that a small topic uses. Equals keep their random order. Racks are compared
-// by leaders alone, because a rack with few nodes has more replicas on each whatever is done.
+// beginWithEmptiest sorts the racks, and the nodes of each rack, so that the first partitions go to the emptiest nodes. A small topic
+// has no further ones. Equals keep their random order. Racks are compared by leaders alone, because the nodes of a small rack hold more
+// replicas than others however replicas are placed.
 func (p *Placer) beginWithEmptiest(held map[int32]Holding) {
 	fewestLeaders := map[*rack]int{}
 	for _, r := range p.racks {

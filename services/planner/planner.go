@@ -30,15 +30,16 @@ type planner struct {
 	parts                []part
 	// measured means that all open nodes have reported their load. Otherwise only counts are evened out.
 	measured bool
-	// held is why racks and evenness have to wait, or "".
-	held string
+	// holdReason is why spreading over racks and evening out have to wait, or "".
+	holdReason string
 
 	// waits is the Move.Waits of the current stage.
 	waits string
 	out   outcome
-	// rackLosses are the drains that are possible only with fewer racks.
+	// obstacles are the reasons why goals cannot be reached. rackLosses are the drains that are possible only with fewer racks.
 	obstacles, rackLosses obstacles
-	withoutAdvice         bool
+	// withoutAdvice skips the stages whose moves could not start.
+	withoutAdvice bool
 	// evened means that a stage has found moves for evenness. Later stages then look for none.
 	evened bool
 }
@@ -56,14 +57,19 @@ type outcome struct {
 	Relieving    []uuid.UUID
 }
 
+// node is a Node in the working state.
 type node struct {
 	*Node
+	// index is the position in planner.nodes, and rack the number of the node's rack.
 	index, rack int
-	open, dead  bool
-	dirs        []*dir
-	now         balance.Load
+	// open means that a move may bring replicas to the node now. dead means that it has been down for Settings.RebuildDelay.
+	open, dead bool
+	dirs       []*dir
+	// now is what the node holds before the plan.
+	now balance.Load
+	// load is what the node holds after the moves planned so far, and share what it should hold.
 	load, share amounts
-	// parts has every partition that the node holds, and some that it no longer does. Searches begin at cursor.
+	// parts has every partition that the node holds, and some that the plan has taken off it. A search goes on through them from cursor.
 	parts  []*part
 	cursor int
 }
@@ -72,24 +78,30 @@ type node struct {
 // because a cluster may have as many topics as partitions.
 const denseFrom = 8
 
+// topicCount is how many replicas and preferred leaders of one topic a node has.
+type topicCount struct{ replicas, leaders int32 }
+
+// topic is a Topic in the working state.
 type topic struct {
 	*Topic
 	parts []part
-	// counts has the replicas and the leaders of each node, if the topic is large.
-	counts    [][2]int32
+	// counts is indexed by node.index. It is nil for a topic with fewer than denseFrom partitions.
+	counts    []topicCount
 	meanBytes float64
-	// fractions is each node's part of the replicas, and totals has the replicas and the leaders on open nodes.
-	fractions *fractions
-	totals    [2]float64
-	cursor    int
+	// computeShares sets fractions, and counts the topic's replicas and leaders that are on open nodes.
+	fractions                 *fractions
+	openReplicas, openLeaders float64
+	// cursor is where in parts a search goes on.
+	cursor int
 }
 
+// part is a Partition in the working state.
 type part struct {
 	*Partition
 	topic *topic
 	index int32
-	// at are the replicas, the preferred leader first. It is replaced and never changed in place. base is what it was after the last
-	// move of the plan; the two differ only during a search.
+	// at are the nodes of the replicas in the working state, the preferred leader first. The slice is replaced, and never changed in place.
+	// base is what at was after the plan's last move of this partition. The two differ only during a search, whose steps are no moves yet.
 	at, base []*node
 	// reserved are the directories of the replicas that the plan adds.
 	reserved []*dir
@@ -97,9 +109,10 @@ type part struct {
 	planned bool
 	// renewing means that the plan removes a lost replica, which only a later plan can add again.
 	renewing bool
-	// even means that evening out may move it. why is the measure for which a search has first changed it.
-	even bool
-	why  Measure
+	// movable means that evening out may move the partition.
+	movable bool
+	// changedFor is the measure for which a search has first changed the partition; MeasureCount if none has.
+	changedFor Measure
 	// resting and traffic are kept here because a search reads them for every candidate.
 	resting bool
 	traffic float64
@@ -124,8 +137,8 @@ func newPlanner(c *Cluster, s Settings, o poolOptions, reserved map[*Dir]*reserv
 	pl.rackCount = len(racks)
 	pl.openRacks = len(openRacks)
 	pl.addTopics()
-	pl.held = pl.unrest()
-	pl.out.Held = pl.held != ""
+	pl.holdReason = pl.whyHold()
+	pl.out.Held = pl.holdReason != ""
 	return pl
 }
 
@@ -169,12 +182,12 @@ func (pl *planner) addTopics() {
 	idle := idleBelow * traffic / float64(max(partitions, 1))
 	pl.topics = make([]topic, len(pl.cluster.Topics))
 	pl.parts = make([]part, 0, partitions)
-	lists := make([]*node, 0, replicas)
+	lists := make([]*node, 0, replicas) // One allocation backs the replica lists of all partitions.
 	for i := range pl.topics {
 		t := &pl.topics[i]
 		t.Topic = &pl.cluster.Topics[i]
 		if len(t.Partitions) >= denseFrom {
-			t.counts = make([][2]int32, len(pl.nodes))
+			t.counts = make([]topicCount, len(pl.nodes))
 		}
 		first := len(pl.parts)
 		for j := range t.Partitions {
@@ -228,9 +241,9 @@ func (p *part) count(sign int32) {
 			}
 		}
 		if counts := p.topic.counts; counts != nil {
-			counts[n.index][0] += sign
+			counts[n.index].replicas += sign
 			if i == 0 {
-				counts[n.index][1] += sign
+				counts[n.index].leaders += sign
 			}
 		}
 	}
@@ -278,8 +291,8 @@ func (p *part) String() string { return p.topic.Name + "-" + strconv.Itoa(int(p.
 
 func (p *part) isOn(n *node) bool { return slices.Contains(p.at, n) }
 
-// isForeign reports whether another tool is reassigning it.
-func (p *part) isForeign() bool { return p.IsReassigning() && p.Mark == nil }
+// isReassignedByOther reports whether a tool other than the balancer is reassigning the partition.
+func (p *part) isReassignedByOther() bool { return p.IsReassigning() && p.Mark == nil }
 
 // willBeInSync reports whether a replica is in sync, or will be when the move that adds it has ended.
 func (p *part) willBeInSync(n *node) bool {
@@ -287,7 +300,7 @@ func (p *part) willBeInSync(n *node) bool {
 }
 
 func (p *part) isHealthy() bool {
-	return p.Leader >= 0 && !p.isForeign() && !slices.ContainsFunc(p.at, func(n *node) bool { return !p.willBeInSync(n) })
+	return p.Leader >= 0 && !p.isReassignedByOther() && !slices.ContainsFunc(p.at, func(n *node) bool { return !p.willBeInSync(n) })
 }
 
 func ids(nodes []*node) []int32 {

@@ -29,7 +29,8 @@ func newPlanners(c *Cluster, s Settings, o Options) (all planners) {
 		}
 		all = append(all, pl)
 	}
-	// A node's own pool gets its slots first, because a repair there matters more than a tenant's departure.
+	// Moves start in the order of the plan, and a node runs only a few at a time. Pools with replicas on other pools' nodes come last,
+	// because a repair in a node's own pool matters more than moving a tenant off that node.
 	slices.SortStableFunc(all, func(a, b *planner) int { return preferTrue(!a.hasForeignNodes(), !b.hasForeignNodes()) })
 	return all
 }
@@ -38,7 +39,7 @@ func (pl *planner) hasForeignNodes() bool {
 	return slices.ContainsFunc(pl.nodes, func(n *node) bool { return !pl.owns(n) })
 }
 
-// owns is true of an unregistered node in each pool that has replicas there, because its own pool is unknown.
+// owns reports whether a node belongs to the planner's pool. An unregistered node's pool is unknown, so each pool with replicas on it owns it.
 func (pl *planner) owns(n *node) bool { return n.Unregistered || n.Pool == pl.pool }
 
 // byPool divides a cluster. One without pools is returned as it is.
@@ -50,7 +51,7 @@ func (c *Cluster) byPool() map[nodepool.Name]*Cluster {
 	for i := range c.Topics {
 		topics[c.Topics[i].Pool]++
 	}
-	if _, hasDefault := topics[nodepool.Default]; len(topics) == 0 || len(topics) == 1 && hasDefault {
+	if _, hasDefault := topics[nodepool.Default]; len(topics) == 0 || (len(topics) == 1 && hasDefault) {
 		return map[nodepool.Name]*Cluster{nodepool.Default: c}
 	}
 	pools := map[nodepool.Name]*Cluster{}
@@ -90,7 +91,7 @@ func (c *Cluster) nodesFor(pool nodepool.Name, holders []int32) (nodes []Node) {
 			continue
 		case !n.Unregistered && !n.Draining:
 			n.Draining = true
-			n.foreign = true
+			n.ofOtherPool = true
 		}
 		nodes = append(nodes, n)
 	}

@@ -59,14 +59,14 @@ func Propose(c *Cluster, p balance.Preview) (balance.Plan, error) {
 	}
 	all := newPlanners(after, SettingsOf(configdef.NewNode(nil), balance.Advise), Options{Settled: true})
 	for _, pl := range all {
-		pl.held = ""
+		pl.holdReason = ""
 		pl.withoutAdvice = true
 	}
 	plan := all.decide().Plan
 	return plan, all.refusal(&p.Change, p.Drain, true)
 }
 
-// refusal judges a drain only by the pools that have to do with its nodes.
+// refusal returns why a change cannot succeed, or nil. A pool's obstacles count against a drain only if the pool's plan has one of the drained nodes.
 func (all planners) refusal(c *balance.Change, drained []int32, evenIfWaiting bool) error {
 	for _, pl := range all {
 		drains := slices.ContainsFunc(drained, func(id int32) bool { return len(all) == 1 || pl.byID[id] != nil })
@@ -84,9 +84,9 @@ func (pl *planner) refusal(c *balance.Change, drains, evenIfWaiting bool) error 
 	}
 	var texts []string
 	for _, o := range all {
-		asked := o.Goal == balance.Drain && drains ||
-			o.Goal == balance.Replicas && slices.ContainsFunc(o.parts, func(p *part) bool { return c.Replicas[p.topic.Name] > 0 })
-		if asked && (o.Lack != balance.Waiting || evenIfWaiting) && len(texts) < maxExamples {
+		blocksDrain := o.Goal == balance.Drain && drains
+		blocksFactor := o.Goal == balance.Replicas && slices.ContainsFunc(o.parts, func(p *part) bool { return c.Replicas[p.topic.Name] > 0 })
+		if (blocksDrain || blocksFactor) && (o.Lack != balance.Waiting || evenIfWaiting) && len(texts) < maxExamples {
 			more := ""
 			if n := o.Partitions - len(o.Examples); n > 0 {
 				more = fmt.Sprintf(" and %d more", n)
@@ -174,6 +174,7 @@ func (c *Cluster) hasReplicasOn(node int32) bool {
 	})
 }
 
+// imagine adds an empty node in each of the racks, for a preview. Its disk has the mean size of the nodes that have reported theirs.
 func (c *Cluster) imagine(racks []string, pool nodepool.Name) error {
 	if len(racks) > maxImaginedNodes {
 		return errcode.InvalidRequest.Errorf("a preview can add %d nodes at most, not %d", maxImaginedNodes, len(racks))

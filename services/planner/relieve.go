@@ -9,33 +9,38 @@ import (
 )
 
 const (
-	// overshoot is the part of a directory that relief may free beyond what it needs, if smaller replicas can do without that.
+	// In its first pass, relieve skips a replica that would free more than is needed plus this fraction of the directory.
+	// So a huge replica moves only if the smaller ones are not enough.
 	overshoot = 0.05
-	// minRelief is the part of what a directory needs below which a replica is not worth moving.
+	// A replica is not worth moving if it frees less than minRelief of what its directory has to lose.
 	minRelief = 1e-4
 )
 
+// relieveDisks moves replicas off the directories that are, or will be, too full. The fullest goes first.
 func (pl *planner) relieveDisks() {
 	var pressed []*dir
 	for _, n := range pl.nodes {
 		for _, d := range n.dirs {
-			if level := d.outlook(); !n.Down && !n.Draining && (level >= pl.settings.DiskHigh || d.Relieving && level > pl.settings.DiskLow) {
+			fill := d.expectedFill()
+			needsRelief := fill >= pl.settings.DiskHigh || (d.Relieving && fill > pl.settings.DiskLow)
+			if needsRelief && !n.Down && !n.Draining {
 				pressed = append(pressed, d)
 			}
 		}
 	}
-	slices.SortStableFunc(pressed, func(a, b *dir) int { return cmp.Compare(b.outlook(), a.outlook()) })
+	slices.SortStableFunc(pressed, func(a, b *dir) int { return cmp.Compare(b.expectedFill(), a.expectedFill()) })
 	for _, d := range pressed {
 		pl.relieve(d)
 	}
 }
 
-// relieve moves replicas off a directory until it is down to the low mark.
+// relieve moves replicas off a directory until it is down to Settings.DiskLow. It is greedy: it prefers the replicas that the last plan
+// moved, then those outside their cooldown, and then those that free the most space for each byte that is copied.
 func (pl *planner) relieve(d *dir) {
 	relief := func(p *part) float64 {
 		return (float64(p.SizeBytes) + max(p.GrowthBytesPerSec, 0)*d.forecast) / float64(d.TotalBytes)
 	}
-	need := func() float64 { return d.outlook() - pl.settings.DiskLow }
+	need := func() float64 { return d.expectedFill() - pl.settings.DiskLow }
 	var parts []*part
 	for _, p := range d.node.parts {
 		if p.isOn(d.node) && p.dirOn(d.node) == d && p.Leader >= 0 && !p.IsReassigning() && p.Mark == nil && relief(p) > minRelief*need() {
@@ -47,17 +52,17 @@ func (pl *planner) relieve(d *dir) {
 		return cmp.Or(preferTrue(a.Intended != nil, b.Intended != nil), preferTrue(!a.Resting, !b.Resting), cmp.Compare(perByte(b), perByte(a)))
 	})
 	reason := fmt.Sprintf("%s on node %d is %.0f%% full", d.Path, d.node.ID, 100*d.fill())
-	if d.fill() < pl.settings.DiskHigh && d.outlook() >= pl.settings.DiskHigh {
+	if d.fill() < pl.settings.DiskHigh && d.expectedFill() >= pl.settings.DiskHigh {
 		reason += fmt.Sprintf(", and would pass %.0f%% within %s", 100*pl.settings.DiskHigh, pl.settings.DiskForecast)
 	}
 	urgency := balance.Normal
-	if d.fill() >= brim {
+	if d.fill() >= brimFill {
 		urgency = balance.High
 	}
 	// Nothing is searched for if even an empty replica has nowhere to go, which is the state of a cluster that is full everywhere.
 	anywhere := slices.ContainsFunc(pl.nodes, func(n *node) bool {
 		to := n.roomiest(d)
-		return !n.Down && (len(n.dirs) == 0 || to != nil && pl.takesRelief(&part{Partition: &Partition{}}, d, to))
+		return !n.Down && (len(n.dirs) == 0 || (to != nil && pl.takesRelief(&part{Partition: &Partition{}}, d, to)))
 	})
 	planned := len(pl.out.Moves)
 	for _, limit := range []float64{overshoot, 1} {
@@ -70,18 +75,19 @@ func (pl *planner) relieve(d *dir) {
 	if len(pl.out.Moves) > planned {
 		pl.out.Relieving = append(pl.out.Relieving, d.ID)
 	}
-	if d.fill() >= pl.settings.DiskHigh && d.outlook() >= pl.settings.DiskHigh {
+	if d.fill() >= pl.settings.DiskHigh && d.expectedFill() >= pl.settings.DiskHigh {
 		pl.obstacles.add(balance.Disk, balance.LackSpace, nil, fmt.Sprintf(
 			"%s on node %d is %.0f%% full, and no directory that may take its replicas has space; add a node or a disk, or delete records",
 			d.Path, d.node.ID, 100*d.fill()))
 	}
 }
 
-// takesRelief reports whether a replica may go to a directory. That one must stay clear of the high mark, or the replica would
-// have to move again. Once the source has passed the mark, growth is left out of that.
+// takesRelief reports whether a replica may go from a full directory to another. The target must stay below the middle between the low
+// and the high mark, or the replica would soon have to move again. If the source is nearly out of space, the target's growth is ignored.
 func (pl *planner) takesRelief(p *part, from, to *dir) bool {
 	limit := (pl.settings.DiskLow + pl.settings.DiskHigh) / 2
-	return to.forecastWith(p) <= limit || from.fill() >= max(brim, pl.settings.DiskHigh) && to.peak(p) <= limit
+	isUrgent := from.fill() >= max(brimFill, pl.settings.DiskHigh)
+	return to.forecastWith(p) <= limit || (isUrgent && to.peak(p) <= limit)
 }
 
 // moveOff moves a replica to another directory of its node, or else to another node.
@@ -100,6 +106,6 @@ func (pl *planner) moveOff(p *part, d *dir, urgency balance.Urgency, reason stri
 		return keepsRacks(p.at, from, n) && (target == nil || pl.takesRelief(p, d, target))
 	})
 	if to != nil {
-		pl.move(p, p.succeeded(replaced(p.at, from, to)), balance.Disk, urgency, reason)
+		pl.move(p, p.withFitLeader(replaced(p.at, from, to)), balance.Disk, urgency, reason)
 	}
 }

@@ -10,16 +10,17 @@ import (
 	"chancery.example/chancery.git/services/extensions/balance"
 )
 
-// This file has the goals that need no statistics: rebuilding, draining, replication factors and racks.
+// This file has the goals that take one partition at a time: rebuilding, draining, replication factors and racks. They need no
+// statistics, because a dead node sends none.
 
 // isLost reports whether a replica has to be rebuilt.
-func (p *part) isLost(n *node) bool { return n.dead && !n.Draining || slices.Contains(p.Lost, n.ID) }
+func (p *part) isLost(n *node) bool { return (n.dead && !n.Draining) || slices.Contains(p.Lost, n.ID) }
 
 // isGoing reports whether a replica is to be replaced.
 func (p *part) isGoing(n *node) bool { return n.Draining || p.isLost(n) }
 
-// needing returns the partitions that have a certain replica, the most endangered first.
-func (pl *planner) needing(test func(*part, *node) bool) (found []*part) {
+// partitionsWith returns the partitions that have a replica for which a test holds. The smallest ISR comes first, then internal topics.
+func (pl *planner) partitionsWith(test func(*part, *node) bool) (found []*part) {
 	for i := range pl.parts {
 		if p := &pl.parts[i]; slices.ContainsFunc(p.at, func(n *node) bool { return test(p, n) }) {
 			found = append(found, p)
@@ -42,13 +43,13 @@ func preferTrue(a, b bool) int {
 	return 1
 }
 
-// mayTouch reports whether a partition can be moved at all, and notes why not.
-func (pl *planner) mayTouch(p *part, goal balance.Goal) bool {
+// checkMovable reports whether a partition can be moved at all. If not, it notes the obstacle.
+func (pl *planner) checkMovable(p *part, goal balance.Goal) bool {
 	switch {
 	case p.Leader < 0:
 		pl.obstacles.add(goal, balance.LackLeader, p,
 			"partitions have no leader, and a replica that is down may hold their only good copy; bring it back, or elect a leader")
-	case p.isForeign():
+	case p.isReassignedByOther():
 		pl.obstacles.add(goal, balance.Waiting, p, "another tool is reassigning partitions; wait for that to end, or cancel it")
 	default:
 		return true
@@ -56,11 +57,12 @@ func (pl *planner) mayTouch(p *part, goal balance.Goal) bool {
 	return false
 }
 
+// rebuild replaces the replicas on dead nodes and in failed log directories.
 func (pl *planner) rebuild() {
 	outage := pl.outage()
 	renewals := pl.renewals()
-	for _, p := range pl.needing((*part).isLost) {
-		if !pl.mayTouch(p, balance.Rebuild) {
+	for _, p := range pl.partitionsWith((*part).isLost) {
+		if !pl.checkMovable(p, balance.Rebuild) {
 			continue
 		}
 		pl.shrink(p)
@@ -79,17 +81,23 @@ func (pl *planner) rebuild() {
 			default:
 				renewals++
 				p.renewing = true
-				pl.move(p, p.succeeded(without(p.at, n)), balance.Rebuild, balance.Normal,
+				pl.move(p, p.withFitLeader(without(p.at, n)), balance.Rebuild, balance.Normal,
 					fmt.Sprintf("a log directory of node %d has failed; its replica is removed, and then added in another directory", n.ID))
 			}
 		}
 	}
 }
 
-// A lost replica is renewed on its own node in two moves. The first removes it, so that the leader forgets how far it had come, and makes
-// the topic's factor its target. reachReplicas then adds it like any other.
+// To renew a replica is to rebuild it on its own node, after its log directory has failed. That takes two moves, both of which storage
+// nodes of every release understand:
+//  1. rebuild removes the replica, so that the leader forgets how far it had come. When the controller starts that move, it stores the
+//     topic's replication factor as Topic.TargetReplicas.
+//  2. In a later round, reachReplicas finds the partition below that target, and adds a replica like any other.
+//
+// The files on the failed disk are not deleted.
 
-// renewalsPerSlot bounds the partitions that are between the two moves, because no metric counts those as under-replicated.
+// renewalsPerSlot times Settings.MaxMovesPerNode bounds the partitions that are between the two moves, because no metric counts those
+// as under-replicated.
 const renewalsPerSlot = 2
 
 // renewals counts the partitions that are being renewed.
@@ -102,7 +110,8 @@ func (pl *planner) renewals() (count int) {
 	return count
 }
 
-// suitsRenewal reports whether a lost replica's own node is the only place for it, or the only one in its rack.
+// suitsRenewal reports whether a lost replica should be renewed on its own node n. That must be safe, and no other node may be able to
+// take the replica without costing the partition a rack.
 func (pl *planner) suitsRenewal(p *part, n *node) bool {
 	rest := without(p.at, n)
 	switch {
@@ -114,14 +123,14 @@ func (pl *planner) suitsRenewal(p *part, n *node) bool {
 	if to := pl.bestTarget(p, n, func(to *node) bool { return pl.fits(p, to) }); to != nil && keepsRacks(p.at, n, to) {
 		return false
 	}
-	// The target is for the whole topic.
+	// The target that a renewal stores applies to the whole topic, so all its partitions must have this number of replicas.
 	differs := func(other Partition) bool { return len(other.Replicas)-len(other.Removing) != len(p.at) }
-	return p.topic.TargetReplicas == len(p.at) || p.topic.TargetReplicas == 0 && !slices.ContainsFunc(p.topic.Partitions, differs)
+	return p.topic.TargetReplicas == len(p.at) || (p.topic.TargetReplicas == 0 && !slices.ContainsFunc(p.topic.Partitions, differs))
 }
 
 // departure returns why the replicas of a draining node move.
 func (pl *planner) departure(n *node) (_ balance.Goal, reason string) {
-	if n.foreign {
+	if n.ofOtherPool {
 		return balance.Pool, fmt.Sprintf("node %d is not in pool %s", n.ID, pl.pool)
 	}
 	return balance.Drain, fmt.Sprintf("node %d is leaving", n.ID)
@@ -129,12 +138,12 @@ func (pl *planner) departure(n *node) (_ balance.Goal, reason string) {
 
 // drain empties the nodes that are leaving, and takes the pool's replicas off the nodes of others.
 func (pl *planner) drain() {
-	parts := pl.needing(func(_ *part, n *node) bool { return n.Draining })
+	parts := pl.partitionsWith(func(_ *part, n *node) bool { return n.Draining })
 	parts = slices.DeleteFunc(parts, func(p *part) bool {
-		if slices.ContainsFunc(p.at, func(n *node) bool { return n.Draining && !n.foreign }) {
-			return !pl.mayTouch(p, balance.Drain)
+		if slices.ContainsFunc(p.at, func(n *node) bool { return n.Draining && !n.ofOtherPool }) {
+			return !pl.checkMovable(p, balance.Drain)
 		}
-		return !pl.mayTouch(p, balance.Pool)
+		return !pl.checkMovable(p, balance.Pool)
 	})
 	for _, p := range parts {
 		// A change of leader costs no copy, and takes the clients' traffic off the node at once.
@@ -182,8 +191,9 @@ func (p *part) successor(list []*node) (best *node) {
 	return best
 }
 
-// succeeded returns the list after a replica was replaced or removed, with a fit preferred leader if that one was it.
-func (p *part) succeeded(list []*node) []*node {
+// withFitLeader takes the partition's list of replicas after one was replaced or removed. If that was the preferred leader, it puts
+// the successor first, so that a new replica which has yet to catch up does not become the preferred leader by its position.
+func (p *part) withFitLeader(list []*node) []*node {
 	if successor := p.successor(list); list[0] != p.at[0] && successor != nil {
 		return ledBy(list, successor)
 	}
@@ -195,27 +205,32 @@ func (pl *planner) replace(p *part, from *node, goal balance.Goal, reason string
 	to := pl.bestTarget(p, from, func(n *node) bool { return pl.fits(p, n) })
 	subject := fmt.Sprintf("the replicas of node %d", from.ID)
 	if to == nil {
-		pl.explain(p, goal, subject, func(*node) bool { return true })
+		pl.noteNoTarget(p, goal, subject, func(*node) bool { return true })
 		return
 	}
-	// A missing replica is worse than a missing rack, but a drain can wait for the rack.
+	// A rebuild accepts a target that costs the partition a rack, because a missing replica is worse. The drain of a live node waits
+	// instead, if a node that keeps the racks could take the replica once it is up and has space.
 	keeps := func(n *node) bool { return keepsRacks(p.at, from, n) }
 	if from.Draining && goal != balance.Rebuild && !from.Down && !keeps(to) && len(pl.couldTake(p, keeps)) > 0 {
-		pl.explain(p, goal, subject, keeps)
+		pl.noteNoTarget(p, goal, subject, keeps)
 		return
 	}
 	urgency := balance.Normal
 	if !slices.Contains(p.ISR, from.ID) && len(p.ISR) <= p.topic.MinISR {
 		urgency = balance.High
 	}
-	pl.move(p, p.succeeded(replaced(p.at, from, to)), goal, urgency, reason)
+	pl.move(p, p.withFitLeader(replaced(p.at, from, to)), goal, urgency, reason)
 }
 
 // candidate is a node that can take a replica, with the figures by which it is ranked.
 type candidate struct {
-	node                                           *node
-	newRack, keepsRacks, avoided, intended, easily bool
-	ofTopic, burden                                float64
+	node *node
+	// newRack means that no replica that stays is in the node's rack, and keepsRacks that the partition loses no rack.
+	newRack, keepsRacks bool
+	// avoided and intended mean that the node is in Partition.Avoid or Partition.Intended. easily is the result of fitsEasily.
+	avoided, intended, easily bool
+	// ofTopic counts the node's replicas of the topic. burden is its fraction of all replicas plus its fraction of all bytes.
+	ofTopic, burden float64
 }
 
 // bestTarget returns the open node that should take a new replica, in the place of from if that is not nil; nil if there is none.
@@ -231,7 +246,7 @@ func (pl *planner) bestTarget(p *part, from *node, allowed func(*node) bool) *no
 			continue
 		}
 		c := candidate{node: n, newRack: !slices.ContainsFunc(p.at, func(r *node) bool { return r.rack == n.rack && r != from && !p.isGoing(r) })}
-		if best.newRack && !c.newRack || !allowed(n) {
+		if (best.newRack && !c.newRack) || !allowed(n) {
 			continue
 		}
 		c.keepsRacks = from == nil || keepsRacks(p.at, from, n)
@@ -261,8 +276,8 @@ func (pl *planner) couldTake(p *part, suitable func(*node) bool) (found []*node)
 	return found
 }
 
-// explain notes why no suitable node takes a replica.
-func (pl *planner) explain(p *part, goal balance.Goal, subject string, suitable func(*node) bool) {
+// noteNoTarget notes, as an obstacle, why no suitable node takes a replica: the nodes are away, they lack space, or there are none.
+func (pl *planner) noteNoTarget(p *part, goal balance.Goal, subject string, suitable func(*node) bool) {
 	could := pl.couldTake(p, suitable)
 	if i := slices.IndexFunc(could, func(n *node) bool { return n.Down || slices.Contains(p.Removing, n.ID) }); i >= 0 {
 		pl.obstacles.add(goal, balance.Waiting, p,
@@ -305,11 +320,12 @@ func describe(nodes []*node) string {
 	return text
 }
 
+// reachReplicas adds and removes replicas until each partition has its topic's TargetReplicas.
 func (pl *planner) reachReplicas() {
 	for i := range pl.parts {
 		p := &pl.parts[i]
 		target := p.topic.TargetReplicas
-		if target == 0 || len(p.at) == target || p.renewing || !pl.mayTouch(p, balance.Replicas) {
+		if target == 0 || len(p.at) == target || p.renewing || !pl.checkMovable(p, balance.Replicas) {
 			continue
 		}
 		pl.shrink(p)
@@ -319,7 +335,7 @@ func (pl *planner) reachReplicas() {
 		for len(p.at) < target {
 			to := pl.bestTarget(p, nil, func(n *node) bool { return pl.fits(p, n) })
 			if to == nil {
-				pl.explain(p, balance.Replicas, "more replicas of topic "+p.topic.Name, func(*node) bool { return true })
+				pl.noteNoTarget(p, balance.Replicas, "more replicas of topic "+p.topic.Name, func(*node) bool { return true })
 				break
 			}
 			goal := balance.Replicas
@@ -337,7 +353,8 @@ func (t *topic) targetReason() string {
 	return fmt.Sprintf("the replication factor of %s is set to %d", t.Name, t.TargetReplicas)
 }
 
-// shrink removes the replicas beyond the topic's target, if those that stay are in sync.
+// shrink removes the replicas beyond the topic's target, if those that stay are in sync. It prefers to remove a replica that is out of
+// sync, then one that has to go anyway, one that shares its rack, one that the last plan removed, a follower, and one on a crowded node.
 func (pl *planner) shrink(p *part) {
 	target := p.topic.TargetReplicas
 	list := p.at
@@ -355,10 +372,11 @@ func (pl *planner) shrink(p *part) {
 		}))
 	}
 	if !slices.ContainsFunc(list, func(n *node) bool { return !p.willBeInSync(n) }) {
-		pl.move(p, p.succeeded(list), balance.Replicas, balance.Normal, p.topic.targetReason())
+		pl.move(p, p.withFitLeader(list), balance.Replicas, balance.Normal, p.topic.targetReason())
 	}
 }
 
+// spreadRacks repairs the partitions that have several replicas in one rack while another rack has none.
 func (pl *planner) spreadRacks() {
 	if pl.rackCount < 2 {
 		return
@@ -383,8 +401,8 @@ func (pl *planner) spreadRacks() {
 		case p.Manual:
 			pl.obstacles.add(balance.Racks, balance.Pinned, p,
 				"partitions that were placed manually use fewer racks than they could; release them to have that repaired")
-		case pl.held != "":
-			pl.obstacles.add(balance.Racks, balance.Waiting, p, pl.held)
+		case pl.holdReason != "":
+			pl.obstacles.add(balance.Racks, balance.Waiting, p, pl.holdReason)
 		case p.isHealthy():
 			for isShort() && pl.addRack(p, unused) {
 			}
@@ -407,10 +425,10 @@ func (pl *planner) addRack(p *part, unused func(*node) bool) bool {
 		return unused(n) && (pl.fitsEasily(p, from, n) || d.peak(p) < pl.settings.DiskHigh)
 	})
 	if to == nil {
-		pl.explain(p, balance.Racks, "replicas in another rack", unused)
+		pl.noteNoTarget(p, balance.Racks, "replicas in another rack", unused)
 		return false
 	}
 	reason := fmt.Sprintf("rack %q has several of its replicas, and rack %q has none", from.Rack, to.Rack)
-	pl.move(p, p.succeeded(replaced(p.at, from, to)), balance.Racks, balance.Normal, reason)
+	pl.move(p, p.withFitLeader(replaced(p.at, from, to)), balance.Racks, balance.Normal, reason)
 	return true
 }

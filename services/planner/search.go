@@ -6,31 +6,38 @@ import (
 	"slices"
 )
 
+// This file has the search that evens out one measure. It is a greedy local search: it takes the node that is furthest outside its
+// band (see level), finds a step between that node and a partner that lowers their cost, applies the step, and repeats.
+
 const (
 	// moveOverheadBytes is what a move costs besides its bytes.
 	moveOverheadBytes = 1 << 20
 	// countCandidates is how many partitions are compared for a step that evens out a count, and weightCandidates for one that evens
 	// out bytes or traffic. For the latter, the steps with weightPartners other nodes are compared too.
 	countCandidates, weightCandidates, weightPartners = 12, 24, 3
-	// enoughSeen is after how many partitions one candidate is enough.
+	// Once countStep has looked at enoughSeen partitions, it settles for the candidates that it has, if there is any.
 	enoughSeen = 200
-	// margin is by how much of its own weight a partition must bring two nodes closer. Without it, a large one would move for noise.
+	// A step must narrow the gap between two nodes by at least margin times the partition's weight. Otherwise a large partition would
+	// move back and forth with the noise in the reports.
 	margin = 0.2
 )
 
-// step takes a replica, or for a measure of leaders a leadership, from one node to another. If back is set, that partition goes the
-// other way, which leaves the counts as they are.
+// step takes the replica of partition out, or for a measure of leaders its leadership, from one node to another. If back is set, the
+// step is an exchange: back goes the other way, so both nodes keep their counts.
 type step struct {
 	from, to  *node
 	out, back *part
 	score     float64
 }
 
-// search evens out one measure, of one topic if it is per topic, and reports whether it changed anything. Each step lowers the
-// measure's cost and raises that of no earlier measure of its kind, and leaders move no replicas, so with constant load the
-// searches end. To search closely is to use a narrower band, as a measure that comes after all others.
-func (e *evening) search(m Measure, t *topic, closely bool) (changed bool) {
-	s := searching{evening: e, m: m, t: t, closely: closely, levels: make([]level, len(e.nodes)), tried: make([]bool, len(e.nodes))}
+// search evens out one measure, and reports whether it changed anything. t is the topic for a measure per topic, and otherwise nil.
+//
+// Each step lowers the measure's cost, and raises the cost of no earlier measure (see harmsNothing). Steps of leaders move no replicas.
+// So steps cannot undo each other for ever, and with constant load the searches end.
+//
+// With closely, the band is narrowed to closelyAt, and the measure counts as the last in priority.
+func (e *rebalancer) search(m Measure, t *topic, closely bool) (changed bool) {
+	s := searching{rebalancer: e, m: m, t: t, closely: closely, levels: make([]level, len(e.nodes)), tried: make([]bool, len(e.nodes))}
 	e.searches++
 	for _, n := range e.open {
 		s.measure(n)
@@ -50,10 +57,10 @@ func (e *evening) search(m Measure, t *topic, closely bool) (changed bool) {
 		}
 		best := s.bestStep(worst)
 		if best.out == nil {
-			relayed := s.relay(worst)
-			stuck[worst.index] = !relayed
-			changed = changed || relayed
-			e.leadersStuck = e.leadersStuck || !relayed && m.ofLeaders() && m.isCount()
+			stepped := s.stepViaThirdNode(worst)
+			stuck[worst.index] = !stepped
+			changed = changed || stepped
+			e.leadersStuck = e.leadersStuck || (!stepped && m.ofLeaders() && m.isCount())
 			continue
 		}
 		s.take(best.out, best.from, best.to)
@@ -67,7 +74,7 @@ func (e *evening) search(m Measure, t *topic, closely bool) (changed bool) {
 
 // searching is the state of one search.
 type searching struct {
-	*evening
+	*rebalancer
 	m       Measure
 	t       *topic
 	closely bool
@@ -76,6 +83,7 @@ type searching struct {
 	tried  []bool
 }
 
+// take applies a step to the working state.
 func (s *searching) take(p *part, from, to *node) {
 	if s.m.ofLeaders() {
 		s.change(p, ledBy(p.at, to), s.m)
@@ -86,6 +94,7 @@ func (s *searching) take(p *part, from, to *node) {
 	s.measure(to)
 }
 
+// measure refreshes a node's entry in levels.
 func (s *searching) measure(n *node) {
 	s.levels[n.index] = s.level(s.m, s.t, n)
 	if s.closely {
@@ -93,9 +102,10 @@ func (s *searching) measure(n *node) {
 	}
 }
 
-// relay evens out a node's number of leaders through a third node, and reports whether it could. Nodes of one rack need that, since
-// they have no partition in common. It gets only the work that the direct steps can spare.
-func (s *searching) relay(n *node) bool {
+// stepViaThirdNode evens out a node's number of leaders in two steps, and reports whether it could. Two nodes of one rack usually have
+// no partition in common, so no leadership can go directly from A to B. A then gives one to a node C, and C gives another to B.
+// It stops once less than half of maxWork is left, which is kept for direct steps.
+func (s *searching) stepViaThirdNode(n *node) bool {
 	if !s.m.ofLeaders() || !s.m.isCount() {
 		return false
 	}
@@ -122,7 +132,7 @@ func (s *searching) relay(n *node) bool {
 					s.take(second, via, to)
 					return true
 				}
-				s.take(first, via, from)
+				s.take(first, via, from) // There is no second step, so the first is taken back.
 			}
 		}
 	}
@@ -152,7 +162,7 @@ func (s *searching) bestStep(n *node) (best step) {
 		}
 		if next.out == nil {
 			*s.pair(from, to) = s.searches
-			s.excludeStrangers(n)
+			s.excludeUnrelated(n)
 			continue
 		}
 		if best.out == nil || next.score > best.score {
@@ -166,11 +176,15 @@ func (s *searching) bestStep(n *node) (best step) {
 	return best
 }
 
-func (s *searching) pair(from, to *node) *uint32 { return &s.barren[from.index*len(s.nodes)+to.index] }
+// pair returns the entry of noStepIn for steps from one node to another.
+func (s *searching) pair(from, to *node) *uint32 {
+	return &s.noStepIn[from.index*len(s.nodes)+to.index]
+}
 
-// excludeStrangers rules out the nodes with which one has no partition in common, since no leader can move between those. In a large
-// cluster they may be most, and trying each would take a pass over the partitions.
-func (s *searching) excludeStrangers(n *node) {
+// excludeUnrelated rules out, for a measure of leaders, all nodes with which n has no partition in common: no leadership can move
+// between n and them. In a large cluster they may be most nodes, and trying each would take a pass over the partitions.
+// The pair (n, n) records that the current search has done this for n.
+func (s *searching) excludeUnrelated(n *node) {
 	if !s.m.ofLeaders() || *s.pair(n, n) == s.searches {
 		return
 	}
@@ -213,10 +227,10 @@ func (s *searching) nextPartner(n *node, gives bool) (best *node) {
 	own := &s.levels[n.index]
 	bestGap := 0.0
 	copies := !s.m.ofLeaders()
-	sameRackOnly := copies && (s.rigid || s.t != nil && s.t.fractions.rigid)
+	sameRackOnly := copies && (s.onePerRack || s.t != nil && s.t.fractions.onePerRack)
 	fillingOnly := copies && s.filling && !n.Filling
 	for _, other := range s.open {
-		if other == n || s.tried[other.index] || sameRackOnly && other.rack != n.rack || fillingOnly && !other.Filling {
+		if other == n || s.tried[other.index] || (sameRackOnly && other.rack != n.rack) || (fillingOnly && !other.Filling) {
 			continue
 		}
 		from := own
@@ -232,7 +246,7 @@ func (s *searching) nextPartner(n *node, gives bool) (best *node) {
 		if other.rack == n.rack {
 			gap *= 1 + epsilon
 		}
-		if gap > bestGap && (s.m.isCount() && gain(from, to, 1) > epsilon || !s.m.isCount() && gap > (own.high-own.share)/4) {
+		if gap > bestGap && s.isWorthTrying(own, from, to, gap) {
 			best = other
 			bestGap = gap
 		}
@@ -244,11 +258,20 @@ func (s *searching) nextPartner(n *node, gives bool) (best *node) {
 	return best
 }
 
-// countStep chooses among the next few partitions that may go. It prefers one that the plan moves anyway, then a follower, and then
-// one of the topic's usual size, so that the bytes are evened out along with the count.
+// isWorthTrying reports whether two nodes are far enough apart to look for a step between them. own is the level of the node that is
+// being evened out, and so either from or to.
+func (s *searching) isWorthTrying(own, from, to *level, gap float64) bool {
+	if s.m.isCount() {
+		return gain(from, to, 1) > epsilon
+	}
+	return gap > (own.high-own.share)/4
+}
+
+// countStep returns a step that evens out a count, chosen among the next few partitions that may go. It prefers one that the plan moves
+// anyway, then a follower, and then one of the topic's usual size, so that the bytes are evened out along with the count.
 func (s *searching) countStep(from, to *node) (best step) {
 	cursor, size := s.list(from)
-	var bestRank [3]float64
+	var bestRank stepRank
 	for seen, found := 0, 0; seen < size && found < countCandidates && (found == 0 || seen < enoughSeen); seen++ {
 		s.work[s.m]--
 		*cursor++
@@ -261,14 +284,12 @@ func (s *searching) countStep(from, to *node) (best step) {
 			continue
 		}
 		found++
-		rank := [3]float64{s.price(p, from, to), 0, math.Abs(float64(p.SizeBytes) - p.topic.meanBytes)}
+		rank := stepRank{price: s.price(p, from, to), bytesFromMean: math.Abs(float64(p.SizeBytes) - p.topic.meanBytes)}
 		if !s.m.ofLeaders() {
-			rank[0] = float64(cmp.Compare(rank[0], 0))
-			if p.at[0] == from {
-				rank[1] = 1
-			}
+			rank.price = float64(cmp.Compare(rank.price, 0)) // Only the sign counts, or the smallest partitions would always move.
+			rank.copiesLeader = p.at[0] == from
 		}
-		if best.out == nil || slices.Compare(rank[:], bestRank[:]) < 0 {
+		if best.out == nil || rank.compare(bestRank) < 0 {
 			best = next
 			bestRank = rank
 		}
@@ -276,7 +297,19 @@ func (s *searching) countStep(from, to *node) (best step) {
 	return best
 }
 
-// weightStep returns the step or exchange between two nodes with the most gain for its price.
+// stepRank orders the candidates of countStep, by its fields in this order. The lowest is the best.
+type stepRank struct {
+	price         float64
+	copiesLeader  bool
+	bytesFromMean float64
+}
+
+func (a stepRank) compare(b stepRank) int {
+	return cmp.Or(cmp.Compare(a.price, b.price), preferTrue(!a.copiesLeader, !b.copiesLeader), cmp.Compare(a.bytesFromMean, b.bytesFromMean))
+}
+
+// weightStep returns the step or exchange that evens out bytes or traffic between two nodes with the most gain for its price.
+// Moving a weight w narrows the gap between the nodes by 2w, so the partitions that weigh about half the gap are tried.
 func (s *searching) weightStep(from, to *node) (best step) {
 	source := &s.levels[from.index]
 	target := &s.levels[to.index]
@@ -291,7 +324,7 @@ func (s *searching) weightStep(from, to *node) (best step) {
 	if len(outs) == 0 {
 		return best
 	}
-	backs := append(s.candidates(to, from), weighed{})
+	backs := append(s.candidates(to, from), weighed{}) // The empty candidate stands for a step without an exchange.
 	s.work[s.m] -= len(outs) * len(backs)
 	for _, out := range outs {
 		for _, back := range backs {
@@ -347,12 +380,13 @@ func (s *searching) price(p *part, from, to *node) float64 {
 	return copies * (float64(p.CopyBytes()) + moveOverheadBytes)
 }
 
-// leaderPrice is higher for a replica that lacks the history, because lagging consumers would then read from the remote tier.
+// leaderPrice is the price of making n the preferred leader: 0 if it is that already, and otherwise 1. It is 2 for a replica that lacks
+// the records which are in the remote tier, as a new replica will, because lagging consumers would then have to read from that tier.
 func (p *part) leaderPrice(n *node) float64 {
 	switch {
 	case n == p.base[0]:
 		return 0
-	case slices.Contains(p.WithoutHistory, n.ID) || p.RemoteBytes > 0 && !slices.Contains(p.base, n):
+	case slices.Contains(p.WithoutHistory, n.ID) || (p.RemoteBytes > 0 && !slices.Contains(p.base, n)):
 		return 2
 	}
 	return 1
@@ -365,7 +399,9 @@ func (s *searching) harmsNothing(st *step) bool {
 		earlier = MeasureCount
 	}
 	for m := range earlier {
-		if s.m.ofLeaders() && !m.ofLeaders() || !m.isCount() && !s.measured {
+		isUnaffected := s.m.ofLeaders() && !m.ofLeaders() // A change of leader moves no replica.
+		isUnknown := !m.isCount() && !s.measured
+		if isUnaffected || isUnknown {
 			continue
 		}
 		out := carried(m, st.out, st.from)
@@ -381,6 +417,7 @@ func (s *searching) harmsNothing(st *step) bool {
 	return true
 }
 
+// harms reports whether the cost of measure m rises if an amount of it goes from st.from to st.to.
 func (s *searching) harms(m Measure, t *topic, st *step, amount float64) bool {
 	if amount == 0 {
 		return false
@@ -398,7 +435,7 @@ func (s *searching) harms(m Measure, t *topic, st *step, amount float64) bool {
 
 // carried is how much of a measure leaves a node with a partition, which may be nil.
 func carried(m Measure, p *part, from *node) float64 {
-	if p == nil || m.ofLeaders() && p.at[0] != from {
+	if p == nil || (m.ofLeaders() && p.at[0] != from) {
 		return 0
 	}
 	return p.weight(m)

@@ -3,8 +3,8 @@ package planner
 import "slices"
 
 const (
-	// brim is how full a repair may make a directory, unless the high mark is above it.
-	brim = 0.9
+	// brimFill is how full a repair may make a directory, unless Settings.DiskHigh is above it.
+	brimFill = 0.9
 	// sameFill is the difference between two directories' fill that counts as none.
 	sameFill = 0.02
 )
@@ -18,6 +18,8 @@ type dir struct {
 	forecast float64
 }
 
+// reservation is what running and planned moves bring to a directory and take from it. growthPerSec is the growth, in bytes, of the
+// replicas that the directory will hold afterwards.
 type reservation struct{ arrivingBytes, departingBytes, growthPerSec float64 }
 
 func (n *node) capacity() (bytes float64) {
@@ -30,7 +32,8 @@ func (n *node) capacity() (bytes float64) {
 // fill is the used part of the directory now.
 func (d *dir) fill() float64 { return 1 - float64(d.FreeBytes)/float64(d.TotalBytes) }
 
-// peak is its fill with one more replica. What leaves is not subtracted, because it is deleted only later.
+// peak is the directory's fill once all arriving replicas and p have been copied to it. Departing replicas are not subtracted,
+// because their files are deleted only later: the space of a source is never promised to another move.
 func (d *dir) peak(p *part) float64 {
 	return d.fill() + (d.arrivingBytes+float64(p.SizeBytes))/float64(d.TotalBytes)
 }
@@ -40,11 +43,12 @@ func (d *dir) forecastWith(p *part) float64 {
 	return d.peak(p) + max(d.growthPerSec+p.GrowthBytesPerSec, 0)*d.forecast/float64(d.TotalBytes)
 }
 
-// outlook is its fill at the end of the forecast, when all moves have ended.
-func (d *dir) outlook() float64 {
+// expectedFill is the directory's fill at the end of the forecast, when all moves have ended and the old files are deleted.
+func (d *dir) expectedFill() float64 {
 	return d.fill() + (d.arrivingBytes-d.departingBytes-float64(d.FreeingBytes)+max(d.growthPerSec, 0)*d.forecast)/float64(d.TotalBytes)
 }
 
+// arrive reserves space for a replica, and leave notes that one departs. A sign of -1 takes an earlier call back.
 func (d *dir) arrive(p *part, sign float64) {
 	d.arrivingBytes += sign * float64(p.SizeBytes)
 	d.growthPerSec += sign * p.GrowthBytesPerSec
@@ -55,7 +59,8 @@ func (d *dir) leave(p *part, sign float64) {
 	d.growthPerSec -= sign * p.GrowthBytesPerSec
 }
 
-// roomiest returns the directory in which the node would put a new replica, or nil if its directories are unknown.
+// roomiest returns the directory in which the node would put a new replica: the one with the most free bytes after reservations.
+// It passes over except and cordoned directories, and returns nil if no other is known.
 func (n *node) roomiest(except *dir) (best *dir) {
 	for _, d := range n.dirs {
 		if !d.Cordoned && d != except && (best == nil || float64(d.FreeBytes)-d.arrivingBytes > float64(best.FreeBytes)-best.arrivingBytes) {
@@ -68,8 +73,12 @@ func (n *node) roomiest(except *dir) (best *dir) {
 // dirOn returns the directory of a replica that exists, or nil.
 func (p *part) dirOn(n *node) *dir {
 	i := slices.Index(p.Replicas, n.ID)
+	if i < 0 {
+		return nil
+	}
+	hasNoChoice := len(p.Dirs) == 0 && len(n.dirs) == 1 // The metadata names no directory, but the node has only one.
 	for _, d := range n.dirs {
-		if i >= 0 && (len(p.Dirs) == 0 && len(n.dirs) == 1 || i < len(p.Dirs) && p.Dirs[i] == d.ID) {
+		if hasNoChoice || (i < len(p.Dirs) && p.Dirs[i] == d.ID) {
 			return d
 		}
 	}
@@ -126,11 +135,12 @@ func (p *part) vacate(n *node) {
 // fits reports whether a node has space for a replica at all.
 func (pl *planner) fits(p *part, to *node) bool {
 	d := to.roomiest(nil)
-	return d == nil || d.peak(p) <= max(brim, pl.settings.DiskHigh)
+	return d == nil || d.peak(p) <= max(brimFill, pl.settings.DiskHigh)
 }
 
-// fitsEasily reports whether a replica can go to a node without making that a case for relief, or else without making it fuller
-// than the directory that the replica leaves. from may be nil.
+// fitsEasily reports whether a replica can go to a node without causing a later move for space. That is so if the target directory
+// stays below Settings.DiskLow, or else gets no fuller than the directory that the replica leaves. So evening out does not undo relief,
+// and still works when all disks are rather full. from is nil for an additional replica.
 func (pl *planner) fitsEasily(p *part, from, to *node) bool {
 	d := to.roomiest(nil)
 	if d == nil || d.forecastWith(p) <= pl.settings.DiskLow {
@@ -140,5 +150,5 @@ func (pl *planner) fitsEasily(p *part, from, to *node) bool {
 		return false
 	}
 	source := p.dirOn(from)
-	return source != nil && d.forecastWith(p) <= source.outlook()+sameFill
+	return source != nil && d.forecastWith(p) <= source.expectedFill()+sameFill
 }
