@@ -25,7 +25,7 @@ const (
 	Inspect
 	// Operate covers profiles and changes.
 	Operate
-	// Administer covers passwords. It is never for every account of the host, because a cluster without ACLs may still have logins.
+	// Administer covers passwords. Even without ACLs, other accounts of the host do not get it, because such a cluster may still have logins.
 	Administer
 )
 
@@ -47,15 +47,15 @@ func (a *Server) allows(r *http.Request, need Right) bool {
 	case role == mtls.Monitor:
 		return need <= Observe
 	case a.config.Identity.Required():
-		return false // Behind a sidecar every caller is local.
+		return false // With TLS required, being local proves nothing: behind a sidecar proxy every caller is local.
 	case a.isRebound(r):
 		return false
 	case a.isLocal(r):
-		return need <= Observe || need <= Operate && !a.hasACLs() || a.isOwnAccount(r)
+		return need <= Observe || (need <= Operate && !a.hasACLs()) || a.isOwnAccount(r)
 	case a.config.HideNames:
 		return false
 	}
-	return need <= Observe || need == Inspect && !a.hasACLs()
+	return need <= Observe || (need == Inspect && !a.hasACLs())
 }
 
 func (a *Server) hasACLs() bool { return a.config.HasACLs != nil && a.config.HasACLs() }
@@ -77,8 +77,9 @@ func (a *Server) isLocal(r *http.Request) bool {
 	return fromLoopback(r) && a.isOwnName(hostOf(r.Host)) && !indirect && !otherSite
 }
 
-// isRebound reports whether a request may be a web page's whose name resolves to loopback (DNS rebinding). Such a request has no
-// Origin. Where other hosts can reach the port, the page learns nothing that they could not; otherwise it must not get their rights.
+// isRebound reports whether a request may come from DNS rebinding: a web page has made its own host name resolve to loopback, so that
+// the operator's browser calls this port. Such a request has no Origin, but its Host is a foreign name. The check matters only for a port
+// that listens on loopback alone. If other hosts can reach the port, the page gets no more rights than they have.
 func (a *Server) isRebound(r *http.Request) bool {
 	host := hostOf(r.Host)
 	bound := hostOf(a.config.Address)

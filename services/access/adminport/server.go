@@ -182,8 +182,9 @@ func (a *Server) Ready() error {
 	return nil
 }
 
-// readyz answers with the status in ?stopping= for ErrStopping, so that a load balancer can keep that process's connections. That
-// is no route of its own, because older releases would answer 404 to it, which is the very status that HAProxy drains on.
+// readyz answers 200 if the process is ready, and otherwise 503. While the process is stopping, it answers with the status in the
+// parameter stopping instead. With /readyz?stopping=404, HAProxy then drains the process, and keeps its connections open.
+// This is a parameter and not a new route, because older releases answer 404 to an unknown route, and would always be drained.
 func (a *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	asked := cmp.Or(r.URL.Query().Get("stopping"), "503")
 	whileStopping, err := strconv.Atoi(asked)
@@ -220,7 +221,7 @@ func commandLine(w http.ResponseWriter, _ *http.Request) {
 func hideSettings(args []string) (out []string) {
 	for i, arg := range args {
 		setting, joined := strings.CutPrefix(arg, "--set=")
-		if _, value, _ := strings.Cut(setting, "="); joined || i > 0 && args[i-1] == "--set" {
+		if _, value, _ := strings.Cut(setting, "="); joined || (i > 0 && args[i-1] == "--set") {
 			arg = strings.TrimSuffix(arg, value) + "[hidden]"
 		}
 		out = append(out, arg)

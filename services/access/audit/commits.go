@@ -13,8 +13,9 @@ import (
 // maxCommits bounds the memory of a connection.
 const maxCommits = 16 << 10
 
-// Commits tells resets from the commits of a consumer that assigns its partitions itself, which are the same on the wire. It has the
-// offset that a connection has committed last, by a hash of group and partition. The zero value is ready to use.
+// Commits tells an operator's reset of offsets, which is audited, from the commits of a consumer that assigns its partitions itself,
+// which are not. Both look the same on the wire. So a connection's first commit for a partition counts as a reset, as does one that goes
+// backwards. The map has the offset that the connection has committed last, by a hash of group and partition. The zero value is ready to use.
 type Commits map[uint64]int64
 
 // isMemberCommit finds the commits of a group's members without decoding them.

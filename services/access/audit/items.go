@@ -16,8 +16,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// keys has the fields of Kafka's messages that are logged, with their keys in the log. A field of one struct alone has that
-// struct's name in front. What is not listed stays out, so a new secret does too.
+// This file turns a request or a response into lines of the audit log, by reflection over the codec's structs. Each innermost entry of
+// the nested lists is an item, and gets a line. A DeleteRecords request for two partitions of the topic a has two items: topic=a with
+// the first partition and its offset, and topic=a with the second. The response is walked in the same way, and an id matches each
+// result with its item.
+
+// keys has the fields of Kafka's messages that are logged, with their keys in the log. An entry Struct.Field applies to that
+// struct only, and an empty key leaves the field out. A field that is not listed is not logged, so a secret in a new field cannot leak.
 var keys = map[string]string{
 	"Topic": "topic", "TopicNames": "topic", "TopicID": "topic", "Partition": "partition", "Partitions": "partition",
 	"NumPartitions": "partitions", "Count": "partitions", "ReplicationFactor": "replication_factor", "Replicas": "replicas", "Dir": "dir",
@@ -62,7 +67,7 @@ type item struct {
 	fields []slog.Attr
 	// outer is how many of the fields are the message's own.
 	outer int
-	// id is the same for an item of a request and its result.
+	// id is the same for an item of a request and its result: the sum of the hashes of its naming fields, or else its position.
 	id    uint64
 	code  errcode.Code
 	depth int
@@ -70,7 +75,8 @@ type item struct {
 
 // walker takes messages apart.
 type walker struct {
-	image      metadata.Reader
+	image metadata.Reader
+	// byPosition makes the position in the outermost list the id of an item; see answersInOrder.
 	byPosition bool
 }
 
@@ -78,6 +84,7 @@ func (w walker) walk(message any, visit func(item)) {
 	w.entry(reflect.ValueOf(message).Elem(), item{}, visit)
 }
 
+// entry adds a struct's logged fields to the item. It then descends into the struct's lists, or visits the item if they are all empty.
 func (w walker) entry(v reflect.Value, it item, visit func(item)) {
 	var nested []reflect.StructField
 	for field, value := range v.Fields() {
@@ -128,8 +135,9 @@ func (w walker) add(it *item, key, field string, v reflect.Value) {
 	if key == "member" && text == "" {
 		return
 	}
-	// A topic is named or has an id, and some responses have both.
-	if !ok || key == "topic" && (text == "" || slices.ContainsFunc(it.fields, func(a slog.Attr) bool { return a.Key == key })) {
+	// A topic has a field for its name and one for its id. Only the first that is set is logged.
+	isSpareTopic := key == "topic" && (text == "" || slices.ContainsFunc(it.fields, func(a slog.Attr) bool { return a.Key == key }))
+	if !ok || isSpareTopic {
 		return
 	}
 	it.fields = append(slices.Clip(it.fields), Text(key, text))
@@ -141,7 +149,7 @@ func (w walker) add(it *item, key, field string, v reflect.Value) {
 // text formats the value of a field; false if it is null or an empty list.
 func (w walker) text(field string, v reflect.Value) (string, bool) {
 	v = reflect.Indirect(v)
-	if !v.IsValid() || v.Kind() == reflect.Slice && v.Len() == 0 {
+	if !v.IsValid() || (v.Kind() == reflect.Slice && v.Len() == 0) {
 		return "", false
 	}
 	var parts []string

@@ -101,7 +101,8 @@ func (p *Pending) End(responseBody []byte) {
 	w := walker{image: p.image, byPosition: answersInOrder(q)}
 	resp := q.ResponseKind()
 	answered := resp.ReadFrom(responseBody) == nil
-	// overall stands for the items that the response does not name.
+	// First the response is walked, to collect the error code of each item. overall has the first error in the response, which stands in
+	// for the items that the response does not name.
 	var overall item
 	codes := map[uint64]errcode.Code{}
 	w.walk(resp, func(result item) {
@@ -117,6 +118,7 @@ func (p *Pending) End(responseBody []byte) {
 	if alter, ok := q.(*kmsg.AlterUserSCRAMCredentialsRequest); ok && scram.PurposeOf(alter) != "" {
 		overall.fields = append(slices.Clip(overall.fields), Text("purpose", string(scram.PurposeOf(alter))))
 	}
+	// Then the request is walked, and each item is logged with its code.
 	failures := 0
 	w.walk(q, func(it item) {
 		code, named := codes[it.id]
@@ -190,7 +192,8 @@ func prepareConfigs(q kmsg.Request) {
 	}
 }
 
-// hideSecret also hides the value of an unknown config, which may be a misspelled secret or a plugin's.
+// hideSecret replaces the value of a sensitive config, in place. It also hides the value of an unknown config, which may be a misspelled
+// secret or a plugin's.
 func hideSecret(kind kmsg.ConfigResourceType, name string, value *string) {
 	unknownToKafka := numbers["ResourceType"][int64(kind)] != ""
 	plain := kind == kmsg.ConfigResourceTypeBrokerLogger || unknownToKafka

@@ -28,7 +28,7 @@ type Access struct {
 	client  Client
 	subject acl.Subject
 	super   bool
-	// shutOut means that the client is denied everything, whatever ACLs and inherited super users say.
+	// shutOut means that the client is anonymous on one of Authorizer.closed. It is denied everything, whatever ACLs and super.users say.
 	shutOut bool
 	spec    *api.Spec
 	image   metadata.Reader
@@ -74,7 +74,8 @@ func (a *Access) decide(x action) acl.Decision {
 	return a.image.ACLIndex().Authorize(&a.subject, x.op, x.resource, x.name)
 }
 
-// AnybodyMay reports whether the client has some rights on the cluster without a login, or would have them under any other name.
+// AnybodyMay reports whether the client's right to some operations on the cluster proves nothing about who it is: the client is
+// anonymous, the cluster has no ACLs, or a user with an arbitrary name would be allowed all the operations too.
 func (a *Access) AnybodyMay(operations ...acl.Operation) bool {
 	stranger := acl.NewSubject(principal.User("\x00"), a.client.Host, a.z.allowIfNoACL)
 	isDenied := func(op acl.Operation) bool {
@@ -99,7 +100,8 @@ func (a *Access) demand(op acl.Operation, resource acl.ResourceType, name string
 	return a.lastAllowed
 }
 
-// clusterGrants checks a right on the cluster that has an alternative, so lacking it is not a denial.
+// clusterGrants checks a right on the cluster that can replace a right on a resource, as Create on the cluster replaces Create on a topic.
+// Only a grant is audited, because a client without this right may still have the other.
 func (a *Access) clusterGrants(op acl.Operation) bool {
 	return op != 0 && a.may(op, acl.Cluster, acl.ClusterName) && a.demand(op, acl.Cluster, acl.ClusterName)
 }
@@ -144,7 +146,7 @@ func (a *Access) topicRef(byID bool, id uuid.UUID, name string) errcode.Code {
 	return errcode.UnknownTopicId
 }
 
-// operations narrows an authorized-operations field, in which handlers list every operation of the resource type.
+// operations clears the bits of an authorized-operations field that the client has no right to. Handlers set all bits of the resource type.
 func (a *Access) operations(field *int32, resource acl.ResourceType, name string) {
 	if *field == api.OperationsOmitted {
 		return

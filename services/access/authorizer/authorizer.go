@@ -25,7 +25,8 @@ const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthori
 type Authorizer struct {
 	superUsers   map[string]bool
 	allowIfNoACL bool
-	trustsAll    bool
+	// trustsAll is set by WithoutACLs.
+	trustsAll bool
 	// closed are the listeners on which a client without a login is denied everything.
 	closed []string
 
@@ -34,7 +35,8 @@ type Authorizer struct {
 	denials     *atomic.Int64
 }
 
-// parse reads the settings from static properties, also those of a file without an authorizer, which may get the cluster's. Such a file is never refused.
+// parse reads the settings from a process's file; isOn says whether the file names an authorizer. The other settings are read even if it
+// does not, because the process may get the cluster's authorizer later. Invalid values of them are then no error.
 func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, isOn bool, _ error) {
 	node := configdef.NewNode(properties)
 	class := configdef.AuthorizerClassName.Of(node)

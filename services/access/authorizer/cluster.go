@@ -12,8 +12,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// OfCluster gives a process's listeners the cluster's authorizer. While the cluster has none, they follow its file. A nil *OfCluster
-// never has an authorizer.
+// OfCluster chooses the authorizer for a process's listeners. If the cluster-wide settings name an authorizer, it applies even if the
+// process's own file has none. Otherwise the file decides. A nil *OfCluster never has an authorizer.
 type OfCluster struct {
 	node *configdef.Node
 	// file has the settings of the process's file, and isOn says whether they include an authorizer.
@@ -24,6 +24,7 @@ type OfCluster struct {
 	last        atomic.Pointer[choice]
 }
 
+// choice caches the result of choose for the image at one metadata offset.
 type choice struct {
 	offset     int64
 	authorizer *Authorizer
@@ -38,7 +39,8 @@ func NewOfCluster(properties map[string]string, logger *slog.Logger) (*OfCluster
 	return &OfCluster{node: configdef.NewNode(properties), file: z, isOn: isOn}, nil
 }
 
-// NewOfController is NewOfCluster for a controller's listener, which has its own allow.everyone.if.no.acl.found if it has its own authorizer.
+// NewOfController is NewOfCluster for a controller's listener. If the controller's file names an authorizer, the file's
+// allow.everyone.if.no.acl.found applies there, and not the cluster's.
 func NewOfController(properties map[string]string, logger *slog.Logger) (*OfCluster, error) {
 	c, err := NewOfCluster(properties, logger)
 	if err == nil {

@@ -35,8 +35,8 @@ func (v Decision) Amend(key, version int16, body []byte) ([]byte, error) {
 	return api.AppendResponse(nil, resp), nil
 }
 
-// whole fails the whole request unless the code is None.
-func whole(q kmsg.Request, code errcode.Code) Decision {
+// failUnlessNone returns the decision that fails the whole request with a code. For errcode.None it lets the request pass.
+func failUnlessNone(q kmsg.Request, code errcode.Code) Decision {
 	if code == errcode.None {
 		return Decision{}
 	}
@@ -55,9 +55,9 @@ func amending[R kmsg.Response](v Decision, step func(R)) Decision {
 	return v
 }
 
-// split removes the items that deny returns a result for, and returns those. An emptied list does not become nil, which
-// several APIs read as "all".
-func split[I, O any](items *[]I, deny func(I) *O) (denied []O) {
+// removeDenied removes the items for which deny returns a result, and returns those results. An emptied list does not become nil,
+// which several APIs read as "all".
+func removeDenied[I, O any](items *[]I, deny func(I) *O) (denied []O) {
 	kept := (*items)[:0]
 	for _, item := range *items {
 		if result := deny(item); result != nil {
@@ -70,9 +70,9 @@ func split[I, O any](items *[]I, deny func(I) *O) (denied []O) {
 	return denied
 }
 
-// refuse is split for a check: an item that fails it gets the result O that it would have in an error response.
-func refuse[O, I any](items *[]I, check func(I) error) []O {
-	return split(items, func(item I) *O {
+// removeFailing is removeDenied for a check: an item that fails it gets the result O that it would have in an error response.
+func removeFailing[O, I any](items *[]I, check func(I) error) []O {
+	return removeDenied(items, func(item I) *O {
 		if err := check(item); err != nil {
 			return new(api.ErrorResult[O](item, err))
 		}
@@ -80,7 +80,8 @@ func refuse[O, I any](items *[]I, check func(I) error) []O {
 	})
 }
 
-// narrowed is the decision on a request that split has run on. The response gets the denied items, unless it has failed as a whole.
+// narrowed is the decision on a request from which denied items were removed. Their results are added to the handler's response, unless
+// that has failed as a whole.
 func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Decision {
 	if len(denied) == 0 {
 		return Decision{}
@@ -92,15 +93,18 @@ func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Decision
 	})
 }
 
-// each checks the items of a request one by one. A denied item gets the result O that it would have in the error response to a
-// request for it alone. If no item is left, the request is answered here. results must not return nil.
-func each[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results func(R) *[]O, check func(I) error) Decision {
-	denied := split(items, func(item I) *O {
+// checkEach checks the items of a request one by one, and removes the denied ones. For example, if DeleteRecords names the topics a and b
+// and only a is allowed, the handler sees only a, and the error for b is added to its response. If no item is left, the request is
+// answered here.
+//
+// A denied item gets the result O that it would have in the error response to a request for it alone. results must not return nil.
+func checkEach[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results func(R) *[]O, check func(I) error) Decision {
+	denied := removeDenied(items, func(item I) *O {
 		err := check(item)
 		if err == nil {
 			return nil
 		}
-		// For a moment the request has only this item. split still ranges over the whole list, and sets items when it is done.
+		// For a moment the request has only this item. removeDenied still ranges over the whole list, and sets items when it is done.
 		*items = []I{item}
 		refusal := api.ErrorResponse(q, err).(R)
 		return &(*results(refusal))[0]
@@ -108,6 +112,7 @@ func each[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results fu
 	return answerIfEmpty(q, len(*items), narrowed(denied, results))
 }
 
+// answerIfEmpty answers a request whose items were all denied, so that no handler sees the empty request.
 func answerIfEmpty(q kmsg.Request, left int, v Decision) Decision {
 	if left > 0 || !v.Narrowed {
 		return v

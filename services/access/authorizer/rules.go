@@ -16,7 +16,7 @@ func (a *Access) Check(req kmsg.Request) Decision {
 		return rule(a, req)
 	}
 	// An API without a rule is closed to everybody.
-	return whole(req, errcode.ClusterAuthorizationFailed)
+	return failUnlessNone(req, errcode.ClusterAuthorizationFailed)
 }
 
 type rule func(*Access, kmsg.Request) Decision
@@ -28,9 +28,9 @@ func ruleFor(spec *api.Spec) rule {
 		return nil
 	case own != nil:
 		return own
-	case needs == api.Rights{None: true}:
+	case needs == api.Rights{None: true}: // The API is open to everybody.
 		return func(*Access, kmsg.Request) Decision { return Decision{} }
-	case needs == api.Rights{Cluster: needs.Cluster, OrCluster: needs.OrCluster}:
+	case needs == api.Rights{Cluster: needs.Cluster, OrCluster: needs.OrCluster}: // The API needs rights on the cluster only.
 		return func(a *Access, q kmsg.Request) Decision { return a.onCluster(q, a.spec.Needs.Cluster) }
 	}
 	return nil

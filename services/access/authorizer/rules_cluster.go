@@ -41,13 +41,13 @@ func (a *Access) config(kind kmsg.ConfigResourceType, name string) error {
 }
 
 func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Decision {
-	return each(q, &q.Resources, describeConfigsResults, func(r kmsg.DescribeConfigsRequestResource) error {
+	return checkEach(q, &q.Resources, describeConfigsResults, func(r kmsg.DescribeConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }
 
 func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Decision {
-	return each(q, &q.Resources, alterConfigsResults, func(r kmsg.AlterConfigsRequestResource) error {
+	return checkEach(q, &q.Resources, alterConfigsResults, func(r kmsg.AlterConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }
@@ -56,7 +56,7 @@ func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest)
 	if metadata.OwnChange(q).Own().Prefixed && a.client.On != api.Controller {
 		return Decision{} // The rights depend on each change's action, so the gateway's handler checks them.
 	}
-	return each(q, &q.Resources, incrementalAlterConfigsResults, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
+	return checkEach(q, &q.Resources, incrementalAlterConfigsResults, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }

@@ -60,7 +60,7 @@ func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Decision {
 		}
 		return Decision{}
 	}
-	denied := split(&q.CoordinatorKeys, func(key string) *kmsg.FindCoordinatorResponseCoordinator {
+	denied := removeDenied(&q.CoordinatorKeys, func(key string) *kmsg.FindCoordinatorResponseCoordinator {
 		if code := check(key); code != errcode.None {
 			return &kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: int16(code), ErrorMessage: new("")}
 		}
@@ -71,26 +71,26 @@ func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Decision {
 
 func (a *Access) joinGroup(q *kmsg.JoinGroupRequest) Decision {
 	// Unlike a coordinator's error, a denial does not echo the member id.
-	return whole(&kmsg.JoinGroupRequest{Version: q.Version}, a.group(q.Group))
+	return failUnlessNone(&kmsg.JoinGroupRequest{Version: q.Version}, a.group(q.Group))
 }
 
 func (a *Access) syncGroup(q *kmsg.SyncGroupRequest) Decision {
 	if q.Version >= 5 && (q.ProtocolType == nil || q.Protocol == nil) {
-		return whole(q, errcode.InconsistentGroupProtocol) // Kafka checks this first
+		return failUnlessNone(q, errcode.InconsistentGroupProtocol) // Kafka checks this first
 	}
-	return whole(q, a.group(q.Group))
+	return failUnlessNone(q, a.group(q.Group))
 }
 
 func (a *Access) heartbeat(q *kmsg.HeartbeatRequest) Decision {
-	return whole(q, a.group(q.Group))
+	return failUnlessNone(q, a.group(q.Group))
 }
 
 func (a *Access) leaveGroup(q *kmsg.LeaveGroupRequest) Decision {
-	return whole(q, a.group(q.Group))
+	return failUnlessNone(q, a.group(q.Group))
 }
 
 func (a *Access) consumerGroupHeartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) Decision {
-	return whole(q, a.subscription(q.Group, q.SubscribedTopicNames))
+	return failUnlessNone(q, a.subscription(q.Group, q.SubscribedTopicNames))
 }
 
 func (a *Access) listGroups(*kmsg.ListGroupsRequest) Decision {
@@ -104,11 +104,11 @@ func (a *Access) listGroups(*kmsg.ListGroupsRequest) Decision {
 
 func (a *Access) deleteGroups(q *kmsg.DeleteGroupsRequest) Decision {
 	q.Groups = slices.Compact(slices.Sorted(slices.Values(q.Groups)))
-	return each(q, &q.Groups, deleteGroupsResults, a.groupError)
+	return checkEach(q, &q.Groups, deleteGroupsResults, a.groupError)
 }
 
 func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Decision {
-	v := each(q, &q.Groups, describeGroupsResults, a.groupError)
+	v := checkEach(q, &q.Groups, describeGroupsResults, a.groupError)
 	return amending(v, func(r *kmsg.DescribeGroupsResponse) {
 		for i := range r.Groups {
 			a.operations(&r.Groups[i].AuthorizedOperations, acl.Group, r.Groups[i].Group)
@@ -117,7 +117,7 @@ func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Decision {
 }
 
 func (a *Access) consumerGroupDescribe(q *kmsg.ConsumerGroupDescribeRequest) Decision {
-	v := each(q, &q.Groups, consumerGroupDescribeResults, a.groupError)
+	v := checkEach(q, &q.Groups, consumerGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]

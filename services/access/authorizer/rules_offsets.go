@@ -11,18 +11,18 @@ import (
 
 func (a *Access) offsetCommit(q *kmsg.OffsetCommitRequest) Decision {
 	if code := a.group(q.Group); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
-	return each(q, &q.Topics, offsetCommitResults, func(t kmsg.OffsetCommitRequestTopic) error {
+	return checkEach(q, &q.Topics, offsetCommitResults, func(t kmsg.OffsetCommitRequestTopic) error {
 		return a.topicRef(q.Version >= 10, t.TopicID, t.Topic).Err()
 	})
 }
 
 func (a *Access) offsetDelete(q *kmsg.OffsetDeleteRequest) Decision {
 	if code := a.group(q.Group); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
-	denied := refuse[kmsg.OffsetDeleteResponseTopic](&q.Topics, func(t kmsg.OffsetDeleteRequestTopic) error {
+	denied := removeFailing[kmsg.OffsetDeleteResponseTopic](&q.Topics, func(t kmsg.OffsetDeleteRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 	return narrowed(denied, offsetDeleteResults)
@@ -33,9 +33,9 @@ func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Decision {
 		return a.offsetFetchGroups(q)
 	}
 	if code := a.group(q.Group); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
-	denied := refuse[kmsg.OffsetFetchResponseTopic](&q.Topics, func(t kmsg.OffsetFetchRequestTopic) error { return a.topic(t.Topic).Err() })
+	denied := removeFailing[kmsg.OffsetFetchResponseTopic](&q.Topics, func(t kmsg.OffsetFetchRequestTopic) error { return a.topic(t.Topic).Err() })
 	return amending(narrowed(denied, offsetFetchResults), func(r *kmsg.OffsetFetchResponse) {
 		r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.OffsetFetchResponseTopic) bool { return a.Hides(t.Topic) })
 	})
@@ -43,11 +43,11 @@ func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Decision {
 
 func (a *Access) offsetFetchGroups(q *kmsg.OffsetFetchRequest) Decision {
 	byID := q.Version >= 10
-	v := each(q, &q.Groups, offsetFetchGroupResults, func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
+	v := checkEach(q, &q.Groups, offsetFetchGroupResults, func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
 	denied := map[string][]kmsg.OffsetFetchResponseGroupTopic{}
 	for i := range q.Groups {
 		g := &q.Groups[i]
-		topics := refuse[kmsg.OffsetFetchResponseGroupTopic](&g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) error {
+		topics := removeFailing[kmsg.OffsetFetchResponseGroupTopic](&g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) error {
 			return a.topicRef(byID, t.TopicID, t.Topic).Err()
 		})
 		denied[g.Group] = append(denied[g.Group], topics...)

@@ -11,7 +11,7 @@ import (
 )
 
 func (a *Access) shareGroupHeartbeat(q *kmsg.ShareGroupHeartbeatRequest) Decision {
-	return whole(q, a.subscription(q.GroupID, q.SubscribedTopicNames))
+	return failUnlessNone(q, a.subscription(q.GroupID, q.SubscribedTopicNames))
 }
 
 func (a *Access) shareFetch(q *kmsg.ShareFetchRequest) Decision {
@@ -25,13 +25,13 @@ func (a *Access) shareAcknowledge(q *kmsg.ShareAcknowledgeRequest) Decision {
 // shareSession checks the group. The handler checks the topics, since a session has more of them than its requests name.
 func (a *Access) shareSession(q kmsg.Request, group *string) Decision {
 	if group == nil {
-		return whole(q, errcode.InvalidRequest)
+		return failUnlessNone(q, errcode.InvalidRequest)
 	}
-	return whole(q, a.group(*group))
+	return failUnlessNone(q, a.group(*group))
 }
 
 func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Decision {
-	v := each(q, &q.GroupIDs, shareGroupDescribeResults, a.groupError)
+	v := checkEach(q, &q.GroupIDs, shareGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.ShareGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]
@@ -54,14 +54,14 @@ func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Decision 
 }
 
 func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequest) Decision {
-	v := each(q, &q.Groups, describeShareGroupOffsetsResults, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error {
+	v := checkEach(q, &q.Groups, describeShareGroupOffsetsResults, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error {
 		return a.groupError(g.GroupID)
 	})
 	type result = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
 	denied := map[string][]result{}
 	for i := range q.Groups {
 		g := &q.Groups[i]
-		topics := split(&g.Topics, func(t kmsg.DescribeShareGroupOffsetsRequestGroupTopic) *result {
+		topics := removeDenied(&g.Topics, func(t kmsg.DescribeShareGroupOffsetsRequestGroupTopic) *result {
 			code := a.topic(t.Topic)
 			if code == errcode.None {
 				return nil
@@ -93,7 +93,7 @@ func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) D
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
 		return Decision{Response: api.ErrorResponse(q, err)}
 	}
-	denied := refuse[kmsg.AlterShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error {
+	denied := removeFailing[kmsg.AlterShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error {
 		return a.topic(t.Topic).WithMessage()
 	})
 	return narrowed(denied, alterShareGroupOffsetsResults)
@@ -103,7 +103,7 @@ func (a *Access) deleteShareGroupOffsets(q *kmsg.DeleteShareGroupOffsetsRequest)
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
 		return Decision{Response: api.ErrorResponse(q, err)}
 	}
-	denied := refuse[kmsg.DeleteShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error {
+	denied := removeFailing[kmsg.DeleteShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error {
 		return a.topic(t.Topic).WithMessage()
 	})
 	return narrowed(denied, deleteShareGroupOffsetsResults)

@@ -17,7 +17,7 @@ func (a *Access) streamsGroupHeartbeat(q *kmsg.StreamsGroupHeartbeatRequest) Dec
 			topics = append(topics, subtopologyTopics(s.SourceTopics, s.RepartitionSinkTopics, s.RepartitionSourceTopics, s.StateChangelogTopics)...)
 		}
 	}
-	return whole(q, a.subscription(q.Group, topics))
+	return failUnlessNone(q, a.subscription(q.Group, topics))
 }
 
 func subtopologyTopics(sources, sinks []string, repartitions, changelogs []kmsg.TopicInfo) []string {
@@ -29,11 +29,11 @@ func subtopologyTopics(sources, sinks []string, repartitions, changelogs []kmsg.
 }
 
 func (a *Access) streamsGroupTopologyDescriptionUpdate(q *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) Decision {
-	return whole(q, a.group(q.Group))
+	return failUnlessNone(q, a.group(q.Group))
 }
 
 func (a *Access) streamsGroupDescribe(q *kmsg.StreamsGroupDescribeRequest) Decision {
-	v := each(q, &q.Groups, streamsGroupDescribeResults, a.groupError)
+	v := checkEach(q, &q.Groups, streamsGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.StreamsGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]

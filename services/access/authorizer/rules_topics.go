@@ -14,7 +14,7 @@ import (
 
 // metadata works on the response alone, which also covers topics that are requested by id or all at once.
 func (a *Access) metadata(q *kmsg.MetadataRequest) Decision {
-	all := q.Topics == nil || q.Version == 0 && len(q.Topics) == 0
+	all := q.Topics == nil || (q.Version == 0 && len(q.Topics) == 0)
 	byID := slices.ContainsFunc(q.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != uuid.Zero })
 	return amending(Decision{}, func(r *kmsg.MetadataResponse) {
 		a.operations(&r.AuthorizedOperations, acl.Cluster, acl.ClusterName)
@@ -66,23 +66,23 @@ func (a *Access) describeTopicPartitions(q *kmsg.DescribeTopicPartitionsRequest)
 }
 
 func (a *Access) listOffsets(q *kmsg.ListOffsetsRequest) Decision {
-	return each(q, &q.Topics, listOffsetsResults, func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
+	return checkEach(q, &q.Topics, listOffsetsResults, func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
 }
 
 func (a *Access) deleteRecords(q *kmsg.DeleteRecordsRequest) Decision {
-	return each(q, &q.Topics, deleteRecordsResults, func(t kmsg.DeleteRecordsRequestTopic) error {
+	return checkEach(q, &q.Topics, deleteRecordsResults, func(t kmsg.DeleteRecordsRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 }
 
 func (a *Access) offsetForLeaderEpoch(q *kmsg.OffsetForLeaderEpochRequest) Decision {
-	return each(q, &q.Topics, offsetForLeaderEpochResults, func(t kmsg.OffsetForLeaderEpochRequestTopic) error {
+	return checkEach(q, &q.Topics, offsetForLeaderEpochResults, func(t kmsg.OffsetForLeaderEpochRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 }
 
 func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Decision {
-	return each(q, &q.Topics, describeProducersResults, func(t kmsg.DescribeProducersRequestTopic) error {
+	return checkEach(q, &q.Topics, describeProducersResults, func(t kmsg.DescribeProducersRequestTopic) error {
 		if err := kafka.CheckTopicName(t.Topic); err != nil {
 			return err // Kafka checks this first
 		}
@@ -90,8 +90,9 @@ func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Decision {
 	})
 }
 
-// denyOnce wraps the check of a topic for the APIs in which a repeated name is an error of its own, reported once, that takes
-// precedence over a denial. It removes the repetitions of denied names.
+// denyOnce wraps the check of a topic for CreateTopics and CreatePartitions. There a name that occurs twice gets one result, the error
+// "Duplicate topic name.", even if the topic is denied. The handler does that for allowed names. For denied names, denyOnce removes the
+// repetitions from items, and the check that it returns gives that error.
 func denyOnce[I any](items *[]I, name func(I) string, check func(string) error) func(I) error {
 	denied := map[string]error{}
 	*items = slices.DeleteFunc(*items, func(item I) bool {
@@ -108,7 +109,7 @@ func denyOnce[I any](items *[]I, name func(I) string, check func(string) error) 
 func (a *Access) createPartitions(q *kmsg.CreatePartitionsRequest) Decision {
 	check := denyOnce(&q.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic },
 		func(name string) error { return a.topic(name).Err() })
-	return each(q, &q.Topics, createPartitionsResults, check)
+	return checkEach(q, &q.Topics, createPartitionsResults, check)
 }
 
 func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Decision {
@@ -118,7 +119,7 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Decision {
 		}
 		return nil
 	})
-	v := each(q, &q.Topics, createTopicsResults, check)
+	v := checkEach(q, &q.Topics, createTopicsResults, check)
 	return amending(v, func(r *kmsg.CreateTopicsResponse) {
 		for i := range r.Topics {
 			t := &r.Topics[i]
@@ -140,9 +141,9 @@ func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Decision {
 		return Decision{}
 	}
 	if q.Version < 6 {
-		return each(q, &q.TopicNames, deleteTopicsResults, func(name string) error { return a.deleteByName(name).WithMessage() })
+		return checkEach(q, &q.TopicNames, deleteTopicsResults, func(name string) error { return a.deleteByName(name).WithMessage() })
 	}
-	denied := split(&q.Topics, func(t kmsg.DeleteTopicsRequestTopic) *kmsg.DeleteTopicsResponseTopic {
+	denied := removeDenied(&q.Topics, func(t kmsg.DeleteTopicsRequestTopic) *kmsg.DeleteTopicsResponseTopic {
 		var code errcode.Code
 		switch {
 		case (t.Topic == nil) == (t.TopicID == uuid.Zero):

@@ -13,13 +13,13 @@ import (
 
 func (a *Access) initProducerID(q *kmsg.InitProducerIDRequest) Decision {
 	if q.TransactionalID != nil {
-		return whole(q, a.transaction(*q.TransactionalID))
+		return failUnlessNone(q, a.transaction(*q.TransactionalID))
 	}
 	if d := a.image.ACLIndex().AuthorizeAny(&a.subject, acl.Write, acl.Topic); d.Allowed && !a.shutOut {
 		a.record(action{acl.Write, acl.Topic, ""}, d)
 		return Decision{}
 	}
-	return whole(q, a.cluster(acl.IdempotentWrite))
+	return failUnlessNone(q, a.cluster(acl.IdempotentWrite))
 }
 
 // addPartitionsToTxn adds all partitions or none. From version 4 on it is a request between brokers.
@@ -28,7 +28,7 @@ func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Decision 
 		return a.onCluster(q, acl.ClusterAction)
 	}
 	if code := a.transaction(q.TransactionalID); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
 	resp := api.ErrorResponse(q, errcode.OperationNotAttempted.Err()).(*kmsg.AddPartitionsToTxnResponse)
 	var v Decision
@@ -50,29 +50,29 @@ func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Decision 
 
 func (a *Access) addOffsetsToTxn(q *kmsg.AddOffsetsToTxnRequest) Decision {
 	if code := a.transaction(q.TransactionalID); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
-	return whole(q, a.group(q.Group))
+	return failUnlessNone(q, a.group(q.Group))
 }
 
 func (a *Access) endTxn(q *kmsg.EndTxnRequest) Decision {
-	return whole(q, a.transaction(q.TransactionalID))
+	return failUnlessNone(q, a.transaction(q.TransactionalID))
 }
 
 func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Decision {
 	if code := a.transaction(q.TransactionalID); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
 	if code := a.group(q.Group); code != errcode.None {
-		return whole(q, code)
+		return failUnlessNone(q, code)
 	}
-	return each(q, &q.Topics, txnOffsetCommitResults, func(t kmsg.TxnOffsetCommitRequestTopic) error {
+	return checkEach(q, &q.Topics, txnOffsetCommitResults, func(t kmsg.TxnOffsetCommitRequestTopic) error {
 		return a.topicRef(q.Version >= 6, t.TopicID, t.Topic).Err()
 	})
 }
 
 func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Decision {
-	v := each(q, &q.TransactionalIDs, describeTransactionsResults, func(id string) error {
+	v := checkEach(q, &q.TransactionalIDs, describeTransactionsResults, func(id string) error {
 		return a.transaction(id).Err()
 	})
 	return amending(v, func(r *kmsg.DescribeTransactionsResponse) {

@@ -7,15 +7,16 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 )
 
-// These checks only give the reader of a shared topic clear errors. What protects the topic is that no writer knows the reader's name for it.
+// A tenant reads a topic that is shared with it under a name of its own. The code that changes topics does not know that name, which is
+// what protects the topic. The checks here only give the reader a clear error when it tries.
 
 // WithoutACLs returns the authorizer for the readers of shared topics in a cluster that has none. It denies only changes to those topics.
 func WithoutACLs(log *audit.Log) *Authorizer {
 	return &Authorizer{trustsAll: true, audit: log, denials: new(atomic.Int64)}
 }
 
-// changesSharedTopic reports whether an action is one that no ACL can give to a reader. Creating is none: it fails because the topic
-// exists, which applications expect.
+// changesSharedTopic reports whether an action would change a topic that is shared with the client, which no ACL can allow. Create does
+// not count: it fails later because the topic exists, and applications expect that error.
 func (a *Access) changesSharedTopic(x action) bool {
 	if x.resource != acl.Topic || a.shared.Named(x.name) == nil {
 		return false

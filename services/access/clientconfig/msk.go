@@ -24,7 +24,7 @@ func mskLogin(module Properties) (sasl.Mechanism, error) {
 	role := module.Get("awsRoleArn")
 	id := module.Get("awsRoleAccessKeyId")
 	secret := module.Get("awsRoleSecretAccessKey")
-	if (id == "") != (secret == "") || id != "" && role == "" {
+	if (id == "") != (secret == "") || (id != "" && role == "") {
 		return nil, errors.New("sasl.jaas.config: expected awsRoleAccessKeyId and awsRoleSecretAccessKey together, and with awsRoleArn")
 	}
 	if id != "" {

@@ -21,7 +21,8 @@ var (
 		sasl.oauthbearer.header.urlencode sasl.oauthbearer.extensions`)
 )
 
-// printableKey leaves out the pieces of a secret that become keys when a continued line lacks its backslash.
+// printableKey matches the keys that a message may quote. If a secret spans several lines and one lacks its backslash, the next line is
+// parsed as a key, and must not be printed.
 var printableKey = regexp.MustCompile(`^([a-z][a-z0-9]*([._-][a-z0-9]+)+|[a-z]{1,12})$`)
 
 // TLSKeys returns the keys that TLS reads, each with a prefix.

@@ -13,13 +13,14 @@ import (
 // reviewInterval is how long an idle connection can outlive its admission.
 const reviewInterval = time.Second
 
-// admission is what a connection's right to stay open rests on; immutable.
+// admission is the tenant and the account with which a connection has logged in; immutable. The connection is closed when the metadata
+// no longer admits them: the tenant is deleted or suspended, the user is deleted, the password is revoked, or the token has ended.
 type admission struct {
 	tenant   tenant.Prefix
 	identity sasl.Identity
 }
 
-// check says why the metadata no longer admits a connection. A nil admission rests on nothing.
+// check returns why the metadata no longer admits a connection, or nil. A connection that is still logging in has a nil admission, which passes.
 func (a *admission) check(image metadata.Reader) error {
 	if a == nil {
 		return nil
@@ -36,7 +37,8 @@ func (a *admission) check(image metadata.Reader) error {
 
 // enter completes a login. After an error the connection must be closed.
 //
-// The admission is published before it is checked. So a change of the metadata is seen here, or else by a review that finds the admission.
+// The admission is stored before it is checked. Suppose that the user is deleted during the login. If the image has the deletion by the
+// time of the check, the check fails. If the deletion comes later, so does the pass of reviewAdmissions for it, which finds the admission.
 func (c *Conn) enter() error {
 	if err := c.chooseTenant(); err != nil {
 		return err
@@ -49,7 +51,7 @@ func (c *Conn) enter() error {
 	return a.check(c.server.deps.Image())
 }
 
-// checkAdmission is for each request, so it looks at each image only once.
+// checkAdmission runs for each request, so it repeats the check only when the image has changed.
 func (c *Conn) checkAdmission() error {
 	image := c.server.deps.Image()
 	if image.Offset() == c.checkedOffset {

@@ -14,7 +14,7 @@ import (
 
 // connections counts the open connections and the rates of new ones.
 type connections struct {
-	// window is the longest delay, burst how much of a rate may be used at once.
+	// Each rate is a token bucket that saves up for burst at most. window is the longest time for which a connection is delayed.
 	window, burst time.Duration
 
 	mu sync.Mutex
@@ -27,7 +27,7 @@ type connections struct {
 	stopped bool
 }
 
-// rateKey is a listener, an address, or with neither the process.
+// rateKey selects the rate of a listener or of an address. The zero value selects that of the whole process.
 type rateKey struct {
 	listener string
 	address  netip.Addr

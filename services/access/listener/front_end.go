@@ -111,7 +111,7 @@ func Choose(listeners []*Local, names []string, count int) ([]*Local, error) {
 	return chosen, nil
 }
 
-// preference makes a front end ask for credentials if any operator's listener does.
+// preference ranks the listeners for Choose; the highest wins. So a front end asks for credentials if any of the operator's listeners does.
 func (l *Local) preference() int {
 	switch {
 	case l.ForTenants():

@@ -17,7 +17,8 @@ import (
 
 const (
 	maxLogins = 10_000
-	// loginLife bounds how long a token outlives the withdrawal of its key. A changed password ends a login at once.
+	// loginLife is how long accepted credentials are remembered, and so how long a token still works after its provider has withdrawn
+	// the signing key. A changed password ends a remembered login at once.
 	loginLife = time.Minute
 )
 
@@ -36,7 +37,10 @@ type HTTPLogins struct {
 }
 
 // NewHTTPLogins returns logins that remember nothing yet.
-func NewHTTPLogins() *HTTPLogins { return &HTTPLogins{slots: ratelimit.NewSlots(8, 2)} }
+func NewHTTPLogins() *HTTPLogins {
+	const passwordChecks, perAddress = 8, 2
+	return &HTTPLogins{slots: ratelimit.NewSlots(passwordChecks, perAddress)}
+}
 
 func (l *HTTPLogins) get(key [sha256.Size]byte) Login {
 	l.mu.Lock()
@@ -53,7 +57,7 @@ func (l *HTTPLogins) put(key [sha256.Size]byte, login Login) {
 	l.accepted[key] = login
 }
 
-// Identify returns who the Kafka listener would take a client for that came with the request's credentials.
+// Identify authenticates an HTTP request as the Kafka listener would authenticate a client with the same password, token or certificate.
 func (l *HTTPLogins) Identify(kafka *Local, origin Origin, req *http.Request) (none Login, _ error) {
 	if !kafka.HasLogin() {
 		if req.TLS == nil || len(req.TLS.VerifiedChains) == 0 {

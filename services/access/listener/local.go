@@ -143,6 +143,7 @@ func (l *Local) Authenticate(ctx context.Context, o Origin, clients ...saslclien
 	return Login{}, ErrAuthentication
 }
 
+// converse runs a SASL exchange between a client and a server in this process, until the server accepts or refuses.
 func converse(ctx context.Context, client saslclient.Mechanism, server sasl.Exchange, now time.Time) (*sasl.Identity, error) {
 	session, message, err := client.Authenticate(ctx, "")
 	for err == nil {
@@ -156,6 +157,7 @@ func converse(ctx context.Context, client saslclient.Mechanism, server sasl.Exch
 	return nil, err
 }
 
+// fingerprint returns Login.Fingerprint: a digest of the user's stored key or password, or for OAuth of the name of the groups claim.
 func (l *Local) fingerprint(user, mechanism string) uint64 {
 	_, name, _ := strings.Cut(user, ":")
 	var secret []byte

@@ -32,12 +32,16 @@ type login struct {
 	ctx       context.Context
 	from      io.Reader
 	readBytes int
-	large     bool
+	// large means that the login has read more than smallLoginBytes, and holds one of the maxLargeLogins places.
+	large bool
 	// lastFrame tells the client of a failure, after the delay.
 	lastFrame []byte
-	// begun is set once the login has had its address's turn, and stepBegan while it holds a slot. While handshaking, each read begins a step.
-	begun, handshaking bool
-	stepBegan          time.Time
+	// begun means that the login has passed loginQueue.arrivals.
+	begun bool
+	// handshaking is set from the ClientHello to the end of the TLS handshake. Meanwhile each read from the client begins a step.
+	handshaking bool
+	// stepBegan is when the current step got its slot; zero between steps. See login_queue.go.
+	stepBegan time.Time
 }
 
 func (l *login) Read(p []byte) (int, error) {

@@ -9,9 +9,12 @@ import (
 	"chancery.example/chancery.git/services/base/ratelimit"
 )
 
-// Go's scheduler would run thousands of TLS handshakes beside each other, and everything else in the process behind them. So a handshake
-// computes only while it holds one of a few slots. It never holds one while it waits for its client. A SASL message costs no more than
-// an ordinary request, and takes no slot.
+// When thousands of clients connect at once, Go's scheduler would run all their TLS handshakes side by side, and everything else in the
+// process would wait behind them. So a handshake computes only while it holds one of a few slots. A step is such a stretch of computing:
+// it begins when bytes from the client have arrived, and ends before the next read or write, so a slow client holds no slot.
+//
+// One address may use all slots while no other waits. A SASL message costs no more than an ordinary request, and takes no slot. So a
+// login that waits for an OAuth provider holds up no other.
 
 const (
 	// In a busy process, a slot's holder waits for the scheduler far longer than it computes. So slotsPerProcessor is how many steps
@@ -77,7 +80,7 @@ func (l *login) beginStep() error {
 	return nil
 }
 
-// endStep does nothing between two steps.
+// endStep charges the current step and releases its slot. It does nothing if no step is running.
 func (l *login) endStep() {
 	if l.stepBegan.IsZero() {
 		return

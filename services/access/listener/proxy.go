@@ -69,7 +69,7 @@ func readProxyV1(r io.Reader, line []byte) (netip.Addr, error) {
 	}
 	if len(fields) == 6 {
 		source, _ := netip.ParseAddr(fields[2])
-		if fields[1] == "TCP4" && source.Is4() || fields[1] == "TCP6" && source.Is6() {
+		if (fields[1] == "TCP4" && source.Is4()) || (fields[1] == "TCP6" && source.Is6()) {
 			return source.Unmap().WithZone(""), nil
 		}
 	}

@@ -21,7 +21,7 @@ type Proxies []netip.Prefix
 // AllProxies returns the proxy.protocol.sources of all listeners together.
 func AllProxies(properties map[string]string) (all Proxies, err error) {
 	for key, value := range properties {
-		if key == proxySourcesKey || strings.HasPrefix(key, "listener.name.") && strings.HasSuffix(key, "."+proxySourcesKey) {
+		if key == proxySourcesKey || (strings.HasPrefix(key, "listener.name.") && strings.HasSuffix(key, "."+proxySourcesKey)) {
 			networks, err := parseNetworks(slices.DeleteFunc(configdef.SplitList(value), func(s string) bool { return s == "" }))
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", key, err)
@@ -76,12 +76,13 @@ func (c *optionalProxyConn) readHeader() {
 	defer time.AfterFunc(proxyHeaderTimeout, func() { _ = c.Close() }).Stop()
 	start, err := c.in.Peek(len(proxyV1Signature))
 	c.err = err
-	if err != nil || string(start) != proxyV1Signature && !strings.HasPrefix(proxyV2Signature, string(start)) {
+	hasHeader := string(start) == proxyV1Signature || strings.HasPrefix(proxyV2Signature, string(start))
+	if err != nil || !hasHeader {
 		return
 	}
 	var client netip.Addr
 	client, c.err = readProxyHeader(c.in)
-	if !client.IsValid() || c.hidesLoopback && client.IsLoopback() {
+	if !client.IsValid() || (c.hidesLoopback && client.IsLoopback()) {
 		client = netip.IPv4Unspecified()
 	}
 	c.peer = net.TCPAddrFromAddrPort(netip.AddrPortFrom(client, 0))

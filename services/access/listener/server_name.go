@@ -10,7 +10,8 @@ func (c *Conn) sentName() string {
 	return c.tls.ConnectionState().ServerName
 }
 
-// splitName separates the prefix that names a storage node. A tenant's server name has none, whatever it looks like.
+// splitName splits the TLS server name into the storage node that its prefix names (broker.host.prefixes) and the host after it.
+// named is false if there is no such prefix. A name that is registered as a tenant's server name is never split, even if it seems to have one.
 func (c *Conn) splitName() (node int32, host string, named bool) {
 	name := c.sentName()
 	node, host, named = c.server.config.HostPrefixes[c.Listener].Cut(name)
@@ -32,8 +33,8 @@ func (c *Conn) NamedNode() (int32, bool) {
 	return node, named
 }
 
-// checkServerName refuses a name that is one tenant's own and also that of a broker of another: a guess could put records into the
-// wrong tenant.
+// checkServerName refuses a server name with two meanings: as a whole it belongs to one tenant, and without a broker's prefix it belongs
+// to another. A guess could put records into the wrong tenant.
 func (c *Conn) checkServerName() error {
 	name := c.sentName()
 	tenants := c.server.deps.Image().Tenants()

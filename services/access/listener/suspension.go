@@ -7,9 +7,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/sasl"
 )
 
-// A suspended tenant's client is refused during its login where it has one, because clients report that, and retry after a plain close.
+// The client of a suspended tenant is refused within its SASL login or its TLS handshake, if the listener has either. Clients report a
+// failed login to their application, whereas they only reconnect if the connection is closed afterwards.
 
-// checkSuspension leaves all other reasons to refuse a user to chooseTenant.
+// checkSuspension fails if the user's tenant may not connect. All other reasons to refuse a user are left to chooseTenant.
 func (c *Conn) checkSuspension(user string) error {
 	t, _ := c.server.deps.Image().Tenants().Choose(c.Listener, c.ServerName(), user)
 	return t.CheckConnect()

@@ -19,7 +19,7 @@ type tlsServer struct {
 	base  *tls.Config
 	rules principal.Rules
 	store atomic.Pointer[tlsconfig.Store]
-	// hosts are the advertised names that a replaced file must not drop.
+	// hosts are the advertised names. A renewed certificate is refused if it lacks one that the old certificate has.
 	hosts []string
 	// rejected is why the dynamic settings are not in use; nil if they are.
 	rejected atomic.Pointer[error]

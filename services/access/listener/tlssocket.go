@@ -36,7 +36,8 @@ type tlsSocket struct {
 
 	// login is read in place of the socket until the client has authenticated; no pooled buffer is lent before that.
 	login *login
-	// unread is part of large or, before the login and when it is less than a header, of small.
+	// unread is the ciphertext that has been read from the socket, but not passed to crypto/tls yet. It points into large, which is
+	// borrowed from the pool. It points into small before the login has ended, and whenever it is shorter than a record's header.
 	unread []byte
 	small  [512]byte
 	large  *[batchBytes]byte
@@ -59,7 +60,8 @@ func (s *tlsSocket) Read(p []byte) (int, error) {
 	if s.failed != nil {
 		return 0, s.failed
 	}
-	for len(s.unread) == 0 || s.recordLeft == 0 && len(s.unread) < recordHeaderBytes {
+	// Within a record any byte will do. A new record needs its whole header, which has the length.
+	for len(s.unread) == 0 || (s.recordLeft == 0 && len(s.unread) < recordHeaderBytes) {
 		if s.onlyArrived {
 			return 0, os.ErrDeadlineExceeded // crypto/tls can go on after a timeout, also in the middle of a record.
 		}
@@ -79,7 +81,7 @@ func (s *tlsSocket) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Write ends a login's step, because the client may not be reading.
+// Write first releases the slot of a handshake's step, because the write blocks if the client does not read.
 func (s *tlsSocket) Write(p []byte) (int, error) {
 	if s.login != nil {
 		s.login.endStep()

@@ -43,7 +43,7 @@ func findLiteralResources(image metadata.Reader) map[resourceKey][]acl.Binding {
 // maxComparisons bounds the time of a request with many filters for a name that many rules have.
 const maxComparisons = 1_000_000
 
-// onSameName returns the stored rules of the same owner that have the name of a rule's resource literally.
+// onSameName returns the stored ACLs of the same tenant, or of the operator, whose resource has literally the name that b has.
 func (x *Exchange) onSameName(b acl.Binding) []acl.Binding {
 	rules := x.literalResources()[resourceKeyOf(x.storedACL(b))]
 	x.comparisons += len(rules)
@@ -56,7 +56,7 @@ func (x *Exchange) onSameName(b acl.Binding) []acl.Binding {
 
 // resolveResource resolves the resource of a rule whose principal is resolved.
 func (s *Scope) resolveResource(b acl.Binding) (_ acl.Binding, err error) {
-	b.Name, err = s.keeping(inUsers).Resource(b.Type, b.Name)
+	b.Name, err = s.resolverFor(inUsers).Resource(b.Type, b.Name)
 	if err != nil || s.prefix != "" {
 		return b, err
 	}
@@ -81,10 +81,12 @@ func (x *Exchange) createACLs(q *kmsg.CreateACLsRequest) {
 		}
 		x.refuse(x.checkUnambiguous(inPrincipals, clientquota.User(b.Principal)))
 		var err error
-		b.Principal, err = x.keeping(inPrincipals).Principal(b.Principal)
+		b.Principal, err = x.resolverFor(inPrincipals).Principal(b.Principal)
 		x.refuse(err)
 		meant, err := x.resolveResource(b)
-		if meant == b || !mayBeLiteral(b) || !slices.ContainsFunc(x.onSameName(b), mayBeLiteral) {
+		// If older ACLs have the name of this group or transactional id literally, the new one keeps it too.
+		staysLiteral := meant != b && mayBeLiteral(b) && slices.ContainsFunc(x.onSameName(b), mayBeLiteral)
+		if !staysLiteral {
 			b = meant
 			x.refuse(err)
 		}
@@ -94,11 +96,12 @@ func (x *Exchange) createACLs(q *kmsg.CreateACLsRequest) {
 	}
 }
 
-// resolveFilter leaves a name that cannot be resolved, since no rule has it.
+// resolveFilter resolves the principal and the resource of a filter, in place. The resource stays as it is written if the filter
+// matches a stored ACL that has the name literally. A name that cannot be resolved is no error here: it just matches nothing.
 func (x *Exchange) resolveFilter(f *acl.Filter) {
 	b := acl.Binding{Principal: acl.Everyone}
 	if f.Principal != nil {
-		b.Principal, _ = x.keeping(inPrincipals).Principal(*f.Principal)
+		b.Principal, _ = x.resolverFor(inPrincipals).Principal(*f.Principal)
 		f.Principal = &b.Principal
 	}
 	if f.ResourceName == nil {

@@ -8,7 +8,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-// resourceSpellings has the kinds of resources that get configs under any name. The others refuse a name that they do not know.
+// resourceSpellings has an entry for groups and for client metrics, whose configs can be stored under any name. Other kinds of
+// resources need no resolving, because a name that does not exist is refused for them anyway.
 type resourceSpellings map[kmsg.ConfigResourceType]spellings
 
 func newResourceSpellings() resourceSpellings {

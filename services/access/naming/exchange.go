@@ -30,6 +30,7 @@ type Exchange struct {
 	// Refusal, if not nil, fails the whole request. It reveals tenants and users, so it is only for a client that is authorized.
 	Refusal error
 
+	// comparisons counts towards maxComparisons.
 	comparisons int
 	// restore puts the client's spelling into the response, because clients find their results by the names that they have sent.
 	restore func(kmsg.Response)
@@ -105,7 +106,7 @@ func (x *Exchange) Restore(key, version int16, body []byte) ([]byte, error) {
 	return api.AppendResponse(nil, resp), nil
 }
 
-// spellings has what a client has written, by what it means.
+// spellings maps each resolved name of a request to the text that the client has written for it.
 type spellings map[string]string
 
 // replace puts a resolved name into a request. Two spellings of one name are refused, because they would get only one result.

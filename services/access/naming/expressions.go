@@ -10,7 +10,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// deadInPolicy returns the expressions of a rule that name a tenant, although they are matched against names without one.
+// deadInPolicy returns the regular expressions of a rule that name a tenant, such as @acme/.*. They are dead, which means that they
+// can never match: a rule is matched against a topic's name without its tenant.
 func deadInPolicy(rule topicpolicy.Rule) []string {
 	return slices.DeleteFunc([]string{rule.Pattern, rule.Except}, func(expression string) bool {
 		names, hasPrefix := tenantname.InExpression(expression)

@@ -15,7 +15,8 @@ import (
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
-// survey compares what is stored with what the same words would store today.
+// survey finds the literal names in an image. It resolves each stored name as if a client wrote it today. If the result differs, as for
+// an ACL that has the principal @acme/alice literally, the rule probably does not do what its author meant, and gets a row.
 type survey struct {
 	image    metadata.Reader
 	operator tenantname.Resolver
@@ -63,7 +64,7 @@ func (s *survey) escaped(kind tenantname.Kind, stored string) (string, error) {
 	return s.operator.Escape(kind, stored), nil
 }
 
-// add notes a rule that would be stored otherwise, or be refused.
+// add appends the row of a literal rule. meant is how the rule would be stored today, unless it would get a refusal.
 func (s *survey) add(row report.LiteralName, meant report.NamedRule, refusal error) {
 	if refusal == nil {
 		row.Meant = &meant
@@ -76,7 +77,7 @@ func (s *survey) users() {
 	seen := map[string]bool{}
 	for _, c := range s.image.ScramCredentials() {
 		meant, err := s.meant(tenantname.User, c.Name)
-		if meant == c.Name && err == nil || seen[c.Name] {
+		if (meant == c.Name && err == nil) || seen[c.Name] {
 			continue
 		}
 		seen[c.Name] = true

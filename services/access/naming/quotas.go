@@ -33,7 +33,7 @@ func (s *Scope) hasQuotas(e tenantname.Entity) bool {
 
 // entityToStore resolves the entity of a quota that is being set.
 func (s *Scope) entityToStore(written tenantname.Entity) (tenantname.Entity, error) {
-	meant, err := s.keeping(inQuotaUsers).Entity(written)
+	meant, err := s.resolverFor(inQuotaUsers).Entity(written)
 	if user := written[tenantname.UserPart]; err == nil && user != nil && !s.hasQuotas(written) {
 		err = s.checkUnambiguous(inQuotaUsers, *user)
 	}
@@ -43,9 +43,10 @@ func (s *Scope) entityToStore(written tenantname.Entity) (tenantname.Entity, err
 	return tenantname.CompleteEntity(meant)
 }
 
-// entityToFind prefers an incomplete entity that a release has stored, so that it can be deleted.
+// entityToFind resolves the entity of a quota that is looked up or deleted. The operator's entities are normally completed with
+// tenantname.CompleteEntity. But if an earlier release has stored quotas under the incomplete entity, that one is meant, so that it can be deleted.
 func (s *Scope) entityToFind(written tenantname.Entity) tenantname.Entity {
-	meant, _ := s.keeping(inQuotaUsers).Entity(written) // It is then not found.
+	meant, _ := s.resolverFor(inQuotaUsers).Entity(written) // An entity that cannot be resolved matches nothing.
 	if s.prefix == "" && !s.hasQuotas(meant) {
 		meant, _ = tenantname.CompleteEntity(meant)
 	}

@@ -1,5 +1,8 @@
 // Package naming resolves names such as @acme/shop in the requests that manage users, ACLs, quotas, tokens and the configs of groups,
-// on every listener. It also finds what is stored under such a name literally, which keeps its meaning.
+// on every listener. For the operator, @acme/shop means the name shop with the prefix of the tenant acme.
+//
+// A name is literal if something is stored under exactly that text, such as a user who was created as "@acme/shop" before the tenant
+// existed. A literal name is not resolved, so what is stored keeps its meaning and can still be deleted.
 //
 // Package tenantname has the rules. This package must never authorize or execute a request.
 package naming
@@ -18,24 +21,26 @@ import (
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
-// Scope is the names of one client in one image.
+// Scope resolves the names that one client writes, against one image.
 type Scope struct {
 	image    metadata.Reader
 	prefix   tenant.Prefix
 	resolver tenantname.Resolver
-	// These take one pass over all rules, and are called only for a name that may be a tenant's.
+	// Each of these functions scans the image once, at its first call. They are called only for a name that looks like a tenant's.
 	literals         func() map[literal]bool
 	literalResources func() map[resourceKey][]acl.Binding
 }
 
-// literal is a name that something has, although it looks like a tenant's. It is the name that its owner sees. So nothing that a
-// tenant stores changes what another client's names mean.
+// literal is a stored name that looks like a tenant's, such as @acme/shop. owner is the tenant that has stored it, or empty for the
+// operator, and name lacks the owner's prefix. A client sees only its own literals, so nothing that a tenant stores changes what
+// another client's names mean.
 type literal struct {
 	in    place
 	owner tenant.Prefix
 	name  string
 }
 
+// place is the kind of metadata in which a name is stored: users, the principals of ACLs, quotas, or the owners of tokens.
 type place int8
 
 const (
@@ -93,25 +98,30 @@ func findLiterals(image metadata.Reader) map[literal]bool {
 	return all
 }
 
-func (s *Scope) has(in place, name string) bool { return s.literals()[literal{in, s.prefix, name}] }
+// isLiteralIn reports whether the client's tenant, or the operator, has stored a name literally in some place.
+func (s *Scope) isLiteralIn(in place, name string) bool {
+	return s.literals()[literal{in, s.prefix, name}]
+}
 
-// keeping resolves all names but those that a user really has, or a rule in one place.
-func (s *Scope) keeping(in place) tenantname.Func {
+// resolverFor returns the function that resolves the names for one place. It leaves a user's name as it is if a user really has that
+// name, or if the name is stored literally in that place. For quotas it also leaves literal client ids.
+func (s *Scope) resolverFor(in place) tenantname.Func {
 	return func(kind tenantname.Kind, written string) (string, error) {
 		return s.resolver.Keeping(func(name string) bool {
 			if kind == tenantname.User {
-				return s.has(inUsers, name) || s.has(in, name)
+				return s.isLiteralIn(inUsers, name) || s.isLiteralIn(in, name)
 			}
-			return in == inQuotaUsers && s.has(inClientIDs, name)
+			return in == inQuotaUsers && s.isLiteralIn(inClientIDs, name)
 		}).Resolve(kind, written)
 	}
 }
 
-// checkUnambiguous refuses a new rule for a name that is literal only because of older rules, while logins take it for a tenant's
-// user. As a literal, the new rule would not apply to that user. If it were resolved, a deletion by the same name would miss it.
+// checkUnambiguous refuses a new rule for a name with two meanings. For example, an older ACL has the principal @acme/alice literally,
+// while a login as @acme/alice is the user alice of the tenant acme. If the new rule kept the literal name, it would not apply to that
+// user. If its name were resolved, a deletion by the same name would miss it.
 func (s *Scope) checkUnambiguous(in place, written string) error {
-	meant, _ := s.keeping(inUsers)(tenantname.User, written) // A name that is refused has no second meaning.
-	if meant == written || !s.has(in, written) {
+	meant, _ := s.resolverFor(inUsers)(tenantname.User, written) // A name that is refused has no second meaning.
+	if meant == written || !s.isLiteralIn(in, written) {
 		return nil
 	}
 	if !s.image.HasScramUser(s.prefix.Add(meant)) && !strings.HasSuffix(meant, acl.Wildcard) {
@@ -121,8 +131,8 @@ func (s *Scope) checkUnambiguous(in place, written string) error {
 		"for that user, or delete those rules first; 'chancery diagnose' lists them for the operator.", written, meant)
 }
 
-// LiteralUsers returns the users whose own names begin with a tenant's, as in @acme/alice. If the client can name no such tenant,
-// a rule is enough evidence of a user.
+// LiteralUsers returns the users whose real names begin with a tenant's, as in @acme/alice. Normally only stored users count. If the
+// client cannot name such a tenant, a name in an ACL, a quota or a token counts too.
 func (s *Scope) LiteralUsers(tenantName string) []string {
 	users := map[string]bool{}
 	for l := range s.literals() {

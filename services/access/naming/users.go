@@ -10,7 +10,7 @@ import (
 
 // userToStore resolves the name of a user who gets a password or a token.
 func (x *Exchange) userToStore(in place, written string) string {
-	meant, err := x.keeping(in)(tenantname.User, written)
+	meant, err := x.resolverFor(in)(tenantname.User, written)
 	x.refuse(err)
 	if meant != written && (meant == "" || tenant.IsPrefix(meant)) {
 		x.refuse(errcode.InvalidRequest.Errorf("%q names no user: expected a name after the tenant.", written))
@@ -18,8 +18,9 @@ func (x *Exchange) userToStore(in place, written string) string {
 	return meant
 }
 
+// userToFind resolves the name of a user who is looked up or deleted.
 func (x *Exchange) userToFind(in place, written string) string {
-	meant, _ := x.keeping(in)(tenantname.User, written) // It is then not found.
+	meant, _ := x.resolverFor(in)(tenantname.User, written) // After an error the name is unchanged, and matches nothing.
 	return meant
 }
 

@@ -11,7 +11,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/principal"
 )
 
-// maxGroupsBytes bounds what each check of a right goes through, and the console's cookie. It is twice Entra ID's 200 ids.
+// maxGroupsBytes bounds the groups of a token, because each check of an ACL goes through them and the console's cookie holds them.
+// It is about twice the size of the 200 group ids that Entra ID puts into a token at most.
 const maxGroupsBytes = 16 << 10
 
 // The part of JSONPath that names one claim: $.a.b, $['a.b'].c, and either with [*] at its end.

@@ -124,6 +124,8 @@ func (s *keySet) status() (loaded bool, err error) {
 	return s.loaded, s.err
 }
 
+// run loads the keys until ctx is done: at each interval, with a backoff after a failure, and when a login asks for it. Loads that logins
+// ask for are at least requestedGap apart.
 func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 	logger = logger.With("url", s.url.Redacted())
 	if store, err := tlsconfig.Open(s.tls); err == nil { // Each load reports an error.
@@ -239,7 +241,7 @@ func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
 		Timeout:   fetchTimeout,
 		Transport: &http.Transport{TLSClientConfig: config, Proxy: proxyFor, DisableKeepAlives: true},
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
-			if len(via) > maxRedirects || s.url.Scheme == "https" && next.URL.Scheme != "https" {
+			if len(via) > maxRedirects || (s.url.Scheme == "https" && next.URL.Scheme != "https") {
 				return errors.New("too many redirects, or a redirect from https to http")
 			}
 			return nil

@@ -54,7 +54,7 @@ func parseKey(text []byte) (k key, err error) {
 		_ = json.Unmarshal(text, &named) // Decoding may have stopped before the id.
 		return key{ID: named.Kid}, err
 	}
-	if cmp.Or(k.Use, "sig") != "sig" || len(k.Operations) > 0 && !slices.Contains(k.Operations, "verify") {
+	if cmp.Or(k.Use, "sig") != "sig" || (len(k.Operations) > 0 && !slices.Contains(k.Operations, "verify")) {
 		return k, errOtherUse
 	}
 	curve := map[string]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}[k.Curve]

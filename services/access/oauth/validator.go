@@ -134,7 +134,7 @@ func (v *Validator) verify(token string, claims ...any) error {
 	if verifyWith(keys, parsed, claims) == nil {
 		return nil
 	}
-	// The provider may have begun to sign with a new key. Clients take a refusal as final, so only its present keys can justify one.
+	// The provider may have begun to sign with a new key. Clients take a refused login as final, so the keys are loaded again first.
 	keys, err = v.keys.latest()
 	if err != nil {
 		return fmt.Errorf("%w: no known key verifies the token, and the keys cannot be loaded from %s: %w",

@@ -31,7 +31,8 @@ func Answer(image metadata.Reader, q report.CopyQuery) []mirror.SourceTenant {
 	}
 	copies := Read(image, tenants)
 	sizes := lists.Index(tenants, func(t *tenant.Tenant) (tenant.Prefix, int64) { return t.Prefix, sizeOf(image, copies[t.Prefix]) })
-	if q.Whole { // The small ones come first, so that one which keeps rewriting megabytes holds back no other.
+	if q.Whole {
+		// Small tenants come first, so that a tenant that keeps rewriting megabytes cannot fill every answer.
 		tenants = slices.SortedStableFunc(slices.Values(tenants), func(a, b *tenant.Tenant) int { return cmp.Compare(sizes[a.Prefix], sizes[b.Prefix]) })
 	}
 	var sent int64

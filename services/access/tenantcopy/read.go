@@ -1,5 +1,5 @@
-// Package tenantcopy reads what follows of a tenant from the metadata. The source answers with it, and the standby compares it with
-// its own.
+// Package tenantcopy reads from the metadata what a link copies of a tenant: its settings, users, ACLs and quotas. What is copied is
+// said to follow. The source cluster answers the link with such a copy, and the standby compares it with the copy of its own tenant.
 //
 // It is pure. Its results have the users' stored keys if the image has them, and must never be logged.
 package tenantcopy
@@ -46,7 +46,7 @@ func Read(image metadata.Reader, tenants []*tenant.Tenant) Copies {
 	return all
 }
 
-// The names in TenantCopy.Stays of what the operator of a standby may have given the tenant there.
+// TenantCopy.Stays lists what a link cannot copy. These are its keys for what the operator of a standby can set up there instead.
 const (
 	Listeners   = "listeners"
 	ServerNames = "server.names"
@@ -94,7 +94,8 @@ func Members(t *tenant.Tenant) map[string][]string {
 	return map[string][]string{PrincipalsKey: t.Principals, tenant.SuperUsersKey: t.SuperUsers}
 }
 
-// Follows reports whether a tenant's config is a mirror.TenantConfig. What names a cluster's addresses or machines is not.
+// Follows reports whether a link copies a tenant's config as a mirror.TenantConfig. It does not for those that name a cluster's addresses
+// or machines, for the tenant's identity and its closed mark, and for the lists of Members, which are copied entry by entry.
 func Follows(key string) bool {
 	own := []string{tenant.PrefixKey, tenant.ClusterIDKey, tenant.ClosedKey, Listeners, ServerNames, PrincipalsKey, tenant.SuperUsersKey}
 	return !slices.Contains(own, key) && !tenant.IsPoolKey(key)

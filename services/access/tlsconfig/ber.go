@@ -31,14 +31,14 @@ func readBER(in []byte, depth int) (v asn1.RawValue, rest []byte, err error) {
 	length := int(in[1])
 	indefinite := in[1] == 0x80
 	rest = in[2:]
-	if length >= 0x80 {
+	if length >= 0x80 { // The long form: the low bits say how many bytes the length has. With none, two zero bytes end the content.
 		digits := length - 0x80
 		for length = 0; digits > 0 && len(rest) > 0 && length <= len(in); digits-- {
 			length = length<<8 | int(rest[0])
 			rest = rest[1:]
 		}
 	}
-	if length > len(rest) || indefinite && !v.IsCompound {
+	if length > len(rest) || (indefinite && !v.IsCompound) {
 		return v, nil, errDamagedASN1
 	}
 	content := rest

@@ -118,6 +118,7 @@ func derivePKCS12(newHash func() hash.Hash, password, salt []byte, iterations in
 			digest = sum(newHash, digest)
 		}
 		out = append(out, digest...)
+		// Each block of the salt and the password, as a big-endian number, is increased by the repeated digest plus 1.
 		for block := range slices.Chunk(input[v:], v) {
 			for i, carry := v-1, 1; i >= 0; i, carry = i-1, carry>>8 {
 				carry += int(block[i]) + int(digest[i%len(digest)])

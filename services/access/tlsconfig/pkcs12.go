@@ -50,6 +50,7 @@ type macData struct {
 	Iterations int `asn1:"optional,default:1"`
 }
 
+// bag is a SafeBag: one key or certificate, with its attributes. A file has several safes, each a list of bags that may be encrypted.
 type bag struct {
 	Type       asn1.ObjectIdentifier
 	Value      asn1.RawValue `asn1:"explicit,tag:0"`
