@@ -10,13 +10,21 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A Queue counts the bytes that it has given to each tenant. The highest count is the lead. A request begins when its tenant has less
+// than a window in flight (window.go), and otherwise waits for its turn. There are two sizes of window:
+//   - The short one applies to a request that would take its tenant beyond the lead. It allows only a short queue at the resource.
+//   - The long one applies to a request that stays behind the lead, and to a tenant that has the queue to itself.
+//
+// For example, tenant A floods a node, and tenant B sends a request now and then. A is in the lead, so its backlog waits here, and only
+// about shortQueue of it waits at the node. B is behind, so its request begins at once, and waits only for that short queue.
+
 const (
 	// leastBytes is what even the smallest request counts as.
 	leastBytes = 4 << 10
 	// A read may be cut to these sizes. Tiering takes whole blocks of 1 MiB from the store.
 	leastFetchBytes    = 256 << 10
 	leastColdReadBytes = 1 << 20
-	// contentionTime outlasts a few answers from a cache.
+	// contentionTime is how long turns are Contended after their flow's window was full. It outlasts a few quick answers from a cache.
 	contentionTime = 2 * time.Second
 	// silence is how much longer than usual a path may answer nothing before it counts as hung, and not as slow.
 	silence = 5 * time.Second
@@ -32,11 +40,11 @@ type Request struct {
 	Bytes int64
 }
 
-// Queue divides one resource among tenants. It is safe for concurrent use. At a nil Queue, it is always everybody's turn.
+// Queue divides one resource among tenants. It is safe for concurrent use. A nil Queue lets every request begin at once.
 type Queue struct {
 	resource Resource
 	waits    *waits
-	// ofCommands is explained in commands.go.
+	// ofCommands means that the requests are a coordinator's writes to its logs, which have their own rules; see commands.go.
 	ofCommands bool
 
 	mu     sync.Mutex
@@ -71,11 +79,12 @@ type flow struct {
 	// waiting is in order of arrival. While it has any, watchdog runs.
 	waiting  []*Turn
 	watchdog *time.Timer
-	// A flow with waiting turns is at blockedIndex among the blocked ones. Its first turn gets the long window once the lead has reached
-	// awaitedLeadBytes.
+	// A flow with waiting turns is at blockedIndex in Queue.blocked. It is looked at again once the lead has reached awaitedLeadBytes,
+	// because its first turn then stays behind the lead, and gets the long window.
 	blockedIndex     int
 	awaitedLeadBytes int64
-	// Nothing waits for a hung path, and nothing counts as in flight on it. Each silence begins an epoch.
+	// hung means that the flow has had no answer for too long; see checkSilence. Until the next answer, its requests neither wait nor
+	// count as in flight. epoch rises with each such silence, so that late answers to the turns from before it are not subtracted twice.
 	hung  bool
 	epoch int
 	// paused is set after a request that was too large for its window; see excess.go.
@@ -171,8 +180,8 @@ func (t *Turn) End(bytes int64) {
 	if f.group.alone == t {
 		f.group.endProbe()
 	}
-	f.readBytes = max(bytes, f.readBytes-f.readBytes/4)
-	q.give(f.share, bytes-t.chargedBytes)
+	f.readBytes = max(bytes, f.readBytes-f.readBytes/4) // A maximum that decays by a quarter with each answer.
+	q.give(f.share, bytes-t.chargedBytes)               // The turn was charged with an estimate.
 	if t.epoch == f.epoch {
 		q.pauseForExcess(now, t, bytes)
 	}
@@ -246,12 +255,14 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	f := t.flow
 	shared := now.Sub(q.sharedAt) < idleTimeout
 	limit, long := q.windows(f, shared)
+	// A tenant that has been idle cannot save up more than one burst.
 	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-savedBytes(long))
 	behind := q.leadBytes - f.share.givenBytes
 
 	bytes := t.Bytes
 	expected := t.Bytes
 	if q.resource != Appends {
+		// A read can be cut: to the room in the short window or to the distance from the lead, whichever is more.
 		bytes = min(bytes, max(limit-f.inFlightBytes, behind, q.leastReadBytes()))
 		expected = f.expectedOf(bytes)
 	}
@@ -284,7 +295,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	return true
 }
 
-// savedBytes is how far a tenant with some long window can be behind the lead. That is one burst.
+// savedBytes is the most that a tenant can be behind the lead, given its long window. That is enough for one burst.
 func savedBytes(long int64) int64 { return long + longQueueBytes }
 
 func (f *flow) send(now time.Time, t *Turn) {
@@ -301,19 +312,24 @@ func (f *flow) send(now time.Time, t *Turn) {
 	t.groupBytes = f.group.inFlightBytes
 }
 
-// windows returns a flow's limits for a request that takes the lead, and for one that stays behind it.
+// windows returns a flow's limits on the bytes in flight: short for a request that takes the lead, and long for one that stays behind it.
+// shared means that several tenants have used the queue lately. Each limit is what the flow delivers, at its measured rate, in a few
+// round trips of the idle resource (the distance) plus the time for which it may queue there.
 func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
-	// A probe cannot empty the path from the store, because tiering goes on reading ahead for other tenants. So no more is believed
-	// than a healthy store takes for a block.
+	// A probe cannot empty the path from the object store, because tiering goes on reading ahead for other tenants. The measured distance
+	// may then include a queue, so it is capped at what a healthy store takes for one block. The price is that a store which takes more than
+	// about 250 ms for 1 MiB is not used fully while several tenants read from it.
 	const storeDistance = 125 * time.Millisecond
 	distance := f.distance
 	if shared && q.resource == coldReads {
 		distance = min(distance, storeDistance)
 	}
-	const growthTrips = 2 // The second lets the window of a distant resource grow in a few round trips.
+	const growthTrips = 2 // One round trip keeps the resource busy. The second lets the window of a distant resource grow quickly.
 	trips := growthTrips
 	if f.group.replicated {
-		trips *= 2 // A lone append finds the followers' fetches waiting. Any other waits for their next round too.
+		// The distance is measured with a lone append, which finds the followers' fetches waiting at the leader. Under load, an append
+		// also waits for their next round of fetches.
+		trips *= 2
 	}
 	busy := time.Duration(trips) * max(distance, f.group.slack.latency)
 	long = f.limitBytes(busy+longQueue+f.group.jitter, longQueueBytes)
@@ -355,6 +371,7 @@ func (q *Queue) give(s *share, bytes int64) {
 	q.leadBytes = max(q.leadBytes, s.givenBytes)
 }
 
+// silentAt returns when checkSilence acts if the flow gets no answer until then.
 func (f *flow) silentAt() time.Time {
 	if f.group.mixed {
 		return f.progressAt.Add(f.group.patience())
@@ -362,7 +379,9 @@ func (f *flow) silentAt() time.Time {
 	return f.progressAt.Add(silence + min(f.latency, silence))
 }
 
-// checkSilence lets all requests for a hung path go. They then time out or are retried as ever, and give up their memory.
+// checkSilence is the watchdog of a flow with waiting turns. If the flow has had no answer for too long, its turns in flight stop counting.
+// In a group of several paths, any of them may be the one that hangs, so they are separated. Otherwise the flow is hung, and all its
+// requests pass. They then time out or are retried as they would without a queue, and give up their memory.
 func (q *Queue) checkSilence(f *flow) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

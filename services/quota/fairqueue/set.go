@@ -2,7 +2,7 @@
 //
 // Whatever is behind a service serves requests roughly in their order of arrival. So a backlog is kept here, where each tenant has
 // its own (queue.go), and only what keeps the resource busy is let through (window.go). The gateway's own CPU is divided by temporary
-// rates (cpu.go), and background work by its time (ledger.go). All clients outside tenants count as one tenant. The package only
+// rates (cpu.go), and background work by its time (worker_time.go). All clients outside tenants count as one tenant. The package only
 // delays: it must never refuse a request.
 package fairqueue
 

@@ -51,6 +51,9 @@ func (w *window) limitBytes(horizon time.Duration, queueBytes int64) int64 {
 // On a narrow link, a large request's transfer is nearly all of its round trip, and each further one would be a queue for the other
 // tenants. On a distant path it only seems so while one request is in flight. Up to maxDistance, the window then still admits a second one,
 // which raises the rate, and so shortens what is taken for the transfer.
+//
+// The price is paid on a path that takes over half a second even when it is idle, or whose followers take over 250 ms for a round:
+// beside other tenants, the one in the lead may then be held to one or two requests of 1 MiB at a time.
 func (w *window) roundTrips(trips int, distance time.Duration) time.Duration {
 	transfer := w.transferTime(distance)
 	return max(time.Duration(trips)*(distance-transfer)+transfer, time.Duration(trips)*min(distance, trustedDistance))
