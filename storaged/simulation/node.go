@@ -25,7 +25,7 @@ import (
 
 // Checkpoint is what a node remembers of a replica beside the log.
 type Checkpoint struct {
-	// dir is the directory that has it. It says nothing about an older log of the partition in another one.
+	// dir is the index of the log directory that has the checkpoint. A log of the same partition in another directory ignores it.
 	dir int
 
 	HighWatermark, RecoveryPoint, LogStart int64
@@ -69,7 +69,8 @@ type Node struct {
 	replicas map[kafka.TopicIDPartition]*hosted
 	disks    []diskState
 
-	// What follows collects what the replicas ask for until it is taken.
+	// The replicas' loops fill these fields, and the node's goroutine empties them. broken means that some log has failed, completed
+	// has the callbacks of answered appends, and removals the delayed deletions of files.
 	asked     Asked
 	broken    bool
 	completed []func()
@@ -82,7 +83,7 @@ type hosted struct {
 	key kafka.TopicIDPartition
 	// dir is the index of its log directory; -1 when it is offline.
 	dir int
-	// from is whom it copies from; nil when it copies from nobody.
+	// from is the leader that it fetches from; nil when it does not fetch.
 	from *partition.FetchFrom
 	// queued are the events that wait behind a write to a hung disk.
 	queued []func()
@@ -268,7 +269,8 @@ func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, is
 			fewest = i
 		}
 	}
-	if own >= 0 || assigned != uuid.UnassignedDir && n.FailedDirectories() != nil {
+	mayBeOnFailedDisk := assigned != uuid.UnassignedDir && n.FailedDirectories() != nil
+	if own >= 0 || mayBeOnFailedDisk {
 		return own, true
 	}
 	return fewest, true
@@ -280,7 +282,7 @@ func (n *Node) checkpointsFell() {
 		return
 	}
 	out := maps.Clone(n.o.Checkpoints)
-	maps.Copy(out, n.look())
+	maps.Copy(out, n.currentCheckpoints())
 	n.o.Checkpoints = out
 	n.o.Checkpoint(out)
 }
@@ -292,7 +294,7 @@ func (n *Node) sorted() []*hosted {
 	})
 }
 
-// settle waits until a replica's mailbox is empty, and lets a failure of its log take its course.
+// settle waits until a replica's mailbox is empty. It then takes the directories of failed logs offline, and runs the callbacks of answered appends.
 func (n *Node) settle(r *hosted) {
 	r.Do(func() {})
 	n.finishFailures()

@@ -139,7 +139,7 @@ func (n *Node) FindOffset(k kafka.TopicIDPartition, replicaID, leaderEpoch int32
 	return o.Offset, o.Code
 }
 
-// Rejoin brings a follower back whose offset the leader does not have.
+// Rejoin handles a follower's OFFSET_OUT_OF_RANGE. start and end are those of the leader's log.
 func (n *Node) Rejoin(k kafka.TopicIDPartition, leaderEpoch int32, start, end int64) {
 	if r := n.replicas[k]; r != nil {
 		r.Rejoin(leaderEpoch, start, end)
@@ -220,13 +220,13 @@ func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
 		f()
 	}
 	if n.AppliedOffset() >= 0 { // Until the logs are open, those of the last run stay.
-		n.o.Checkpoints = n.look()
+		n.o.Checkpoints = n.currentCheckpoints()
 	}
 	return n.o.Checkpoints
 }
 
-// look returns the checkpoints as they would be now.
-func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
+// currentCheckpoints returns the checkpoints as they would be now.
+func (n *Node) currentCheckpoints() map[kafka.TopicIDPartition]Checkpoint {
 	out := map[kafka.TopicIDPartition]Checkpoint{}
 	for k, r := range n.replicas {
 		if n.isOnline(r) {

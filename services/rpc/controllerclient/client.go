@@ -61,11 +61,12 @@ type Client struct {
 	closed bool
 	// active is where calls go: the active controller, or a standby that relays to it. It is empty when unknown.
 	active string
-	// named is the active controller's address as the controllers last gave it.
+	// named is the active controller's address as the controllers last gave it. It differs from active while a standby relays the calls.
 	named string
 	// broken has the paths that Watch has found broken, by address.
 	broken map[string]BrokenLink
-	// nextTarget is the target to try while the active one is unknown, nextFollow the one to follow next.
+	// nextTarget and nextFollow go round robin through targets. nextTarget is the one to call while the active controller is unknown,
+	// and nextFollow the one that the next Open asks for the metadata log.
 	nextTarget int
 	nextFollow int
 	// failures has the last error of each address that has failed since metadata last arrived.
@@ -166,7 +167,7 @@ func (c *Client) RaiseEpochs(ctx context.Context) error {
 
 // Backup returns the active controller's metadata offset, and its sealed metadata if that is newer than an offset.
 func (c *Client) Backup(ctx context.Context, knownOffset int64) (*controllerv1.BackupResponse, error) {
-	// Sealing may take longer than attemptTimeout, so only the question for the offset is sent as repeatable.
+	// Sealing may take longer than attemptTimeout, which bounds repeatable requests. With the largest offset, nothing is sealed.
 	return ask(ctx, c, knownOffset == math.MaxInt64, controllerv1.ControllerClient.Backup, &controllerv1.BackupRequest{KnownOffset: knownOffset})
 }
 
@@ -230,7 +231,8 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
 	}
-	// Each controller is tried once, and one hint followed, before the client waits.
+	// quick counts the attempts that are left before the next pause. It allows one for each controller, and one more to follow a hint:
+	// the active controller's address, which a standby sends with NotController.
 	quick := len(c.targets) + 1
 	for delay := retryBackoff.Base; ; {
 		address, conn, err := c.pick()
@@ -238,7 +240,7 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 			return err
 		}
 		sent, err := c.attempt(c.withBrokenLinks(ctx), address, conn, repeatable, do)
-		if !c.tryElsewhere(address, err, repeatable || !sent) {
+		if !c.shouldRetry(address, err, repeatable || !sent) {
 			return err
 		}
 		c.observe(address, err)
@@ -254,8 +256,9 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 	}
 }
 
-// tryElsewhere reports whether the outcome of an attempt calls for another, and notes what it says about the address.
-func (c *Client) tryElsewhere(address string, err error, repeatable bool) bool {
+// shouldRetry reports whether a request should be sent again after an attempt at an address has ended with err. It also remembers the
+// address as the active controller's if the request was answered there, and forgets it otherwise.
+func (c *Client) shouldRetry(address string, err error, repeatable bool) bool {
 	switch {
 	case err == nil:
 		c.SetActive(address)
@@ -270,7 +273,7 @@ func (c *Client) tryElsewhere(address string, err error, repeatable bool) bool {
 		c.forget(address, "")
 		return true
 	}
-	// The request may have been executed; the next one should still not go to where this one was lost.
+	// The request may have been executed, so it is not repeated. Later requests should still avoid the address that has lost it.
 	c.forget(address, "")
 	return false
 }
@@ -281,7 +284,7 @@ func (c *Client) forget(address, hint string) {
 	defer c.mu.Unlock()
 	c.named = cmp.Or(hint, c.named)
 	if c.active != "" && c.active != address {
-		return // someone else has learned better meanwhile
+		return // A concurrent call has already found another address.
 	}
 	if hint == address || c.avoidsLocked(hint) {
 		hint = ""
@@ -292,7 +295,7 @@ func (c *Client) forget(address, hint string) {
 	}
 }
 
-// pick chooses whom to ask.
+// pick returns the controller to ask: the active one if it is known and its path works, or else the next target.
 func (c *Client) pick() (string, transport.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -51,7 +51,7 @@ type MemberConfig struct {
 // Instance identifies a coordinator, or an instance of tiering or mirroring, and holds its settings.
 type Instance struct {
 	NodeID int32
-	// ClusterID may be empty, which takes the controllers' word. Rack is broker.rack.
+	// ClusterID may be empty, and the instance then joins whichever cluster its controllers have. Rack is broker.rack.
 	ClusterID, Rack, Version string
 	// Endpoints are the addresses that it is registered with. One must have the name metadata.GRPCEndpoint.
 	Endpoints []metadata.Endpoint
@@ -89,7 +89,7 @@ type Member struct {
 	epoch        int64
 	fenced       bool
 	wantShutdown bool
-	// released means that the controller has let the member go.
+	// released means that the controller has approved the shutdown that Leave asked for.
 	released bool
 	// refusal is why the last registration failed.
 	refusal error
@@ -216,7 +216,7 @@ func (m *Member) run(ctx context.Context) {
 	}
 }
 
-// register asks the controller once. For a member that it knows, it replaces the endpoints and keeps the epoch.
+// register sends one registration. If the controller knows this incarnation already, it replaces the endpoints and keeps the epoch.
 func (m *Member) register(ctx context.Context) error {
 	req := &controllerv1.RegisterServiceRequest{
 		Kind:          m.config.Kind,
@@ -257,7 +257,8 @@ func stoppingEndpoints(endpoints []*controllerv1.Endpoint) (renamed []*controlle
 	return renamed
 }
 
-// announceStop registers again if that is due. After a failure, it is still due at the next heartbeat.
+// announceStop carries out AnnounceStop: it registers again, with the endpoints renamed as stopping. If that fails, run calls it again
+// before the next heartbeat.
 func (m *Member) announceStop(ctx context.Context) {
 	m.mu.Lock()
 	due := m.stopping && !m.stopAnnounced && !m.wantShutdown
@@ -272,7 +273,7 @@ func (m *Member) announceStop(ctx context.Context) {
 	}
 }
 
-// join registers. It returns false if the member is stopped first.
+// join registers, and retries until that succeeds. It returns false if the member is stopped first.
 func (m *Member) join(ctx context.Context) bool {
 	lastCode := errcode.None
 	for attempt := 1; !m.leaving(); attempt++ {
@@ -323,7 +324,8 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 			m.fenced = resp.GetFenced()
 			m.released = req.WantShutdown && resp.GetShouldShutdown()
 		})
-		if resp.GetFenced() || req.WantShutdown && !resp.GetShouldShutdown() {
+		awaitsShutdown := req.WantShutdown && !resp.GetShouldShutdown()
+		if resp.GetFenced() || awaitsShutdown {
 			return eagerInterval
 		}
 	case code == errcode.StaleBrokerEpoch || code == errcode.BrokerIdNotRegistered:

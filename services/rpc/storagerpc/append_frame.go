@@ -18,11 +18,12 @@ const coalesceBytes = 4 << 10
 // smallBatchBytes is the mean batch size up to which a larger frame is copied too.
 const smallBatchBytes = 256
 
-// The sizes of a partition without records.
+// A partition without records has one of these in place of its size: nullSize if its records are null, and referenceOnlySize if it
+// has only a reference to a batch in the relay's objects.
 const nullSize, referenceOnlySize = -1, -2
 
-// mirroredAcks takes the place of a mirrored append's acks. A node that knows no mirrors refuses the value, where it would ignore the
-// new field and take the batches for a client's.
+// mirroredAcks takes the place of a mirrored append's acks. A node of a release without mirrors refuses acks=2. It would skip the
+// unknown field for Mirrored, and otherwise treat the batches as a client's.
 const mirroredAcks = 2
 
 // relayField is the number of the relay's field in each message of the data path.
@@ -61,7 +62,7 @@ func recordBytes(req *storage.AppendRequest) int {
 	return n
 }
 
-// resolvedBytes is the memory that an append's batches take on the node.
+// resolvedBytes is the memory that an append's batches take on the node, including those that travel only as references to the relay.
 func resolvedBytes(req *storage.AppendRequest) int {
 	n := 0
 	for i := range req.Partitions {
@@ -73,6 +74,7 @@ func resolvedBytes(req *storage.AppendRequest) int {
 // MarshalBuffers encodes the frame and transfers ownership of the requests' buffers.
 func (f *appendFrame) MarshalBuffers(pool *transport.Buffers) (mem.BufferSlice, error) {
 	payload := f.payloadBytes()
+	// header estimates the size of the first buffer, and buffers counts those that the frame has unless it is copied into one.
 	header := 16
 	buffers := 1
 	for _, a := range f.appends {
@@ -187,7 +189,7 @@ func (f *appendFrame) UnmarshalBuffers(data mem.BufferSlice) error {
 	if err != nil {
 		return err
 	}
-	return f.share(payload)
+	return f.splitPayload(payload)
 }
 
 // drop clears the requests, so that a reused frame does not keep them alive.
@@ -197,8 +199,8 @@ func (f *appendFrame) drop() {
 	f.decoder = appendDecoder{}
 }
 
-// share splits the payload among the partitions.
-func (f *appendFrame) share(payload mem.BufferSlice) error {
+// splitPayload gives each partition its part of the payload, which has the records of all partitions back to back.
+func (f *appendFrame) splitPayload(payload mem.BufferSlice) error {
 	c := cursor{buffers: payload, left: payload.Len()}
 	total := 0
 	for _, size := range f.sizes {
@@ -211,6 +213,7 @@ func (f *appendFrame) share(payload mem.BufferSlice) error {
 		return errSizes
 	}
 	next := 0
+	// The partitions' lists of buffers are cut from one array, to save allocations. spare is its unused rest.
 	spare := make(mem.BufferSlice, 0, len(f.sizes)+len(payload))
 	for _, a := range f.appends {
 		for i := range a.req.Partitions {
@@ -282,7 +285,11 @@ func (d *appendDecoder) bytes(field protowire.Number, b []byte) error {
 	case 8:
 		d.partition = appendPartitionDecoder{}
 		err := decodeNested(b, &d.partition)
-		if size := d.partition.size; err == nil && size < 0 && (size == referenceOnlySize) != (d.partition.Reference != nil) {
+		// A partition without records must have a reference exactly if its size says so.
+		hasNoRecords := d.partition.size < 0
+		claimsReference := d.partition.size == referenceOnlySize
+		hasReference := d.partition.Reference != nil
+		if err == nil && hasNoRecords && claimsReference != hasReference {
 			err = errSizes
 		}
 		d.req.Partitions = append(d.req.Partitions, d.partition.PartitionAppend)

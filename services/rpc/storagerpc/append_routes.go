@@ -60,8 +60,8 @@ func (a *appender) wantedLane(key kafka.TopicIDPartition, p *pin, whole *part, b
 		return home
 	}
 	flow := a.homes.Add(key, bytes, now)
-	// A move costs nothing while no append is unanswered. Behind another's large batch, this one would hold up all later answers to its
-	// client, while other lanes run dry.
+	// A large append takes the shortest queue if its partition has no unanswered appends, because a move costs nothing then. Behind
+	// another partition's large batch, this one would hold up all later answers to its client, while other lanes run dry.
 	if p.lane == nil && !whole.small && len(whole.req.Partitions) == 1 {
 		flow = a.shortestQueue(flow)
 		a.homes.Move(key, flow)

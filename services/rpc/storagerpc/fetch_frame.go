@@ -231,6 +231,7 @@ type fetchResultFrame struct {
 // partitionPart is the portion of a partition's result in one frame.
 type partitionPart struct {
 	storage.FetchPartitionResult
+	// size is how many bytes of the frame's payload belong to this part. more means that the records continue in the next frame.
 	size int32
 	more bool
 	// regions locate the records in passed files.
@@ -329,11 +330,11 @@ func (f *fetchResultFrame) UnmarshalBuffers(data mem.BufferSlice) error {
 	if err != nil {
 		return err
 	}
-	return f.share(payload)
+	return f.splitPayload(payload)
 }
 
-// share splits the payload among the parts.
-func (f *fetchResultFrame) share(payload mem.BufferSlice) error {
+// splitPayload gives each part its records. The payload has those of all parts back to back.
+func (f *fetchResultFrame) splitPayload(payload mem.BufferSlice) error {
 	c := cursor{buffers: payload, left: payload.Len()}
 	total := 0
 	for i := range f.partitions {

@@ -16,7 +16,7 @@ import (
 
 const (
 	cancelGrace = 500 * time.Millisecond
-	// lateAfter is how long after its maximum wait a fetch is owed an answer.
+	// lateAfter is how long after its maximum wait a fetch counts as late. The stream's watchdog then starts to expect a frame.
 	lateAfter = time.Second
 	// fetchGrace is how far a node may overrun a fetch's maximum wait; Kafka's replica.socket.timeout.ms.
 	fetchGrace = 30 * time.Second
@@ -64,13 +64,14 @@ type fetchCall struct {
 	regions map[int][]passedRegion
 	// open means that the records of the last partition continue in the next frame.
 	open bool
-	// bytes counts the records that have come, for which room was asked unless it is nil.
-	room    storage.Room
-	bytes   int
+	// room is the caller's memory budget; nil means no limit. bytes counts the record bytes that have arrived under that budget.
+	room  storage.Room
+	bytes int
+	// dropped means that the budget has refused some bytes, so the result keeps no records.
 	dropped bool
 	err     error
 	done    chan struct{}
-	// frames counts those that have come.
+	// frames counts the frames of the answer that have arrived.
 	frames atomic.Int64
 }
 
@@ -129,6 +130,7 @@ func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req *storage.FetchRequest) error {
 	timer := time.NewTimer(time.Duration(max(0, req.MaxWaitMs))*time.Millisecond + lateAfter)
 	defer timer.Stop()
+	// The timer fires twice: first when the answer is late, which arms the watchdog, and then when the fetch times out.
 	for late := false; ctx.Err() == nil; late = true {
 		select {
 		case <-call.done:
@@ -149,8 +151,9 @@ func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req 
 	return s.waitAfterCancel(ctx, call)
 }
 
-// waitAfterCancel waits for as long as the answer keeps coming. Its bytes fill the connection whether or not they are taken, and a
-// caller that loses them loses its session, and asks for them again.
+// waitAfterCancel waits for the answer to a cancelled fetch, and gives up only when no frame has arrived for a whole cancelGrace.
+// Giving up sooner would save nothing: the node sends the frames anyway, and a caller that misses an answer loses its fetch session
+// and must ask for the same records again.
 func (s *fetchStream) waitAfterCancel(ctx context.Context, call *fetchCall) error {
 	grace := time.NewTicker(s.lane.cancelGrace)
 	defer grace.Stop()
@@ -167,7 +170,7 @@ func (s *fetchStream) waitAfterCancel(ctx context.Context, call *fetchCall) erro
 	}
 }
 
-// expect has the stream replaced if it stays silent while it owes the answer to a fetch.
+// expect arms the watchdog if a fetch is still unanswered. The watchdog ends the stream unless some frame arrives soon.
 func (s *fetchStream) expect(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -299,7 +302,8 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	close(call.done)
 }
 
-// charge finds room for the records that were just added, or drops all. Waiting for room would hold up the stream's other fetches.
+// charge asks the caller's memory budget for the record bytes that were just added. If the budget refuses, the result drops all of its
+// records, and only reports their size as WithheldBytes. Waiting for memory would hold up the stream's other fetches.
 func (c *fetchCall) charge(more int) {
 	if c.room == nil || more == 0 {
 		return
@@ -316,6 +320,7 @@ func (c *fetchCall) charge(more int) {
 	}
 }
 
+// add moves a part into the result, either as the continuation of the last partition or as a new one.
 func (c *fetchCall) add(p *partitionPart) {
 	if n := len(c.result.Partitions); c.open && n > 0 {
 		last := &c.result.Partitions[n-1]

@@ -183,7 +183,7 @@ func (c *chunker) length(partition int) int {
 	return c.partitions[partition].Records.Len()
 }
 
-// withhold replaces records that are one large batch by its header.
+// withhold replaces a partition's records by their header and size, if they are a single batch of more than aboveBytes.
 func (c *chunker) withhold(aboveBytes int) {
 	for i := range c.partitions {
 		size := c.length(i)
@@ -202,7 +202,7 @@ func (c *chunker) withhold(aboveBytes int) {
 // next fills a frame with the next chunk.
 func (c *chunker) next(frame *fetchResultFrame, pool *transport.Buffers) error {
 	frame.partitions = make([]partitionPart, 0, len(c.partitions)-c.partition)
-	from := *c
+	from := *c // The loop advances c, and the payload is then read from the position before it.
 	room := chunkBytes
 	for c.partition < len(c.partitions) && room > 0 {
 		p := &c.partitions[c.partition]
@@ -215,7 +215,7 @@ func (c *chunker) next(frame *fetchResultFrame, pool *transport.Buffers) error {
 			part.regions = c.passed[c.partition]
 		}
 		if c.offset > 0 {
-			// they went out with the first part
+			// These lists went out with the partition's first part.
 			part.AbortedTransactions = nil
 			part.Acquired = nil
 		}

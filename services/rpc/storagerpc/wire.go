@@ -69,7 +69,7 @@ func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) 
 				return payload, err
 			}
 		default:
-			// None of our fields has any other wire type, and only a few bytes remain.
+			// None of our fields has another wire type, so this one is unknown. protowire needs the rest of the message in one piece to skip it.
 			rest := cursor{buffers: c.buffers, index: c.index, offset: c.offset, left: c.left}
 			n := protowire.ConsumeFieldValue(num, kind, rest.contiguous(rest.left))
 			if n < 0 {
@@ -325,7 +325,7 @@ func closeNested(b []byte, mark int) []byte {
 		b = append(b, zeros[:extra]...)
 		copy(b[mark+extra:], b[mark:mark+n])
 	}
-	binary.AppendUvarint(b[:mark-1], uint64(n))
+	binary.AppendUvarint(b[:mark-1], uint64(n)) // This writes the length in place, over the reserved bytes.
 	return b
 }
 

@@ -239,11 +239,11 @@ func (s *callStream) busy() bool {
 	return len(s.queue) > 0 && len(s.queue)+len(s.pending) > 1
 }
 
-// next builds a frame from the queue; nil if the queue is empty.
+// next builds a frame of queued calls and cancellations; nil if there are none. The first call is taken whatever its size.
 func (s *callStream) next() *transportv1.CallFrame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.broken || len(s.queue) == 0 && len(s.cancelled) == 0 {
+	if s.broken || (len(s.queue) == 0 && len(s.cancelled) == 0) {
 		return nil
 	}
 	n := 0
@@ -296,7 +296,8 @@ func (s *callStream) receive(stream transportv1.Calls_CarryClient) {
 	}
 }
 
-// end fails the unanswered calls. After a graceful close, or if the stream never opened, none of them was executed.
+// end fails the unanswered calls. Those that are still queued fail as unsent, so their callers may repeat them. untouched means that the
+// same holds for the calls in flight, because the server has closed the stream gracefully, or the stream never opened.
 func (s *callStream) end(err error, untouched bool) {
 	if errors.Is(err, io.EOF) {
 		err = errStopping()

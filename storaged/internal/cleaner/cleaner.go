@@ -84,14 +84,14 @@ type Cleaner struct {
 	o        Options
 	throttle *ratelimit.Limiter
 
-	// running stops the threads started with the current settings.
+	// cancel stops the threads that were started with the current settings. stopMu guards it.
 	stopMu  sync.Mutex
 	cancel  context.CancelFunc
 	threads sync.WaitGroup
 
 	mu sync.Mutex
-	// busy are the logs that are being cleaned, uncleanable those that could not be, with their number of rewrites at the time.
-	// The next rewrite, such as a repair, gives them another chance.
+	// busy has the logs that are being cleaned. uncleanable maps each log whose cleaning has failed to its Log.Rewrites at that time.
+	// Such a log is skipped until that number changes, for example because a damaged segment was repaired.
 	busy        map[Target]bool
 	uncleanable map[Target]uint64
 	// dirtiest and lastRun come from the last scan of all logs, delay from the last scan that found a log to clean.
@@ -163,8 +163,10 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 		return false
 	}
 	var cleaned bool
-	// A pass that is left behind keeps its log busy, and a filter of its own.
+	// If the disk hangs, Attend returns while the pass still runs on another goroutine. That pass keeps its log busy and goes on using
+	// the filter's buffers, so this thread then continues with a new filter.
 	own := *filter
+	// Attend may also return before the pass has begun. Whichever side sets started first releases the log, and a late pass does nothing.
 	var started atomic.Bool
 	began := time.Now()
 	finished := c.o.Attend(next.target, func() {
@@ -298,7 +300,7 @@ func (c *Cleaner) clean(ctx context.Context, next *candidate, limits Limits, fil
 		spend: c.throttle.Wait, replace: next.target.Write,
 	}
 	end, err := p.run(next.bounds)
-	if err == nil && next.log.CleanedTo() == 0 {
+	if err == nil && next.log.CleanedTo() == 0 { // This was the log's first compaction.
 		err = next.target.Write(next.log.Purges().Store)
 	}
 	if err == nil {

@@ -128,6 +128,7 @@ type appender struct {
 	log     *Log
 	segment *segment
 
+	// buffers is the vector of the write. Small batches are first copied into gather, so that a run of them takes one entry.
 	gather  []byte
 	buffers [][]byte
 	// position is where the next batch goes, end the offset after the last one.
@@ -138,10 +139,11 @@ type appender struct {
 	maxTimeOffset int64
 	sinceEntry    int
 	lastEntryTime int64
-	offsets       []byte
-	times         []byte
-	batches       []recentBatch
-	produced      []producerstate.Batch
+	// offsets and times are the new index entries. batches has the position of each new batch, and produced those with a producer id.
+	offsets  []byte
+	times    []byte
+	batches  []recentBatch
+	produced []producerstate.Batch
 }
 
 func (l *Log) begin() *appender {
@@ -238,7 +240,8 @@ func (a *appender) addCopied(h recordbatch.Header, from *bufferRange, records me
 func (a *appender) put(p []byte) {
 	if n := len(a.buffers); n > 0 && len(p) > 0 {
 		last := a.buffers[n-1]
-		if cap(last)-len(last) >= len(p) && &last[:len(last)+1][len(last)] == &p[0] {
+		startsWhereLastEnds := cap(last)-len(last) >= len(p) && &last[:len(last)+1][len(last)] == &p[0]
+		if startsWhereLastEnds {
 			a.buffers[n-1] = last[:len(last)+len(p)]
 			return
 		}
@@ -258,7 +261,7 @@ func (a *appender) prepare(h recordbatch.Header) error {
 	// The next segment starts where this one ends, even if the batch starts later because its source log was compacted:
 	// recovery treats a gap between segments as data loss.
 	base := a.log.logEnd
-	if h.LastOffset()-base > math.MaxInt32 {
+	if h.LastOffset()-base > math.MaxInt32 { // An index stores offsets relative to the base, in 32 bits.
 		base = max(h.BaseOffset(), base)
 	}
 	if err := a.log.rollAt(base); err != nil {
@@ -281,8 +284,10 @@ func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 	if a.position+int64(h.Size()) > a.log.rollBytes() {
 		return true, nil
 	}
-	if s.offsets.n+len(a.offsets)/offsetEntryBytes >= c.SegmentIndexBytes/offsetEntryBytes ||
-		s.times.n+len(a.times)/timeEntryBytes >= c.SegmentIndexBytes/timeEntryBytes-1 {
+	offsetIndexIsFull := s.offsets.n+len(a.offsets)/offsetEntryBytes >= c.SegmentIndexBytes/offsetEntryBytes
+	// The time index keeps one slot free for the entry that finishSegment adds.
+	timeIndexIsFull := s.times.n+len(a.times)/timeEntryBytes >= c.SegmentIndexBytes/timeEntryBytes-1
+	if offsetIndexIsFull || timeIndexIsFull {
 		return true, nil
 	}
 	waited, err := a.log.segmentSpanMs(s, h.MaxTimestamp())
@@ -290,6 +295,7 @@ func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 	if err != nil || waited <= spanMs {
 		return false, err
 	}
+	// Producers choose the timestamps, so those alone could roll a segment for each batch. See Options.MinSegmentAge.
 	minAgeMs := min(spanMs, a.log.minSegmentAge.Milliseconds())
 	return minAgeMs <= 0 || a.log.now().Sub(s.created).Milliseconds() >= minAgeMs, nil
 }
@@ -466,7 +472,7 @@ func (l *Log) rollAt(base int64) error {
 	}
 	snapshot := l.snapshots.take
 	if l.rolled != nil {
-		snapshot = l.snapshots.takeIfSmall // A flush follows.
+		snapshot = l.snapshots.takeIfSmall // l.rolled triggers a flush, which writes a large snapshot without holding up appends.
 	}
 	if err := l.startSegment(base, snapshot); err != nil {
 		return err
@@ -505,7 +511,7 @@ func (l *Log) finishSegment(s *segment) error {
 	if err != nil {
 		return err
 	}
-	if s.maxTime < 0 || last != nil && entryTime(last) >= s.maxTime {
+	if s.maxTime < 0 || (last != nil && entryTime(last) >= s.maxTime) {
 		return nil
 	}
 	e := segmentindex.AppendTimeEntry(nil, s.maxTime, s.maxTimeOffset-s.base)

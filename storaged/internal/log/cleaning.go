@@ -48,7 +48,8 @@ func (b *CleanBounds) DirtyRatio() float64 {
 // CleanedTo is the offset below which the log is clean; 0 before its first cleaning.
 func (l *Log) CleanedTo() int64 { return guarded(l, &l.cleanedTo) }
 
-// CleaningTo is CleanedTo, or the end of a pass that has begun: no record from there on has replaced an older one.
+// CleaningTo is the higher of CleanedTo and the end of the last pass that has begun. The cleaner has dropped no record in favour of
+// a newer one at or after this offset.
 func (l *Log) CleaningTo() int64 { return max(l.CleanedTo(), l.cleaningTo.Load()) }
 
 // SetCleanedTo records that the log is clean below an offset, unless it was truncated during the cleaning.
@@ -90,7 +91,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	}
 	limit = max(limit, b.FirstDirty)
 	b.FirstUncleanable = segments[max(0, indexOfSegment(segments, min(limit, active)))].base
-	oldest := int64(1<<63 - 1)
+	oldest := int64(math.MaxInt64)
 	for i, s := range segments[:len(segments)-1] {
 		size := guarded(l, &s.size)
 		if s.base < b.FirstDirty {
@@ -99,7 +100,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 		if i >= dirty && s.base < b.FirstUncleanable {
 			b.CleanableBytes += size
 		}
-		if i >= dirty && config.MaxCompactionLagMs < 1<<63-1 {
+		if i >= dirty && config.MaxCompactionLagMs < math.MaxInt64 {
 			t, err := l.firstTimeOf(s)
 			if err != nil && !errors.Is(err, ErrMoved) {
 				return b, err
@@ -142,12 +143,13 @@ type Cleaning struct {
 	log     *Log
 	sources []CleanSource
 	// all holds the log's segments from the first source through the active one, for their aborted transactions.
-	all    []*segment
+	all []*segment
+	// cuts is the log's number of truncations when the pass began. Any further one aborts the pass.
 	cuts   uint64
 	config *configdef.Topic
 	// written holds the new segments that have not been swapped in yet.
 	written []*CleanedSegment
-	// purgedBelow is the offset after the last tombstone or marker that they leave out; 0 for none.
+	// purgedBelow is the offset after the last tombstone or marker that the new segments leave out; 0 for none.
 	purgedBelow int64
 }
 
@@ -244,7 +246,7 @@ func (c *Cleaning) Alive() error {
 	if guarded(c.log, &c.log.cuts) != c.cuts {
 		return ErrCleaningAborted
 	}
-	if c.config.CompactsLocally() && c.log.Config().RemoteStorageEnable { // Its segments are being uploaded.
+	if c.config.CompactsLocally() && c.log.Config().RemoteStorageEnable { // The topic has become tiered since the pass began.
 		return ErrCleaningAborted
 	}
 	return nil
@@ -338,7 +340,7 @@ func (c *Cleaning) Aborted(from, to int64) (out []segmentindex.AbortedTxn) {
 			if t.Last >= from && t.First < to {
 				out = append(out, t)
 			}
-			if t.LastStable >= to {
+			if t.LastStable >= to { // Every transaction that began before the range's end had ended by this marker.
 				return out
 			}
 		}

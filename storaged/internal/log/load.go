@@ -49,7 +49,9 @@ func (l *Log) load(o *Options) error {
 	if err := l.losses.load(has); err != nil {
 		return err
 	}
-	l.historyMarked = has(historyMarkerName) || has(epochCopyName) && l.tierUndecided()
+	// Only a log with remote records gets a copy of its epochs. If its topic is no longer tiered, and nobody has asked to delete those
+	// records, the metadata may have been restored from an older backup. The log then keeps its start, as with the marker.
+	l.historyMarked = has(historyMarkerName) || (has(epochCopyName) && l.tierUndecided())
 	if err := l.findSegments(entries); err != nil {
 		return err
 	}
@@ -149,7 +151,7 @@ func (l *Log) prepareDir(clean, verified bool) ([]os.DirEntry, error) {
 	if err == nil {
 		err = l.dir.cleanUp(entries)
 	}
-	// Nothing else changes the files that make up the log.
+	// The listing is out of date only if a missing segment was marked, or the cleanup has dealt with the .swap files of a compaction.
 	if err == nil && (marked || slices.ContainsFunc(entries, isSwap)) {
 		return l.dir.fs.ReadDir(l.dir.path)
 	}
@@ -253,8 +255,9 @@ func (l *Log) loadEpochs() (bool, error) {
 	return len(l.epochs) > 0 || len(l.segments) <= 1, nil
 }
 
-// rebuildEpochs adds the leader epochs of all batches to those of the remote records. If those are not known, the first one is
-// assumed to cover them too, so that the log does not appear to begin at its local start.
+// rebuildEpochs reads the leader epochs from the local batches, and appends them to the epochs of the remote records. If the remote
+// epochs are unknown, the first local epoch is stretched back to the log start. A tiered log takes its start from its first epoch,
+// and would otherwise appear to begin at its first local segment.
 func (l *Log) rebuildEpochs(remote leaderepoch.History) error {
 	l.epochs = remote
 	for _, s := range l.segments {
@@ -309,7 +312,7 @@ func (l *Log) findEnd(s *segment) error {
 	if err != nil {
 		return err
 	}
-	if last != nil && s.maxTime >= 0 { // An emptied time index knows nothing of the earlier timestamps.
+	if last != nil && s.maxTime >= 0 { // With an empty time index, only a scan from the start finds the largest timestamp.
 		position = entryPosition(last)
 	}
 	l.logEnd = s.base
@@ -330,7 +333,8 @@ func (l *Log) loadProducers(clean bool) error {
 		return err
 	}
 	err := l.snapshots.remove(func(o int64) bool {
-		// After a crash, nothing has checked the snapshot of an earlier shutdown, and a roll at its offset would rely on it.
+		// A snapshot stays if a segment begins at its offset, or if the clean shutdown just before this start has written it. After a
+		// crash, the snapshot of an earlier shutdown must go: recovery has not checked it, and a roll at its offset would rely on it.
 		ofShutdown := clean && o == newest
 		return !ofShutdown && !slices.ContainsFunc(l.segments, func(s *segment) bool { return s.base == o })
 	})

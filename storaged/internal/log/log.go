@@ -51,7 +51,8 @@ type Options struct {
 	Verified bool
 	// Lost means that the log is new, and replaces one whose files are gone.
 	Lost bool
-	// NeverWritten means that nothing shows that such a log has ever had a record. Elections still distrust it.
+	// NeverWritten qualifies Lost: there is no sign that the missing log ever had a record, as when its partition was created while
+	// the node was down. No loss is reported then, but elections still distrust the log.
 	NeverWritten bool
 	// MayHaveLost means that the log directories show signs of a loss. A log whose directory has no segment then counts as lost too.
 	MayHaveLost bool
@@ -154,7 +155,7 @@ type Log struct {
 	suspected     func(int64)
 	checkReads    bool
 	minSegmentAge time.Duration
-	// checkpointsFell and segmentLimit may be nil.
+	// segmentLimit and checkpointsFell are Options.MaxSegmentBytes and Options.CheckpointsLowered. Both may be nil.
 	segmentLimit    func() int64
 	checkpointsFell func()
 
@@ -169,8 +170,10 @@ type Log struct {
 	// rolledExpired means that rollExpired has rolled since the last check of retention began.
 	rolledExpired bool
 	confirmation  confirmation
-	// historyMarked means that the directory has the history's marker. historyInDoubt means that the log was opened with a history,
-	// which an older release may have skipped without a marker.
+	// A log's history is its records between the log start and the first local segment, which only the remote tier has.
+	// historyMarked means that the directory has the file historyMarkerName, so the log keeps its start even if the topic is not tiered.
+	// historyInDoubt means that the log already had a history when it was opened. Local retention may have deleted those records, or
+	// an older release, which wrote no marker, may have skipped them.
 	historyMarked, historyInDoubt bool
 
 	losses  Losses
@@ -179,7 +182,8 @@ type Log struct {
 	// highestEpoch is what HighestEpoch returns.
 	highestEpoch atomic.Int32
 
-	// aging is the log end offset at the last call of Age, and aged that at the call before.
+	// aging is the log end offset at the last call of Age, and aged the one at the call before. With checkReads, a read of the active
+	// segment is checked for damage only if it begins below aged.
 	aged, aging atomic.Int64
 	// doubted are the segments that were seen to be damaged when the log was opened. The first call of Age reports them.
 	doubted []int64
@@ -329,8 +333,9 @@ func (l *Log) LastStableOffset() int64 {
 // FollowLastStable takes the leader's last stable offset. The log must reach the leader's high watermark, so that it has every marker
 // on which that offset relies. Writer only.
 //
-// It counts only against a transaction that began below the log start. A leader whose log was built after all records of such a
-// transaction were deleted does not know it, and nobody else writes a marker for a mirrored one.
+// LastStableOffset uses the leader's offset only if this log has an open transaction that began below the log start. For example, a
+// transaction wrote offset 10, and the log now starts at 50. A leader whose log was built after that deletion does not know the
+// transaction. If it is a mirrored one, nobody else writes its marker either, and it would hold this replica's readers back for ever.
 func (l *Log) FollowLastStable(offset int64) {
 	l.mu.Lock()
 	l.leaderStable = max(l.leaderStable, offset)
@@ -369,8 +374,9 @@ func (l *Log) LatestEpoch() int32 {
 	return l.epochs.Latest()
 }
 
-// HighestEpoch is the highest leader epoch that was in the files when the log was opened, even without records, or in a batch
-// that it has refused to copy since; -1 for none. It exceeds the partition's epoch if another cluster wrote the log.
+// HighestEpoch is the highest of two kinds of leader epochs: those in the files when the log was opened, even without records, and
+// those of the batches that AppendAsFollowerOf has refused since. It is -1 for none.
+// It exceeds the partition's epoch if another cluster wrote the log.
 func (l *Log) HighestEpoch() int32 { return l.highestEpoch.Load() }
 
 // EndOffsetForEpoch returns the largest epoch that is not above the given one, and its end; NoDivergence when unknown.

@@ -15,7 +15,8 @@ import (
 // To purge is to drop a tombstone or a transaction marker. It is the one step of compaction that a copy of the log cannot make up
 // for: if the copy has a record and never gets what ended it, the record stays alive there.
 
-// purgedName is a file in the directory of a log, with Purge.Below as a decimal number. Kafka ignores it.
+// purgedName is a file in the directory of a log, with Purge.Below as a decimal number. It is synced before the segments change.
+// Kafka ignores it.
 const purgedName = "purged-offset"
 
 // Purge is the state of a log between two purges. It is immutable, and each purge makes a new one.

@@ -121,7 +121,7 @@ func (l *Log) InOlderSegment(offset, higher int64) bool {
 // viewOf snapshots the state of the segment that contains an offset. The caller holds the lock and must close the view.
 func (l *Log) viewOf(offset int64) (segmentView, bool) {
 	i := max(0, l.segmentAt(offset))
-	if l.dir.closed.Load() || i == len(l.segments)-1 && offset >= l.logEnd {
+	if l.dir.closed.Load() || (i == len(l.segments)-1 && offset >= l.logEnd) {
 		return segmentView{}, false
 	}
 	return l.viewAt(i), true
@@ -158,7 +158,7 @@ func (v *segmentView) prepare() error {
 		return nil
 	}
 	err := v.log.loadIndexes(v.segment)
-	if errors.Is(err, errIndex) || err != nil && v.log.dir.isFileFault(err) {
+	if errors.Is(err, errIndex) || (err != nil && v.log.dir.isFileFault(err)) {
 		// A corrupt index on an old segment only costs a scan from the segment's start.
 		v.suspect()
 		v.log.logger.Warn("ignoring a corrupt index", "segment", v.segment.base, "error", err)
@@ -183,7 +183,8 @@ func guarded[T any](l *Log, field *T) T {
 	return *field
 }
 
-// awaitNames waits until the list of segments agrees with the names of the files.
+// awaitNames waits until the list of segments agrees with the names of the files. The writer holds the lock from before it renames
+// files until it has updated the list, so getting the lock once is enough.
 func (l *Log) awaitNames() {
 	l.names.RLock()
 	defer l.names.RUnlock()
@@ -199,7 +200,9 @@ func (v *segmentView) moved() bool {
 
 // span returns the first batch of a read, and the position at which the read ends. The batch has size 0 if there is none.
 func (v *segmentView) span(r readRequest, kept *keptBytes) (first recentBatch, end int64, err error) {
-	if l := v.log; r.check || l.checkReads && (!v.active || r.offset < l.aged.Load()) {
+	// Records that were just written go unchecked, so that readers who keep up do not pay for it.
+	checksOldRecords := v.log.checkReads && (!v.active || r.offset < v.log.aged.Load())
+	if r.check || checksOldRecords {
 		return v.checkedSpan(r, kept)
 	}
 	first, err = v.find(r.offset)
@@ -390,7 +393,7 @@ type scanner struct {
 	buf  []byte
 
 	position int64 // of the current batch, or where the next one would be
-	start, n int64 // what buf holds
+	start, n int64 // buf holds n bytes of the file, from the position start on
 }
 
 // next returns the next header, valid until the next call; nil at the end.
@@ -465,7 +468,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 			if t.Last >= from && t.First < to {
 				out = append(out, storage.AbortedTransaction{ProducerID: t.ProducerID, FirstOffset: t.First})
 			}
-			if t.LastStable >= to {
+			if t.LastStable >= to { // Every transaction that began before the range's end had ended by this marker.
 				return out, nil
 			}
 		}
@@ -492,7 +495,8 @@ func (l *Log) readCommitted(req readRequest) (storage.Records, []storage.Aborted
 		}
 		aborted, err := l.AbortedTransactions(offset, req.limit)
 		l.awaitNames() // A swap renames the indexes before it counts as a change.
-		// Retention takes a segment's aborted transactions with it, while the records that were read stay valid.
+		// Retention does not count as a rewrite. If it has deleted the segment meanwhile, the records are still readable through their
+		// open file, but the segment's aborted transactions are missing from the list.
 		if l.Rewrites() == before && offset >= l.LocalLogStartOffset() {
 			return r, aborted, err
 		}

@@ -67,8 +67,9 @@ func (l *Log) recoverFrom(offset int64) error {
 	return nil
 }
 
-// mayBeCleanersGap judges a gap between the end of a segment and the next one. Only the cleaner leaves such gaps, and they remain after
-// compaction is turned off. A segment that it has rewritten is never marked as unflushed.
+// mayBeCleanersGap reports whether compaction can explain that a segment's records end before the next segment begins. Otherwise a
+// crash has lost them. The cleaner's gaps remain after compaction is turned off, so its checkpoint counts as well as the policy. The
+// cleaner flushes a segment before it rewrites it, so the gap after an unflushed segment is never the cleaner's.
 func (l *Log) mayBeCleanersGap(s *segment, end int64) bool {
 	return !s.unflushed.Load() && (l.config.CleanupCompact || end < l.cleanedTo)
 }
@@ -82,7 +83,8 @@ func (l *Log) endWith(s *segment) error {
 }
 
 // snapshotBetween snapshots the producer state at the end of a recovered segment, so that each segment has its snapshot, as it
-// would without the crash. A stored one wins, because the cleaner may have removed the markers that ended transactions.
+// would without the crash. A snapshot that is on disk already wins over the replayed state, because the cleaner may have
+// removed the markers that ended transactions.
 func (l *Log) snapshotBetween(i int) error {
 	if i+1 == len(l.segments) {
 		return nil
@@ -127,6 +129,8 @@ type recovery struct {
 	segmentindex.Builder
 }
 
+// run validates the segment's batches and rewrites its indexes. cut reports that it has met a corrupt batch. Without producers it
+// changes nothing in that case.
 func (r *recovery) run() (cut bool, err error) {
 	s := r.segment
 	l := r.log
@@ -257,19 +261,19 @@ func (l *Log) replaceIndex(x *index, data []byte, deferTail bool) error {
 	if err := file.Truncate(0); err != nil {
 		return err
 	}
-	now := len(data)
+	writeBytes := len(data)
 	if deferTail {
-		now -= now % (pageEntries * x.entry)
+		writeBytes -= writeBytes % (pageEntries * x.entry)
 	}
-	if now > 0 {
-		if _, err := file.WriteAt(data[:now], 0); err != nil {
+	if writeBytes > 0 {
+		if _, err := file.WriteAt(data[:writeBytes], 0); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x.setAll(data)
-	x.written = now / x.entry
+	x.written = writeBytes / x.entry
 	return nil
 }
 

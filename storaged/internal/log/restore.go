@@ -14,8 +14,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
-// Restore rewrites closed segments from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
-// begin where the old ones did. It belongs to one goroutine, except that the log's writer calls Commit while that goroutine waits.
+// Restore repairs closed segments. It writes new ones from batches that come from this log, another replica or the remote tier, and
+// swaps them in as the cleaner does. The new segments begin where the old ones did.
+//
+// It belongs to one goroutine, except that the log's writer calls Commit while that goroutine waits.
 type Restore struct {
 	cleaning *Cleaning
 	epochs   leaderepoch.History
@@ -70,7 +72,8 @@ func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
 	return r, nil
 }
 
-// transactionsBefore returns the state before a segment. Without a snapshot to trust, it reads the headers of all earlier batches.
+// transactionsBefore returns the open transactions at a segment's start. Without a producer snapshot to trust, it reads the headers
+// of all earlier batches.
 func (l *Log) transactionsBefore(all []*segment, s *segment) (*transactions, error) {
 	if t := l.transactionsAt(s); t.exact {
 		return t, nil
@@ -150,7 +153,7 @@ func (r *Restore) Append(records []byte) error {
 		var err error
 		switch h := it.Header(); {
 		case h.NextOffset() <= r.next || h.BaseOffset() >= r.EndOffset():
-		case isFiller(h): // Another replica's may reach across the ends of our segments.
+		case isFiller(h): // Another replica rolls at other offsets, so its filler may span several of our segments.
 			err = r.GiveUp(max(h.BaseOffset(), r.next), min(h.NextOffset(), r.EndOffset()))
 		default:
 			err = r.append(it.Bytes())
@@ -181,7 +184,8 @@ func (r *Restore) append(batch header) error {
 	return r.current.Append(batch)
 }
 
-// indexMarker follows the old transaction index wherever that can be right, since it may know of records that are lost or not local.
+// indexMarker adds a marker's entry to the new transaction index, if it needs one. It keeps the old index's entry wherever that fits
+// the batches, because the old index may know of records that are lost or not local.
 func (r *Restore) indexMarker(end txnEnd) {
 	old := r.listedFrom(end.Last)
 	listed := len(old) > 0 && old[0].Last == end.Last
@@ -189,7 +193,8 @@ func (r *Restore) indexMarker(end txnEnd) {
 	case listed && end.fits(old[0]):
 		r.current.Aborted = append(r.current.Aborted, old[0])
 	case !listed && end.mayHaveEnded:
-		// An entry would hide committed records if their marker has been given up.
+		// A filler lies between the producer's records and this marker. It may stand for the lost marker that committed them, and an
+		// entry would then hide committed records.
 	case end.needsEntry():
 		r.current.Aborted = append(r.current.Aborted, end.AbortedTxn)
 	}
@@ -233,7 +238,7 @@ func (r *Restore) roll(base int64) (err error) {
 	return err
 }
 
-// GiveUp adds empty batches for the offsets from one up to but excluding another. Abort markers among them are written again from
+// GiveUp adds empty batches in place of the lost offsets [from, to). Abort markers among them are written again from
 // the transaction index, so that the records of their transactions stay hidden.
 func (r *Restore) GiveUp(from, to int64) error {
 	for _, t := range r.listedFrom(from) {
@@ -277,7 +282,7 @@ func (r *Restore) fill(from, to int64) error {
 	return nil
 }
 
-// filler returns a batch without records for the offsets from one up to another. Clients know such batches from compacted logs.
+// filler returns a batch without records for the offsets [from, to). Clients know such batches from compacted logs.
 func filler(from, to int64, leaderEpoch int32) header {
 	return recordbatch.EmptyBatch(from, to-1, leaderEpoch)
 }
@@ -300,7 +305,7 @@ func (r *Restore) Finish() error {
 func (r *Restore) Commit(cleanedTo int64) error {
 	c := r.cleaning
 	if c.config.CleanupCompact {
-		c.Purged(r.EndOffset() - 1) // The copies may have purged more than this log.
+		c.Purged(r.EndOffset() - 1) // The other replicas may have dropped tombstones or markers that this log still had.
 	}
 	if err := c.Replace(0, len(c.sources)); err != nil {
 		return err

@@ -19,7 +19,7 @@ const maxSegmentBytes = 1<<31 - 1
 // segment is a part of the log: a file of batches and its indexes. Files are opened on demand; an inactive segment with no
 // readers uses no file descriptor and little memory.
 //
-// The fields below mu's comment in Log are guarded by the log's mu, except for those that never change.
+// The log's mu guards the fields from file to aborted.
 type segment struct {
 	base int64
 	dir  string
@@ -32,11 +32,12 @@ type segment struct {
 
 	// leaving is set when the files are being removed or replaced by another segment's: they must no longer be opened by name.
 	leaving atomic.Bool
-	// sparse is set once the batches have shown that they are compacted.
+	// sparse is set once a walker has seen gaps between or inside intact batches, which prove that the segment was compacted.
 	sparse atomic.Bool
 	// unflushed is set from the segment's roll until its flush: see unflushedSuffix.
 	unflushed atomic.Bool
-	// gapEnd is the offset at which the last truncation has ended the segment, if no batch reaches it; otherwise 0. Writer only.
+	// gapEnd is set if the last truncation has cut the segment in a gap between two batches. It is then the offset of the cut, and
+	// otherwise 0. Writer only.
 	gapEnd int64
 	// refs counts the users of the files: the log and each outstanding region. The last release closes them.
 	refs atomic.Int32
@@ -129,7 +130,7 @@ func (s *segment) renamed(ending string) *segment {
 	return out
 }
 
-// leave is called before the files of segments are renamed.
+// leave marks segments as leaving. It must precede the renaming of their files.
 func leave(segments []*segment) {
 	for _, s := range segments {
 		s.leaving.Store(true)
@@ -258,7 +259,7 @@ func (l *Log) largestTime(s *segment) (int64, error) {
 }
 
 // recentBatches remembers where the newest batches of the active segment are, so that tail reads and high watermark lookups can
-// locate them without I/O.
+// locate them without I/O. It is a ring buffer of recentCount entries.
 type recentBatches struct {
 	ring  []recentBatch
 	first int // of the oldest

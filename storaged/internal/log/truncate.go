@@ -37,8 +37,12 @@ func (l *Log) TruncateTo(offset int64) error {
 	return l.dir.fail("truncate", l.truncate(offset))
 }
 
-// lowerCheckpoints comes before a cut, after which new records may get the offsets from reused on. After a crash, they must not count as
-// deleted, compacted or committed, and recovery must check the files from the offset changed on.
+// lowerCheckpoints must precede a truncation. Afterwards, new records may get the offsets from reused on, and the files differ from the
+// offset changed on. It lowers the log start, the cleaner's offset and the high watermark to reused, and the recovery point to changed,
+// and has their checkpoints written.
+//
+// For example, a log with a checkpointed high watermark of 100 is cut to 80, and appends 80 to 99 anew. After a crash, the old
+// checkpoint would make those records count as committed. An old log start would delete them, and an old recovery point leave them unchecked.
 func (l *Log) lowerCheckpoints(reused, changed int64) {
 	l.mu.Lock()
 	fell := l.recoveryPoint > changed || max(l.logStart, l.cleanedTo, l.highWatermark) > reused
@@ -76,6 +80,7 @@ func (l *Log) truncate(offset int64) error {
 		position = b.position
 		end = min(offset, b.base)
 	}
+	// In a compacted log, the last remaining batch may end before the new log end. The next roll must know that this gap is no loss.
 	s.gapEnd = 0
 	if end > s.base {
 		if last, err := v.find(end - 1); err == nil && (last.size == 0 || last.base >= end) {
@@ -175,8 +180,9 @@ func (l *Log) removeLater(segments []*segment) error {
 	return l.dir.sync()
 }
 
-// newestFirst is the order in which a truncation removes segments, so that a crash leaves a log that only ends earlier. Nothing would fetch
-// records that are missing at its start, and as a leader it would make the other replicas delete them too.
+// newestFirst is the order in which a truncation removes segments, so that a crash leaves a log that only ends earlier. In the other
+// order it would leave a log that starts later. A follower never fetches records before its start, and if it became the leader, the other
+// replicas would take over that start and delete the records too.
 func newestFirst(segments []*segment) []*segment {
 	reversed := slices.Clone(segments)
 	slices.Reverse(reversed)
@@ -334,7 +340,8 @@ func (l *Log) SetLogStartOffset(offset int64) error {
 		return errcode.OffsetOutOfRange.Errorf("Cannot increment the log start offset to %d of partition %s-%d since it is larger than its end %d",
 			offset, l.topic, l.partition, l.logEnd)
 	}
-	// Only the leader epochs say where a tiered log starts, so they cannot wait until segments have been deleted.
+	// On a full disk the epochs are written later, so that the deletion can free space first. That is not possible for a log that may
+	// start before its first segment, because only its epochs say where it starts.
 	if l.hideBelow(offset) && (l.reachesBack() || !l.shortOfSpace()) {
 		if err := l.writeEpochs(); err != nil {
 			return l.dir.fail("move the log start", err)
@@ -382,8 +389,8 @@ func (l *Log) ReapplyRetention(now time.Time) (bool, error) {
 	return moved, err
 }
 
-// DeleteConfirmed applies retention, given that the store has the records below an offset. That holds only for this call, because an
-// object may vanish at any time. Writer only.
+// DeleteConfirmed applies retention, given that the store has the records below an offset. The confirmation counts only for this call,
+// because an object may vanish at any time. Writer only.
 func (l *Log) DeleteConfirmed(now time.Time, confirmedEnd int64) (bool, error) {
 	l.confirmation.end = confirmedEnd
 	l.confirmation.dueEnd = 0
@@ -456,8 +463,10 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 	}
 	return l.deleteWhile(fmt.Sprintf("they are older than the retention of %d ms", maxMs), func(i int) (bool, error) {
 		t, err := l.retentionTime(l.segments[i], now)
-		if errors.Is(err, errIndex) || err == nil && now.UnixMilli()-t > maxMs && !l.confirmsMaxTime(l.segments[i]) {
-			// The records may be what is damaged, and rebuilding the indexes here would hide that.
+		looksExpired := err == nil && now.UnixMilli()-t > maxMs
+		if errors.Is(err, errIndex) || (looksExpired && !l.confirmsMaxTime(l.segments[i])) {
+			// The time index is unreadable, or contradicts the records. Either may be damaged, so the scrubber gets the segment:
+			// rebuilding the indexes here would hide damaged records.
 			l.suspected(l.segments[i].base)
 			t, err = l.timeWithoutIndex(l.segments[i])
 		}
@@ -508,9 +517,9 @@ func (l *Log) timeWithoutIndex(s *segment) (int64, error) {
 func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) error {
 	n := 0
 	for n < len(l.segments) {
-		last := n == len(l.segments)-1
+		isEmptyActive := n == len(l.segments)-1 && l.segments[n].size == 0
 		end := l.segmentEnd(n)
-		if l.highWatermark < end || last && l.segments[n].size == 0 || !l.deletable(end) {
+		if l.highWatermark < end || isEmptyActive || !l.deletable(end) {
 			break
 		}
 		ok, err := condition(n)
@@ -532,7 +541,8 @@ func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) er
 		}
 		return l.deleteOldest(n, reason)
 	}
-	// Each step frees what the next one needs. The price is that a crash before the snapshot forgets the idle producers.
+	// All segments must go, but the disk may have no room for a roll. So the closed segments go first, and the producer snapshot of the
+	// roll is written last. The price is that a crash before that snapshot forgets the idle producers.
 	if err := l.deleteOldest(n-1, reason); err != nil {
 		return err
 	}

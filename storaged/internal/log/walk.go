@@ -20,7 +20,8 @@ import (
 const (
 	// readAheadBytes is how much more than a batch is read with it, and how much is searched at a time after damage.
 	readAheadBytes = 64 << 10
-	// largeBatchBytes is the size from which a batch's length needs a second witness before memory is spent on it.
+	// largeBatchBytes is the size from which a batch's length is distrusted. Before so much memory is allocated, the batch must be
+	// followed by a plausible header or the segment's end, or pass a streamed checksum.
 	largeBatchBytes = 4 << 20
 	// magicAt is where a batch has its format.
 	magicAt = 16
@@ -63,7 +64,8 @@ type walker struct {
 	// last is the header of the batch before it, if follows is set.
 	last    batchHeader
 	follows bool
-	// sure means that the walk began at the start and has met no damage, so that a gap is not an offset that has changed.
+	// sure means that the walk began at the segment's start and has met no damage. A gap between two batches is then real, and not the
+	// effect of a damaged base offset.
 	sure    bool
 	maxTime int64
 
@@ -101,7 +103,7 @@ func (l *Log) mayHaveGaps(s *segment) bool {
 	return l.cleanerCovers(s) || s.sparse.Load()
 }
 
-// cleanerCovers reports whether the topic's policy or the cleaner's checkpoint says so. The lock is held.
+// cleanerCovers reports whether the topic is compacted, or the segment begins below the cleaner's checkpoint. The lock is held.
 func (l *Log) cleanerCovers(s *segment) bool {
 	return l.config.CleanupCompact || s.base < l.cleanedTo
 }
@@ -184,8 +186,11 @@ func (w *walker) step(from int64) ([]byte, error) {
 		return nil, w.skip(flaw)
 	}
 	h := header(batch)
-	if w.sure && w.follows && h.BaseOffset() > w.next || h.Count() > 0 && h.Count() <= h.LastOffsetDelta() && len(batch) == h.Size() {
-		// This proves compaction even after it was turned off and the cleaner's checkpoint has been lost.
+	followsGap := w.sure && w.follows && h.BaseOffset() > w.next
+	// The record count can be trusted only if the whole batch was read, and so has passed its checksum.
+	hasFewerRecordsThanOffsets := h.Count() > 0 && h.Count() <= h.LastOffsetDelta() && len(batch) == h.Size()
+	if followsGap || hasFewerRecordsThanOffsets {
+		// Either proves compaction even after it was turned off and the cleaner's checkpoint has been lost.
 		w.segment.sparse.Store(true)
 		w.compacted = true
 	}
@@ -211,7 +216,8 @@ func (w *walker) judge(position, from int64) (batch []byte, flaw string, err err
 		return nil, flaw, nil
 	}
 	if h.LastOffset() < from {
-		// A batch that only seems to end before the offset would leave a gap behind it.
+		// The caller does not want this batch. If the next one continues its offsets, the header is right and the checksum can be skipped.
+		// A damaged header that only seems to end before from would leave a gap here.
 		if after, ok := w.peek(position + int64(h.Size())); ok && header(after[:]).BaseOffset() == h.NextOffset() {
 			return batch, "", nil
 		}
@@ -241,6 +247,8 @@ func (w *walker) unreadable(err error) ([]byte, string, error) {
 	return nil, "", err
 }
 
+// judgeHeader checks the fields of a header that the checksum leaves out, and returns what is wrong, or nothing. A small batch that
+// continues the offsets in the right epoch passes at once. Any other is compared with its neighbours.
 func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 	if !w.frames(h, position) {
 		return fmt.Sprintf("format %d and length %d", h.Magic(), h.Size())
@@ -255,7 +263,7 @@ func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 	behind := position + int64(h.Size())
 	peeked, ok := w.peek(behind)
 	after := header(peeked[:])
-	// A neighbour that contradicts the checkpoint in the same way shows that the checkpoint is what is wrong.
+	// If a neighbour has the same unexpected epoch as this batch, the leader epoch checkpoint is wrong, and not the batch.
 	agrees := func(other header) bool {
 		return other.LeaderEpoch() == h.LeaderEpoch() && !w.epochs.Allow(other, w.compacted)
 	}
@@ -263,6 +271,8 @@ func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 	case !ok && behind < w.size && h.Size() >= largeBatchBytes && !w.checksOut(h, position):
 		return fmt.Sprintf("length %d", h.Size())
 	case ok && after.BaseOffset() > w.next+int64(h.LastOffsetDelta()) && after.BaseOffset() < h.NextOffset():
+		// The batch overlaps the next one, but would fit if it began at w.next. So its base offset is too high. For example, 100 is
+		// next, this batch claims 164 to 173, and the one after it begins at 110.
 		return fmt.Sprintf("offsets %d to %d where %d follows", h.BaseOffset(), h.LastOffset(), after.BaseOffset())
 	case !epochFits && (!ok || !agrees(after)) && (!w.follows || !agrees(w.last[:])):
 		return fmt.Sprintf("leader epoch %d instead of %d", h.LeaderEpoch(), w.epochs.ForOffset(h.LastOffset()))
@@ -272,7 +282,7 @@ func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 
 // checksOut verifies a batch's checksum without holding the batch in memory.
 func (w *walker) checksOut(h header, position int64) bool {
-	const covered = magicAt + 5
+	const covered = magicAt + 5 // The checksum covers what follows the format's byte and its own four bytes.
 	sum := crc32.New(castagnoli)
 	_, err := io.Copy(sum, io.NewSectionReader(w.file, position+covered, int64(h.Size()-covered)))
 	return err == nil && sum.Sum32() == h.CRC()
@@ -296,7 +306,7 @@ func (w *walker) skip(flaw string) error {
 // search returns the position and offset of the first intact batch from a position on, or else the ends of the segment.
 func (w *walker) search(from int64) (position, offset int64, err error) {
 	chunk := make([]byte, readAheadBytes+recordbatch.HeaderSize)
-	// A bad sector takes seconds to fail, so the steps over them grow.
+	// A bad sector takes seconds to fail, so the stride over unreadable bytes doubles with each failure.
 	for stride := int64(scanBytes); w.size-from >= recordbatch.HeaderSize; {
 		n, readErr := w.file.ReadAt(chunk[:min(int64(len(chunk)), w.size-from)], from)
 		position, offset, err = w.searchChunk(chunk[:n], from)
@@ -337,7 +347,8 @@ func (w *walker) searchChunk(chunk []byte, at int64) (position, offset int64, er
 
 // finish returns the damage at the end of a segment whose last records are gone.
 func (w *walker) finish() error {
-	if w.active || w.next >= w.end || w.compacted && !w.indexesReachFurther() {
+	// A compacted segment may end early, unless its indexes remember later records.
+	if w.active || w.next >= w.end || (w.compacted && !w.indexesReachFurther()) {
 		return nil
 	}
 	d := &Damage{StartOffset: w.next, EndOffset: w.end, Reason: fmt.Sprintf("%s ends early, at byte %d", w.segment.path(logSuffix), w.size)}

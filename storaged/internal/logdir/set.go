@@ -27,7 +27,8 @@ type Set struct {
 	// found are the replicas on disk that have not been claimed yet, futures those that were being copied to another
 	// directory.
 	found, futures map[kafka.TopicPartition]foundIn
-	// twins are the further copies of found replicas, as on a failed disk that returns after they were rebuilt on another.
+	// twins are the further copies of replicas in found. For example, a disk fails, its replicas are rebuilt on another disk of this
+	// node, and the first disk returns.
 	twins map[kafka.TopicPartition][]foundIn
 	// strays are the replicas that were set aside, in this run or an earlier one.
 	strays []Stray
@@ -36,7 +37,7 @@ type Set struct {
 }
 
 // Open locks and reads the directories. An unusable one is marked offline. It fails if none is left, or if one belongs to
-// another node, cluster or process. Those among the paths that are hung are offline without being touched.
+// another node, cluster or process. The paths in hung are marked offline without being touched.
 func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, hung ...string) (*Set, error) {
 	s := &Set{nodeID: nodeID, clusterID: clusterID, logger: logger, twins: map[kafka.TopicPartition][]foundIn{},
 		found: map[kafka.TopicPartition]foundIn{}, futures: map[kafka.TopicPartition]foundIn{}, preferred: map[kafka.TopicPartition]*Dir{}}
@@ -176,7 +177,7 @@ func (s *Set) Stamp(clusterID string) error {
 func (s *Set) PreviousEpoch() int64 {
 	epoch := noEpoch
 	for i, d := range s.dirs {
-		if d.Err() != nil || i > 0 && d.epoch != epoch {
+		if d.Err() != nil || (i > 0 && d.epoch != epoch) {
 			return noEpoch
 		}
 		epoch = d.epoch
@@ -287,8 +288,9 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 	return Placement{Dir: best, New: true}, nil
 }
 
-// chooseTwin makes the copy in the assigned directory the found one. The others become strays. Without such a copy nothing tells which
-// is current, and all stay as they are.
+// chooseTwin decides about a replica that is in several directories. The copy in the directory that the controller has assigned goes
+// into found, and the others stay in twins, to become strays. If no copy is in that directory, nothing tells which is current. It then
+// returns an error, and all copies stay on disk as they are.
 func (s *Set) chooseTwin(r kafka.TopicPartition, assigned uuid.UUID) error {
 	twins := s.twins[r]
 	first := s.found[r]

@@ -40,8 +40,8 @@ type move struct {
 	// unflushed is how many bytes were copied since the last flush.
 	unflushed int
 
-	// asked means that the copy has caught up once, and the controller was asked for its approval. Once that has agreed, the copy may
-	// take the replica's place as soon as it has caught up again.
+	// asked means that the copy has caught up once, and the controller was asked to assign the replica to the new directory. agreed
+	// means that it has done so. The copy may then take the replica's place as soon as it has caught up again.
 	asked             bool
 	agreed, cancelled atomic.Bool
 	// wake ends the pause between two turns; gone is closed when the move is over.
@@ -63,7 +63,8 @@ func (m *move) turn() next {
 	if m.cancelled.Load() || source == nil || m.replica.View().Failed {
 		return m.abort()
 	}
-	// Only its first role tells a replica whether it is a mirror.
+	// The move waits while the new directory is short of space. It also waits until the replica has its first role, because only then
+	// does the replica know whether it is a mirror, which dropMirroredTail depends on.
 	if m.to.Volume().Level() > space.Normal || m.replica.View().LeaderEpoch < 0 {
 		return next{pause: pollInterval}
 	}
@@ -86,7 +87,8 @@ func (m *move) turn() next {
 	if err != nil {
 		return m.failed(err)
 	}
-	if n >= chunkBytes/2 && m.future.LogEndOffset() < source.LogEndOffset() {
+	isFarBehind := n >= chunkBytes/2 && m.future.LogEndOffset() < source.LogEndOffset()
+	if isFarBehind {
 		return next{}
 	}
 	if m.agreed.Load() {
@@ -109,7 +111,8 @@ func (m *move) cancel() {
 	lifecycle.Wake(m.wake)
 }
 
-// failed ends a move whose directory has failed. One that has met a damaged segment waits for its repair.
+// failed handles the error of a turn. After a damaged segment the move pauses, to wait for the repair. Any other error aborts it, and
+// is reported as a failure of the directory that has caused it.
 func (m *move) failed(err error) next {
 	if errors.Is(err, log.ErrDamaged) {
 		return next{pause: pollInterval}
@@ -118,7 +121,7 @@ func (m *move) failed(err error) next {
 	switch code := errcode.Of(err); {
 	case errors.Is(err, errSource):
 		m.set.config.DirFailed(m.from, err)
-	case code != errcode.CorruptMessage && code != errcode.InvalidRecord: // Those are about the source's bytes.
+	case code != errcode.CorruptMessage && code != errcode.InvalidRecord: // Invalid batches are not the new directory's fault.
 		m.set.config.DirFailed(m.to, err)
 	}
 	return m.abort()
@@ -137,8 +140,9 @@ func (m *move) abort() next {
 	return next{over: true}
 }
 
-// dropMirroredTail drops what a mirror has cut since it was copied; after a restart that may be all. Its leader epochs would not show
-// that it now has other batches at those offsets.
+// dropMirroredTail truncates the copy of a mirror to the lowest offset to which the source log was cut since the last call. After a
+// restart that offset is unknown, and the whole copy goes. align cannot find such a cut: a mirror may write other batches at the same
+// offsets and in the same leader epoch.
 func (m *move) dropMirroredTail(source *log.Log) error {
 	cut := source.TakeLowestCut()
 	if m.replica.View().Mirror == nil || cut >= m.future.LogEndOffset() {
@@ -162,6 +166,7 @@ func (m *move) copy(source *log.Log) (int, error) {
 		return 0, nil
 	}
 	state := source.Purges().Last()
+	// A blank copy has no records, so it cannot have one whose tombstone the source has purged.
 	blank := from == m.future.LocalLogStartOffset() && (m.future.LatestEpoch() < 0 || m.future.LogStartOffset() < from)
 	if !source.AdmitCopier(log.Copier{ID: catchup.OtherDirectory, End: from, Blank: blank}, state) {
 		return 0, m.restart(source, "the source has compacted away tombstones or transaction markers that it lacks")
@@ -175,7 +180,7 @@ func (m *move) copy(source *log.Log) (int, error) {
 	}
 	defer records.Release()
 	n := records.Len()
-	if n == 0 || source.Purges().Last() != state {
+	if n == 0 || source.Purges().Last() != state { // After a purge during the read, the next turn must ask AdmitCopier again.
 		return 0, nil
 	}
 	pool := mem.DefaultBufferPool()
@@ -220,6 +225,8 @@ func (m *move) align(source *log.Log) error {
 		case theirs.Epoch < 0:
 			return m.restart(source, "its leader epochs differ from the source's")
 		case theirs.Epoch < epoch || theirs.EndOffset < m.future.LogEndOffset():
+			// The logs diverge. As for a follower, the copy is cut to where the source's epoch ends in both. If the copy lacks that
+			// epoch, it is cut to the end of its own epoch before it.
 			own := m.future.EndOffsetForEpoch(theirs.Epoch)
 			to := min(theirs.EndOffset, own.EndOffset)
 			if own.Epoch >= 0 && own.Epoch != theirs.Epoch {

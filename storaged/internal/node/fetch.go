@@ -301,7 +301,8 @@ func (f *fetch) missed() bool {
 	return false
 }
 
-// countFetch records the metrics of a fetch. What goes out is what consumers get, also where they share it at a gateway.
+// countFetch records the metrics of a fetch. The bytes out count what consumers get. A gateway may hand one answer to several
+// consumers, and reports the extra bytes with its next fetch, as SharedBytes.
 func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 	follower := req.ReplicaID >= 0
 	bytes := 0

@@ -66,9 +66,9 @@ type sessionEntry struct {
 	leader       storage.CurrentLeader
 	// sentHighWatermark and sentRemoteEnd are the high watermark and the end of the remote tier that the follower knows of.
 	sentHighWatermark, sentRemoteEnd int64
-	// hasConsumers is that of the position, for the replica's loop.
+	// hasConsumers is a copy of position.HasConsumers for Woken, which runs in the replica's loop.
 	hasConsumers atomic.Bool
-	// turn is when a timer wakes a replica that waits for the budget of moves.
+	// turn is when a timer will wake the entry, while the follower is being added by the balancer and waits for its budget.
 	turn time.Time
 	// queued is set while the entry is in the ready list; the session's mu guards it.
 	queued bool
@@ -209,7 +209,7 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 			x.entries[key] = e
 		}
 		if e.position.CurrentLeaderEpoch != p.CurrentLeaderEpoch {
-			// values sent in another epoch may have been ignored
+			// The follower may have ignored the values that were sent in another leader epoch.
 			e.sentHighWatermark = -1
 			e.sentRemoteEnd = -1
 		}
@@ -260,7 +260,7 @@ func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at tim
 	for {
 		c.result.Waited = time.Since(at)
 		c.round()
-		if c.enough || over || c.bytes > 0 && c.bytes >= int(req.MinBytes) {
+		if c.enough || over || (c.bytes > 0 && c.bytes >= int(req.MinBytes)) {
 			x.node.countFetch(req, c.result)
 			return c.result
 		}
@@ -335,7 +335,8 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 		if c.session.node.throttled(c.req, r) || e.awaitsTurn(r, c.req.ReplicaID) {
 			room = 0
 		}
-		out, view = r.Read(c.req, p, room, c.bytes == 0 && room > 0)
+		minOne := c.bytes == 0 && room > 0 // The response's first batch is returned whatever its size.
+		out, view = r.Read(c.req, p, room, minOne)
 		if e.fresh && out.Error == errcode.None && out.Diverging == storage.NoDivergence && !out.Tiered {
 			r.Report(c.req, p, view, c.at)
 		}
@@ -345,7 +346,8 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 	c.left = max(0, c.left-size)
 	c.bytes += size
 	if out.ExpectsPosition(p) {
-		// The follower must also learn immediately that records were deleted: DeleteRecords waits for it.
+		// Records may wait for MinBytes. A result without records is an error, a divergence, a redirection to the remote tier or a new
+		// log start, and goes out at once. DeleteRecords, for example, waits until the follower has that start.
 		e.waiting = true
 		c.enough = c.enough || size == 0
 	} else {
@@ -353,7 +355,8 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 		if out.HighWatermark == e.sentHighWatermark && out.RemoteEndOffset == e.sentRemoteEnd {
 			return more
 		}
-		c.enough = c.enough || p.HasConsumers && out.HighWatermark != e.sentHighWatermark
+		// New offsets alone wait for the next response, unless the follower's consumers need the high watermark.
+		c.enough = c.enough || (p.HasConsumers && out.HighWatermark != e.sentHighWatermark)
 	}
 	e.sentHighWatermark = out.HighWatermark
 	e.sentRemoteEnd = out.RemoteEndOffset

@@ -43,7 +43,8 @@ type State struct {
 	pending map[int64]*producer
 	// spare is a former entry of pending, for reuse.
 	spare *producer
-	// ongoing and unreplicated are sorted by their first offset.
+	// ongoing has the transactions without a marker, and unreplicated those whose marker is not below the high watermark yet. Both are
+	// sorted by their first offset.
 	ongoing      []openTxn
 	unreplicated []openTxn
 
@@ -93,7 +94,7 @@ func (s *State) get(id int64) *producer {
 // holds the lock.
 func (s *State) newest(h recordbatch.Header) *producer {
 	if h.BaseOffset() <= s.end && len(s.pending) > 0 {
-		// The previously checked batches were never appended.
+		// This batch is stamped with the log end, so it is the first of a new append. The pending batches were checked but never written.
 		s.spare = s.pending[h.ProducerID()]
 		clear(s.pending)
 	}
@@ -152,6 +153,7 @@ func (s *State) CheckMarker(id int64, epoch int16, m recordbatch.EndTxnMarker, t
 	}
 	late := epoch < p.epoch
 	if transactionVersion >= 2 && epoch == p.epoch {
+		// Without an open transaction, the marker is a retry. The highest epoch cannot be bumped, so it is accepted too.
 		late = p.txnStart >= 0 && epoch != math.MaxInt16
 	}
 	if late {
@@ -281,7 +283,7 @@ func (s *State) Expire(now time.Time, after time.Duration) {
 	s.forget(func(p *producer) bool { return s.expired(p, now) })
 }
 
-// forget needs the lock.
+// forget removes the producers for which gone returns true. The caller holds the lock.
 func (s *State) forget(gone func(*producer) bool) {
 	if s.due.Load() != nil {
 		s.all = slices.Clone(s.all) // The due snapshot shares the array.

@@ -100,7 +100,8 @@ type NewReplica struct {
 func (r *NewReplica) IsLost(self int32, dir uuid.UUID, evidence bool) bool {
 	p := r.Partition
 	eligible := slices.Contains(p.ISR, self) || slices.Contains(p.ELR, self) || slices.Contains(p.LastKnownELR, self)
-	return r.AtStart && (evidence || eligible || r.Dir != uuid.UnassignedDir && r.Dir != dir)
+	wasElsewhere := r.Dir != uuid.UnassignedDir && r.Dir != dir
+	return r.AtStart && (evidence || eligible || wasElsewhere)
 }
 
 // Affects reports whether the leader of a partition with these replicas must re-evaluate its ISR.
@@ -225,7 +226,7 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 }
 
 func (m *Machine) topicConfig(plan *Plan, topic *metadata.Topic) *configdef.Topic {
-	// A controller of an older release accepts any config of an internal topic.
+	// The configs that an internal topic requires are enforced here, because a controller of an older release lets users change them.
 	overrides := internaltopic.WithRequired(topic.Name, m.image.Config(metadata.ResourceTopic, topic.Name))
 	state := m.image.Mirrors().Topic(topic.ID)
 	plain := len(overrides) == 0 && state == nil
@@ -282,7 +283,8 @@ func (m *Machine) planTopic(plan *Plan, topic metadata.TopicChange) {
 	}
 }
 
-// isRestored reports whether a partition is from a backup of the metadata, which keeps no directories.
+// isRestored reports whether a partition comes from a backup of the metadata. A backup keeps no directories, so an unassigned one
+// does not show that this node has never opened the replica.
 func (m *Machine) isRestored(p *metadata.Partition) bool {
 	epoch := metadata.RestoreEpoch(m.image)
 	return epoch > 0 && p.LeaderEpoch >= epoch

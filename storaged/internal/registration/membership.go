@@ -82,7 +82,7 @@ type Member struct {
 	nudge chan struct{}
 	stop  context.CancelFunc
 	done  chan struct{}
-	// silentSince is since when the controller has not answered a node that wants to leave; run's.
+	// silentSince is when the first of the unanswered heartbeats of a leaving node was sent, or zero. Only run's goroutine uses it.
 	silentSince time.Time
 
 	mu       sync.Mutex
@@ -90,7 +90,8 @@ type Member struct {
 	fenced   bool
 	leaving  bool
 	released bool
-	// turnDeadline is when a leaving node stops waiting for its turn; deferred is why it waits.
+	// The controller defers a shutdown that would leave partitions below min.insync.replicas. deferred is its reason while it does,
+	// and turnDeadline is when the node stops offering to wait.
 	turnDeadline time.Time
 	deferred     string
 	// refusal is why the last registration failed.
@@ -150,9 +151,9 @@ func (m *Member) Ready() error {
 // Nudge triggers an immediate heartbeat if the node is fenced or shutting down.
 func (m *Member) Nudge() {
 	m.mu.Lock()
-	worth := m.fenced || m.leaving
+	awaitsController := m.fenced || m.leaving
 	m.mu.Unlock()
-	if worth {
+	if awaitsController {
 		m.Heartbeat()
 	}
 }
@@ -201,7 +202,7 @@ func (m *Member) run(ctx context.Context) {
 	}
 }
 
-// register continues until the controller has given an epoch; false when there is no point any more.
+// register retries until the controller has given an epoch. It returns false if the node stops or leaves first, or is of another cluster.
 func (m *Member) register(ctx context.Context) bool {
 	logged := ""
 	for attempt := 1; ctx.Err() == nil; attempt++ {
@@ -292,7 +293,7 @@ func request[R kmsg.Response](ctx context.Context, m *Member, req kmsg.Request) 
 	return controllerclient.Ask[R](ctx, m.controller, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
 }
 
-// beat sends a heartbeat and waits for the next; false when the node must register again or the end has come.
+// beat sends a heartbeat and waits for the next; false when the node must register again, or the context has ended.
 func (m *Member) beat(ctx context.Context) bool {
 	m.mu.Lock()
 	epoch := m.epoch
@@ -314,7 +315,8 @@ func (m *Member) beat(ctx context.Context) bool {
 	if m.config.Disks != nil {
 		heartbeat.SetDisks(req, m.config.Disks())
 	}
-	heartbeat.SetLogs(req, m.config.Logs()) // After the offset, so that the node is never unfenced on the logs of an earlier one.
+	// The logs are described after the offset was read, so that the node is never unfenced on a description from before that offset.
+	heartbeat.SetLogs(req, m.config.Logs())
 	heartbeat.SetReadyNotices(req, m.config.ReadyNotices())
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
@@ -351,7 +353,8 @@ func (m *Member) beat(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// giveUp ends the wish to leave in order when the controller has been silent for long. It is run's.
+// giveUp takes the outcome of a leaving node's heartbeat. Once heartbeats have failed for shutdownTimeout, it lets Leave return without
+// the controller's approval.
 func (m *Member) giveUp(sent time.Time, err error) {
 	switch {
 	case err == nil:
@@ -378,11 +381,11 @@ func (m *Member) applyHeartbeat(r *kmsg.BrokerHeartbeatResponse) {
 		}
 		m.fenced = r.IsFenced
 		m.deferred = deferred
-		m.released = m.released || m.leaving && r.ShouldShutdown
+		m.released = m.released || (m.leaving && r.ShouldShutdown)
 	})
 }
 
-// pause waits until the timeout has expired, someone has something to say, or the end.
+// pause waits for a duration, a call of Heartbeat or the end of the context, whichever comes first.
 func (m *Member) pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

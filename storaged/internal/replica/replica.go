@@ -23,7 +23,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
-// Replica is one replica.
+// Replica is this node's copy of one partition. One goroutine at a time, its loop, takes events from its mailbox and changes its state.
+// Other goroutines post events, or read the View that the loop has published.
 type Replica struct {
 	Activity Activity
 
@@ -48,7 +49,7 @@ type Replica struct {
 	leaderThrottled, followerThrottled atomic.Bool
 	// tiered is remote.storage.enable.
 	tiered atomic.Bool
-	// tieredConfig is the last config with that setting; nil for none.
+	// tieredConfig is the last config in which remote.storage.enable was true; nil for none.
 	tieredConfig atomic.Pointer[configdef.Topic]
 	// minISR is min.insync.replicas.
 	minISR atomic.Int32
@@ -246,8 +247,9 @@ func (r *Replica) Configure(c *configdef.Topic) {
 			}
 			now := r.env.now()
 			r.limitCommits(now)
-			// One image can bring both a lower minimum and a successor, and configs are applied before roles. The old leader
-			// must not commit in between what its successor lacks, so it gets that minimum with its next role.
+			// One image can bring both a lower min.insync.replicas and another leader, and configs are applied before roles. With the
+			// lower minimum, this replica could commit records in between that the new leader lacks. So in that case it gets the
+			// minimum only with its next role.
 			if !lowersMinISR || !r.leaderEpochHasEnded() {
 				r.apply(r.machine.SetMinISR(now, c.MinInsyncReplicas))
 			}
@@ -377,8 +379,8 @@ func (r *Replica) Close(remove bool) error {
 		r.closed = true
 		switch {
 		case r.Log() == nil:
-		case remove && (usable || r.Dir() != nil && r.Dir().Err() == nil):
-			// A log that gave up waiting for space has failed, though its directory has not.
+		case remove && (usable || (r.Dir() != nil && r.Dir().Err() == nil)):
+			// A failed log is deleted too if its directory works, as when the log has only given up waiting for space.
 			err = r.Log().Delete()
 		case !usable:
 			r.Log().Abandon()

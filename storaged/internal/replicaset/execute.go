@@ -73,7 +73,7 @@ func (s *Set) reconfigure(config *configdef.Node) {
 	}
 	cordoned := configdef.CordonedLogDirs.Of(config)
 	if !slices.Equal(cordoned, configdef.CordonedLogDirs.Of(before)) {
-		s.o.Heartbeat() // The controller places replicas by the cordons of the last one.
+		s.o.Heartbeat() // The controller places new replicas by the cordoned directories in the last heartbeat.
 	}
 	for _, path := range cordoned {
 		known := func(d *logdir.Dir) bool { return sameDir(path, d.Path()) }
@@ -98,18 +98,21 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 	inParallel(ioParallelism(), gone, func(r *replica.Replica) {
 		s.fetchers.Stop(r.Key())
 		if l := r.Log(); l != nil && s.Newest().Topic(r.Key().TopicID) != nil {
-			s.o.Charge(l.Dir(), false) // The replica that took its place counts already.
+			s.o.Charge(l.Dir(), false) // The replica has moved away, and its tenant is charged for the new one already.
 		}
 		_, waited := s.waiting.LoadAndDelete(r.Key())
 		moving := s.moves.To(r.Key()) != nil
-		deleted := s.onFiles(r.Name(), func() bool { return hangs(r.Dir()) || moving && s.anyHangs() }, func() {
+		// The deletion of a replica that moves between directories also touches the other directory.
+		mayHang := func() bool { return hangs(r.Dir()) || (moving && s.anyHangs()) }
+		deleted := s.onFiles(r.Name(), mayHang, func() {
 			s.moves.Cancel(r.Key())
 			if err := s.closeAndDelete(r, waited); err != nil {
 				s.LogFailed(r.Dir(), err)
 			}
 		})
 		if !deleted {
-			s.dirs.Prefer(r.Name(), r.Dir()) // Two directories must not have a replica of the same name.
+			// The files are still there. A new replica of the same name must use this directory, or two directories would have it.
+			s.dirs.Prefer(r.Name(), r.Dir())
 		}
 		if d := r.Dir(); d != nil {
 			s.dirs.Removed(d)
@@ -210,7 +213,7 @@ func (s *Set) install(r *replica.Replica) {
 }
 
 // openReplica loads or creates a replica's log. If the log directory has failed, the replica exists but is offline.
-// So it does with an error, which means that there is no room for the log yet.
+// An error means that there is no room for the log yet, and also comes with an offline replica.
 func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 	dir := p.at.Dir
 	options := p.options()
@@ -278,6 +281,7 @@ func (s *Set) assignRoles(roles []reconcile.Role) {
 	if len(roles) == 0 {
 		return
 	}
+	// The replicas are counted for each directory, so that await can give up on a slow disk and still wait for the others.
 	type progress struct {
 		left atomic.Int64
 		done chan struct{}

@@ -11,6 +11,8 @@ import (
 const quietReviews = 3
 
 // recent holds the replicas that have changed lately or have work left. Frequent tasks visit only these, so idle ones cost nothing.
+// A replica is recent for three seconds after it has published a view, and for as long as it has work left, such as records that wait for
+// followers. Only after a new image does a heartbeat compare every log with the metadata.
 type recent struct {
 	// changedIn maps each replica to the number of reviews before its last change.
 	changedIn sync.Map

@@ -33,7 +33,7 @@ type Options struct {
 	FS vfs.FS
 	// Ready reports whether the node has opened its logs.
 	Ready func() bool
-	// Replicas returns those in the directory, and Hosts whether one still is.
+	// Replicas returns the replicas in the directory, and Hosts reports whether a replica is still there.
 	Replicas func() []*replica.Replica
 	Hosts    func(*replica.Replica) bool
 	// Copies returns where else a replica's records may be, the most promising first.
@@ -158,7 +158,9 @@ func (s *Scrubber) attend(ctx context.Context, key caseKey, c *damageCase) {
 	var err error
 	if verdict == nil {
 		verdict, err = r.Log().Check(key.baseOffset, func(int) error { return ctx.Err() })
-		if err == nil && verdict.Intact() || err != nil && key.baseOffset >= r.Log().LogEndOffset() {
+		isIntact := err == nil && verdict.Intact()
+		wasTruncatedAway := err != nil && key.baseOffset >= r.Log().LogEndOffset()
+		if isIntact || wasTruncatedAway {
 			_ = lifecycle.Sleep(ctx, retryBackoff.Base) // A reader that keeps raising a false alarm must not keep the disk busy.
 			s.update(func() { delete(s.cases, key) })
 			return
@@ -210,11 +212,11 @@ func (s *Scrubber) repair(ctx context.Context, r *replica.Replica, v *log.Findin
 
 // conclude records the outcome of an attempt, and schedules the next one or the final check.
 func (s *Scrubber) conclude(ctx context.Context, r *replica.Replica, c *damageCase, err error) {
-	passing := ctx.Err() != nil || errors.Is(err, log.ErrCleaningAborted) || errors.Is(err, log.ErrClosed) || errors.Is(err, log.ErrNoSegment)
-	if err != nil && !passing && (c.failure == nil || c.failure.Error() != err.Error()) {
+	transient := ctx.Err() != nil || errors.Is(err, log.ErrCleaningAborted) || errors.Is(err, log.ErrClosed) || errors.Is(err, log.ErrNoSegment)
+	if err != nil && !transient && (c.failure == nil || c.failure.Error() != err.Error()) {
 		s.o.Logger.Error("cannot repair a segment; see docs/runbooks/damaged-records.md", "partition", r.String(), "error", err)
 	}
-	if errcode.Of(err) == errcode.KafkaStorageError && !passing && !vfs.IsFull(err) && !errors.Is(err, log.ErrDamaged) {
+	if errcode.Of(err) == errcode.KafkaStorageError && !transient && !vfs.IsFull(err) && !errors.Is(err, log.ErrDamaged) {
 		s.o.Failed(fmt.Errorf("repair %s: %w", r, err))
 	}
 	s.mu.Lock()
@@ -276,7 +278,7 @@ func (c *damageCase) findings(r *replica.Replica) (out []Finding) {
 
 func compareReplicas(a, b *replica.Replica) int { return compareNames(a.Name(), b.Name()) }
 
-// recallDamage suspects what the last run has left unrepaired.
+// recallDamage opens a case for each segment that the node's last run has stored as unrepaired, and returns what is stored.
 func (s *Scrubber) recallDamage() logdir.Offsets {
 	known := s.load(damageFile)
 	for _, r := range s.o.Replicas() {
@@ -287,7 +289,7 @@ func (s *Scrubber) recallDamage() logdir.Offsets {
 	return known
 }
 
-// rememberDamage stores the first case of each replica if that has changed, and returns what is stored.
+// rememberDamage stores the lowest base offset among each replica's cases, unless the file has those already. It returns what is stored.
 func (s *Scrubber) rememberDamage(stored logdir.Offsets) logdir.Offsets {
 	now := logdir.Offsets{}
 	s.update(func() {

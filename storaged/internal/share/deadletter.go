@@ -144,6 +144,7 @@ func (p *partition) forward(letters []sharewindow.DeadLetter, f *forwarding) (en
 	if err != nil {
 		return 0, err
 	}
+	// A dead letter goes to its own partition number, modulo the dead-letter topic's partition count.
 	err = m.append(p.ctx, image, topic, p.replica.Key().Partition%int32(len(topic.Partitions)), data)
 	switch refused := isAboutTheBatch(err); {
 	case refused && f.shrink(int64(b.builder.Count())):

@@ -11,7 +11,8 @@ import (
 const gatherTimeout = 500 * time.Millisecond
 
 // gathering collects state writes of one group, so that each coordinator gets them in one call. That call is tried once: a partition
-// whose write did not succeed continues in writeState, which handles all failures.
+// whose write did not succeed continues in writeState, which handles all failures. So a shard that is slow or moving delays the other
+// partitions only once. A coordinator of an older release refuses a call for several shards, and every partition then takes that path.
 type gathering struct {
 	manager *Manager
 	group   string

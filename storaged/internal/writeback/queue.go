@@ -1,6 +1,9 @@
 // Package writeback hands growing segments to the disk steadily. Left alone, Linux lets gigabytes gather in the page cache, and
 // appends stall while it writes them all at once.
 //
+// It asks for the writes with sync_file_range, and polls for their end with cachestat. Each log directory has one goroutine for that,
+// which opens the files by name, because the call can block. A blocked call does not count as a hung disk.
+//
 // It only gives hints. Nothing may wait for it, and no promise of durability may depend on it.
 package writeback
 
@@ -36,6 +39,7 @@ const (
 	maxRest    = 2 * time.Second
 	maxOwed    = 5 * time.Second
 	// kernelExpiry is Linux's default of vm.dirty_expire_centisecs. The kernel has begun to write a step that took longer to fill.
+	// Such a step is left to the kernel, so that slow partitions cause no additional write operations.
 	kernelExpiry = 30 * time.Second
 )
 
@@ -147,7 +151,8 @@ func (q *Queue) resize(written []vfs.Range, took time.Duration) {
 	}
 }
 
-// giveWay follows a window that has delayed a sync.
+// giveWay follows a window that has delayed a sync. Such windows get about 5 % of the time, and write-back rests beyond that. So on a slow
+// or saturated disk, topics with flush.messages go first, and the others can stall as they would without write-back.
 func (q *Queue) giveWay(took time.Duration) {
 	owed := max(time.Until(q.owedUntil), 0) + min(syncsShare*took, maxRest)
 	q.owedUntil = time.Now().Add(owed)
