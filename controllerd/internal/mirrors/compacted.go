@@ -11,12 +11,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// configs returns the topic's own.
+// configs returns the configs that are set on the topic itself, without the cluster's defaults.
 func (e *topicEdit) configs() map[string]string {
 	return e.m.Image.Config(metadata.ResourceTopic, e.topic.Name)
 }
 
-// compacts reports whether a cut can lose a key's older value, which has given way to one of the dropped records.
+// compacts reports whether the topic is compacted here. A cut can then lose a key: compaction may have removed the key's older value in favour of
+// a newer record that the cut drops. Callers therefore mark such a partition as Unproven.
 func (e *topicEdit) compacts() bool {
 	config, _ := e.m.Node.Topic(e.configs()) // An invalid value counts as not set, as on the storage nodes.
 	return config.CleanupCompact
@@ -41,7 +42,9 @@ func (e *topicEdit) keepLimits(withPolicy bool) {
 	}
 }
 
-// review records what an instance has found out about compacted partitions.
+// review sets or clears the mark Unproven of partitions, as an instance asks. If the instance has found other keys than the source has, it also
+// sends a CutOffset, and the partition is copied again. The new copy has the same leader epochs as the old one, so a replica that missed the cut
+// would see no divergence. The cut is therefore made only while all replicas are in sync.
 func (e *topicEdit) review(c *mirror.Change) error {
 	for _, p := range c.Partitions {
 		state := e.state.Partitions[p.Number]

@@ -58,7 +58,7 @@ func (m *Rules) follow(q *request, c *mirror.Change) ([]metarecord.Record, error
 	return m.updateMirror(m.editTopic(t), c)
 }
 
-// linkOfChange returns the link that a change names or tries.
+// linkOfChange returns the stored link that a change names or, in a dry run, the link that the change brings along.
 func (m *Rules) linkOfChange(q *request, c *mirror.Change) (*mirror.Link, error) {
 	if q.triesLink(c) {
 		return c.Link, nil
@@ -133,6 +133,7 @@ func (m *Rules) createMirror(q *request, link *mirror.Link, c *mirror.Change) ([
 	if err := m.checkRoom(q, c, state, replicas); err != nil {
 		return nil, err
 	}
+	// A config that both the link and the source set is an override from the start, even if the two values are equal.
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		if value, ok := link.Configs[key]; ok && value == configs[key] && followed[key] != "" {
 			state.Overridden = append(state.Overridden, key)
@@ -195,7 +196,8 @@ func (m *Rules) withMinISR(c *mirror.Change, replicas int, configs map[string]st
 	return safer
 }
 
-// mirrorTopicID keeps the source's id if it can, so that running clients need no restart at the cutover.
+// mirrorTopicID keeps the source's topic id if it can, so that running clients need no restart at the cutover. It generates an id if the source
+// has none, if Kafka reserves it, if this cluster uses or has used it, or if the link leads to this cluster itself.
 func (m *Rules) mirrorTopicID(q *request, link *mirror.Link, sourceID string) uuid.UUID {
 	id, err := uuid.Parse(sourceID)
 	reserved := [15]byte(id[:15]) == [15]byte{}
@@ -277,7 +279,8 @@ func (m *Rules) followConfigs(e *topicEdit, source map[string]string) {
 	e.records = slices.Concat(e.records, records, m.Topics.ClearELR(records))
 }
 
-// withAccepted returns base with as many of the changes as check accepts. They are tried together first, since some are valid only so.
+// withAccepted returns base with as many of the changes as check accepts. It first tries all of them together, since some configs are valid only
+// in combination, and then one by one. So a value that this cluster rejects is left out, and cannot stop the topic.
 func withAccepted(base, changes map[string]string, check func(map[string]string) error) map[string]string {
 	with := func(configs, more map[string]string) map[string]string {
 		merged := make(map[string]string, len(configs)+len(more))

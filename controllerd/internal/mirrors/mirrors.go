@@ -104,7 +104,7 @@ type request struct {
 	outcomes map[tenant.Prefix]mirror.TenantOutcome
 	// created has what each new mirror is like, by its name.
 	created map[string]mirror.Outcome
-	// localCopies returns those tenants, as far as they exist. It reads them once.
+	// localCopies returns what this cluster has of the tenants that the request is about, as far as they exist. It reads them only once.
 	localCopies func() tenantcopy.Copies
 	// validateOnly is that of the request.
 	validateOnly bool

@@ -88,7 +88,8 @@ func (m *Rules) recoverTopic(t NewTopic, id uuid.UUID, pool nodepool.Name) ([]me
 	return records, err
 }
 
-// endRestore seals or opens a topic that has been filled. One that was a mirror in the lost cluster gets that state back instead.
+// endRestore seals or opens a restored topic that tiering has filled. A topic that was a link's mirror at the recovery point is not opened for
+// writes, and becomes that mirror again.
 func (e *topicEdit) endRestore(c *mirror.Change) ([]metarecord.Record, error) {
 	switch {
 	case c.Restore == nil:

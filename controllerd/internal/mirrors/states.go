@@ -114,7 +114,7 @@ func (m *Rules) changeMirrorTopic(q *request, c *mirror.Change) ([]metarecord.Re
 	if c.Restore != nil {
 		return nil, nil // The restore has ended, and the topic has its earlier state again.
 	}
-	if err := cmp.Or(m.checkConfirmed(c.Action), e.checkApart(c.Action)); err != nil {
+	if err := cmp.Or(m.checkConfirmed(c.Action), e.checkNotPartOfTenant(c.Action)); err != nil {
 		return nil, err
 	}
 	if recreate {
@@ -184,7 +184,8 @@ func (e *topicEdit) applyToMirror(c *mirror.Change) error {
 
 func isCloseToSource(epoch, source int32) bool { return epoch <= source+mirror.MinEpochLead }
 
-// nextEpoch starts a new leader epoch above the source's. It takes a whole record, since a change can add only one.
+// nextEpoch starts a partition's next leader epoch. If the local epoch is within mirror.MinEpochLead of the source's, it jumps to
+// mirror.EpochLead above that. It writes a whole PartitionRecord, since a PartitionChangeRecord can raise the epoch only by one.
 func (e *topicEdit) nextEpoch(partition, sourceEpoch int32) *metarecord.PartitionRecord {
 	r := e.topic.Partitions[partition].Record(e.topic.ID, partition)
 	r.PartitionEpoch++
@@ -205,15 +206,16 @@ func (e *topicEdit) raiseEpochs(c *mirror.Change) {
 	}
 }
 
-// stop keeps a partition's first stop, which has the cause.
+// stop marks partitions as stopped. A partition keeps its first stop, which has the original cause. Only the news that the source's whole topic
+// was deleted or recreated replaces it, because that decides what the operator can do.
 func (e *topicEdit) stop(c *mirror.Change) error {
 	for _, p := range c.Partitions {
 		if p.Stop == nil || p.Stop.Reason == "" || len(p.Stop.Reason) > maxStopReasonBytes {
 			return errcode.InvalidRequest.Errorf("The stop of partition %d needs a reason of 1 to %d bytes.", p.Number, maxStopReasonBytes)
 		}
 		state := e.state.Partitions[p.Number]
-		// What happens to the whole topic replaces it, because that decides what the operator can do.
-		if state.Stop == nil || state.Stop.Reason != p.Stop.Reason && (p.Stop.Reason == mirror.Deleted || p.Stop.Reason == mirror.Recreated) {
+		isOfWholeTopic := p.Stop.Reason == mirror.Deleted || p.Stop.Reason == mirror.Recreated
+		if state.Stop == nil || (isOfWholeTopic && state.Stop.Reason != p.Stop.Reason) {
 			detail := strings.ToValidUTF8(p.Stop.Detail[:min(len(p.Stop.Detail), maxStopDetailBytes)], "")
 			state.Stop = &mirror.Stop{Reason: p.Stop.Reason, Detail: detail, SinceMs: e.m.Now.UnixMilli()}
 			e.state.Partitions[p.Number] = state
@@ -237,6 +239,7 @@ func (e *topicEdit) resync(c *mirror.Change) error {
 			if err := e.cut(p); err != nil {
 				return err
 			}
+			// If an earlier cut is still pending, the lower of the two offsets counts.
 			state.CutOffset = new(min(*p.CutOffset, *cmp.Or(state.CutOffset, p.CutOffset)))
 			state.StartOffset = min(state.StartOffset, *state.CutOffset)
 			state.Unproven = state.Unproven || e.compacts()
@@ -261,7 +264,8 @@ func (e *topicEdit) cut(p mirror.PartitionChange) error {
 	return nil
 }
 
-// confirmCuts ignores the confirmation of another cut than the one that is pending.
+// confirmCuts clears the pending cuts of the listed partitions, so that their copying goes on. A confirmation that names another offset than the
+// pending one is about an earlier cut, and is ignored.
 func (e *topicEdit) confirmCuts(c *mirror.Change) {
 	for _, p := range c.Partitions {
 		if state := e.state.Partitions[p.Number]; state.CutOffset != nil && *cmp.Or(p.CutOffset, state.CutOffset) == *state.CutOffset {
@@ -394,6 +398,7 @@ func (e *topicEdit) fence() error {
 	return nil
 }
 
+// unfence gives a fenced topic its state from before the fence: none if it was never a mirror, and otherwise Promoted or FailedOver.
 func (e *topicEdit) unfence() {
 	switch {
 	case !e.is(mirror.Fenced):
@@ -404,6 +409,8 @@ func (e *topicEdit) unfence() {
 	}
 }
 
+// reverse turns a fenced topic of the old primary into a mirror of the cluster that has taken it over. Each partition gets a new leader epoch,
+// and is cut where the change says that the two logs part.
 func (e *topicEdit) reverse(link *mirror.Link, c *mirror.Change) error {
 	switch err := checkSourceID(c); {
 	case err != nil:
@@ -413,7 +420,8 @@ func (e *topicEdit) reverse(link *mirror.Link, c *mirror.Change) error {
 	case !e.is(mirror.Fenced):
 		return e.refuse(c.Action, "a fenced topic")
 	}
-	// The other cluster took its configs from this topic, so they are no overrides, unless they were when its last mirror ended.
+	// The other cluster copied its configs from this topic, so the local values count as followed, and the source's changes replace them. A
+	// config stays an override if the link sets it, or if it was an override when this topic's last mirror ended.
 	e.state.Followed = maps.Clone(e.configs())
 	maps.DeleteFunc(e.state.Followed, func(key, value string) bool {
 		return len(value) > maxFollowedValueBytes || link.Configs[key] == value || slices.Contains(e.state.Overridden, key)

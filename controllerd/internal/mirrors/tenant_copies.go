@@ -52,20 +52,23 @@ func (m *Rules) followTenant(q *request, c *mirror.Change) ([]metarecord.Record,
 		e.enter(mirror.Mirroring)
 	}
 	e.noteSource(source)
+	// The version is stored only together with a real change, so that a newer copy with the same contents writes no record.
 	if len(e.finish()) > 0 {
 		e.state.Version = source.Version
 	}
 	return e.finish(), nil
 }
 
-// noteSource takes in the tenant's state at the source, as it was together with the copy.
+// noteSource updates the tenant's state here from its state at the source, which was read together with the copy. During a promotion it decides
+// whether the source is fenced. Until then it keeps the epoch here above the source's, or the source would refuse the fence.
 func (e *tenantEdit) noteSource(source *mirror.SourceTenant) {
 	e.state.SourceDeleted = false
 	e.state.SourceTopics = 0
 	// A source that is itself a standby is not fenced: its primary takes the writes.
-	standsStill := source.State.Is(mirror.Fenced)
-	isOwnEarlier := source.State.Is(mirror.Fenced) && source.State.FencedBy == e.m.Image.ClusterID() && source.Epoch() < e.state.Epoch
-	e.state.SourceFenced = e.state.Is(mirror.Promoting) && standsStill && !isOwnEarlier
+	isFenced := source.State.Is(mirror.Fenced)
+	// A fence that this cluster set for an earlier promotion, which was resumed, does not count for this one.
+	isEarlierFence := isFenced && source.State.FencedBy == e.m.Image.ClusterID() && source.Epoch() < e.state.Epoch
+	e.state.SourceFenced = e.state.Is(mirror.Promoting) && isFenced && !isEarlierFence
 	switch {
 	case e.state.SourceFenced:
 		e.state.SourceTopics = source.Topics

@@ -103,7 +103,7 @@ func (m *Rules) changeTenant(q *request, c *mirror.Change) ([]metarecord.Record,
 	case mirror.Seal, mirror.FailOver:
 		err = e.takeOver(c)
 	case mirror.ConfirmFence:
-		e.state.SourceFenced = e.state.SourceFenced || e.state.Is(mirror.FailedOver) && e.state.Epoch == c.Epoch
+		e.state.SourceFenced = e.state.SourceFenced || (e.state.Is(mirror.FailedOver) && e.state.Epoch == c.Epoch)
 	case mirror.Fence:
 		err = e.fence(c)
 	case mirror.Unfence:
@@ -158,7 +158,8 @@ func (e *tenantEdit) promote(c *mirror.Change) error {
 	})
 }
 
-// takeOver ends the copying, for a promotion or a failover. The tenant is this cluster's at once, and its clients wait at its topics.
+// takeOver ends the copying of a tenant, for a promotion or a failover. The tenant's own state becomes Promoted or FailedOver at once. Its topics
+// only become Sealed, so its clients wait until each topic is opened.
 func (e *tenantEdit) takeOver(c *mirror.Change) error {
 	failover := c.Action == mirror.FailOver
 	switch {
@@ -168,7 +169,7 @@ func (e *tenantEdit) takeOver(c *mirror.Change) error {
 		return e.refuse(c.Action, "a tenant that is copied")
 	case failover && e.state.Is(mirror.Mirroring):
 		e.state.Epoch++
-	case failover:
+	case failover: // It replaces a promotion, which has raised the epoch already.
 	case !e.state.Is(mirror.Promoting) || e.state.Hold || !e.state.SourceFenced || e.state.Epoch != c.Epoch:
 		return e.refuse(c.Action, "a promotion that has fenced its source")
 	}
@@ -198,6 +199,8 @@ func (e *tenantEdit) ended() mirror.State {
 	return mirror.Promoted
 }
 
+// fence stops the writes to all of a tenant's topics. The request comes from the link of the cluster c.By, which takes the tenant over, or from
+// the operator if c.By is empty. A link must bring a higher epoch than the tenant has here; see mirror.Tenant.Epoch.
 func (e *tenantEdit) fence(c *mirror.Change) error {
 	switch {
 	case e.state.IsCopied():
@@ -223,10 +226,11 @@ func (e *tenantEdit) fence(c *mirror.Change) error {
 	})
 }
 
-// unfence keeps the epoch, so that the cluster whose fence the operator has lifted does not set it again.
+// unfence lifts a tenant's fence. The operator may lift any fence, and a link only the one that its own cluster has set. The tenant keeps the
+// fence's epoch, so a link whose fence the operator has lifted cannot set it again.
 func (e *tenantEdit) unfence(c *mirror.Change) error {
-	isOthers := c.By != "" && (c.By != e.state.FencedBy || c.Epoch < e.state.Epoch)
-	if !e.state.Is(mirror.Fenced) || isOthers {
+	isNotOwnFence := c.By != "" && (c.By != e.state.FencedBy || c.Epoch < e.state.Epoch)
+	if !e.state.Is(mirror.Fenced) || isNotOwnFence {
 		return nil
 	}
 	fencedMs := e.state.SinceMs
@@ -274,12 +278,13 @@ func (e *tenantEdit) reverse(q *request, c *mirror.Change, t *tenant.Tenant) err
 	})
 }
 
-// checkApart refuses to end or fence one topic of a tenant that another cluster serves.
-func (e *topicEdit) checkApart(action mirror.Action) error {
+// checkNotPartOfTenant refuses to end or fence one topic of a tenant that another cluster serves.
+func (e *topicEdit) checkNotPartOfTenant(action mirror.Action) error {
 	p := tenant.PrefixOf(e.topic.Name)
-	whole := []mirror.Action{mirror.Promote, mirror.FailOver, mirror.Seal, mirror.Fence, mirror.Unfence}
-	isWhole := slices.Contains(whole, action) || action == mirror.Resume && e.is(mirror.Promoting)
-	if t := e.m.Image.Tenants().Get(p); t != nil && isWhole && e.m.Image.Mirrors().Tenant(p).IsElsewhere() {
+	tenantActions := []mirror.Action{mirror.Promote, mirror.FailOver, mirror.Seal, mirror.Fence, mirror.Unfence}
+	undoesPromotion := action == mirror.Resume && e.is(mirror.Promoting)
+	needsWholeTenant := slices.Contains(tenantActions, action) || undoesPromotion
+	if t := e.m.Image.Tenants().Get(p); t != nil && needsWholeTenant && e.m.Image.Mirrors().Tenant(p).IsElsewhere() {
 		return errcode.PolicyViolation.Errorf("Topic '%s' belongs to tenant %s, which changes clusters only as a whole. Use --tenant %[2]s.",
 			e.topic.Name, t.Name)
 	}
