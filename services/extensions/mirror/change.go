@@ -123,10 +123,11 @@ func (c *Change) NamesTopic() bool {
 	return c.Tenant == "" && !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, c.Action)
 }
 
-// DropsRecords reports whether a Resync removes records here. Going on after a gap does so if the log's start follows the source's.
+// DropsRecords reports whether a Resync removes records here. Recreating the topic and cutting a partition always do. Skipping a gap, to a new
+// StartOffset, drops the records before the gap if the log's start follows the source's.
 func (c *Change) DropsRecords(followsStart bool) bool {
 	return c.Recreate || slices.ContainsFunc(c.Partitions, func(p PartitionChange) bool {
-		return p.CutOffset != nil || p.StartOffset > 0 && followsStart
+		return p.CutOffset != nil || (p.StartOffset > 0 && followsStart)
 	})
 }
 

@@ -6,7 +6,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 )
 
-// CreatedResource returns the name of a link's ledger. That resource lists what the link has made, and so may remove.
+// CreatedResource returns the name of the config resource with a link's ledger. The ledger lists the ACLs, quotas, group configs and fences that
+// the link has made, so that the link later removes only those, and nothing that an operator has set by hand.
 func CreatedResource(link string) string { return "created:" + link }
 
 // The values of an ACL in a ledger.

@@ -1,7 +1,11 @@
 // Package mirror defines links to other clusters, the topics that mirror theirs, and the changes that can be asked of both.
 //
-// It owns their JSON, to which fields may only be added, and how they are stored in the metadata. It must never hold a credential,
-// or decide whether a change is allowed: the active controller does.
+// A link names another cluster, its source. A mirror is a read-only topic here with the bytes and offsets of a topic at the source. A setting
+// "follows" when the link keeps it equal to the source's. A mirror ends by a promotion, which waits for the source's last records, or by a
+// failover, which does not. In the comments on mirroring, "here" is this cluster and "there" is the source.
+//
+// The package owns the JSON of these types, to which fields may only be added, and how they are stored in the metadata. It must never hold a
+// credential, or decide whether a change is allowed: the active controller does.
 package mirror
 
 import (
@@ -18,8 +22,9 @@ type Link struct {
 	Credentials string `json:"credentials,omitempty"`
 	// Tenant is the name of the tenant that the link leads into.
 	Tenant string `json:"tenant,omitempty"`
-	// Tenants selects the source's tenants that are copied whole, with their prefixes. One that is copied stays so, even if it is
-	// no longer selected: its records must not follow without its revocations. The other selections are then about the operator's own.
+	// Tenants selects the source's tenants that are copied whole, with their prefixes. A tenant that is being copied goes on being copied when
+	// the selection no longer matches it, because its records must not arrive without its revocations. In a link with Tenants, the other
+	// selections apply only to names outside all tenants.
 	Tenants Selection `json:"tenants,omitzero"`
 	// Topics and Groups select by the source's names.
 	Topics Selection `json:"topics"`
@@ -40,8 +45,9 @@ type Link struct {
 	Prefix tenant.Prefix `json:"prefix,omitempty"`
 	// StartSetMs is when StartMs got its value, and is set by the controller.
 	StartSetMs int64 `json:"start_set_ms,omitempty"`
-	// OnlyOwn leaves out what may belong to others, unless the link names it: topics that are shared with the source's tenant and,
-	// from outside the tenants into one, the configs of groups without offsets. The controller sets it on links created from 1.0 on.
+	// OnlyOwn leaves out two things that the link's patterns match but that may belong to others, unless the link spells their names out. The
+	// first is a topic that the source's tenant only reads, because another tenant shares it. The second, in a link from outside any tenant into
+	// a tenant, is the configs of a group without offsets. The controller sets it on links created from 1.0 on.
 	OnlyOwn bool `json:"only_own,omitempty"`
 	// SourceClusterID is recorded at the first contact. The link stops if another cluster answers.
 	SourceClusterID string `json:"source_cluster_id,omitempty"`
@@ -50,7 +56,8 @@ type Link struct {
 // CopiesTenants reports whether the link has a selection of tenants.
 func (l *Link) CopiesTenants() bool { return len(l.Tenants.Include) > 0 }
 
-// TenantOf returns the tenant with which a stored name follows as a whole. It is empty for a name that the link selects by itself.
+// TenantOf returns the prefix of the tenant that a stored name belongs to, if the link copies whole tenants. It is empty for all other names, to
+// which the link's selections of topics, groups, ACLs and quotas apply.
 func (l *Link) TenantOf(name string) tenant.Prefix {
 	if !l.CopiesTenants() {
 		return ""

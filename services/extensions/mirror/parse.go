@@ -116,7 +116,7 @@ func checkPartitions(partitions []PartitionChange) error {
 		switch {
 		case p.Number < 0 || seen[p.Number]:
 			return errcode.InvalidRequest.Errorf("Partition %d is negative or is listed twice.", p.Number)
-		case p.StartOffset < 0 || p.CutOffset != nil && *p.CutOffset < 0:
+		case p.StartOffset < 0 || (p.CutOffset != nil && *p.CutOffset < 0):
 			return errcode.InvalidRequest.Errorf("Partition %d has a negative offset.", p.Number)
 		}
 		seen[p.Number] = true

@@ -16,9 +16,11 @@ const (
 // RetentionKeys are the configs of which one override makes a mirror an archive.
 var RetentionKeys = []string{RetentionMs, RetentionBytes, CleanupPolicy}
 
-// FollowsStart decides who owns a mirror's retention. If it is true the source does: the log's start moves with the source's, and
-// nothing expires here. Otherwise the mirror is an archive, to which only the limits that are set here apply. local has the topic's
-// own configs.
+// FollowsStart decides who owns a mirror's retention. local has the topic's own configs.
+//
+// If it is true, the source does: the log's start moves with the source's, and nothing expires here. Otherwise the mirror is an archive, to which
+// only the limits that are set here apply. For example, setting retention.ms to a year on the mirror of a topic that keeps a week makes it an
+// archive.
 func (t *Topic) FollowsStart(local map[string]string) bool {
 	overridden := func(key string) bool { return t.Overrides(key, local) }
 	return !slices.ContainsFunc(RetentionKeys, overridden)

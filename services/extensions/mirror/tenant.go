@@ -30,7 +30,8 @@ type Tenant struct {
 	Epoch int32 `json:"epoch,omitempty"`
 	// FencedBy is the id of the cluster that has set the fence; empty if the operator has, for a reversal.
 	FencedBy string `json:"fenced_by,omitempty"`
-	// SourceFenced says of a promotion that the tenant has followed since its fence, and of a failover that no fence is left to set.
+	// SourceFenced has two meanings. While the tenant is Promoting, the source is fenced and the tenant's copy has been taken once more since
+	// then. After a failover, the link has no fence left to set at the source.
 	SourceFenced bool `json:"source_fenced,omitempty"`
 	// SourceTopics is how many topics the fenced source has.
 	SourceTopics int `json:"source_topics,omitempty"`
@@ -49,7 +50,7 @@ type Version struct {
 
 // Precedes reports whether a version is older than another.
 func (v Version) Precedes(other Version) bool {
-	return v.Restore < other.Restore || v.Restore == other.Restore && v.Offset < other.Offset
+	return v.Restore < other.Restore || (v.Restore == other.Restore && v.Offset < other.Offset)
 }
 
 // Is reports whether the tenant is in one of some states.

@@ -61,7 +61,8 @@ type Topic struct {
 	Followed map[string]string `json:"followed,omitempty"`
 	// Overridden has the configs that were found to be overrides. They remain so if the source comes to have the same value.
 	Overridden []string `json:"overridden,omitempty"`
-	// FollowedStart says of a mirror that has ended that it was no archive then. Each partition's End says what it had.
+	// FollowedStart is set when a mirror ends, if its log's start followed the source's until then; see FollowsStart. A later reversal uses it,
+	// with each partition's End.Start, to tell which old records this cluster once had.
 	FollowedStart bool `json:"followed_start,omitempty"`
 	// TableBytes is the size that a compacted and tiered source had when the mirror was created on disks, which keep that much room.
 	TableBytes int64 `json:"table_bytes,omitempty"`
@@ -98,7 +99,7 @@ func (t *Topic) IsMirror() bool {
 }
 
 // IsReadOnly reports whether the topic's mirror has begun and has not ended.
-func (t *Topic) IsReadOnly() bool { return t.IsMirror() || t != nil && t.State == Sealed }
+func (t *Topic) IsReadOnly() bool { return t.IsMirror() || (t != nil && t.State == Sealed) }
 
 // SourceIsDeleted reports whether a partition has stopped because the source no longer has the topic.
 func (t *Topic) SourceIsDeleted() bool {
@@ -128,7 +129,7 @@ func (t *Topic) HoldsClients() bool {
 	return t != nil && (t.State == Promoting || t.State == Sealed || t.State == Fenced)
 }
 
-// StandsStill reports whether a topic is fenced, and the grace is over.
+// StandsStill reports whether a topic has been fenced for FenceGrace or longer, so that its groups' offsets may no longer move.
 func (t *Topic) StandsStill(now time.Time) bool {
 	return t != nil && t.State == Fenced && now.Sub(time.UnixMilli(t.SinceMs)) >= FenceGrace
 }
