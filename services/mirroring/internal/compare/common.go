@@ -26,7 +26,7 @@ type Finding struct {
 // PromotedAt is where the source's own records begin, if it was a mirror of this log; otherwise -1. Beyond it the clusters count
 // epochs independently, so that an equal epoch proves nothing.
 func (p *Pair) Common(ctx context.Context, promotedAt int64) (f Finding, err error) {
-	err = p.despiteDeletions(ctx, func() error {
+	err = p.retryAfterDeletions(ctx, func() error {
 		f, err = p.common(ctx, promotedAt)
 		return err
 	})
@@ -52,7 +52,7 @@ func (p *Pair) common(ctx context.Context, promotedAt int64) (Finding, error) {
 	}
 	if !f.ByEpochs {
 		f.Common = min(f.End, f.SourceEnd)
-	} else if err := p.reconsider(ctx, &f); err != nil {
+	} else if err := p.correctByBatches(ctx, &f); err != nil {
 		return f, err
 	}
 	if promotedAt >= 0 && promotedAt < f.Common {
@@ -72,7 +72,11 @@ func (p *Pair) common(ctx context.Context, promotedAt int64) (Finding, error) {
 	return f, err
 }
 
-// commonByEpochs goes back through the local epochs to one that the source has too, as a follower does.
+// commonByEpochs finds where the logs part as a follower does (KIP-279). It asks the source where the newest local epoch ends, and steps back
+// through the local epochs until the source has the one that was asked for. known is false if the source could not tell for any.
+//
+// For example, the local log has epoch 3 from offset 0 and epoch 5 from 80 to 100. Asked for epoch 5, the source answers that it has only epoch
+// 3, which ends at 90. The local epoch 3 ends at 80, so the logs agree below 80.
 func (p *Pair) commonByEpochs(ctx context.Context, log *storagev1.MirrorLog) (common int64, known bool, err error) {
 	epochs := log.GetEpochs()
 	end := log.GetEndOffset()
@@ -99,8 +103,10 @@ func (p *Pair) commonByEpochs(ctx context.Context, log *storagev1.MirrorLog) (co
 	return min(common, end), known, nil
 }
 
-// reconsider moves Common on where epochs mislead: over stamped epochs, and over a gap at the local end.
-func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
+// correctByBatches raises a Common that the leader epochs have put below the local end although no record has diverged. That has two causes:
+//   - The copier has replaced missing or falling epochs, so the local epochs are not the source's. The last local batch then equals the source's.
+//   - All local batches from Common on are fillers that the leader wrote for a gap.
+func (p *Pair) correctByBatches(ctx context.Context, f *Finding) error {
 	if f.Common >= f.End {
 		return nil
 	}
@@ -124,7 +130,7 @@ func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
 	here, _ := p.cursors(1)
 	for offset := max(f.Common, f.Start); offset < f.End; {
 		next, err := here.from(ctx, offset)
-		if err != nil || next != nil && !p.fillsGap(next) {
+		if err != nil || (next != nil && !p.fillsGap(next)) {
 			return err
 		}
 		offset = f.End

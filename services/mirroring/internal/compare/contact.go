@@ -92,8 +92,8 @@ func unreadableTopic(there *kmsg.MetadataResponseTopic) error {
 // firstMetadataOfChancery is a version that every release has. Brokers without it may not know the request that carries reports.
 const firstMetadataOfChancery = 12
 
-// readPasts tells topics what a source that is Chancery remembers of their time as mirrors.
-func (c *contact) readPasts(ctx context.Context, topics []*topic) {
+// readSourceStates tells topics what a source that is Chancery remembers of their time as mirrors.
+func (c *contact) readSourceStates(ctx context.Context, topics []*topic) {
 	var result report.Result[report.Mirror]
 	var err error
 	for _, broker := range c.brokers {
@@ -105,7 +105,7 @@ func (c *contact) readPasts(ctx context.Context, topics []*topic) {
 	}
 	pasts := lists.Index(result.Rows, func(m report.Mirror) (string, report.Mirror) { return m.Name, m })
 	for _, t := range topics {
-		t.past = pasts[t.sourceName()]
+		t.sourceState = pasts[t.sourceName()]
 		t.err = err
 	}
 }

@@ -75,7 +75,7 @@ func both(ctx context.Context, here, there *cursor, offset int64) (a, b []byte, 
 
 // from returns the first batch that ends after an offset, or nil. The offsets of successive calls must not fall.
 func (c *cursor) from(ctx context.Context, offset int64) (batch []byte, err error) {
-	for read := false; !c.ended && (c.current == nil || recordbatch.Header(c.current).NextOffset() <= offset); {
+	for hasRead := false; !c.ended && (c.current == nil || recordbatch.Header(c.current).NextOffset() <= offset); {
 		switch {
 		case c.batches.Next():
 			c.current = c.batches.Bytes()
@@ -84,7 +84,7 @@ func (c *cursor) from(ctx context.Context, offset int64) (batch []byte, err erro
 			}
 		case c.batches.Err() != nil:
 			err = c.batches.Err()
-		case read:
+		case hasRead:
 			err = fmt.Errorf("a read at offset %d has no batch that reaches it", offset)
 		default:
 			var run []byte
@@ -92,7 +92,7 @@ func (c *cursor) from(ctx context.Context, offset int64) (batch []byte, err erro
 			c.batches = recordbatch.Iterate(run)
 			c.current = nil
 			c.ended = err == nil && len(run) == 0
-			read = true
+			hasRead = true
 		}
 		if err != nil {
 			return nil, err

@@ -10,9 +10,9 @@ import (
 // maxTries ends a comparison that cannot get ahead of the deletions.
 const maxTries = 10
 
-// despiteDeletions repeats a comparison if a log's start passes what it is about to read. Retention and DeleteRecords
+// retryAfterDeletions repeats a comparison if a log's start passes what it is about to read. Retention and DeleteRecords
 // go on meanwhile, and Kafka Streams deletes records as soon as it has processed them.
-func (p *Pair) despiteDeletions(ctx context.Context, compare func() error) error {
+func (p *Pair) retryAfterDeletions(ctx context.Context, compare func() error) error {
 	last := starts{-1, -1}
 	for range maxTries {
 		refusal := compare()

@@ -16,8 +16,8 @@ const keyCheckLease = 30 * time.Second
 
 // keyChecks are the comparisons of keys that verify has asked for. They read both logs whole, and so outlast a report.
 type keyChecks struct {
-	// turns bounds their memory.
-	turns   chan struct{}
+	// slots is a semaphore. It limits how many comparisons run at once, and so their memory.
+	slots   chan struct{}
 	running *jobs.Set[keyCheckID, string]
 }
 
@@ -28,7 +28,7 @@ type keyCheckID struct {
 }
 
 func newKeyChecks() *keyChecks {
-	return &keyChecks{turns: make(chan struct{}, concurrentReports), running: jobs.New[keyCheckID, string](keyCheckLease, math.MaxInt)}
+	return &keyChecks{slots: make(chan struct{}, concurrentReports), running: jobs.New[keyCheckID, string](keyCheckLease, math.MaxInt)}
 }
 
 // complete adds the result of compare to a check that has passed over compacted records. If the context ends first, compare goes on
@@ -37,8 +37,8 @@ func (k *keyChecks) complete(ctx context.Context, topic uuid.UUID, c *report.Che
 	id := keyCheckID{topic, c.Partition, c.EndOffset}
 	difference, err := k.running.Await(ctx, id, func(ctx context.Context) (string, error) {
 		select {
-		case k.turns <- struct{}{}:
-			defer func() { <-k.turns }()
+		case k.slots <- struct{}{}:
+			defer func() { <-k.slots }()
 			return compare(ctx)
 		case <-ctx.Done():
 			return "", ctx.Err()

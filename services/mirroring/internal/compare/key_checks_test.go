@@ -41,7 +41,7 @@ func TestKeysAreComparedAcrossReports(t *testing.T) {
 		ask()
 		time.Sleep(keyCheckLease)
 		synctest.Wait()
-		if len(checks.turns) > 0 {
+		if len(checks.slots) > 0 {
 			t.Error("a comparison that nobody asks for goes on")
 		}
 		if got := ask(); !got.KeysRunning || starts.Load() != 3 {

@@ -12,23 +12,27 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// Two logs that are compacted at different times have different records, and must still restore the same keys and values. They do if
-// each key's last committed record, in the union of both, is in both or is a tombstone.
+// This file checks that two compacted logs restore the same keys and values. They were compacted at different times, so their records differ. The
+// check merges both logs by offset, and looks at each key's last committed record. That record must be in both logs, or be a tombstone.
+//
+// For example, both logs had k=1 at offset 10. The source wrote a tombstone for k at 20, and compacted both records away before the tombstone was
+// copied. The last record of k is now the one at 10, which is "one-sided": only the mirror has it. So the logs differ.
 
 const (
-	// maxLoneKeys bounds the memory of one comparison. Beyond it, the logs are read again for each share of the keys.
-	maxLoneKeys = 1 << 19
+	// maxOneSidedKeys bounds the memory of one comparison. With more keys, the logs are read several times, each time for one range of the keys'
+	// hashes.
+	maxOneSidedKeys = 1 << 19
 	// maxUndecided bounds the records that wait behind an open transaction.
 	maxUndecided = 1 << 20
 	// pollInterval is how often the local end is looked at while a comparison waits for the copying.
 	pollInterval = 100 * time.Millisecond
 )
 
-// Keys reads both logs, and describes a record by which they restore different keys or values. The text is empty if there is none.
-// It waits for the copying, because only a record that is not here yet may explain what the source has removed.
+// Keys reads the offsets that both logs cover, and describes a record by which they restore different keys or values. The text is empty if there
+// is none. It waits for the copying, because only a record that is not here yet may explain what the source has removed.
 func (p *Pair) Keys(ctx context.Context) (difference string, err error) {
-	err = p.despiteDeletions(ctx, func() error {
-		difference, err = p.keys(ctx, maxLoneKeys)
+	err = p.retryAfterDeletions(ctx, func() error {
+		difference, err = p.keys(ctx, maxOneSidedKeys)
 		return err
 	})
 	return difference, err
@@ -37,7 +41,7 @@ func (p *Pair) Keys(ctx context.Context) (difference string, err error) {
 func (p *Pair) keys(ctx context.Context, limit int) (string, error) {
 	seed := maphash.MakeSeed()
 	for first := uint64(0); ; {
-		t := &table{seed: seed, first: first, last: math.MaxUint64, limit: limit, lone: map[uint64]entry{}, open: map[int64]*outcome{}}
+		t := &table{seed: seed, first: first, last: math.MaxUint64, limit: limit, oneSided: map[uint64]entry{}, open: map[int64]*outcome{}}
 		if err := p.fill(ctx, t); err != nil {
 			return "", err
 		}
@@ -48,6 +52,8 @@ func (p *Pair) keys(ctx context.Context, limit int) (string, error) {
 	}
 }
 
+// fill reads both logs into a table, in two stretches. The first goes up to the local high watermark, and is judged. A record that the source
+// lacks there may have been replaced by a newer one that is not copied yet. So the second stretch goes on to the source's end.
 func (p *Pair) fill(ctx context.Context, t *table) error {
 	log, err := p.Local.Describe(ctx)
 	if err != nil {
@@ -136,13 +142,13 @@ type outcome struct{ ended, committed bool }
 // table has the keys whose last committed record is a value that only one log has.
 type table struct {
 	seed maphash.Seed
-	// It takes the keys with a hash from first to last. The latter falls until at most limit of them are lone.
+	// The table takes only the keys whose hash is from first to last. shrink halves that range until oneSided has at most limit keys.
 	first, last uint64
 	limit       int
-	lone        map[uint64]entry
-	// Records from judgedBelow on can only replace earlier ones.
+	oneSided    map[uint64]entry
+	// A record at or above judgedBelow is never a difference itself. It can only clear an earlier record of its key.
 	judgedBelow int64
-	// undecided begins with a record of an open transaction. open has those transactions by producer.
+	// undecided queues the records from the first one whose transaction is still open. open has the open transactions by producer id.
 	undecided []entry
 	open      map[int64]*outcome
 	// unended is a record that only one log has, and whose transaction has no marker.
@@ -172,30 +178,31 @@ func (t *table) add(e entry, h recordbatch.Header, r *recordbatch.Record) {
 	t.decide(maxUndecided)
 }
 
-// decide applies the waiting records in order. It gives up on open transactions while more than keep records wait.
+// decide applies the queued records to oneSided, in order. It stops at a record of an open transaction, whose outcome is not known yet, unless
+// more than keep records are queued.
 func (t *table) decide(keep int) {
 	for ; len(t.undecided) > 0; t.undecided = t.undecided[1:] {
 		e := t.undecided[0]
-		lone := e.here != e.there && e.offset < t.judgedBelow
+		oneSided := e.here != e.there && e.offset < t.judgedBelow
 		switch open := e.outcome != nil && !e.outcome.ended; {
 		case open && len(t.undecided) <= keep:
 			return
-		case open && lone: // Compaction never touches an open transaction, so its marker was missed.
+		case open && oneSided: // Compaction never touches an open transaction, so its marker was missed.
 			t.unended = new(e)
-		case e.outcome != nil && !e.outcome.committed, e.key < t.first, e.key > t.last:
-		case lone && !e.tombstone:
-			t.lone[e.key] = e
+		case e.outcome != nil && !e.outcome.committed, e.key < t.first, e.key > t.last: // It is not committed, or is left to another pass.
+		case oneSided && !e.tombstone:
+			t.oneSided[e.key] = e
 			t.shrink()
 		default:
-			delete(t.lone, e.key)
+			delete(t.oneSided, e.key)
 		}
 	}
 }
 
 func (t *table) shrink() {
-	for len(t.lone) > t.limit {
+	for len(t.oneSided) > t.limit {
 		t.last = t.first + (t.last-t.first)/2
-		maps.DeleteFunc(t.lone, func(key uint64, _ entry) bool { return key > t.last })
+		maps.DeleteFunc(t.oneSided, func(key uint64, _ entry) bool { return key > t.last })
 	}
 }
 
@@ -205,7 +212,7 @@ func (t *table) difference() string {
 		return fmt.Sprintf("the transaction of the record at offset %d has lost its marker", t.unended.offset)
 	}
 	oldest := entry{offset: math.MaxInt64}
-	for _, e := range t.lone {
+	for _, e := range t.oneSided {
 		if e.offset < oldest.offset {
 			oldest = e
 		}

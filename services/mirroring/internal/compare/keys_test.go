@@ -69,7 +69,7 @@ func TestKeys(t *testing.T) {
 		{"Ta - a", "- - a", "has lost its marker"},
 		{"Ta - Tb commit", "- - Tb commit", "deleted the key"},
 	} {
-		for _, limit := range []int{1, maxLoneKeys} {
+		for _, limit := range []int{1, maxOneSidedKeys} {
 			p := &Pair{Local: keyed(c.here), Source: sourceLog{keyed(c.there)}, Codecs: recordbatch.NewCodecs()}
 			got, err := p.keys(t.Context(), limit)
 			if err != nil || !strings.Contains(got, c.difference) || (got == "") != (c.difference == "") {

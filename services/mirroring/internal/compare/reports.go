@@ -36,7 +36,7 @@ const (
 type reports struct {
 	cluster  *local.Cluster
 	codecs   *recordbatch.Codecs
-	turns    chan struct{}
+	slots    chan struct{}
 	keys     *keyChecks
 	sessions *source.Sessions
 }
@@ -86,8 +86,8 @@ type topic struct {
 	err error
 	*contact
 	there *kmsg.MetadataResponseTopic
-	// past is read only to compare a topic that is no mirror.
-	past report.Mirror
+	// sourceState is the topic's mirror state at a source that is Chancery. It is read only if the topic here is no mirror, as before a reversal.
+	sourceState report.Mirror
 }
 
 func answer[T any](ctx context.Context, r *reports, q report.ComparisonQuery, rows func(context.Context, []*topic) []T) (result report.Result[T]) {
@@ -99,8 +99,8 @@ func answer[T any](ctx context.Context, r *reports, q report.ComparisonQuery, ro
 		return result
 	}
 	select {
-	case r.turns <- struct{}{}:
-		defer func() { <-r.turns }()
+	case r.slots <- struct{}{}:
+		defer func() { <-r.slots }()
 		release := r.connect(ctx, topics...)
 		defer release()
 	case <-ctx.Done():
@@ -186,11 +186,11 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 
 func (t *topic) checkKeys(ctx context.Context, c *report.Check) {
 	c.KeysRunning = false
-	if !c.KeysLeft || !isDone(c) || !t.state.IsMirror() { // Later, each side's own records replace keys.
+	if !c.KeysLeft || !isDone(c) || !t.state.IsMirror() { // After a mirror has ended, each side's own writes change its keys.
 		return
 	}
 	number := c.Partition
-	// The comparison has its own connections, since this report gives its back.
+	// The comparison of keys may outlast this report, which then releases its connections. So the comparison opens its own.
 	own := &topic{reports: t.reports, image: t.image, query: t.query, here: t.here, state: t.state}
 	t.keys.complete(ctx, t.here.ID, c, func(ctx context.Context) (string, error) {
 		release := own.connect(ctx, own)
@@ -215,10 +215,10 @@ func comparisons(ctx context.Context, topics []*topic) (rows []report.Comparison
 		}
 	}
 	if reversed := lists.Filter(topics, func(t *topic) bool { return t.err == nil && !t.state.IsMirror() }); len(reversed) > 0 {
-		reversed[0].readPasts(ctx, reversed)
+		reversed[0].readSourceStates(ctx, reversed)
 		workers.Each(len(reversed), concurrentComparisons, func(i int) {
 			t := reversed[i]
-			t.past.Overridden = t.differing(ctx, t.past.OwnRetention())
+			t.sourceState.Overridden = t.differingConfigs(ctx, t.sourceState.OwnRetention())
 		})
 	}
 	workers.Each(len(rows), concurrentComparisons, func(i int) {
@@ -253,9 +253,10 @@ func (t *topic) emptyRows() (rows []report.Comparison) {
 	return rows
 }
 
-// differing leaves out the configs that are known to have the same value at the source as here. Otherwise an old primary that has
-// kept its limits would make an archive of the other cluster too, at the next reversal.
-func (t *topic) differing(ctx context.Context, keys []string) []string {
+// differingConfigs returns keys without the configs that are known to have the same value at the source as here. The keys are the source's
+// overrides of retention, and any that remains makes the reversed topic an archive. Without this filter, an old primary that has kept its limits
+// would make an archive of the other cluster too, at the next reversal.
+func (t *topic) differingConfigs(ctx context.Context, keys []string) []string {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -294,8 +295,10 @@ func (t *topic) unrelated(past *report.Mirror) string {
 	return ""
 }
 
+// compare fills in one partition's row: where its log and the source's part, and what a resync (of a mirror) or a reversal (of any other topic)
+// would have to keep or copy again.
 func (t *topic) compare(ctx context.Context, row *report.Comparison) error {
-	past := &t.past
+	past := &t.sourceState
 	row.Unrelated = t.unrelated(past)
 	if row.Unrelated != "" {
 		log, err := local.Partition{Cluster: t.cluster, TopicID: t.here.ID, Number: row.Partition}.Describe(ctx)
@@ -347,7 +350,7 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison) error {
 	if t.state.Link == t.link.Name {
 		row.SkippedBelow = pair.SkippedBelow
 	}
-	r := reversal{past: &past.Topic, protected: configdef.DeletionProtectionEnable.In(configs.Resource), tiered: tiered}
+	r := reversal{sourceState: &past.Topic, protected: configdef.DeletionProtectionEnable.In(configs.Resource), tiered: tiered}
 	r.copiedWhole = past.WithTenant && past.SourceClusterID == t.image.ClusterID()
 	return r.review(ctx, pair.Source, row)
 }

@@ -44,7 +44,7 @@ func TestReversal(t *testing.T) {
 			reversal: reversal{tiered: true}, sourceStart: 90, aborted: open, onlyHere: true, cut: 90,
 		},
 	} {
-		c.past = &mirror.Topic{FollowedStart: c.overridden == nil, Overridden: c.overridden}
+		c.sourceState = &mirror.Topic{FollowedStart: c.overridden == nil, Overridden: c.overridden}
 		c.end.Offset = 100
 		got := report.Comparison{
 			StartOffset: 10, CommonOffset: 100, SourceStart: c.sourceStart, SkippedBelow: c.skippedBelow, SourceEnded: &c.end,

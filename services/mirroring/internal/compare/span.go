@@ -20,7 +20,8 @@ type span struct {
 	difference string
 }
 
-// afterEpoch is where the bytes of a batch begin that a mirror never changes, apart from the offset.
+// afterEpoch is the position in a batch that follows the base offset, the length and the leader epoch. A mirror may replace the epoch, so the
+// bytes of two batches are compared from here on.
 const afterEpoch = 16
 
 // spanEnd returns where the first of two batches ends, which may be nil, or else a limit.
@@ -45,7 +46,7 @@ func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) 
 		here = nil
 		overlap = false
 	}
-	if same || overlap && b.Count() > 0 {
+	if same || (overlap && b.Count() > 0) {
 		at := max(from, a.BaseOffset(), b.BaseOffset())
 		// A mirror raises an epoch that is missing or falls, and never lowers one.
 		if a.LeaderEpoch() < b.LeaderEpoch() {
@@ -66,7 +67,7 @@ func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) 
 // fillsGap reports whether the local leader may have written a batch itself: an empty one for offsets that were skipped, or among
 // them a marker for a transaction that was open.
 func (p *Pair) fillsGap(h recordbatch.Header) bool {
-	return h.Count() == 0 || h.IsControl() && h.BaseOffset() < p.SkippedBelow
+	return h.Count() == 0 || (h.IsControl() && h.BaseOffset() < p.SkippedBelow)
 }
 
 // records are those of one batch within a range of offsets.
@@ -102,6 +103,8 @@ func unreadable(from int64, a, b *records) error {
 	return nil
 }
 
+// compareRecords merges the records of two batches by offset. A record that one side lacks is a difference, unless that side compacts, or the
+// mirror has skipped the offset on purpose (SkippedBelow). Those records are counted as uncompared.
 func (p *Pair) compareRecords(here, there []byte, from int64, s span) (span, error) {
 	a := p.records(here, from, s.end)
 	b := p.records(there, from, s.end)

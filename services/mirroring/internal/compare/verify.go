@@ -20,7 +20,7 @@ const (
 // position says what is left.
 func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 	check := report.Check{Position: at}
-	err := p.despiteDeletions(ctx, func() error { return p.verify(ctx, &check) })
+	err := p.retryAfterDeletions(ctx, func() error { return p.verify(ctx, &check) })
 	if err != nil && ctx.Err() == nil {
 		check.Error = err.Error()
 	}
@@ -30,7 +30,7 @@ func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 func isDone(c *report.Check) bool { return c.Offset == c.EndOffset && c.Difference+c.Error == "" }
 
 func (p *Pair) verify(ctx context.Context, c *report.Check) (err error) {
-	// In this order, a start that follows the source's is never found ahead of it.
+	// The local start is read before the source's. A mirror's start follows the source's, so in the other order it could seem to be ahead.
 	log, err := p.Local.Describe(ctx)
 	if err != nil {
 		return err
@@ -54,7 +54,8 @@ func (p *Pair) verify(ctx context.Context, c *report.Check) (err error) {
 			skippedTo = offset
 		}
 	}
-	// A try that only follows a moving start is no progress. Otherwise a command would follow it until nothing is left to compare.
+	// A try that fails after it has only skipped deleted offsets is undone. Otherwise a command would chase a moving log start until nothing is
+	// left to compare. Nor does a try skip beyond the start to get ahead, since the deletions may stop before they reach the skipped offsets.
 	defer func() {
 		if err != nil && c.Offset == skippedTo {
 			*c = before
@@ -109,10 +110,11 @@ func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int6
 		c.Offset = s.end
 		c.Uncompared += s.uncompared
 		c.Difference = s.difference
-		c.KeysLeft = c.KeysLeft || s.uncompared > 0 && (p.LocalCompacts || p.SourceCompacts)
+		c.KeysLeft = c.KeysLeft || (s.uncompared > 0 && (p.LocalCompacts || p.SourceCompacts))
 		if s.difference != "" {
 			return nil
 		}
+		// A local batch can take several spans. Its checksum is checked, and it is counted, only once.
 		if !s.equal || recordbatch.Header(a).BaseOffset() == counted {
 			continue
 		}

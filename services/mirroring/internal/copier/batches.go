@@ -24,11 +24,13 @@ type prepared struct {
 	unreadable error
 }
 
-// prepare takes the whole batches of a run that was fetched at a position. It writes leader epochs into the run. The leader checks
-// the checksums, so prepare does that only if asked.
+// prepare makes the whole batches of a fetched run fit for the local log. It converts the formats 0 and 1, rebuilds a first batch that begins
+// below the log's end without the records that are here already, and replaces a missing or falling leader epoch, in place, with the previous one.
+// The leader checks the checksums, so prepare does that only if asked.
 func prepare(codecs *recordbatch.Codecs, run []byte, at position, checksums bool) prepared {
 	out := prepared{position: at, hole: -1, maxEpoch: -1, timestampMs: -1}
-	// The last of out.runs ends at unbroken, if it is a part of the run.
+	// Adjacent batches that stay in the fetched bytes share one slice. unbroken is the position in run at which the last of out.runs ends, or -1
+	// if that slice is a rebuilt batch.
 	unbroken := -1
 	it := recordbatch.Iterate(run)
 	for it.Next() {
@@ -51,6 +53,7 @@ func prepare(codecs *recordbatch.Codecs, run []byte, at position, checksums bool
 			out.unreadable = err
 			return out
 		}
+		// A hole is either before the batch, or within it if the batch has fewer records than offsets.
 		if out.hole < 0 && (h.BaseOffset() > out.next || h.Count() <= h.LastOffsetDelta()) {
 			out.hole = out.next
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// A fetch waits for records for idleWait. While a partition is outside the session only because it is ahead of its appends,
-	// the wait is as short as that has lasted, so that it need not wait for the others' poll.
+	// A fetch normally waits up to idleWait for records. A partition whose appends lag leaves the session for a moment, and can return only with
+	// the next fetch. So the wait is then only as long as the partition has been out, and at least shortestWait.
 	idleWait, shortestWait = 500 * time.Millisecond, 2 * time.Millisecond
 	// The limits of one fetch, and of one partition in it.
 	minFetchBytes, maxFetchBytes         = 16 << 10, 8 << 20
@@ -41,8 +41,8 @@ type broker struct {
 	// fetchingBytes is the limit of the fetch in flight; 0 if there is none.
 	fetchingBytes int64
 	sentAt        time.Time
-	// count is the number of fetches that were answered. The one numbered lastRoomy had room for more.
-	count, lastRoomy int64
+	// count is the number of fetches that were answered. lastNotFull is the number of the last answer that used less than half of its limit.
+	count, lastNotFull int64
 	// answeredAt is when the source last told the ends of all partitions in the session.
 	answeredAt time.Time
 	// heldAt is when a partition last left the session for a short time.
@@ -94,7 +94,7 @@ func (l *link) closeBroker(b *broker) {
 
 func (l *link) setBroker(p *partition, b *broker) {
 	if old := p.broker; old != nil && old != b {
-		p.confirm()
+		p.confirmSourceEnd()
 		delete(old.partitions, p)
 		old.turns.leave(p)
 		old.touch(p)
@@ -109,7 +109,7 @@ func (l *link) setBroker(p *partition, b *broker) {
 	}
 }
 
-// touch notes that a partition's place in the session may have changed. The broker may be nil.
+// touch has the next fetch look at a partition again: it may have to enter or leave the session, or have a new offset. The broker may be nil.
 func (b *broker) touch(p *partition) {
 	if b != nil {
 		b.session.touched[p] = struct{}{}
@@ -118,9 +118,10 @@ func (b *broker) touch(p *partition) {
 
 // fetchBytes is the size of one fetch. A quarter of the link's memory is for fetches in flight.
 func (l *link) fetchBytes(b *broker) int32 {
-	n := l.memoryBytes / 4 / l.width()
+	n := l.memoryBytes / 4 / l.parallelFetches()
 	if l.bytesPerSec > 0 {
-		// Brokers take turns, so that the sizes of their fetches divide the rate.
+		// All brokers share the link's rate, and each has one fetch in flight. So each gets a part of half a second's bytes that matches its
+		// number of partitions.
 		all := 1
 		for _, other := range l.brokers {
 			all += len(other.partitions)
@@ -144,6 +145,7 @@ func (l *link) mayFetch() bool {
 	return false
 }
 
+// fetch sends a broker the session's next request, unless one is in flight or the link's rate or memory forbids it.
 func (l *link) fetch(b *broker) {
 	if b.fetchingBytes > 0 || len(b.session.touched)+len(b.session.reads) == 0 || !l.mayFetch() {
 		return
@@ -154,7 +156,7 @@ func (l *link) fetch(b *broker) {
 		}
 		l.suspectRecreation(p)
 		if p.inSession && !p.isFetched() {
-			p.confirm()
+			p.confirmSourceEnd()
 			p.inSession = false
 			b.heldAt = l.now
 		}
@@ -171,6 +173,7 @@ func (l *link) fetch(b *broker) {
 		return
 	}
 	wait := idleWait
+	// The wait is shortened for partitions outside the session (see idleWait), but not while one inside is behind and gets nothing.
 	if len(b.session.reads) < len(b.partitions) && l.now.Sub(b.starvedAt) > idleWait {
 		wait = min(max(l.now.Sub(b.heldAt), shortestWait), idleWait)
 	}
@@ -225,7 +228,7 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 	}
 	b.answeredAt = l.now
 	if bytes < int64(req.MaxBytes)/2 {
-		b.lastRoomy = b.count
+		b.lastNotFull = b.count
 	}
 	// A partition that was listed and is not in the answer is as the broker last described it.
 	for _, t := range req.Topics {
@@ -243,8 +246,9 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 	}
 }
 
-// takeAnswers returns the bytes of a response's records. A tenant that has at most half of them gets copies, or a few of its records
-// that wait would keep all in memory, at its expense.
+// takeAnswers hands each partition its part of a response, and returns the bytes of all records. Queued records are slices of the response, and
+// keep all of it in memory. So the records of a tenant that has at most half of the bytes are copied out. Otherwise a few of them that wait for a
+// slow append would be charged as the whole response.
 func (l *link) takeAnswers(b *broker, resp *kmsg.FetchResponse) int64 {
 	type answer struct {
 		read
@@ -288,7 +292,7 @@ func (l *link) takeAnswer(r read, answer *kmsg.FetchResponseTopicPartition, from
 	code := errcode.Code(answer.ErrorCode)
 	diverges := code == errcode.None && answer.DivergingEpoch.EndOffset >= 0
 	if code == errcode.None && !diverges {
-		p.confirm()
+		p.confirmSourceEnd()
 		p.observe(l.now, answer.HighWatermark)
 		l.watch(p)
 	}
@@ -312,12 +316,13 @@ func (l *link) takeAnswer(r read, answer *kmsg.FetchResponseTopicPartition, from
 	l.advance(p)
 }
 
-// isStalled reports whether a partition that is behind has had its turn and got nothing. Its log may end with a gap, or its next
-// batch be too large to come beside others.
+// isStalled reports whether a partition that is behind has got nothing for a second, although the broker had the chance to send something: a
+// later answer had room to spare, or there have been four answers for each of the broker's partitions. The source's log may end with a gap, or
+// the next batch may be too large to come beside others. The caller then has the partition fetched alone.
 func (l *link) isStalled(p *partition) bool {
 	b := p.broker
 	return p.inSession && p.isFetched() && l.now.Sub(p.movedAt) >= time.Second && l.rate.Delay(l.now) == 0 &&
-		(b.lastRoomy > p.movedAfter+1 || b.count-p.movedAfter > 4*int64(len(b.partitions)))
+		(b.lastNotFull > p.movedAfter+1 || b.count-p.movedAfter > 4*int64(len(b.partitions)))
 }
 
 // watchEnds keeps the lag known of the partitions that are paused, stopped or held back. A failover reports it as the loss.

@@ -28,7 +28,7 @@ func (l *link) change(p *partition, action mirror.Action) {
 	case mirror.StopPartitions:
 		c.Stop = p.stop
 	case mirror.Review:
-		if p.stale {
+		if p.keysDiffer {
 			c.CutOffset = new(int64)
 		} else {
 			c.Unproven = !p.suspectAt.IsZero()
@@ -42,7 +42,8 @@ func (l *link) change(p *partition, action mirror.Action) {
 // maxChanges keeps a request within the controller's limits.
 const maxChanges = 2000
 
-// sendChanges sends those with the action of the oldest, since a request may name a topic only once.
+// sendChanges sends the controller the waiting changes that have the same action as the oldest one. The others wait for the next request, since a
+// request may name a topic only once.
 func (l *link) sendChanges() {
 	if l.changes.busy || len(l.changes.waiting) == 0 {
 		return
@@ -56,17 +57,17 @@ func (l *link) sendChanges() {
 	for _, c := range l.changes.waiting {
 		switch {
 		case !c.isCurrent():
-		case len(sent) > 0 && c.action != sent[0].action || len(sent) == maxChanges:
+		case (len(sent) > 0 && c.action != sent[0].action) || len(sent) == maxChanges:
 			later = append(later, c)
 		default:
 			sent = append(sent, c)
-			request = add(request, index, c.topic, c.action, c.change)
+			request = addToRequest(request, index, c.topic, c.action, c.change)
 			if c.action != mirror.StopPartitions {
 				continue
 			}
 			l.logger.Warn("a partition stops", "topic", c.topic.here.Name, "partition", c.number, "reason", c.stop.Reason, "detail", c.stop.Detail, "cut", c.cutAt >= 0)
 			if c.cutAt >= 0 {
-				cuts = add(cuts, cutIndex, c.topic, mirror.Resync, mirror.PartitionChange{Number: c.number, Partition: mirror.Partition{CutOffset: new(c.cutAt)}})
+				cuts = addToRequest(cuts, cutIndex, c.topic, mirror.Resync, mirror.PartitionChange{Number: c.number, Partition: mirror.Partition{CutOffset: new(c.cutAt)}})
 			}
 		}
 	}
@@ -110,7 +111,7 @@ func (l *link) cut(ctx context.Context, cuts []mirror.Change) {
 	}
 }
 
-func add(request []mirror.Change, index map[*topic]int, t *topic, action mirror.Action, p mirror.PartitionChange) []mirror.Change {
+func addToRequest(request []mirror.Change, index map[*topic]int, t *topic, action mirror.Action, p mirror.PartitionChange) []mirror.Change {
 	if _, ok := index[t]; !ok {
 		index[t] = len(request)
 		request = append(request, mirror.Change{Action: action, Topic: t.here.Name, TopicID: t.here.ID.String(), LinkName: t.state.Link})

@@ -1,8 +1,14 @@
 // Package copier fetches the batches of mirror topics from their sources, and appends them to the local leaders.
 //
-// Each link has one goroutine that owns its partitions. Everything that waits runs elsewhere and posts its result there, so that no
-// partition, leader or broker delays another. The copier must never skip a record that the source has, or drop history
-// that only this cluster is meant to keep: it stops the partition instead.
+// Each link has one goroutine that owns its partitions. Everything that waits runs elsewhere and posts its result there, so that no partition,
+// leader or broker delays another. The copier must never skip a record that the source has, or drop history that only this cluster is meant to
+// keep: it stops the partition instead.
+//
+// A "broker" is always a partition's leader at the source, and a "leader" its leader in this cluster. Start at step in link.go, which is the
+// loop, and at advance in partition.go, which picks a partition's next action. A partition goes through these steps:
+//   - describe (leader.go) asks the leader where the local log ends, and route (routing.go) finds the broker.
+//   - examine (examine.go) compares the two logs if that position is in doubt.
+//   - fetch (broker.go) reads batches, take (leader.go) queues them, and append sends them to the leader.
 package copier
 
 import (

@@ -10,16 +10,16 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
-// doubt is why a partition is looked at by itself before it goes on.
+// doubt is the reason why a partition leaves the fetch session and is examined by itself before it goes on.
 type doubt int8
 
 const (
-	none doubt = iota
-	// unproven is a position that the next fetch would not check.
-	unproven
-	// contradicted is a position that the source has refused.
+	noDoubt doubt = iota
+	// unchecked means that the source's log may have changed, and a fetch would not notice it.
+	unchecked
+	// contradicted means that the source has answered a fetch with OFFSET_OUT_OF_RANGE or a diverging epoch.
 	contradicted
-	// unanswered is a position below the source's end for which nothing comes.
+	// unanswered means that fetches bring nothing, although the source's log goes on beyond the position.
 	unanswered
 )
 
@@ -32,23 +32,25 @@ const (
 	shortPatience = 10 * time.Second
 )
 
-// interrupted is called where a partition's source may have changed unseen. A fetch by topic id and with the last epoch finds that
-// by itself.
+// interrupted is called when the source's partition may have been truncated or recreated while it was not fetched. A fetch that names the topic's
+// id and the last batch's epoch lets the source detect both. If one of the two is missing, the logs are compared first.
 func (l *link) interrupted(p *partition) {
-	p.lookAway(l.now)
-	if p.described && !p.isEmpty() && p.doubt != contradicted && (l.routing.byName || p.topic.state.SourceID == "" || p.fetchEpoch < 0) {
-		p.doubt = unproven
+	p.noteInterruption(l.now)
+	sourceCannotCheck := l.routing.byName || p.topic.state.SourceID == "" || p.fetchEpoch < 0
+	if p.described && !p.isEmpty() && p.doubt != contradicted && sourceCannotCheck {
+		p.doubt = unchecked
 	}
 }
 
-// suspectRecreation is called before a partition is fetched.
+// suspectRecreation is called before a partition is fetched. If fetches go by name and the source has not answered for the partition for
+// unwatchedTime, another topic may have taken that name. The logs are then compared first.
 func (l *link) suspectRecreation(p *partition) {
 	seen := p.provenAt
 	if p.inSession {
 		seen = later(seen, p.broker.answeredAt)
 	}
 	if l.routing.byName && p.isFetched() && !p.isEmpty() && l.now.Sub(seen) > unwatchedTime {
-		p.doubt = unproven
+		p.doubt = unchecked
 		l.pauseUntil(p, l.now)
 	}
 }
@@ -102,10 +104,10 @@ func (l *link) startExaminations(b *broker) {
 				}
 				c.busy = false
 				switch {
-				case c.broker != b || c.routeEpoch != routeEpoch || c.doubt != doubt:
+				case c.broker != b || c.routeEpoch != routeEpoch || c.doubt != doubt: // The result is outdated.
 				case err != nil:
 					if doubt == unanswered {
-						c.doubt = none
+						c.doubt = noDoubt
 					}
 					l.fail(c.partition, err)
 					l.setBroker(c.partition, nil)
@@ -113,7 +115,7 @@ func (l *link) startExaminations(b *broker) {
 				case doubt == unanswered:
 					l.readAlone(c.partition, chunk)
 				default:
-					l.judge(c.partition, finding)
+					l.applyFinding(c.partition, finding)
 				}
 				l.advance(c.partition)
 			}
@@ -123,7 +125,7 @@ func (l *link) startExaminations(b *broker) {
 
 // readAlone takes the answer to a fetch of only this partition.
 func (l *link) readAlone(p *partition, chunk source.Chunk) {
-	p.doubt = none
+	p.doubt = noDoubt
 	p.observe(l.now, chunk.End)
 	if len(chunk.Batches) == 0 && chunk.End > p.next {
 		if !l.mayPassHole(p, p.next) {
@@ -136,8 +138,14 @@ func (l *link) readAlone(p *partition, chunk source.Chunk) {
 	l.take(p, chunk, &response{bytes: int64(len(chunk.Batches))})
 }
 
-// judge lets a partition go on or stops it, by what its log has in common with the source.
-func (l *link) judge(p *partition, f compare.Finding) {
+// applyFinding lets a partition go on or stops it, by what its log has in common with the source's:
+//   - If the last common batch differs, the source has other records, and the partition stops.
+//   - If the source lacks the end of the local log, the partition stops. Without proof by leader epochs that happens only after shortPatience,
+//     since the source's high watermark lags after an election. Only with that proof, and with unclean elections allowed, is the log cut
+//     automatically.
+//   - If the source's log starts above the position, records were deleted before they were copied. The mirror skips them, unless it is an archive
+//     or protected and would have to drop its own records for that.
+func (l *link) applyFinding(p *partition, f compare.Finding) {
 	if f.End != p.end {
 		l.reset(p) // Another instance has appended.
 		return
@@ -163,14 +171,14 @@ func (l *link) judge(p *partition, f compare.Finding) {
 	case f.Common < f.End:
 		p.halt(l.now, mirror.Diverged, "The source no longer has the records that were copied from offset %d on. The local log ends at offset %d, the source's at %d.",
 			f.Common, f.End, f.SourceEnd)
-		if p.topic.cutsUnasked && f.ByEpochs {
+		if p.topic.cutsOnDivergence && f.ByEpochs {
 			p.cutAt = f.Common
 		}
 	case f.SourceStart > p.next && p.isEmpty() && p.end <= p.state.StartOffset:
 		// Nothing was copied yet, so the mirror only begins later.
 		p.next = f.SourceStart
 		p.floor = f.SourceStart
-		p.doubt = none
+		p.doubt = noDoubt
 	case f.SourceStart > p.next && p.topic.followsStart && !p.topic.protected:
 		l.skipToStart(p, f)
 	case f.SourceStart > p.next:
@@ -179,7 +187,7 @@ func (l *link) judge(p *partition, f compare.Finding) {
 		if p.doubt == contradicted {
 			l.fail(p, fmt.Errorf("the source refuses offset %d, and has the offsets from %d up to %d", p.next, f.SourceStart, f.SourceEnd))
 		}
-		p.doubt = none
+		p.doubt = noDoubt
 		if !f.ByEpochs {
 			p.fetchEpoch = -1
 		}
@@ -202,6 +210,6 @@ func (l *link) skipToStart(p *partition, f compare.Finding) {
 	p.next = f.SourceStart
 	p.floor = f.SourceStart
 	p.fetchEpoch = -1
-	p.doubt = none
+	p.doubt = noDoubt
 	l.take(p, source.Chunk{Start: f.SourceStart, End: f.SourceEnd}, &response{})
 }

@@ -131,7 +131,8 @@ func (l *link) described(p *partition, log *storagev1.MirrorLog) {
 	l.advance(p)
 }
 
-// take queues what the source has sent from a partition's position on.
+// take queues what the source has sent from a partition's position on, and moves the position. So the next fetch does not wait for the append. If
+// the leader has no room, the records are dropped and fetched again later.
 func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 	p.provenAt = l.now
 	if len(chunk.Batches) > 0 && from.pins[p.share] == 0 && !l.fits(p.share, from.bytes) {
@@ -157,6 +158,7 @@ func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 			p.err = nil
 			p.failures = 0
 		}
+		// The position may be beyond the log's end, after a gap. A piece without bytes then has the leader skip to it.
 		got.tail = p.next
 		if got.tail == p.tail {
 			return
@@ -203,9 +205,11 @@ func (l *link) append(p *partition) {
 	if p.topic.followsStart {
 		start = max(start, p.sourceStart)
 	}
-	// Batches wait for a new leader epoch if they are too close to it.
 	start = min(start, p.end)
-	if len(p.queue) == 0 && start <= p.start || p.sourceEpoch >= p.registration.LeaderEpoch {
+	nothingToSend := len(p.queue) == 0 && start <= p.start
+	// The leader refuses batches whose epoch is not below its own. They wait until the controller has raised the local epoch.
+	needsHigherEpoch := p.sourceEpoch >= p.registration.LeaderEpoch
+	if nothingToSend || needsHigherEpoch {
 		return
 	}
 	part := storage.PartitionAppend{TopicID: p.topic.here.ID, Partition: p.number, EndOffset: p.end, StartOffset: start}
@@ -277,6 +281,8 @@ func (l *link) appended(c claim, pieces []piece, start int64, outcome *storage.P
 	l.advance(p)
 }
 
+// refused handles an append that has failed. If the leader calls the batches invalid, they are fetched again with their checksums checked here,
+// which finds the damaged batch and lets those before it through. If the leader still calls them invalid, the partition stops.
 func (l *link) refused(p *partition, outcome *storage.PartitionAppendResult) {
 	err := local.Refusal(outcome.Error)
 	if outcome.ErrorMessage != "" {

@@ -140,13 +140,13 @@ func (l *link) step(ticked bool) {
 	l.sendChanges()
 }
 
-// watch is called after a change of what the ticks look for.
+// watch adds a partition to l.watched or removes it. It is called whenever the partition's lag, pause or suspicion may have changed.
 func (l *link) watch(p *partition) {
 	behind := p.next < p.sourceEnd
 	if behind && (p.isReady() || p.waitsForRoom) {
 		l.demand.behindAt = l.now
 	}
-	if behind && p.copies || !p.retryAt.IsZero() || !p.suspectAt.IsZero() {
+	if (behind && p.copies) || !p.retryAt.IsZero() || !p.suspectAt.IsZero() {
 		l.watched[p] = struct{}{}
 	} else {
 		delete(l.watched, p)
@@ -160,7 +160,7 @@ func (l *link) pauseUntil(p *partition, at time.Time) {
 }
 
 func (l *link) tick() {
-	l.checkRoom()
+	l.checkStorageLimit()
 	for p := range l.watched {
 		if !p.retryAt.IsZero() && !l.now.Before(p.retryAt) {
 			p.retryAt = time.Time{}
@@ -215,6 +215,7 @@ func (l *link) follow(image *metadata.Image) {
 		copied += t.copied
 		owned += t.owned
 	}
+	// The link's rate is for all instances together. This one takes a part that matches its share of the partitions.
 	l.bytesPerSec = 0
 	if settings.BytesPerSec > 0 && owned > 0 {
 		l.bytesPerSec = max(1, int64(float64(settings.BytesPerSec)*float64(owned)/float64(copied)))

@@ -14,7 +14,8 @@ const (
 	backlogMemory = 2 * tickInterval
 )
 
-// memory divides mirroring.memory.bytes among the links of an instance. It is safe for concurrent use.
+// memory divides mirroring.memory.bytes among the links of an instance. Each link always has an even part of an eighth of it. The rest is lent to
+// the links that want more. It is safe for concurrent use.
 type memory struct {
 	totalBytes int64
 
@@ -34,8 +35,9 @@ func (m *memory) count(l *link, more int64) {
 	delete(m.loans, l)
 }
 
-// claim returns a link's limit. A link gets only what no other holds, so the limits never add up to more than the total: one that has
-// too much learns that at its next tick, and holds the rest until its leaders have taken it. excess tells what is beyond a limit.
+// claim returns a link's new limit. A link borrows only what no other link holds, so the limits never add up to more than the total. A link that
+// has more than its fair share gets a lower limit at its next tick. It still holds the difference until its fetches have ended and its records
+// are appended: excess returns how much the link uses beyond a given limit.
 func (m *memory) claim(l *link, wantedBytes int64, excess func(limit int64) int64) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -52,7 +54,9 @@ func (m *memory) claim(l *link, wantedBytes int64, excess func(limit int64) int6
 	return own + lent
 }
 
-// lendable divides evenly, and gives what a modest link leaves to the others.
+// lendable returns what one more link may borrow, by max-min fairness: the links get equal shares, and what a link does not want of its share is
+// divided among the others. With 90 to lend and two other links that want 10 and 100, the caller gets at most 40. It never gets more than the
+// others have left free.
 func (m *memory) lendable(wanted int64) int64 {
 	left := m.totalBytes - m.totalBytes/idleFraction
 	free := left
@@ -79,7 +83,8 @@ type demand struct {
 	claimedBytes int64
 }
 
-// claimMemory is called in each step. Without a backlog, a link wants twice the memory at which its partitions would wait for room.
+// claimMemory is called in each step. A link with a backlog asks for all that it can get. Any other asks for twice the memory at which its recent
+// peak would have made partitions wait for room. They wait when a leader holds a quarter of its part of the link's memory, hence the 8.
 func (l *link) claimMemory(ticked bool) {
 	d := &l.demand
 	if ticked {
@@ -88,7 +93,7 @@ func (l *link) claimMemory(ticked bool) {
 	for _, to := range l.leaders {
 		d.peakBytes = max(d.peakBytes, to.pinnedBytes)
 	}
-	wanted := 8 * l.width() * d.peakBytes
+	wanted := 8 * l.parallelFetches() * d.peakBytes
 	if l.now.Sub(d.behindAt) < backlogMemory {
 		wanted = math.MaxInt64
 	}
@@ -98,13 +103,13 @@ func (l *link) claimMemory(ticked bool) {
 	}
 }
 
-// width is the number of fetches among which the link divides a quarter of its memory.
-func (l *link) width() int64 { return int64(max(len(l.brokers), len(l.leaders), 1)) }
+// parallelFetches is the number of fetches among which the link divides a quarter of its memory.
+func (l *link) parallelFetches() int64 { return int64(max(len(l.brokers), len(l.leaders), 1)) }
 
 // excessBytes returns what fetches and leaders have beyond their parts of a limit.
 func (l *link) excessBytes(limit int64) (excess int64) {
 	for _, b := range l.brokers {
-		excess += max(b.fetchingBytes-max(limit/4/l.width(), minFetchBytes), 0)
+		excess += max(b.fetchingBytes-max(limit/4/l.parallelFetches(), minFetchBytes), 0)
 	}
 	for _, to := range l.leaders {
 		excess += max(to.pinnedBytes-limit/4*3/int64(len(l.leaders)), 0)

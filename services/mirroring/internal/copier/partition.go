@@ -33,13 +33,13 @@ type topic struct {
 	followsStart bool
 	// tombstoneLife is the source's delete.retention.ms; forever unless it compacts.
 	tombstoneLife time.Duration
-	// cutsUnasked says that a divergence is cut off without an operator.
-	cutsUnasked, tiered bool
+	// cutsOnDivergence says that a divergence is cut off without an operator.
+	cutsOnDivergence, tiered bool
 	// compacts and protected are the local topic's settings.
 	compacts, protected bool
-	// noRoom is the error of a tenant at its storage limit.
-	noRoom        error
-	roomCheckedAt time.Time
+	// storageLimitErr is the error of a tenant at its storage limit.
+	storageLimitErr error
+	roomCheckedAt   time.Time
 	// partitions has nil for those of other instances.
 	partitions []*partition
 	// copied counts the partitions that any instance copies, and owned those of this one.
@@ -57,7 +57,8 @@ type partition struct {
 	state        mirror.Partition
 	registration *metadata.Partition
 	copies       bool
-	// followedStart is the topic's followsStart when the position was last asked for. An archive's start moves unseen.
+	// followedStart is the topic's followsStart when the position was last asked for. A change resets the position, because local retention moves
+	// the start of an archive without telling the copier.
 	followedStart bool
 
 	// generation grows when the position is given up. Results of earlier generations are ignored.
@@ -77,8 +78,10 @@ type partition struct {
 	// neededBytes is the memory that its records have lacked, if that is why it is in the line.
 	neededBytes int64
 
-	// broker is the source's leader, or nil; routeEpoch is its epoch in the metadata, and fenceEpoch that for requests.
-	broker                 *broker
+	// broker is the partition's leader at the source, or nil.
+	broker *broker
+	// routeEpoch is the leader epoch in the source's metadata. fenceEpoch is what requests send as their current leader epoch: the same, or -1
+	// for an old source; see source.LeaderEpoch.
 	routeEpoch, fenceEpoch int32
 	// sourceEpoch is the highest leader epoch that was seen at the source.
 	sourceEpoch int32
@@ -141,7 +144,7 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
 	t.followsStart = state.FollowsStart(configs.Resource)
-	t.cutsUnasked = configdef.TopicUncleanLeaderElectionEnable.Of(configs)
+	t.cutsOnDivergence = configdef.TopicUncleanLeaderElectionEnable.Of(configs)
 	t.tiered = configdef.RemoteStorageEnable.Of(configs)
 	t.compacts = slices.Contains(configdef.CleanupPolicy.Of(configs), "compact")
 	t.protected = configdef.DeletionProtectionEnable.In(configs.Resource)
@@ -232,7 +235,7 @@ func (l *link) reset(p *partition) {
 	p.appending = false
 	p.waitsForRoom = false
 	p.stop = nil
-	p.doubt = none
+	p.doubt = noDoubt
 	for _, piece := range p.queue {
 		piece.unpin()
 	}
@@ -244,7 +247,7 @@ func (l *link) reset(p *partition) {
 // fail pauses a partition.
 func (l *link) fail(p *partition, err error) {
 	p.topic.errors++
-	p.lookAway(l.now)
+	p.noteInterruption(l.now)
 	p.err = err
 	l.pauseUntil(p, l.now.Add(backoff.Jitter(retryBackoff.Delay(p.failures+1))))
 	// The first failures are those of any leader change.
@@ -288,7 +291,7 @@ func (l *link) advance(p *partition) {
 		l.change(p, mirror.Review)
 	case p.sourceEpoch >= 0 && int64(p.sourceEpoch)+mirror.MinEpochLead > int64(p.registration.LeaderEpoch) && p.copies:
 		l.change(p, mirror.RaiseEpochs)
-	case p.doubt != none && p.copies && settled && p.broker != nil && p.topic.noRoom == nil:
+	case p.doubt != noDoubt && p.copies && settled && p.broker != nil && p.topic.storageLimitErr == nil:
 		l.examine(p)
 	}
 }
@@ -298,37 +301,41 @@ func (p *partition) isFetched() bool { return p.isReady() && !p.waitsForTurn() }
 
 // isReady reports whether nothing but its turn may keep a partition from being fetched.
 func (p *partition) isReady() bool {
-	return p.copies && p.described && !p.busy && p.doubt == none && p.stop == nil && p.retryAt.IsZero() && !p.waitsForRoom &&
-		p.queuedBytes < maxAppendBytes && len(p.queue) < maxQueuedFetches && p.topic.noRoom == nil && !p.needsReview()
+	return p.copies && p.described && !p.busy && p.doubt == noDoubt && p.stop == nil && p.retryAt.IsZero() && !p.waitsForRoom &&
+		p.queuedBytes < maxAppendBytes && len(p.queue) < maxQueuedFetches && p.topic.storageLimitErr == nil && !p.needsReview()
 }
 
-// claim names a partition as it was when some work began.
+// claim is a partition together with its generation when some asynchronous work began. If the partition was reset meanwhile, the claim is no
+// longer current, and the work's result is ignored.
 type claim struct {
 	*partition
-	of int
+	atGeneration int
 }
 
-func (c claim) isCurrent() bool { return c.generation == c.of }
+func (c claim) isCurrent() bool { return c.generation == c.atGeneration }
 
-// checkRoom holds the topics back while the tenant into which the link leads is at a storage limit.
-func (l *link) checkRoom() {
+// checkStorageLimit holds the topics back while the tenant into which the link leads is at a storage limit.
+func (l *link) checkStorageLimit() {
 	if tally := l.cluster.Usage.Of(l.settings.Prefix); tally != nil {
 		for _, t := range l.topics {
-			l.checkRoomOf(t, tally)
+			l.checkStorageLimitOf(t, tally)
 		}
 	}
 }
 
-func (l *link) checkRoomOf(t *topic, tally *tenantusage.Tally) {
-	// A refusal is counted, so a topic without lag does not ask.
-	if l.now.Sub(t.roomCheckedAt) < time.Second ||
-		t.noRoom == nil && !slices.ContainsFunc(t.partitions, func(p *partition) bool { return p != nil && p.copies && p.end < p.sourceEnd }) {
+func (l *link) checkStorageLimitOf(t *topic, tally *tenantusage.Tally) {
+	if l.now.Sub(t.roomCheckedAt) < time.Second {
+		return
+	}
+	// CheckRoom counts each refusal, so a topic with nothing to copy asks only to find out whether an earlier refusal still holds.
+	isBehind := func(p *partition) bool { return p != nil && p.copies && p.end < p.sourceEnd }
+	if t.storageLimitErr == nil && !slices.ContainsFunc(t.partitions, isBehind) {
 		return
 	}
 	t.roomCheckedAt = l.now
 	err := tally.CheckRoom(t.tiered)
-	changed := (err == nil) != (t.noRoom == nil)
-	t.noRoom = err
+	changed := (err == nil) != (t.storageLimitErr == nil)
+	t.storageLimitErr = err
 	for _, p := range t.partitions {
 		if changed && p != nil {
 			l.advance(p)

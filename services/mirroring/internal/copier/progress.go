@@ -12,7 +12,8 @@ const (
 	rateWindow = 5 * time.Second
 )
 
-// progress measures how far a partition is behind.
+// progress measures how far a partition is behind, in time. It notes each end that the source reports, with the time, as a mark. If the source
+// ended at offset 500 at 12:00:00, then the copy is complete as of 12:00:00 once the local log reaches 500.
 type progress struct {
 	// sourceEnd is the source's high watermark at contactAt; -1 if unknown.
 	sourceEnd int64
@@ -24,8 +25,8 @@ type progress struct {
 	// copiedEnd is the local end, and everything that the source had at copiedAsOf is below it.
 	copiedEnd  int64
 	copiedAsOf time.Time
-	// safeSince is the earliest time at which a tombstone that is not copied yet can have been compacted for the first time.
-	// It is zero from an interruption, at interruptedAt, until an end that the source had afterwards has been reached.
+	// safeSince is the earliest time at which the source can have first compacted a tombstone that is not copied yet; see tombstones.go. An
+	// interruption, at interruptedAt, makes it zero (unknown) until the copy reaches an end that the source reported afterwards.
 	safeSince, interruptedAt time.Time
 
 	bytesRate, copyRate, sourceRate rate
@@ -52,7 +53,7 @@ func (p *progress) observe(now time.Time, end int64) {
 		p.thin()
 	}
 	p.marks = append(p.marks, mark{end, now})
-	p.reach()
+	p.dropCopiedMarks()
 }
 
 // thin drops the mark whose neighbours are closest, so that the rest cover the whole time evenly.
@@ -76,14 +77,16 @@ func (p *progress) copied(now time.Time, end, bytes, timestampMs int64) {
 		p.copiedAsOf = time.Time{} // The log was cut.
 	}
 	p.copiedEnd = end
-	p.reach()
-	// Until an end has been reached, the records' own times are all that is known. Recent ones must not pass for having caught up.
+	p.dropCopiedMarks()
+	// During a long first copy no mark is reached, so the last batch's timestamp stands in for copiedAsOf. A recent timestamp is not used, since
+	// it would make a partition that is behind look as if it had caught up.
 	if at := time.UnixMilli(timestampMs); timestampMs >= 0 && len(p.marks) > 0 && at.Before(p.marks[0].at) && now.Sub(at) > rateWindow {
 		p.advanceTo(at)
 	}
 }
 
-func (p *progress) reach() {
+// dropCopiedMarks removes the marks that the local log has reached, and advances copiedAsOf and safeSince to their times.
+func (p *progress) dropCopiedMarks() {
 	n := 0
 	for ; n < len(p.marks) && p.marks[n].end <= p.copiedEnd; n++ {
 		p.advanceTo(p.marks[n].at)
@@ -94,8 +97,8 @@ func (p *progress) reach() {
 	p.marks = append(p.marks[:0], p.marks[n:]...)
 }
 
-// lookAway notes an interruption.
-func (p *progress) lookAway(now time.Time) {
+// noteInterruption records that the source was not watched for a while, so that it may have compacted tombstones away unseen.
+func (p *progress) noteInterruption(now time.Time) {
 	p.safeSince = time.Time{}
 	p.interruptedAt = now
 }
@@ -122,8 +125,9 @@ func (p *partition) contact() time.Time {
 	return p.contactAt
 }
 
-// confirm takes the answers in which the partition was left out because it had not changed.
-func (p *partition) confirm() {
+// confirmSourceEnd renews the time of sourceEnd from the broker's last answer. A fetch session leaves out the partitions that have not changed,
+// so each answer confirms their ends without naming them.
+func (p *partition) confirmSourceEnd() {
 	if at := p.contact(); at.After(p.contactAt) {
 		p.observe(at, p.sourceEnd)
 	}
@@ -147,7 +151,7 @@ func (p *partition) catchUpMs(now time.Time) int64 {
 	if p.end < 0 || p.sourceEnd < 0 {
 		return -1
 	}
-	if p.end >= p.sourceEnd || p.inSession && now.Sub(p.copiedAsOf) < 2*idleWait {
+	if p.end >= p.sourceEnd || (p.inSession && now.Sub(p.copiedAsOf) < 2*idleWait) {
 		return 0
 	}
 	gain := p.copyRate.perSecond(now) - p.sourceRate.perSecond(now)

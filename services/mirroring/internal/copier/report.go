@@ -62,7 +62,7 @@ func (l *link) copies(t *topic) (copies []report.Copy) {
 		if p == nil {
 			continue
 		}
-		p.confirm()
+		p.confirmSourceEnd()
 		row := report.Copy{
 			Number: p.number, Partition: p.state, Instance: l.cluster.ID, EndOffset: p.end, SourceEnd: p.sourceEnd, LagMs: p.lagMs(l.now),
 			CatchUpMs: p.catchUpMs(l.now), BytesPerSec: p.bytesRate.perSecond(l.now), Restamped: p.restamped, Converted: p.converted,
@@ -105,8 +105,8 @@ func (l *link) obstacle(p *partition) error {
 		return errors.New("the log is cut, and is copied again once all its replicas are in sync and the groups' offsets are checked")
 	case p.state.CutOffset != nil && p.described:
 		return errors.New("the log is cut, and the offsets of this cluster's groups are not checked against that yet")
-	case p.topic.noRoom != nil:
-		return p.topic.noRoom
+	case p.topic.storageLimitErr != nil:
+		return p.topic.storageLimitErr
 	case p.broker == nil && l.routing.err != nil:
 		return l.routing.err
 	}

@@ -6,8 +6,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Each local leader has its own part of a link's memory, so that a slow one cannot take that of the others. Within that part, a tenant
-// that has little waiting goes on while those that have much stand in line. Their appends may hang although the leader is well.
+// This file limits the fetched records that wait for their appends.
+//
+// Half of a link's memory is divided evenly among the local leaders, so that a slow leader cannot take the memory of the others. A leader's part
+// is its room. Each tenant with partitions on that leader has a share in the room, because one tenant's appends may hang although the leader is
+// well. A tenant that holds little goes on fetching, while the partitions of one that holds much wait in a line.
+//
+// With a leaderBytes of 64 MiB, partitions begin to wait once the room holds 32 MiB and their tenant has its even part of that. Answers that are
+// on their way are still taken up to 64 MiB, and those of a tenant that holds little up to 96 MiB.
 
 // room is the memory of one leader.
 type room struct {
@@ -54,7 +60,8 @@ func (s *share) add(bytes int64) {
 	}
 }
 
-// response is memory that came with a fetch. Only one tenant has pieces of it.
+// response is the memory of one fetch's answer, or of a copy of a part of it. pins counts the queued pieces by share. Each share is charged the
+// whole size while it has a piece. All pieces belong to one tenant; see takeAnswers.
 type response struct {
 	bytes int64
 	pins  map[*share]int
@@ -80,7 +87,7 @@ func (r *response) unpin(by *share) {
 // leaderBytes is the memory of each leader. It may go beyond that by half, which is the most that one fetch brings.
 func (l *link) leaderBytes() int64 { return l.memoryBytes / 2 / int64(max(len(l.leaders), 1)) }
 
-// ceiling is where a leader takes no more.
+// ceiling is the most that a room takes. A room with several tenants has an extra half, which is kept for the tenants that hold little.
 func (l *link) ceiling(r *room) int64 {
 	if len(r.shares) > 1 {
 		return l.leaderBytes() * 3 / 2
@@ -88,8 +95,8 @@ func (l *link) ceiling(r *room) int64 {
 	return l.leaderBytes()
 }
 
-// spareBytes is how much more a tenant may have before its partitions stand in line: what the leader has left of its first half, or
-// what the tenant has left of an even part of that.
+// spareBytes is how much more a tenant may pin before its partitions wait in line. It is the larger of two amounts: what all tenants together
+// have left of half of leaderBytes, and what this tenant has left of its even part of that half.
 func (l *link) spareBytes(s *share) int64 {
 	half := l.leaderBytes() / 2
 	return max(half-s.of.pinnedBytes, half/max(s.of.pinning, 1)-s.pinnedBytes)

@@ -37,8 +37,10 @@ func newSession() session {
 	return session{reads: map[sourceKey]read{}, touched: map[*partition]struct{}{}, keys: map[*partition]sourceKey{}}
 }
 
-// request returns the next request without its limits, or nil if there is nothing to read. Wanted says which partitions belong in
-// the session, and joined is called for each that enters it.
+// request returns the next request without its limits, or nil if there is nothing to read. An incremental request lists only the partitions whose
+// read has changed, and those that the broker is to forget. A full one, at epoch 0, lists all.
+//
+// wanted says which partitions belong in the session, and joined is called for each that enters it.
 func (s *session) request(byName bool, partitionBytes func(*partition) int32, wanted func(*partition) bool, joined func(*partition)) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	forgotten := map[sourceKey]read{}

@@ -9,23 +9,28 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
 )
 
-// A compacted source removes a tombstone or a marker delete.retention.ms after it has removed the records that it ends. A mirror
-// that has those records and comes later keeps them for good. That needs both a hole in what is fetched, and that much time since
-// progress.safeSince. But the source's configs may have been others while it was not watched, so after an interruption the hole is
-// enough. Such a partition is marked as unproven, goes on, and compares its keys with the source's once it has caught up.
+// This file keeps a mirror from holding on to keys that its source has deleted.
+//
+// Say the mirror has copied k=1, and then falls behind. The source gets a tombstone for k, compacts k=1 away, and removes the tombstone too after
+// delete.retention.ms. The mirror never sees the tombstone, and would keep k for good. A transaction's marker can be missed in the same way.
+//
+// The copier suspects this when it fetches a hole, which is an offset without a record, and more than delete.retention.ms has passed since
+// progress.safeSince. After an interruption the hole alone is enough, since the source's configs may have been different meanwhile. The partition
+// is then marked as Unproven in the metadata, and goes on. Once it has caught up, an audit compares its keys with the source's.
 
 // maxAudits is how many partitions of an instance compare their keys at once.
 const maxAudits = 2
 
-// audit is the state of that comparison.
+// audit is a partition's state in the comparison of its keys with the source's.
 type audit struct {
 	// suspectAt is when tombstones may last have been missed; zero once the keys are known to be right.
 	suspectAt time.Time
 	// stopAudit is set while a comparison runs.
 	stopAudit context.CancelFunc
-	// stale says that it has found a difference, for which the log is not cut yet.
-	stale bool
-	// recopyEnd is where the log ended when it was last cut.
+	// keysDiffer says that the comparison has found a difference, and the controller has not cut the log for that yet.
+	keysDiffer bool
+	// recopyEnd is where the log ended before it was last dropped for a new copy. It is 0 once that copy has succeeded. A second difference
+	// before then stops the partition, which would otherwise be copied again and again.
 	recopyEnd int64
 	// trustedLife is the longest tombstoneLife by which a hole was passed since the last suspicion. The source's configs arrive
 	// later than its records, and if they then show a shorter life, such a hole becomes suspect after all.
@@ -45,17 +50,18 @@ func (p *partition) restartAudit(now time.Time, unproven bool) {
 	switch {
 	case unproven:
 		p.suspectAt = now
-	case p.stale: // The controller has agreed to drop the log, which is now copied again.
+	case p.keysDiffer: // The controller has agreed to drop the log, which is now copied again.
 		p.suspectAt = time.Time{}
 		p.recopyEnd = p.end
 	}
-	p.stale = false
+	p.keysDiffer = false
 }
 
-// needsReview reports whether the metadata lacks what is known here. Nothing is copied meanwhile, so no crash can lose a suspicion.
+// needsReview reports whether the controller has yet to store a new or cleared suspicion, or to cut the log. Nothing is fetched meanwhile, so no
+// crash can lose a suspicion.
 func (p *partition) needsReview() bool {
 	suspected := !p.suspectAt.IsZero()
-	return p.stale || suspected != p.state.Unproven
+	return p.keysDiffer || suspected != p.state.Unproven
 }
 
 // mayPassHole reports whether a partition can be copied beyond a hole at an offset, or must first be marked as unproven.
@@ -85,7 +91,7 @@ func (l *link) startAudit(p *partition) {
 	if p.suspectAt.IsZero() || p.stopAudit != nil || p.broker == nil || !p.isFetched() {
 		return
 	}
-	p.confirm()
+	p.confirmSourceEnd()
 	if p.copiedAsOf.Before(p.suspectAt) {
 		return
 	}
@@ -152,6 +158,6 @@ func (l *link) audited(p *partition, difference string, sourceStart int64, err e
 		stop("A new copy was no better. Raise delete.retention.ms at the source above the time that a copy takes.")
 	default:
 		l.logger.Warn("dropping a compacted partition to copy it again", "topic", t.here.Name, "partition", p.number, "reason", difference)
-		p.stale = true
+		p.keysDiffer = true
 	}
 }

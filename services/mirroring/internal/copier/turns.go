@@ -8,9 +8,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// A broker fills its answer in the order of the session, so a tenant with a backlog in a thousand partitions would make all others wait
-// for a thousand reads. The session therefore has the partitions that keep up, and only as many of the others as fill one answer.
-// Tenants take turns at that, by bytes.
+// This file shares a broker's fetches fairly among tenants.
+//
+// A broker fills its answer in the order of the session, so a tenant with a backlog in a thousand partitions would make all others wait for a
+// thousand reads. The session therefore has all partitions that keep up, but only as many of the others as fill one answer.
+//
+// Those are chosen by fair queueing. Each tenant has a lane, a queue of its partitions with a backlog. A turn puts one of them into the next
+// fetch, and costs the lane the bytes that it is expected to bring. The next turn goes to the lane that will have spent the least after it. A
+// deal is the handing out of the turns for one fetch.
 
 // turns decides which of a broker's partitions with a backlog are in the next fetch.
 type turns struct {
@@ -20,7 +25,7 @@ type turns struct {
 	// number counts the deals, and dealt has the partitions of the last.
 	number int64
 	dealt  []*partition
-	// clockBytes is the most that a lane had spent when it got a turn.
+	// clockBytes is the virtual time of the fair queueing: the most that any lane had spent when it got a turn.
 	clockBytes int64
 	// sizes stand in for those of a lane that has had no records yet.
 	sizes sizes
@@ -32,9 +37,10 @@ type lane struct {
 	// backlog has the partitions that are behind, and could be fetched. The first has waited longest.
 	backlog list.List
 	sizes   sizes
-	// spentBytes adds up the turns, whether or not they have brought anything. Each of this deal costs turnBytes, and next gets the next.
+	// spentBytes adds up the costs of the lane's turns, also of those that brought nothing. Each turn of this deal costs turnBytes.
 	spentBytes, turnBytes int64
-	next                  *list.Element
+	// next is the partition of backlog that gets the lane's next turn in this deal.
+	next *list.Element
 	// answerBytes is what all of its turns in this deal could bring, with a margin for the estimate.
 	answerBytes int64
 }
@@ -135,7 +141,7 @@ func (l *link) deal(b *broker, fetchBytes int32) {
 		// takes nothing from the others unless the answers are full.
 		if at.next.Value.(*partition).dealtIn == t.number-1 {
 			bytes := l.giveTurn(b, at)
-			if b.lastRoomy != b.count {
+			if b.lastNotFull != b.count {
 				left -= bytes
 			}
 		}
@@ -156,7 +162,8 @@ func (l *link) deal(b *broker, fetchBytes int32) {
 	}
 }
 
-// prepare lets a lane that has had less than the others catch up by one large turn at most.
+// prepare readies a lane for a deal, and estimates the cost of its turns. A lane that was idle has spent far less than the others, and would get
+// all turns for a long time. So its spentBytes is raised to within one largest turn of clockBytes.
 func (t *turns) prepare(at *lane, fetchBytes int64) {
 	mostBytes := min(fetchBytes, maxPartitionBytes)
 	expected := at.sizes.estimate()

@@ -75,9 +75,9 @@ func TestACLs(t *testing.T) {
 			records = append(records, remembered(mirror.ACLKey(stored), c.entry))
 		}
 		p := accessOf(t, records...).ACLs(source)
-		got := letters("crdfs", len(p.Create), len(p.Remember), len(p.Delete), len(p.Settle), len(p.Skipped))
+		got := letters("crdfs", len(p.Create), len(p.StoreBefore), len(p.Delete), len(p.StoreAfter), len(p.Skipped))
 		others := slices.ContainsFunc(slices.Concat(p.Create, p.Delete), func(b acl.Binding) bool { return b != stored })
-		if got != c.want || others || p.Settle[mirror.ACLKey(stored)] != c.settled {
+		if got != c.want || others || p.StoreAfter[mirror.ACLKey(stored)] != c.settled {
 			t.Errorf("%s: got %q, %+v; want %q and %q for %v", c.name, got, p, c.want, c.settled, stored)
 		}
 	}
@@ -168,8 +168,8 @@ func TestQuotas(t *testing.T) {
 			records = append(records, remembered(stored.LedgerKey(), c.created))
 		}
 		p := accessOf(t, records...).Quotas(source)
-		got := letters("cdfs", len(p.Set), len(p.Remove), len(p.Settle), len(p.Skipped))
-		if got != c.want || p.Remember[stored.LedgerKey()] != c.remember || len(p.Set) > 0 && p.Set[stored] != c.source {
+		got := letters("cdfs", len(p.Set), len(p.Remove), len(p.StoreAfter), len(p.Skipped))
+		if got != c.want || p.StoreBefore[stored.LedgerKey()] != c.remember || len(p.Set) > 0 && p.Set[stored] != c.source {
 			t.Errorf("%s: got %q, %+v; want %q, remembering %q", c.name, got, p, c.want, c.remember)
 		}
 	}

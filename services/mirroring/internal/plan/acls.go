@@ -49,8 +49,8 @@ type aclPlanner struct {
 	Access
 	ACLPlan
 	source SourceACLs
-	// over is that of the mirrors.
-	over bool
+	// allEnded says that all of the link's mirrors have ended.
+	allEnded bool
 	// following are the ALLOWs that follow, and stranded those that stay here although the source lacks them.
 	following, stranded []acl.Binding
 	// lost are the DENYs that cannot be copied.
@@ -62,7 +62,7 @@ type aclPlanner struct {
 // ACLs plans for the source's ACLs. Only the principal gets a tenant's prefix: that alone confines an ACL to the tenant, with its
 // wildcards.
 func (a Access) ACLs(source SourceACLs) ACLPlan {
-	p := aclPlanner{Access: a, ACLPlan: ACLPlan{LedgerPlan: a.newLedger()}, source: source, over: a.Mirrors.Over()}
+	p := aclPlanner{Access: a, ACLPlan: ACLPlan{LedgerPlan: a.newLedger()}, source: source, allEnded: a.Mirrors.AllEnded()}
 	all := p.known()
 	p.noteUsers(all)
 	for _, k := range all {
@@ -111,11 +111,13 @@ func (p *aclPlanner) known() (all []knownACL) {
 	return all
 }
 
-// planAllow lets a right end wherever it is revoked, in either cluster.
+// planAllow decides on one ALLOW. A right that is revoked in either cluster must end, and the ledger tells a revocation from a new grant. An
+// ALLOW that only the source has is new if the ledger lacks it, and was deleted here if the ledger has it. An ALLOW that only this cluster has
+// was revoked at the source if the ledger has it, and is the operator's own if not.
 func (p *aclPlanner) planAllow(k knownACL) {
 	entry := p.created[k.key]
 	name := k.String()
-	unfit := p.unfit(k)
+	unfit := p.whyNotCopied(k)
 	switch {
 	case !p.Selects(k.Principal):
 		p.forget(k)
@@ -123,7 +125,8 @@ func (p *aclPlanner) planAllow(k knownACL) {
 			p.Unselected = append(p.Unselected, name)
 		}
 	case p.isFrozen(k.Binding):
-		// The entry of one that is deleted here tells the source so, if it becomes a mirror.
+		// The ledger keeps the entry while either cluster has the ALLOW. If it is deleted here and the source later becomes a mirror of this
+		// cluster, the entry tells the source that the right was revoked.
 		if !k.there && !k.here {
 			p.forget(k)
 		}
@@ -153,10 +156,12 @@ func (p *aclPlanner) planAllow(k knownACL) {
 	}
 }
 
+// followAllow handles a selected ALLOW that the source has. It creates the ALLOW here, unless it exists, was deleted here, or this cluster is the
+// primary.
 func (p *aclPlanner) followAllow(k knownACL) {
 	switch entry := p.created[k.key]; {
 	case k.here && entry == "":
-		p.Settle[k.key] = mirror.ACLAdopted
+		p.StoreAfter[k.key] = mirror.ACLAdopted
 	case entry == "" && p.LedgerPlan.taken(k.key) != "":
 		p.Skipped[k.String()] = "the source took it from here, where it was deleted; delete it there too, or add it here again"
 		return
@@ -165,10 +170,10 @@ func (p *aclPlanner) followAllow(k knownACL) {
 		return
 	case entry == "":
 		p.Create = append(p.Create, k.stored)
-		p.Remember[k.key] = mirror.ACLCreating
-		p.Settle[k.key] = mirror.ACLCreated
+		p.StoreBefore[k.key] = mirror.ACLCreating
+		p.StoreAfter[k.key] = mirror.ACLCreated
 	case entry == mirror.ACLCreating:
-		p.Settle[k.key] = mirror.ACLCreated
+		p.StoreAfter[k.key] = mirror.ACLCreated
 		if !k.here {
 			p.Create = append(p.Create, k.stored)
 		}
@@ -186,7 +191,7 @@ func (p *aclPlanner) followAllow(k knownACL) {
 func (p *aclPlanner) planDeny(k knownACL) {
 	entry := p.created[k.key]
 	name := k.String()
-	unfit := p.unfit(k)
+	unfit := p.whyNotCopied(k)
 	limited := func(allow acl.Binding) bool { return limits(k.Binding, allow) }
 	selected := p.Selects(k.Principal)
 	frozen := p.isFrozen(k.Binding)
@@ -223,18 +228,19 @@ func (p *aclPlanner) followDeny(k knownACL) {
 	default:
 		p.Create = append(p.Create, k.stored)
 		if p.created[k.key] == "" {
-			p.Remember[k.key] = mirror.ACLCreated
+			p.StoreBefore[k.key] = mirror.ACLCreated
 		}
 	}
 }
 
 func (p *aclPlanner) forget(k knownACL) {
 	if p.created[k.key] != "" {
-		p.Settle[k.key] = ""
+		p.StoreAfter[k.key] = ""
 	}
 }
 
-// remove reports whether the ACL goes. A primary gives up only the rights on a topic that it has reversed.
+// remove plans to delete an ACL here and from the ledger, and reports whether it does. A primary does not take deletions from its standby, except
+// for an ALLOW on a topic that it has reversed.
 func (p *aclPlanner) remove(k knownACL) bool {
 	ofReversed := k.Permission == acl.Allow && isOneTopic(k.Binding) && p.Roles.Reversed[k.Name]
 	if k.here && p.primary && !ofReversed {
@@ -250,10 +256,11 @@ func (p *aclPlanner) remove(k knownACL) bool {
 
 // isFrozen reports whether an ACL stays as it is, because the mirrors that it is about have ended.
 func (p *aclPlanner) isFrozen(b acl.Binding) bool {
-	return p.over || isOneTopic(b) && p.Mirrors[b.Name].Local != nil && !p.Mirrors[b.Name].IsMirror()
+	isOnEndedMirror := isOneTopic(b) && p.Mirrors[b.Name].Local != nil && !p.Mirrors[b.Name].IsMirror()
+	return p.allEnded || isOnEndedMirror
 }
 
-func (p *aclPlanner) unfit(k knownACL) string {
+func (p *aclPlanner) whyNotCopied(k knownACL) string {
 	switch {
 	case isFence(k.Binding):
 		return "it is what fences a source"

@@ -27,7 +27,8 @@ var chosenConfigs = []string{
 // AddChosen adds to a topic's configs those that follow because they are set at the source, or have been.
 func (m Mirror) AddChosen(configs map[string]string, source Described) {
 	for _, name := range chosenConfigs {
-		if value := source.Effective[name]; value != "" && (source.Own[name] != "" || m.Local != nil && m.Followed[name] != "") {
+		hasFollowed := m.Local != nil && m.Followed[name] != ""
+		if value := source.Effective[name]; value != "" && (source.Own[name] != "" || hasFollowed) {
 			configs[name] = value
 		}
 	}

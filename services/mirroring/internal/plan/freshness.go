@@ -11,9 +11,9 @@ import (
 
 // Freshness knows how old each group's offsets here are.
 type Freshness struct {
-	// first and last are the times of readings of the source's groups, and whole is that of the last which had all of them.
-	first, last, whole time.Time
-	groups             map[Group]freshness
+	// first, last and lastComplete are times of readings of the source's groups. A complete reading has all groups.
+	first, last, lastComplete time.Time
+	groups                    map[Group]freshness
 }
 
 type freshness struct {
@@ -29,12 +29,12 @@ func (f *Freshness) List(at time.Time, groups []Group, complete bool) {
 		f.groups = make(map[Group]freshness, len(groups))
 	}
 	for _, g := range groups {
-		f.groups[g] = cmp.Or(earlier[g], freshness{asOf: f.whole})
+		f.groups[g] = cmp.Or(earlier[g], freshness{asOf: f.lastComplete})
 	}
 	f.first = cmp.Or(f.first, at)
 	f.last = at
 	if complete {
-		f.whole = at
+		f.lastComplete = at
 	}
 }
 
@@ -47,7 +47,7 @@ func (f *Freshness) Reach(g Group, at time.Time) {
 
 // Oldest returns a time at which the source had no newer offsets than are here, in any group; zero if none is known.
 func (f *Freshness) Oldest() time.Time {
-	oldest := f.whole
+	oldest := f.lastComplete
 	for _, state := range f.groups {
 		if state.asOf.Before(oldest) {
 			oldest = state.asOf

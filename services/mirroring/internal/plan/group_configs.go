@@ -55,7 +55,7 @@ func (a Access) GroupConfigs(source map[string]map[string]string) GroupConfigPla
 		configs, read := source[c.Group]
 		switch {
 		case !a.Selects(c.Group):
-			p.Settle[c.LedgerKey()] = ""
+			p.StoreAfter[c.LedgerKey()] = ""
 		case read && configs[c.Key] == "":
 			if p.unfollow(c.LedgerKey(), c.String(), local(c)) {
 				p.Set[c] = ""

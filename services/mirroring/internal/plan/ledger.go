@@ -20,7 +20,8 @@ type Access struct {
 	Mirrors Mirrors
 	// Selects applies the link's selection of ACLs, of quotas or of groups.
 	Selects func(name string) bool
-	// Taken is the report.Revoked.Taken of a source that has ended a mirror of this cluster.
+	// Taken is set if the source was once a mirror of this cluster. It has the entries of the source's own ledger (report.Revoked.Taken), and so
+	// the rights and values that the source copied from here.
 	Taken map[string]string
 	Roles Roles
 }
@@ -33,14 +34,15 @@ func Created(image metadata.Reader, link *mirror.Link) map[string]string {
 	return metadata.LedgerOf(image, link.Name).Entries()
 }
 
-// Over reports whether all of a link's mirrors have ended. Nothing follows then, because the source is about to be taken apart.
-func (all Mirrors) Over() bool { return len(all) > 0 && len(all.Running()) == 0 }
+// AllEnded reports whether all of a link's mirrors have ended. Nothing follows then, because the source is about to be taken apart.
+func (all Mirrors) AllEnded() bool { return len(all) > 0 && len(all.Running()) == 0 }
 
-// LedgerPlan is the part of a plan that is about the link itself. Remember is stored before the plan is carried out and Settle after it,
-// so that a crash in between leaves nothing that the link has made but does not know.
+// LedgerPlan is the part that the plans for ACLs, quotas and group configs have in common: the changes to the link's ledger, and what to report.
+// StoreBefore is written to the ledger before the plan is carried out, and StoreAfter afterwards, so that a crash in between leaves nothing that
+// the link has made but does not know. An empty value removes its entry.
 type LedgerPlan struct {
-	Remember, Settle map[string]string
-	Skipped          map[string]string
+	StoreBefore, StoreAfter map[string]string
+	Skipped                 map[string]string
 	// Unselected names what the source has and the link does not select.
 	Unselected []string
 	// Users are those that have something which follows.
@@ -53,13 +55,13 @@ type LedgerPlan struct {
 
 func (a Access) newLedger() LedgerPlan {
 	return LedgerPlan{
-		Remember: map[string]string{}, Settle: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
+		StoreBefore: map[string]string{}, StoreAfter: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
 		created: Created(a.Image, a.Link), taken: a.taken, primary: a.Roles.Primary,
 	}
 }
 
-// hasSet reports whether a setting's local value is one that the link has written, or that the source has taken from here.
-// Any other is an override, and stays.
+// hasSet reports whether a setting's local value is one that the link has written, or that the source has taken from here. Any other value is an
+// operator's override, and stays. A ledger entry lists its values URL-escaped, with spaces between them.
 func (l LedgerPlan) hasSet(key, local string) bool {
 	values := strings.Fields(l.created[key] + " " + l.taken(key))
 	return slices.Contains(values, url.QueryEscape(local))
@@ -76,8 +78,9 @@ func (l LedgerPlan) follow(key, name, value, local string) bool {
 	case l.primary:
 		l.Skipped[name] = "the source has " + value + " and this cluster " + cmp.Or(local, "none") + "; it follows" + untilSwap
 	default:
-		l.Settle[key] = url.QueryEscape(value)
-		l.Remember[key] = strings.TrimSpace(l.Settle[key] + " " + url.QueryEscape(local))
+		// While a quota changes from 100 to 200, the ledger has "200 100". After a crash, neither value is then taken for an override.
+		l.StoreAfter[key] = url.QueryEscape(value)
+		l.StoreBefore[key] = strings.TrimSpace(l.StoreAfter[key] + " " + url.QueryEscape(local))
 		return true
 	}
 	return false
@@ -90,7 +93,7 @@ func (l LedgerPlan) unfollow(key, name, local string) bool {
 		l.Skipped[name] = "the source has none and this cluster " + local + "; it is removed" + untilSwap
 		return false
 	}
-	l.Settle[key] = ""
+	l.StoreAfter[key] = ""
 	return isOwn
 }
 

@@ -57,15 +57,16 @@ func (o GroupOffsets) Within(ends map[kafka.TopicPartition]int64) GroupOffsets {
 
 // Commits returns the positions that must be written for the local ones to become the wanted ones.
 //
-// Handled has the source's earlier positions of the groups that have had members here. A local position beyond such a one is that
-// of a group which has moved, and must survive a moment without members.
+// handled has the source's earlier positions of the groups that have had members here. Say a group has moved to this cluster and read on to
+// offset 120, while the source still has 100. When its members restart, the link could commit 100. So a local position that is ahead is kept for
+// as long as the source's position stays the one in handled.
 func Commits(wanted, local, handled GroupOffsets) GroupOffsets {
 	return wanted.Where(func(g Group, p kafka.TopicPartition) bool {
 		have, exists := local[g][p]
 		earlier, wasHandled := handled[g][p]
 		want := wanted[g][p]
 		moved := wasHandled && earlier == want && have.Offset > want.Offset
-		return !exists || have != want && !moved
+		return !exists || (have != want && !moved)
 	})
 }
 

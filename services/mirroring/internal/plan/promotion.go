@@ -20,7 +20,7 @@ type Fence struct {
 	Problem string
 }
 
-// Observation is one look at the topics that are being promoted. Its parts are read in the order of the fields.
+// Observation is one look at the topics that are being promoted, in both clusters. Its parts are read in the order of the fields.
 type Observation struct {
 	Began time.Time
 	// Fences were in place before it began.
@@ -45,21 +45,23 @@ type Promotions struct {
 	// AbortAfter is how long a transaction may stay open at a source that an ACL fences and that stands still; negative for ever.
 	AbortAfter time.Duration
 
-	// whole leaves it to the caller to wait for all topics, however long.
-	whole  bool
-	topics map[string]*progress
+	// allOrNone is set for a tenant, whose caller seals nothing until all topics are ready. Observe then holds no ready topic back itself.
+	allOrNone bool
+	topics    map[string]*progress
 }
 
+// progress is what the earlier observations have shown of one topic's promotion, which began at sinceMs.
 type progress struct {
 	sinceMs int64
 	ends    map[kafka.TopicPartition]int64
 	offsets GroupOffsets
 	// fencedSince is a time at which any fence was in place.
 	fencedSince time.Time
-	// endsSince and offsetsSince are when those were first seen, readySince when nothing was left to wait for.
+	// endsSince and offsetsSince are when the current ends and offsets were first seen. readySince is when nothing was left to wait for.
 	endsSince, offsetsSince, readySince time.Time
-	// hadOpen is set if a transaction was open at the last look, whose marker passes any fence. leaks is set once records have.
-	hadOpen, leaks bool
+	// hadOpen is set if a transaction was open at the last observation. Its marker makes the log grow despite any fence. fenceIgnored is set once
+	// the log has grown behind an ACL without that excuse, as when a super user writes.
+	hadOpen, fenceIgnored bool
 }
 
 // NextSteps is what to do after an observation.
@@ -118,7 +120,8 @@ func (ps *Promotions) Observe(promoting Mirrors, o *Observation) NextSteps {
 		v.Seal[name] = m
 		overdue = overdue || o.Ended.Sub(p.readySince) >= togetherQuiets*ps.Quiet
 	}
-	if straggler != "" && !overdue && !ps.whole {
+	// An application needs all of its topics in one cluster, so the topics that are ready wait a while for one that is not.
+	if straggler != "" && !overdue && !ps.allOrNone {
 		for name := range v.Seal {
 			v.WaitsFor[name] = "the topic " + straggler + ", which is promoted at the same time"
 		}
@@ -169,12 +172,15 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 		}
 	}
 	if p.ends == nil || !maps.Equal(ends, p.ends) {
-		p.leaks = p.leaks || fence.Holds && !fence.ByState && p.ends != nil && !p.hadOpen && o.Began.Sub(p.fencedSince) > ps.Quiet
+		fencedByACL := fence.Holds && !fence.ByState
+		// The ACL gets one quiet period to take effect.
+		hasLateWrites := p.ends != nil && !p.hadOpen && o.Began.Sub(p.fencedSince) > ps.Quiet
+		p.fenceIgnored = p.fenceIgnored || (fencedByACL && hasLateWrites)
 		p.ends = ends
 		p.endsSince = o.Ended
 	}
 	p.hadOpen = len(open) > 0
-	fence.Holds = fence.Holds && !p.leaks
+	fence.Holds = fence.Holds && !p.fenceIgnored
 	if p.offsets == nil || !maps.EqualFunc(offsets, p.offsets, maps.Equal) {
 		p.offsets = offsets
 		p.offsetsSince = o.Ended
@@ -189,7 +195,7 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 	switch {
 	case still < quiet && fence.Holds:
 		return "the source's last writes"
-	case still < quiet && p.leaks:
+	case still < quiet && p.fenceIgnored:
 		return "the source's producers that ignore the fence, as super users do, to stop or move"
 	case still < quiet:
 		return "the source's producers to stop or move"
@@ -207,10 +213,12 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 			return fmt.Sprintf("partition %d, which ends at %d here but at %d at the source", key.Partition, copied, ends[key])
 		}
 	}
+	offsetsMovedLately := o.Began.Sub(p.offsetsSince) < ps.Quiet
+	sourceTakesCommits := fence.ByState && o.Began.Sub(p.fencedSince) < mirror.FenceGrace
 	switch {
 	case o.Unstable[name] != "":
 		return "the transaction with offsets of the group " + o.Unstable[name] + " to end or time out at the source"
-	case o.Began.Sub(p.offsetsSince) < ps.Quiet, fence.ByState && o.Began.Sub(p.fencedSince) < mirror.FenceGrace && anyBehind(offsets, ends):
+	case offsetsMovedLately, sourceTakesCommits && anyBehind(offsets, ends):
 		return "the source's consumers to reach the end, stop or move"
 	}
 	return ""

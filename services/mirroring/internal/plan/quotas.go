@@ -82,7 +82,7 @@ func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
 			continue
 		}
 		if !a.selectsEntity(q.Entity, string(a.Link.Prefix)) {
-			p.Settle[key] = ""
+			p.StoreAfter[key] = ""
 		} else if p.unfollow(key, a.Link.Prefix.CutFromText(q.String()), a.localQuota(q)) {
 			p.Remove = append(p.Remove, q)
 		}

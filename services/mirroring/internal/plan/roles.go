@@ -20,7 +20,13 @@ type Roles struct {
 	Reversed map[string]bool
 }
 
-// RolesOf takes a link's mirrors, its selection of topics, and the topics of its source that are or were mirrors of this cluster.
+// RolesOf decides the roles from a link's own mirrors, its selection of topics, and theirs: the source's topics that are or were mirrors of this
+// cluster.
+//
+// The link leads back to a standby if the source has ended a mirror of this cluster, or mirrors a topic from here that the link selects. This
+// cluster is then the primary, with two exceptions:
+//   - The roles are swapped. The link mirrors a topic that the source has taken over, and the source's link has ended all its mirrors.
+//   - This cluster was the standby first: the link has mirrored without a break since before the source's mirrors began.
 func RolesOf(own Mirrors, selects func(topic string) bool, theirs []report.Mirror) Roles {
 	roles := Roles{Reversed: map[string]bool{}}
 	swapped := false
@@ -36,8 +42,8 @@ func RolesOf(own Mirrors, selects func(topic string) bool, theirs []report.Mirro
 	return roles
 }
 
-// endedWithItsLink reports whether all mirrors have ended that a link had when one of them did. A later one does not count: it is of
-// a topic that only the old primary had. Nor does the copy of a deleted topic, which cannot be promoted.
+// endedWithItsLink takes a mirror that has ended, and reports whether all mirrors that its link had at that time have ended too. A mirror that
+// began later does not count: it is of a topic that only the old primary had. Nor does the copy of a deleted topic, which cannot be promoted.
 func endedWithItsLink(ended report.Mirror, all []report.Mirror) bool {
 	return !slices.ContainsFunc(all, func(t report.Mirror) bool {
 		isOfDeleted := slices.ContainsFunc(t.Copies, report.Copy.SourceIsDeleted)

@@ -54,7 +54,7 @@ func TestWhichOfTwoLinksFollows(t *testing.T) {
 				theirs = append(theirs, report.Mirror{Name: topic, Topic: *m.Topic, Copies: []report.Copy{{Partition: m.Partitions[0]}}})
 			}
 			selects := func(topic string) bool { return strings.Contains(c.selected, topic) }
-			if own := sides[pair[0]]; !own.Over() && !RolesOf(own, selects, theirs).Primary {
+			if own := sides[pair[0]]; !own.AllEnded() && !RolesOf(own, selects, theirs).Primary {
 				got += pair[:1]
 			}
 		}

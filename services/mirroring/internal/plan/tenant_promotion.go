@@ -20,7 +20,7 @@ type TenantPromotion struct {
 
 // NewTenantPromotion begins once the tenant is fenced at the source.
 func NewTenantPromotion(quiet time.Duration) *TenantPromotion {
-	return &TenantPromotion{topics: Promotions{Quiet: quiet, AbortAfter: -1, whole: true}}
+	return &TenantPromotion{topics: Promotions{Quiet: quiet, AbortAfter: -1, allOrNone: true}}
 }
 
 // SharedReading has the offsets of a tenant's groups in the topics that are shared with it.
@@ -66,6 +66,8 @@ func (tp *TenantPromotion) Observe(topics Mirrors, o *Observation, shared Shared
 	return v.Final, ""
 }
 
+// finalShared returns the offset to commit in a partition that another tenant shares, or what that waits for. In a running mirror the records up
+// to the offset must be here first.
 func finalShared(p kafka.TopicPartition, offset int64, o *Observation, limits map[kafka.TopicPartition]int64) (_ int64, waitsFor string) {
 	limit, known := limits[p]
 	if known && limit != UpToCopy {

@@ -27,7 +27,7 @@ func TenantsOf(image metadata.Reader, link *mirror.Link) Tenants {
 	return all
 }
 
-// Released returns those whose promotion the operator does not hold.
+// Released returns the tenants that are being promoted, without those whose promotion the operator holds.
 func (all Tenants) Released() (released []tenant.Prefix) {
 	for p, state := range all {
 		if state.Is(mirror.Promoting) && !state.Hold {
@@ -37,7 +37,7 @@ func (all Tenants) Released() (released []tenant.Prefix) {
 	return released
 }
 
-// Place is how a link stands to one tenant of its source.
+// Place is what a link does about one tenant of its source: it copies the tenant, ignores it, or reports why it skips it.
 type Place struct {
 	report.SelectedTenant
 	// Follows means that the link copies the tenant, or is to create it.
@@ -46,7 +46,7 @@ type Place struct {
 	Ignored bool
 }
 
-// PlaceOf takes a tenant that the source lists, and whether the link's selection has its name.
+// PlaceOf decides on a tenant that the source lists. selected says whether the link's selection of tenants matches its name.
 func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenant, selected bool) Place {
 	p := Place{SelectedTenant: report.SelectedTenant{Name: there.Name, Prefix: there.Prefix, Topics: there.Topics}}
 	local := image.Tenants().Get(there.Prefix)
@@ -65,7 +65,7 @@ func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenan
 		p.Ignored = true
 	case p.TakenOver:
 		p.Skipped = "the source has taken it over; 'chancery mirrors reverse --link " + link.Name + "' makes this cluster its standby"
-	case isSame && here.HasEnded():
+	case isSame && here.HasEnded(): // This cluster has taken it over, so there is nothing to copy or to report.
 	case isSame && here.IsCopied():
 		p.Skipped = "link " + here.Link + " copies it"
 	case isSame:
@@ -80,7 +80,8 @@ func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenan
 	return p
 }
 
-// FenceStep returns what a link must ask of its source about a tenant's fence, and whether anything. Self is this cluster's id.
+// FenceStep returns the change that a link must send its source about a tenant's fence, and whether there is one. A promotion that is not held,
+// or a failover, fences the tenant there. A promotion that was resumed takes this cluster's fence back. self is this cluster's id.
 func FenceStep(self string, here *mirror.Tenant, there *mirror.SourceTenant) (mirror.Change, bool) {
 	c := mirror.Change{Action: mirror.Fence, Tenant: there.Prefix, By: self, Epoch: here.Epoch}
 	hasOwnFence := there.State.Is(mirror.Fenced) && there.State.FencedBy == self

@@ -79,7 +79,7 @@ func (all Mirrors) In(state mirror.State) Mirrors {
 	return all.Where(func(m Mirror) bool { return m.State == state })
 }
 
-// Released returns those whose promotion the operator does not hold.
+// Released returns the mirrors that are being promoted, without those whose promotion the operator holds.
 func (all Mirrors) Released() Mirrors {
 	return all.Where(func(m Mirror) bool { return m.State == mirror.Promoting && !m.Hold })
 }
@@ -87,7 +87,7 @@ func (all Mirrors) Released() Mirrors {
 // Running returns those whose mirror has not ended.
 func (all Mirrors) Running() Mirrors { return all.Where(Mirror.IsMirror) }
 
-// ByTenant returns the mirrors by the tenants with which they follow. The link's others have no prefix.
+// ByTenant groups the mirrors by the whole tenant with which they are copied. The standalone ones are under the empty prefix.
 func (all Mirrors) ByTenant(link *mirror.Link) map[tenant.Prefix]Mirrors {
 	some := map[tenant.Prefix]Mirrors{}
 	for name, m := range all {
@@ -100,8 +100,10 @@ func (all Mirrors) ByTenant(link *mirror.Link) map[tenant.Prefix]Mirrors {
 	return some
 }
 
-// Apart returns those that do not follow with a whole tenant.
-func (all Mirrors) Apart() Mirrors { return all.Where(func(m Mirror) bool { return !m.WithTenant }) }
+// Standalone returns the mirrors that the link selects one by one, and not as part of a whole tenant.
+func (all Mirrors) Standalone() Mirrors {
+	return all.Where(func(m Mirror) bool { return !m.WithTenant })
+}
 
 // Names returns the names in order.
 func (all Mirrors) Names() []string { return slices.Sorted(maps.Keys(all)) }
@@ -144,7 +146,7 @@ func TopicID(id uuid.UUID) string {
 // Visible reports whether a link may take a name from its source. A tenant cannot hold another tenant's names, which also keeps a
 // link from the cluster to itself away from its own mirrors. A link that copies whole tenants selects none of their names one by one.
 func Visible(link *mirror.Link, name string) bool {
-	return link.Prefix == "" && !link.CopiesTenants() || tenant.PrefixOf(name) == ""
+	return (link.Prefix == "" && !link.CopiesTenants()) || tenant.PrefixOf(name) == ""
 }
 
 // Eligible reports whether a link may select a topic.

@@ -33,6 +33,10 @@ type Reading struct {
 }
 
 // Trail holds readings back until the last stable offsets here have reached their ends.
+//
+// Say an application reads orders and writes invoices. A reading has its offset 100 in orders, and the end 70 of invoices. If 100 were committed
+// here while invoices is copied only up to 60, a failover would lose ten invoices that the application never writes again. So the offset waits
+// until invoices has reached 70.
 type Trail struct {
 	// MaxWait is how long a partition may be behind before the others stop waiting for it.
 	MaxWait time.Duration
@@ -43,14 +47,16 @@ type Trail struct {
 	// pending has the oldest reading and the newest. The oldest is never replaced, or a partition that is always a little behind
 	// would never reach one.
 	pending []Reading
-	// behind has the oldest end that a partition has not reached.
+	// behind has a mark for each partition.
 	behind map[kafka.TopicPartition]mark
 }
 
+// mark times how long a partition takes to reach an end that the source had at a time. Once it has, end and at are cleared, and the next reading
+// sets them again.
 type mark struct {
 	end int64
 	at  time.Time
-	// lagging stays set until the partition reaches a mark in time.
+	// lagging is set when a mark is not reached within MaxWait, and stays set until a later mark is.
 	lagging bool
 	// passed is the time of the last mark that it has reached.
 	passed time.Time
@@ -60,6 +66,7 @@ type mark struct {
 func (t *Trail) Add(r Reading) {
 	r.Ends = maps.Clone(r.Ends)
 	t.pending = append(t.pending[:min(len(t.pending), 1)], r)
+	// The oldest reading must stay reachable: it drops the partitions that are gone, and takes the new reading's end for one that it lacked.
 	for p, end := range t.pending[0].Ends {
 		if later, ok := r.Ends[p]; !ok {
 			delete(t.pending[0].Ends, p)
@@ -110,7 +117,7 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 			t.behind[p] = m
 		}
 		if trouble := trouble(mirrors[p.Topic], p.Partition, m.lagging); trouble != "" {
-			if n := len(t.pending); n > 0 && t.insists(t.pending[n-1], p) && !reached(stable, p, t.pending[n-1].Ends[p]) {
+			if n := len(t.pending); n > 0 && t.waitsDespiteTrouble(t.pending[n-1], p) && !reached(stable, p, t.pending[n-1].Ends[p]) {
 				trouble += "; groups that commit in transactions wait for it"
 			}
 			troubles[p] = trouble
@@ -127,8 +134,9 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 	return nil, troubles
 }
 
-// arrived returns a reading's offsets as far as the logs here go. A partition in which some transaction is always open never has
-// its last stable offset at the end, and its readers must follow all the same.
+// arrived returns a reading's offsets, each lowered to the last stable offset here, and Reading.AsOf. Lowering matters for a partition that was
+// not waited for. With overlapping transactions, for example, the last stable offset never reaches the end, and the partition's readers must
+// follow all the same.
 func (t *Trail) arrived(r Reading, mirrors Mirrors, stable map[kafka.TopicPartition]int64) (GroupOffsets, map[Group]time.Time) {
 	offsets := GroupOffsets{}
 	asOf := map[Group]time.Time{}
@@ -179,14 +187,14 @@ func (t *Trail) Topics(into map[string]bool) {
 	}
 }
 
-// insists reports whether a reading waits for a partition that is in trouble.
-func (t *Trail) insists(r Reading, p kafka.TopicPartition) bool {
+// waitsDespiteTrouble reports whether a reading waits for a partition that is in trouble.
+func (t *Trail) waitsDespiteTrouble(r Reading, p kafka.TopicPartition) bool {
 	return t.Strict && !r.NoTransactions[p]
 }
 
 func (t *Trail) waitsFor(r Reading, stable map[kafka.TopicPartition]int64, troubles map[kafka.TopicPartition]string) bool {
 	for p, end := range r.Ends {
-		if !reached(stable, p, end) && (troubles[p] == "" || t.insists(r, p)) {
+		if !reached(stable, p, end) && (troubles[p] == "" || t.waitsDespiteTrouble(r, p)) {
 			return true
 		}
 	}

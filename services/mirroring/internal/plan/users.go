@@ -33,13 +33,13 @@ func (p *aclPlanner) noteUsers(all []knownACL) {
 		p.deleted[k.Principal] = entry == userDeleted
 	}
 	for key, entry := range wanted {
-		if p.created[key] != entry && !p.over {
-			p.Settle[key] = entry
+		if p.created[key] != entry && !p.allEnded {
+			p.StoreAfter[key] = entry
 		}
 	}
 	for key := range p.created {
 		if strings.HasPrefix(key, userKey) && wanted[key] == "" {
-			p.Settle[key] = ""
+			p.StoreAfter[key] = ""
 		}
 	}
 }

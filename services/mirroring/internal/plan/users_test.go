@@ -44,8 +44,8 @@ func TestADeletedUserLosesItsACLs(t *testing.T) {
 			records = append(records, remembered(userKey+"alice", c.user))
 		}
 		p := accessOf(t, records...).ACLs(SourceACLs{Bindings: []acl.Binding{b}, Users: c.users})
-		if got := letters("cd", len(p.Create), len(p.Delete)); got != c.want || p.Settle[userKey+"alice"] != c.settled {
-			t.Errorf("%s: got %q and %+v, want %q and %q", c.name, got, p.Settle, c.want, c.settled)
+		if got := letters("cd", len(p.Create), len(p.Delete)); got != c.want || p.StoreAfter[userKey+"alice"] != c.settled {
+			t.Errorf("%s: got %q and %+v, want %q and %q", c.name, got, p.StoreAfter, c.want, c.settled)
 		}
 	}
 }

@@ -189,7 +189,7 @@ func (p *Partition) FirstUncommitted(ctx context.Context, offset int64) (int64, 
 		case answer == nil:
 		case answer.LastStableOffset >= 0 && answer.LastStableOffset < offset:
 			return answer.LastStableOffset, nil
-		case len(answer.RecordBatches) > 0 || p.Compacts && !throttled:
+		case len(answer.RecordBatches) > 0 || (p.Compacts && !throttled):
 			return firstAborted(answer, offset), nil
 		}
 		if err := lifecycle.Sleep(ctx, 50*time.Millisecond); err != nil {
@@ -198,7 +198,8 @@ func (p *Partition) FirstUncommitted(ctx context.Context, offset int64) (int64, 
 	}
 }
 
-// firstAborted leaves out a transaction whose marker is just before the offset.
+// firstAborted returns the first offset of the earliest aborted transaction in an answer, or else the given offset. A transaction whose marker is
+// just before the offset has ended there, so a cut would not split it, and it is left out.
 func firstAborted(answer *kmsg.FetchResponseTopicPartition, offset int64) int64 {
 	ended := int64(-1)
 	if it := recordbatch.Iterate(answer.RecordBatches); it.Next() && it.Header().IsControl() && it.Header().LastOffset() < offset {

@@ -31,9 +31,9 @@ const everything = "*"
 // accessFollower copies the ACLs, quotas and configs of groups that a link selects. Those of whole tenants are the tenantFollower's.
 type accessFollower struct {
 	*linkView
-	// past and roles are what the last round with configs has learnt from the source.
-	past  past
-	roles plan.Roles
+	// history and roles are what the last round with configs has learnt from the source.
+	history sourceHistory
+	roles   plan.Roles
 }
 
 // followAccess lets ACLs, quotas and the configs of groups follow. Groups is nil if they were not read in full.
@@ -41,7 +41,7 @@ func (f *accessFollower) followAccess(ctx context.Context, groups *groupView) er
 	if !f.hasOwnSelection() {
 		return nil
 	}
-	f.readPast(ctx)
+	f.readHistory(ctx)
 	if err := f.readRoles(ctx); err != nil {
 		return fmt.Errorf("ask whether the source mirrors this cluster: %w", err)
 	}
@@ -50,7 +50,7 @@ func (f *accessFollower) followAccess(ctx context.Context, groups *groupView) er
 		passwords = f.remote.users(ctx)
 	}
 	acls, aclErr := f.followACLs(ctx, passwords)
-	if f.mirrors.Apart().Over() { // The plan has only tidied the ledger.
+	if f.mirrors.Standalone().AllEnded() { // The plan has only tidied the ledger.
 		return aclErr
 	}
 	quotas, quotaErr := f.followQuotas(ctx)
@@ -94,7 +94,7 @@ func (f *accessFollower) planInput(ctx context.Context, selection mirror.Selecti
 		return selected
 	}
 	return plan.Access{
-		Taken: f.past.taken, Roles: f.roles, Image: f.home.Metadata.Image(), Link: f.link, Mirrors: f.mirrors.Apart(), Selects: selects,
+		Taken: f.history.taken, Roles: f.roles, Image: f.home.Metadata.Image(), Link: f.link, Mirrors: f.mirrors.Standalone(), Selects: selects,
 	}, err
 }
 
@@ -107,25 +107,25 @@ func (f *accessFollower) reads(selection mirror.Selection) bool {
 	return len(selection.Include) > 0 || f.home.dry
 }
 
-// readPast asks a source that has ended a mirror of this cluster what it has taken and revoked. It comes before the ACLs are read, so
-// that a right which is granted again is among those.
-func (f *accessFollower) readPast(ctx context.Context) {
+// readHistory asks a source that has ended a mirror of this cluster which settings it copied from here, and which rights it has revoked since.
+// This is read before the source's ACLs, so that a right which is revoked and then granted again is found among the ACLs, and stays.
+func (f *accessFollower) readHistory(ctx context.Context) {
 	var rows []report.Revoked
-	rows, _, f.past.err = askChancery(ctx, f.remote, report.Revocations, report.Query{})
-	f.past.acls = plan.SourceACLs{Revoked: map[string]bool{}}
-	f.past.taken = map[string]string{}
-	f.past.running = nil
+	rows, _, f.history.err = askChancery(ctx, f.remote, report.Revocations, report.Query{})
+	f.history.acls = plan.SourceACLs{Revoked: map[string]bool{}}
+	f.history.taken = map[string]string{}
+	f.history.running = nil
 	for _, row := range rows {
 		if row.SourceClusterID != f.home.clusterID() {
 			continue
 		}
-		f.past.acls.TookOver = true
-		maps.Copy(f.past.taken, row.Taken)
+		f.history.acls.TookOver = true
+		maps.Copy(f.history.taken, row.Taken)
 		if row.OldestMirror != nil {
-			f.past.running = append(f.past.running, report.Mirror{Topic: *row.OldestMirror})
+			f.history.running = append(f.history.running, report.Mirror{Topic: *row.OldestMirror})
 		}
 		for _, key := range row.ACLs {
-			f.past.acls.Revoked[key] = true
+			f.history.acls.Revoked[key] = true
 		}
 	}
 }
@@ -142,12 +142,12 @@ func (f *accessFollower) readRoles(ctx context.Context) error {
 	}
 	clusterID := f.home.clusterID()
 	theirs := slices.DeleteFunc(rows, func(m report.Mirror) bool { return m.SourceClusterID != clusterID || f.link.TenantOf(m.Name) != "" })
-	f.roles = plan.RolesOf(topics.Mirrors, topics.Selects, append(theirs, f.past.running...))
+	f.roles = plan.RolesOf(topics.Mirrors, topics.Selects, append(theirs, f.history.running...))
 	return nil
 }
 
-// past is what readPast has found. No ACL follows while it is not known.
-type past struct {
+// sourceHistory is what the source remembers of its time as a mirror of this cluster; see readHistory. No ACL follows while err is set.
+type sourceHistory struct {
 	acls  plan.SourceACLs
 	taken map[string]string
 	// running stands for the source's mirrors of this cluster that the link may not describe. They have no names.
@@ -156,8 +156,8 @@ type past struct {
 }
 
 func (f *accessFollower) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
-	source = f.past.acls
-	err = f.past.err
+	source = f.history.acls
+	err = f.history.err
 	if err == nil {
 		source.Bindings, err = f.remote.acls(ctx, kmsg.ACLResourceTypeAny)
 	}
@@ -174,13 +174,13 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 		}
 	}
 	access, err := f.planInput(ctx, f.link.ACLs)
-	if err != nil || !f.reads(f.link.ACLs) && len(plan.Created(access.Image, f.link)) == 0 {
+	if err != nil || (!f.reads(f.link.ACLs) && len(plan.Created(access.Image, f.link)) == 0) {
 		return plan.LedgerPlan{}, err
 	}
 	source.Users = passwords
 	p := access.ACLs(source)
 	skip := func(b acl.Binding, why string) {
-		delete(p.Settle, mirror.ACLKey(b))
+		delete(p.StoreAfter, mirror.ACLKey(b))
 		b.Principal = f.link.Prefix.CutFromPrincipal(b.Principal)
 		p.Skipped[b.String()] = why
 	}
@@ -196,10 +196,11 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 		}
 		return p.LedgerPlan, nil
 	}
-	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
+	if err := f.home.remember(ctx, f.link, p.StoreBefore); err != nil {
 		return p.LedgerPlan, err
 	}
-	// In this order, nobody has more rights on the way than before or after. So only revocations go on after a refusal.
+	// The order is: create DENYs, delete ALLOWs, create ALLOWs, delete DENYs. So nobody has more rights on the way than before or after. If one
+	// of the first two steps is refused in part, the last two, which add rights, are left out.
 	refusedSome := false
 	for _, step := range []struct {
 		create     bool
@@ -226,7 +227,7 @@ func (f *accessFollower) followACLs(ctx context.Context, passwords map[string]bo
 		}
 		refusedSome = refusedSome || len(refused) > 0
 	}
-	return p.LedgerPlan, f.home.remember(ctx, f.link, p.Settle)
+	return p.LedgerPlan, f.home.remember(ctx, f.link, p.StoreAfter)
 }
 
 // changeACLs creates or deletes ACLs, and returns those that are refused.

@@ -21,12 +21,13 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// dryRun goes through a round of a link that need not exist, and changes nothing. It fails if the source's topics cannot be read.
+// dryRun goes through a round of a link that need not exist, and changes nothing: the worker is not started, and the controller only validates
+// its changes. It fails if the source's topics cannot be read.
 func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	defer w.remote.disconnect()
 	defer w.follower.disconnect()
 	lacks := reasons{}
-	w.look()
+	w.refresh()
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return report.Round{}, err
@@ -55,7 +56,10 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	row := w.status.report(nil)
 	coming := lists.Index(round.Topics, func(t report.SourceTopic) (string, bool) { return t.Topic, t.Skipped == "" })
 	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool {
-		return k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant || k.Kind == report.SkippedOfTenant && coming[w.follower.awaited[k.Name]]
+		hasOwnRow := k.Kind == report.SkippedTopic || k.Kind == report.SkippedTenant
+		// A part of a tenant that lacks only a topic is not left out if the link would mirror that topic.
+		awaitsComingTopic := k.Kind == report.SkippedOfTenant && coming[w.follower.awaited[k.Name]]
+		return hasOwnRow || awaitsComingTopic
 	})
 	users := row.UsersWithoutLogin
 	if w.access.hasOwnSelection() {

@@ -62,7 +62,9 @@ func (e ender) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 		end, known := ends[p]
 		m := cut[p.Topic]
 		replicas := m.Local.Partitions[p.Partition]
-		return !known || end > at || m.Partitions[p.Partition].Recopy && len(replicas.ISR) < len(replicas.Replicas)
+		isCut := known && end <= at
+		awaitsReplicas := m.Partitions[p.Partition].Recopy && len(replicas.ISR) < len(replicas.Replicas)
+		return !isCut || awaitsReplicas
 	})
 	if len(cuts) == 0 || e.home.clamp(ctx, cuts, true) != nil {
 		return false
@@ -78,7 +80,8 @@ func (e ender) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 	return e.home.changeAll(ctx, changes...) == nil && len(cuts) == pending
 }
 
-// finish takes sealed topics as far as it can, and returns what the others wait for.
+// finish opens sealed topics for writes. It has their leaders abort the open transactions, moves groups' offsets back to the ends of the logs,
+// and gives those ends to the controller. It returns what each topic that is still sealed waits for.
 func (e ender) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 	waitsFor := reasons{}
 	if len(sealed) == 0 {

@@ -66,7 +66,8 @@ func (pr *promoter) fence(ctx context.Context, promoting plan.Mirrors) map[strin
 	return fences
 }
 
-// holding returns a fence that is in place. At Amazon MSK the writers may log in with IAM even if the link does not.
+// holding describes a fence of a kind that has been set. An ACL at Amazon MSK does not count as holding: MSK applies no ACLs to clients that log
+// in with IAM, which the writers may do even if the link does not.
 func (pr *promoter) holding(kind string) plan.Fence {
 	return plan.Fence{Holds: kind == byState || !isMSK(pr.link), ByState: kind == byState}
 }
@@ -161,7 +162,7 @@ func (pr *promoter) fenceByACL(ctx context.Context, fences map[string]plan.Fence
 
 // fenceableACLs returns the source's ACLs on topics, or why an ACL would not stop its writers.
 func (v *linkView) fenceableACLs(ctx context.Context) ([]acl.Binding, error) {
-	if login := v.remote.mechanism(); login == "AWS_MSK_IAM" || login == "OAUTHBEARER" && isMSK(v.link) {
+	if login := v.remote.mechanism(); login == "AWS_MSK_IAM" || (login == "OAUTHBEARER" && isMSK(v.link)) {
 		return nil, errors.New("it uses IAM authentication, to which Amazon MSK applies no ACLs")
 	}
 	existing, err := v.remote.acls(ctx, acl.Topic)
@@ -231,7 +232,7 @@ func (pr *promoter) forgetFences(ctx context.Context) error {
 
 // unfence takes back the fences of promotions that were resumed.
 func (pr *promoter) unfence(ctx context.Context) (failure error) {
-	pr.look()
+	pr.refresh()
 	byKind := map[string][]string{}
 	for key, kind := range plan.Created(pr.home.Metadata.Image(), pr.link) {
 		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && pr.mirrors[name].RefusesClients() {
@@ -257,7 +258,8 @@ func (pr *promoter) unfence(ctx context.Context) (failure error) {
 	return errors.Join(failure, pr.home.remember(ctx, pr.link, entries))
 }
 
-// removeFences returns a refusal only for a fence that is still there. One that the link was not allowed to set is not.
+// removeFences takes back fences at the source, and returns a refusal only for a fence that is still there. A link that lacks the right to remove
+// a fence may also have failed to set it, so after a refusal the source is asked which fences exist.
 func (pr *promoter) removeFences(ctx context.Context, kind string, names []string) (refusals []error, err error) {
 	var stands func(name string) bool
 	if kind == byACL {

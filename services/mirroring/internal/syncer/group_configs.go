@@ -36,16 +36,18 @@ func (r remote) configuredGroups(ctx context.Context, existing []plan.Group) (na
 	return names, nil
 }
 
-// unrelatedGroups returns the groups that read other topics than the link mirrors. A group here may have the same name.
+// unrelatedGroups returns the source's groups that have offsets only in topics which the link does not mirror, or whose offsets cannot be read.
+// Their configs do not follow, because a different group here may have the same name.
 func (f *accessFollower) unrelatedGroups(groups *groupView) map[string]bool {
 	mirrored := map[string]bool{}
 	unrelated := map[string]bool{}
 	for _, t := range f.status.round(f.link.Name).Topics {
-		mirrored[t.Topic] = f.mirrors[t.Topic].IsMirror() || f.mirrors[t.Topic].Local == nil && t.Skipped == ""
+		willBeMirrored := f.mirrors[t.Topic].Local == nil && t.Skipped == ""
+		mirrored[t.Topic] = f.mirrors[t.Topic].IsMirror() || willBeMirrored
 	}
 	related := groups.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return mirrored[p.Topic] })
 	for _, g := range groups.asked {
-		unrelated[g.Name] = groups.failures[g] != nil || groups.offsets[g] != nil && related[g] == nil
+		unrelated[g.Name] = groups.failures[g] != nil || (groups.offsets[g] != nil && related[g] == nil)
 	}
 	return unrelated
 }
@@ -70,7 +72,7 @@ func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupVi
 	}
 	unrelated := f.unrelatedGroups(groups)
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return !access.Selects(name) || unrelated[name] && !f.roles.Primary || tenant.PrefixOf(name) != ""
+		return !access.Selects(name) || (unrelated[name] && !f.roles.Primary) || tenant.PrefixOf(name) != ""
 	})
 	slices.Sort(names)
 	described, failures := f.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))
@@ -93,7 +95,7 @@ func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupVi
 	for name, err := range failures {
 		p.Skipped[name] = "its configs cannot be read: " + err.Error()
 	}
-	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
+	if err := f.home.remember(ctx, f.link, p.StoreBefore); err != nil {
 		return p.LedgerPlan, err
 	}
 	// One key that is refused would take the group's others with it. Those that are valid only together follow in two rounds.
@@ -108,7 +110,7 @@ func (f *accessFollower) followGroupConfigs(ctx context.Context, groups *groupVi
 			}
 		}
 	}
-	return p.LedgerPlan, f.home.remember(ctx, f.link, p.Settle)
+	return p.LedgerPlan, f.home.remember(ctx, f.link, p.StoreAfter)
 }
 
 // alterGroupConfigs carries out a part of a plan, and notes in it what is refused.
@@ -135,7 +137,7 @@ func (f *accessFollower) alterGroupConfigs(ctx context.Context, p *plan.GroupCon
 	for i, r := range resp.Resources {
 		if refused := refusal(r.ErrorCode, r.ErrorMessage); refused != nil {
 			p.Skipped[configs[i].String()] = errcode.Text(refused)
-			delete(p.Settle, configs[i].LedgerKey())
+			delete(p.StoreAfter, configs[i].LedgerKey())
 		}
 	}
 	return nil

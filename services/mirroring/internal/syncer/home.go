@@ -79,7 +79,8 @@ func (h home) follow(ctx context.Context, link *mirror.Link, changes []mirror.Ch
 	return outcomes, refusals, nil
 }
 
-// tryWith gives the changes of a dry run their link, which is not stored. Its lists can be long, and decide nothing there.
+// tryWith attaches the link to the changes of a dry run, since the controller has not stored it. The link's selections can be long, and the
+// controller needs to know only whether it copies tenants, so the rest is left out.
 func tryWith(link *mirror.Link, changes []mirror.Change) {
 	brief := *link
 	brief.Tenants = mirror.Selection{Include: link.Tenants.Include[:min(len(link.Tenants.Include), 1)]}

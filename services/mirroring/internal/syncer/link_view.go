@@ -26,7 +26,7 @@ type linkView struct {
 	status *status
 	// first is the link as it was at the worker's start.
 	first *mirror.Link
-	// changed is called whenever look has replaced the snapshot.
+	// changed is called whenever refresh has replaced the snapshot.
 	changed func(earlier snapshot)
 	// expected are the tenants that a dry run would create.
 	expected map[tenant.Prefix]bool
@@ -42,8 +42,8 @@ type snapshot struct {
 	tenants plan.Tenants
 }
 
-// look brings the snapshot up to date, and reports whether the link still exists.
-func (v *linkView) look() bool {
+// refresh brings the snapshot up to date, and reports whether the link still exists.
+func (v *linkView) refresh() bool {
 	image := v.home.Metadata.Image()
 	link := image.Mirrors().Link(v.first.Name)
 	if v.home.dry {
@@ -102,7 +102,7 @@ func (v *linkView) contact(ctx context.Context, names []string) (sourceTopics, e
 	if err := v.home.changeAll(ctx, mirror.Change{Action: mirror.Identify, LinkName: link.Name, Link: &link}); err != nil {
 		return nil, err
 	}
-	if !v.look() || v.link.SourceClusterID != clusterID {
+	if !v.refresh() || v.link.SourceClusterID != clusterID {
 		return nil, source.ErrOtherCluster
 	}
 	return topics, nil

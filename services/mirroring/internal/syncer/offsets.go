@@ -24,13 +24,13 @@ import (
 type offsetFollower struct {
 	*linkView
 	// trails are by whole tenant, so that one which lags holds back no other's offsets. The link's other groups have no prefix.
-	trails           map[tenant.Prefix]*trails
+	trails map[tenant.Prefix]*trails
 	// transactional has each group that was checked, and whether it may commit in transactions.
-	transactional    map[plan.Group]bool
-	// withTransactions has the partitions in trouble, and whether a transactional producer was seen there.
+	transactional map[plan.Group]bool
+	// withTransactions has the partitions in trouble (stopped, paused or lagging), and whether a transactional producer was seen there.
 	withTransactions map[kafka.TopicPartition]bool
 	// handled has the last offsets that were committed here, or left alone because the group has members here.
-	handled          plan.GroupOffsets
+	handled plan.GroupOffsets
 	// hadMembers has the groups that have been in use here.
 	hadMembers map[plan.Group]bool
 	// drained has the last ends at which share groups had no record left.
@@ -38,14 +38,14 @@ type offsetFollower struct {
 	// unread are the groups that the source did not give in the last round.
 	unread    reasons
 	freshness plan.Freshness
-	// reversed has the shared topics that the source was last seen to mirror from here, with its cuts done.
-	reversed map[string]bool
+	// reversalDone has the shared topics that the source mirrored from here, with no cut pending, when sharedLimits last asked.
+	reversalDone map[string]bool
 }
 
 func newOffsetFollower(v *linkView) *offsetFollower {
 	return &offsetFollower{
 		linkView: v, trails: map[tenant.Prefix]*trails{}, transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{},
-		hadMembers: map[plan.Group]bool{}, reversed: map[string]bool{},
+		hadMembers: map[plan.Group]bool{}, reversalDone: map[string]bool{},
 	}
 }
 
@@ -59,7 +59,9 @@ func (f *offsetFollower) allTrails() (all []*trail) {
 	return all
 }
 
-// completeness says whether all groups were listed, and every selected topic that can be mirrored is.
+// completeness says whether a reading is complete. all means that every group was listed, and the controller has decided on every selected topic.
+// except has the tenants of which a partition could not be created yet. The strict trail takes only complete readings, since a transaction's
+// output may be in the missing partition.
 type completeness struct {
 	all    bool
 	except map[tenant.Prefix]bool
@@ -73,7 +75,8 @@ type trail struct {
 	troubles map[kafka.TopicPartition]string
 }
 
-// addReading reads the source's ends, which completes a reading of its groups at a time.
+// addReading takes the groups' offsets that were read from the source at a time, and keeps those that can follow. It finds out which groups may
+// commit in transactions, reads the source's ends, and queues the result in the trails.
 func (f *offsetFollower) addReading(ctx context.Context, at time.Time, v *groupView, topics sourceTopics, c completeness, checkTransactions bool) error {
 	intact := f.intact(topics)
 	isShared := f.sharedTest()
@@ -221,7 +224,7 @@ func (f *offsetFollower) commitReadings(ctx context.Context) (next time.Time) {
 	running := f.mirrors.Running()
 	maps.DeleteFunc(running, func(name string, _ plan.Mirror) bool { return !needed[name] })
 	stable := f.home.logs(ctx, running, (*storagev1.MirrorLog).GetLastStableOffset)
-	f.look()
+	f.refresh()
 	maps.DeleteFunc(f.trails, func(p tenant.Prefix, _ *trails) bool { return p != "" && !f.copies(p) })
 	readings := map[*trail]*plan.Reading{}
 	arrived := plan.GroupOffsets{}

@@ -28,8 +28,9 @@ func (f *topicFollower) sharedTopics(ctx context.Context, names []string) (reaso
 	return skipped, err
 }
 
-// unclaimedGroups returns the groups with configs of which nothing shows that they are the tenant's: the source has the groups of
-// others too, and these have no offsets. A group whose configs follow already stays the tenant's when its offsets expire.
+// unclaimedGroups returns the groups whose configs a link into a tenant leaves out, because nothing shows that they are the tenant's. They have
+// configs but no offsets, and the source has other applications' groups too. A group counts as the tenant's if the link spells its name out, if
+// its configs follow already, or if the link logs in to a tenant at the source.
 func (f *accessFollower) unclaimedGroups(ctx context.Context, configs map[string]map[string]string, groups *groupView, followed []plan.GroupConfig) ([]string, error) {
 	if !f.link.OnlyOwn || f.link.Prefix == "" {
 		return nil, nil

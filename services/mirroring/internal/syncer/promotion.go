@@ -81,7 +81,7 @@ func (pr *promoter) sealTopics(ctx context.Context, promoting plan.Mirrors, o *p
 		}
 	}
 	// The observation says nothing about a promotion that was taken back and begun again meanwhile.
-	pr.look()
+	pr.refresh()
 	names := v.Seal.Where(func(m plan.Mirror) bool { return pr.mirrors[pr.link.Prefix.Cut(m.Local.Name)].Topic == m.Topic }).Names()
 	changes := make([]mirror.Change, len(names))
 	for i, name := range names {
@@ -137,8 +137,9 @@ func (pr *promoter) observe(ctx context.Context, apart plan.Mirrors, tenants map
 	return o, nil
 }
 
-// abortTransactions ends the open transactions of fenced partitions as a restart of their producers would. Those can write nothing
-// more there, and one that has moved cannot even abort, so the promotion would wait for transaction.timeout.ms.
+// abortTransactions ends the open transactions of fenced partitions with InitProducerId, as a restart of their producers would. Those producers
+// can write nothing more at the source, and one that has moved here cannot even abort, so the promotion would wait for transaction.timeout.ms.
+// This needs Kafka 3.0, and Write on the transactional id.
 func (pr *promoter) abortTransactions(ctx context.Context, partitions []kafka.TopicPartition) error {
 	producers, err := pr.remote.producers(ctx, partitions)
 	list := kmsg.NewPtrListTransactionsRequest()

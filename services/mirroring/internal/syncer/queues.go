@@ -12,10 +12,11 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// readGroups returns the offsets of the link's groups at the source. Of its whole tenants it reads only some.
+// readGroups returns the offsets of the link's groups at the source. Of the link's whole tenants it reads those for which hasTenant is true.
 //
-// A share group's stored start offset lags behind its last acknowledgements until there are further ones. A group that is without lag
-// after the ends were read has finished all records below those. That holds until it is reset, which its lag then shows.
+// Share groups need a correction, because the stored start offset lags behind a group's last acknowledgements until there are further ones. So
+// readGroups reads the partitions' ends, and then the groups' lag again. A group without lag has finished all records below those ends, and
+// f.drained remembers that. If the end less the lag later falls below the remembered offset, the group was reset, and the offset is forgotten.
 func (f *offsetFollower) readGroups(ctx context.Context, hasTenant func(tenant.Prefix) bool) (*groupView, error) {
 	v, err := f.remote.groups(ctx, f.link, hasTenant)
 	partitions := map[kafka.TopicPartition]bool{}

@@ -54,7 +54,7 @@ func (f *accessFollower) followQuotas(ctx context.Context) (plan.LedgerPlan, err
 		return plan.LedgerPlan{}, err
 	}
 	p := access.Quotas(source)
-	if err := f.home.remember(ctx, f.link, p.Remember); err != nil {
+	if err := f.home.remember(ctx, f.link, p.StoreBefore); err != nil {
 		return p.LedgerPlan, err
 	}
 	// A request may name an entity only once, and one key that is refused would take the others with it.
@@ -69,7 +69,7 @@ func (f *accessFollower) followQuotas(ctx context.Context) (plan.LedgerPlan, err
 			}
 		}
 	}
-	return p.LedgerPlan, f.home.remember(ctx, f.link, p.Settle)
+	return p.LedgerPlan, f.home.remember(ctx, f.link, p.StoreAfter)
 }
 
 // alterQuotas carries out a part of a plan, and notes in it what is refused.
@@ -93,7 +93,7 @@ func (f *accessFollower) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quo
 	for i, e := range resp.Entries {
 		if refused := refusal(e.ErrorCode, e.ErrorMessage); refused != nil {
 			p.Skipped[f.link.Prefix.CutFromText(quotas[i].String())] = errcode.Text(refused)
-			delete(p.Settle, quotas[i].LedgerKey())
+			delete(p.StoreAfter, quotas[i].LedgerKey())
 		}
 	}
 	return nil

@@ -40,6 +40,8 @@ func (s *Syncer) links(_ context.Context, q report.LinkQuery) (result report.Res
 	return result
 }
 
+// rounds returns what each link's last round has selected, and makes the next round begin early. A command that must not miss a topic asks until
+// it gets a round that is younger than itself. The rows have ages and not times, so that needs no common clock.
 func (s *Syncer) rounds(_ context.Context, q report.MirrorsQuery) (result report.Result[report.Round]) {
 	for name, w := range s.running() {
 		if cmp.Or(q.Link, name) == name && q.Tenant.Owns(string(w.home.prefix)) {

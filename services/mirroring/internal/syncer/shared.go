@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// This file is about a group's offsets in the topics of another tenant. Reader and owner change clusters apart, so the topic may
-// be a mirror in either cluster, or in none.
+// This file is about a group's offsets in a topic that another tenant shares with the group's tenant. The reader and the owner can move to the
+// other cluster at different times, so the topic may be a mirror here, at the source, or in neither cluster.
 
 // sharedTest returns a test for whether a group may read a topic here that does not change clusters with it.
 func (v *linkView) sharedTest() func(plan.Group, kafka.TopicPartition) bool {
@@ -29,7 +29,12 @@ func (v *linkView) sharedTest() func(plan.Group, kafka.TopicPartition) bool {
 	}
 }
 
-// sharedLimits returns plan.Reading.Shared for offsets that have just been read. It leaves out the partitions that are changing sides.
+// sharedLimits returns plan.Reading.Shared for offsets that have just been read: how far the offsets in each shared partition may follow.
+//   - If the topic is a mirror here, as far as it is copied.
+//   - If the source mirrors the topic from here, without a limit.
+//   - If the topic's mirror has ended, up to that end.
+//
+// A partition is left out while none of these is certain, and its offsets then do not follow.
 func (f *offsetFollower) sharedLimits(ctx context.Context, shared plan.GroupOffsets) offsets {
 	limits := offsets{}
 	others := map[string][]kafka.TopicPartition{}
@@ -53,15 +58,16 @@ func (f *offsetFollower) sharedLimits(ctx context.Context, shared plan.GroupOffs
 		there := states[name]
 		isReversed := there != nil && there.IsMirror() && there.SourceClusterID == f.home.clusterID()
 		if !isReversed {
-			f.reversed[name] = false
-			addEnds(limits, partitions, f.mirrors[name], there)
+			f.reversalDone[name] = false
+			limitToMirrorEnds(limits, partitions, f.mirrors[name], there)
 			continue
 		}
-		// The source mirrors the topic from here, so any offset there is valid here too. But a reversal first cuts the source's log, and
-		// moves its groups back. The offsets count only if that was over before they were read, which the previous look must show.
-		wasReversed := f.reversed[name]
-		f.reversed[name] = !slices.ContainsFunc(there.Copies, func(c report.Copy) bool { return c.CutOffset != nil })
-		if wasReversed && f.reversed[name] {
+		// The source mirrors the topic from here, so any offset there is valid here too. But a reversal first cuts the source's log and moves its
+		// groups back, and an offset that was read before then may lie in the dropped records. The offsets were read before this call, so the
+		// previous call must already have found no pending cut.
+		wasDone := f.reversalDone[name]
+		f.reversalDone[name] = !slices.ContainsFunc(there.Copies, func(c report.Copy) bool { return c.CutOffset != nil })
+		if wasDone && f.reversalDone[name] {
 			for _, p := range partitions {
 				limits[p] = plan.UnknownEnd
 			}
@@ -70,8 +76,8 @@ func (f *offsetFollower) sharedLimits(ctx context.Context, shared plan.GroupOffs
 	return limits
 }
 
-// addEnds limits the offsets in a topic whose mirror has ended, in this cluster or at the source. The two logs agree only up to that end.
-func addEnds(limits offsets, partitions []kafka.TopicPartition, here plan.Mirror, there *report.Mirror) {
+// limitToMirrorEnds limits the offsets in a topic whose mirror has ended, in this cluster or at the source. The two logs agree only up to that end.
+func limitToMirrorEnds(limits offsets, partitions []kafka.TopicPartition, here plan.Mirror, there *report.Mirror) {
 	for _, p := range partitions {
 		var end *mirror.End
 		if here.Local != nil {

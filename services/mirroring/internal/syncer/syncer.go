@@ -100,7 +100,7 @@ func (s *Syncer) assign(ctx context.Context, running *sync.WaitGroup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, w := range s.workers {
-		if link := image.Mirrors().Link(name); link == nil || live.LinkOwner(name) != s.cluster.ID || !sameEnds(link, w.first) {
+		if link := image.Mirrors().Link(name); link == nil || live.LinkOwner(name) != s.cluster.ID || !sameEndpoints(link, w.first) {
 			w.cancel()
 			delete(s.workers, name)
 		}
@@ -117,7 +117,7 @@ func (s *Syncer) assign(ctx context.Context, running *sync.WaitGroup) {
 	}
 }
 
-func sameEnds(a, b *mirror.Link) bool {
+func sameEndpoints(a, b *mirror.Link) bool {
 	return slices.Equal(a.Source, b.Source) && a.Credentials == b.Credentials && a.Prefix == b.Prefix
 }
 

@@ -25,8 +25,9 @@ type tenantPromotion struct {
 	gap string
 }
 
-// noteCovered follows a round's topics, which were listed after the tenants had the given states.
-func (pr *promoter) noteCovered(states plan.Tenants, selected []report.SourceTopic) {
+// noteTopicsListed is called when a round has listed and created the topics. states are the tenants' states from before that listing. A tenant
+// that was fenced by then can get no further topics, so its promotion may go on if all of the listed ones are mirrored.
+func (pr *promoter) noteTopicsListed(states plan.Tenants, selected []report.SourceTopic) {
 	byTenant := lists.Group(selected, func(t report.SourceTopic) tenant.Prefix { return pr.link.TenantOf(t.Topic) })
 	earlier := pr.tenantPromotions
 	pr.tenantPromotions = map[tenant.Prefix]*tenantPromotion{}

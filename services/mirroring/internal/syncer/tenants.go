@@ -33,14 +33,15 @@ type tenantFollower struct {
 	// mu is held for a whole pass, so that an older answer of this instance never follows a newer one.
 	mu     sync.Mutex
 	remote remote
-	// lastWhole is when the last pass over all tenants began.
-	lastWhole time.Time
-	followed  map[tenant.Prefix]*followed
+	// lastFullPass is when the last pass over all tenants began.
+	lastFullPass time.Time
+	followed     map[tenant.Prefix]*followed
 	// awaited has the topics that the parts in the last report lack, by the parts' names.
 	awaited map[string]string
 }
 
-// followed is what came of a tenant's last copy. While nothing in it has changed, the copy is not asked for.
+// followed caches the outcome of a tenant's last copy, with the inputs on which the controller decided. While those inputs stay the same, the
+// copy is not fetched again; see isCurrent.
 type followed struct {
 	source sourceMark
 	// local is the digest of this cluster's settings afterwards, and state the tenant's.
@@ -86,22 +87,22 @@ func (f *tenantFollower) watch(ctx context.Context, name string, wake signal) {
 		}
 		released := plan.TenantsOf(image, link).Released()
 		// The rounds report what fails here.
-		if f.sinceWhole() >= late {
+		if f.sinceFullPass() >= late {
 			_, _ = f.pass(ctx, link, nil)
 		} else if len(released) > 0 {
 			_, _ = f.pass(ctx, link, released)
 		}
-		pause = max(late-f.sinceWhole(), fastPoll)
+		pause = max(late-f.sinceFullPass(), fastPoll)
 		if len(released) > 0 {
 			pause = min(pause, maxPromotionPoll)
 		}
 	}
 }
 
-func (f *tenantFollower) sinceWhole() time.Duration {
+func (f *tenantFollower) sinceFullPass() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return time.Since(f.lastWhole)
+	return time.Since(f.lastFullPass)
 }
 
 func (f *tenantFollower) disconnect() {
@@ -115,7 +116,7 @@ func (f *tenantFollower) pass(ctx context.Context, link *mirror.Link, only []ten
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(only) == 0 {
-		f.lastWhole = time.Now()
+		f.lastFullPass = time.Now()
 	}
 	rows, err := f.list(ctx, link, only)
 	if err != nil {
@@ -163,7 +164,8 @@ func (f *tenantFollower) list(ctx context.Context, link *mirror.Link, only []ten
 	}
 	missing := plan.TenantsOf(f.home.Metadata.Image(), link)
 	maps.DeleteFunc(missing, func(_ tenant.Prefix, state *mirror.Tenant) bool {
-		return !state.IsCopied() && (!state.Is(mirror.FailedOver) || state.SourceFenced)
+		needsFence := state.Is(mirror.FailedOver) && !state.SourceFenced
+		return !state.IsCopied() && !needsFence
 	})
 	for _, row := range rows {
 		delete(missing, row.Prefix)
@@ -231,6 +233,8 @@ func localDigests(image *metadata.Image, prefixes []tenant.Prefix) map[tenant.Pr
 	return digests
 }
 
+// isCurrent reports whether sending the controller a tenant's copy again would change nothing. It is false once the tenant has changed in either
+// cluster. A refusal is tried again at once if the tenant has a state here or the request timed out, and otherwise after configsInterval.
 func (f *tenantFollower) isCurrent(image *metadata.Image, row *mirror.SourceTenant, localDigest string) bool {
 	last := f.followed[row.Prefix]
 	switch {
@@ -241,7 +245,8 @@ func (f *tenantFollower) isCurrent(image *metadata.Image, row *mirror.SourceTena
 	case last.LacksPassword && time.Since(last.at) >= f.configsInterval:
 		return false
 	}
-	return !last.Pending || last.mirrors == image.Mirrors() && last.tenants == image.Tenants()
+	sameMirrorsAndTenants := last.mirrors == image.Mirrors() && last.tenants == image.Tenants()
+	return !last.Pending || sameMirrorsAndTenants
 }
 
 // followAll has the controller take in the copies of some tenants. An answer has only as many as fit.
@@ -280,8 +285,12 @@ func (f *tenantFollower) follow(ctx context.Context, link *mirror.Link, rows []m
 			source: markOf(&rows[i]), local: local[p], state: after.Mirrors().Tenant(p), TenantOutcome: outcomes[i], refusal: refusals[i],
 			at: time.Now(), mirrors: before.Mirrors(), tenants: before.Tenants(),
 		}
-		// The operator may have begun a promotion after the controller decided. The copy must then follow once more.
-		if old := before.Mirrors().Tenant(p); now.state != nil && (old == nil && !now.state.Is(mirror.Mirroring) || old != nil && old.SinceMs != now.state.SinceMs) {
+		// The operator may have begun a promotion after the controller decided. The copy must then follow once more, so the older
+		// state is cached, which isCurrent finds outdated.
+		old := before.Mirrors().Tenant(p)
+		changedSinceCreation := old == nil && now.state != nil && !now.state.Is(mirror.Mirroring)
+		changedSinceBefore := old != nil && now.state != nil && old.SinceMs != now.state.SinceMs
+		if changedSinceCreation || changedSinceBefore {
 			now.state = old
 		}
 		f.followed[p] = now
@@ -296,7 +305,7 @@ func (f *tenantFollower) fence(ctx context.Context, link *mirror.Link, rows []mi
 	var steps, confirmations []mirror.Change
 	for i := range rows {
 		here := states[rows[i].Prefix]
-		if here == nil || !rows[i].Deleted && image.Tenants().Get(rows[i].Prefix).ClusterID != rows[i].ClusterID {
+		if here == nil || (!rows[i].Deleted && image.Tenants().Get(rows[i].Prefix).ClusterID != rows[i].ClusterID) {
 			continue
 		}
 		if step, needed := plan.FenceStep(image.ClusterID(), here, &rows[i]); needed {

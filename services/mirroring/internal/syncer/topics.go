@@ -104,7 +104,7 @@ func (f *topicFollower) followTopics(ctx context.Context, topics sourceTopics, w
 			r.skipped[f.link.Prefix.Cut(changes[i].Topic)] = errcode.Text(refused)
 		}
 	}
-	f.look()
+	f.refresh()
 	if err == nil {
 		f.noteDifferences(r, outcomes)
 	}
@@ -143,6 +143,8 @@ func (f *topicFollower) sortTopics(ctx context.Context, r *topicRound) error {
 		if shared[name] != "" {
 			continue
 		}
+		// Mirroring a topic that the source itself mirrors from here would make a loop. For a link into a tenant, only that tenant's cluster id
+		// means this cluster.
 		if there := states[name]; there != nil && there.IsReadOnly() && there.SourceClusterID == f.home.clusterID() {
 			if image.TopicByName(f.link.Prefix.Add(name)) == nil { // Otherwise it is just a primary's topic.
 				loops[name] = "the source has it as a mirror of this cluster"
@@ -287,7 +289,7 @@ func (f *topicFollower) stopLost(ctx context.Context, topics sourceTopics) error
 	}
 	doubtful := f.mirrors.Where(func(m plan.Mirror) bool {
 		t, listed := topics[f.link.Prefix.Cut(m.Local.Name)]
-		if !m.IsMirror() || listed && m.Matches(t) {
+		if !m.IsMirror() || (listed && m.Matches(t)) {
 			return false
 		}
 		suspicion := mirror.Stop{Reason: mirror.Deleted}
@@ -300,7 +302,7 @@ func (f *topicFollower) stopLost(ctx context.Context, topics sourceTopics) error
 	earlier := f.suspects
 	unseen := reasons{}
 	f.suspects = map[string]time.Time{}
-	views := f.remote.opinions(ctx, f.link, doubtful.Names())
+	views := f.remote.describeAtEachBroker(ctx, f.link, doubtful.Names())
 	var changes []mirror.Change
 	for name, m := range doubtful {
 		var stop *mirror.Stop
@@ -328,8 +330,8 @@ func (f *topicFollower) stopLost(ctx context.Context, topics sourceTopics) error
 	return f.home.changeAll(ctx, changes...)
 }
 
-// opinions returns what each broker that answers says of some topics.
-func (r remote) opinions(ctx context.Context, link *mirror.Link, names []string) []sourceTopics {
+// describeAtEachBroker returns what each broker that answers says of some topics.
+func (r remote) describeAtEachBroker(ctx context.Context, link *mirror.Link, names []string) []sourceTopics {
 	if len(names) == 0 {
 		return nil
 	}

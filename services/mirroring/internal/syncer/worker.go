@@ -61,7 +61,7 @@ func newWorker(s *Syncer, link *mirror.Link, dry bool) *worker {
 	}
 	w.promoter = &promoter{linkView: v, offsets: w.offsets, promotions: plan.Promotions{Quiet: v.quiet, AbortAfter: v.abortAfter}}
 	w.follower = &tenantFollower{
-		settings: v.settings, home: v.home, open: v.open, logger: v.logger, status: v.status, lastWhole: time.Now(),
+		settings: v.settings, home: v.home, open: v.open, logger: v.logger, status: v.status, lastFullPass: time.Now(),
 		followed: map[tenant.Prefix]*followed{},
 	}
 	v.changed = w.reschedule
@@ -106,7 +106,7 @@ func (w *worker) reschedule(earlier snapshot) {
 	if w.access.roles.Primary && !slices.Equal(w.mirrors.Running().Names(), earlier.mirrors.Running().Names()) {
 		w.nextConfigs = time.Time{} // A reversal may have made this cluster the standby, whose ACLs follow.
 	}
-	for name, m := range w.mirrors.Released().Apart() {
+	for name, m := range w.mirrors.Released().Standalone() {
 		if was := earlier.mirrors[name]; was.Local == nil || was.SinceMs != m.SinceMs {
 			w.nextConfigs = time.Time{} // The topic's promotion has begun, so its configs follow one last time.
 		}
@@ -120,17 +120,17 @@ func sameStage(a, b *mirror.Tenant) bool {
 
 // step does what is due, and returns the pause until the next step.
 func (w *worker) step(ctx context.Context) time.Duration {
-	if !w.look() {
+	if !w.refresh() {
 		return w.interval
 	}
-	promoting := w.mirrors.Released().Apart()
+	promoting := w.mirrors.Released().Standalone()
 	w.promoter.promote(ctx, promoting)
 	if early := w.lastRound.Add(minRest); w.hurry.Swap(false) && early.Before(w.nextRound) {
 		w.nextRound = early
 	}
 	if !time.Now().Before(w.nextRound) {
 		w.nextRound = time.Now().Add(w.interval)
-		w.conclude(ctx, w.round(ctx))
+		w.recordOutcome(ctx, w.round(ctx))
 		w.lastRound = time.Now()
 	}
 	if !w.nextCommit.IsZero() && !time.Now().Before(w.nextCommit) {
@@ -149,8 +149,8 @@ func (w *worker) step(ctx context.Context) time.Duration {
 	return pause
 }
 
-// conclude records how a round went. After a failure the next one comes early.
-func (w *worker) conclude(ctx context.Context, err error) {
+// recordOutcome puts a round's error into the report, and logs when failing begins or ends. After a failure the next round comes early.
+func (w *worker) recordOutcome(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -197,7 +197,7 @@ func (w *worker) round(ctx context.Context) error {
 		w.status.setSelected(listedAt, r.rows)
 	}
 	if r.followed {
-		w.promoter.noteCovered(tenantsBeforeTopics, r.rows)
+		w.promoter.noteTopicsListed(tenantsBeforeTopics, r.rows)
 	}
 	errs = append(errs, w.followOffsets(ctx, groups, r, withConfigs))
 	if withConfigs {
@@ -272,7 +272,7 @@ func (w *worker) followTenants(ctx context.Context) error {
 	if w.home.dry {
 		w.expected = lists.Index(places, func(p plan.Place) (tenant.Prefix, bool) { return p.Prefix, p.Follows && p.Skipped == "" })
 	}
-	w.look()
+	w.refresh()
 	if err != nil {
 		return fmt.Errorf("copying tenants: %w", err)
 	}
