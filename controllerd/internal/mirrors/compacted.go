@@ -19,13 +19,13 @@ func (e *topicEdit) configs() map[string]string {
 // compacts reports whether the topic is compacted here. A cut can then lose a key: compaction may have removed the key's older value in favour of
 // a newer record that the cut drops. Callers therefore mark such a partition as Unproven.
 func (e *topicEdit) compacts() bool {
-	config, _ := e.m.Node.Topic(e.configs()) // An invalid value counts as not set, as on the storage nodes.
+	config, _ := e.m.node().Topic(e.configs()) // An invalid value counts as not set, as on the storage nodes.
 	return config.CleanupCompact
 }
 
 // keepLimits turns the retention that applies now into overrides, so that no source's start or limit replaces it.
 func (e *topicEdit) keepLimits(withPolicy bool) {
-	config, _ := e.m.Node.Topic(e.configs())
+	config, _ := e.m.node().Topic(e.configs())
 	keep := func(key, value string) {
 		e.records = append(e.records, &metarecord.ConfigRecord{
 			ResourceType: int8(metadata.ResourceTopic), ResourceName: e.topic.Name, Name: key, Value: &value,
@@ -37,7 +37,7 @@ func (e *topicEdit) keepLimits(withPolicy bool) {
 	keep(mirror.RetentionBytes, strconv.FormatInt(config.RetentionBytes, 10))
 	keep(mirror.RetentionMs, strconv.FormatInt(config.RetentionMs, 10))
 	if withPolicy {
-		policy := e.m.Node.Layers(e.configs()).TopicText(mirror.CleanupPolicy)
+		policy := e.m.node().Layers(e.configs()).TopicText(mirror.CleanupPolicy)
 		keep(mirror.CleanupPolicy, configdef.PolicyToKeep(policy, e.configs()))
 	}
 }

@@ -109,10 +109,10 @@ func (m *Rules) createMirror(q *request, link *mirror.Link, c *mirror.Change) ([
 		return nil, err
 	}
 	// The source's configs come first. If the link's tiering does not go with compaction, the topic must stay compacted.
-	valid := func(configs map[string]string) error { return m.Node.CheckTopic(configs, nil) }
+	valid := func(configs map[string]string) error { return m.node().CheckTopic(configs, nil) }
 	followed := withAccepted(nil, c.Configs, valid)
 	configs := withAccepted(followed, link.Configs, valid)
-	if c.Configs[string(configdef.RemoteStorageEnable)] == "true" && !configdef.RemoteLogStorageSystemEnable.Of(m.Node) {
+	if c.Configs[string(configdef.RemoteStorageEnable)] == "true" && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
 		return nil, errcode.PolicyViolation.Errorf("Its history is tiered, and this cluster has no object store to hold it. Add one, or give "+
 			"the link -c %s=false to keep it all on disks.", configdef.RemoteStorageEnable)
 	}
@@ -173,7 +173,7 @@ func outcomeOf(records []metarecord.Record, followed map[string]string) mirror.O
 
 // mirrorReplicas returns as many of the source's replicas as the nodes and policies allow, and at least the default.
 func (m *Rules) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
-	least := configdef.DefaultReplicationFactor.Of(m.Node)
+	least := configdef.DefaultReplicationFactor.Of(m.node())
 	for n := min(c.SourceReplicas, math.MaxInt16); n > least; n-- {
 		if m.Topics.HasNodesFor(c.Topic, int16(n)) && m.Topics.MeetsPolicies(newMirror(c, n, m.withMinISR(c, n, configs))) {
 			return n
@@ -185,7 +185,7 @@ func (m *Rules) mirrorReplicas(c *mirror.Change, configs map[string]string) int 
 // withMinISR adds the source's min.insync.replicas, unless the link sets one, the default is as high, or a policy is against it.
 func (m *Rules) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
 	minISR := mirror.MinISR(c.SourceMinISR, c.SourceReplicas, replicas)
-	if _, set := configs[mirror.MinISRConfig]; set || minISR <= configdef.MinInsyncReplicas.Of(m.Node) {
+	if _, set := configs[mirror.MinISRConfig]; set || minISR <= configdef.MinInsyncReplicas.Of(m.node()) {
 		return configs
 	}
 	safer := map[string]string{mirror.MinISRConfig: strconv.Itoa(minISR)}
@@ -255,7 +255,7 @@ func (m *Rules) followConfigs(e *topicEdit, source map[string]string) {
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		if err := m.Node.CheckTopic(after, local); err != nil {
+		if err := m.node().CheckTopic(after, local); err != nil {
 			return err
 		}
 		return m.Topics.CheckConfigs(e.topic, local, after)

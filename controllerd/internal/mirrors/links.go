@@ -64,7 +64,7 @@ func (m *Rules) completeLink(link, old *mirror.Link) error {
 		return errcode.InvalidReplicationFactor.Errorf("The link asks for %d replicas, but the cluster has %d storage node(s) for its topics.",
 			link.ReplicationFactor, nodes)
 	}
-	return m.Node.CheckTopic(link.Configs, nil)
+	return m.node().CheckTopic(link.Configs, nil)
 }
 
 func (m *Rules) createLink(q *request, link mirror.Link) ([]metarecord.Record, error) {

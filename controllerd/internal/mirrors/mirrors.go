@@ -44,7 +44,7 @@ type Logger interface {
 type Rules struct {
 	Image *metadata.Image
 	Now   time.Time
-	// Node has the configs that are in force in the cluster.
+	// Node has the controller's static configs.
 	Node   *configdef.Node
 	Logger Logger
 	Room   Room
@@ -57,6 +57,9 @@ type Rules struct {
 	// LeaveSharedProducerIDs returns the records that keep new producers from getting the ids that a source has given out.
 	LeaveSharedProducerIDs func() []metarecord.Record
 }
+
+// node returns the configs that are in force in the cluster.
+func (m *Rules) node() *configdef.Node { return metadata.Configs(m.Image, m.Node) }
 
 // Topics are the rules that mirrors share with all other topics. The topics of one request must not collide, so a value serves only one.
 type Topics interface {

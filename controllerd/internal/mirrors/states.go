@@ -284,7 +284,7 @@ func (e *topicEdit) recreate(q *request) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
 			e.state.Link, e.topic.Name)
 	}
-	if !configdef.DeleteTopicEnable.Of(e.m.Node) {
+	if !configdef.DeleteTopicEnable.Of(e.m.node()) {
 		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
 	}
 	if err := e.m.Topics.CheckDeletable(e.topic); err != nil {

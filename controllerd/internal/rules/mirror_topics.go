@@ -19,7 +19,7 @@ import (
 func (m *Manager) mirrors() *mirrors.Rules {
 	topics := mirrorTopics{m: m, granted: m.newGrants(), planned: map[string]string{}}
 	return &mirrors.Rules{
-		Image: m.image, Now: m.now, Node: m.node(), Logger: m.logger, Room: m.balancing.room, NewID: m.newID,
+		Image: m.image, Now: m.now, Node: m.settings.Node, Logger: m.logger, Room: m.balancing.room, NewID: m.newID,
 		Topics: topics, Tenants: m.tenants(), Grants: topics.granted, LeaveSharedProducerIDs: m.leaveSharedProducerIDs,
 	}
 }
