@@ -49,6 +49,9 @@ func (c *candidate) waiting(dir string) error {
 }
 
 // mustJoin reports whether this controller has to be admitted to a quorum before it opens a log, and makes it a candidate if so.
+//
+// A configured voter without a log first asks its peers for their member list. If the list shows that this controller has voted before, or
+// does not include it, it waits like a new controller instead of founding a quorum.
 func (s *Server) mustJoin(ctx context.Context, meta *metaProperties) bool {
 	if etcdlog.HasLog(filepath.Join(s.config.Dir, quorumDir)) {
 		return false

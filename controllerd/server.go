@@ -129,6 +129,8 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s.service.Controller = controller.New(controller.Options{
 		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: settings, Clock: d.Clock,
+		// A new cluster begins with the contents of a backup, with a recovery point from the bucket, or empty. Only an empty one can fail
+		// for lack of users.
 		MayBootstrap: func(ctx context.Context) bool {
 			err := usersErr
 			if settings.Backup != nil {
@@ -148,7 +150,7 @@ func New(c Config, d Deps) (*Server, error) {
 		UncleanInterval:    configdef.UncleanLeaderElectionIntervalMs.Duration(node),
 		Logger:             d.Logger,
 	})
-	// This controller redirects the client to the active one.
+	// The client knows only this controller's address, and is redirected from there to the active controller.
 	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
 	if err != nil {
 		return nil, err
@@ -371,7 +373,7 @@ func (s *Server) resolveClusterID(ctx context.Context, meta metaProperties) (str
 	}
 }
 
-// watch passes on what the log cannot recover from.
+// watch passes a fatal error of the metadata log on to Failed.
 func (s *Server) watch(ctx context.Context) {
 	select {
 	case err := <-s.log.Failed():
@@ -447,7 +449,8 @@ func (s *Server) Ready() error {
 	return nil
 }
 
-// Warning reports missing voters and what is wrong with the listener for Kafka's tools, which leave the controller ready.
+// Warning reports problems that leave the controller ready: missing voters, a restore that was asked for and did not happen, and the
+// problems of the listener for Kafka's tools.
 func (s *Server) Warning() error {
 	err := s.missingVoters()
 	if image := s.feed.Image(); s.deps.Bucket != nil && s.Ready() == nil && len(image.Features()) > 0 && metadata.RestoreStage(image) == "" {

@@ -89,7 +89,7 @@ type Server struct {
 	// life is the context of work that belongs to no request; Stop cancels it.
 	life context.Context
 	end  context.CancelFunc
-	// questions are those about transactions in which offsets are committed.
+	// questions asks transaction coordinators about the transactions in which offsets are committed.
 	questions *transactionclient.Client
 }
 
@@ -297,6 +297,8 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 		name string
 		id   uuid.UUID
 	}
+	// gone has each deleted topic twice: with its id, and with the zero id for offsets that were committed without one. unshared has the
+	// topics that are no longer shared with a tenant, under that tenant's names for them.
 	gone := map[topic]bool{}
 	tenants := map[tenant.Prefix]bool{}
 	for c := range delta.Topics() {
@@ -384,11 +386,12 @@ func (s *Server) logOf(topic string, spec shards.Spec, bufferKey configdef.Broke
 	})
 }
 
-// pruneTopics has a freshly loaded shard delete the offsets of topics that were deleted while it had no owner.
+// pruneTopics has a freshly loaded shard delete the offsets of topics that were deleted while it had no owner. An offset is deleted if its
+// topic's name is gone, or if this instance has seen its topic id deleted.
 //
-// A different id alone does not prove that a topic was recreated: logs taken over from another cluster carry that cluster's
-// ids, and their groups must keep their offsets. For that reason offsets go by name, and those of a topic that the metadata merely
-// lacks cannot stay: a new topic of that name would be read from them.
+// A different id alone does not prove that a topic was recreated: logs taken over from another cluster carry that cluster's ids, and their
+// groups must keep their offsets. So offsets are looked up by the topic's name. They cannot be kept for a name that the metadata lacks, even
+// without proof of a deletion, because a new topic of that name would be read from those offsets.
 func (s *Server) pruneTopics(sh *shard) {
 	image := s.image.Load()
 	unshared := func(name string, id uuid.UUID) bool {

@@ -121,9 +121,10 @@ type Deps struct {
 
 // Gateway is the service.
 type Gateway struct {
-	config    Config
-	settings  *settings
-	deps      Deps
+	config   Config
+	settings *settings
+	deps     Deps
+	// own has this gateway's listeners by name.
 	own       map[string]metadata.Listener
 	addresses *routing.Addresses
 	sessions  *fetchsession.Cache
@@ -238,7 +239,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	return g, nil
 }
 
-// maxConnections is the gateway's max.connections, or less if it has not so many file descriptors.
+// maxConnections is the gateway's max.connections, or less if the process has too few file descriptors for that.
 func (g *Gateway) maxConnections() int {
 	n := configdef.MaxConnections.Of(metadata.Configs(g.deps.Image(), g.settings.node))
 	return min(cmp.Or(n, math.MaxInt32), cmp.Or(g.deps.MaxSockets, math.MaxInt32))
@@ -324,7 +325,8 @@ func (g *Gateway) Stop(ctx context.Context) error {
 // announceTimeout is how long a gateway waits to see itself as stopping.
 const announceTimeout = 3 * time.Second
 
-// awaitStopping waits for an image in which this gateway is stopping. Until then Metadata would send clients back here.
+// awaitStopping waits for an image in which this gateway is stopping. Until then Metadata would send clients back here. It returns false if
+// that takes too long, or if there are no clients to move.
 func (g *Gateway) awaitStopping(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()

@@ -33,7 +33,7 @@ const (
 	retryPause = 50 * time.Millisecond
 	// claimTimeout bounds one attempt to claim the log and to catch up with it.
 	claimTimeout = 5 * time.Second
-	// grace is how long in-flight work may continue when the controller stops.
+	// grace is how long appends, replies and snapshots in flight may continue when the controller stops.
 	grace = time.Second
 	// queueDepth is how many requests may wait for the loop.
 	queueDepth = 1024
@@ -112,7 +112,7 @@ func (c *Controller) spawn(do func(ctx context.Context)) {
 	c.wait.Go(func() { do(c.work) })
 }
 
-// IsActive reports whether this controller decides.
+// IsActive reports whether this controller is the active one, which decides requests and appends to the log.
 func (c *Controller) IsActive() bool { return c.term.Load() != nil }
 
 // ActiveSince returns when the current term began, if this controller is the active one.
@@ -128,7 +128,7 @@ type Answer struct {
 	Reply any
 	// Offset is the offset of the last record that the answer depends on.
 	Offset int64
-	// Opened is closed once the leaders of new partitions serve them, or have had leaderWait for that. It is nil for other answers.
+	// Opened is set only in an answer that creates partitions. It is closed once their leaders serve them, or after leaderWait.
 	Opened <-chan struct{}
 }
 
@@ -137,7 +137,7 @@ type operation struct {
 	decide func(*rules.Manager) (rules.Decision, error)
 	// deadline bounds the wait for leaders of new partitions.
 	deadline time.Time
-	// asked is when it was enqueued.
+	// asked is when the request was queued.
 	asked time.Time
 	watch *stopwatch.Watch
 	done  chan outcome
@@ -177,6 +177,7 @@ func (c *Controller) Do(ctx context.Context, maxWait time.Duration, decide func(
 	case r := <-op.done:
 		return r.answer, r.err
 	case <-c.stopped:
+		// If the loop has answered meanwhile, finish does nothing and that answer is read below.
 		op.finish(Answer{}, c.notActive())
 		r := <-op.done
 		return r.answer, r.err
@@ -264,7 +265,7 @@ func (c *Controller) load(ctx context.Context) error {
 	return nil
 }
 
-// lead acts as the active controller whenever the log elects this one. In between it rejects queued requests.
+// lead acts as the active controller whenever the log elects this controller. Between terms it rejects queued requests.
 func (c *Controller) lead(ctx context.Context) {
 	leads := false
 	for ctx.Err() == nil {

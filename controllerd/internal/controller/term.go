@@ -32,13 +32,16 @@ const (
 	resolveTimeout = 10 * time.Second
 )
 
-// piece is a pending part of the log: all or some of a request's records.
+// piece is records that wait to be appended. A decision normally makes one piece, and several if it has more than maxBatchBytes. One append
+// writes one batch, which consists of whole pieces.
 type piece struct {
+	// frames are the records in encoded form.
 	frames  [][]byte
 	records []metarecord.Record
 	bytes   int
-	// alone means that the piece must begin a batch, closed that it must end one.
-	alone, closed bool
+	// beginsBatch and endsBatch forbid a batch to have other pieces before or after this one. The pieces of a metadata transaction have both
+	// set.
+	beginsBatch, endsBatch bool
 	// parked are the answers that wait for this piece and for all before it.
 	parked []parkedAnswer
 }
@@ -56,15 +59,16 @@ type activeTerm struct {
 	c     *Controller
 	term  metalog.Term
 	began time.Time
-	// working is the loader behind the manager's image: both durable and pending records.
+	// working builds the manager's image, which has the durable records and also those that wait to be appended.
 	working *metadata.Loader
-	queue   []*piece
-	queued  int
+	// queue holds the pieces that wait for the next append, and queuedBytes is their size.
+	queue       []*piece
+	queuedBytes int
 	// inFlight holds the pieces of the running append; batch is what it writes.
 	inFlight []*piece
 	batch    metalog.Batch
 	results  chan error
-	// next is the base offset of the next append. failure is how the last one failed.
+	// next is the base offset of the next append. failure is the error of the append that has ended the term, if one has.
 	next    int64
 	failure error
 
@@ -95,7 +99,8 @@ func (c *Controller) runTerm(ctx context.Context) error {
 		c.manager.Reset(c.manager.Image(), t.working.NextOffset(), time.Now())
 	}
 	t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.Convert(), nil })
-	// A rollback is recognised by the lack of declared files, so this precedes the first declaration.
+	// DecideSettings recognises a rollback to an older release by the lack of declared files, so it must run before any process can
+	// declare its file to this controller.
 	t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.DecideSettings(), nil })
 	t.startAppend()
 	c.Logger.Info("this controller is active", "epoch", t.term.Epoch(), "offset", c.manager.Image().Offset())
@@ -142,13 +147,14 @@ func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 	return t, nil
 }
 
-// loop decides on requests and about what time brings.
+// loop is the event loop: it decides requests, takes the results of appends and snapshots, and does the periodic work. It returns why the
+// term has ended.
 func (t *activeTerm) loop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		requests := t.c.requests
-		if t.queued > maxQueuedBytes {
+		if t.queuedBytes > maxQueuedBytes {
 			requests = nil
 		}
 		select {
@@ -165,7 +171,8 @@ func (t *activeTerm) loop(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		// Heartbeats append nothing, so no failed append would end a term that was overtaken.
+		// Another controller may have claimed the log. The next append would fail, but a controller that gets only heartbeats appends
+		// nothing, so the claim is checked here too.
 		if t.c.Feed.State().Holder.Epoch > t.term.Epoch() {
 			return metalog.ErrFenced
 		}
@@ -180,7 +187,7 @@ func (t *activeTerm) drain() {
 		select {
 		case op := <-t.c.requests:
 			t.run(op, op.decide)
-			if t.queued > maxQueuedBytes {
+			if t.queuedBytes > maxQueuedBytes {
 				return
 			}
 		default:
@@ -242,8 +249,9 @@ func (t *activeTerm) accept(d *rules.Decision) error {
 			return errcode.PolicyViolation.Errorf("The change needs a metadata record of %d bytes, expected at most %d.", len(frame), maxRecordBytes)
 		}
 	}
-	size := sizeOf(frames)
-	if size > maxBatchBytes && d.Atomic {
+	// Records that need several batches and must take effect together are wrapped in a metadata transaction (KIP-868).
+	transaction := sizeOf(frames) > maxBatchBytes && d.Atomic
+	if transaction {
 		name := "Large operation"
 		d.Records = append(append([]metarecord.Record{&metarecord.BeginTransactionRecord{Name: &name}}, d.Records...),
 			&metarecord.EndTransactionRecord{})
@@ -257,7 +265,7 @@ func (t *activeTerm) accept(d *rules.Decision) error {
 	}
 	t.c.Metrics.countElections(t.c.manager.Image(), d.Records)
 	t.c.manager.Apply(t.working.Take(), t.working.NextOffset())
-	transaction := size > maxBatchBytes && d.Atomic
+	// Cut the records into pieces of at most maxBatchBytes. A larger record gets a piece of its own.
 	for start := 0; start < len(frames); {
 		end := start
 		bytes := 0
@@ -266,8 +274,8 @@ func (t *activeTerm) accept(d *rules.Decision) error {
 			end++
 		}
 		t.queue = append(t.queue, &piece{frames: frames[start:end], records: d.Records[start:end], bytes: bytes,
-			alone: transaction, closed: transaction})
-		t.queued += bytes
+			beginsBatch: transaction, endsBatch: transaction})
+		t.queuedBytes += bytes
 		start = end
 	}
 	return nil
@@ -305,7 +313,7 @@ func (t *activeTerm) startAppend() {
 	frames := 0
 	for n < len(t.queue) {
 		p := t.queue[n]
-		if n > 0 && (bytes+p.bytes > batchBytes || p.alone || t.queue[n-1].closed) {
+		if n > 0 && (bytes+p.bytes > batchBytes || p.beginsBatch || t.queue[n-1].endsBatch) {
 			break
 		}
 		bytes += p.bytes
@@ -314,7 +322,7 @@ func (t *activeTerm) startAppend() {
 	}
 	t.inFlight = t.queue[:n:n]
 	t.queue = t.queue[n:]
-	t.queued -= bytes
+	t.queuedBytes -= bytes
 	b := metalog.Batch{BaseOffset: t.next, Epoch: t.term.Epoch(), TimestampMs: t.c.Clock.Now().UnixMilli(), Records: make([][]byte, 0, frames)}
 	records := make([]metarecord.Record, 0, frames)
 	for _, p := range t.inFlight {
@@ -368,8 +376,10 @@ func (t *activeTerm) resign() {
 	})
 }
 
-// resolve answers the requests of an append whose outcome the loop did not learn. A batch that is in the log before the
-// next claim is durable; one that is not by then never will be.
+// resolve answers the requests of an append whose outcome the loop did not learn. cause is the append's own result.
+//
+// If that result leaves the outcome unknown, the log decides. A batch that is in the log before the next claim is durable, and a batch that
+// is not there by then never will be, because the claim fences it.
 func (c *Controller) resolve(ctx context.Context, epoch int32, base int64, inFlight []*piece, cause error) {
 	var parked []parkedAnswer
 	for _, p := range inFlight {
@@ -390,11 +400,11 @@ func (c *Controller) resolve(ctx context.Context, epoch int32, base int64, inFli
 	state, err := c.Feed.Await(ctx, func(s feed.State) bool { return s.Holder.Epoch > epoch || s.Next > base })
 	at, known := c.Feed.EpochAt(base)
 	switch {
-	case err == nil && known && at == epoch:
+	case err == nil && known && at == epoch: // The batch at base is ours.
 		for _, a := range parked {
 			c.deliver(a)
 		}
-	case err == nil && (known || state.Next <= base):
+	case err == nil && (known || state.Next <= base): // A later term has written at base, or has claimed a log that ends there.
 		c.refuse(parked)
 	default:
 		for _, a := range parked {

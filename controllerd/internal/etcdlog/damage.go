@@ -31,7 +31,9 @@ type contents struct {
 	clusterID string
 }
 
-// checkFiles finds the damage that would make etcd crash, hang or serve something wrong. clusterID may be empty.
+// checkFiles finds the damage that would make etcd crash, hang or serve something wrong. etcd trusts its database, and crashes in ways that
+// cannot be caught if it is damaged, so this runs before etcd starts. It checks the structure of the pages, the checksum of each batch, the
+// cluster id, and whether the write-ahead log reaches as far as the database. clusterID may be empty.
 func checkFiles(dir, clusterID string) error {
 	path := datadir.ToBackendFileName(dir)
 	file, err := os.Open(path)

@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	// beatInterval is the active controller's heartbeat period. After silence without a heartbeat, a standby claims the log.
+	// beatInterval is the active controller's heartbeat period. A standby that sees no heartbeat for silenceLimit claims the log.
 	beatInterval = 400 * time.Millisecond
-	silence      = 2 * time.Second
+	silenceLimit = 2 * time.Second
 	dialTimeout  = 5 * time.Second
 	rewatchPause = 200 * time.Millisecond
-	resignation  = "bye"
-	// reluctance is how long a controller that has handed over lets the others claim first.
-	reluctance = time.Minute
+	// resignation is the value of the last heartbeat of a controller that gives up its claim. Other heartbeats are empty.
+	resignation = "bye"
+	// yieldTime is how long a controller that has handed over lets the others claim first.
+	yieldTime = time.Minute
 )
 
 // ExternalConfig describes an external etcd.
@@ -61,14 +62,17 @@ type External struct {
 	seen time.Time
 	// contact is the time of etcd's last response.
 	contact time.Time
-	// own is our claim while we hold it, renewed when we last began a heartbeat that succeeded, and yielded when we last handed over.
-	own              *term
+	// own is this controller's claim while it holds the log, and otherwise nil.
+	own *term
+	// renewed is when this controller began its last successful heartbeat, and yielded is when it last called HandOver.
 	renewed, yielded time.Time
 	// claimed is the epoch of the last known claim; released means that its holder has resigned.
 	claimed  int32
 	released bool
-	leads    bool
-	// claiming keeps the lead while our claim is under way: the watch reports it before it is complete.
+	// leads is the last value that was sent to leadership.
+	leads bool
+	// claiming is set while Claim runs, and keeps leads from changing. The watch can report our new claim before Claim has stored it in own,
+	// and it would then look like a rival's.
 	claiming bool
 	// revision is etcd's revision at the last poll, beatRevision that of the last heartbeat seen by a poll.
 	revision, beatRevision int64
@@ -106,8 +110,8 @@ func Connect(c ExternalConfig) (*External, error) {
 	}
 	e.leadership <- false
 	e.loops.Go(func() { e.listen(ctx) })
-	e.loops.Go(func() { e.decide(ctx) })
-	e.loops.Go(func() { // The other loops stand still while etcd is silent.
+	e.loops.Go(func() { e.pollAndBeat(ctx) })
+	e.loops.Go(func() { // The other loops block while etcd is silent, so this one notices the timeouts.
 		for lifecycle.Sleep(ctx, leadershipPoll) == nil {
 			e.updateLeadership(time.Now())
 		}
@@ -132,7 +136,7 @@ func (e *External) Claim(ctx context.Context, address string) (metalog.Term, err
 	return t, nil
 }
 
-// endClaim records the outcome of a claim, which a rival's may have overtaken already.
+// endClaim records the outcome of a claim. It returns ErrFenced if a rival's later claim has been seen already.
 func (e *External) endClaim(claimed metalog.Term, err error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -161,7 +165,7 @@ func (e *External) beat(ctx context.Context, value string) error {
 		return nil
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, silenceLimit)
 	defer cancel()
 	resp, err := e.client.Txn(ctx).If(t.claimed()).Then(clientv3.OpPut(e.beatKey(), value)).Commit()
 	if err != nil {
@@ -171,7 +175,7 @@ func (e *External) beat(ctx context.Context, value string) error {
 	defer e.mu.Unlock()
 	e.contact = time.Now()
 	switch {
-	case e.own != t:
+	case e.own != t: // The claim was lost or replaced during the write.
 	case !resp.Succeeded || value == resignation:
 		e.own = nil
 	default:
@@ -188,8 +192,8 @@ func (e *External) HandOver(ctx context.Context) error {
 	return e.beat(ctx, resignation)
 }
 
-// decide polls etcd and sends heartbeats.
-func (e *External) decide(ctx context.Context) {
+// pollAndBeat polls etcd, and writes heartbeats while this controller has the claim.
+func (e *External) pollAndBeat(ctx context.Context) {
 	ticker := time.NewTicker(beatInterval)
 	defer ticker.Stop()
 	for {
@@ -211,7 +215,7 @@ func (e *External) decide(ctx context.Context) {
 
 // poll reads the claim and the heartbeat. Unlike the watch it proves that etcd is live, and notices if etcd went back in time.
 func (e *External) poll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, silence/2)
+	ctx, cancel := context.WithTimeout(ctx, silenceLimit/2)
 	defer cancel()
 	resp, err := e.client.Get(ctx, e.activeKey(), clientv3.WithRange(e.beatKey()+"\x00"))
 	if err != nil {
@@ -231,10 +235,12 @@ func (e *External) poll(ctx context.Context) {
 	}
 	e.onContact(func() {
 		switch {
-		// A member's header may be ahead of what another has applied, but every later linearizable read waits for it.
+		// One etcd member's revision may be ahead of what another has applied, but every later linearizable read waits for that revision. So
+		// only a restore makes it fall.
 		case resp.Header.Revision < e.revision:
 			e.fail(fmt.Errorf("%w: its revision fell from %d to %d", errRestored, e.revision, resp.Header.Revision))
-		// Other users' writes, or the restore itself, may have raised the revision again. They leave this count alone.
+		// After a restore, the writes of etcd's other users, or the restore itself, may have raised the revision again. They do not raise
+		// the number of heartbeats, which is the version of the heartbeat's key.
 		case beats < e.beats:
 			e.fail(fmt.Errorf("%w: it has %d of %d heartbeats", errRestored, beats, e.beats))
 		}
@@ -255,12 +261,15 @@ func (e *External) onHeartbeat(value []byte) {
 func (e *External) updateLeadership(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	silent := e.claimed == 0 || e.released || now.Sub(e.seen) > silence
-	if now.Sub(e.yielded) < reluctance {
-		silent = now.Sub(e.seen) > 2*silence
+	isVacant := e.claimed == 0 || e.released || now.Sub(e.seen) > silenceLimit
+	if now.Sub(e.yielded) < yieldTime {
+		// This controller has just handed over, so it claims the log only if the others have had their chance.
+		isVacant = now.Sub(e.seen) > 2*silenceLimit
 	}
 	// Without contact we cannot know that the active controller is silent, nor that our own claim still stands.
-	leads := e.own != nil && now.Sub(e.renewed) < silence || silent && now.Sub(e.contact) < silence
+	holdsClaim := e.own != nil && now.Sub(e.renewed) < silenceLimit
+	mayClaim := isVacant && now.Sub(e.contact) < silenceLimit
+	leads := holdsClaim || mayClaim
 	if leads == e.leads || e.claiming {
 		return
 	}
@@ -295,7 +304,8 @@ func (e *External) listenOnce(ctx context.Context) error {
 			e.onHeartbeat(kv.Value)
 		}
 	}
-	// Being in contact with no known claim implies that there is none, so record the claim first.
+	// The contact is noted only after the claim has been recorded. A controller that is in contact and knows of no claim concludes that
+	// there is none, and would claim the log.
 	e.onContact(func() {})
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
@@ -334,6 +344,7 @@ func (e *External) onClaim(value []byte) {
 	})
 }
 
+// onContact notes that etcd has responded, runs note under the mutex, and then checks whether this controller should lead.
 func (e *External) onContact(note func()) {
 	e.mu.Lock()
 	e.contact = time.Now()
@@ -349,7 +360,7 @@ func (e *External) Leadership() <-chan bool { return e.leadership }
 func (e *External) InContact() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return time.Since(e.contact) < silence
+	return time.Since(e.contact) < silenceLimit
 }
 
 // Failed reports an etcd that was restored from a backup. Lost connections are retried.
@@ -368,7 +379,7 @@ func (e *External) Voters(ctx context.Context) ([]metalog.Voter, error) {
 	return []metalog.Voter{{ID: h.ID, Leader: true}}, nil
 }
 
-// Members are unknown, and nobody can be admitted.
+// Members returns nothing: the members of an external etcd are not controllers.
 func (e *External) Members(context.Context, int32, uuid.UUID) ([]metalog.Member, error) {
 	return nil, nil
 }

@@ -45,8 +45,8 @@ func (c ExternalConfig) newClient(tlsConfig *tls.Config, username, password stri
 		Endpoints:            c.Endpoints,
 		DialOptions:          []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(skipLeaderless)},
 		DialTimeout:          dialTimeout,
-		DialKeepAliveTime:    silence,
-		DialKeepAliveTimeout: silence,
+		DialKeepAliveTime:    silenceLimit,
+		DialKeepAliveTimeout: silenceLimit,
 		Logger:               newZapLogger(c.Logger, new(atomic.Bool), func(error) {}).WithOptions(zap.IncreaseLevel(zap.ErrorLevel)),
 	})
 	if err != nil {

@@ -123,11 +123,11 @@ func TestExternalLeadership(t *testing.T) {
 		at       time.Duration
 		leads    bool
 	}{
-		{"nothing, without contact", func(e *External) { e.contact = began.Add(-2 * silence) }, 0, false},
+		{"nothing, without contact", func(e *External) { e.contact = began.Add(-2 * silenceLimit) }, 0, false},
 		{"that there is no claim", func(e *External) { e.onContact(func() {}) }, 0, true},
 		{"a claim", func(e *External) { e.onClaim(claim) }, 0, false},
-		{"heartbeats", func(e *External) { e.onClaim(claim); e.onHeartbeat(nil) }, silence, false},
-		{"silence", func(e *External) { e.onClaim(claim); e.onHeartbeat(nil) }, silence + 1, true},
+		{"heartbeats", func(e *External) { e.onClaim(claim); e.onHeartbeat(nil) }, silenceLimit, false},
+		{"silence", func(e *External) { e.onClaim(claim); e.onHeartbeat(nil) }, silenceLimit + 1, true},
 		{"a resignation", func(e *External) { e.onClaim(claim); e.onHeartbeat([]byte(resignation)) }, 0, true},
 		{"a claim after a resignation", func(e *External) {
 			e.onClaim(claim)

@@ -33,8 +33,9 @@ const (
 	// defaultElection is how long voters wait for a silent leader. It is far above the pauses that a slow disk or a
 	// neighbour's garbage collection cause, and lets another controller answer within a second.
 	defaultElection = 500 * time.Millisecond
-	// aloneElection is the same for one voter, which waits for nobody: it only delays startup. Forcing a campaign with
-	// MsgTimeoutNow instead makes Raft panic if it arrives while etcd replays and compacts its log.
+	// aloneElection is the election timeout of a lone voter. Its first election is part of the start time, and etcd keeps one tick rate for
+	// a member's whole life. Forcing a campaign with MsgTimeoutNow instead makes Raft panic if the message arrives while etcd replays and
+	// compacts its log.
 	aloneElection = 25 * time.Millisecond
 	// ticksPerElection is the least that etcd allows. Each tick is a heartbeat to every member, which is most of an idle quorum's work.
 	ticksPerElection = 5
@@ -74,8 +75,8 @@ type Config struct {
 	Token string
 	// ClusterID, if known, must be the one in the files.
 	ClusterID string
-	// Address is where other services reach this controller. etcd gets it as its client address: it serves no clients
-	// there, but a member with one notices when it has lost its disk, and stays out instead of voting twice.
+	// Address is where other services reach this controller. etcd gets it as its client address, although it serves no clients
+	// there. Only a member with a client address notices that it has lost its disk, and then stays out instead of voting twice.
 	Address string
 	// DirectoryID is the metadata log directory's id; with the node id it identifies the voter.
 	DirectoryID uuid.UUID
@@ -117,7 +118,7 @@ type Member struct {
 	portless   bool
 	quota      int64
 	leadership chan bool
-	// confirmed is when the quorum last confirmed this member's view, which counts for lease.
+	// confirmed is when the quorum last confirmed that this member is up to date. A confirmation is valid for the duration lease.
 	confirmed atomic.Pointer[time.Time]
 	lease     time.Duration
 	// alone says whether this member was the only voter when confirm last looked. Then it needs no confirmation.
@@ -323,7 +324,8 @@ func (m *Member) watchEnd() {
 	}
 }
 
-// watchSize defragments the database before it reaches the quota, which counts free pages too.
+// watchSize defragments the database when its file is above 80 % of the quota and more than half of it is free pages, because the quota
+// counts those too.
 func (m *Member) watchSize(ctx context.Context) {
 	for lifecycle.Tick(ctx, defragCheck) == nil {
 		backend := m.etcd.Server.Backend()

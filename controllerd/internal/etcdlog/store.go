@@ -21,13 +21,20 @@ const (
 	followPage = 64
 	// claimAttempts limits the retries of a claim that races with another.
 	claimAttempts = 10
-	// reclaimAttempts bounds how often a claim makes room: each late alarm costs one, and each member raises at most one.
+	// reclaimAttempts bounds how often a claim frees space in a full store. A NOSPACE alarm that arrives after the space was freed costs one
+	// more attempt, and each member raises at most one such alarm.
 	reclaimAttempts = 8
 	// reclaimTimeout bounds freeing a full store. Gigabytes take much longer than a claim may.
 	reclaimTimeout = 10 * time.Minute
 )
 
-// store is the log on top of an etcd client.
+// store is the metadata log on top of an etcd client. Its keys, below the prefix, are:
+//
+//	ctl/active    the claim of the active controller
+//	ctl/beat      its heartbeat, with an external etcd
+//	ctl/cluster   the cluster id
+//	ctl/snapshot  the manifest of the last snapshot, whose records are below snap/
+//	log/OFFSET    one batch, by its base offset
 type store struct {
 	client *clientv3.Client
 	prefix string
@@ -47,7 +54,7 @@ func (s *store) activeKey() string             { return s.key("ctl/active") }
 func (s *store) beatKey() string               { return s.key("ctl/beat") }
 func (s *store) manifestKey() string           { return s.key("ctl/snapshot") }
 func (s *store) logKey(base int64) string      { return fmt.Sprintf("%slog/%020d", s.prefix, base) }
-func (s *store) logEnd() string                { return s.key("log0") }
+func (s *store) logEnd() string                { return s.key("log0") } // '0' follows '/', so this key ends the range of log/.
 func (s *store) snapshotPrefix(e int64) string { return fmt.Sprintf("%ssnap/%020d/", s.prefix, e) }
 
 // ClusterID returns the id that was proposed first.
@@ -73,8 +80,9 @@ func (s *store) ClusterID(ctx context.Context, proposed string) (string, error) 
 // Claim makes this controller the only one that can append.
 func (s *store) Claim(ctx context.Context, address string) (metalog.Term, error) {
 	t, err := s.tryClaims(ctx, address)
-	// Without a claim nobody could ever make room again, so this must not wait for an operator. Once is not enough: a member
-	// that finds itself full while it applies a change raises the alarm on its own, and that can land after it was disarmed.
+	// A full store refuses the claim, and without an active controller nobody would ever free space. So the claimant frees it, without
+	// waiting for an operator. Once is not enough: a member that finds itself full while it applies a change raises the NOSPACE alarm on its
+	// own, and that alarm can arrive after the earlier one was disarmed.
 	for attempt := 0; attempt < reclaimAttempts && errors.Is(err, metalog.ErrNoSpace) && s.reclaim != nil; attempt++ {
 		if err := s.reclaimSpace(ctx); err != nil {
 			return nil, fmt.Errorf("free space in the store of the metadata log: %w", err)
@@ -87,18 +95,20 @@ func (s *store) Claim(ctx context.Context, address string) (metalog.Term, error)
 	return t, nil
 }
 
-// reclaimSpace runs reclaim beyond the caller's deadline: a cure that is cut short has to start over.
+// reclaimSpace runs reclaim regardless of the caller's deadline, because an attempt that is cut short has to start over.
 func (s *store) reclaimSpace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reclaimTimeout)
 	defer cancel()
 	return s.reclaim(ctx)
 }
 
-// tail returns the base and end offset of the newest batch; -1 and 0 for an empty log. It searches with reads of one key, because
-// etcd answers a request for the last key of a range by loading and sorting the whole range.
+// tail returns the base and end offset of the newest batch; -1 and 0 for an empty log.
+//
+// etcd answers a request for the last key of a range by loading and sorting the whole range. So tail makes an exponential search with reads
+// of one key: it doubles the probed offset until no batch starts at or after it, and then bisects.
 func (s *store) tail(ctx context.Context) (base, end int64, err error) {
 	base = -1
-	// The newest batch starts below beyond, once that is known.
+	// end is the end of the newest batch found so far. beyond is an offset from which on no batch starts, or -1 while none is known.
 	for probe, beyond := int64(0), int64(-1); beyond < 0 || end < beyond; {
 		resp, err := s.client.Get(ctx, s.logKey(probe), append([]clientv3.OpOption{clientv3.WithRange(s.logEnd()), clientv3.WithLimit(1)}, s.read...)...)
 		if err != nil {
@@ -146,7 +156,8 @@ func (s *store) tryClaims(ctx context.Context, address string) (*term, error) {
 	return nil, metalog.ErrFenced
 }
 
-// tryClaim returns no term and no error when another claim came between.
+// tryClaim replaces the current claim by one with the next epoch, with a compare-and-swap. It returns no term and no error if another claim
+// came between.
 func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 	current, err := s.client.Get(ctx, s.activeKey())
 	if err != nil {
@@ -185,7 +196,8 @@ func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 	return t, nil
 }
 
-// outcome classifies an etcd error. All but two leave it unknown whether the write happened.
+// outcome classifies the error of a write. After a full store or a request that is too large, nothing was written. Any other error leaves
+// that unknown.
 func outcome(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrNoSpace) || errors.Is(err, rpctypes.ErrGRPCNoSpace):
@@ -213,7 +225,7 @@ type term struct {
 func (t *term) Epoch() int32     { return t.epoch }
 func (t *term) EndOffset() int64 { return t.start }
 
-// claimed returns the comparison that fences.
+// claimed returns the condition that no other claim has followed this one. A write with that condition is fenced by the next claim.
 func (t *term) claimed() clientv3.Cmp {
 	return clientv3.Compare(clientv3.ModRevision(t.store.activeKey()), "=", t.revision)
 }
@@ -229,6 +241,7 @@ func (t *term) Append(ctx context.Context, b metalog.Batch) error {
 			b.BaseOffset, b.Epoch, len(b.Records), next, t.epoch)
 	}
 	key := t.store.logKey(b.BaseOffset)
+	// The batch is written only if the claim stands, its offset is free, and the batch before it still exists.
 	compares := []clientv3.Cmp{t.claimed(), clientv3.Compare(clientv3.CreateRevision(key), "=", 0)}
 	if last >= 0 {
 		compares = append(compares, clientv3.Compare(clientv3.CreateRevision(t.store.logKey(last)), ">", 0))
@@ -247,7 +260,7 @@ func (t *term) Append(ctx context.Context, b metalog.Batch) error {
 	return nil
 }
 
-// begin reserves the next append position; until it is released, the term counts as failed.
+// begin returns the position of the next append, and marks the term as failed. Append removes that mark only when it succeeds.
 func (t *term) begin() (next, last int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -257,7 +270,7 @@ func (t *term) begin() (next, last int64) {
 	return next, last
 }
 
-// Follow returns the holder, the batches from an offset on, and what comes.
+// Follow yields the current claim and the batches from an offset on, and then each later claim and batch.
 func (s *store) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, error] {
 	return func(yield func(metalog.Event, error) bool) {
 		f := follower{store: s, next: from, yield: yield}
@@ -297,7 +310,7 @@ type follower struct {
 	yield func(metalog.Event, error) bool
 }
 
-// catchUp returns what is in the log, and the revision up to which it has looked.
+// catchUp yields the claim and the batches that are in the log, and returns the revision at which it has read them.
 func (f *follower) catchUp(ctx context.Context) (int64, error) {
 	s := f.store
 	resp, err := s.client.Txn(ctx).Then(
@@ -382,7 +395,7 @@ func (f *follower) batch(value []byte) error {
 	return nil
 }
 
-// watch returns what comes from a revision on.
+// watch yields the claims and batches that are written from a revision on.
 func (f *follower) watch(ctx context.Context, revision int64) error {
 	s := f.store
 	// Without this, a watch on a member that is cut off from its cluster stays open and silent.

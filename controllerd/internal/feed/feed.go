@@ -32,8 +32,8 @@ type frame struct {
 	message
 }
 
-// Feed is fed by one goroutine that follows the log and, in the active controller, by the one that appends; whichever
-// comes first. Its other methods may be called from any goroutine.
+// Feed gets its batches from the goroutine that follows the log. In the active controller, the goroutine that appends offers them too, and
+// the later copy is ignored. The other methods may be called from any goroutine.
 type Feed struct {
 	mu     sync.Mutex
 	loader *metadata.Loader
@@ -56,7 +56,8 @@ type Feed struct {
 	grown int64
 	// snapshot is the last one that was encoded for followers.
 	snapshot *encodedSnapshot
-	limit    int
+	// limit is ringBytes, except in tests.
+	limit int
 }
 
 // New creates a feed without a state.
@@ -245,7 +246,7 @@ func (f *Feed) GrownBytes() int64 {
 	return f.grown
 }
 
-// Snapshotted records that a snapshot was stored when the log had grown by some bytes.
+// Snapshotted records that a snapshot was stored. grown is what GrownBytes returned when that snapshot began.
 func (f *Feed) Snapshotted(grown int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -338,7 +339,9 @@ func (f *Feed) snapshotFor() (*encodedSnapshot, error) {
 	return s, nil
 }
 
-// diverges reports whether the batch that holds offset end-1 is known and is not the one described. A timestamp of 0 matches any.
+// diverges reports whether a follower's last batch differs from the batch that this log has at offset end-1, as it does after a restore from
+// a backup. The arguments describe the follower's batch, and a timestamp of 0 matches any. Only the ring is searched, so an older batch
+// never counts as different.
 func (f *Feed) diverges(end int64, epoch int32, timestampMs int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -347,7 +350,8 @@ func (f *Feed) diverges(end int64, epoch int32, timestampMs int64) bool {
 		return false
 	}
 	last := f.ring[i]
-	return last.end != end || last.epoch != epoch || timestampMs != 0 && timestampMs != last.timestampMs
+	timestampDiffers := timestampMs != 0 && timestampMs != last.timestampMs
+	return last.end != end || last.epoch != epoch || timestampDiffers
 }
 
 // begin determines where a follower begins: at its offset in the ring, or with a snapshot.

@@ -97,7 +97,8 @@ func (c *Copy) run(ctx context.Context) error {
 	}
 	ticker := time.NewTicker(upkeep)
 	defer ticker.Stop()
-	begun := int64(noEpoch - 1)
+	// rebuiltAt is the offset of the image from which the copy was last rebuilt. It begins below the offset of any image.
+	rebuiltAt := int64(noEpoch - 1)
 	for {
 		batches, state, ok, err := c.feed.Read(c.next, c.lastEpoch())
 		switch {
@@ -105,14 +106,15 @@ func (c *Copy) run(ctx context.Context) error {
 			return err
 		case !state.Loaded:
 			return nil
-		case !ok && begun == state.Image.Offset():
-			// The log is within a transaction that began before the image; the next image is after it.
+		case !ok && rebuiltAt == state.Image.Offset():
+			// The feed cannot continue the copy, and a rebuild from this image has not helped: the log is within a metadata
+			// transaction. The next image comes after that transaction.
 			if err := wait(ctx, state.Changed, nil); err != nil {
 				return err
 			}
 			continue
 		case !ok:
-			begun = state.Image.Offset()
+			rebuiltAt = state.Image.Offset()
 			if err := c.rebuild(state.Image); err != nil {
 				return fmt.Errorf("rebuild: %w", err)
 			}

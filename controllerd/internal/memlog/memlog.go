@@ -269,7 +269,7 @@ func (n *Node) Snapshot(context.Context) (metalog.Snapshot, error) {
 	return *s.snapshot, nil
 }
 
-// Follow returns the holder, the batches and what comes.
+// Follow yields the current claim and the batches from an offset on, and then each later claim and batch.
 func (n *Node) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, error] {
 	return func(yield func(metalog.Event, error) bool) {
 		var epoch int32
@@ -302,7 +302,7 @@ func (n *Node) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, 
 	}
 }
 
-// after returns the events since an offset and a claim, and what is closed when there are more.
+// after returns the batches from an offset on, preceded by the claim if it is newer than epoch. The channel is closed at the next change.
 func (n *Node) after(from int64, epoch int32) ([]metalog.Event, <-chan struct{}, error) {
 	s := n.store
 	s.mu.Lock()

@@ -12,7 +12,7 @@ import (
 //
 //  1. Each member of the ISR has every committed record. Only the leader adds members, once they have caught up. The controller
 //     removes them, or makes a new leader the only one.
-//  2. So has each eligible leader replica (the ELR of KIP-966). A replica becomes one only by leaving an ISR that is then below
+//  2. Each eligible leader replica (the ELR of KIP-966) has them too. A replica joins the ELR only by leaving an ISR that is then below
 //     min.insync.replicas, and such an ISR commits nothing. The ELR is therefore emptied when the ISR reaches the minimum again,
 //     and a replica that may have lost records is never in it.
 //  3. The leader is in service and in the ISR. It is taken from the ISR, or from the ELR if the ISR is empty. By 1 and 2, such an
@@ -52,7 +52,7 @@ type change struct {
 	// mayLackRecords is a node that has crashed or lost its log, or NoLeader.
 	mayLackRecords int32
 
-	// These begin as the partition's own, whose lists they share. So they are replaced, and never changed in place.
+	// The lists begin as those of was, and share their memory with the image. So they are replaced, and never changed in place.
 	isr         []int32
 	replicas    []int32
 	removing    []int32
@@ -66,7 +66,8 @@ type change struct {
 	mayEmptyISR bool
 	// noticeServed allows a fit leader to be replaced. Otherwise it stays for now, and awaitsNotice is set.
 	noticeServed, awaitsNotice bool
-	// vouched is set by an election out of sync; see vouchesForLeader.
+	// vouched is set by an unclean election of a tiered partition that can expect no more complete log than the new leader's; see
+	// vouchesForLeader.
 	vouched bool
 }
 
@@ -129,7 +130,7 @@ func (c *change) record() *metarecord.PartitionChangeRecord {
 	return r
 }
 
-// decide is record for callers that take any kind of record.
+// decide returns the result of record as an interface value, which is nil if nothing changes.
 func (c *change) decide() metarecord.Record {
 	if r := c.record(); r != nil {
 		return r
@@ -259,7 +260,7 @@ func (c *change) isValidLeader(node int32) bool {
 }
 
 func (c *change) setISRAndELR(r *metarecord.PartitionChangeRecord) {
-	electedUncleanly := r.ISR != nil // Only that has set the ISR so far.
+	electedUncleanly := r.ISR != nil // So far, only an unclean election has set the record's ISR.
 	if electedUncleanly || !c.elrEnabled {
 		// After an unclean election the leader's log is the truth, and nobody else is known to have it.
 		c.elr = nil
@@ -332,7 +333,7 @@ func directoryOf(p *metadata.Partition, node int32) uuid.UUID {
 	return uuid.MigratingDir
 }
 
-// listed returns a list that is not nil, since nil means no change in a record.
+// listed returns the list, or an empty one for nil. In a record, nil means no change.
 func listed(list []int32) []int32 {
 	if list == nil {
 		return []int32{}

@@ -25,7 +25,8 @@ type resourceName struct {
 	name string
 }
 
-// node is the configuration that all nodes have in common: what is static here, and the dynamic configs of all brokers.
+// node returns the configuration that all nodes have in common: the cluster-wide settings, with the dynamic default configs of all brokers
+// on top.
 func (m *Manager) node() *configdef.Node {
 	return metadata.Configs(m.image, m.settings.Node)
 }
@@ -65,11 +66,12 @@ type configRequest struct {
 	granted *tenantlimit.Grants
 	// altered has the new stored configs of the topics whose change was accepted.
 	altered map[string]map[string]string
-	// ofDefaults are the records of those topics' defaults. They do not count towards the request's size, so they never make it fail.
+	// ofDefaults are the records that store the defaults of the altered topics. They do not count towards the request's size, so they never
+	// make it fail.
 	ofDefaults []metarecord.Record
 }
 
-// alterResources decides on a request.
+// alterResources decides an IncrementalAlterConfigs request. With replace, the request stands for an AlterConfigs request.
 func (m *Manager) alterResources(from request, req *kmsg.IncrementalAlterConfigsRequest, replace bool) Decision {
 	q := &configRequest{
 		from: from, replace: replace, named: map[resourceName]int{}, granted: m.newGrants(), altered: map[string]map[string]string{},
@@ -206,7 +208,8 @@ func (m *Manager) checkEffects(q *configRequest, r resourceName, was, is markedC
 	}
 }
 
-// nodeWith is node with other dynamic configs of one broker, or of all for the empty name.
+// nodeWith returns the configuration that a broker would have with the given dynamic configs. With an empty name, they are the defaults of
+// all brokers.
 func (m *Manager) nodeWith(broker string, configs map[string]string) *configdef.Node {
 	if broker == "" {
 		return m.node().WithDynamic(configs, nil)
@@ -214,7 +217,8 @@ func (m *Manager) nodeWith(broker string, configs map[string]string) *configdef.
 	return m.node().WithDynamic(m.image.Config(metadata.ResourceBroker, ""), configs)
 }
 
-// checkResource reports whether there is such a resource, as far as a config of it must wait for that.
+// checkResource returns the kind of a resource. It fails for an invalid type or name, and for a node that is not registered. checkConfigs
+// checks later whether a topic exists.
 func (m *Manager) checkResource(r resourceName) (configdef.Resource, error) {
 	switch metadata.ResourceType(r.kind) {
 	case metadata.ResourceTopic:
@@ -261,7 +265,7 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, is confi
 		}
 		return nil
 	case configdef.BrokerResource:
-		if r.name != "" { // a step counts from what the broker has now
+		if r.name != "" { // A limit on the size of a change is measured from the broker's current value.
 			node = m.nodeWith(r.name, before)
 		}
 		return node.CheckBroker(after, r.name != "")
@@ -277,7 +281,8 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, is confi
 	}
 }
 
-// checkMinISRChange keeps min.insync.replicas where eligible leader replicas need it: once for the whole cluster.
+// checkMinISRChange refuses to set min.insync.replicas for a single broker, or to remove the cluster's value, while the ELR is enabled. The
+// controller computes the ELR from that value, so all nodes must use the same.
 func (m *Manager) checkMinISRChange(r resourceName, c configdef.Change) error {
 	switch {
 	case metadata.ResourceType(r.kind) != metadata.ResourceBroker || c.Name != minInsyncReplicas || !m.elrEnabled():
@@ -290,8 +295,8 @@ func (m *Manager) checkMinISRChange(r resourceName, c configdef.Change) error {
 	return nil
 }
 
-// clearELR returns the records that forget eligible leaders where records change how many replicas must be in sync: those were
-// chosen for the number before.
+// clearELR returns the records that empty the ELR wherever the given records change min.insync.replicas: for one topic, or for all. An
+// eligible replica is known to have every committed record only under the value with which it left the ISR.
 func (m *Manager) clearELR(records []metarecord.Record) []metarecord.Record {
 	if !m.elrEnabled() {
 		return nil

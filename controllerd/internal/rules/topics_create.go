@@ -53,7 +53,8 @@ func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Deci
 		resp.Topics = append(resp.Topics, result)
 		d.Records = append(d.Records, records...)
 		ofDefaults = append(ofDefaults, defaultRecords(t.Topic, result.TopicID, markedConfigs{}, defaults)...)
-		if _, takenOver := m.settings.Takeover[t.Topic]; !takenOver { // Such a topic names its replicas only because the logs are there.
+		// A topic that is taken over from Kafka names its replicas only because its logs are there, so it is not pinned to them.
+		if _, takenOver := m.settings.Takeover[t.Topic]; !takenOver {
 			placed.add(result.TopicID, 0, len(t.ReplicaAssignment))
 		}
 		if err := batchlimit.Check(d.Records); err != nil {
@@ -128,8 +129,9 @@ func (m *Manager) defaultReplicationFactor() int16 {
 	return int16(configdef.DefaultReplicationFactor.Of(m.node()))
 }
 
-// createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
-// collision key. identify returns the topic's id, and may set the partitions' leader epochs. The caller stores the defaults.
+// createTopic returns the result and the records of one new topic. planned holds the topics created earlier in this request, by their names
+// with dots as underscores, because a.b and a_b collide in metrics. identify returns the topic's id, and may set the partitions' leader
+// epochs. The caller stores the defaults.
 func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, defaults map[string]string, granted *tenantlimit.Grants,
 	planned map[string]string, identify func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
@@ -336,7 +338,8 @@ func (m *Manager) newPartition(replicas []int32) *metadata.Partition {
 		directories[i] = m.defaultDirectory(n)
 	}
 	p := &metadata.Partition{Replicas: slices.Clone(replicas), ISR: isr, Directories: directories}
-	p.Leader = isr[max(0, slices.IndexFunc(isr, func(n int32) bool { return !m.unfitToLead(kafka.TopicIDPartition{}, p, n) }))]
+	firstFit := slices.IndexFunc(isr, func(n int32) bool { return !m.unfitToLead(kafka.TopicIDPartition{}, p, n) })
+	p.Leader = isr[max(0, firstFit)]
 	return p
 }
 

@@ -232,11 +232,11 @@ func (c *change) vouchesForLeader() bool {
 		return false
 	}
 	if len(c.replicas) == 1 {
-		return false // Its node needs no word.
+		return false // The node of an only replica waits less even if nobody vouches for it.
 	}
 	s := c.survey()
 	// A trusted log that is empty where another has records has lost them.
-	trustedIsIntact := s.trustedWithRecords || s.trusted && s.best.contents == emptyLog
+	trustedIsIntact := s.trustedWithRecords || (s.trusted && s.best.contents == emptyLog)
 	comparedWithTrusted := trustedIsIntact && (!c.was.RecoveringUnclean || c.wasVouched())
 	comparedWithAll := !s.cannotLead && !s.awaitsReport && !s.lostItsLog
 	return comparedWithTrusted || comparedWithAll

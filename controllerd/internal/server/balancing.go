@@ -164,7 +164,9 @@ func (s *Server) balanceOnce(ctx context.Context, core *balancer.Balancer, image
 	return took, len(done.Started)+len(done.Cancelled) > 0, nil
 }
 
-// awaitRound waits for the interval, or for a change since an image, which may be nil. It looks for one after each gap.
+// awaitRound waits until the next round is due. It always waits for gap. After that it returns when the interval has passed, when an
+// operator has asked for a change, or when the metadata has changed since seen in a way that concerns the balancer. It compares images at
+// most once in minRoundGap, and not at all if seen is nil.
 func (s *Server) awaitRound(ctx context.Context, seen *metadata.Image, interval, gap time.Duration) {
 	regular := time.NewTimer(interval)
 	rest := time.NewTimer(gap)
@@ -283,7 +285,8 @@ func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *
 		return nil, err
 	}
 	if invalid == nil && asked.Preview != nil && len(asked.Preview.Replicas)+len(asked.Preview.Demote) > 0 {
-		// The planner knows no releases and no policies. Those also bind the moves that a client plans itself while the balancer is off.
+		// The planner checks neither the processes' releases nor topic policies, so the rules judge the previewed change too, without
+		// storing it. Both also bind the moves that a client plans itself while the balancer is off.
 		_, invalid = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
 			_, err := m.ChangeBalancer(&balance.Change{Replicas: asked.Preview.Replicas, Demote: asked.Preview.Demote})
 			return rules.Decision{}, err

@@ -63,9 +63,10 @@ type member struct {
 
 	// join and sync are the requests that wait; zero when there is none.
 	join, sync Ticket
-	// isNew means that the member waits in its first JoinGroup, so that waiting does not keep it alive forever.
+	// isNew is set while the member waits in its first JoinGroup. A waiting request keeps other members alive, but a new member expires
+	// after newMemberJoinTimeout, because its client may have gone.
 	isNew bool
-	// session is when the member is taken for dead.
+	// session fires when the member's session times out.
 	session alarm
 }
 
@@ -91,7 +92,7 @@ func (m *member) matches(protocols []protocol) bool {
 	})
 }
 
-// vote is the member's favourite among candidates.
+// vote returns the first of the member's protocols that is among the candidates.
 func (m *member) vote(candidates map[string]bool) string {
 	for _, p := range m.protocols {
 		if candidates[p.Name] {
@@ -111,7 +112,7 @@ type Group struct {
 
 	// protocolType is empty for a group that never had members.
 	protocolType string
-	// protocol is the one that was chosen for the generation; nil when there is none.
+	// protocol is the assignment strategy that was chosen for the generation; nil when there is none.
 	protocol   *string
 	generation int32
 	// assigning is the generation for which the leader has sent its assignment, which is accepted only once.
@@ -128,7 +129,7 @@ type Group struct {
 	members map[string]*member
 	// order is the members in the order in which they came.
 	order []*member
-	// static returns the member of an instance id.
+	// static has the static members by their instance ids.
 	static map[string]*member
 	// pendingJoin holds the member ids that were handed out but not used yet, with their expiry.
 	pendingJoin map[string]*alarm
@@ -219,7 +220,7 @@ func (g *Group) record(assignments map[string][]byte) *Record {
 	return g.recordOf(&v)
 }
 
-// creationRecord means that the group exists and has no members yet, whatever has been going on since.
+// creationRecord returns the record of a new group without members, even if members have joined it in memory since.
 func (g *Group) creationRecord() *Record {
 	v := kmsg.NewGroupMetadataValue()
 	v.CurrentStateTimestamp = g.sinceMs
@@ -230,7 +231,7 @@ func (g *Group) recordOf(v *kmsg.GroupMetadataValue) *Record {
 	return &Record{kind: groupRecord, groupID: g.id, producerID: noProducer, metadata: v, group: g}
 }
 
-// noteStored follows a record of the group.
+// noteStored sets g.stored when a record of the group is applied, and returns a function that undoes that.
 func (g *Group) noteStored(v *kmsg.GroupMetadataValue) (undo func()) {
 	isStatic := func(m kmsg.GroupMetadataValueMember) bool { return m.InstanceID != nil }
 	if !slices.ContainsFunc(v.Members, isStatic) {
@@ -274,7 +275,7 @@ func (g *Group) countProtocols(m *member, by int) {
 	g.supported = membership.CountAll(g.supported, names, by)
 }
 
-// drop takes a member out of the lists and returns the lead to the one that has been there longest.
+// drop takes a member out of the group's lists. If it was the leader, the member that has been there longest takes over.
 func (g *Group) drop(m *member) {
 	delete(g.members, m.id)
 	g.order = slices.DeleteFunc(g.order, func(o *member) bool { return o == m })
@@ -309,8 +310,8 @@ func (g *Group) supports(protocolType string, protocols []protocol) bool {
 	})
 }
 
-// selectProtocol is the protocol that most members like best among those that all support. Of equally liked ones it is the
-// one that Apache Kafka takes, which is the first in the order of its table of votes.
+// selectProtocol returns the protocol with the most votes. Each member votes for its first choice among the protocols that all support. A
+// tie is decided as in Apache Kafka, which takes the first in the iteration order of its HashMap of votes.
 func (g *Group) selectProtocol() string {
 	candidates := map[string]bool{}
 	for name, n := range g.supported {
@@ -325,7 +326,8 @@ func (g *Group) selectProtocol() string {
 	}
 	for _, m := range g.order {
 		v := m.vote(candidates)
-		if best == "" || votes[v] > votes[best] || votes[v] == votes[best] && hash.TableSlot(v, len(votes)) < hash.TableSlot(best, len(votes)) {
+		winsTie := votes[v] == votes[best] && hash.TableSlot(v, len(votes)) < hash.TableSlot(best, len(votes))
+		if best == "" || votes[v] > votes[best] || winsTie {
 			best = v
 		}
 	}
@@ -356,11 +358,12 @@ func (g *Group) rebalanceTimeout() time.Duration {
 	return time.Duration(longest) * time.Millisecond
 }
 
-// validateMember finds who asks: a member by its id, which for a static member must be the one of its instance.
+// validateMember returns the member that has sent a request. For a static member, the member id must be the current one of its instance id.
 func (g *Group) validateMember(memberID string, instanceID *string) (*member, errcode.Code) {
 	if instanceID != nil {
 		owner := g.static[*instanceID]
-		// A client without an id is no predecessor. It may be the owner, which has not got the response to its join.
+		// A client without a member id is not fenced, which would be fatal. It may be the instance's current member, which has not got the
+		// response to its join.
 		if owner == nil || memberID == "" {
 			return nil, errcode.UnknownMemberId
 		}
@@ -375,7 +378,8 @@ func (g *Group) validateMember(memberID string, instanceID *string) (*member, er
 	return m, errcode.None
 }
 
-// SubscribedTo says whether members consume a topic; when their subscriptions cannot be read, consumers may.
+// SubscribedTo reports whether members consume a topic. A group of consumers whose subscriptions cannot be read counts as consuming every
+// topic.
 func (g *Group) SubscribedTo(topic string) bool {
 	if g.subscribed == nil {
 		return g.protocolType == consumerProtocolType
@@ -402,7 +406,8 @@ func (g *Group) subscriptions() map[string]struct{} {
 			return nil
 		}
 		for _, name := range names {
-			// Both forms, since without the image it is unknown whether the prefix is really a tenant's.
+			// A tenant's members name topics without the tenant's prefix. Without the image it is unknown whether the group's prefix is
+			// really a tenant's, so both forms count.
 			topics[name] = struct{}{}
 			topics[tenant.PrefixOf(g.id).Add(name)] = struct{}{}
 		}

@@ -24,7 +24,7 @@ const (
 	joinMemberIDRequired = 4
 	// joinSkipAssignment is the first version that can tell a returning static leader not to assign (KIP-814).
 	joinSkipAssignment = 9
-	// absentPause is the shortest time between looks for members of a group that are all away.
+	// absentPause is the shortest time between two attempts to complete a join phase in which no static member has rejoined.
 	absentPause = 100 * time.Millisecond
 )
 
@@ -111,7 +111,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	}
 	protocols := protocolsOf(req)
 	if err := m.checkJoin(now, g, c, protocols); err != nil {
-		if m.forgetPending(g, req.MemberID) { // The others may have waited only for this one.
+		if m.forgetPending(g, req.MemberID) { // The join phase may have waited only for this member.
 			m.completeIfJoined(now, g, out)
 		}
 		out.Answer(t, JoinError(req.MemberID, errcode.Of(err)))
@@ -180,7 +180,7 @@ func (m *Machine) hasRoomFor(g *Group, req *kmsg.JoinGroupRequest) bool {
 	}
 }
 
-// joinNew is the join of someone without a member id.
+// joinNew handles a JoinGroup without a member id.
 func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols []protocol, out *Effects) {
 	req := c.Request
 	if req.InstanceID != nil {
@@ -205,7 +205,8 @@ func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols 
 	out.Answer(t, JoinError(id, errcode.MemberIdRequired))
 }
 
-// newMemberID begins with as much of a client id or an instance id as fits into a string of the group's record.
+// newMemberID returns a client id or an instance id followed by a uuid. The name is cut if the result would not fit into a string of the
+// group's record.
 func (m *Machine) newMemberID(name string) string {
 	suffix := "-" + m.config.NewUUID()
 	if room := math.MaxInt16 - len(suffix); len(name) > room {
@@ -231,12 +232,12 @@ func (m *Machine) expirePending(now time.Time, g *Group, id string, out *Effects
 	m.completeIfJoined(now, g, out)
 }
 
-// joinAgain is the join of someone who has a member id.
+// joinAgain handles a JoinGroup with a member id: of a member, or of a client that has just been given that id.
 func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocols []protocol, out *Effects) {
 	req := c.Request
 	if g.pendingJoin[req.MemberID] != nil {
 		if req.InstanceID != nil {
-			// Such ids are given out to dynamic members only.
+			// Only dynamic members are given pending ids.
 			out.Answer(t, JoinError("", errcode.UnknownServerError))
 			return
 		}
@@ -357,8 +358,8 @@ func (m *Machine) awaitMembers(now time.Time, g *Group, out *Effects) {
 	m.alarms.set(&g.joinAlarm, now.Add(g.rebalanceTimeout()))
 }
 
-// delayInitial waits for more members of a group that had none, as long as new ones keep coming and the rebalance timeout
-// is not used up.
+// delayInitial keeps the first join phase of a group open for delay (KIP-134). If a member has joined meanwhile, it waits again, until the
+// remaining part of the rebalance timeout is used up.
 func (m *Machine) delayInitial(now time.Time, g *Group, delay, remaining time.Duration) {
 	g.joinAlarm.fire = func(now time.Time, out *Effects) {
 		if !g.newMemberAdded || remaining == 0 {
@@ -393,7 +394,8 @@ func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 	m.storeStaticIDs(g, out)
 	for _, mem := range g.order {
 		if mem.isStatic() && mem.hasJoined() {
-			// It learns its id once that is durable. The record may also be an earlier one that is still being written.
+			// A static member must not learn its id before the record with that id is durable, so this answer waits for the log. That
+			// record may also be from an earlier command, and still be on its way.
 			out.Answer(g.takeJoin(mem), joined(g, mem))
 		} else {
 			m.answerJoin(g, mem, joined(g, mem), out)
@@ -448,7 +450,7 @@ func (m *Machine) remove(g *Group, mem *member, out *Effects) {
 func (m *Machine) expireSession(now time.Time, g *Group, mem *member, out *Effects) {
 	wasRemoved := g.members[mem.id] != mem
 	waitsForUs := mem.hasJoined() || mem.sync != 0
-	if wasRemoved || waitsForUs && !mem.isNew {
+	if wasRemoved || (waitsForUs && !mem.isNew) {
 		return
 	}
 	m.config.Logger.Info("member session expired", "group", g.id, "member", mem.id)

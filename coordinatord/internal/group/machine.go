@@ -35,7 +35,7 @@ type Machine struct {
 	hashes      *membership.Hashes
 	links       []linkMatcher
 
-	// charged is what the groups of tenants count as, and touched the groups for which that may be outdated.
+	// charged is what each group of a tenant counts towards the tenant's limits. touched has the groups whose charges may be outdated.
 	charged map[string]charge
 	touched map[string]struct{}
 
@@ -43,11 +43,13 @@ type Machine struct {
 	rebalances map[string]int64
 }
 
-// slot is a group by both views: the newest one, by which commands are decided, and the durable one, which clients
-// read. They differ while the group's creation, conversion or deletion is in progress. Only the newest one has alarms.
+// slot holds two views of a group. Commands are decided by the newest view, which includes records that are not durable yet. Listings and
+// descriptions read the durable view. The two differ while the group's creation, conversion or deletion is being written. Only the newest
+// view has alarms.
 type slot struct {
 	newest, durable anyGroup
-	// arriving is set once a member of the group in a link's source has sent a request here. It is not in the log.
+	// arriving is set once a member that comes from the same group in a mirror link's source cluster has sent a request here. It is not in
+	// the log.
 	arriving bool
 	// changedMs is the last timestampMs among the group's records. For an empty modern group, that is when its last member went.
 	changedMs int64
@@ -266,7 +268,7 @@ func (m *Machine) Commit(now time.Time, offset int64, r *Record, out *Effects) {
 	m.settle(now, r, errcode.None, out)
 }
 
-// settle does what follows a record's outcome, unless its group has been replaced.
+// settle calls the record's callback once the record has been committed or rolled back, unless its group has been replaced meanwhile.
 func (m *Machine) settle(now time.Time, r *Record, reason errcode.Code, out *Effects) {
 	if r.settled != nil && m.find(r.groupID) == r.group {
 		r.settled(now, reason, out)
@@ -380,7 +382,8 @@ func (m *Machine) Loaded(now time.Time, out *Effects) {
 // Due is when Tick has something to do.
 func (m *Machine) Due() time.Time { return m.alarms.next() }
 
-// Tick fires the alarms that are due, up to one that has records written: the next one must see what they change.
+// Tick fires the alarms that are due. It stops after the first that writes records, because those are applied only after Tick returns, and
+// the next alarm must see their effect.
 func (m *Machine) Tick(now time.Time, out *Effects) {
 	defer m.settleCharges()
 	for len(out.Records()) == 0 {
@@ -410,6 +413,7 @@ func (m *Machine) slotOf(id string) *slot {
 	return s
 }
 
+// tidy removes the slot of a group that exists in neither view.
 func (m *Machine) tidy(id string) {
 	if s := m.groups[id]; s != nil && s.newest == nil && s.durable == nil {
 		delete(m.groups, id)
@@ -417,7 +421,7 @@ func (m *Machine) tidy(id string) {
 	}
 }
 
-// create creates a group that the caller then has written.
+// create returns a new classic group. It becomes part of the machine only when the caller appends its record.
 func (m *Machine) create(now time.Time, id string) *Group {
 	g := newGroup(id, now.UnixMilli())
 	m.prepareAlarms(g)

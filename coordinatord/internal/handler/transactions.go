@@ -53,8 +53,8 @@ const (
 	addSeveral = 4
 	// endBumps is the first version of EndTxn that bumps the producer epoch.
 	endBumps = 5
-	// bumping is the transaction.version of clients whose transactions have an epoch each.
-	bumping int16 = 2
+	// epochPerTransaction is the transaction.version in which each transaction has a producer epoch of its own (KIP-890).
+	epochPerTransaction int16 = 2
 )
 
 // maxConcurrentAdds bounds the transactions of one request that wait for the log together.
@@ -87,8 +87,9 @@ func doTxn[A any](ctx context.Context, h *Transactions, c call, command txn.Comm
 	return own, errcode.Of(err), nil
 }
 
-// assignProducer executes an Init or an End. While the shard asks for a producer id, it puts one into newID, which is the command's
-// field for that, and repeats the command. A refusal has no producer.
+// assignProducer executes an Init or an End, and returns the producer's id and epoch, or none with a refusal. The shard does no IO, so if it
+// needs a new producer id, it says so in its reply. assignProducer then allocates one, stores it through newID, which points into the
+// command, and repeats the command.
 func (h *Transactions) assignProducer(ctx context.Context, c call, command txn.Command, newID *int64) (txn.Producer, errcode.Code, error) {
 	none := txn.Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoProducerEpoch}
 	for {
@@ -108,8 +109,9 @@ func (h *Transactions) assignProducer(ctx context.Context, c call, command txn.C
 	}
 }
 
-// olderFenced is PRODUCER_FENCED in the words of clients that do not know it.
-func olderFenced(code errcode.Code, version, since int16) errcode.Code {
+// fencedForVersion replaces PRODUCER_FENCED by INVALID_PRODUCER_EPOCH if the request's version is below since, because such a client does
+// not know the first code.
+func fencedForVersion(code errcode.Code, version, since int16) errcode.Code {
 	if code == errcode.ProducerFenced && version < since {
 		return errcode.InvalidProducerEpoch
 	}
@@ -137,7 +139,7 @@ func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.Ini
 	producer, code, err := h.assignProducer(ctx, c, command, &command.NewProducerID)
 	r.ProducerID = producer.ID
 	r.ProducerEpoch = producer.Epoch
-	r.ErrorCode = int16(olderFenced(code, req.Version, fencedInit))
+	r.ErrorCode = int16(fencedForVersion(code, req.Version, fencedInit))
 	return r, err
 }
 
@@ -207,7 +209,7 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 				codes[i] = errcode.UnknownTopicOrPartition
 			}
 		}
-	case refuseMirrors(image, partitions, codes):
+	case refuseMirrors(image, partitions, codes): // It has set the codes.
 	case t.TransactionalID == "":
 		fill(codes, errcode.InvalidRequest)
 	case t.VerifyOnly:
@@ -220,13 +222,13 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 	default:
 		command := &txn.Add{ID: t.TransactionalID, Producer: producer, Partitions: partitions}
 		if version >= addSeveral {
-			command.Version = bumping
+			command.Version = epochPerTransaction
 		}
 		code, err := h.add(ctx, c, command)
 		if err != nil {
 			return answer, err
 		}
-		fill(codes, olderFenced(code, version, fencedAdd))
+		fill(codes, fencedForVersion(code, version, fencedAdd))
 	}
 	for _, topic := range t.Topics {
 		out := kmsg.NewAddPartitionsToTxnResponseTransactionTopic()
@@ -259,7 +261,7 @@ func refuseMirrors(image metadata.Reader, partitions []kafka.TopicPartition, cod
 	return true
 }
 
-// distinct names every topic and partition once, and no topic without partitions, as Apache Kafka answers to verifications.
+// distinct removes repeated topics and partitions, and topics without partitions, as Apache Kafka does in its answer to a verification.
 func distinct(topics []kmsg.AddPartitionsToTxnRequestTransactionTopic) []kmsg.AddPartitionsToTxnRequestTransactionTopic {
 	var once []kmsg.AddPartitionsToTxnRequestTransactionTopic
 	place := make(map[string]int, len(topics))
@@ -315,7 +317,7 @@ func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffs
 	code, err := h.add(ctx, c, &txn.Add{
 		ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: []kafka.TopicPartition{partition},
 	})
-	return &kmsg.AddOffsetsToTxnResponse{ErrorCode: int16(olderFenced(code, req.Version, fencedAdd))}, err
+	return &kmsg.AddOffsetsToTxnResponse{ErrorCode: int16(fencedForVersion(code, req.Version, fencedAdd))}, err
 }
 
 // From version 5 on, EndTxn returns the producer's next id and epoch.
@@ -332,12 +334,12 @@ func (h *Transactions) endTxn(ctx context.Context, c call, req *kmsg.EndTxnReque
 		NewProducerID: recordbatch.NoProducerID,
 	}
 	if req.Version >= endBumps {
-		command.Version = bumping
+		command.Version = epochPerTransaction
 	}
 	producer, code, err := h.assignProducer(ctx, c, command, &command.NewProducerID)
 	r.ProducerID = producer.ID
 	r.ProducerEpoch = producer.Epoch
-	r.ErrorCode = int16(olderFenced(code, req.Version, fencedEnd))
+	r.ErrorCode = int16(fencedForVersion(code, req.Version, fencedEnd))
 	return r, err
 }
 

@@ -34,10 +34,10 @@ const (
 	maxInFlight = 16
 	// maxMarkers bounds one request.
 	maxMarkers = 1000
-	// watchAfter is how long a request is in progress before anybody looks whether its node still leads.
+	// watchAfter is how long a request runs before watch begins to check that its node is still a leader.
 	watchAfter = time.Second
-	// unknownGrace is how long to wait for an unknown partition of a transaction that another instance, possibly with newer
-	// metadata, began to end.
+	// unknownGrace is how long the marker of a resumed transaction waits for a partition that the image lacks, before the partition counts
+	// as deleted. The instance that began to end the transaction may have had newer metadata.
 	unknownGrace = 3 * time.Second
 )
 
@@ -53,9 +53,9 @@ type Marker struct {
 	// Version is the transaction.version in effect for the transaction.
 	Version    int16
 	Partitions []kafka.TopicPartition
-	// Resumed means that another instance may have begun with it.
+	// Resumed means that an earlier owner of the shard may have written the marker to some of the partitions.
 	Resumed bool
-	// Wanted reports whether the marker is still this instance's business.
+	// Wanted reports whether this instance is still responsible for the marker.
 	Wanted func() bool
 	// Done is called once, when every partition has its marker.
 	Done func()
@@ -96,7 +96,7 @@ type pending struct {
 	Marker
 	began time.Time
 	mu    sync.Mutex
-	// written has an element for each partition, of which left are false.
+	// written has an element for each partition, and left counts those that are false.
 	written []bool
 	left    int
 }
@@ -125,6 +125,7 @@ type Sender struct {
 	queues  map[destination]*queue
 	running sync.WaitGroup
 
+	// gate holds commit markers back while a recovery point is taken.
 	gate gate
 }
 
@@ -151,7 +152,7 @@ func (s *Sender) Close() {
 	s.workers.Close()
 }
 
-// Send has a marker written. It returns at once.
+// Send starts to write a marker to all its partitions. It returns at once.
 func (s *Sender) Send(m Marker) {
 	p := &pending{Marker: m, written: make([]bool, len(m.Partitions)), left: len(m.Partitions), began: time.Now()}
 	if !m.Commit || s.gate.pass(p) {
@@ -161,7 +162,7 @@ func (s *Sender) Send(m Marker) {
 
 func (s *Sender) begin(p *pending) { s.route(p.unwritten()) }
 
-// route puts parts where they go by the newest metadata.
+// route queues each part for its destination in the newest image. A part whose destination is not known yet is retried.
 func (s *Sender) route(parts []part) {
 	image := s.config.Image()
 	var later []part
@@ -189,11 +190,15 @@ func (s *Sender) route(parts []part) {
 	s.retry(later)
 }
 
+// whereabouts says whether a part has a destination.
 type whereabouts int8
 
 const (
+	// there means that the destination is known.
 	there whereabouts = iota
+	// gone means that the partition needs no marker: it was deleted, or has become a mirror.
 	gone
+	// unclear means that the partition has no leader, or that the image may not have it yet.
 	unclear
 )
 
@@ -261,7 +266,7 @@ func (s *Sender) work(d destination, q *queue) {
 	}
 }
 
-// send sends parts and looks what became of each.
+// send sends parts in one request, and retries those that were not written.
 func (s *Sender) send(d destination, batch []part) {
 	codes, err := s.request(d, batch)
 	var again []part
@@ -281,7 +286,7 @@ func (s *Sender) send(d destination, batch []part) {
 			continue
 		case code == errcode.TransactionCoordinatorFenced, !retriable(code):
 			s.config.Logger.Warn("transaction marker was refused", s.about(p, code)...)
-			p.attempts += 10 // there is no hurry
+			p.attempts += 10 // A quick retry would fail too, so the backoff goes to its maximum.
 		}
 		p.attempts++
 		again = append(again, p)

@@ -30,7 +30,7 @@ type Host interface {
 	// WriteMarkers writes a transaction's markers, retrying indefinitely, and then submits MarkersWritten. A write in progress for
 	// the same transaction continues.
 	WriteMarkers(t *Transaction, resumed bool)
-	// Abandon has transactions aborted whose time is over, with an Abandon for each.
+	// Abandon aborts the transactions that have timed out, by submitting an Abandon command for each.
 	Abandon(list []Abandon)
 }
 
@@ -45,7 +45,7 @@ type Config struct {
 	WasSuspended func(id string, now time.Time, period time.Duration) bool
 	// OfDeletedTenant, if set, reports whether the deletion of an id's tenant is on record.
 	OfDeletedTenant func(id string) bool
-	// AbortInterval is how often transactions are looked for whose time is over.
+	// AbortInterval is how often the machine looks for transactions that have timed out.
 	AbortInterval time.Duration
 	// Expiration is how long a transactional id is kept after its last use, ExpireInterval how often such ids are looked for.
 	Expiration     func() time.Duration
@@ -69,7 +69,7 @@ type Machine struct {
 	parked map[string][]parked
 	// written are the transactions whose markers are written but whose completion is not in the log yet.
 	written map[string]bool
-	// ended are the ids with parked commands whose transaction's end has just been decided.
+	// ended are the ids whose parked commands can resume, because the completion of their transaction has just been written.
 	ended []string
 	// evictAfter is when a tenant's idle ids may be looked for again.
 	evictAfter map[tenant.Prefix]time.Time
@@ -79,15 +79,16 @@ type Machine struct {
 	lookAgain time.Time
 }
 
-// slot is a transactional id by both views: the newest one, by which commands are decided, and the durable one, which
-// listings show.
+// slot holds two views of a transactional id. Commands are decided by the newest view, which includes records that are not durable yet.
+// Listings show the durable view.
 type slot struct {
 	newest, durable *Transaction
 	// began is the durable StartMs by the monotonic clock, so that a jump of the date neither ends a transaction nor prolongs it.
 	began time.Time
 }
 
-// setDurable takes a start in the future for now: the date has gone back since.
+// setDurable sets the durable view, and began if a new transaction has started. A start in the future counts as now, because the date must
+// have gone back since.
 func (s *slot) setDurable(now time.Time, t *Transaction) {
 	if t != nil && (s.durable == nil || s.durable.StartMs != t.StartMs) {
 		age := now.Sub(time.UnixMilli(t.StartMs))
@@ -190,8 +191,8 @@ func (m *Machine) decide(now time.Time, c Command, out *Effects) Reply {
 	return nil
 }
 
-// resume executes the commands that have waited for a transaction's end, one at a time: each must see what the one before
-// has written.
+// resume executes the commands that have waited for a transaction's end. It stops after a command that writes a record, because the next
+// command must see that record. Commit calls it again.
 func (m *Machine) resume(now time.Time, id string, out *Effects) {
 	waiting := m.parked[id]
 	for len(waiting) > 0 && !writes(out, id) {
@@ -224,7 +225,8 @@ func (m *Machine) Apply(r *Record) {
 	m.setNewest(s, r.state)
 }
 
-// Commit changes the durable view, and has done what the new state asks for.
+// Commit changes the durable view. Once a decision to commit or abort is durable, it starts the writing of the markers. It then resumes
+// parked commands.
 func (m *Machine) Commit(now time.Time, _ int64, r *Record, out *Effects) {
 	s := m.ids[r.id]
 	s.setDurable(now, r.state)
@@ -300,7 +302,7 @@ func (m *Machine) newest(id string) *Transaction {
 	return nil
 }
 
-// write has a state written.
+// write appends the record of a transaction's new state.
 func (m *Machine) write(t *Transaction, out *Effects) {
 	r := &Record{id: t.ID, state: t}
 	if m.config.Version() >= 1 {

@@ -55,8 +55,8 @@ func (f *fetching) planCold(cold []int, room int, quota int32) *coldPlan {
 	return &coldPlan{parts: parts, waiting: waiting, room: min(room, keepable), quota: quota}
 }
 
-// next returns the partitions to read now. leads says that no local records come before them.
-func (c *coldPlan) next(leads bool) []*coldPart {
+// next returns the partitions to read now. comesFirst says that no local records come before them.
+func (c *coldPlan) next(comesFirst bool) []*coldPart {
 	c.wave = nil
 	for ; len(c.waiting) > 0 && c.quota > 0 && c.started < maxColdReads; c.waiting = c.waiting[1:] {
 		p := &c.parts[c.waiting[0]]
@@ -75,7 +75,7 @@ func (c *coldPlan) next(leads bool) []*coldPart {
 	}
 	// As for local reads, the first partition gives something even if it is more than was asked for.
 	first := slices.IndexFunc(c.parts, func(p coldPart) bool { return p.resumed || p.allowed > 0 })
-	if leads && first >= 0 {
+	if comesFirst && first >= 0 {
 		c.parts[first].minOne = true
 	}
 	return c.wave

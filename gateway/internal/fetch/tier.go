@@ -24,19 +24,23 @@ import (
 // fetch of the connection delivers the records.
 //
 // While clients produce, these reads first wait for their turn (package pacer), for up to half of that time, and bring less.
+//
+// In the names here, "cold" means "from the remote tier".
 
 // maxWaitWithRecords bounds the wait for a turn of a fetch that has records of other partitions already.
 const maxWaitWithRecords = 50 * time.Millisecond
 
-// readTier reads the partitions that the nodes have marked.
+// readTier reads from the remote tier the partitions whose results the nodes have marked as Tiered.
 func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	var cold []int
 	left := int(maxBytes)
-	leads := false
+	// comesFirst means that no local records precede the first remote partition. The first remote batch may then exceed the limits, as the
+	// first batch of any response may.
+	comesFirst := false
 	for i := range f.results {
 		res := &f.results[i]
 		if res.Tiered && res.Error == errcode.None {
-			leads = leads || left == int(maxBytes)
+			comesFirst = comesFirst || left == int(maxBytes)
 			cold = append(cold, i)
 		}
 		left -= res.Records.Len()
@@ -45,8 +49,9 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 		return
 	}
 	room := max(left, 0)
-	if leads {
-		// Partitions take turns to be the first: if the local ones behind it took everything each time, it would never be read.
+	if comesFirst {
+		// The local partitions behind it may have filled the response. If they did so in every fetch, the remote partition would never be
+		// read. So n remote partitions get at least n/(n+1) of the limit, and fit cuts the local records afterwards.
 		room = max(room, int(maxBytes)-int(maxBytes)/(len(cold)+1))
 	}
 	longest := f.h.RemoteFetchMaxWait(f.r)
@@ -61,12 +66,12 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	plan := f.planCold(cold, room, quota)
 	// Reads that end early leave their room to further partitions.
 	for more := true; more; more = waiting.Err() == nil && plan.reclaim() {
-		for _, p := range plan.next(leads) {
+		for _, p := range plan.next(comesFirst) {
 			f.startCold(ctx, p, max(0, turn-f.h.Now().Sub(began)))
 		}
 		f.awaitCold(waiting, plan.parts, left < int(maxBytes))
 	}
-	f.deliverCold(ctx, plan.parts, room, leads)
+	f.deliverCold(ctx, plan.parts, room, comesFirst)
 }
 
 // coldPart is a partition of a fetch that is read from the remote tier.
@@ -118,7 +123,8 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 		if granted == 0 {
 			return nil, nil
 		}
-		// A batch that is larger than the grant, but not than what was asked for, comes all the same.
+		// If the pacer has granted less than the partition's share, the first batch is returned even if it exceeds the grant.
+		// MaxFirstBatchBytes still bounds it.
 		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
 		called := h.Now()
 		arrived := h.Load.AwaitTier(owner, called)
@@ -131,6 +137,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 			}
 			h.Load.ReadFromTier(call)
 		}
+		// Tiering has withheld a large first batch and named its size. Reserve that much memory, and ask again.
 		if err == nil && got.WithheldBytes > 0 {
 			read.room = account.ReserveAhead(ctx, got.WithheldBytes)
 			if read.room != nil {
@@ -148,7 +155,8 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 	})
 }
 
-// awaitCold waits for the reads of a fetch. One that was late for an earlier fetch does not hold up the records of others again.
+// awaitCold waits for the reads that this fetch has started. It waits for a read that an earlier fetch has started only while the response
+// has no records, so that one slow read does not delay the other partitions again and again.
 func (f *fetching) awaitCold(ctx context.Context, parts []coldPart, hasRecords bool) {
 	called := f.r.Trace.Now()
 	for {
@@ -171,7 +179,8 @@ func (f *fetching) awaitCold(ctx context.Context, parts []coldPart, hasRecords b
 				awaitsNew = true
 			}
 		}
-		if !awaitsNew && (!awaitsResumed || hasRecords) {
+		mustWait := awaitsNew || (awaitsResumed && !hasRecords)
+		if !mustWait {
 			return
 		}
 		select {
@@ -183,7 +192,7 @@ func (f *fetching) awaitCold(ctx context.Context, parts []coldPart, hasRecords b
 
 // deliverCold puts the finished reads into the response, within room bytes, and leaves the others for a later fetch. If no local
 // records come before them, the first records are delivered whatever their size.
-func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, leads bool) {
+func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, comesFirst bool) {
 	var later []*coldRead
 	for i := range parts {
 		p := &parts[i]
@@ -192,16 +201,17 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 		}
 		f.noteLateTier(p)
 		f.results[p.index].AbortedTransactions = nil // The read has its own copy of those of the local log.
-		if !p.arrived || !leads && p.read.bytes > max(0, min(room, int(f.reads[p.index].MaxBytes))) {
+		// The size may be read only after the read has arrived.
+		if !p.arrived || (!comesFirst && p.read.bytes > max(0, min(room, int(f.reads[p.index].MaxBytes)))) {
 			later = append(later, p.read)
 			continue
 		}
 		size := p.read.bytes
 		room -= size
-		leads = leads && size == 0
+		comesFirst = comesFirst && size == 0
 		res := &f.results[p.index]
 		got := p.read.result.Swap(nil)
-		if got != nil || p.read.err != nil { // Otherwise the pacer has refused it, and it is still its turn.
+		if got != nil || p.read.err != nil { // Otherwise the pacer has refused the read, and the partition keeps its turn.
 			f.conn.coldReads.served(p.read.partition)
 		}
 		if p.read.room != nil {
@@ -213,7 +223,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 			panic(p.read.fault) //nolint:forbidigo // the read has panicked, and here that costs one connection
 		case p.read.err != nil:
 			f.coldFailed(p.index, p.read.err)
-		case got == nil:
+		case got == nil: // The pacer has refused the read.
 		case size == recordbatch.HeaderSize && got.EndOffset == res.LocalLogStart && f.readAfterGap(ctx, p.index, p.maxBytes, p.minOne):
 			got.Records.Release()
 		default:
@@ -250,8 +260,8 @@ func (f *fetching) readAfterGap(ctx context.Context, i int, maxBytes int32, minO
 	return true
 }
 
-// mergeAborted puts the transactions that ended in the remote part, and those that ended in the local one, together, as far as
-// they began before the records' end.
+// mergeAborted returns the aborted transactions of a remote read, together with those whose markers are in the local log and that began
+// before the end of the records read.
 func mergeAborted(got *storagerpc.TierRead, local []storage.AbortedTransaction) []storage.AbortedTransaction {
 	out := got.AbortedTransactions
 	for _, a := range local {
@@ -296,7 +306,8 @@ func (f *fetching) holdFailedColdReads(ctx context.Context, deadline time.Time) 
 		return
 	}
 	delay := deadline.Sub(f.h.Now())
-	if failed < len(f.results) || f.watch != nil && failed < f.session.Size {
+	hasHealthy := failed < len(f.results) || (f.watch != nil && failed < f.session.Size) // A session may have parked partitions.
+	if hasHealthy {
 		delay = min(delay, f.h.RemoteFetchMaxWait(f.r))
 	}
 	_ = lifecycle.Sleep(ctx, delay) // the response is the same if the wait is cut short

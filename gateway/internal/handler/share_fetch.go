@@ -28,7 +28,8 @@ const (
 
 	// shareErrorPause keeps clients, which fetch again at once, from spinning on a partition that fails, or on a paused connection.
 	shareErrorPause = 100 * time.Millisecond
-	// shareBytesWithoutTurn keeps new or idle sessions that find a backlog from taking a node from the other tenants.
+	// shareBytesWithoutTurn limits a read that takes no turn in the fair queue, in a cluster with tenants. Without it, new or idle sessions
+	// that find a backlog could take a node from the other tenants.
 	shareBytesWithoutTurn = 256 << 10
 )
 
@@ -43,7 +44,8 @@ type shareFetching struct {
 	maxBytes         int
 	bytes, coldBytes int
 	records          int64
-	// withheldBytes is the largest batch that a node has left alone, for which the next fetch needs room. It ends the wait.
+	// withheldBytes is the size of the largest batch that a node has withheld because the gateway had reserved no memory for it. The next
+	// fetch reserves that much. A withheld batch ends the wait.
 	withheldBytes int32
 	// failed says that a node has returned an error, moved that the client must learn of a new leader. Both end the wait.
 	failed, moved bool
@@ -125,7 +127,8 @@ func (h *Handlers) beginShareFetch(r *Request, q *kmsg.ShareFetchRequest) (*shar
 	return f, err
 }
 
-// fetch does all its throttling before it acquires: a record that is locked and then held back would lose a delivery.
+// fetch acquires records. It does all its throttling first, because a record that is locked and then held back would use up one of its
+// deliveries.
 func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	h := f.h
 	if !h.shareSessions.BeginAcquiring(&f.r.Conn.Shares) {
@@ -177,7 +180,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	h.releaseShareSession(ctx, h.shareSessions.Fetched(f.ref, f.partitions, f.records), false)
 }
 
-// dropUnshared withholds the records of a share that has ended while the fetch waited. Their locks run out.
+// dropUnshared drops the records of a topic that its owner has stopped sharing with this tenant while the fetch waited. Their locks expire.
 func (f *shareFetching) dropUnshared() {
 	for i := range f.results {
 		if res := &f.results[i]; f.h.ShareEndedSince(f.image, f.r, res.key.TopicID) {
@@ -203,8 +206,9 @@ func (f *shareFetching) leadWithWithheld() {
 	f.partitions[0].Withheld = false
 }
 
-// routePartitions reports each change of leader once, although any gateway could follow it silently. A client that learned of it
-// later would drop the acknowledgements of the records that it holds by then.
+// routePartitions groups the partitions by their leaders. It tells the client of each change of leader once, although the gateway could
+// follow the change silently. A client that learned of the change later would drop the acknowledgements of the records that it holds by
+// then.
 func (f *shareFetching) routePartitions() {
 	f.image = f.h.Image()
 	f.results = make([]shareResult, len(f.partitions))
@@ -231,7 +235,8 @@ func (f *shareFetching) routePartitions() {
 	}
 }
 
-// acquire asks several nodes one after the other, so that MaxRecords holds for all together.
+// acquire locks records at the leaders. With one node, a single call waits and acquires. Several nodes are asked one after the other without
+// a wait, so that MaxRecords holds for all together. If none has records, acquire waits for any of them and asks again.
 func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
 	for len(f.nodes) > 0 && ctx.Err() == nil {
 		if len(f.nodes) == 1 && !f.takesTurns() {
@@ -276,7 +281,7 @@ func (f *shareFetching) maxFirstBatchBytes() int32 {
 	return max(int32(f.maxBytes), f.r.Records.ReservedBytes(), memory.OrdinaryBatchBytes)
 }
 
-// ask returns nil if the node did not respond.
+// ask sends a share fetch to one node. It returns nil if the node did not respond.
 func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, minBytes int, wait time.Duration) *storage.FetchResult {
 	maxBytes := int32(f.maxBytes - f.bytes)
 	if f.hasTenants() && !f.takesTurns() {
@@ -314,6 +319,7 @@ func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, 
 	return res
 }
 
+// take adds a node's result to the response. A nil result fails the node's partitions with NOT_LEADER_OR_FOLLOWER.
 func (f *shareFetching) take(n shareNode, res *storage.FetchResult) {
 	for k, i := range n.indexes {
 		got := &storage.FetchPartitionResult{Error: errcode.NotLeaderOrFollower}

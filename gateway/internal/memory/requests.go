@@ -13,11 +13,18 @@ import (
 //   - Otherwise it must give its memory back once its party has taken the bytes. What a party has not taken is that party's queue,
 //     which may be only a small part of what is free.
 //   - It leaves room for requests that are smaller, or for another party, or of another owner.
+//
+// Each rule applies at two levels: the whole gateway, and the request's owner, which is a tenant or one principal on one host.
+//
+// For example, storage node 3 hangs. Produce requests for it use spare memory until half of the memory is taken. Further ones queue
+// for node 3, until that queue is an eighth of the free memory. The next ones stay in their sockets, while requests for other nodes
+// are still read.
 
 const (
-	// A party's queue must fit so many times into the free memory. Shorter queues make room for a large request that lacks it.
+	// A party's queue is full at 1/queueDivisor of the free memory. While a request waits because the level has no room for it, a queue is
+	// full at 1/shortQueueDivisor, so that the queues shrink and make that room.
 	queueDivisor, shortQueueDivisor = 8, 64
-	// A tenant holds little for a party if that fits so many times into the free memory.
+	// A tenant that holds less than 1/modestDivisor of the free memory for a party may pass that party's full queue.
 	modestDivisor = 64
 	// headroomFactor is how many times its own size a request or a response leaves free, up to 1/headroomDivisor of the limit.
 	headroomFactor, headroomDivisor = 4, 8
@@ -38,7 +45,8 @@ type Request struct {
 
 // requestLevel is a level's part in the accounting of requests; the budget's mutex for requests guards it.
 type requestLevel struct {
-	// heldBytes is wholeBytes, except that no request counts as more than mostBytes. So even the largest is served, and beside others.
+	// wholeBytes is the memory of all requests. heldBytes is the same sum, except that no request counts as more than mostBytes. Admission
+	// goes by heldBytes, so that even the largest request is served, and others beside it.
 	wholeBytes, heldBytes, mostBytes int64
 	// ordinaryBytes leaves out the requests above mostBytes.
 	ordinaryBytes int64
@@ -101,7 +109,8 @@ func (c charge) queueIsFull() bool {
 	return c.share.queuedBytes*divisor > c.level.limitBytes-c.level.heldBytes
 }
 
-// fits lets a party that holds little take the headroom that the others have left.
+// fits reports whether the request leaves enough memory free. It must leave its headroom, unless its party holds less than that: then it
+// leaves what the party holds, plus an eighth of its own size. So a party that holds little can use the headroom that the others have left.
 func (c charge) fits() bool {
 	return c.left() >= min(c.share.heldBytes+c.bytes/headroomDivisor, c.level.headroom(c.bytes))
 }
@@ -110,6 +119,7 @@ func (c charge) isScarce() bool { return c.left() < c.level.limitBytes/4 }
 
 func (c charge) isSpare() bool { return c.left() >= c.level.limitBytes/2 && c.level.lacking == 0 }
 
+// headroom returns how much memory a request or a response of some size leaves free for smaller ones.
 func (l *level) headroom(bytes int64) int64 {
 	return min(headroomFactor*bytes, l.limitBytes/headroomDivisor)
 }
@@ -168,17 +178,20 @@ func (l *Lease) await(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// queueIsFull lets a tenant that holds little pass the gateway's queue, which other tenants' backlogs have filled. At the node it
-// does not wait behind those either. While a large request lacks room, nobody passes: the queues must shrink to make that room.
+// queueIsFull reports whether the request must wait because its party's queue is full at either level.
+//
+// A tenant that holds little for the party passes the gateway's queue, which other tenants' backlogs have filled. Fair sharing then lets it
+// pass those backlogs at the node too. While a large request lacks room, nobody passes: the queues must shrink to make that room.
 func (l *Lease) queueIsFull() bool {
 	modest := l.account.key.Tenant != "" && l.owner.share.heldBytes*modestDivisor < l.gateway.left()
 	passes := modest && !l.gateway.isScarce() && l.gateway.level.lacking == 0
-	return l.owner.queueIsFull() || l.gateway.queueIsFull() && !passes
+	return l.owner.queueIsFull() || (l.gateway.queueIsFull() && !passes)
 }
 
 // lackingLevel returns the level that has no room for the request, or nil.
 func (l *Lease) lackingLevel() *level {
-	// An owner leaves as much as it holds, but its huge requests count only against its next huge one.
+	// A request must leave as much of the gateway's memory free as its owner already holds, so that no set of owners shuts out the next.
+	// What the owner holds in requests above mostBytes counts only if this request is above mostBytes too.
 	own := l.owner.level.ordinaryBytes
 	if l.owner.bytes < l.wholeBytes {
 		own = l.owner.level.wholeBytes
@@ -228,14 +241,16 @@ func (l *Lease) setQueued(bytes, divisor int64) {
 	}
 }
 
-// admitRequests lets the waiting requests in that fit now, from the lines in turn.
+// admitRequests admits the waiting requests that fit now. A line is the waiters of one owner for one party, and the lines are served
+// round-robin: leaveLine moves a served line to the end, which is why i then stays.
 func (p *Budget) admitRequests() {
 	for i := 0; i < len(p.lines); {
 		if l := p.lines[i].next(); l != nil {
 			p.leaveLine(l)
 			l.take()
 			if l.behindQueue && !l.Spare {
-				// Otherwise one free place would let the whole line in. It counts only in part, because its upload may be slow.
+				// The request counts towards its party's queue before it has been read. Otherwise the queue would stay short, and one free
+				// place would let the whole line in. It counts only in part, because its upload may be slow.
 				l.setQueued(l.wholeBytes, shortQueueDivisor)
 			}
 			close(l.granted)

@@ -44,7 +44,7 @@ type conn struct {
 	out    responseWriter
 	// sending is active while out writes.
 	sending transfer
-	// ctx is cancelled when the connection closes; waits also when it starts draining.
+	// ctx is cancelled when the connection closes. waits is cancelled then too, and already when the connection starts draining.
 	ctx       context.Context
 	cancel    context.CancelFunc
 	waits     context.Context
@@ -55,8 +55,9 @@ type conn struct {
 	active atomic.Int64
 	// used is set by the first request other than ApiVersions.
 	used atomic.Bool
-	// works is set by the first request that does more than ask the way. changingPool means that sendToPools has given it a turn.
-	works, changingPool atomic.Bool
+	// doesWork is set by the first request that does more than log in or look up addresses. changingPool means that sendToPools has chosen a
+	// moment at which to retire the connection.
+	doesWork, changingPool atomic.Bool
 	// sentOffsets is set once the client has added offsets to a transaction.
 	sentOffsets atomic.Bool
 	// retiring means that the connection is to end at the next moment that does not disturb its client.
@@ -71,14 +72,15 @@ type conn struct {
 	opened time.Duration
 	// counted means that the connection counts towards its tenant's limits.
 	counted atomic.Bool
-	// reserved means that it has a place in its tenant's reserve instead; the reading goroutine owns it.
+	// reserved means that the connection has a place in its tenant's reserve instead of being counted; the reading goroutine owns the field.
 	reserved bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
 	// clientID is that of the last request; the reading goroutine owns it.
 	clientID *string
-	// lastRead and lastAnswered are numbers of requests; the reading goroutine owns the first. The second is set before the response is
-	// written, so a request that the client sends in reaction to the response finds it.
+	// lastRead and lastAnswered are the numbers of the last request that was read and that was answered. The reading goroutine owns
+	// lastRead. lastAnswered is set before the response is written, so it is up to date for any request that the client sends in reaction to
+	// that response.
 	lastRead     uint64
 	lastAnswered atomic.Uint64
 	// holding means that the reader is busy with a request instead of reading, since heldSince; see lapse.go. unacknowledged means
@@ -99,7 +101,7 @@ type conn struct {
 	// queue are the requests whose responses have not been sent, in order; head is the index of the first.
 	queue []*exchange
 	head  int
-	// running counts the requests that have begun and not ended; order is what they have in common.
+	// running counts the requests that have begun and not ended. They all have the same order, which says what may run beside them.
 	running int
 	order   handler.Order
 	// writing means that a goroutine is sending responses, or about to.
@@ -220,8 +222,8 @@ func (c *conn) readRequests() error {
 		if isRebalance {
 			c.rebalancing.Store(true)
 		}
-		if !c.works.Load() && !asksTheWay(next.Key) {
-			c.works.Store(true)
+		if !c.doesWork.Load() && !asksTheWay(next.Key) {
+			c.doesWork.Store(true)
 		}
 		if sendsOffsets(next.Key) {
 			c.sentOffsets.Store(true)
@@ -293,8 +295,8 @@ func (c *conn) begin(order handler.Order, xs []exchange) error {
 // unsent counts the requests whose responses have not been sent. The mutex is held.
 func (c *conn) unsent() int { return len(c.queue) - c.head }
 
-// openPlaces is how many more requests may be in flight. The wait for the relay is so long that it would use up any fixed number,
-// so only memory bounds those requests. The mutex is held.
+// openPlaces is how many more requests may be in flight. Requests that wait for the relay do not count: they wait so long that they would
+// use up any fixed number, so only memory bounds them. The mutex is held.
 func (c *conn) openPlaces() int {
 	return c.s.config.MaxInFlight + c.state.Produces.Relaying() - c.unsent()
 }

@@ -26,7 +26,7 @@ func asksTheWay(key int16) bool {
 
 // isAstray reports whether a connection works for a tenant of another pool.
 func (c *conn) isAstray() bool {
-	return c.works.Load() && c.info.Tenant != "" && c.whose().Pool != c.s.deps.Handlers.Addresses.Pool()
+	return c.doesWork.Load() && c.info.Tenant != "" && c.whose().Pool != c.s.deps.Handlers.Addresses.Pool()
 }
 
 // sendToPools gives each connection that is astray a moment at which it is retired.

@@ -26,7 +26,7 @@ const (
 	peekSize = 512
 	// largeFrame is the size from which a request counts as large.
 	largeFrame = chunkSize / 2
-	// growStep is how far a body's buffer grows at a time, so that a claimed size alone costs no memory.
+	// growStep is the most that a body's buffer has at first, so that a claimed size alone costs little memory.
 	growStep = 1 << 20
 	// sizeLength is the size of the length in front of a frame.
 	sizeLength = 4
@@ -58,8 +58,9 @@ func (c *chunkPool) get() *[]byte {
 
 func (c *chunkPool) put(b *[]byte) { c.pool.Put(b) }
 
-// frame is a request as it was read, in the first size bytes of data. The rest of data is a copy of the requests that may join its
-// batch, each with its length; they stay in the reader until they are skipped.
+// frame is a request as it was read, in the first size bytes of data. The rest of data is a copy of the requests that may join its batch,
+// each with its length. Those also stay in the reader until skip consumes them, so that one which does not join is read again. count
+// includes the first request.
 type frame struct {
 	data        []byte
 	size, count int
@@ -83,12 +84,14 @@ type frameReader struct {
 	// chunk holds what was read and not used yet, between from and to; it is nil when there is nothing.
 	chunk    *[]byte
 	from, to int
-	large    bool
-	// first is what a TLS connection waits with, so that it holds no chunk while idle.
+	// large means that the last request was large. The next read into the chunk is then limited to peekSize.
+	large bool
+	// first takes the first bytes of a request on a TLS connection, so that the connection holds no chunk while it is idle.
 	first [sizeLength]byte
 	// arrived, if set, reads the TLS records that have come together with the last, so that their requests can form a batch.
 	arrived func(p []byte) int
-	// ready is the function that raw calls, made once; p, n and err are its argument and results.
+	// ready is readReady as a function value, made once so that a read allocates nothing. p, n and err are its arguments and results: it
+	// reads into p, or if p is nil into the chunk up to the index n. It then sets n to the number of bytes read.
 	ready func(fd uintptr) bool
 	p     []byte
 	n     int
@@ -248,8 +251,13 @@ func (r *frameReader) following(b []byte, size, limit int) (requests []byte, cou
 	for count = 1; count < limit && end+sizeLength <= len(b); count++ {
 		next := b[end+sizeLength:]
 		n := int(int32(binary.BigEndian.Uint32(b[end:])))
-		if n < idEnd || n > min(len(next), int(r.max)) || !bytes.Equal(next[:keyAndVersion], b[:keyAndVersion]) ||
-			!bytes.Equal(next[wire.MinHeaderSize:idEnd], b[wire.MinHeaderSize:idEnd]) {
+		isComplete := n >= idEnd && n <= min(len(next), int(r.max))
+		if !isComplete {
+			break
+		}
+		// The correlation id lies between the version and the client id, and differs.
+		isAlike := bytes.Equal(next[:keyAndVersion], b[:keyAndVersion]) && bytes.Equal(next[wire.MinHeaderSize:idEnd], b[wire.MinHeaderSize:idEnd])
+		if !isAlike {
 			break
 		}
 		end += sizeLength + n
@@ -275,7 +283,8 @@ func (r *frameReader) Read(p []byte) (int, error) {
 func (r *frameReader) pooledBody(f *frame, following []byte) error {
 	b := r.buffers.Get(f.size + len(following))
 	copy((*b)[f.size:], following)
-	if err := r.readFull((*b)[r.drain((*b)[:f.size]):f.size]); err != nil {
+	buffered := r.drain((*b)[:f.size])
+	if err := r.readFull((*b)[buffered:f.size]); err != nil {
 		r.buffers.Put(b)
 		return err
 	}
@@ -286,7 +295,7 @@ func (r *frameReader) pooledBody(f *frame, following []byte) error {
 	return nil
 }
 
-// body reads a body into memory of its own, so that whoever answers may keep parts of it.
+// body reads a body into memory of its own, so that the handler may keep parts of it. The buffer doubles as the bytes arrive.
 func (r *frameReader) body(size int) ([]byte, error) {
 	b := make([]byte, min(size, growStep))
 	n := r.drain(b)
@@ -410,6 +419,7 @@ func (r *frameReader) readReady(fd uintptr) bool {
 	return true
 }
 
+// count reports the bytes of a read to received and receiving. It drops an error that came with bytes.
 func (r *frameReader) count(n int, err error) (int, error) {
 	if n > 0 {
 		r.received(n)

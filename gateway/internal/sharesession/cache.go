@@ -36,8 +36,9 @@ const maxPartitions = 1 << 20
 // Conn is a connection's part of the cache, guarded by the cache's mutex. The zero value is a new connection.
 type Conn struct {
 	sessions map[*session]bool
-	fetched  bool
-	// pauses counts the reasons why the connection may acquire no records, and acquiring its fetches that may be doing so.
+	// fetched is set by the connection's first ShareFetch.
+	fetched bool
+	// pauses counts the reasons why the connection may acquire no records. acquiring counts its fetches that may be acquiring records now.
 	pauses, acquiring int
 }
 
@@ -102,7 +103,8 @@ type session struct {
 	cold      bool
 	lastBytes int
 
-	// These bound the epochs that a second connection can have used.
+	// These three bound how many epochs a second connection can have used; see advance. unacknowledged counts the acquired records that were
+	// not acknowledged in this session. secondConnection is set once this gateway has seen the member acknowledge without a session.
 	unacknowledged   int64
 	lastFetch        time.Time
 	secondConnection bool
@@ -124,7 +126,7 @@ func (c *Cache) Size() (sessions, partitions int) {
 
 func (c *Cache) find(q *Request) *session {
 	for _, s := range c.members[q.Member] {
-		if s.conn == q.Conn || q.Node != Unknown && s.node == q.Node {
+		if s.conn == q.Conn || (q.Node != Unknown && s.node == q.Node) {
 			return s
 		}
 	}
@@ -168,10 +170,13 @@ func (c *Cache) Fetch(q *Request, added, forgotten []kafka.TopicIDPartition, max
 func (c *Cache) Acknowledge(q *Request) (Ref, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// A connection that has never fetched may be the client's second one, which only acknowledges. The session is then on another
+	// gateway, or here on the first connection.
+	mayBeSecondConnection := !q.Conn.fetched && (q.OtherGateways || len(c.members[q.Member]) > 0)
 	switch s := c.find(q); {
 	case q.Epoch == InitialEpoch || q.Epoch < FinalEpoch:
 		return Ref{}, errcode.InvalidShareSessionEpoch.Err()
-	case s == nil && (q.Conn.fetched || !q.OtherGateways && len(c.members[q.Member]) == 0):
+	case s == nil && !mayBeSecondConnection:
 		return Ref{}, errcode.ShareSessionNotFound.Err()
 	case s == nil:
 		for _, candidate := range c.members[q.Member] {
@@ -217,7 +222,7 @@ func (c *Cache) Disconnect(conn *Conn) []Ref {
 	return closed
 }
 
-// open keeps the id, and with it the locks, of a session that is opened again.
+// open creates a session, or starts s again if it is not nil. A session that starts again keeps its id, and with it its record locks.
 func (c *Cache) open(q *Request, s *session) *session {
 	if s == nil {
 		s = &session{tenant: q.Tenant, tally: q.Tally, member: q.Member, id: rand.Uint64() | 1}
@@ -256,7 +261,8 @@ func (c *Cache) close(s *session) Ref {
 	return s.ref()
 }
 
-// update adds before it forgets: a partition that is only acknowledged is in both lists. It returns false if the cache is full.
+// update adds partitions to a session, and then removes the forgotten ones. The order matters, because a partition that is only acknowledged
+// is in both lists. It returns false if the cache is full.
 func (c *Cache) update(s *session, added, forgotten []kafka.TopicIDPartition) bool {
 	for _, key := range added {
 		if _, ok := s.index[key]; ok {
@@ -282,8 +288,11 @@ func (c *Cache) update(s *session, added, forgotten []kafka.TopicIDPartition) bo
 	return true
 }
 
-// advance accepts the next epoch, or a later one that requests on a second connection explain: one for each record that was not
-// acknowledged here, and a renewal each second.
+// advance reports whether a request's epoch is acceptable, and if so moves the session on to the following epoch.
+//
+// Normally the epoch must be nextEpoch. But acknowledgements on a second connection use up epochs that this session never sees, so a request
+// may skip as many as they can explain: one for each record that was not acknowledged here, and one for each second since the last fetch,
+// for renewals. For example, 2 s after a fetch that acquired 10 records, up to 12 epochs may be skipped.
 func (s *session) advance(q *Request) bool {
 	explained := int64(0)
 	if s.unacknowledged > 0 && (q.OtherGateways || s.secondConnection) {

@@ -86,7 +86,7 @@ func (c *checker) check(subscriptions []*subscription) {
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), maxOverdue)
 	defer cancel()
 	sentAt := time.Now()
 	res, err := node.Fetch(ctx, &storage.FetchRequest{

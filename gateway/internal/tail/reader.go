@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// idleTime is how long a reader or a cursor outlasts its use. To begin again costs one read from the node.
+	// idleTime is how long an unused reader or cursor is kept. Starting again after that costs one read from the node.
 	idleTime = 5 * time.Second
 	// cursorBytes is the memory of a cursor with its tail. It is charged between two fetches, beyond the first freeCursors.
 	cursorBytes = 512
@@ -50,9 +50,11 @@ type Reader struct {
 	// The remaining fields belong to the fetch, and need no lock.
 	cursors     map[kafka.TopicIDPartition]*cursor
 	subscribers map[sessionKey]*subscriber
-	// stoppedAt is when the fetch ceased to wait for records.
+	// began is when the current fetch began, stoppedAt when it ceased to wait for records, and sweptAt when End last dropped the unused
+	// cursors.
 	began, stoppedAt, sweptAt time.Time
-	round, keptBytes          int64
+	// round counts the calls of Changed. keptBytes is the memory that is charged for the cursors.
+	round, keptBytes int64
 }
 
 // NewReader creates a reader whose first fetch has begun. It closes when the context ends, or when it is not used.
@@ -83,7 +85,8 @@ func (r *Reader) Begin() bool {
 	return !r.closed
 }
 
-// End ends a fetch.
+// End ends a fetch. Once in idleTime it drops the cursors that were not used. It charges the memory of the others, and closes the reader if
+// there is no room for them.
 func (r *Reader) End() {
 	if r.began.Sub(r.sweptAt) >= idleTime {
 		r.sweptAt = r.began
@@ -157,8 +160,8 @@ func (r *Reader) drop(c *cursor) {
 	r.set.leave(s)
 }
 
-// Follow notes the node's own result for a position. Once the reader has reached the end that it names, the tail serves it.
-// leaderEpoch is that of the gateway's image.
+// Follow takes the result of a fetch that went to the node itself, and puts the reader's cursor at the log end that the result names. Once
+// the reader has reached that offset, the tail serves it. leaderEpoch is that of the gateway's image.
 func (r *Reader) Follow(p *Position, leaderEpoch int32, res *storage.FetchPartitionResult) {
 	seen, ordinary := stateOf(res, p.Isolation)
 	if !ordinary {
@@ -293,7 +296,8 @@ func (r *Reader) Take(p *Position, maxBytes int, minOne bool) (res storage.Fetch
 	return res, true
 }
 
-// Park has Changed report a partition from which the fetch has taken all there is. It reports false if there is more.
+// Park lets later fetches skip a partition that the reader has read to its end, until Changed reports it. It returns false, and does not
+// park the partition, if there is more to read or the tail cannot serve the position.
 func (r *Reader) Park(p *Position) bool {
 	c := r.useCursor(p)
 	if c == nil {

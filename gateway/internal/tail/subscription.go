@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// pollBytes is the credit that a node gets, and pollWait how long a poll stands if nothing happens.
+	// pollBytes is the most that a poll asks for, and pollWait how long it waits at the node if nothing happens.
 	pollBytes = 8 << 20
 	pollWait  = 5 * time.Second
 	// leastPartitionBytes is the lowest limit of a partition in a poll. It is far above what a poll waits for, or the node would hold back
 	// a partition that is full.
 	leastPartitionBytes = 1 << 20
-	// patience is how long a poll may be overdue. It may hang on one partition's disk, which must not stop the readers of the others.
-	patience = 2 * time.Second
+	// maxOverdue is how long a poll may be overdue before the subscription ends. The poll may hang on one partition's disk, which must not
+	// stop the readers of the other partitions.
+	maxOverdue = 2 * time.Second
 	// chunkBytes is the memory of a chunk without its records and its lists, and entryBytes that of a batch or an abort in those.
 	chunkBytes = 256
 	entryBytes = 16
@@ -48,14 +49,15 @@ type subscription struct {
 	due     []*tail
 	session storage.FetchSession
 	chunks  int
-	// sent and answered count polls. The node had told all changes at confirmedAt, or later.
+	// sent and answered count polls. The tails have every change that the node's logs had at confirmedAt.
 	sent, answered       int64
 	confirmedAt, sweptAt time.Time
 	// minBytes is what the poll in flight waits for; 0 if there is none that waits.
 	minBytes      int32
 	interrupt     context.CancelFunc
 	interruptedAt time.Time
-	// waiting counts the subscribers that wait for records, the most modest for wantedBytes. asking wait for a confirmation.
+	// waiting counts the subscribers that wait for records, and wantedBytes is the least that one of them has asked for. asking are the
+	// subscribers that wait for a confirmation.
 	waiting     int
 	wantedBytes int32
 	asking      []*subscriber
@@ -70,13 +72,14 @@ type subscriber struct {
 	reader       *Reader
 	subscription *subscription
 
-	// The subscription's mutex guards these. firstPoll is the first that has all of the reader's tails, and asksSince is set while
-	// the subscriber is asking.
+	// The subscription's mutex guards these three. firstPoll is the number of the first poll that has all of the reader's tails. asksSince
+	// is set while the subscriber waits for a confirmation, and is the time that must be confirmed.
 	firstPoll int64
 	waiting   bool
 	asksSince time.Time
 
-	// The reader owns these. lookedIn is its last round with a position in the tails, and foundIn the last with records.
+	// The reader owns these. lookedIn is the reader's last round in which one of these tails could serve a position, and foundIn the last in
+	// which one had records for it.
 	cursors, parked   int
 	lookedIn, foundIn int64
 }
@@ -94,7 +97,7 @@ func (s *subscription) run(ctx context.Context, nodes func(int32) (storage.Node,
 	}
 }
 
-// poll asks the node once, unless nobody wants that.
+// poll asks the node once and applies the result. It returns false if no reader wants a poll, or if the subscription has ended.
 func (s *subscription) poll(ctx context.Context, nodes func(int32) (storage.Node, error)) bool {
 	ctx, req := s.nextPoll(ctx)
 	if req == nil {
@@ -131,7 +134,7 @@ func (s *subscription) poll(ctx context.Context, nodes func(int32) (storage.Node
 func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.FetchRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended.Load() || s.waiting == 0 && len(s.asking) == 0 {
+	if s.ended.Load() || (s.waiting == 0 && len(s.asking) == 0) {
 		return nil, nil
 	}
 	req := &storage.FetchRequest{
@@ -158,12 +161,13 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 	s.minBytes = req.MinBytes
 	s.interruptedAt = time.Time{}
 	s.sent++
-	s.overdue.Reset(time.Duration(req.MaxWaitMs)*time.Millisecond + patience)
+	s.overdue.Reset(time.Duration(req.MaxWaitMs)*time.Millisecond + maxOverdue)
 	ctx, s.interrupt = context.WithCancel(ctx)
 	return ctx, req
 }
 
-// position asks for about what the readers would, so that a lone one which is slow gets few bytes in vain.
+// position returns the tail's entry in a poll. It asks for about as many bytes as the readers would together, so that little is read in vain
+// for a lone, slow reader.
 func (t *tail) position() storage.FetchPartition {
 	bytes := 0
 	for _, c := range t.cursors {
@@ -244,7 +248,8 @@ func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now tim
 		c.release()
 	}
 	next, ordinary := stateOf(p, s.source.Isolation)
-	if !polled || ordinary && next == t.state {
+	isUnchanged := ordinary && next == t.state
+	if !polled || isUnchanged {
 		return
 	}
 	if !ordinary || next.end < t.state.end {
@@ -269,8 +274,8 @@ func (s *subscription) trim(t *tail, now time.Time) {
 	if len(t.chunks) == 0 {
 		return
 	}
-	// wanted is the lowest offset of any reader, and awaited that of the readers within a fetch. Chunks do not expire for those,
-	// because their age is measured when a fetch begins. lost is the end of what is dropped.
+	// wanted is the lowest offset of any reader, and awaited the lowest offset of the readers that are within a fetch. A chunk does not
+	// expire for the latter, because its age is measured when a fetch begins. lost is the end of what is dropped.
 	wanted := int64(math.MaxInt64)
 	awaited := int64(math.MaxInt64)
 	lost := int64(-1)
@@ -282,7 +287,7 @@ func (s *subscription) trim(t *tail, now time.Time) {
 	}
 	for len(t.chunks) > 0 {
 		c := t.chunks[0]
-		needed := awaited < c.last.EndOffset || wanted < c.last.EndOffset && now.Sub(c.cameAt) <= maxAge
+		needed := awaited < c.last.EndOffset || (wanted < c.last.EndOffset && now.Sub(c.cameAt) <= maxAge)
 		if needed && c.from >= t.state.start && t.bytes <= maxTailBytes {
 			break
 		}
@@ -315,7 +320,8 @@ func (s *subscription) discard(t *tail, epoch int32) {
 	}
 }
 
-// handOver discards the tails that belong to another flow. Their readers ask the node once, and then follow them there.
+// handOver discards the tails whose partitions now belong to another of the source's subscriptions. Their readers ask the node once, and
+// then follow the partitions in that subscription.
 func (s *subscription) handOver() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -383,7 +389,8 @@ func (s *subscription) deactivate(c *cursor) {
 	}
 }
 
-// evict sends a reader to the node. It would otherwise have the tail polled again for what was just dropped.
+// evict makes a reader ask the node before it uses the tail again. Otherwise the reader would have the tail polled again for the records
+// that were just dropped.
 func (s *subscription) evict(c *cursor) {
 	c.void = true
 	if c.active {
@@ -392,7 +399,8 @@ func (s *subscription) evict(c *cursor) {
 	}
 }
 
-// notify tells a reader of a change. One that is woken has ceased to wait, so that no poll reads ahead of a lone reader's fetch.
+// notify tells a reader of a change. A reader that is woken no longer counts as waiting. So with a lone reader, the next poll begins only
+// when that reader waits again, and does not read ahead.
 func (s *subscription) notify(c *cursor, wake bool) {
 	c.subscriber.reader.noteChange(c)
 	if wake {
@@ -401,7 +409,7 @@ func (s *subscription) notify(c *cursor, wake bool) {
 	}
 }
 
-// await sees to it that a poll stands which ends once so many bytes have arrived.
+// await makes sure that a poll is in flight which has the reader's tails, and which ends once the given number of bytes has arrived.
 func (s *subscription) await(sub *subscriber, bytes int32, deadline time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -424,26 +432,26 @@ func (s *subscription) stopWaiting(sub *subscriber) {
 	}
 }
 
-// hurry brings the next poll about.
+// hurry interrupts the poll that waits at the node, if there is one, and wakes the goroutine that sends the next.
 func (s *subscription) hurry() {
 	if s.minBytes > 0 {
 		s.minBytes = 0
 		s.interruptedAt = time.Now()
 		s.interrupt()
-		s.overdue.Reset(patience)
+		s.overdue.Reset(maxOverdue)
 	}
 	lifecycle.Wake(s.wake)
 }
 
-// confirms reports whether a reader's tails are at least as new as the node's logs were at some time.
+// confirms reports whether a reader's tails have every change that the node's logs had at the time since.
 func (s *subscription) confirms(sub *subscriber, since time.Time) bool {
 	return s.answered >= sub.firstPoll && !s.confirmedAt.Before(since)
 }
 
-// confirm reports whether a reader may answer from its tails, and otherwise asks the node. Unless the answer relies on them, a
-// standing poll is enough, which ends with the next record.
+// confirm reports whether a reader may answer from its tails, and otherwise asks the node. relies is false if the answer has records
+// from elsewhere and none from these tails. It is then enough that a poll is in flight which ends with the next record.
 //
-// Without this, a fetch could miss what has happened before it:
+// Without a confirmation, a fetch could miss what has happened before it:
 //
 //  1. The node answers a poll, and the tail gets the records up to offset 10.
 //  2. A client has offset 10 acknowledged, or deletes the records below it, perhaps through another gateway.
@@ -461,11 +469,11 @@ func (s *subscription) confirm(sub *subscriber, relies bool) bool {
 	}
 	since := sub.reader.began
 	if s.minBytes > 1 {
-		// The node holds back fewer bytes than that. Records that came while the fetch waited may still be there.
+		// The poll in flight waits for minBytes, so the node may be holding back records that came while the fetch waited.
 		since = sub.reader.stoppedAt
 	}
 	endsWithNextRecord := s.minBytes == 1 && s.sent >= sub.firstPoll
-	if s.confirms(sub, since) || !relies && endsWithNextRecord {
+	if s.confirms(sub, since) || (!relies && endsWithNextRecord) {
 		return true
 	}
 	sub.asksSince = since

@@ -238,7 +238,7 @@ func (s *session) fail(err error) {
 	s.cancel(err)
 }
 
-// acknowledge replaces what the stream's acknowledging goroutine is to send next.
+// acknowledge hands an offset to sendAcks, in place of any older one that has not been sent yet.
 func (s *session) acknowledge(offset int64) {
 	select {
 	case <-s.acks:

@@ -29,7 +29,7 @@ type batch[R, A any] struct {
 	frame   Frame
 	records []R
 	answers []answer[A]
-	// answerBy is when those answers are due, whatever becomes of the records.
+	// answerBy is when the answers fail with a timeout if the batch is not durable yet. The records are still appended.
 	answerBy time.Time
 }
 
@@ -52,22 +52,24 @@ type core[C, R, A any] struct {
 	batches     []*batch[R, A]
 	inFlight    int
 	queuedBytes int
-	// doubtful is a batch that the log may refuse for its size; only the log knows, because of compression and because the
-	// limit can change. A refusal would take all later decisions with it, so none is made until it is settled or its answers are due.
-	doubtful *batch[R, A]
+	// oversized is a batch that the log may refuse for its size. Only the log knows, because of compression and because the limit can
+	// change. A refusal would roll back all later decisions too, so no command is decided until this batch is settled or its answers have
+	// timed out.
+	oversized *batch[R, A]
 	// end is the log end offset.
 	end int64
 
 	effects Effects[R, A]
-	// scratch, spans and builders are memory that is used again.
+	// scratch, spans and builders are buffers that are reused.
 	scratch  []byte
 	spans    []span
 	builders []*recordbatch.Builder
-	last     Ticket
-	stats    *Stats
+	// lastTicket is the last ticket that was given to a caller.
+	lastTicket Ticket
+	stats      *Stats
 }
 
-// span is an encoded record in scratch.
+// span is the position of an encoded record in scratch: the key is scratch[key:value], and the value is scratch[value:end].
 type span struct {
 	key, value, end int
 	hasValue        bool
@@ -77,29 +79,30 @@ type span struct {
 func (c *core[C, R, A]) decide(now time.Time, command C, caller chan outcome[A]) {
 	var t Ticket
 	if caller != nil {
-		c.last++
-		t = c.last
+		c.lastTicket++
+		t = c.lastTicket
 		c.waiters[t] = caller
 	}
 	c.machine.Decide(now, t, command, &c.effects)
 	c.carryOutDecision(now)
 }
 
-// carryOutDecision is carryOut for a command or a timer.
+// carryOutDecision carries out the effects of a command or a timer, and notes if they have made an oversized batch.
 func (c *core[C, R, A]) carryOutDecision(now time.Time) {
 	before := len(c.batches)
 	c.carryOut(now)
 	for _, b := range c.batches[before:] {
 		if c.tooLarge(b) {
-			c.doubtful = b
+			c.oversized = b
 		}
 	}
 }
 
 // mayDecide reports whether the next command may be executed.
-func (c *core[C, R, A]) mayDecide() bool { return c.doubtful == nil }
+func (c *core[C, R, A]) mayDecide() bool { return c.oversized == nil }
 
-// carryOut does what the machine has put into the effects.
+// carryOut queues and applies the records that the machine has put into the effects. The answers that wait for the log are attached to the
+// newest batch, or sent at once if everything is durable. The other answers are always sent at once.
 func (c *core[C, R, A]) carryOut(now time.Time) {
 	e := &c.effects
 	if len(e.records) > 0 {
@@ -139,7 +142,8 @@ func (c *core[C, R, A]) tell(t Ticket, o outcome[A]) {
 	}
 }
 
-// enqueue puts records into the open batch, or into a new one where that is being appended or too full for them.
+// enqueue puts records into the newest batch, or into a new batch if the newest is being appended or has no room for all of them. Records
+// with the same frame stay together, even in a batch that is too large, unless split allows several batches.
 func (c *core[C, R, A]) enqueue(now time.Time, records []R, split bool) {
 	c.scratch = c.scratch[:0]
 	c.spans = c.spans[:0]
@@ -227,8 +231,8 @@ func (c *core[C, R, A]) takeBuilder(frame Frame) *recordbatch.Builder {
 
 // release is called for a batch that is settled. A builder that has grown beyond the usual size is not used again.
 func (c *core[C, R, A]) release(b *batch[R, A]) {
-	if b == c.doubtful {
-		c.doubtful = nil
+	if b == c.oversized {
+		c.oversized = nil
 	}
 	if !c.tooLarge(b) {
 		c.builders = append(c.builders, b.builder)
@@ -242,9 +246,12 @@ func (c *core[C, R, A]) flush(now time.Time) (run [][]byte, end int64, ok bool) 
 	}
 	size := 0
 	for _, b := range c.batches {
-		// A batch that may be too large is appended alone, so that the others are not refused with it.
-		if len(run) == maxRunBatches || len(run) > 0 && (size+b.builder.Size() > maxRunBytes || c.tooLarge(b) || c.tooLarge(c.batches[0])) {
-			break
+		if len(run) > 0 {
+			isFull := len(run) == maxRunBatches || size+b.builder.Size() > maxRunBytes
+			// A batch that may be too large is appended alone, so that the others are not refused with it.
+			if isFull || c.tooLarge(b) || c.tooLarge(c.batches[0]) {
+				break
+			}
 		}
 		bytes, err := b.builder.Build()
 		if err != nil {
@@ -278,7 +285,7 @@ func (c *core[C, R, A]) appended(now time.Time, base int64) {
 	c.carryOut(now)
 }
 
-// tooLarge reports whether a batch is larger than the log is known to take: the batch of one command that has written so much.
+// tooLarge reports whether a batch is larger than the log is known to take. That happens when one command writes so much.
 func (c *core[C, R, A]) tooLarge(b *batch[R, A]) bool { return b.builder.Size() > c.maxBatchBytes() }
 
 // refused rolls back everything that is not durable, since later decisions depended on the refused batch. If one command wrote
@@ -335,8 +342,8 @@ func (c *core[C, R, A]) tick(now time.Time) {
 			c.failAnswers(b, errcode.CoordinatorNotAvailable, errcode.CoordinatorNotAvailable)
 		}
 	}
-	if c.doubtful != nil && !c.doubtful.answerBy.After(now) {
-		c.doubtful = nil
+	if c.oversized != nil && !c.oversized.answerBy.After(now) {
+		c.oversized = nil
 	}
 }
 
@@ -344,7 +351,7 @@ func (c *core[C, R, A]) tick(now time.Time) {
 func (c *core[C, R, A]) due() time.Time {
 	due := c.machine.Due()
 	for _, b := range c.batches {
-		awaited := len(b.answers) > 0 || b == c.doubtful
+		awaited := len(b.answers) > 0 || b == c.oversized
 		if awaited && (due.IsZero() || b.answerBy.Before(due)) {
 			due = b.answerBy
 		}

@@ -34,7 +34,7 @@ const (
 	// progressInterval is how often a long load is logged.
 	progressInterval = 5 * time.Second
 
-	// newestProduceVersion decides nothing for batches of format 2 outside transactions.
+	// newestProduceVersion is the APIVersion of the appends. It makes no difference for batches of format 2 outside transactions.
 	newestProduceVersion = 13
 
 	earliestTimestamp = -2
@@ -56,8 +56,8 @@ type PartitionConfig struct {
 	Topic     string
 	TopicID   uuid.UUID
 	Partition int32
-	// WriterEpoch is the shard's epoch and AssignedAt the metadata offset at which it was known: storage nodes that are
-	// behind it must catch up before they answer, so that they refuse the owner before.
+	// WriterEpoch is the shard's epoch, and AssignedAt a metadata offset at which that epoch was known. A storage node that is behind this
+	// offset catches up before it answers, and so refuses the shard's previous owner from then on.
 	WriterEpoch int32
 	AssignedAt  int64
 	Images      Images
@@ -94,7 +94,7 @@ func (p *Partition) leader() (node storage.Node, epoch int32, image metadata.Rea
 	return node, partition.LeaderEpoch, image, err
 }
 
-// pause waits for newer metadata than an image's, at most for a time that grows with the attempts.
+// pause waits until there is newer metadata than image, or for a backoff that grows with the attempts.
 func (p *Partition) pause(ctx context.Context, image metadata.Reader, attempt int) {
 	ctx, cancel := context.WithTimeout(ctx, backoff.Jitter(retryBackoff.Delay(attempt+1)))
 	defer cancel()
@@ -180,9 +180,10 @@ func (p *Partition) judge(result *storage.AppendResult, batches int, end int64) 
 	for i := 1; i < batches; i++ {
 		r := &result.Partitions[i]
 		if first != nil && r.Error == errcode.OffsetOutOfRange && !r.OutcomeUnknown {
-			continue // the batch before it is not there
+			continue // An earlier batch was refused, so the log does not end where this one expects.
 		}
 		err := p.judgeBatch(r)
+		// ErrFenced in any batch decides the result. Otherwise an unknown outcome does, which includes a mix of written and refused batches.
 		switch {
 		case errors.Is(err, ErrFenced), errors.Is(err, ErrOutcomeUnknown) && !errors.Is(first, ErrFenced):
 			first = err
@@ -245,7 +246,8 @@ func (p *Partition) Load(ctx context.Context, each func(recordbatch.Header, *rec
 	l := &load{each: each, logged: time.Now(), codecs: p.config.Codecs}
 	for attempt := 0; ; attempt++ {
 		before := l.next
-		image := p.config.Images.Image() // before the attempt: what comes meanwhile is reason enough for the next one
+		// The image is taken before the attempt, so that metadata which arrives during the attempt ends the pause below at once.
+		image := p.config.Images.Image()
 		err := p.loadFromLeader(ctx, l)
 		var broken *brokenError
 		switch {
@@ -259,7 +261,7 @@ func (p *Partition) Load(ctx context.Context, each func(recordbatch.Header, *rec
 		if l.next > before {
 			attempt = 0
 		}
-		if attempt%16 == 3 {
+		if attempt%16 == 3 { // The first failures are normal, and later ones are logged only now and then.
 			p.config.Logger.Warn("shard cannot be loaded yet", slog.String("shard", p.String()), slog.Any("error", err))
 		}
 		p.pause(ctx, image, attempt)
@@ -395,7 +397,7 @@ func (p *Partition) fetch(ctx context.Context, l *load, node storage.Node, epoch
 	return l.replay(run)
 }
 
-// replay returns the records of a run of batches, those before next left out.
+// replay passes the records of some batches to l.each, except for those below l.next.
 func (l *load) replay(run []byte) error {
 	batches := recordbatch.Iterate(run)
 	progress := false

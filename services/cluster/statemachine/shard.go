@@ -114,7 +114,7 @@ type settled struct {
 // maxInbox bounds the commands that wait for the loop.
 const maxInbox = 1 << 16
 
-// NewShard creates a shard. It answers that it loads until Start lets it.
+// NewShard creates a shard. It refuses commands with CoordinatorLoadInProgress until Start has been called and the log is loaded.
 func NewShard[C, R, A any](c Config[C, R, A]) *Shard[C, R, A] {
 	s := &Shard[C, R, A]{config: c, done: make(chan struct{}), wake: make(chan struct{}, 1)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -209,7 +209,8 @@ func (c Call[A]) Wait(ctx context.Context) (reply A, err error) {
 	}
 }
 
-// Begin is DoEach without the wait, so that one goroutine can keep several shards busy. The watch may be nil.
+// Begin submits commands as DoEach does, but does not wait for the replies, so that one goroutine can keep several shards busy. The watch
+// may be nil.
 func (s *Shard[C, R, A]) Begin(commands []C, watch *stopwatch.Watch) []Call[A] {
 	calls := make([]Call[A], len(commands))
 	requests := make([]request[C, A], len(commands))
@@ -387,13 +388,13 @@ func (s *Shard[C, R, A]) serve(ctx context.Context, c *core[C, R, A]) error {
 		heldBack := !c.mayDecide()
 		c.tick(now)
 		if run, end, ok := c.flush(now); ok {
-			s.config.Log.Append(ctx, run, end, s.append)
+			s.config.Log.Append(ctx, run, end, s.onAppended)
 		}
 		if leaving && c.inFlight == 0 {
 			return errStopped
 		}
 		if heldBack && c.mayDecide() {
-			continue // The commands in the inbox have used up their wake-ups.
+			continue // The commands that were held back are still in the inbox, and nothing would wake the loop for them again.
 		}
 		if due := c.due(); due.IsZero() {
 			timer.Stop()
@@ -440,8 +441,8 @@ func (s *Shard[C, R, A]) decide(now time.Time, c *core[C, R, A], requests []requ
 	}
 }
 
-// append is called when an append has ended.
-func (s *Shard[C, R, A]) append(base int64, err error) {
+// onAppended is the callback of Log.Append. It hands the result to the loop.
+func (s *Shard[C, R, A]) onAppended(base int64, err error) {
 	s.mu.Lock()
 	s.settled = &settled{base: base, err: err}
 	s.mu.Unlock()
@@ -475,7 +476,7 @@ func (s *Shard[C, R, A]) putBack(requests []request[C, A]) {
 	s.inbox = slices.Concat(requests, s.inbox)
 }
 
-// recycle returns the memory of an inbox back.
+// recycle keeps the memory of a processed inbox for reuse, unless it is large.
 func (s *Shard[C, R, A]) recycle(requests []request[C, A]) {
 	clear(requests)
 	s.mu.Lock()

@@ -118,8 +118,9 @@ type AppendRequest struct {
 	// Coordinators pass the latest.
 	APIVersion      int16
 	TransactionalID string
-	// Chain, unless it is 0, is shared by appends that must not overtake a reference among them. Once the node has refused one
-	// as Unresolved, it refuses all later ones in the same way.
+	// Chain, unless it is 0, is an id that a series of appends share, in which one has a Reference in place of its records. Once the node
+	// has refused an append of the chain as Unresolved, it refuses all later ones in the same way. So none of them overtakes the append that
+	// is sent again with its records.
 	Chain      uint64
 	Partitions []PartitionAppend
 	// Charge, if set, is released once the node has freed all records, which may be long before the answer. It is not sent.
@@ -277,9 +278,11 @@ type FetchPartition struct {
 	HasConsumers bool
 	// Truncations is set by a mirror's follower. It begins at 1 and grows with each Diverging that the follower has applied.
 	Truncations uint32
-	// SharedBytes is what a gateway's readers have received beyond what the node sent for them, since the gateway last said so.
+	// SharedBytes is how many more bytes a gateway's readers have received than the node has sent for them, since the gateway last reported
+	// that. For example, if three readers share a batch of 1 KiB, it is 2 KiB. The node adds it to its bytes out.
 	SharedBytes int64
-	// CountedBytes is the opposite: what the node has sent and no reader has received. So much of the result is not counted again.
+	// CountedBytes is the opposite: bytes that the node has sent and counted, and that the gateway has dropped. The node does not count so
+	// much of this result again.
 	CountedBytes int64
 }
 
@@ -296,12 +299,12 @@ type FetchResult struct {
 	Partitions []FetchPartitionResult
 	// InSession confirms that the node keeps a consumer's session.
 	InSession bool
-	// Waited and Interrupted tell a consumer how recent the result is at least: the node began to read it so long after the fetch had
-	// come, and after the fetch's context was cancelled. A follower gets only Waited.
+	// Waited and Interrupted tell a consumer how recent the result is at least. The node began to read it no sooner than Waited after the
+	// fetch had arrived. With Interrupted, it began only after the fetch's context was cancelled. A follower gets only Waited.
 	Waited      time.Duration
 	Interrupted bool
-	// UnchangedSessions are those of CheckedSessions in which a fetch waits, and whose partitions have not changed since the fetch before
-	// it was read.
+	// UnchangedSessions are those of CheckedSessions in which a fetch is waiting, and whose partitions have not changed since the node read
+	// the result of the session's previous fetch.
 	UnchangedSessions []uint64
 }
 

@@ -88,7 +88,10 @@ func (s *Set[C, R, A]) Follow(ctx context.Context, delta *metadata.Delta, image 
 
 // assignmentChanged reports whether the shards have to be looked at.
 func (s *Set[C, R, A]) assignmentChanged(delta *metadata.Delta, image *metadata.Image) bool {
-	if topic := image.TopicByName(s.config.Kind.Topic()); topic == nil && !s.topicID.IsZero() || topic != nil && topic.ID != s.topicID {
+	topic := image.TopicByName(s.config.Kind.Topic())
+	wasDeleted := topic == nil && !s.topicID.IsZero()
+	isNew := topic != nil && topic.ID != s.topicID
+	if wasDeleted || isNew {
 		return true
 	}
 	for id := range delta.Shards() {
@@ -119,6 +122,7 @@ func (s *Set[C, R, A]) assign(ctx context.Context, image *metadata.Image) {
 			continue
 		}
 		delete(s.owned, number)
+		// A shard that stays here with another epoch or topic is replaced. Its successor starts only once it has stopped.
 		var next *Owned[C, R, A]
 		if epoch, ok := wanted[number]; ok {
 			next = s.own(number, epoch, image)
@@ -139,7 +143,7 @@ func (s *Set[C, R, A]) assign(ctx context.Context, image *metadata.Image) {
 	s.changed = make(chan struct{})
 }
 
-// own creates a shard that is ours. It answers that it loads until it is run.
+// own builds a shard and adds it to the set. The shard refuses commands with CoordinatorLoadInProgress until run has started it.
 func (s *Set[C, R, A]) own(number, epoch int32, image *metadata.Image) *Owned[C, R, A] {
 	o := &Owned[C, R, A]{
 		Number: number, Epoch: epoch, TopicID: s.topicID,
@@ -247,8 +251,7 @@ func (s *Set[C, R, A]) DoEach(ctx context.Context, number int32, commands []C) (
 	return make([]A, len(commands)), errs
 }
 
-// DoAcross executes each command on the shard whose number has the same index. The shards work at the same time, and each gets
-// its commands in order and together.
+// DoAcross executes commands[i] on the shard numbers[i]. The shards work at the same time, and each gets its commands in order and together.
 func (s *Set[C, R, A]) DoAcross(ctx context.Context, numbers []int32, commands []C) ([]A, []error) {
 	order := make([]int, len(commands))
 	for i := range order {
@@ -258,6 +261,8 @@ func (s *Set[C, R, A]) DoAcross(ctx context.Context, numbers []int32, commands [
 	replies := make([]A, len(commands))
 	errs := make([]error, len(commands))
 	calls := make([]statemachine.Call[A], len(commands))
+	// order has the commands' indexes, sorted by shard. Each pass of the loop takes the leading ones, which are for one shard, and submits
+	// their commands together.
 	var own []C
 	for len(order) > 0 {
 		number := numbers[order[0]]
