@@ -37,7 +37,8 @@ const (
 	// a member's whole life. Forcing a campaign with MsgTimeoutNow instead makes Raft panic if the message arrives while etcd replays and
 	// compacts its log.
 	aloneElection = 25 * time.Millisecond
-	// ticksPerElection is the least that etcd allows. Each tick is a heartbeat to every member, which is most of an idle quorum's work.
+	// ticksPerElection is the least that etcd allows. Each tick is a heartbeat to every member, which is most of an idle quorum's work, so
+	// this is the least traffic for a given failover time. By default, voters elect a new leader after 5 to 9 ticks of 100 ms.
 	ticksPerElection = 5
 
 	// These bound the size at which etcd rejects writes. Snapshots keep the log far smaller.

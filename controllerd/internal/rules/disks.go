@@ -72,6 +72,9 @@ func (m *Manager) answersAfter(p *metadata.Partition, node int32, at time.Time) 
 
 // leaveHungDirs takes the replicas in a node's hung directories out of the ISRs that have a member whose disk answers. Their leaders
 // could not do it in time: they wait for replica.lag.time.max.ms, and never remove themselves.
+//
+// It needs diskSettleTime of hanging, and a later heartbeat from another member of the ISR whose disk answers. Disks that hang together
+// therefore move nothing, although their nodes notice it at different times.
 func (m *Manager) leaveHungDirs(node int32) (records []metarecord.Record) {
 	if len(m.sessions.Node(node).Disks.Troubled) == 0 {
 		return nil

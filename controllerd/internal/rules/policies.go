@@ -11,6 +11,9 @@ import (
 )
 
 // This file enforces topic policies. Every way of creating or changing a topic comes here. Package policies stores the rules.
+//
+// Package topicpolicy compares the topic before and after the change. A tenant's rules are stored under its prefix, so that they never pass
+// to a later tenant of the same name.
 
 // checkPolicies refuses a change of a topic that breaks a rule of the cluster or of its tenant. Before is nil for a new topic.
 func (m *Manager) checkPolicies(from request, name string, before *topicpolicy.Topic, after topicpolicy.Topic) error {

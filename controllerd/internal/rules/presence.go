@@ -18,6 +18,8 @@ const (
 )
 
 // presence says whose files count for the cluster's settings.
+//
+// Controllers send no heartbeats, so their requests for the cluster's time show that they run.
 type presence struct {
 	// heard is when each controller last called this one.
 	heard       map[int32]time.Time

@@ -18,6 +18,9 @@ import (
 
 // This file gives topics the operator's defaults for tiered storage, and their tenant's retention; see configdef.DefaultMarks. They are
 // stored with each topic, because a change of a default must never end its tiering or delete its records.
+//
+// When a request or a file changes the cluster's limits, the same decision fits the topics' defaults to them, and gives a protected topic
+// the value without which it would lose records.
 
 // markedConfigs are the configs of a resource, with its defaults apart from its own.
 type markedConfigs struct {

@@ -227,6 +227,9 @@ func (s *survey) isConclusive(kind election) bool {
 // vouchesForLeader reports whether a tiered partition's election out of sync can expect no more complete log than the one that it
 // chooses: that was compared with one that had every record, or with all. A last leader proves nothing if it was itself still
 // recovering without that word. Nor does a partition's youth: a leader can take and upload records before its next heartbeat.
+//
+// So the election vouches in three cases: the last leader or a former ELR member is back with records; such a replica is back with an empty
+// log, and no replica that is up has any records; or every replica is back with its whole log.
 func (c *change) vouchesForLeader() bool {
 	if !c.m.topicConfig(c.m.image.Topic(c.topicID).Name).RemoteStorageEnable {
 		return false

@@ -13,6 +13,9 @@ const Simple = "simple"
 // AssignShared assigns the given partitions to the members of a share group. Topics with the same subscribers are spread
 // together: every subscriber gets at least one partition, and their loads differ by at most one, both in all and for each topic.
 // Within those bounds members keep what they have.
+//
+// The balance within each topic lets one busy topic occupy as many members as it can. Members share a partition only if such topics have
+// fewer partitions than subscribers.
 func AssignShared(members []Member, assignable Partitions) map[string]Partitions {
 	var pools []*pool
 	bySubscribers := map[string]*pool{}

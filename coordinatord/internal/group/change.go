@@ -12,6 +12,9 @@ import (
 
 // change is a transaction on a modern group. Its records take effect as they are written, so each step of a heartbeat sees
 // the steps before it. Both discard and finish restore the group: lasting changes come only from the runtime's Apply.
+//
+// A group is modified only by records, and each record has an undo. At its end, a change undoes them all. finish then hands the records to
+// the runtime, which applies and appends them. If the request was refused, discard drops them.
 type change struct {
 	m        *Machine
 	now      time.Time

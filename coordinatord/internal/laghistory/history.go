@@ -1,6 +1,10 @@
 // Package laghistory keeps the recent lag of groups.
 //
 // It owns the samples and their bounds. It is pure, and must never keep a part of a group's lag, which would look like progress.
+//
+// The history is in the coordinators' memory. Gateways come and go, and each would have to measure every group. An internal topic would add
+// constant writes for figures that only a plot needs. A coordinator keeps the samples of a group that has moved away, and the gateway joins
+// the samples of all coordinators.
 package laghistory
 
 import (

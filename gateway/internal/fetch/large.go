@@ -15,6 +15,8 @@ import (
 // The readers of one large batch share one copy of it. Each of them asks the node, which answers as ever, but sends only the batch's
 // header. So the node decides for each fetch what it may read, and nothing here can be out of date. The first reader then gets the
 // bytes, and they stay for as long as any response has them.
+//
+// A result of several batches is not shared, so a consumer that raises max.partition.fetch.bytes above its batches has a copy of its own.
 
 // largeBatchBytes is the size above which that is worth a second call to the node.
 const largeBatchBytes = 4 << 20

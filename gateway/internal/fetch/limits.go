@@ -10,6 +10,10 @@ import (
 
 // This file decides how long a fetch waits and how large its response is. Nodes, tails and the remote tier are each asked for a part
 // of the limit, but that only saves reading in vain: each of them returns its first batch whatever its size.
+//
+// The wait ends when the partitions have fetch.min.bytes together. A partition that has more than its read returns counts with its whole
+// limit. An offset in an earlier segment than the log's end, or in the remote tier, ends the wait at once. The results are cut at the end,
+// so only a response of one batch exceeds fetch.max.bytes.
 
 // enough reports whether the results so far end the wait. tailBytes is what the other partitions count towards the minimum.
 func (f *fetching) enough(minBytes, tailBytes int) bool {

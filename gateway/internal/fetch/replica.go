@@ -20,6 +20,13 @@ import (
 // follower: it may be behind, so whatever else it answers is asked of the leader again, within the same request.
 //
 // A client whose rack is another zone is sent to a gateway there, if one has an address of its own.
+//
+// A connection is sent away once in recentInterval for each partition, and is otherwise served. A client that still has an old connection
+// for that node would otherwise go in circles.
+//
+// A request that is repeated at the leader carries no rack. A node refuses such a request unless it leads, so even a stale image cannot
+// reset a consumer. The gateway remembers nothing about a follower that has failed: the controller soon takes it out of the ISR, and until
+// then each fetch costs one more call within the zone.
 
 // readsInZone reports whether the gateway chooses the replicas of this fetch. Otherwise the client and the leaders do, as in Kafka.
 func (f *fetching) readsInZone() bool {

@@ -18,6 +18,11 @@ import (
 
 // A session's partition that has been read to its end is parked: fetches skip it until the client moves it or its tail changes.
 // Whenever that cannot be relied on, all partitions are woken.
+//
+//   - After any change of the metadata, each of the session's topics is looked up and authorized again. If one has changed or is denied,
+//     one fetch looks at all partitions. So does a fetch with another isolation level or rack, or on another connection.
+//   - If a subscription has ended, or the connection has not fetched for 5 s, the partitions are read from the node, within the
+//     client's request.
 
 // watch is a connection's place in the tails. It belongs to one fetch at a time.
 type watch struct {

@@ -45,8 +45,9 @@ type Request struct {
 
 // requestLevel is a level's part in the accounting of requests; the budget's mutex for requests guards it.
 type requestLevel struct {
-	// wholeBytes is the memory of all requests. heldBytes is the same sum, except that no request counts as more than mostBytes. Admission
-	// goes by heldBytes, so that even the largest request is served, and others beside it.
+	// wholeBytes is the memory of all requests. heldBytes is the same sum, except that no request counts as more than mostBytes: three
+	// eighths of an owner's limit, or seven eighths of the gateway's. Admission goes by heldBytes, so that even the largest request is
+	// served, and others beside it.
 	wholeBytes, heldBytes, mostBytes int64
 	// ordinaryBytes leaves out the requests above mostBytes.
 	ordinaryBytes int64
@@ -115,6 +116,7 @@ func (c charge) fits() bool {
 	return c.left() >= min(c.share.heldBytes+c.bytes/headroomDivisor, c.level.headroom(c.bytes))
 }
 
+// isScarce reports whether less than a quarter of the memory would be free. No tenant passes a full queue then.
 func (c charge) isScarce() bool { return c.left() < c.level.limitBytes/4 }
 
 func (c charge) isSpare() bool { return c.left() >= c.level.limitBytes/2 && c.level.lacking == 0 }

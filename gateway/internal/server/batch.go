@@ -18,6 +18,10 @@ const maxBatch = 64
 
 // batch is the requests that were read together: usually one, more if a client pipelines small Produce or OffsetCommit requests.
 // They share a frame, with its memory, and one call of the handler.
+//
+// The requests of a batch have the same API, version and client id, and at most largeFrame bytes together. Each is still authorized, charged
+// and answered on its own. Nothing waits for a batch to fill. With TLS, each small request comes in a record of its own, so the listener
+// decrypts all the records that one read has returned before the reader looks for a batch.
 type batch struct {
 	conn      *conn
 	frame     frame

@@ -40,6 +40,9 @@ func (c *conn) heldLong(now time.Duration) bool {
 }
 
 // clientGone reports whether either side has closed the connection, even if requests are still unread.
+//
+// While the gateway is not reading a connection, it cannot see the client's close in the stream, so it asks the kernel for the socket's
+// state. That works only on Linux, and only once the client's close has arrived behind its unread bytes.
 func (c *conn) clientGone() bool {
 	return c.ctx.Err() != nil || c.client.Expelled() || peerHasClosed(c.client.Socket)
 }

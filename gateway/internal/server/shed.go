@@ -40,6 +40,9 @@ func planHandOver(limit time.Duration) handOverTimes {
 
 // HandOver moves the clients of a gateway that has announced its stop to the others, without stalling them and within the time that
 // ctx has left. It returns as soon as no client has another gateway to go to.
+//
+// It serves for refreshLimit more, and then begins to close connections. That takes up to 15 seconds, or 20 if clients come back, as they do
+// without a load balancer.
 func (s *Server) HandOver(ctx context.Context) {
 	if !s.HasClientsToMove() {
 		return

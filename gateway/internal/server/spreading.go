@@ -31,6 +31,9 @@ type successorsByClient map[metadata.Client]map[int32]int64
 
 // watchSpread owns a spread.Machine for each kind of client, which knows only the gateways that can serve it. It counts the
 // connections when that is due, and when those gateways change.
+//
+// So only the listeners that a new gateway has count, and a gateway for one tenant's listener disturbs no other client. A new gateway that
+// does not answer counts as empty, so connections also spread while no coordinator forwards reports.
 func (s *Server) watchSpread() {
 	machines := map[metadata.Client]*spread.Machine{}
 	for _, client := range s.clients() {

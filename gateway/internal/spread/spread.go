@@ -2,6 +2,9 @@
 //
 // Each gateway decides for itself, from the numbers of connections that all have. Uneven numbers alone must never close anything: a
 // load balancer may intend them, and a close disturbs. kafka-go rebalances its group, and librdkafka may report that all brokers are down.
+//
+// Spreading begins when a gateway joins, or gets its first clients after the others. If the load balancer begins to use a gateway only after
+// spreading has ended, spreading resumes with the first client that stays there.
 package spread
 
 import (

@@ -14,6 +14,8 @@ import (
 // A fetch that gets no records needs a confirmation before it ends. To end a poll for that costs three messages for each tenant and
 // fetch. So while fetches wait, one message asks a node about all of their subscriptions. It carries no records, and no fetch waits for
 // its answer: one that it has not confirmed in time ends its own poll.
+//
+// A fetch whose wait is below about 200 ms, or whose fetch.min.bytes is above 1, always ends its own poll.
 
 const (
 	// checkInterval is the time between two such messages, and the least that a fetch waits before it is in one.

@@ -4,6 +4,10 @@ import "chancery.example/chancery.git/services/kafka"
 
 // A node counts what it sends as read by consumers, and a counter cannot fall. So bytes that the gateway has dropped are set off
 // against the next ones that it reads from that partition, which are usually the same records again.
+//
+// In the other direction, each poll tells the node how much more the readers have taken than it has sent. So a node's bytes out, in its
+// metrics, its reports and the balancer, are what consumers get. Neither difference is settled after a partition's last read. Bytes between
+// zones count what leaves the node, except for records that the gateway reads again after dropping them.
 
 // AddUnsent notes bytes of a partition that count as read, and that no client has received.
 func (r *Reader) AddUnsent(key kafka.TopicIDPartition, bytes int64) {
