@@ -15,21 +15,24 @@ import (
 )
 
 const (
-	// budgetBytes bounds the frames of all connections, and again the work on them. It is also the most that one request may cost.
+	// budgetBytes is the size of two separate budgets, which all connections share: Listener.frames for the bytes of requests, and
+	// Listener.work for the memory that their handlers need. A request whose handler would need more than the whole budget is refused.
 	budgetBytes = 128 << 20
-	// smallBytes is what a connection may take of each without waiting, so that wide requests hold up no heartbeat.
+	// smallBytes is the largest amount that is not charged to a budget at all. So a small request, such as a heartbeat, never waits behind
+	// large ones.
 	smallBytes = 64 << 10
-	// describeRoomBytes is set aside for a response that shows stored state.
+	// describeRoomBytes is reserved for a response that lists stored state, because the request does not show how large that will be.
 	describeRoomBytes = 32 << 20
-	// readTimeout is how long a client may take to send a frame for which memory is held.
+	// readTimeout is how long a client may take to send a frame once memory is reserved for it.
 	readTimeout = 30 * time.Second
 )
 
-// lease is the memory of one request, until its response is written.
+// lease is what one request has taken from the two budgets. It is released when the response has been written.
 type lease struct {
 	frameBytes, workBytes int64
 }
 
+// take waits until a budget has the bytes, and returns how many the caller must release: 0 for an amount of up to smallBytes.
 func take(ctx context.Context, from *ratelimit.Budget, bytes int64) (int64, error) {
 	if bytes <= smallBytes {
 		return 0, nil
@@ -46,16 +49,17 @@ func (l *Listener) release(held *lease) {
 	l.work.Release(held.workBytes)
 }
 
-// chargeFrame waits for the memory of the next frame.
+// chargeFrame peeks at the length of the next frame, and waits until the budget for frames has room to read it.
 func (c conn) chargeFrame(r *bufio.Reader, held *lease) error {
-	const lengthBytes, growth = 4, 2
+	const lengthBytes = 4
+	const growth = 2 // ReadFrame's buffer grows by copying, so a frame is charged twice its size.
 	prefix, err := r.Peek(lengthBytes)
 	if err != nil {
 		return err
 	}
 	size := int64(binary.BigEndian.Uint32(prefix))
 	if size > int64(c.l.maxRequestBytes) {
-		return nil // Reading it fails.
+		return nil // ReadFrame will refuse the frame, so it needs no memory.
 	}
 	held.frameBytes, err = take(c.ctx, c.l.frames, growth*size)
 	if err != nil || held.frameBytes == 0 {
@@ -64,7 +68,9 @@ func (c conn) chargeFrame(r *bufio.Reader, held *lease) error {
 	return c.Socket.SetReadDeadline(time.Now().Add(readTimeout))
 }
 
-// roomFor is the room for a request's response; 0 if that follows from the request.
+// roomFor returns the memory to reserve for a response, beyond what the size of its request predicts. Only a client's read, such as
+// DescribeConfigs, needs any: a short request can get a long answer. The reads are the repeatable APIs, without those that the cluster's own
+// members send.
 func roomFor(s *api.Spec) int64 {
 	if s.Repeatable && s.Needs.Cluster != acl.ClusterAction {
 		return describeRoomBytes
@@ -72,19 +78,26 @@ func roomFor(s *api.Spec) int64 {
 	return 0
 }
 
-// cost is the memory that serving a request takes, with the one inside it if it is an envelope.
+// cost estimates the memory that it takes to serve a request. For an Envelope, that includes the request which it carries.
 func (l *Listener) cost(h header, body []byte) int64 {
 	s := l.apis[h.key].Spec
 	cost := s.RequestCost(s.MeasureRequest(h.version, body)) + roomFor(s)
-	if envelope := (kmsg.EnvelopeRequest{}); kmsg.Key(h.key) == kmsg.Envelope && cost <= budgetBytes && envelope.ReadFrom(body) == nil {
-		if inner, innerBody, err := l.parseHeader(envelope.RequestData); err == nil && inner.key != h.key {
-			cost += l.cost(inner, innerBody)
-		}
+	// An envelope that exceeds the budget by itself is refused anyway, and decoding it would take the memory that the budget protects.
+	if kmsg.Key(h.key) != kmsg.Envelope || cost > budgetBytes {
+		return cost
 	}
-	return cost
+	var envelope kmsg.EnvelopeRequest
+	if err := envelope.ReadFrom(body); err != nil {
+		return cost
+	}
+	inner, innerBody, err := l.parseHeader(envelope.RequestData)
+	if err != nil || kmsg.Key(inner.key) == kmsg.Envelope { // Envelopes within envelopes are not followed.
+		return cost
+	}
+	return cost + l.cost(inner, innerBody)
 }
 
-// respondWithin is respond for a frame that has not been charged yet.
+// respondWithin waits until the budget for work has room for a request, and then answers it. It refuses a request that could never fit.
 func (l *Listener) respondWithin(ctx context.Context, c client, frame []byte, held *lease) ([]byte, error) {
 	h, body, err := l.parseHeader(frame)
 	if err != nil {
@@ -100,14 +113,15 @@ func (l *Listener) respondWithin(ctx context.Context, c client, frame []byte, he
 		return nil, err
 	}
 	resp, err := l.respond(ctx, c, frame)
-	// A client that is slow to read holds no more than its response.
+	// The handler is done, so only the response's bytes stay charged. A client that reads slowly then holds no more than those.
 	kept := min(held.workBytes, int64(len(resp)))
 	l.work.Release(held.workBytes - kept)
 	held.workBytes = kept
 	return resp, err
 }
 
-// refuse returns the body of the response to a request that needs more than a limit, or an error if it could not say so.
+// refuse returns the body of the error response to a request that needs more memory than limitBytes. It fails if the request is malformed, or
+// if the API's response has no field for the error.
 func (l *Listener) refuse(c client, h header, body []byte, limitBytes int64) ([]byte, error) {
 	s := l.apis[h.key].Spec
 	err := api.TooLarge(limitBytes)
