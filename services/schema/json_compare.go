@@ -12,10 +12,14 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// A JSON Schema is compared as a list of terms that must all hold. The reader is compatible if each of its terms follows from one of
-// the writer's. Like Confluent's registry, this ignores format, if, contains, propertyNames and the unevaluated keywords.
+// The reader's schema is compatible if it accepts every value that the writer's does. To decide that, each schema is flattened into a
+// list of terms that must all hold. For example, {"type": "string", "maxLength": 5, "enum": ["a", "b"]} has two: a string of up to 5
+// characters, and one of "a" and "b". The reader is compatible if each of its terms follows from one of the writer's.
+//
+// Like Confluent's registry, this ignores format, if, contains, propertyNames and the unevaluated keywords. Throughout this file, r is
+// the reader's side and w the writer's.
 
-// term has one of its fields, or keywords with types.
+// term is one condition on a value. It has either keywords with types, or choices (anyOf, oneOf), or values (enum, const), or not.
 type term struct {
 	// keywords is a schema of which only the types, bounds, properties and items count.
 	keywords *jsonschema.Schema
@@ -44,6 +48,7 @@ func subschema(keyword any) *jsonschema.Schema {
 
 func isFalse(s *jsonschema.Schema) bool { return s.Bool != nil && !*s.Bool }
 
+// terms flattens a schema, with those that it includes by $ref and allOf. A schema that allows anything has no terms. seen ends cycles.
 func (c *comparison) terms(s *jsonschema.Schema, seen map[*jsonschema.Schema]bool) (terms []term) {
 	if s == nil || seen[s] || c.exhausted() {
 		return nil
@@ -72,21 +77,24 @@ func (c *comparison) terms(s *jsonschema.Schema, seen map[*jsonschema.Schema]boo
 	return terms
 }
 
-// typesOf takes a schema without a type for one of the types that its keywords are about.
+// typesOf returns the types that a schema names. If it names none, they are inferred from its keywords: {"minLength": 1} is a string.
 func typesOf(s *jsonschema.Schema) (types []string) {
 	if s.Types != nil {
 		return s.Types.ToStrings()
 	}
-	for i, used := range []bool{
-		cmp.Or(s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf) != nil,
-		cmp.Or(s.MinLength, s.MaxLength) != nil || s.Pattern != nil,
-		cmp.Or(s.MinItems, s.MaxItems) != nil || s.UniqueItems || s.Items != nil || s.AdditionalItems != nil || s.Items2020 != nil || s.PrefixItems != nil,
-		cmp.Or(s.MinProperties, s.MaxProperties) != nil || s.Properties != nil || s.PatternProperties != nil || s.AdditionalProperties != nil ||
-			len(s.Required)+len(dependencies(s)) > 0,
-	} {
-		if used {
-			types = append(types, allTypes[2+i])
-		}
+	if cmp.Or(s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf) != nil {
+		types = append(types, "number")
+	}
+	if cmp.Or(s.MinLength, s.MaxLength) != nil || s.Pattern != nil {
+		types = append(types, "string")
+	}
+	describesItems := s.Items != nil || s.AdditionalItems != nil || s.Items2020 != nil || s.PrefixItems != nil
+	if cmp.Or(s.MinItems, s.MaxItems) != nil || s.UniqueItems || describesItems {
+		types = append(types, "array")
+	}
+	describesProperties := s.Properties != nil || s.PatternProperties != nil || s.AdditionalProperties != nil
+	if cmp.Or(s.MinProperties, s.MaxProperties) != nil || describesProperties || len(s.Required)+len(dependencies(s)) > 0 {
+		types = append(types, "object")
 	}
 	return types
 }
@@ -102,7 +110,9 @@ func (c *comparison) accepts(r *jsonschema.Schema, written []term) (found []Diff
 	return found
 }
 
-// closest returns nothing as soon as one attempt does, and else the differences that lie deepest.
+// closest tries several ways to show compatibility, and returns nil as soon as one finds no difference. If all fail, it returns the
+// differences of the attempt that came closest, which is the one whose first difference has the longest path. A different type at the top
+// ranks last.
 func closest(attempts int, attempt func(int) []Difference) (best []Difference) {
 	rank := func(d Difference) int {
 		if d.Path == "" && d.Kind == "TYPE_CHANGED" {
@@ -122,6 +132,7 @@ func closest(attempts int, attempt func(int) []Difference) (best []Difference) {
 	return best
 }
 
+// follows returns nil if the reader's term r holds for every value that satisfies the written terms. One of those must imply it.
 func (c *comparison) follows(r term, written []term) []Difference {
 	if c.exhausted() {
 		return nil
@@ -134,19 +145,19 @@ func (c *comparison) follows(r term, written []term) []Difference {
 	return closest(len(written), func(i int) (found []Difference) {
 		w := written[i]
 		switch {
-		case w.keywords != nil && isFalse(w.keywords):
-		case w.choices != nil:
+		case w.keywords != nil && isFalse(w.keywords): // The writer allows no value at all.
+		case w.choices != nil: // The reader must take each of the writer's alternatives.
 			for j, choice := range w.choices {
 				// Trying the choice in the same place first keeps a long list that has not changed from taking quadratic time.
 				if j >= len(r.choices) || len(c.jsonSchemas(r.choices[j], choice)) > 0 {
 					found = append(found, c.follows(r, c.terms(choice, map[*jsonschema.Schema]bool{}))...)
 				}
 			}
-		case r.choices != nil && len(w.types) > 1:
+		case r.choices != nil && len(w.types) > 1: // Each of the writer's types may be taken by another of the reader's alternatives.
 			for _, one := range w.types {
 				found = append(found, c.follows(r, []term{{keywords: w.keywords, types: []string{one}}})...)
 			}
-		case r.choices != nil:
+		case r.choices != nil: // One of the reader's alternatives is enough.
 			found = closest(len(r.choices), func(j int) []Difference {
 				return append(c.accepts(r.choices[j], written), unmetCondition(r.choices[j], written)...)
 			})
@@ -170,8 +181,8 @@ func (c *comparison) follows(r term, written []term) []Difference {
 	})
 }
 
-// unmetCondition is for an alternative that only requires properties, as in "one of these must be set". It declares none of them, so
-// required would pass it.
+// unmetCondition checks an alternative that only requires properties, as each does in "anyOf": [{"required": ["a"]}, {"required": ["b"]}].
+// The writer must require them too. The function required would overlook that, because it passes a property that the schema does not declare.
 func unmetCondition(choice *jsonschema.Schema, written []term) []Difference {
 	if choice.Types != nil || choice.Properties != nil {
 		return nil
@@ -207,14 +218,16 @@ func (t term) String() string {
 	return cmp.Or(strings.Join(t.types, " or "), "forbidden")
 }
 
+// keywords checks, for each type that the writer allows, that the reader allows it too, and with bounds that are no tighter.
 func (c *comparison) keywords(read, written term) (found []Difference) {
 	r := read.keywords
 	w := written.keywords
 	for _, kind := range written.types {
+		isAllowed := slices.Contains(read.types, kind) || (kind == "integer" && slices.Contains(read.types, "number"))
 		switch {
-		case kind == "number" && !slices.Contains(read.types, kind) && slices.Contains(read.types, "integer"):
+		case !isAllowed && kind == "number" && slices.Contains(read.types, "integer"):
 			return changed("TYPE_NARROWED", "the type", read, written, "keep number")
-		case !slices.Contains(read.types, kind) && (kind != "integer" || !slices.Contains(read.types, "number")):
+		case !isAllowed:
 			return changed("TYPE_CHANGED", "the type", read, written, "let the reader allow "+written.String())
 		case kind == "string":
 			found = slices.Concat(found, counts("Length", r.MinLength, w.MinLength, r.MaxLength, w.MaxLength), pattern(r.Pattern, w.Pattern))
@@ -241,7 +254,8 @@ var wordStarts = strings.NewReplacer("L", "_L", "I", "_I", "P", "_P", "M", "_M",
 // kindOf turns minLength into MIN_LENGTH.
 func kindOf(keyword string) string { return strings.ToUpper(wordStarts.Replace(keyword)) }
 
-// bound takes the sign that the reader's bound minus the writer's must not have.
+// bound reports a bound of the reader that is tighter than the writer's. tighter is the result of r.Cmp(w) in that case: 1 for a minimum, and
+// -1 for a maximum.
 func bound(keyword string, r, w *big.Rat, tighter int) []Difference {
 	switch {
 	case r == nil:
@@ -291,7 +305,8 @@ func pattern(r, w jsonschema.Regexp) []Difference {
 	return nil
 }
 
-// member compares a property or an item of a tuple. Where a side does not declare it, its schema is that for all others.
+// member compares one property of an object, or one item of a tuple; kind is "PROPERTY" or "ITEM". inReader and inWriter say which sides
+// declare it. For a side that does not, the caller passes its schema for undeclared members, such as additionalProperties.
 func (c *comparison) member(kind, name string, r, w *jsonschema.Schema, inReader, inWriter bool) []Difference {
 	found := c.jsonSchemas(r, w)
 	word := strings.ToLower(kind)
@@ -305,6 +320,7 @@ func (c *comparison) member(kind, name string, r, w *jsonschema.Schema, inReader
 		found = differ(kind+"_REMOVED_FROM_CLOSED_CONTENT_MODEL", "keep it as optional, or let the reader allow undeclared ones",
 			"only the writer declares the %s, and the reader forbids undeclared ones", word)
 	case !inReader && isFalse(r):
+		// The plural is PROPERTIES or ITEMS.
 		found = differ("ADDITIONAL_"+strings.Replace(kind, "Y", "IE", 1)+"S_REMOVED", "let the reader allow them",
 			"only the writer allows undeclared ones")
 	}
@@ -364,7 +380,8 @@ func (c *comparison) properties(r, w *jsonschema.Schema) (found []Difference) {
 	return append(found, c.member("PROPERTY", "*", subschema(r.AdditionalProperties), subschema(w.AdditionalProperties), false, false)...)
 }
 
-// required passes a property with a default, which deserializers fill in, and one that the reader does not declare.
+// required reports the properties that only the reader requires. It makes an exception for a property with a default, which deserializers
+// fill in, and for one that the reader requires without declaring it.
 func required(r, w *jsonschema.Schema) (found []Difference) {
 	for _, name := range without(r.Required, w.Required) {
 		if property := r.Properties[name]; property != nil && property.Default == nil {

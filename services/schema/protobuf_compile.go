@@ -171,6 +171,7 @@ func descriptorOf(text string) *descriptorpb.FileDescriptorProto {
 
 var underscores = regexp.MustCompile(`_+.?`)
 
+// jsonName returns protoc's default JSON name of a field: order_id becomes orderId.
 func jsonName(name string) string {
 	return underscores.ReplaceAllStringFunc(name, func(s string) string { return strings.ToUpper(strings.TrimLeft(s, "_")) })
 }
@@ -182,7 +183,7 @@ func parseProto(name, text string) (parser.Result, error) {
 	}
 	file.Name = &name
 	file.SourceCodeInfo = nil
-	// The compiler takes the names that registries and generated code leave out for a clash.
+	// Registries and generated code leave out the fields' JSON names. The compiler would see several empty names and report a clash.
 	err := walk.DescriptorProtos(file, func(_ protoreflect.FullName, m proto.Message) error {
 		if field, ok := m.(*descriptorpb.FieldDescriptorProto); ok && field.JsonName == nil {
 			field.JsonName = new(jsonName(field.GetName()))
@@ -226,7 +227,8 @@ var metaOption = regexp.MustCompile(`^\.?confluent\.(file|message|field|enum|enu
 // lacksMeta reports whether a file uses one of Confluent's options without its import, as those of Connect's converter do.
 func lacksMeta(file *descriptorpb.FileDescriptorProto, imports linker.Files) bool {
 	// A project may have its own copy of the options, under any path.
-	if file.GetPackage() == "confluent" && len(file.Extension) > 0 || exportsMeta(imports) {
+	definesMeta := file.GetPackage() == "confluent" && len(file.Extension) > 0
+	if definesMeta || exportsMeta(imports) {
 		return false
 	}
 	written := slices.Clone(file.GetOptions().GetUninterpretedOption())
@@ -266,8 +268,10 @@ func exportsMeta(files linker.Files) bool {
 	return false
 }
 
-// arrangeEntries moves the entries of maps after the declared messages, so that they do not change the index by which a record names
-// its message. An entry that the text spells out as a message keeps its place. It reports whether there is such an entry.
+// arrangeEntries puts nested messages into the order by which records name them. For each map<K, V> field the parser inserts a hidden nested
+// message, the map's entry. A client that sends such a text does not count those entries in its indexes, so they move behind the declared
+// messages. An entry that the text spells out as a message, with the option map_entry, is counted and keeps its place. The result says
+// whether there is such an entry at any depth.
 func arrangeEntries(messages []*descriptorpb.DescriptorProto) (spelledOut bool) {
 	marksEntry := func(o *descriptorpb.UninterpretedOption) bool {
 		return o.Name[0].GetNamePart() == "map_entry" && o.GetIdentifierValue() == "true"
@@ -307,7 +311,7 @@ func renameEntries(m *descriptorpb.DescriptorProto) {
 		if !entry.Options.GetMapEntry() || len(fields) != 1 {
 			continue
 		}
-		name := jsonName("_"+fields[0].GetName()) + "Entry"
+		name := jsonName("_"+fields[0].GetName()) + "Entry" // The underscore makes the first letter a capital: NotesEntry.
 		fields[0].TypeName = new(strings.TrimSuffix(fields[0].GetTypeName(), entry.GetName()) + name)
 		entry.Name = &name
 	}

@@ -20,7 +20,8 @@ type protoStyle struct {
 	// keepIndexes spells out the entry of a map if leaving it out would change the index of a message.
 	keepIndexes             bool
 	sortImports, sortFields bool
-	// sortLines sorts the values of enums, reservations and extensions. That is only for keys: the first value of an enum is its default.
+	// sortLines sorts the values of enums, reservations and extensions. Such a text serves only to compare schemas. It must not be stored,
+	// because the first value of an enum is its default.
 	sortLines bool
 }
 
@@ -101,7 +102,7 @@ func distinctImports(file linker.File) (imports []protoreflect.FileImport) {
 	return imports
 }
 
-// unordered takes declarations whose order means nothing in a normalized schema.
+// unordered sorts lines whose order does not matter for comparing schemas, if the style has sortLines.
 func (p protoPrinter) unordered(lines string) string {
 	if !p.sortLines {
 		return lines
@@ -127,6 +128,8 @@ type scope interface {
 	Extensions() protoreflect.ExtensionDescriptors
 }
 
+// nested prints the messages and enums of a scope. It leaves out the messages that are printed as part of a field: the entry of a map, and
+// the body of a group, whose field has the group's name in lower case.
 func (p protoPrinter) nested(s scope) string {
 	return each(all(s.Messages()), func(m protoreflect.MessageDescriptor) string {
 		name := protoreflect.Name(strings.ToLower(string(m.Name())))
@@ -134,19 +137,21 @@ func (p protoPrinter) nested(s scope) string {
 		if parent, ok := s.(protoreflect.MessageDescriptor); ok && field == nil {
 			field = parent.Fields().ByName(name)
 		}
-		if p.isImplied(m) || field != nil && isGroup(field) {
+		if p.isImplied(m) || (field != nil && isGroup(field)) {
 			return ""
 		}
 		return p.message("message "+string(m.Name()), m)
 	}) + each(all(s.Enums()), p.enum)
 }
 
-// isGroup reports whether a field declares its message. Editions have an option for the same encoding.
+// isGroup reports whether a field is a group of proto2, which declares its message in place. A field of an edition can have the same kind
+// through an option, but its message is declared separately.
 func isGroup(f protoreflect.FieldDescriptor) bool {
 	return f.Kind() == protoreflect.GroupKind && f.Syntax() == protoreflect.Proto2
 }
 
-// isImplied reports whether a message is the entry of a map that its field declares.
+// isImplied reports whether a message is the entry of a map that is printed as map<K, V>, and so is left out itself. With keepIndexes, an
+// entry is spelled out if an ordinary message follows it, whose index would otherwise change.
 func (p protoPrinter) isImplied(m protoreflect.MessageDescriptor) bool {
 	parent, ok := m.Parent().(scope)
 	if !ok || !m.IsMapEntry() {
@@ -228,8 +233,9 @@ func (p protoPrinter) name(user protoreflect.FullName, used protoreflect.Descrip
 func (p protoPrinter) field(f protoreflect.FieldDescriptor) string {
 	label := ""
 	options := p.options(f)
-	if f.IsList() || f.IsMap() && !p.isImplied(f.Message()) || f.HasOptionalKeyword() ||
-		f.Syntax() == protoreflect.Proto2 && !f.IsMap() && oneofOf(f) == nil {
+	isRepeated := f.IsList() || (f.IsMap() && !p.isImplied(f.Message())) // A map that is spelled out is a repeated field of its entry.
+	syntaxNeedsLabel := f.Syntax() == protoreflect.Proto2 && !f.IsMap() && oneofOf(f) == nil
+	if isRepeated || f.HasOptionalKeyword() || syntaxNeedsLabel {
 		label = f.Cardinality().String() + " "
 	}
 	if f.HasDefault() {
@@ -276,7 +282,8 @@ func (p protoPrinter) optionLines(d protoreflect.Descriptor) string {
 	return each(p.options(d), func(option string) string { return "option " + option + ";\n" })
 }
 
-// options reads them again with the file's extensions, which a descriptor brings as unknown fields.
+// options returns a declaration's options as "name = value". In a descriptor, custom options are unknown fields, so the options are encoded
+// and then decoded again with the file's extensions.
 func (p protoPrinter) options(d protoreflect.Descriptor) []string {
 	b, _ := proto.Marshal(d.Options()) // They have compiled.
 	if len(b) == 0 {
@@ -287,7 +294,8 @@ func (p protoPrinter) options(d protoreflect.Descriptor) []string {
 	return p.members(options, "(.%s)", " = ")
 }
 
-// members writes the fields of an option's value, sorted by name.
+// members prints the fields of a message of options, sorted by name. extension is the format for the name of an extension, and separator
+// stands between a name and its value.
 func (p protoPrinter) members(m protoreflect.Message, extension, separator string) (members []string) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		name := f.TextName()

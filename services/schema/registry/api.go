@@ -24,7 +24,8 @@ type Request struct {
 	Method, Path string
 	Query        url.Values
 	Body         []byte
-	// Allows checks a right on a topic, named as the user names it. A check that is audited decides the request.
+	// Allows checks a right on a topic, named as the user names it. audited is set for a check that decides the request, whose denial belongs
+	// in the audit log. It is unset for one that only explores, as when a list is filtered.
 	Allows func(op acl.Operation, topic string, audited bool) bool
 	// Denied, if set, reports whether a DENY forbids describing a topic, as opposed to there being no ALLOW.
 	Denied func(topic string) bool
@@ -48,15 +49,16 @@ type Request struct {
 	share *share
 }
 
-// Freshness says how recent the state must be for a response to be true.
+// Freshness says how recent the state must be for a response to be true, and so whether the gateway must first read the topic to its end.
 type Freshness int8
 
 const (
 	// Latest needs all records that were acknowledged before the request.
 	Latest Freshness = iota
-	// Found is untrue only after a deletion, so it is better than no answer.
+	// Found is for something that was found, such as a version by its number. Only a deletion can have made it untrue, so it is sent from
+	// a stale state if the topic cannot be read in time.
 	Found
-	// Lasting may be sent from any state.
+	// Lasting may be sent from any state, as the schema of a known id may, which never changes.
 	Lasting
 )
 
@@ -83,7 +85,7 @@ func (e *Error) Error() string { return e.Message }
 // Code is an error_code of the API.
 type Code int
 
-// The codes. Those without a use here are the server's.
+// The codes. The gateway's HTTP server uses some that this package does not.
 const (
 	BadRequest        Code = 400
 	Unauthenticated   Code = 401
@@ -151,7 +153,9 @@ type effect bool
 
 const readOnly, audited effect = false, true
 
-// routes is the API. {subject} follows an alias and {own} does not. right is needed on the subject, if the path has one.
+// routes is the API. {subject} and {own} both match a subject's name. If that subject is an alias, {subject} stands for its target, and {own}
+// for the alias itself. right is needed on the subject, or on the topic _schemas if the path has none; 0 means that the route itself needs no
+// right.
 var routes = []struct {
 	method, path string
 	effect       effect
@@ -294,7 +298,9 @@ func (c *call) route() (any, error) {
 			c.subject = c.unalias(c.subject)
 		}
 		right := rt.right
-		if c.Visiting && right == 0 && !strings.HasPrefix(rt.path, "schemas") && rt.path != "subjects" { // Those check each subject.
+		// A visitor needs a right even for the routes that are open to the tenant's own users, unless the handler checks each subject.
+		checksEachSubject := strings.HasPrefix(rt.path, "schemas") || rt.path == "subjects"
+		if c.Visiting && right == 0 && !checksEachSubject {
 			right = acl.Describe
 		}
 		if err := c.need(right, c.subject); err != nil {
@@ -310,7 +316,7 @@ func (c *call) route() (any, error) {
 
 func parseSubject(escaped string) (string, error) {
 	name, err := url.PathUnescape(escaped)
-	name = strings.TrimPrefix(name, ":.:")
+	name = strings.TrimPrefix(name, ":.:") // That is Confluent's name for the default context.
 	switch {
 	case strings.HasPrefix(name, ":."):
 		return "", invalidSubject.Errorf("The subject %.100q is in a context, and this registry has none. Use a tenant instead.", name)
@@ -347,6 +353,8 @@ func (c *call) put(k key, value any) {
 	c.out.Records = append(c.out.Records, Record{k.encode(), encode(value)})
 }
 
+// erase adds the tombstones for a key. Compaction compares bytes, so each spelling of the key that another registry has written needs its
+// own.
 func (c *call) erase(k key) {
 	held, ok := c.records[k]
 	if ok {
@@ -357,7 +365,7 @@ func (c *call) erase(k key) {
 	}
 }
 
-// checkLimits refuses the records so far if they, with more versions, would take the tenant past a limit.
+// checkLimits refuses the request if its records would take the tenant past a limit. more is the number of versions that they add.
 func (c *call) checkLimits(more int64) error {
 	if c.Limits == nil {
 		return nil

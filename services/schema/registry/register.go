@@ -12,12 +12,17 @@ import (
 )
 
 const (
-	// After a break the ids skip minSkip, and up to skipSpread more by the clock: one for each skipStepMs. So of two breaks that do not
-	// know of each other, such as two restores of one backup, the later goes on above all that a pipeline has registered in between.
+	// A break is an event after which records may carry ids that the topic lacks, such as a failover or a restore from a backup. The
+	// first new id after a break skips minSkip ids, plus a distance that is taken from the clock. That distance grows by one every
+	// skipStepMs, which is 100 a second, and starts over at skipSpread, after about 28 hours.
+	//
+	// The clock keeps two restores of one backup apart, which know nothing of each other. If the second issues its first id a minute after
+	// the first did, it begins 6,000 ids higher. So their ids overlap only if schemas are registered faster than the distance grows. After
+	// the distance has started over, 1,000 new ids on each side overlap with a chance of 1 in 5,000.
 	minSkip    = 1_000_000
 	skipSpread = 10_000_000
 	skipStepMs = 10
-	// spreadMark notes that a tenant's ids have skipped to their random place.
+	// spreadMark is the subject of the mark which notes that a tenant's ids have made their one skip to a random place.
 	spreadMark = markPrefix + "spread"
 	// maxMessages bounds the incompatibilities in a response.
 	maxMessages = 50
@@ -25,6 +30,7 @@ const (
 
 // draft is the schema in a request's body.
 type draft struct {
+	// asked is the body as the client has sent it.
 	asked view
 	// content is what would be stored.
 	content
@@ -34,6 +40,8 @@ type draft struct {
 	hint string
 }
 
+// readDraft decodes and parses the schema of a request. A reference to version -1 becomes one to the latest version. Metadata and rules that
+// the request lacks are inherited from the subject's latest version, and merged with the config's defaults and overrides.
 func (c *call) readDraft() (*draft, error) {
 	d := &draft{}
 	if err := c.decode(&d.asked); err != nil {
@@ -64,13 +72,18 @@ func (c *call) readDraft() (*draft, error) {
 	d.Metadata = merge(config["defaultMetadata"], d.Metadata, config["overrideMetadata"])
 	d.RuleSet = merge(config["defaultRuleSet"], d.RuleSet, config["overrideRuleSet"])
 
-	// What another registry has accepted must still be found, and be imported.
+	// The text is parsed leniently, like a stored one, because a schema that another registry has accepted must still be found and be
+	// imported. admittedEntry parses a new version again, strictly.
 	var err error
 	d.parsed, err = c.parse(d.content, true)
 	if err != nil {
 		return nil, err
 	}
-	d.normalized = c.flag("normalize") || !c.Query.Has("normalize") && field[bool](config, "normalize")
+	if c.Query.Has("normalize") {
+		d.normalized = c.flag("normalize")
+	} else {
+		d.normalized = field[bool](config, "normalize")
+	}
 	d.Text = d.parsed.Text()
 	if !d.normalized {
 		return d, nil
@@ -78,8 +91,10 @@ func (c *call) readDraft() (*draft, error) {
 	return d, c.normalize(d)
 }
 
-// normalize can change the indexes of messages. A client that has asked for it writes those of the result. Any other knows nothing of
-// the config and writes those of its own text, as the records of an imported schema have done, so that text must stay.
+// normalize replaces the draft's text by its normalized form. That can change the indexes by which Protobuf records name their messages. A
+// client that has asked for it with ?normalize=true writes the new indexes. If only the config asks for it, the client knows nothing of that
+// and writes the indexes of its own text, as the records of an imported schema have done. The text then stays as it is, unless all indexes
+// remain the same.
 func (c *call) normalize(d *draft) error {
 	d.References = sortedByName(d.References)
 	normal := d.content
@@ -95,10 +110,14 @@ func (c *call) normalize(d *draft) error {
 	return nil
 }
 
+// hasRulesOf reports whether the draft's metadata and rules match a stored schema's. A request without any matches all.
 func (d *draft) hasRulesOf(e *entry) bool {
 	return covers(e.Metadata, d.asked.Metadata, d.Metadata) && covers(e.RuleSet, d.asked.RuleSet, d.RuleSet)
 }
 
+// lookUp finds the subject's version that is the request's schema. It compares parsed schemas and their references, not texts. So it finds a
+// .proto text by its descriptor, and Avro as Java prints it: without comments, with other spellings of numbers, and without attributes that
+// mean nothing where they stand. The order of Protobuf fields counts unless the request or the stored version is normalized.
 func (c *call) lookUp() (any, error) {
 	if err := c.needSubject(c.flag("deleted")); err != nil {
 		return nil, err
@@ -117,6 +136,7 @@ func (c *call) lookUp() (any, error) {
 	return nil, noSchema.Errorf("Schema not found")
 }
 
+// register returns the subject's version that has the schema already, or else adds one.
 func (c *call) register() (any, error) {
 	d, err := c.readDraft()
 	if err != nil {
@@ -124,6 +144,8 @@ func (c *call) register() (any, error) {
 	}
 	id := max(d.asked.ID, 0)
 	number := max(d.asked.Version, 0)
+	// A client that may register gets an existing version only if it is the same schema, and otherwise a version of its own. Any other client
+	// makes do with a version with which none of its records is read wrongly.
 	least := usable
 	if c.Allows(c.rightToRegister(), topicOf(c.subject), false) && c.needWritable() == nil {
 		least = sameSchema
@@ -178,7 +200,8 @@ func (c *call) nextVersion() int32 {
 	return next
 }
 
-// admittedEntry judges a new version, and returns its schema with the id that it has elsewhere, or the next.
+// admittedEntry checks that the draft may become a new version, and returns its entry. Two versions, also of different subjects, share an
+// entry and its id if their stored texts, references, metadata and rules are equal. Any other draft gets a new id.
 func (c *call) admittedEntry(d *draft) (*entry, error) {
 	if _, err := c.parse(d.asked.content, false); err != nil {
 		return nil, err
@@ -195,38 +218,52 @@ func (c *call) admittedEntry(d *draft) (*entry, error) {
 	if same := c.byDigest[d.digest()]; len(same) > 0 {
 		return same[0], nil
 	}
-	id := int64(c.highestID) + 1
-	// A break's mark is in the batch of the first id after it. So either both are stored, or the next attempt skips again.
-	for _, name := range c.Breaks {
-		k := key{Type: markKey, Subject: markPrefix + name}
-		if c.records[k].bytes == 0 {
-			id += minSkip + c.NowMs/skipStepMs%skipSpread
-			c.put(k, mark{ID: int32(id)})
-		}
-	}
-	// Records cross between tenants, and an id that another registry lacks fails to decode, instead of decoding wrongly. At least half
-	// of the remaining ids are left for later schemas and breaks.
-	if k := (key{Type: markKey, Subject: spreadMark}); c.Spread != nil && c.records[k].bytes == 0 {
-		room := max(0, math.MaxInt32-id) / 2
-		least := min(minSkip, room/2)
-		id += least + c.Spread(room-least+1)
-		c.put(k, mark{ID: int32(id)})
-	}
+	id := c.nextID()
 	if id > math.MaxInt32 {
 		return nil, NotPermitted.Errorf("The registry has no ids left: its highest is %d.", c.highestID)
 	}
 	return c.newEntry(d, int32(id), d.guid("")), nil
 }
 
+// nextID returns the id for a new schema, which may be too large for 31 bits. It is the highest id plus one, unless a skip is due. Each
+// skip adds a mark to the request's records, so that it happens only once. The mark and the new version are stored in one batch: either
+// both are stored, or the next attempt skips again.
+func (c *call) nextID() int64 {
+	id := int64(c.highestID) + 1
+	for _, name := range c.Breaks {
+		breakKey := key{Type: markKey, Subject: markPrefix + name}
+		if !c.isStored(breakKey) {
+			id += minSkip + (c.NowMs/skipStepMs)%skipSpread
+			c.put(breakKey, mark{ID: int32(id)})
+		}
+	}
+	// A tenant's ids skip once to a random place. If all registries counted from 1, a record that reaches another tenant would be decoded
+	// there with an unrelated schema. This way its id is most likely unknown there, and decoding fails. The skip takes at most half of the
+	// remaining ids, which leaves the rest for later schemas and breaks.
+	spreadKey := key{Type: markKey, Subject: spreadMark}
+	if c.Spread != nil && !c.isStored(spreadKey) {
+		longest := max(0, math.MaxInt32-id) / 2
+		shortest := min(minSkip, longest/2)
+		id += shortest + c.Spread(longest-shortest+1)
+		c.put(spreadKey, mark{ID: int32(id)})
+	}
+	return id
+}
+
+// isStored reports whether the topic has a record with a key.
+func (s *State) isStored(k key) bool { return s.records[k].bytes != 0 }
+
 func (c *call) newEntry(d *draft, id int32, guid string) *entry {
-	// The GUID does not cover the format, and MD5 has known collisions.
+	// A different schema may have this GUID, because the GUID does not cover the format, and MD5 has known collisions. It is then hashed
+	// again, with itself as the salt, until it is free.
 	for same := c.byGUID[guid]; len(same) > 0 && same[0].digest() != d.digest(); same = c.byGUID[guid] {
 		guid = d.guid(guid)
 	}
 	return &entry{content: d.content, id: id, guid: guid}
 }
 
-// importedEntry needs a right on the whole registry, because all subjects share the ids.
+// importedEntry returns the entry for a schema that brings its own id. The id must be unused, or name the same schema, or have named it
+// before a permanent deletion. Importing needs a right on the whole registry, because all subjects share the ids.
 func (c *call) importedEntry(d *draft) (*entry, error) {
 	if err := c.need(acl.Alter, ""); err != nil {
 		return nil, err
@@ -247,12 +284,13 @@ func (c *call) importedEntry(d *draft) (*entry, error) {
 
 func (c *call) level() string { return field[string](c.config(c.subject), levelField) }
 
-// predecessors returns the versions that the level compares a new one with, newest first.
+// predecessors returns the versions that a new one is compared with, newest first: the latest, or all for a transitive level. If the config
+// compatibilityGroup names a property of the metadata, only versions with the draft's value of that property count.
 func (c *call) predecessors(d *draft) (found []*version) {
 	group := field[string](c.config(c.subject), "compatibilityGroup")
 	transitive := strings.HasSuffix(c.level(), "_TRANSITIVE")
 	for _, v := range slices.Backward(c.all(c.subject)) {
-		if v.deleted || group != "" && v.property(group) != d.property(group) {
+		if v.deleted || (group != "" && v.property(group) != d.property(group)) {
 			continue
 		}
 		found = append(found, v)
@@ -305,7 +343,7 @@ func (c *call) testCompatibility() (any, error) {
 		switch v, err := c.namedVersion(false); {
 		case err == nil:
 			versions = []*version{v}
-		case c.asksForLatest():
+		case c.asksForLatest(): // The subject has no version yet, so there is nothing to conflict with.
 		case Refusal(err).Status == int(NotFound):
 			return nil, noVersion.Errorf("Version %s not found.", c.argument)
 		default:
@@ -320,7 +358,8 @@ func (c *call) testCompatibility() (any, error) {
 	return verdict, nil
 }
 
-// checkRules refuses a rule set that clients could not execute for its shape. What a rule does is theirs to judge.
+// checkRules refuses a rule set in which a rule has no name, or shares its name with another of its list. Clients execute the rules, so the
+// registry does not judge what they do.
 func checkRules(ruleSet []byte) error {
 	lists := objectOf(ruleSet)
 	for list := range lists {

@@ -64,9 +64,13 @@ func (s *State) belongsTo(subject string, passes func(topic string) bool) bool {
 	return false
 }
 
-// reads reports whether the user may describe a subject's topic, or that of a subject which depends on it: a schema is of no use
-// without its references. Soft-deleted versions count, because records still name them. As in Kafka a DENY wins, so the search
-// never passes a subject that is denied.
+// reads reports whether the user may read a subject. Any of these is enough:
+//   - The user may describe the subject's topic.
+//   - The subject is TOPIC-NAME, as under TopicRecordNameStrategy, it has a record of that name, and the user may describe TOPIC.
+//   - A subject that the user may read refers to it, since a schema is of no use without its references. Soft-deleted versions count, because
+//     records still name them.
+//
+// This is a breadth-first search along the references, backwards. As in Kafka a DENY wins, so it never passes a subject that is denied.
 func (c *call) reads(subject string) bool {
 	if c.describes(topicOf(subject)) {
 		return true
@@ -97,8 +101,8 @@ func (c *call) reads(subject string) bool {
 	return false
 }
 
-// refuseID audits and explains that the user may read no subject of a schema. Anybody can try ids, so the message names a subject
-// only if that gives away no topic's name.
+// refuseID audits and explains that the user may read no subject of a schema. Anybody can try ids, so the message names a subject only if
+// that gives away no topic's name. That is so under RecordNameStrategy, where the user must be granted DESCRIBE on the subject's own name.
 func (c *call) refuseID(e *entry) error {
 	subjects := slices.Sorted(maps.Keys(e.holders))
 	aliased := c.aliasTargets()
