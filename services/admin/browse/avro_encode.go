@@ -27,10 +27,13 @@ const (
 	minSteps     = 100_000
 )
 
+// encoder returns a function that turns JSON text into Avro's binary encoding. An avroFitter first checks the JSON against the schema and
+// converts it, and the library then encodes the result.
 func (c *avroCodec) encoder(context.Context, string) (encodeFunc, error) {
 	return func(dst, text []byte) ([]byte, error) {
 		input, err := schema.Unmarshal(string(text))
-		if _, quoted := input.(string); !quoted && c.Root.Type == "string" && utf8.Valid(text) { // Keys are mostly given bare.
+		// If the whole schema is a string, as it often is for keys, people leave out the quotes: alice stands for "alice".
+		if _, quoted := input.(string); !quoted && c.Root.Type == "string" && utf8.Valid(text) {
 			input = string(text)
 			err = nil
 		}
@@ -48,28 +51,34 @@ func (c *avroCodec) encoder(context.Context, string) (encodeFunc, error) {
 		if refusal, ok := errors.AsType[*avro.SemanticError](err); ok && refusal.Field != "" && refusal.Err != nil {
 			return nil, &schema.FieldError{Path: []string{refusal.Field}, Reason: refusal.Err.Error()}
 		}
-		if _, n := binary.Varint(payload); err == nil && c.isBare() {
-			payload = payload[n:]
+		if err == nil && c.isBare() { // The library has put the length before the bytes, and Confluent's format has none.
+			_, lengthBytes := binary.Varint(payload)
+			payload = payload[lengthBytes:]
 		}
 		return append(dst, payload...), err
 	}, nil
 }
 
-// avroFitter turns JSON, in the form that decode writes, into the library's values.
+// avroFitter walks a schema and a JSON value together, and builds the Go value that the Avro library encodes. It takes JSON in the form that
+// decode writes. A "misfit" is the error for a value that does not fit its schema, with the path to that value.
 type avroFitter struct {
 	*avroCodec
-	steps, depth int
-	// inDefault is set within the default of a field, where a string has one byte for each character.
+	// steps is how many more calls of fit are allowed. It is negative once the value has proved too costly or too deep.
+	steps int
+	depth int
+	// inDefault is set while the default of a field is converted. A schema writes a default of bytes with one character for each byte,
+	// whereas the user's input has base64.
 	inDefault bool
 }
 
+// fit converts the input to a value of the schema n, or says why it does not fit.
 func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *schema.FieldError) {
 	f.steps--
 	f.depth++
 	defer func() { f.depth-- }()
-	if f.steps < 0 || f.depth > 3*schema.MaxNesting { // A level can be a record, a union and an array.
+	if f.steps < 0 || f.depth > 3*schema.MaxNesting { // One level of nesting can take three calls: a record, a union and an array.
 		f.steps = -1
-		return nil, &schema.FieldError{}
+		return nil, &schema.FieldError{} // encoder sees the negative steps, and supplies the reason.
 	}
 	n = f.Resolve(n)
 	object, isObject := input.(map[string]any)
@@ -106,6 +115,7 @@ func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *schema.FieldError
 	return nil, f.misfit(n, input)
 }
 
+// record refuses unknown fields. A field that the object lacks gets its default, or else null if its type allows that.
 func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *schema.FieldError) {
 	names := lists.Map(n.Fields, func(field avro.SchemaField) string { return field.Name })
 	for _, name := range slices.Sorted(maps.Keys(object)) {
@@ -119,7 +129,7 @@ func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *sc
 		field := &n.Fields[i]
 		input, given := object[name]
 		if text, ok := field.Props[schema.AvroDefault].(string); ok && !given {
-			input, _ = schema.Unmarshal(text) // The parser wrote it.
+			input, _ = schema.Unmarshal(text) // The schema's parser has stored the default as valid JSON.
 			f.inDefault = true
 		}
 		value, misfit := f.fit(&field.Type, input)
@@ -134,7 +144,8 @@ func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *sc
 	return values, nil
 }
 
-// union takes the first branch that fits, or the one that the value names as Avro's own JSON does.
+// union chooses a branch. A value may name its branch, as in Avro's own JSON: {"long": 7}. Otherwise, as for a plain 7, the first branch that
+// fits is taken. If none fits, the error is the one with the longest path, since that branch came closest.
 func (f *avroFitter) union(n *avro.SchemaNode, input any) (any, *schema.FieldError) {
 	deepest := f.misfit(n, input)
 	try := func(branch *avro.SchemaNode, input any) (any, bool) {
@@ -142,7 +153,7 @@ func (f *avroFitter) union(n *avro.SchemaNode, input any) (any, *schema.FieldErr
 		if misfit != nil && len(misfit.Path) > len(deepest.Path) {
 			deepest = misfit
 		}
-		if branch.Type != "null" {
+		if branch.Type != "null" { // The library is told the branch by its name.
 			value = map[string]any{schema.AvroName(branch): value}
 		}
 		return value, misfit == nil
@@ -164,9 +175,9 @@ func (f *avroFitter) union(n *avro.SchemaNode, input any) (any, *schema.FieldErr
 	return nil, deepest
 }
 
+// scalar converts the input for a type that has no parts, and reports whether it fits.
 func (f *avroFitter) scalar(n *avro.SchemaNode, input any) (any, bool) {
 	text, isText := input.(string)
-	number, isNumber := input.(json.Number)
 	switch n.Type {
 	case "null":
 		return nil, input == nil
@@ -178,28 +189,47 @@ func (f *avroFitter) scalar(n *avro.SchemaNode, input any) (any, bool) {
 	case "enum":
 		return text, isText && slices.Contains(n.Symbols, text)
 	case "int", "long":
-		count, err := number.Int64()
-		ok := err == nil
-		if clock := avroClockOf(logicalType(n)); isText && clock.layout != "" {
-			count, ok = clock.parse(text)
-		}
-		return count, ok && (n.Type == "long" || count == int64(int32(count)))
+		return avroInteger(n, input)
 	case "float", "double":
-		if isText && slices.Contains([]string{"NaN", "+Inf", "-Inf", "Infinity", "-Infinity"}, text) {
-			number = json.Number(text)
-		}
-		value, err := number.Float64()
-		return value, err == nil && (n.Type == "double" || !isNumber || !math.IsInf(float64(float32(value)), 0))
+		return avroFloat(n, input)
 	case "bytes", "fixed":
 		if n.OkLogicalType() && !f.inDefault {
 			return logicalBytes(n, input)
 		}
 		b, ok := f.bytes(n, text)
-		return b, isText && ok && (n.Type == "bytes" || len(b) == n.Size)
+		sizeFits := n.Type == "bytes" || len(b) == n.Size
+		return b, isText && ok && sizeFits
 	}
 	return nil, false
 }
 
+// avroInteger reads an int or a long. One with a logical type of time may also be given as text, such as "2024-05-01" for a date.
+func avroInteger(n *avro.SchemaNode, input any) (int64, bool) {
+	text, isText := input.(string)
+	number, _ := input.(json.Number) // Any other input leaves it empty, which does not parse.
+	value, err := number.Int64()
+	ok := err == nil
+	if clock := avroClockOf(logicalType(n)); isText && clock.layout != "" {
+		value, ok = clock.parse(text)
+	}
+	inRange := n.Type == "long" || value == int64(int32(value))
+	return value, ok && inRange
+}
+
+// avroFloat reads a float or a double. JSON has no numbers for NaN and the infinities, so those are given as text. A number that is too
+// large for a float, such as 1e100, is refused instead of becoming infinite.
+func avroFloat(n *avro.SchemaNode, input any) (float64, bool) {
+	text, isText := input.(string)
+	number, isNumber := input.(json.Number)
+	if isText && slices.Contains([]string{"NaN", "+Inf", "-Inf", "Infinity", "-Infinity"}, text) {
+		number = json.Number(text)
+	}
+	value, err := number.Float64()
+	overflows := n.Type == "float" && isNumber && math.IsInf(float64(float32(value)), 0)
+	return value, err == nil && !overflows
+}
+
+// bytes reads base64, or for the logical type uuid also the usual text with hyphens. For a default, see inDefault.
 func (f *avroFitter) bytes(n *avro.SchemaNode, text string) (b []byte, ok bool) {
 	if f.inDefault {
 		for _, r := range text {
@@ -224,7 +254,7 @@ func logicalBytes(n *avro.SchemaNode, input any) (any, bool) {
 		err := decoder.Decode(&d)
 		return d, input != nil && err == nil
 	}
-	if text, ok := input.(string); ok && json.Valid([]byte(text)) {
+	if text, ok := input.(string); ok && json.Valid([]byte(text)) { // A decimal may be quoted, as in "12.50".
 		input, _ = schema.Unmarshal(text)
 	}
 	number, ok := input.(json.Number)
@@ -246,6 +276,7 @@ func (f *avroFitter) misfit(n *avro.SchemaNode, input any) *schema.FieldError {
 	return &schema.FieldError{Reason: fmt.Sprintf("got %s, expected %s", got, f.describe(n))}
 }
 
+// describe says which input a schema expects, for an error message.
 func (f *avroFitter) describe(n *avro.SchemaNode) string {
 	n = f.Resolve(n)
 	switch clock := avroClockOf(logicalType(n)); {

@@ -20,7 +20,8 @@ import (
 
 const (
 	registryTimeout = 5 * time.Second
-	// patientTimeout is for the requests that a registry holds back while its topic has no leader. All its addresses share it.
+	// patientTimeout is for the requests that a registry holds back while its topic has no leader. It is divided among the registry's
+	// addresses, which are tried one after the other.
 	patientTimeout = 30 * time.Second
 	// failureMaxAge is how long a failed lookup is remembered.
 	failureMaxAge = 30 * time.Second
@@ -54,8 +55,10 @@ type RegistryConfig struct {
 	Impatient bool
 }
 
-// Registry decodes and encodes Avro, Protobuf and JSON Schema records. It is safe for concurrent use; nil decodes by look alone.
+// Registry decodes and encodes Avro, Protobuf and JSON Schema records. It is safe for concurrent use. A nil Registry knows no schemas, so a
+// record is then decoded only by what its bytes look like.
 type Registry struct {
+	// client waits for registryTimeout, and patient for patientTimeout.
 	client, patient *sr.Client
 	host            string
 	settings        RegistryConfig
@@ -66,7 +69,8 @@ type Registry struct {
 	mu      sync.Mutex
 	schemas map[schemaID]cachedSchema
 	tenants map[tenant.Prefix]*Registry
-	// outage is the last failure to reach the registry. It stands in for all ids, so that each does not wait for its own timeout.
+	// outage is the last failure to reach the registry. For failureMaxAge it is the answer for every id that is not cached, so that a scan
+	// does not wait for one timeout for each id.
 	outage cachedSchema
 }
 
@@ -87,10 +91,10 @@ func NewRegistry(c RegistryConfig) (*Registry, error) {
 	var urls, hosts []string
 	for _, address := range nextURL.Split(c.URL, -1) {
 		if len(urls) > 0 {
-			address = "http" + address
+			address = "http" + address // nextURL has taken that as part of the separator.
 		}
 		base, err := url.Parse(address)
-		if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
+		if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
 			return nil, errors.New("the schema registry's URL must look like http://host:8081 or https://user:password@host")
 		}
 		if user, password, ok := strings.Cut(c.UserInfo, ":"); ok {
@@ -152,7 +156,7 @@ func (r *Registry) IsShared(topic string) bool { return r != nil && r.shares[top
 // Owner returns the tenant of a registry that Of has chosen, and is empty for any other.
 func (r *Registry) Owner() tenant.Prefix { return r.owner }
 
-// nextURL leaves the commas of a password alone.
+// nextURL separates the URLs of a list. It matches only a comma before "http", because a password may have commas too.
 var nextURL = regexp.MustCompile(`\s*,\s*http`)
 
 // sameServer keeps whoever runs a registry, such as a tenant, from sending the gateway to another address.
@@ -175,6 +179,8 @@ func (t boundedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
+// schema returns the codec for an id, from the cache if possible. A schema is cached until the cache is full and is emptied, and a failure
+// for failureMaxAge.
 func (r *Registry) schema(ctx context.Context, id schemaID) cachedSchema {
 	r.mu.Lock()
 	s, ok := r.schemas[id]
@@ -182,12 +188,12 @@ func (r *Registry) schema(ctx context.Context, id schemaID) cachedSchema {
 		s = r.outage
 	}
 	r.mu.Unlock()
-	if ok && s.err == nil || time.Since(s.fetched) < failureMaxAge {
+	if (ok && s.err == nil) || time.Since(s.fetched) < failureMaxAge {
 		return s
 	}
 	s.codec, _, s.err = r.load(ctx, func(ctx context.Context) (Version, error) { return r.byID(ctx, id) })
 	s.fetched = time.Now()
-	if ctx.Err() != nil {
+	if ctx.Err() != nil { // The caller has given up, which says nothing about the registry and must not be cached.
 		return s
 	}
 	r.mu.Lock()
@@ -231,6 +237,7 @@ func (r *Registry) load(ctx context.Context, fetch func(context.Context) (Versio
 	return &avroCodec{parsed.Avro()}, root.ID, nil
 }
 
+// byID fetches the schema that a record names. It asks for a number within the record's subject first, and then without a subject.
 func (r *Registry) byID(ctx context.Context, id schemaID) (s Version, err error) {
 	scoped := ctx
 	if id.GUID != "" {
@@ -273,6 +280,7 @@ func (r *Registry) byVersion(ctx context.Context, subject string, version int, d
 	return v, r.fetched(v, err)
 }
 
+// fetched returns the error of a request for a schema, which includes an answer without one.
 func (r *Registry) fetched(v Version, err error) error {
 	if err == nil && v.Text == "" {
 		err = errors.New("the answer has no schema: check the URL")
@@ -285,7 +293,7 @@ func isRefusal(err error) bool {
 	return ok && (refusal.StatusCode == http.StatusNotFound || refusal.StatusCode == http.StatusForbidden)
 }
 
-// explain tells a schema that the registry does not have from a registry that cannot be used.
+// explain turns the client's error into errNotRegistered if the registry lacks the schema, and otherwise into an ErrRegistry with advice.
 func (r *Registry) explain(err error) error {
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
 		switch status := fmt.Sprint(refusal.StatusCode, " ", http.StatusText(refusal.StatusCode)); {

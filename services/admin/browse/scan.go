@@ -98,10 +98,12 @@ type scan struct {
 	emit       func(*Record) error
 	partitions []kafkaadmin.Partition // by id
 	refreshed  time.Time
+	// stuckSince has the time since which each partition's fetches have failed, or have returned nothing though records are due.
 	stuckSince map[int32]time.Time
 	// begun has the partitions in which the scan has reached From.
 	begun map[int32]bool
-	// aligned has the partitions in which the next offset follows a whole batch.
+	// aligned has the partitions whose next offset is known to be the end of a batch, because an earlier fetch has ended there. The first
+	// offset of a scan may be in the middle of one.
 	aligned map[int32]bool
 	// busy is set if the last round advanced.
 	busy bool
@@ -155,6 +157,7 @@ func (s *scan) dropFinished() {
 	s.Rest = slices.DeleteFunc(s.Rest, func(span Span) bool { return span.Next >= span.End })
 }
 
+// plan fills Rest with the offsets to read.
 func (s *scan) plan(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
@@ -198,14 +201,16 @@ func (s *scan) stretches(ctx context.Context, partitions []kafkaadmin.Partition)
 	return stretches, err
 }
 
-// refresh looks up the leaders again if they may be stale. Passing failures are left to the next fetch to report.
+// refresh looks up the leaders again if they may be stale, and adds new partitions to a scan that follows the whole topic. It fails only if
+// the topic was deleted: the next fetch reports any other trouble.
 func (s *scan) refresh(ctx context.Context) error {
 	if time.Since(s.refreshed) <= metadataMaxAge {
 		return nil
 	}
 	s.refreshed = time.Now()
 	partitions, err := s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic})
-	if errors.Is(err, kerr.UnknownTopicOrPartition) || len(partitions) > 0 && partitions[0].TopicID != s.partitions[0].TopicID {
+	isRecreated := len(partitions) > 0 && partitions[0].TopicID != s.partitions[0].TopicID
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || isRecreated {
 		return fmt.Errorf("topic %q was deleted while it was being read", s.Topic)
 	}
 	if len(partitions) >= len(s.partitions) {
@@ -219,6 +224,7 @@ func (s *scan) refresh(ctx context.Context) error {
 	return nil
 }
 
+// round fetches once from the first partitions of Rest, and emits the matches.
 func (s *scan) round(ctx context.Context) error {
 	if err := s.limit(ctx); err != nil {
 		return err
@@ -233,7 +239,7 @@ func (s *scan) round(ctx context.Context) error {
 		return err
 	}
 	spans := map[int32]*Span{}
-	advanced := map[int32]int{}
+	advanced := map[int32]int{} // It has 1 for a partition that has advanced, which sorts that partition behind the others.
 	for i := range fetched {
 		spans[s.Rest[i].Partition] = &s.Rest[i]
 	}
@@ -257,7 +263,7 @@ func (s *scan) round(ctx context.Context) error {
 		clear(s.stuckSince)
 	}
 	if failed {
-		s.refreshed = time.Time{}
+		s.refreshed = time.Time{} // A leader may have changed, so the next round looks them up.
 	}
 	if !s.busy && (failed || !s.Follow) {
 		_ = lifecycle.Sleep(ctx, retryPause) // the next round notices a cancellation
@@ -280,7 +286,7 @@ func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 		from[p.TopicPartition] = span.Next
 	}
 	o := kafkaadmin.FetchOptions{Isolation: s.Isolation(), PartitionMaxBytes: partitionMaxBytes, MaxWait: fetchWait}
-	if s.Follow { // a round lasts as long as its idlest node waits
+	if s.Follow { // A round ends only when all nodes have answered, so a node without new records must not hold it up for long.
 		o.MaxWait = followWait
 		if s.busy {
 			o.MaxWait = 0
@@ -290,12 +296,15 @@ func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 }
 
 func (s *scan) limit(ctx context.Context) error {
-	if s.MaxRecords > 0 && s.Matched >= s.MaxRecords || s.MaxBytes > 0 && s.Bytes >= s.MaxBytes {
+	enoughRecords := s.MaxRecords > 0 && s.Matched >= s.MaxRecords
+	enoughBytes := s.MaxBytes > 0 && s.Bytes >= s.MaxBytes
+	if enoughRecords || enoughBytes {
 		return errLimit
 	}
 	return context.Cause(ctx)
 }
 
+// consume goes through the fetched records of one partition, and advances its span.
 func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) error {
 	if err := s.limit(ctx); err != nil {
 		return err
@@ -304,7 +313,9 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 		return s.skipDeleted(ctx, f, span)
 	}
 	records, next, damaged := f.Records()
-	if f.Err != nil || damaged == nil && next == span.Next && !s.Follow {
+	// Only a scan that follows expects empty fetches. Any other has a span that ends within the log.
+	isEmpty := damaged == nil && next == span.Next
+	if f.Err != nil || (isEmpty && !s.Follow) {
 		return s.stuck(f, span)
 	}
 	if err := s.checkAligned(f, span.Next); err != nil {
@@ -317,7 +328,7 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	}
 	judge := s.judge(f, records)
 	for _, r := range records {
-		if r.Offset < span.End && !r.Attrs.IsControl() && !s.early(r) {
+		if r.Offset < span.End && !r.Attrs.IsControl() && !s.isBeforeFrom(r) {
 			span.Next = r.Offset
 			if err := s.offer(ctx, r, judge); err != nil {
 				return err
@@ -328,6 +339,8 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	return damaged
 }
 
+// checkAligned fails if batches overlap: the previous fetch ended with a batch up to from-1, and this one has a batch that begins before
+// from.
 func (s *scan) checkAligned(f *kafkaadmin.Fetched, from int64) error {
 	if s.aligned[f.Partition] && f.Straddles() {
 		return fmt.Errorf("partition %q: the log is damaged: two batches have offset %d", f.Name(), from-1)
@@ -335,7 +348,8 @@ func (s *scan) checkAligned(f *kafkaadmin.Fetched, from int64) error {
 	return nil
 }
 
-// judge returns nil for a scan of committed records.
+// judge returns what finds out whether the transactions of the fetched records are committed, aborted or open. A scan of committed records
+// needs none, and gets nil.
 func (s *scan) judge(f *kafkaadmin.Fetched, records []*kgo.Record) *outcomes {
 	if !s.Uncommitted {
 		return nil
@@ -343,8 +357,10 @@ func (s *scan) judge(f *kafkaadmin.Fetched, records []*kgo.Record) *outcomes {
 	return newOutcomes(s.admin.Client(), s.partitions[f.Partition], records)
 }
 
-// early reports whether a record comes before From. A scan that follows starts at the end if the log has not reached From yet.
-func (s *scan) early(r *kgo.Record) bool {
+// isBeforeFrom reports whether a record comes before From. That can happen in a scan that follows: if From is an offset or a time that the
+// log has not reached yet, the scan starts at the log's end and skips records. Timestamps can be out of order, so once one record has reached
+// the time, all later ones of its partition count.
+func (s *scan) isBeforeFrom(r *kgo.Record) bool {
 	from, byTime := s.From.Time()
 	if !byTime || !s.Follow || len(s.Resume) > 0 {
 		return s.From.After(r.Offset)
@@ -353,6 +369,7 @@ func (s *scan) early(r *kgo.Record) bool {
 	return !s.begun[r.Partition]
 }
 
+// offer emits a record if it matches. In a table, the record first removes the earlier row of its key, whether or not it matches.
 func (s *scan) offer(ctx context.Context, raw *kgo.Record, judge *outcomes) error {
 	if err := s.limit(ctx); err != nil {
 		return err
@@ -400,9 +417,10 @@ func (s *scan) examine(ctx context.Context, r *Record, judge *outcomes) (bool, e
 	return match, nil
 }
 
-// stuck returns an error once it is no use fetching a partition again.
+// stuck notes that a partition's fetch has brought nothing. It returns an error if a retry cannot help, or after Patience. Empty fetches are
+// tolerated for longer while other partitions advance, since those may have filled the responses.
 func (s *scan) stuck(f *kafkaadmin.Fetched, span *Span) error {
-	if f.Err != nil && !passing(f.Err) {
+	if f.Err != nil && !isTransient(f.Err) {
 		return f.Err
 	}
 	since, ok := s.stuckSince[f.Partition]
@@ -418,11 +436,14 @@ func (s *scan) stuck(f *kafkaadmin.Fetched, span *Span) error {
 	return nil
 }
 
-func passing(err error) bool {
+// isTransient reports whether an error may go away by itself. Any error that is not a broker's refusal may, such as a lost connection.
+func isTransient(err error) bool {
 	code, refused := errors.AsType[*kerr.Error](err)
 	return !refused || code.Retriable || errors.Is(err, kerr.FencedLeaderEpoch)
 }
 
+// skipDeleted handles OFFSET_OUT_OF_RANGE. If the log's start has passed the span's next offset, the scan goes on from that start. Otherwise
+// it fails.
 func (s *scan) skipDeleted(ctx context.Context, f *kafkaadmin.Fetched, span *Span) error {
 	bounds, err := s.admin.Bounds(ctx, s.partitions[f.Partition:f.Partition+1], s.Isolation())
 	start := min(bounds.Start[f.TopicPartition], span.End)

@@ -75,6 +75,7 @@ type Config struct {
 }
 
 func sourceName(source kmsg.ConfigSource) string {
+	// The index is the number that Kafka's protocol has for the source.
 	names := []string{"unknown", TopicResource, NodeResource, ClusterResource, "file", DefaultSource, LoggerResource, ClientMetricsResource, GroupResource}
 	if source < 0 || int(source) >= len(names) {
 		source = 0
@@ -130,7 +131,8 @@ func (a *Admin) describeConfigs(ctx context.Context, kind string, names, keys []
 	return all, errors.Join(append(errs, err)...)
 }
 
-// askForConfigs calls each for the resources that get an answer.
+// askForConfigs sends DescribeConfigs in chunks, and calls the function each for every resource in the responses, under the name that the
+// caller has given.
 func (a *Admin) askForConfigs(ctx context.Context, kind string, names, keys []string, synonyms bool,
 	each func(*kmsg.DescribeConfigsResponseResource),
 ) (err error) {
@@ -151,12 +153,13 @@ func (a *Admin) askForConfigs(ctx context.Context, kind string, names, keys []st
 	return err
 }
 
+// defaultOf returns the value that a config would have if nobody had set it, or nil if the response does not tell.
 func defaultOf(c kmsg.DescribeConfigsResponseResourceConfig) *string {
 	if c.Source == kmsg.ConfigSourceDefaultConfig {
 		return c.Value
 	}
 	for _, s := range c.ConfigSynonyms {
-		// A synonym may be in another unit, such as log.retention.hours.
+		// A synonym in another unit is skipped: log.retention.hours=168 must not be shown as the default of retention.ms.
 		if s.Source == kmsg.ConfigSourceDefaultConfig && strings.HasSuffix(s.Name, ".ms") == strings.HasSuffix(c.Name, ".ms") {
 			return s.Value
 		}
@@ -195,7 +198,7 @@ func (c ConfigChange) Reading() string {
 func PlainValue(key, text string) (string, error) {
 	d := cmp.Or(configdef.Lookup(configdef.TopicResource, key), configdef.Lookup(configdef.BrokerResource, key))
 	switch {
-	case d == nil || units.Of(key) != units.None:
+	case d == nil || units.Of(key) != units.None: // units.Plain handles sizes, times and unknown keys.
 	case d.Type == configdef.Boolean:
 		if on, ok := units.Bool(text); ok {
 			return strconv.FormatBool(on), nil

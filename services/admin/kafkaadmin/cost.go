@@ -27,7 +27,7 @@ type Cost struct {
 	Incomplete bool
 }
 
-// topicCost counts offsets as records, like Topic.Records.
+// topicCost is the measured Loss of one topic. Like Topic.Records, it counts every offset as a record.
 type topicCost struct {
 	Loss
 	records, localBytes, remoteBytes *int64
@@ -46,7 +46,7 @@ type reader struct {
 	unread *int64
 }
 
-// groupCost is a group that loses offsets. Its Offsets and Lag cover only those.
+// groupCost is a group that loses committed offsets. Its Offsets and Lag cover only the lost ones, and are set only if known is.
 type groupCost struct {
 	Group
 	known bool
@@ -88,7 +88,9 @@ func (a *Admin) ConfigCost(ctx context.Context, kind string, names []string, cha
 			if kind == TopicResource {
 				return isForbidden(refused[l.Topic])
 			}
-			return !slices.ContainsFunc(names, func(name string) bool { return !isForbidden(refused[name]) })
+			// A topic may inherit the value from any of the changed nodes, so its loss stands unless all of them refuse.
+			someAccept := slices.ContainsFunc(names, func(name string) bool { return !isForbidden(refused[name]) })
+			return !someAccept
 		})
 	}
 	c := a.Cost(ctx, losses...)
@@ -137,6 +139,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 	wg.Go(func() { found = a.lookUp(ctx, losses, partitions) })
 	a.Measure(ctx, topics)
 	wg.Wait()
+	// If allAnswered is set, a topic without partitions does not exist. Otherwise it may exist, and gets a cost of unknown size.
 	allAnswered := err == nil && !slices.ContainsFunc(refused, func(err error) bool { return !errors.Is(err, kerr.UnknownTopicOrPartition) })
 	isCompacted := func(topic string) bool { return hasPolicy(ValuesInForce(configs[topic]), "compact") }
 	measured := byTopic(a.fromFirstRecords(ctx, partitionsOf(topics), isCompacted))
@@ -147,7 +150,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 			selected = slices.DeleteFunc(slices.Clone(selected), func(p Partition) bool { return p.Leader >= 0 })
 		}
 		if len(selected) > 0 && err == nil {
-			t := weigh(l, selected, found, positions[l.Topic])
+			t := measureLoss(l, selected, found, positions[l.Topic])
 			t.tiered = configdef.RemoteStorageEnable.In(Values(configs[l.Topic]))
 			t.compacted = isCompacted(l.Topic)
 			t.sharedWith = sharedWith[l.Topic]
@@ -191,7 +194,7 @@ func (a *Admin) MayDescribeCluster(ctx context.Context) (clusterID string, may b
 	return clusterID, grants(operations, kmsg.ACLOperationDescribe)
 }
 
-// lookUp asks once for each timestamp that losses name.
+// lookUp finds the offsets for the timestamps that losses name, with one ListOffsets for each timestamp. The result is by timestamp.
 func (a *Admin) lookUp(ctx context.Context, losses []Loss, partitions map[string][]Partition) map[int64]Offsets {
 	asked := map[int64][]Partition{}
 	found := map[int64]Offsets{}
@@ -222,8 +225,10 @@ func positionsByTopic(groups []Group) map[string]positions {
 	return all
 }
 
-// weigh sums a loss over measured partitions. A group that has committed nothing in a partition has read nothing of it.
-func weigh(l Loss, partitions []Partition, found map[int64]Offsets, groups positions) topicCost {
+// measureLoss sums a loss over measured partitions. Bytes are estimated in proportion: a partition that loses a quarter of its offsets loses a
+// quarter of its size. If one partition's loss is unknown, so are all sums. A group that has committed nothing in a partition has read
+// nothing of it.
+func measureLoss(l Loss, partitions []Partition, found map[int64]Offsets, groups positions) topicCost {
 	t := topicCost{Loss: l, records: new(int64), localBytes: new(int64), remoteBytes: new(int64)}
 	t.readers = lists.Map(sortedKeys(groups), func(name string) reader { return reader{name, new(int64)} })
 	for _, p := range partitions {
@@ -265,13 +270,15 @@ func (a *Admin) OffsetsCost(ctx context.Context, names []string, selections ...S
 	err := a.Inspect(ctx, groups)
 	for _, name := range names {
 		i := slices.IndexFunc(groups, func(g Group) bool { return g.Name == name })
-		if i < 0 && c.allGroups {
+		if i < 0 && c.allGroups { // The group does not exist.
 			continue
 		}
-		lost := groupCost{Group{GroupSummary: GroupSummary{Name: name}}, i >= 0 && (err == nil || len(groups[i].Offsets) > 0)}
+		// After an error, a group without offsets may just not have been answered for.
+		offsetsKnown := i >= 0 && (err == nil || len(groups[i].Offsets) > 0)
+		lost := groupCost{Group{GroupSummary: GroupSummary{Name: name}}, offsetsKnown}
 		if lost.known {
 			lost.setOffsets(slices.DeleteFunc(groups[i].Offsets, func(o GroupOffset) bool {
-				return o.Committed == nil || len(selections) > 0 && !slices.ContainsFunc(selections, o.selectedBy)
+				return o.Committed == nil || (len(selections) > 0 && !slices.ContainsFunc(selections, o.selectedBy))
 			}))
 			lost.sumLag()
 		}

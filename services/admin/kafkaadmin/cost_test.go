@@ -74,7 +74,7 @@ func TestWhatIsNotKnownIsNeverZero(t *testing.T) {
 		{Loss{keepBytes: new(int64(30))}, unsized, nil, true, `an unknown number of records`},
 		{Loss{keepBytes: new(int64(30))}, whole, groups, true, `7 records (about 70 B on disk); it is read by "g" (unread: 1)`},
 	} {
-		cost := Cost{topics: []topicCost{weigh(c.loss, []Partition{c.partition}, nil, c.groups)}, allGroups: c.allGroups}
+		cost := Cost{topics: []topicCost{measureLoss(c.loss, []Partition{c.partition}, nil, c.groups)}, allGroups: c.allGroups}
 		if got := cost.Lines(nil)[0]; !strings.Contains(got, "loses "+c.want) || !cost.topics[0].losesRecords() {
 			t.Errorf("got %s, want %s", got, c.want)
 		}

@@ -50,12 +50,15 @@ func Alterations(kind string, names []string, changes []ConfigChange) (all []Alt
 	return all
 }
 
-// keepingKey returns the one of keepingKeys that the alteration sets or gives a default, or nothing.
+// keepingKey returns the topic config among keepingKeys that the alteration affects, or "". That is retention.ms both for a change of a
+// topic's retention.ms, and for a change of log.retention.ms on a node or the cluster, which topics inherit.
 func (c Alteration) keepingKey() string {
 	key, _ := lists.Find(keepingKeys, func(key string) bool {
 		synonyms := configdef.Lookup(configdef.TopicResource, key).Synonyms
 		inherited := c.Resource.Kind == NodeResource || c.Resource.Kind == ClusterResource
-		return c.Resource.Kind == TopicResource && c.Name == key || inherited && len(synonyms) > 0 && synonyms[0].Name == c.Name
+		setsKey := c.Resource.Kind == TopicResource && c.Name == key
+		setsDefault := inherited && len(synonyms) > 0 && synonyms[0].Name == c.Name
+		return setsKey || setsDefault
 	})
 	return key
 }
@@ -98,7 +101,9 @@ func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteratio
 	}), err
 }
 
-// archiveLoss is the loss of a topic from which retention configs are removed. It is the ordinary one unless that ends an archive.
+// archiveLoss returns the loss of a topic whose own retention configs change from before to after, which has fewer. An archive is a mirror
+// with a retention of its own. If the change ends that, the topic loses all that its source no longer has. Any other topic has the ordinary
+// loss.
 func (a *Admin) archiveLoss(ctx context.Context, topic string, before, after map[string]string, ordinary Loss) Loss {
 	mirrors, _, err := a.Mirrors(ctx, "", topic)
 	if err != nil && !errors.Is(err, report.ErrUnsupported) {
@@ -110,7 +115,7 @@ func (a *Admin) archiveLoss(ctx context.Context, topic string, before, after map
 	return mirrors[0].historyLoss()
 }
 
-// historyLoss has the records below the source's start.
+// historyLoss is the loss of the mirror's records that lie below its source's start offset.
 func (m *Mirror) historyLoss() Loss {
 	l := Loss{Cause: "it is no longer an archive, and keeps only what its source has", spans: map[int32]span{}}
 	for _, c := range m.Copies {
@@ -132,7 +137,8 @@ func (a *Admin) RetentionCost(ctx context.Context, topics []string) Cost {
 	return a.Cost(ctx, losses...)
 }
 
-// layers has a topic's values of keepingKeys, by key and then by the source that sets them. It is nil if the topic does not exist.
+// layers has a topic's values of keepingKeys, by key and then by the source that sets them, for example {"retention.ms": {"topic": "1000",
+// "default": "604800000"}}. It is nil if the topic does not exist.
 type layers map[string]map[string]string
 
 // describeLayers leaves out the topics without an answer.
@@ -194,7 +200,8 @@ func inMilliseconds(name, value string) string {
 	return strconv.FormatInt(saturate.Mul(n, unit.Milliseconds()), 10)
 }
 
-// alter makes those alterations that concern a topic, and returns the values that then apply to it.
+// alter changes l by those alterations that concern a topic, and returns the values that then apply to the topic. Without alterations it only
+// reads them.
 func (l layers) alter(topic string, alterations []Alteration) map[string]string {
 	for _, c := range alterations {
 		if !c.Concerns(topic) {
@@ -226,7 +233,7 @@ func (l layers) alter(topic string, alterations []Alteration) map[string]string 
 	return values
 }
 
-// ValuesInForce is Values for a topic, without the compact that a tiered one inherits to no effect.
+// ValuesInForce is Values for a topic, with the cleanup.policy that really applies: a tiered topic ignores a compact that it only inherits.
 func ValuesInForce(configs []Config) map[string]string {
 	values := Values(configs)
 	own := Values(lists.Filter(configs, func(c Config) bool { return c.Source == TopicResource }))
@@ -251,6 +258,7 @@ func (l layers) ownRetention() map[string]string {
 	return own
 }
 
+// effective returns the value of the source with the highest precedence.
 func effective(sources map[string]string) string {
 	for _, source := range []string{TopicResource, NodeResource, ClusterResource, "file"} {
 		if value, ok := sources[source]; ok {
@@ -263,6 +271,7 @@ func effective(sources map[string]string) string {
 // configLoss compares a topic's configs. The result has no Cause if the new ones keep all that the old ones keep.
 func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 	var causes []string
+	// falls returns the new value of a limit, and whether it is lower than the old one. If so, it also adds a cause.
 	falls := func(policy, key string) (int64, bool) {
 		from := keepingLimit(before, policy, key)
 		to := keepingLimit(after, policy, key)

@@ -40,10 +40,11 @@ type Repair struct {
 	// Skipped counts the offsets that neither side has any more, and ToCopy those that the source has beyond them.
 	Skipped int64 `json:"skipped"`
 	ToCopy  int64 `json:"to_copy"`
-	// fork is where a reversal's lost records begin. The new primary had those that are dropped below it.
+	// fork is set for a reversal, and is the offset at which this log and the new primary's part. Records below it may be dropped too, but
+	// the new primary had them, so they do not count as lost.
 	fork int64
-	// aborted are the transactions that the source's failover has aborted, in the order of their first offsets. allAborted means that
-	// there were no others, which would begin later.
+	// aborted are the transactions that the source's failover has aborted, in the order of their first offsets. The source lists only the
+	// first ones if there are many. allAborted means that the list is complete.
 	aborted    []mirror.Transaction
 	allAborted bool
 }
@@ -60,8 +61,12 @@ func (r *Repair) LostFrom() int64 {
 	return min(from, r.aborted[0].FirstOffset)
 }
 
-// Loses reports whether a record that is committed here will be gone for readers: it is dropped, or its transaction's marker is, and
-// the source has aborted that transaction. It is not sure where the source had too many of those to list them.
+// Loses reports whether a record that is committed here will be gone for readers after the repair. That happens in two ways:
+//   - The record is dropped.
+//   - The record stays, but its transaction's commit marker is dropped, and the source's failover has aborted that transaction.
+//
+// If the list of aborted transactions is incomplete, a transactional record after the start of the last listed one counts as lost, and sure
+// is false.
 func (r *Repair) Loses(offset, producerID int64, transactional bool) (lost, sure bool) {
 	switch {
 	case offset >= max(r.DropFrom, r.fork):
@@ -106,7 +111,8 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 	return rows, about("topic", topic, err)
 }
 
-// completeComparisons asks for the partitions that a report had no time for, as those of a distant or busy source.
+// completeComparisons asks again for the rows that a report had no time for, as happens with a distant or busy source, and replaces them. The
+// index of a row is its partition. It gives up after maxReportsInVain reports in a row that complete none.
 func completeComparisons(rows []report.Comparison, ask func([]report.Position) ([]report.Comparison, error)) error {
 	for inVain := 0; inVain < maxReportsInVain; {
 		left := lists.Pick(rows, func(row report.Comparison) (report.Position, bool) {
@@ -152,7 +158,11 @@ func planResync(m *Mirror, comparisons []report.Comparison, recreate bool) (Repa
 		if c.Error != "" && (stopped || recreate) {
 			return RepairPlan{}, fmt.Errorf("partition %d cannot be compared with the source: %s", c.Partition, c.Error)
 		}
-		recreate = recreate || stopped && (c.Unrelated != "" || reason == mirror.Recreated || reason == mirror.Compacted)
+		// Truncating cannot repair a log that has another topic's records, or other keys than the source.
+		isBeyondRepair := c.Unrelated != "" || reason == mirror.Recreated || reason == mirror.Compacted
+		if stopped && isBeyondRepair {
+			recreate = true
+		}
 	}
 	plan := RepairPlan{Change: m.Change(mirror.Resync)}
 	plan.Change.Recreate = recreate
@@ -169,8 +179,12 @@ func planResync(m *Mirror, comparisons []report.Comparison, recreate bool) (Repa
 	return plan, nil
 }
 
-// align adds what makes a partition continue at an offset that its source has.
+// align plans how one partition gets to an offset from which its source can be copied. With a local log that ends at 100:
+//   - If the source has all of it, copying continues at 100.
+//   - If the logs part at 90, the offsets from 90 on are truncated.
+//   - If the source's retention has moved its start to 120, the 20 offsets in between are skipped.
 func (p *RepairPlan) align(c report.Comparison) {
+	// The local log is kept up to cut, and copying goes on at next.
 	cut := *cmp.Or(c.CopyFrom, &c.CommonOffset)
 	next := max(cut, c.SourceStart)
 	repair := Repair{
@@ -205,9 +219,9 @@ func (p *RepairPlan) align(c report.Comparison) {
 	p.Change.Partitions = append(p.Change.Partitions, change)
 }
 
-// PlanReversals compares ordinary topics with those that have taken over from them at a link's source, and plans to make them
-// mirrors of those. It gets through as many as one report does, and at least one. Each is a key of one of the two results.
-// A plan stays true only while its topic is fenced.
+// PlanReversals compares ordinary topics with the topics that have taken over from them at a link's source, and plans to make them mirrors of
+// those. It handles only as many topics as one report can compare, but at least one, so the caller repeats it for the rest. Each topic that
+// it has handled is either among the plans or among the errors. A plan stays true only while its topic is fenced.
 func (a *Admin) PlanReversals(ctx context.Context, topics []string, link string) (map[string]RepairPlan, map[string]error) {
 	plans := map[string]RepairPlan{}
 	failures := map[string]error{}
@@ -305,7 +319,10 @@ func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
 		if len(open) == 0 {
 			return nil
 		}
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Second || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
+		// Giving up shortly before the deadline yields an error that names the transaction, instead of a request's timeout.
+		deadline, hasDeadline := ctx.Deadline()
+		isOutOfTime := hasDeadline && time.Until(deadline) < time.Second
+		if isOutOfTime || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
 			return fmt.Errorf("partition %q still has an open transaction from offset %d, which 'chancery runbook hanging-transaction' helps to end",
 				open[0].Name(), stable[open[0].key()])
 		}
@@ -324,7 +341,8 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		var open []report.Position
 		var left int64
 		for _, t := range totals {
-			if (t.Offset != t.EndOffset || t.KeysRunning) && t.Difference+t.Error == "" {
+			hasWorkLeft := t.Offset != t.EndOffset || t.KeysRunning
+			if hasWorkLeft && t.Difference == "" && t.Error == "" {
 				open = append(open, t.Position)
 				left += max(t.EndOffset-t.Offset, 0)
 			}
@@ -348,8 +366,8 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 // checksAtOnce keeps a request far below the limit of reports.
 const checksAtOnce = 256
 
-// maxReportsInVain allows for a distant or busy source, where each login may take a whole report: one to find the leaders, one to
-// ask them for offsets, and one to fetch.
+// maxReportsInVain is how many reports in a row may bring no progress. With a distant or busy source, each login there may use up the time of
+// a whole report: one to find the leaders, one to ask them for offsets, and one to fetch.
 const maxReportsInVain = 3
 
 // verification adds up the reports about one mirror.
@@ -368,7 +386,7 @@ func (v *verification) isWorthRepeating(checks []report.Check) bool {
 	return v.inVain <= maxReportsInVain
 }
 
-// addChecks reports whether any partition has advanced.
+// addChecks adds one report's checks to the totals, which are sorted by partition. It reports whether any partition has advanced.
 func addChecks(totals, checks []report.Check) (advanced bool) {
 	for _, c := range checks {
 		i, found := slices.BinarySearchFunc(totals, c.Partition, func(t report.Check, n int32) int { return cmp.Compare(t.Partition, n) })

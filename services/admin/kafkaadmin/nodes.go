@@ -158,7 +158,7 @@ func (a *Admin) FreeBytes(ctx context.Context, topic string) (free int64, known 
 	dirs, err := a.logDirs(ctx, nil)
 	for _, d := range dirs {
 		switch {
-		case d.Error != "" || d.Cordoned || pools.OfNode(d.Node) != poolOf(topic):
+		case d.Error != "" || d.Cordoned || pools.OfNode(d.Node) != poolOf(topic): // It takes none of the topic's replicas.
 		case d.FreeBytes == nil:
 			return 0, false
 		default:
@@ -169,7 +169,8 @@ func (a *Admin) FreeBytes(ctx context.Context, topic string) (free int64, known 
 	return free, known && err == nil
 }
 
-// logDirs asks only the live nodes; the client would wait for each node that has a replica.
+// logDirs returns the directories with the given partitions, or with all for nil. It asks each live node itself, because franz-go would send
+// the request to every node that has a replica, and wait for those that are down.
 func (a *Admin) logDirs(ctx context.Context, only kadm.TopicsSet) ([]LogDir, error) {
 	c, err := a.Cluster(ctx)
 	if err != nil {
@@ -256,7 +257,8 @@ type QuorumMember struct {
 // Quorum describes the replication of the metadata log.
 func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
 	var via kmsg.Requestor = a.client
-	if live, err := a.LiveNodes(ctx); err == nil && len(live) == 0 { // the client would wait for a node to forward it; a gateway needs none
+	// Without a live node, franz-go would wait for one to send the request to. A gateway answers it anyway, so it goes to a seed address.
+	if live, err := a.LiveNodes(ctx); err == nil && len(live) == 0 {
 		via = a.client.SeedBrokers()[0]
 	}
 	return a.QuorumVia(ctx, via)
@@ -276,7 +278,7 @@ func (a *Admin) QuorumVia(ctx context.Context, via kmsg.Requestor) ([]QuorumMemb
 	p := resp.Topics[0].Partitions[0]
 	var nowMs int64
 	for _, r := range p.CurrentVoters {
-		nowMs = max(nowMs, r.LastFetchTimestamp) // The leader reports the current time as its own.
+		nowMs = max(nowMs, r.LastFetchTimestamp) // The leader gives its current time as its own last fetch.
 	}
 	var members []QuorumMember
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {

@@ -87,7 +87,7 @@ func (a *Admin) PlanReset(ctx context.Context, r Reset) (ResetPlan, error) {
 		case r.To.kind == unset:
 			target = saturate.Add(*old.Committed, r.Shift)
 		case r.To.kind == atOffset && r.To.n > 0:
-			target = r.To.n // so that the preview shows where it is clamped
+			target = r.To.n // Resolve has clamped the offset to the log. offsetChange must do that, so that the preview says so.
 		}
 		plan.Changes = append(plan.Changes, offsetChange(p.key(), old, &target, bounds))
 	}
@@ -97,6 +97,7 @@ func (a *Admin) PlanReset(ctx context.Context, r Reset) (ResetPlan, error) {
 	return plan, nil
 }
 
+// resetScope returns the group, and the partitions that a reset covers with their start and end offsets.
 func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []Partition, bounds Bounds, err error) {
 	g, err = a.findGroup(ctx, r.Group)
 	if errors.Is(err, kerr.GroupIDNotFound) && len(r.Topics) > 0 {
@@ -123,8 +124,8 @@ func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []
 	return g, partitions, bounds, err
 }
 
-// checkTenantsTopics refuses to give a tenant's group its first offsets in one of the operator's topics, if the tenant has a topic of
-// that name. The name is then as the tenant writes it.
+// checkTenantsTopics catches an operator who forgets a tenant's prefix. A reset of the group @acme/billing in the topic orders is refused if
+// the group has no offsets there and @acme/orders exists, since that topic was most likely meant.
 func (a *Admin) checkTenantsTopics(ctx context.Context, g Group, selections []Selection) error {
 	prefix := tenant.PrefixOf(g.Name)
 	topics := lists.Distinct(lists.Map(selections, func(s Selection) string { return s.Topic }))
@@ -174,7 +175,8 @@ func (p ResetPlan) Targets() SavedOffsets {
 	return targets
 }
 
-// PlanBetween returns the plan that had these Saved and Targets, without asking the cluster. It fails if they are not of one plan.
+// PlanBetween rebuilds a plan from the results of its Saved and Targets, without asking the cluster. It reports false unless both have the
+// same partitions.
 func PlanBetween(saved, targets SavedOffsets) (_ ResetPlan, ok bool) {
 	plan := ResetPlan{Group: saved.Group, Type: saved.Type}
 	to := indexOf(targets.Offsets)
@@ -278,13 +280,14 @@ func (a *Admin) ApplyReset(ctx context.Context, plan ResetPlan) error {
 	return a.groupError(ctx, plan.Group, errors.Join(errs...))
 }
 
-// removals returns the offsets to delete before the new ones are written. A share group's go only by whole topics.
+// removals returns the offsets to delete before the new ones are written. A share group's offsets can be deleted only for a whole topic. So
+// if one partition loses its offset, all of the topic's are deleted, and the others are then written again.
 func (p ResetPlan) removals() (remove []Selection) {
 	removed := func(c OffsetChange) bool { return c.Old != nil && c.New == nil }
 	for topic, changes := range byTopic(p.Changes) {
 		whole := p.Type == ShareGroup && slices.ContainsFunc(changes, removed)
 		for _, c := range changes {
-			if removed(c) || whole && c.Old != nil {
+			if removed(c) || (whole && c.Old != nil) {
 				remove = append(remove, Selection{topic, []int32{c.Partition}})
 			}
 		}

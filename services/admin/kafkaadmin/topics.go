@@ -53,9 +53,10 @@ func (a *Admin) Topics(ctx context.Context, names ...string) ([]Topic, error) {
 // addingTimeout is short, because topics must be listed while the controllers are away.
 const addingTimeout = time.Second
 
-// discountAdding takes the replicas that reassignments are adding out of the replication factor and the count of under-replicated
-// partitions. Metadata does not tell them from those that lag. If the controller does not tell either, they are those beyond the
-// topic's replication factor.
+// discountAdding corrects the topics for running reassignments. While a partition moves from the nodes 1,2,3 to 1,2,4, Metadata lists four
+// replicas with three in sync, just as if one lagged. The topic should still show a replication factor of 3, and no under-replicated
+// partition. So the controller is asked which replicas are being added. If it does not answer, a partition's replicas outside the ISR count
+// as being added, provided that the ISR is as large as the topic's replication factor.
 func (a *Admin) discountAdding(ctx context.Context, topics []Topic) {
 	incomplete := func(p Partition) bool { return len(p.ISR) < len(p.Replicas) }
 	if !slices.ContainsFunc(topics, func(t Topic) bool { return slices.ContainsFunc(t.Partitions, incomplete) }) {
@@ -196,6 +197,7 @@ func (a *Admin) CreateTopics(ctx context.Context, spec TopicSpec, names ...strin
 func (a *Admin) CreateEach(ctx context.Context, specs map[string]TopicSpec, validateOnly bool) (created []CreatedTopic, refused Refusals, err error) {
 	const assumedPartitions = 50 // for the cluster's default, which is not known
 	refused = Refusals{}
+	// records estimates the metadata records of a new topic: one for itself, and one for each partition and each config.
 	records := func(name string) int {
 		return 1 + int(cmp.Or(specs[name].Partitions, assumedPartitions)) + len(specs[name].Configs)
 	}
@@ -300,7 +302,7 @@ func (a *Admin) PlanTrim(ctx context.Context, before Position, selections ...Sel
 	if t, ok := before.Time(); ok && time.Until(t) > time.Minute { // a mistyped year would delete everything
 		return nil, fmt.Errorf("%s is in the future; to delete all records, say end", t.Format(time.RFC3339))
 	}
-	if len(selections) == 0 { // which would select every topic
+	if len(selections) == 0 { // No selection would mean every topic.
 		return nil, errors.New("name the topics to trim")
 	}
 	partitions, err := a.Partitions(ctx, selections...)

@@ -58,7 +58,7 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 	var errs []error
 	for _, batch := range batches(checkable) {
 		refused, err := r.send(ctx, batch)
-		errs = append(errs, located(batch, refused), err)
+		errs = append(errs, withPlaces(batch, refused), err)
 		if err != nil {
 			break
 		}
@@ -82,7 +82,7 @@ func (t Target) Apply(ctx context.Context, changes []Change, readSecret ReadSecr
 				c.Status = Failed
 			}
 		}
-		if err := errors.Join(located(batch, refused), err); err != nil {
+		if err := errors.Join(withPlaces(batch, refused), err); err != nil {
 			return err
 		}
 		done += len(batch)
@@ -117,8 +117,7 @@ func batches(changes []Change) (all [][]*Change) {
 		if c.Status != Planned {
 			continue
 		}
-		if last < 0 || singly[c.Kind] != nil || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind ||
-			all[last][0].Action != c.Action || all[last][0].resource.acl.Permission != c.resource.acl.Permission {
+		if last < 0 || !canJoin(all[last], c) {
 			all = append(all, nil)
 			last++
 		}
@@ -127,8 +126,19 @@ func batches(changes []Change) (all [][]*Change) {
 	return all
 }
 
-// located puts the line of the setting that a refusal names before it, or else that of the resource.
-func located(batch []*Change, refused kafkaadmin.Refusals) error {
+// canJoin reports whether a change can be in one request with a batch. ACLs that allow and ACLs that deny stay apart, which keeps the
+// order that rankDenials has given them.
+func canJoin(batch []*Change, c *Change) bool {
+	if singly[c.Kind] != nil || len(batch) == namesPerRequest {
+		return false
+	}
+	first := batch[0]
+	return first.Kind == c.Kind && first.Action == c.Action && first.resource.acl.Permission == c.resource.acl.Permission
+}
+
+// withPlaces puts a file and line before each refusal: those of the setting whose key the error's text has, or else those of the resource. The
+// longest key wins, since an error about local.retention.ms also contains retention.ms.
+func withPlaces(batch []*Change, refused kafkaadmin.Refusals) error {
 	var errs []error
 	for _, c := range batch {
 		if err := refused[c.Name]; err != nil {
@@ -146,6 +156,7 @@ func located(batch []*Change, refused kafkaadmin.Refusals) error {
 	return errors.Join(errs...)
 }
 
+// send makes or checks the changes of one batch.
 func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refusals, err error) {
 	step, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -176,7 +187,7 @@ func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refu
 	return refused, ctx.Err()
 }
 
-// replicas changes the replication factors that rise, with the direction 1, or that fall, with -1.
+// replicas changes the replication factors of a batch in one direction: with 1 those that rise, and with -1 those that fall.
 func (r run) replicas(ctx context.Context, batch []*Change, direction int) error {
 	wanted := map[string]int{}
 	for _, c := range batch {
@@ -230,6 +241,7 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 	for _, c := range batch {
 		for _, s := range c.Settings {
 			var err error
+			// The cases below clear the name of a change that is not to be sent as a config.
 			change := kafkaadmin.ConfigChange{Name: s.Key, Value: s.value}
 			switch secret := c.resource.settings[s.Key].secret; {
 			case s.To == nil:
@@ -243,7 +255,7 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 				}
 			case s.Key == configdef.DeadLetterTopicConfig && r.created[id{Topic, tenant.PrefixOf(c.Name).Add(s.value)}],
 				secret != nil && r.readSecret == nil:
-				change.Name = "" // It cannot be checked yet.
+				change.Name = "" // It cannot be checked yet: the plan has still to create that topic, or secrets are not being read.
 			case secret != nil:
 				change.Value, err = r.readSecret(*secret)
 			}
@@ -313,7 +325,8 @@ func (r run) user(ctx context.Context, c *Change) (err error) {
 	return r.completeUser(ctx, c, *secret)
 }
 
-// completeUser sets the password for a mechanism of the file that a change has ended, as it does with a tenant's first password.
+// completeUser restores a password that a change has removed as a side effect. Setting one SCRAM mechanism of a tenant's first user can end
+// that user's first password for the other mechanism too. If the file declares that other mechanism, it is set as well.
 func (r run) completeUser(ctx context.Context, c *Change, secret Secret) (err error) {
 	for mechanism, iterations := range c.resource.settings {
 		credential := kafkaadmin.Credential{User: c.Name, Mechanism: mechanism, Iterations: cmp.Or(int32(atoi(iterations.text)), kafkaadmin.DefaultIterations)}
@@ -337,7 +350,7 @@ func (r run) completeUser(ctx context.Context, c *Change, secret Secret) (err er
 }
 
 func (r run) tenant(ctx context.Context, c *Change) error {
-	// Other keys may depend on earlier changes, and an older cluster cannot check them.
+	// Only a suspension is checked in advance. A tenant's other keys may depend on earlier changes, and an older cluster cannot check them.
 	if r.checkOnly {
 		return r.checkSuspension(ctx, c)
 	}

@@ -63,7 +63,8 @@ func Parse(files []File) (*Manifest, error) {
 		}
 	}
 	p.findPasswords()
-	if len(p.errs)+len(p.declared)+len(p.manages)+len(p.claims) == 0 && len(p.LeftOut) > 0 {
+	isEmpty := len(p.declared) == 0 && len(p.manages) == 0 && len(p.claims) == 0
+	if len(p.errs) == 0 && isEmpty && len(p.LeftOut) > 0 {
 		return nil, errors.New("there is nothing to apply:\n" + strings.Join(p.LeftOut, "\n"))
 	}
 	if len(p.errs) > 0 {
@@ -84,7 +85,7 @@ func (p *parser) document(n *yaml.Node) {
 		i := slices.Index(sections(Kinds()), e.name)
 		p.checkValue(e.name, e.key, e.value)
 		switch {
-		case strings.HasPrefix(e.name, "x-"): // a place for anchors
+		case strings.HasPrefix(e.name, "x-"): // Such a section is ignored, so that it can hold YAML anchors.
 		case e.name == managesKey:
 			p.managed(e.value)
 		case i < 0:
@@ -138,6 +139,7 @@ func (p *parser) declare(kind Kind, name string, n *yaml.Node) *resource {
 	return r
 }
 
+// named reads the body of a resource in a section that lists resources by name.
 func (p *parser) named(r *resource, e entry) {
 	if r.name == "" {
 		p.fail(e.key, "a %s needs a name", r.kind)
@@ -188,6 +190,7 @@ func (p *parser) topic(r *resource, e entry) {
 	p.topicSettings(r, fields, configsKey)
 }
 
+// topicSettings reads a topic's partitions, replicas and configs. The parameter configs is the key below which the configs stand.
 func (p *parser) topicSettings(r *resource, fields object, configs string) {
 	p.configs(r, fields.at(configs))
 	for _, key := range []string{partitionsKey, replicasKey} {
@@ -222,24 +225,26 @@ func (p *parser) configs(r *resource, n *yaml.Node) {
 	}
 }
 
-// secret never shows what was written in place of a reference.
+// secret reads the reference to a secret, which is {env: NAME} or {file: PATH}. Its error never shows what was written instead, since that
+// may be the secret itself.
 func (p *parser) secret(n *yaml.Node, what string) *Secret {
 	s := &Secret{At: p.place(n)}
-	sources := 0
-	if resolve(n).Kind != yaml.MappingNode {
-		sources = 2
-	} else {
+	isReference := resolve(n).Kind == yaml.MappingNode
+	keys := 0
+	if isReference {
 		for e := range p.entries(n, what) {
-			into := map[string]*string{"env": &s.Env, "file": &s.File}[e.name]
-			sources++
-			if into == nil {
-				sources++
-			} else {
-				*into = p.text(e.value, what)
+			keys++
+			switch e.name {
+			case "env":
+				s.Env = p.text(e.value, what)
+			case "file":
+				s.File = p.text(e.value, what)
+			default:
+				isReference = false
 			}
 		}
 	}
-	if sources > 1 {
+	if !isReference || keys > 1 {
 		p.fail(n, "%s is a secret, which must not be in the file: expected {env: NAME} or {file: PATH}", what)
 	}
 	return s

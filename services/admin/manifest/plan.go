@@ -57,7 +57,8 @@ type Change struct {
 
 	// resource is the declared one, or for Delete the cluster's.
 	resource *resource
-	// isNew means that the cluster has nothing of the resource. Unlike Create, it also holds for one that is only its settings.
+	// isNew means that the cluster has nothing of the resource. Unlike Create, it also holds for a resource that consists only of settings,
+	// such as a quota, whose first values are an Update.
 	isNew bool
 }
 
@@ -131,8 +132,10 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		if len(s.names) == 0 && s.matches == nil {
 			continue
 		}
-		// A user who has no ACLs needs no cluster that has any.
-		if err := t.read(ctx, live, kind, s); err != nil && (len(declared) > 0 || s.matches != nil || !absent(err)) {
+		// If the files neither declare nor manage the kind, it is read only for a claim, such as that on all ACLs of a user. A cluster
+		// that lacks the kind altogether, as one without an authorizer does, is then no error.
+		isRequired := len(declared) > 0 || s.matches != nil
+		if err := t.read(ctx, live, kind, s); err != nil && (isRequired || !absent(err)) {
 			return nil, nil, err
 		}
 	}
@@ -155,8 +158,9 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 	return orderDefaults(changes, loses), spared, errors.Join(err, refused)
 }
 
-// precheckReplicas gives a topic that seems to match its file the replicas that the balancer has been asked for, as by a run that was
-// interrupted. Only an operator is told, and a plan must not wait long for controllers that are away.
+// precheckReplicas takes account of replication factors that the balancer has been asked for and has not reached. Say a topic has 3 replicas,
+// an interrupted run has asked for 5, and the file says 3 again. The topic seems to match its file, but would go on to 5. So its live value
+// becomes 5, and the plan asks for 3. Only an operator may ask the balancer, and a plan must not wait long for controllers that are away.
 func (t Target) precheckReplicas(ctx context.Context, declared, live resources) {
 	ctx, cancel := context.WithTimeout(ctx, min(t.Timeout, 5*time.Second))
 	defer cancel()
@@ -203,7 +207,7 @@ func diff(declared, live resources, o Options) ([]Change, error) {
 			}
 		}
 		for _, have := range live.of(kind) {
-			if declared[have.id] != nil || kind.onlyConfigs() && len(have.settings) == 0 {
+			if declared[have.id] != nil || (kind.onlyConfigs() && len(have.settings) == 0) {
 				continue
 			}
 			_, unset := compare(&resource{id: have.id}, have, o)
@@ -212,13 +216,13 @@ func diff(declared, live resources, o Options) ([]Change, error) {
 				errs = append(errs, have.at.errorf("%s is not in the files, but cannot be deleted: %s", have, have.undeletable))
 			}
 		}
-		removals = append(removed, removals...)
+		removals = append(removed, removals...) // Kinds are removed in the reverse of the order in which they are created.
 	}
 	return append(changes, removals...), errors.Join(errs...)
 }
 
-// rankDenials orders ACLs so that nobody has more rights meanwhile than before or after: a rule that denies is created first, with
-// -1, and deleted last, with 1.
+// rankDenials sorts the ACLs that deny before the others with the rank -1, and after them with 1. A plan creates them first and deletes them
+// last, so that while it is applied nobody has more rights than before or after.
 func (all resources) rankDenials(rank int) {
 	for _, r := range all {
 		if r.acl.Permission == kmsg.ACLPermissionTypeDeny {
@@ -251,7 +255,9 @@ func compare(want, have *resource, o Options) (set, unset Change) {
 		}
 		// A broker hides the values of configs that it does not know, so those only count as set, like secrets.
 		same := isSet && (from.text == to.text || from.secret != nil || to.secret != nil)
-		again := o.UpdateSecrets && (secret != nil && secret.hasSource() || secret == nil && from.secret != nil)
+		isReadableSecret := secret != nil && secret.hasSource()
+		isHiddenByBroker := secret == nil && from.secret != nil
+		again := o.UpdateSecrets && (isReadableSecret || isHiddenByBroker)
 		if s := (Setting{Key: key, To: shown(key, to), value: to.text}); !same || again {
 			if isSet {
 				s.From = shown(key, from)
@@ -280,7 +286,10 @@ func (c Change) check(have *resource) error {
 		secret := cmp.Or(v.secret, r.password)
 		switch {
 		case secret != nil && !secret.hasSource():
-			what := map[bool]string{true: "password", false: s.Key}[c.Kind == User]
+			what := s.Key
+			if c.Kind == User {
+				what = "password"
+			}
 			advice := cmp.Or(secret.advice, "add "+what+": {env: NAME} or {file: PATH}")
 			errs = append(errs, v.at.errorf("%s must be set for %s: %s", what, r, advice))
 		case c.Kind == Topic && s.Key == partitionsKey && s.From != nil && atoi(s.value) < atoi(*s.From):
@@ -297,7 +306,7 @@ func (c Change) check(have *resource) error {
 // misspelled returns the config that an unknown key is close to. A key that is close to none may be another broker's.
 func misspelled(kind Kind, key string) string {
 	resource := configResource(kind)
-	if resource == 0 || definition(kind, key) != nil || resource == configdef.BrokerResource && configdef.KnownBrokerName(key) {
+	if resource == 0 || definition(kind, key) != nil || (resource == configdef.BrokerResource && configdef.KnownBrokerName(key)) {
 		return ""
 	}
 	return spelling.Nearest(key, lists.Map(configdef.All(resource), func(d configdef.Def) string { return d.Name }))

@@ -136,7 +136,7 @@ func (p *Plan) newCopier(ctx context.Context) (*copier, error) {
 		client.Close()
 		return nil, err
 	}
-	c := &copier{Plan: p, client: client, next: make([]int64, p.sourceWidth), marked: latest.Next, unflushed: map[kafkaadmin.TopicPartition]int{}}
+	c := &copier{Plan: p, client: client, next: make([]int64, p.sourcePartitions), marked: latest.Next, unflushed: map[kafkaadmin.TopicPartition]int{}}
 	c.advance(p.rest, p.rest)
 	return c, nil
 }

@@ -25,7 +25,7 @@ const (
 	lookTime      = 5 * time.Second
 )
 
-// These bound what a Sparing one reads. A fetch returns a whole batch however little it asks for, so only the size of the topic
+// These bound what a Fit with Sparing reads. A fetch returns a whole batch however little it asks for, so only the size of the topic
 // can bound the bytes.
 const (
 	sparingBytes = 8 << 10
@@ -77,7 +77,9 @@ type Misfit struct {
 	Placement  Placement
 }
 
-// Fit compares records that are sent by hand with their topic. It reads only what a record calls for, and changes no record.
+// Fit warns of records that are sent by hand and that the cluster would accept, but that do not fit their topic. For example, if the topic's
+// producers have put the key "apple" into partition 2, a tombstone for it in partition 0 erases nothing. A Fit reads from the topic only when
+// a record calls for that, and changes no record.
 type Fit struct {
 	admin *kafkaadmin.Admin
 	topic *Destination
@@ -89,7 +91,7 @@ type Fit struct {
 	// It reads only a tiny topic, and only for a tombstone whose partition nobody has chosen. It hardly waits for the registry.
 	Sparing bool
 
-	// subjects may be read once answered is closed. The registry was asked at the time asked.
+	// subjects may be read once the channel answered is closed. asked is when the lookup in the registry began.
 	subjects map[browse.Part]string
 	answered chan struct{}
 	asked    time.Time
@@ -131,8 +133,8 @@ func subjectsOf(ctx context.Context, registry *browse.Registry, topic string) ma
 	return subjects
 }
 
-// Subjects returns the subjects of those parts of the topic's records that are known to have a schema. It returns nothing if a
-// Sparing Fit has no answer in time. One that comes later counts for the later records.
+// Subjects returns the registry's subjects for the topic's keys and values, where it has any. With Sparing it returns nil if the registry has
+// not answered in time, and a later call may still get the answer.
 func (f *Fit) Subjects() map[browse.Part]string {
 	select {
 	case <-f.answered:
@@ -160,7 +162,7 @@ func (f *Fit) CheckKey(ctx context.Context, r *kgo.Record) []Misfit {
 	if partition == browse.AnyPartition {
 		partition = Java.Of(r.Key, f.topic.Partitions)
 	}
-	defer f.note(r, partition) // It counts for the later tombstones of the same input.
+	defer f.note(r, partition) // A later tombstone of the same input must know that this record was sent.
 	if r.Value == nil {
 		return f.checkTombstone(ctx, r, partition)
 	}
@@ -174,6 +176,7 @@ func (f *Fit) CheckKey(ctx context.Context, r *kgo.Record) []Misfit {
 	return f.misplaced(r.Key, partition, "record")
 }
 
+// checkTombstone searches the topic for the tombstone's key, and says whether the tombstone will erase it in the given partition.
 func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32) []Misfit {
 	key := r.Key
 	futile := func(reason string) []Misfit { return []Misfit{{Kind: Futile, Reason: reason}} }
@@ -207,8 +210,9 @@ func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32
 	return append(misfits, Misfit{Kind: Uncertain, Reason: reason})
 }
 
-// misses reports whether a tombstone is known not to do what was meant. One whose partition was chosen is meant for that partition
-// alone, or a key that is in two could not be erased.
+// misses reports whether a tombstone is known not to do what was meant. If the user has chosen no partition, it misses if the key has a value
+// in any other partition. If the user has chosen one, it misses only if the key is elsewhere and certainly not there. Otherwise a key with
+// values in two partitions could never be erased, since each of its two tombstones would be refused.
 func (f *Fit) misses(tombstone *kgo.Record, partition int32) bool {
 	homes := f.holdersOf(tombstone.Key)
 	isElsewhere := slices.ContainsFunc(homes, func(home int32) bool { return home != partition })
@@ -218,7 +222,8 @@ func (f *Fit) misses(tombstone *kgo.Record, partition int32) bool {
 	return isElsewhere && f.whole && !slices.Contains(homes, partition)
 }
 
-// misplaced goes by where the key was seen, or else by where the topic's producers would put it.
+// misplaced returns one Misplaced if a key belongs in another partition, or nil. It goes by the partitions in which the key was seen, or else
+// by where the topic's producers would put it.
 func (f *Fit) misplaced(key []byte, partition int32, what string) []Misfit {
 	placement := f.placement()
 	homes := f.holdersOf(key)
@@ -241,7 +246,8 @@ func (f *Fit) misplaced(key []byte, partition int32, what string) []Misfit {
 	return []Misfit{{Kind: Misplaced, Reason: reason, Partitions: slices.Sorted(slices.Values(homes)), Placement: placement}}
 }
 
-// placement is empty unless one explains more keys than it would by chance. One in ten may have gone astray earlier.
+// placement returns the partitioner that the topic's producers seem to use: one that explains the partitions of nine in ten of the keys that
+// were read. It is empty if none does, or if there are so few keys that one could do so by chance.
 func (f *Fit) placement() Placement {
 	const enoughKeys = 10
 	if p, explains := f.census.placementBut(f.census.Keys / 10); explains && f.census.Keys >= enoughKeys {
@@ -284,7 +290,7 @@ func (f *Fit) mayRead(ctx context.Context) bool {
 	return !f.Blind && len(f.admin.TopicsWithout(ctx, kmsg.ACLOperationRead, f.topic.Topic)) == 0
 }
 
-// read reports whether it has noted all records of a query.
+// read notes the keys of the records that a query selects, and reports whether it has noted all of them.
 func (f *Fit) read(ctx context.Context, q browse.Query) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
@@ -306,6 +312,7 @@ func (f *Fit) read(ctx context.Context, q browse.Query) bool {
 
 func (f *Fit) holdersOf(key []byte) []int32 { return f.holders[maphash.Bytes(f.seed, key)] }
 
+// note updates holders for a record in a partition: a value adds the partition to those of its key, and a tombstone removes it.
 func (f *Fit) note(r *kgo.Record, partition int32) {
 	hash := maphash.Bytes(f.seed, r.Key)
 	holders, known := f.holders[hash]

@@ -75,15 +75,17 @@ type Plan struct {
 	// SchemaIDs are those of the records to copy.
 	SchemaIDs browse.SchemaIDs `json:"-"`
 
-	request      Request
-	sourceWidth  int
-	spec         kafkaadmin.TopicSpec
-	destinations map[string]*Destination
-	origins      origins
-	// saved is the bookmark that the plan rests on; rest is what it copies.
-	saved   bookmark
-	rest    browse.Cursor
-	codec   kgo.CompressionCodec
+	request          Request
+	sourcePartitions int
+	spec             kafkaadmin.TopicSpec
+	destinations     map[string]*Destination
+	origins          origins
+	// saved is the bookmark that the last run of this copy has left. rest is the offsets that this run copies.
+	saved bookmark
+	rest  browse.Cursor
+	codec kgo.CompressionCodec
+	// from has, for each of the source's partitions, the offset since which this copy has selected records by choice. Both go into the
+	// bookmark, so that a copy of another name can tell which records this one has sent. earlier are the bookmarks of such other copies.
 	from    []int64
 	choice  choice
 	earlier []bookmark
@@ -122,7 +124,8 @@ func NewPlan(ctx context.Context, r Request, progress func(browse.Progress)) (*P
 // HasGap reports whether the copy would lack records that it was not told to do without. It does not run then.
 func (p *Plan) HasGap() bool { return p.Deleted > 0 && !p.request.Partial }
 
-// Refusal returns what is known to stand against creating the targets or writing to them, or nil. Run leaves that to the cluster.
+// Refusal asks whether the cluster would refuse to create the targets or to write to them. It is for a preview: Run does not call it, and
+// meets the refusal itself.
 func (p *Plan) Refusal(ctx context.Context) error {
 	ctx, cancel := p.step(ctx)
 	defer cancel()
@@ -157,7 +160,7 @@ func (p *Plan) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.sourceWidth = len(all)
+	p.sourcePartitions = len(all)
 	id := sha256.Sum256(fmt.Appendf(nil, "%q", []any{cluster.ID, r.Query.Topic, all[0].TopicID, r.Topic, r.Name}))
 	p.ID = fmt.Sprintf("%s%.8x", kafkaadmin.CopyPrefix, id)
 	if r.Topic != "" {
@@ -171,8 +174,10 @@ func (p *Plan) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	// Unlike the id, the route lacks the copy's name, so it is the same for all copies between these two topics.
 	route := sha256.Sum256(fmt.Appendf(nil, "%q", []any{cluster.ID, r.Query.Topic, all[0].TopicID, r.Topic}))
-	p.choice = choice{fmt.Sprintf("%.8x", route), r.Filter, r.Grep, r.Query.Registry != nil && r.Filter+r.Grep != ""}
+	filtersWithRegistry := r.Query.Registry != nil && r.Filter+r.Grep != ""
+	p.choice = choice{Route: fmt.Sprintf("%.8x", route), Filter: r.Filter, Grep: r.Grep, Registry: filtersWithRegistry}
 	p.Resumed = len(p.saved.Next) > 0 && !r.Again
 	selected, err := kafkaadmin.Selection{Topic: r.Query.Topic, Partitions: r.Query.Partitions}.Of(all)
 	if err != nil {
@@ -197,7 +202,7 @@ func (p *Plan) findTarget(ctx context.Context, sourceCluster string, source []ka
 	d, err := Describe(ctx, target, r.Topic)
 	if r.Create && errors.Is(err, kerr.UnknownTopicOrPartition) {
 		err = p.planCreation(ctx, source, len(cluster.Nodes))
-		d = NewDestination(r.Topic, p.sourceWidth, p.spec.Configs)
+		d = NewDestination(r.Topic, p.sourcePartitions, p.spec.Configs)
 	}
 	p.destinations[r.Topic] = d
 	return err
@@ -217,16 +222,17 @@ func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, 
 	settled := slices.MinFunc(source, func(a, b kafkaadmin.Partition) int { return cmp.Compare(len(a.Replicas), len(b.Replicas)) })
 	p.Creates = true
 	p.SourceReplication = &Replication{len(settled.Replicas), minISR}
-	p.spec = kafkaadmin.TopicSpec{Partitions: int32(p.sourceWidth), Configs: configs}
+	p.spec = kafkaadmin.TopicSpec{Partitions: int32(p.sourcePartitions), Configs: configs}
 	p.planReplication(ctx, nodes)
 	return nil
 }
 
+// findOffsets sets the offsets to copy. A resumed copy begins at its bookmark, or at the log's start if retention has passed the bookmark.
 func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partitions []kafkaadmin.Partition) error {
 	q := p.request.Query
 	stretches, err := source.Stretches(ctx, partitions, q.From, q.To, kafkaadmin.ReadCommitted)
 	p.Inverted = kafkaadmin.Inverted(q.From, q.To, stretches)
-	p.from = make([]int64, p.sourceWidth)
+	p.from = make([]int64, p.sourcePartitions)
 	for _, s := range stretches {
 		if p.Resumed && int(s.Partition) < len(p.saved.Next) {
 			s.From = max(p.saved.Next[s.Partition], s.Start)
@@ -236,7 +242,8 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 		p.from[s.Partition] = s.From
 		p.Unstable += s.Unstable
 	}
-	// With a registry, the same filter selects other records than without one.
+	// The bookmark's range goes on only if this run selects records as the last one did. The same filter selects other records with a
+	// registry than without one, so the whole choice is compared.
 	if p.Resumed && p.saved.Choice == p.choice {
 		copy(p.from, p.saved.From)
 	}
@@ -279,15 +286,18 @@ func (p *Plan) findEarlier(ctx context.Context) error {
 	return err
 }
 
-// sentBefore puts a record through the filters of the earlier copies that have passed it.
+// sentBefore reports whether a copy of another name has sent a record: the record is within that copy's offsets, and matches its filter.
 func (p *Plan) sentBefore(ctx context.Context, r *browse.Record) (bool, error) {
 	for _, e := range p.earlier {
 		if int(r.Partition) >= len(e.From) || r.Offset < e.From[r.Partition] || r.Offset >= e.Next[r.Partition] {
 			continue
 		}
-		registry := map[bool]*browse.Registry{true: p.request.Query.Registry}[e.Choice.Registry]
+		var registry *browse.Registry // The filter must see the record decoded as the earlier copy saw it.
+		if e.Choice.Registry {
+			registry = p.request.Query.Registry
+		}
 		match, err := e.filter.Match(ctx, browse.NewRecord(r.Record, registry))
-		if e.Choice.Registry && registry == nil || errors.Is(err, browse.ErrRegistry) {
+		if (e.Choice.Registry && registry == nil) || errors.Is(err, browse.ErrRegistry) {
 			return false, errors.New("only a schema registry can tell what an earlier copy has sent; add --schema-registry, or --again")
 		} else if match {
 			return true, nil
@@ -332,9 +342,14 @@ func (p *Plan) keepsPartitions() bool {
 	if p.Resumed {
 		return p.saved.Placement == Keep
 	}
-	return r.Topic == "" || r.Placement == Keep || r.Placement == "" && p.destinations[r.Topic].Partitions == p.sourceWidth
+	if r.Topic == "" || r.Placement == Keep { // Without a topic, they are dead letters that go back to their own partitions.
+		return true
+	}
+	return r.Placement == "" && p.destinations[r.Topic].Partitions == p.sourcePartitions
 }
 
+// survey reads all records of the copy, and writes none. It counts them for each target, collects the problems, and chooses the placement and
+// the compression.
 func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error {
 	var census KeyCensus
 	var offered int64
@@ -353,8 +368,8 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 		trouble := NoOrigin
 		if out != nil {
 			if !keeps {
-				census.Add(r.Key, r.Partition, p.sourceWidth)
-				out.Partition = 0
+				census.Add(r.Key, r.Partition, p.sourcePartitions)
+				out.Partition = 0 // The placement is chosen only after the survey, and will give a partition that exists.
 			}
 			p.SchemaIDs.Add(out)
 			trouble = p.check(out, d, r.Attrs.CompressionType() != 0, now)
@@ -394,7 +409,8 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 	return err
 }
 
-// check leaves the size of a record that came compressed to the cluster, since the copy is compressed too.
+// check returns what would keep a destination from taking or keeping a record, or "". It does not judge the size of a record that came
+// compressed, because the copy is compressed too, and only the cluster sees the resulting size.
 func (p *Plan) check(out *kgo.Record, d *Destination, compressed bool, now time.Time) Trouble {
 	trouble := d.Check(out, now)
 	if trouble == Expired && p.request.KeepExpired {
@@ -406,8 +422,8 @@ func (p *Plan) check(out *kgo.Record, d *Destination, compressed bool, now time.
 	return trouble
 }
 
-// commonCodec returns the codec of most of the compressed bytes, by their type in Kafka's protocol. A few large records may fit
-// only because of it.
+// commonCodec returns the codec that most of the source's compressed bytes have, or none if nothing is compressed. bytesByCodec is indexed by
+// Kafka's compression type. Uncompressed bytes do not count, since a few large records may fit the target only if compressed.
 func commonCodec(bytesByCodec []int64) kgo.CompressionCodec {
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
 	compressed := bytesByCodec[1:len(codecs)]
