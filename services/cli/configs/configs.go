@@ -233,6 +233,7 @@ func configsDelete(*pflag.FlagSet) session.Command {
 	})
 }
 
+// alterConfigs completes the commands set and delete. status is the word that the output has for each changed key.
 func alterConfigs(spec session.Command, status string, parse changeParser) session.Command {
 	spec.Complete = completeConfigs
 	spec.Patterns = true
@@ -317,8 +318,8 @@ func parseChanges(s *session.Session, args []string, parse changeParser) (r kafk
 	return r, changes, nil
 }
 
-// spellChecker returns a search for typos, because brokers accept any key for a node, and the deletion of any key. It must be
-// created before the change, since a broker describes whatever has been set.
+// spellChecker returns a function that finds mistyped keys. Brokers do not: they accept any key for a node, and the deletion of any key. Call
+// spellChecker before the change, because afterwards the broker describes the mistyped key like any other.
 func spellChecker(ctx context.Context, s *session.Session, r kafkaadmin.Resource) func(keys []string) error {
 	if r.Kind == kafkaadmin.ClusterResource {
 		if ids := session.NodeIDs(ctx, s, nil); len(ids) > 0 {
@@ -337,7 +338,8 @@ func spellChecker(ctx context.Context, s *session.Session, r kafkaadmin.Resource
 	}
 }
 
-// isListedOnlyWhenSet reports whether a key is one that only Chancery has, or a throttle.
+// isListedOnlyWhenSet reports whether DescribeConfigs leaves a key out until it is set, so that its absence does not show a typo. That holds
+// for the keys that only Chancery has, and for the replication throttles.
 func isListedOnlyWhenSet(r kafkaadmin.Resource, key string) bool {
 	var d *configdef.Def
 	switch r.Kind {

@@ -47,7 +47,9 @@ func groupsReset(f *pflag.FlagSet) session.Command {
 		},
 		Destructive: true, Previews: true, Complete: session.GroupNames,
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
-			if s.Cmd.Flags().Changed("to") == (reset.Shift != 0) {
+			hasPosition := s.Cmd.Flags().Changed("to")
+			hasShift := reset.Shift != 0
+			if hasPosition == hasShift {
 				return session.Usagef("expected either --to POSITION or a --shift other than 0")
 			}
 			if *share {
@@ -90,7 +92,8 @@ func groupsCopy(f *pflag.FlagSet) session.Command {
 				return err
 			}
 			saved := kafkaadmin.SavedOffsets{Group: args[1], Type: kafkaadmin.ClassicGroup}
-			if *share || from.Type == kafkaadmin.ShareGroup && !s.Cmd.Flags().Changed("share") {
+			inheritsShare := from.Type == kafkaadmin.ShareGroup && !s.Cmd.Flags().Changed("share")
+			if *share || inheritsShare {
 				saved.Type = kafkaadmin.ShareGroup
 			}
 			saved.Offsets, err = committedOffsets(s, from, topics)
@@ -119,7 +122,8 @@ func committedOffsets(s *session.Session, g kafkaadmin.Group, selections []kafka
 		matches := session.Wildcards(s.ShownTenants, selection.Topic)
 		some := false
 		for i, o := range g.Offsets {
-			if o.Committed == nil || !matches(o.Topic) || len(selection.Partitions) > 0 && !slices.Contains(selection.Partitions, o.Partition) {
+			partitionMatches := len(selection.Partitions) == 0 || slices.Contains(selection.Partitions, o.Partition)
+			if o.Committed == nil || !matches(o.Topic) || !partitionMatches {
 				continue
 			}
 			some = true
@@ -190,7 +194,8 @@ func readOffsets(ctx context.Context, s *session.Session, path string, anyCluste
 	return []kafkaadmin.SavedOffsets{saved.SavedOffsets}, err
 }
 
-// skipDeletedTopics keeps one deleted topic from blocking the way back for the others.
+// skipDeletedTopics removes the saved offsets of topics that no longer exist, so that the others can still be restored. If no topic is left,
+// it removes nothing, and the plan fails with the reason.
 func skipDeletedTopics(ctx context.Context, s *session.Session, saved *kafkaadmin.SavedOffsets) {
 	names := lists.Distinct(output.Map(saved.Offsets, func(o kafkaadmin.SavedOffset) string { return o.Topic }))
 	if left, err := s.Admin.Topics(ctx, names...); err == nil || len(left) == 0 {
@@ -204,11 +209,11 @@ func skipDeletedTopics(ctx context.Context, s *session.Session, saved *kafkaadmi
 	}
 }
 
-// saveOld returns the file with the way back, if there is one. Only a file that the user named must be written: containers often
-// have no writable home.
+// saveOld writes the offsets that a plan replaces, and returns the file's path, or "" if it has written none. If the user has named the file,
+// a failure is an error. For the default file it is only a warning, because containers often have no writable home.
 func saveOld(ctx context.Context, s *session.Session, file string, plan kafkaadmin.ResetPlan) (string, error) {
 	replaces := s.Execute && slices.ContainsFunc(plan.Changes, func(c kafkaadmin.OffsetChange) bool { return c.Old != nil })
-	if s.DryRun || file == "" && !replaces {
+	if s.DryRun || (file == "" && !replaces) {
 		return "", nil
 	}
 	cluster, err := s.Admin.Cluster(ctx)
@@ -262,7 +267,7 @@ func applyResets(ctx context.Context, s *session.Session, file string, f session
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
 		if err == nil && s.Execute {
-			if saved != "" { // also after a failure, which may have changed some partitions
+			if saved != "" { // The undo is offered even if the reset fails, since it may have changed some partitions.
 				undo = append(undo, s.Suggest("chancery groups restore "+shell.Word(saved)+" --execute"))
 			}
 			err = s.Admin.ApplyReset(ctx, plan)

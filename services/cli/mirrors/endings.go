@@ -32,14 +32,16 @@ func (n *ending) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.noWait, "no-wait", false, "return once it has begun; the cluster finishes it")
 }
 
-// run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
-// are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
+// run ends the mirrors, waits for that, and returns them as they are afterwards. change gives the change for a topic, and ofTenant is the
+// change for each tenant that is copied whole. All changes are validated before any is made, since an application needs all of its topics in
+// one cluster. A mirror that is sealed or has ended gets no change, so that a repeated command only waits.
 func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change,
 	ofTenant mirror.Change,
 ) ([]kafkaadmin.Mirror, error) {
 	tenants := changesOf(n.copied(), ofTenant)
 	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
-	if !s.Execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) { // No client waits for it.
+	// Measuring the cost takes time. It is skipped if all the promotions have begun already, because their clients are waiting.
+	if !s.Execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
 		s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 			return s.Admin.RetentionCost(ctx, output.Map(open, mirrorName)), nil
 		})
@@ -61,15 +63,17 @@ func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadm
 			return "", errors.New("one of the topics has been deleted")
 		}
 		for _, m := range now {
+			// With --no-wait or --hold, the command waits only until the promotion has begun.
+			isFarEnough := (n.noWait || n.hold) && m.HoldsClients()
 			switch {
-			case m.Ended() || m.State == mirror.Fenced || (n.noWait || n.hold) && m.HoldsClients():
+			case m.Ended() || m.State == mirror.Fenced || isFarEnough:
 			case m.RefusesClients() && time.Since(began) > s.Timeout: // Before that, the gateway may only be behind.
 				return "", fmt.Errorf("topic %q is %s again: somebody has taken the promotion back", m.Name, m.State)
 			case m.WaitsFor == "":
 				pending = cmp.Or(pending, fmt.Sprintf("topic %q is %s", m.Name, m.State))
 			default:
 				pending = fmt.Sprintf("topic %q waits for %s", m.Name, m.WaitsFor)
-				// A terminal shows that all the time. A log gets it once, if it lasts.
+				// On a terminal the progress line shows the reason. Other output gets it once for each topic, if the wait lasts.
 				if !output.IsTerminal(s.Cmd.ErrOrStderr()) && !said[m.Name] && time.Since(began) > slowEnding {
 					said[m.Name] = true
 					s.Say("%s", tenantname.Message(pending))
@@ -83,7 +87,8 @@ func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadm
 // slowEnding is longer than an ending takes if nothing holds it up.
 const slowEnding = 10 * time.Second
 
-// findMirrors leaves out the fenced topics that a link or a pattern stands for.
+// findMirrors returns the mirrors to end. A fenced topic is the source of a promotion and no mirror, so it is left out unless the user has
+// named it exactly. Fenced tenants are left out too.
 func (n *ending) findMirrors(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
 	mirrors, err := n.find(ctx, s)
 	mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Fenced && !slices.Contains(n.topics, m.Name) })
@@ -130,7 +135,8 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			if err := fences.plan(ctx, s, mirrors, n.hold); err != nil {
 				return err
 			}
-			if now, _, err := n.read(ctx, s); err != nil { // A mirror that has just begun to copy may not have known.
+			// The mirrors are read again: one that had only just begun to copy may not have known yet that it lacks the oldest records.
+			if now, _, err := n.read(ctx, s); err != nil {
 				return err
 			} else if err := checkComplete(now); err != nil && !*partial {
 				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
@@ -162,8 +168,9 @@ func (m *mirrorScope) isOpen() bool {
 	return len(m.topics) == 0 || slices.ContainsFunc(m.topics, func(name string) bool { return strings.ContainsAny(name, "*?") })
 }
 
-// findAll is findMirrors for a promotion, which must have all that the links select at this moment. If they lack some, none begins
-// to be promoted. Those that have begun go on, because their clients wait, and the gap is returned.
+// findAll is findMirrors for a promotion, which must include every topic that the links select at this moment. gap names what the links
+// select and this cluster lacks. With a gap, no promotion may begin, so that is an error. But if some promotion has begun already, its
+// clients are waiting: the command then goes on, and reports the gap at its end.
 func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, gap, err error) {
 	covered := coverage{scope: n.mirrorScope}
 	if n.isOpen() {
@@ -200,7 +207,8 @@ func leftBehind(ctx context.Context, s *session.Session, scope mirrorScope) erro
 	return errors.Join(errs...)
 }
 
-// checkLag keeps the writers from waiting for as long as a mirror needs to catch up.
+// checkLag waits for the mirrors to catch up, and fails after --timeout; a preview only warns. A promotion holds the writers back until all
+// is copied, so it must not begin with a long lag.
 func (n *ending) checkLag(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) error {
 	pending, err := untilCaughtUp(mirrors)
 	if pending == "" {
@@ -329,15 +337,16 @@ func warnOfStaleCopies(s *session.Session, mirrors []kafkaadmin.Mirror) {
 	}
 }
 
-// warnOfLinks names who and what would be left behind. It returns the links that still copy something of the scope.
+// warnOfLinks warns of the users, tenants and readers that the ending would leave behind. It returns the links that still copy something of
+// the scope.
 func (n *ending) warnOfLinks(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) []report.MirrorLink {
 	running := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return t.Link, true })
 	moving := map[string]bool{}
-	apart := map[string]bool{}
+	apart := map[string]bool{} // the links that mirror a topic on its own, and not as part of a whole tenant
 	for _, m := range mirrors {
 		moving[m.Name] = m.IsMirror()
 		running[m.Link] = running[m.Link] || m.IsMirror()
-		apart[m.Link] = apart[m.Link] || m.IsMirror() && !m.WithTenant
+		apart[m.Link] = apart[m.Link] || (m.IsMirror() && !m.WithTenant)
 	}
 	step, cancel := s.Step(ctx)
 	defer cancel()
@@ -354,7 +363,7 @@ func warnOfStaleGroups(s *session.Session, of tenant.Prefix, links []report.Mirr
 	for _, l := range links {
 		l.StaleGroups = slices.DeleteFunc(l.StaleGroups, func(g report.StaleGroup) bool { return !of.Owns(l.Prefix.Add(g.Group)) })
 		switch {
-		case len(l.Groups.Include) == 0 && !l.CopiesTenants():
+		case len(l.Groups.Include) == 0 && !l.CopiesTenants(): // The link copies no groups.
 		case len(l.StaleGroups) > 0:
 			names := output.Map(l.StaleGroups, func(g report.StaleGroup) string { return fmt.Sprintf("%q (%s)", g.Group, staleness(g)) })
 			s.Say("warning: the offsets of %s are older than the source's: %s", phrase.Count(len(names), "group"), tenantname.Join[tenantname.Name](names, ", "))

@@ -179,7 +179,8 @@ type linkOutcome struct {
 	UsersWithoutLogin []string                `json:"users_without_login,omitempty"`
 }
 
-// leftOut counts the tenants and topics that are left out. One that waits for its reversal is not.
+// leftOut counts the tenants and topics that the link would leave out, as in "1 tenant and 2 topics". Those that only wait for their reversal
+// do not count.
 func (o *linkOutcome) leftOut() string {
 	var counts []string
 	if tenants := lists.Filter(o.Tenants, func(t report.SelectedTenant) bool { return t.Skipped != "" && !t.TakenOver }); len(tenants) > 0 {
@@ -237,7 +238,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session.Session, action mirror
 		out.Status = status
 		defer s.Note("To follow the copying: %s", s.Suggest("chancery mirrors list --link "+shell.Word(link.Name)))
 	}
-	if len(out.Tenants) > 0 { // They need not be here yet.
+	if len(out.Tenants) > 0 { // This cluster may not have these tenants yet, so topics are shown by the source's prefixes.
 		prefixes := lists.Index(out.Tenants, func(t report.SelectedTenant) (string, tenant.Prefix) { return t.Name, t.Prefix })
 		s.ShownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix { return prefixes })
 	}
@@ -274,7 +275,9 @@ func linksCreate(f *pflag.FlagSet) session.Command {
 		},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
 			link.Name = args[0]
-			if strings.HasPrefix(cmp.Or(flags.settings["from"]...), "-") { // A repeated command must not fail because time has passed.
+			// A relative start such as -7d means a later time on each run. If the link exists, its stored start is used, so that repeating
+			// the command asks for the same link and does not fail.
+			if strings.HasPrefix(cmp.Or(flags.settings["from"]...), "-") {
 				if old, _, err := s.Admin.Link(ctx, link.Name); err == nil && old.StartMs > 0 {
 					s.Say("warning: the link exists, and keeps its start at %s", time.UnixMilli(old.StartMs).UTC().Format(time.RFC3339))
 					flags.settings["from"] = kafkaadmin.LinkSettings(old.Link)["from"]

@@ -27,7 +27,8 @@ func mirrorNames(ctx context.Context, s *session.Session, _ []string) []string {
 	return output.Map(mirrors, mirrorName)
 }
 
-// untilCaughtUp is for await. It fails for a mirror that will not catch up by itself.
+// untilCaughtUp is a condition for mirrorScope.await. It describes the first mirror that is still behind, or returns "" if none is. It fails
+// for a mirror that will not catch up by itself.
 func untilCaughtUp(mirrors []kafkaadmin.Mirror) (string, error) {
 	for _, m := range mirrors {
 		switch {
@@ -248,7 +249,8 @@ func mirrorsVerify(f *pflag.FlagSet) session.Command {
 	})
 }
 
-// changeMirrors asks for one change of each topic, or of its tenant if that has one. It returns those for which it was accepted.
+// changeMirrors asks for one change of each topic, together with the given changes of whole tenants, which stand in for those of the tenants'
+// topics. It returns the names for which the change was accepted.
 func changeMirrors(ctx context.Context, s *session.Session, validateOnly bool, mirrors []kafkaadmin.Mirror,
 	change func(*kafkaadmin.Mirror) mirror.Change, tenants []mirror.Change,
 ) ([]string, error) {
@@ -258,7 +260,7 @@ func changeMirrors(ctx context.Context, s *session.Session, validateOnly bool, m
 	return s.Admin.ChangeMirrors(ctx, validateOnly, kafkaadmin.WithTenants(changes, tenants)...)
 }
 
-// switchCommand is a change that takes effect at once, and that another one takes back.
+// switchCommand completes the commands pause and resume, which take effect at once and need no preview, since each takes the other back.
 func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change func(*kafkaadmin.Mirror) mirror.Change,
 	ofTenants func(*mirrorScope) []mirror.Change,
 ) session.Command {
@@ -277,7 +279,7 @@ func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change
 	return scope.command(f, true, spec)
 }
 
-// resumptions lifts the fence only of a tenant that is named.
+// resumptions returns the changes of whole tenants for 'mirrors resume'. A fenced tenant takes writes again only if --tenant names it.
 func (m *mirrorScope) resumptions() []mirror.Change {
 	if m.tenant != "" && len(m.whole) == 1 && m.whole[0].Is(mirror.Fenced) {
 		return changesOf(m.whole, mirror.Change{Action: mirror.Unfence})

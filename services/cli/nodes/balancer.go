@@ -27,7 +27,8 @@ type balanceView struct {
 	PlannedInClient bool `json:"planned_in_client"`
 }
 
-// viewBalance takes a preview that may be nil.
+// viewBalance returns the balancer's status, with the changes of a preview imagined if that is not nil. If the cluster has no balancer, or
+// has it off, the client makes the plan itself.
 func viewBalance(ctx context.Context, s *session.Session, preview *balance.Preview, limit int) (balanceView, error) {
 	status, err := s.Admin.Balancer(ctx, preview, limit)
 	if !lacksBalancer(&status, err) {
@@ -56,7 +57,7 @@ func viewBalance(ctx context.Context, s *session.Session, preview *balance.Previ
 }
 
 func lacksBalancer(status *balance.Status, err error) bool {
-	return errors.Is(err, report.ErrUnsupported) || err == nil && status.Mode == balance.Off
+	return errors.Is(err, report.ErrUnsupported) || (err == nil && status.Mode == balance.Off)
 }
 
 func plannedTotal(status *balance.Status) (total balance.Total) {

@@ -97,9 +97,10 @@ type movePlan struct {
 	change *balance.Change
 }
 
-// hasEffect reports whether there is anything to execute. An empty node is still marked as leaving.
+// hasEffect reports whether there is anything to execute. A request to balance does nothing without moves. Any other change for the balancer
+// does: the drain of an empty node still marks it as leaving.
 func (p *movePlan) hasEffect() bool {
-	return len(p.moves) > 0 || p.change != nil && p.change.Balance == nil
+	return len(p.moves) > 0 || (p.change != nil && p.change.Balance == nil)
 }
 
 func (p *movePlan) table() output.Table {
@@ -196,7 +197,8 @@ func (m *moveFlags) start(ctx context.Context, s *session.Session, plan *movePla
 	return nil
 }
 
-// ask hands a plan to the balancer, whose moves obey the nodes' rates without being listed as throttled.
+// ask hands a plan to the balancer. For a throttle, only the nodes' rates are set: the balancer's moves obey those without their replicas
+// being listed as throttled.
 func (m *moveFlags) ask(ctx context.Context, s *session.Session, plan *movePlan) (err error) {
 	throttled := m.throttle > 0 && len(plan.moves) > 0
 	if throttled {
@@ -231,7 +233,7 @@ func summarize(moves []kafkaadmin.Move) string {
 	return fmt.Sprintf("%s to move, %s to copy", phrase.Count(len(moves), "partition"), amount)
 }
 
-// follow polls until moves are over, and reports them if that comes with no error.
+// follow calls poll until the moves are over, and then says how long they took. If the wait ends early, it gives the advice.
 func follow(ctx context.Context, s *session.Session, moves int, advice string, poll func(context.Context, *output.Progress) (over bool, _ error)) error {
 	began := time.Now()
 	err := s.Poll(ctx, "Other moves go on. "+advice, "the moves go on. "+advice, poll)
@@ -260,7 +262,7 @@ func removeThrottles(ctx context.Context, s *session.Session) error {
 	ctx, cancel := s.Step(ctx)
 	defer cancel()
 	others, err := s.Admin.Reassignments(ctx)
-	// The balancer's moves pace themselves.
+	// A move with a reason is the balancer's, and paces itself. Only the other moves need the throttle to stay.
 	if err != nil || slices.ContainsFunc(others, func(m kafkaadmin.Move) bool { return m.Reason == "" }) {
 		s.Say("The throttle stays for other moves. %s", followAdvice(s, true))
 		return err

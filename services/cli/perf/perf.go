@@ -146,6 +146,8 @@ func (r *perfRun) producerOptions(recordBytes int32, timeout time.Duration) []kg
 	return options
 }
 
+// dropPerfTopic deletes the run's own topic, also after an interrupt. failure is the run's error, which may show that the user was not
+// allowed to create the topic.
 func dropPerfTopic(ctx context.Context, s *session.Session, topic string, failure error) error {
 	if errors.Is(failure, kerr.TopicAuthorizationFailed) && errors.Is(failure, errNoPerfTopic) {
 		return nil
@@ -170,7 +172,7 @@ func (r *perfRun) createTopic(ctx context.Context, s *session.Session) error {
 	return nil
 }
 
-// prepare makes the topic ready, and returns the work to measure.
+// prepare makes the topic ready, and returns the work to measure. own means that the run creates its own topic, instead of using --topic.
 func (r *perfRun) prepare(ctx context.Context, s *session.Session, own bool) (func(context.Context, load.Observer) error, error) {
 	reads := s.Cmd.Name() == "consume"
 	if own {
@@ -235,8 +237,9 @@ func (r *perfRun) measure(ctx context.Context, s *session.Session, work func(con
 	var measured time.Duration
 	var err error
 	start := time.Now()
-	timed := s.Cmd.Name() != "consume"
-	over := false
+	timed := s.Cmd.Name() != "consume" // Reading alone has no latency.
+	over := false                      // The work has ended by itself, at --limit or with an error.
+	// Each turn covers the interval [from, until), counted from start. That is a second, or less where the warm-up or the run ends.
 	for from, end := time.Duration(0), r.warmUp+r.duration; !over && from < end; {
 		warming := from < r.warmUp
 		until := min(from+time.Second, end)

@@ -144,8 +144,9 @@ func Consume(f *pflag.FlagSet) session.Command {
 				err = scanAll(ctx, s, selections, q, out)
 			}
 			s.Warn(out.undecoded)
-			if (q.Follow || *group+*queue != "") && s.Cmd.Context().Err() != nil && errors.Is(err, context.Cause(ctx)) {
-				return nil // the usual way to stop following
+			follows := q.Follow || *group != "" || *queue != ""
+			if follows && s.Cmd.Context().Err() != nil && errors.Is(err, context.Cause(ctx)) {
+				return nil // An interrupt is the usual way to stop following.
 			}
 			return err
 		},
@@ -207,6 +208,7 @@ func scanAll(ctx context.Context, s *session.Session, selections []kafkaadmin.Se
 	if out.reached(1) {
 		return nil
 	}
+	// No record was printed, so say why.
 	var all scanned
 	for _, r := range results {
 		all.Scanned += r.Scanned

@@ -147,12 +147,13 @@ func (c *copyFlags) parse(ctx context.Context, s *session.Session, args []string
 	} else if c.keepPartitions {
 		r.Placement = replay.Keep
 	}
-	r.NewTimestamps = c.timestamps == timestampsNow || c.timestamps == "" && c.deadLetters
+	r.NewTimestamps = c.timestamps == timestampsNow || (c.timestamps == "" && c.deadLetters)
 	r.KeepExpired = c.timestamps == timestampsKeep
-	// The end is left out, so that a copy can be extended. The start counts as it was typed, since -1h means another time each run.
+	// Runs with the same name continue each other. The name lacks --to, so that a copy can be extended. It has --from as it was typed, since
+	// -1h means another time on each run.
 	r.Name = fmt.Sprintf("%v %q %q %q", q.Partitions, c.from, r.Filter, r.Grep)
 	q.From, err = kafkaadmin.ParsePosition(c.from, time.Now())
-	if err != nil || s.Cmd.Flags().Changed("from") && strings.TrimSpace(c.from) == "" {
+	if err != nil || (s.Cmd.Flags().Changed("from") && strings.TrimSpace(c.from) == "") {
 		return session.Usagef("--from %q: expected %s", c.from, kafkaadmin.PositionForms)
 	}
 	s.NoteReadings(kafkaadmin.TimeReading(c.from, time.Now()))
@@ -160,7 +161,8 @@ func (c *copyFlags) parse(ctx context.Context, s *session.Session, args []string
 	if err != nil {
 		return session.AsUsage(err)
 	}
-	// Without a filter of its own, a copy may still need the registry for those of earlier copies.
+	// The registry is always looked up, because the filters of earlier copies may need it. A failure is an error only if this copy names
+	// a registry or has a filter.
 	q.Registry, err = s.Registry(ctx, c.registry)
 	if c.registry+r.Filter+r.Grep == "" {
 		return nil
@@ -196,7 +198,7 @@ func (c *copyFlags) run(ctx context.Context, s *session.Session, args []string) 
 	c.request.Source = s.Client
 	c.request.Target = target.Client
 	plan, copied, err := c.planAndCopy(ctx, s, target)
-	if errors.Is(err, replay.ErrMoved) { // A run that crashed may have committed just before.
+	if errors.Is(err, replay.ErrMoved) { // The bookmark has moved since the plan, as when a crashed run's last commit has just landed.
 		plan, copied, err = c.planAndCopy(ctx, s, target)
 	}
 	if unreachable := target.Unreachable(); err != nil && unreachable != nil && target != s {
@@ -245,7 +247,7 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s, target *session.Session)
 func (c *copyFlags) checkSchemas(ctx context.Context, s, target *session.Session, plan *replay.Plan) kafkaadmin.Objection {
 	from := browse.Place{Registry: c.request.Query.Registry, Topic: c.request.Query.Topic}
 	to := browse.Place{Registry: from.Registry, Topic: c.request.Topic}
-	if c.acceptsCollisions || c.deadLetters || target == s && from.SharesRegistry(to.Topic) {
+	if c.acceptsCollisions || c.deadLetters || (target == s && from.SharesRegistry(to.Topic)) {
 		return kafkaadmin.Objection{}
 	}
 	if target != s {
@@ -273,7 +275,10 @@ func (c *copyFlags) report(s *session.Session, plan *replay.Plan, copied int64, 
 		Copied   int64 `json:"copied"`
 		*replay.Plan
 	}{s.Execute && len(plan.Problems) == 0 && !isRefusedForGap, copied, plan}
-	placement := map[bool]string{true: "as they are", false: "by key, like " + string(plan.Placement)}[plan.Placement == replay.Keep]
+	placement := "as they are"
+	if plan.Placement != replay.Keep {
+		placement = "by key, like " + string(plan.Placement)
+	}
 	if err := s.Print(result, output.TableOf(plan.Targets, "TARGET PARTITIONS RECORDS SIZE PLACED", func(t *replay.Target) output.Row {
 		return output.Row{tenantname.Name(t.Topic), t.Partitions, t.Records, phrase.SizeCell(t.Bytes), placement}
 	})); err != nil {

@@ -105,7 +105,7 @@ func (p *produceFlags) run(ctx context.Context, s *session.Session, args []strin
 	} else if len(target.Partitions) == 1 {
 		p.partition = target.Partitions[0]
 	}
-	if slices.Equal(values, []string{"-"}) && s.Cmd.ArgsLenAtDash() < 0 {
+	if slices.Equal(values, []string{"-"}) && s.Cmd.ArgsLenAtDash() < 0 { // A lone - means standard input, unless the command has --.
 		values = nil
 	} else if p.tombstone && p.key != nil && len(values) == 0 {
 		values = []string{""}
@@ -136,7 +136,8 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 	}
 	defer out.close()
 
-	// Records that were sent before an interrupt or a bad line are still delivered.
+	// Reading and delivering have separate contexts. An interrupt, a bad line or a refused record ends the reading, but the records that were
+	// sent before are still delivered. Only the watcher abandons those, if acknowledgments stop coming.
 	delivering, abandon := context.WithCancelCause(context.WithoutCancel(ctx))
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
@@ -154,11 +155,13 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 			out.produce(delivering, r, d.promise(line))
 		}
 	}}
-	ahead.holdsAll = s.DryRun || len(p.schemas.encoders) > 0 && (len(values) > 0 || inputLeft(s) > 0)
+	// Input that must fit a schema is checked before any of it is sent, if it is at hand: arguments or a file, but not a pipe or a terminal.
+	ahead.holdsAll = s.DryRun || (len(p.schemas.encoders) > 0 && (len(values) > 0 || inputLeft(s) > 0))
 	err = p.feed(reading, s, values, func(piece []byte) error {
 		line++
 		r, err := p.record(piece)
-		if err == nil && (p.input == output.FormatJSON || p.detected == output.FormatJSON) && bytes.Contains(piece, []byte(`"decoded_`)) {
+		isJSON := p.input == output.FormatJSON || p.detected == output.FormatJSON
+		if err == nil && isJSON && bytes.Contains(piece, []byte(`"decoded_`)) {
 			r.Topic = target.Topic // Its tenant decides which schema an id names.
 			err = p.schemas.checkDecoded(ctx, s, piece, r, registry)
 		}
@@ -245,7 +248,8 @@ func (p *produceFlags) producer(ctx context.Context, s *session.Session, target 
 	}
 	options := append(s.Client.Opts(), kgo.ProducerLinger(2*time.Millisecond),
 		kgo.ProducerBatchCompression(flags.CodecNamed(p.compression)), kgo.RecordPartitioner(partitioner{}),
-		// About a second each. The client's delivery timeout counts from a record's timestamp, and would fail every old record.
+		// --timeout becomes a number of retries, which take about a second each. franz-go's own delivery timeout counts from a record's
+		// timestamp, and so would fail every old record at once.
 		kgo.RecordRetries(max(3, int(s.Timeout.Seconds()*2/3))))
 	if p.acks == "1" {
 		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
@@ -257,7 +261,7 @@ func (p *produceFlags) producer(ctx context.Context, s *session.Session, target 
 // destination describes the topic, after creating it if that is wanted.
 func (p *produceFlags) destination(ctx context.Context, s *session.Session, target kafkaadmin.Selection) (*replay.Destination, error) {
 	d, err := replay.Describe(ctx, s.Admin, target.Topic)
-	if p.create && errors.Is(err, kerr.UnknownTopicOrPartition) { // creating needs a right even if the topic exists
+	if p.create && errors.Is(err, kerr.UnknownTopicOrPartition) { // It is tried only now, since it needs a right even if the topic exists.
 		return p.createTopic(ctx, s, target.Topic)
 	}
 	if err == nil && len(target.Partitions) > 0 {

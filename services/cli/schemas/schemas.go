@@ -29,7 +29,7 @@ func schemasCommand(f *pflag.FlagSet, spec session.Command, run registryRun) ses
 	address := f.String("schema-registry", "", flags.RegistryHelp)
 	spec.Run = func(ctx context.Context, s *session.Session, args []string) error {
 		// An unset shell variable must select neither another registry nor the whole of it.
-		if s.Cmd.Flags().Changed("schema-registry") && *address == "" || slices.Contains(args, "") {
+		if (s.Cmd.Flags().Changed("schema-registry") && *address == "") || slices.Contains(args, "") {
 			return session.Usagef("--schema-registry or an argument is empty")
 		}
 		registry, err := s.Registry(ctx, *address)
@@ -51,7 +51,8 @@ func schemasCommand(f *pflag.FlagSet, spec session.Command, run registryRun) ses
 
 const mixedTenants = "each tenant has its own registry: expected subjects of one tenant, or of none"
 
-// enterTenant returns the registry that has the subjects among the arguments, and rewrites those as it knows them.
+// enterTenant returns the registry that has the subjects among the arguments, and rewrites them in args as that registry knows them. For
+// @acme/orders-value it returns the registry of acme, and leaves orders-value.
 func enterTenant(s *session.Session, cluster *browse.Registry, usage string, args []string) (*browse.Registry, error) {
 	subjects := args
 	if strings.Contains(usage, " SUBJECT ") { // A file or a level follows.
@@ -75,7 +76,8 @@ func enterTenant(s *session.Session, cluster *browse.Registry, usage string, arg
 	return chosen, nil
 }
 
-// referredSubject lets the references of a tenant's subject be written as that is, with the tenant.
+// referredSubject returns the name that a tenant's registry has for the subject of a reference. The user may write it with the tenant, like
+// the subject that is being registered, or without: @acme/money and money both become money.
 func referredSubject(ctx context.Context, s *session.Session, r *browse.Registry, written string) (string, error) {
 	if r.Owner() == "" {
 		return written, nil
@@ -210,7 +212,7 @@ func schemasRegister(f *pflag.FlagSet) session.Command {
 	})
 }
 
-// noteNewSubject shows a mistyped name, with which every schema is compatible.
+// noteNewSubject points out a subject without versions. Its name may be mistyped, and every schema would be compatible with it.
 func noteNewSubject(ctx context.Context, s *session.Session, r *browse.Registry, subject string) {
 	if versions, err := r.Versions(ctx, subject); err == nil && len(versions) == 0 {
 		s.Note("The subject %s has no versions yet.", subject)

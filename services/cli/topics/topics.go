@@ -152,7 +152,10 @@ func topicsCreate(f *pflag.FlagSet) session.Command {
 			"topics create customers cleanup.policy=compact remote.storage.enable=true local.retention.ms=6h",
 		},
 		Run: func(ctx context.Context, s *session.Session, args []string) error {
-			if given := s.Cmd.Flags().Changed; given("partitions") && spec.Partitions == 0 || given("replication-factor") && spec.ReplicationFactor == 0 {
+			// In a TopicSpec, 0 means the cluster's default, so the cluster would not refuse it.
+			zeroPartitions := s.Cmd.Flags().Changed("partitions") && spec.Partitions == 0
+			zeroReplicas := s.Cmd.Flags().Changed("replication-factor") && spec.ReplicationFactor == 0
+			if zeroPartitions || zeroReplicas {
 				return session.Usagef("a topic needs at least one partition and one replica")
 			}
 			names, err := takeConfigs(args, spec.Configs)
@@ -225,7 +228,7 @@ func topicsDelete(f *pflag.FlagSet) session.Command {
 			if err == nil {
 				err = session.CheckTopicNames(f.Names)
 			}
-			if err != nil || unmatched != nil && !*ifExists {
+			if err != nil || (unmatched != nil && !*ifExists) {
 				return kafkaadmin.Cost{}, err
 			}
 			return s.Admin.CostIfAdmitted(ctx, kafkaadmin.Deleting, kafkaadmin.Deletions(f.Names...)...), nil
