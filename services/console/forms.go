@@ -90,7 +90,7 @@ func (r *request) precheck(check func() error) error {
 	return nil
 }
 
-// mayAlterCluster is a check for foresee.
+// mayAlterCluster is a check for precheck.
 func (r *request) mayAlterCluster() error {
 	if !r.clusterRights().Alter {
 		return kerr.ClusterAuthorizationFailed

@@ -12,7 +12,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-// nodeRow is a storage node. Silent means that it has not answered, although it is not fenced.
+// nodeRow is a storage node. It shows as draining until its last replica has moved, and then as drained, when it can be stopped. A fenced
+// node shows as down. Silent means that it has not answered, although it is not fenced.
 type nodeRow struct {
 	kafkaadmin.Node
 	Silent bool

@@ -155,8 +155,15 @@ var (
 	longInteger = regexp.MustCompile(`^-?\d{16,250}$`)
 )
 
-// sheetCell leaves a number of JSON a number, unless it would lose digits. What must stay text becomes a constant formula, because
-// a spreadsheet would show an apostrophe.
+// sheetCell returns a value for CSV, changed so that a spreadsheet does not misread it. A number of JSON stays a number, unless it would lose
+// digits. What must stay text becomes a constant formula, because a spreadsheet would show an apostrophe.
+//
+//	007    ="007"       It would be altered as a number, as an id of 19 digits would.
+//	=1     '=1          It begins like a formula, as +49 does.
+//	a;=1   ="a;"&"=1"   Some spreadsheets start a new cell after a semicolon.
+//
+// The last form cannot hold a tab or a line end, nor a value that is longer than a formula can be. Such a value gets an apostrophe before
+// each beginning of a formula, also within it.
 func sheetCell(text string, plain bool) string {
 	var compact bytes.Buffer
 	isJSON := !plain && json.Compact(&compact, []byte(text)) == nil

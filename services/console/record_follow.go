@@ -21,7 +21,8 @@ type following struct {
 	Gaps []gap
 }
 
-// gap is what Follow does not show. Link leads to it, if it still exists.
+// gap is what Follow does not show: records that came too fast, or that were deleted before they were read. Link leads to them, if they still
+// exist. An offline partition is no gap, since its records come when it is back.
 type gap struct{ Text, Link string }
 
 // follow returns the newest matches that the page has not seen.

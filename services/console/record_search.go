@@ -14,7 +14,8 @@ import (
 
 // searchRecords searches forward, or backward from the newest records. With nothing to search for, it pages backward.
 func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
-	// The address must mean the same later, and for whoever gets it.
+	// A relative time such as -10m is replaced by the moment that it means. So the search's pages, its export and its address have one range,
+	// also later and for whoever gets the address.
 	from := kafkaadmin.FixedPosition(r.FormValue("from"), r.now)
 	to := kafkaadmin.FixedPosition(r.FormValue("to"), r.now)
 	if from != r.FormValue("from") || to != r.FormValue("to") {

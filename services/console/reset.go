@@ -185,7 +185,8 @@ func (r *request) undoReset(p *page, shown kafkaadmin.ResetPlan) (*page, error) 
 	return r.done(nil, groupPath(shown.Group), "Restored the previous offsets of %s.", r.shown(shown.Group))
 }
 
-// undo is the way back from the browser's last reset, for a user who has left its page.
+// undo is the way back from the browser's last reset, for a user who has left its page. Reset offsets offers it for a day. A reset that is
+// too large for it can be taken back only with the file from Save previous offsets.
 type undo struct {
 	Principal string
 	Offsets   kafkaadmin.SavedOffsets

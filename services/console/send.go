@@ -68,7 +68,8 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 // messageField is the name of the field for a part's Protobuf message, and the key of its choices in the form's data.
 func messageField(part browse.Part) string { return string(part) + "-message" }
 
-// offerSchemas chooses the formats and the Protobuf messages that the topic has, unless the user has chosen.
+// offerSchemas chooses the formats and the Protobuf messages that the topic has, unless the user has chosen. The message is that of the
+// topic's newest records. If they do not show one, the form asks.
 func (r *request) offerSchemas(t *kafkaadmin.Topic, form *page) {
 	fit := r.newFit(replay.NewDestination(t.Name, t.PartitionCount, nil))
 	for part := range fit.Subjects() {

@@ -77,6 +77,7 @@ func changePassword(r *request) (*page, error) {
 	if err := r.precheck(r.mayAlterCluster); err != nil {
 		return nil, err
 	}
+	// The user may also have a PLAIN password in a gateway's file. That one keeps working, so the page warns of it, as the commands do.
 	remains := r.admin.FilePassword(r.Context(), u.Name)
 	form := &page{Template: "password", Title: "Change the password of " + clip(r.shown(u.Name), 300), Data: fields{"Exists": true}, Warning: r.warning(remains)}
 	return r.submit(form, func() (*page, error) {
