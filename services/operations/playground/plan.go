@@ -128,7 +128,8 @@ type processPlan struct {
 
 func (p processPlan) configPath() string { return filepath.Join(p.dir, p.service+".properties") }
 
-// layout hands out the cluster's ports. They go in an order that keeps those of a shape the same from release to release.
+// layout hands out the cluster's ports, counting up from BasePort. The order of the calls in plan must not change, so that a cluster of the
+// same shape has the same ports in every release.
 type layout struct {
 	Config
 	usedPorts int
@@ -147,6 +148,7 @@ func (l *layout) listen(plans []processPlan, address, property, scheme string) {
 	}
 }
 
+// one plans a process, such as storage-2, without its addresses.
 func (l *layout) one(service, prefix string, number, idBase int, zone string) processPlan {
 	name := fmt.Sprintf("%s-%d", prefix, number)
 	p := processPlan{name: name, service: service, id: idBase + number, zone: zone, dir: filepath.Join(l.Dir, name),
@@ -174,8 +176,8 @@ func (l *layout) serve(plans ...processPlan) {
 	l.listen(plans, addressAdmin, "admin.listeners", "")
 }
 
-// addListeners gives a gateway its further ports. The first storage nodes are in node.ports, which the --binary of every release
-// knows, so that their addresses stay the same through an upgrade.
+// addListeners gives a gateway a port for each of the first storage nodes, and its listeners for certificates and zones. The nodes' ports are
+// in node.ports, which every release that --binary can name knows, so that their addresses stay the same through an upgrade.
 func (l *layout) addListeners(gateway processPlan, storage []processPlan) {
 	var ports []string
 	for _, node := range storage {
@@ -249,8 +251,8 @@ func (l *layout) addedGateway(added addedProcess, storage []processPlan) process
 	return p
 }
 
-// appendNew leaves out an added process that has become part of the shape, because the playground was started with a higher number.
-// It stays in its pool.
+// appendNew appends a process that was added to a running playground, unless the plans have its id already. That happens if storage-4 was
+// added, and the playground is later started with --storage 4. The planned process then takes over the added one's pool.
 func appendNew(plans []processPlan, added processPlan) []processPlan {
 	if i := slices.IndexFunc(plans, func(p processPlan) bool { return p.id == added.id }); i >= 0 {
 		plans[i].pool = added.pool
@@ -294,7 +296,8 @@ func (p *processPlan) addListener(name, protocol, address string) {
 	p.properties[key] = cmp.Or(p.properties[key], usual) + "," + name + ":" + protocol
 }
 
-// completeProperties lays a process's own properties between the user's.
+// completeProperties merges a process's properties. From the weakest to the strongest, the layers are the user's Properties, those common to
+// the cluster, the process's own, and the user's Overrides.
 func completeProperties(c Config, p *processPlan, common map[string]string) {
 	maps.Copy(p.properties, secureProperties(c, p))
 	if p.pool != nodepool.Default {

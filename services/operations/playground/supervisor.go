@@ -46,7 +46,7 @@ type supervisor struct {
 	resized  resized
 	ending   bool
 
-	// removing serializes removals, so that two cannot each leave the other's gateway as the last one.
+	// removing serializes removals. Otherwise the last two gateways could be removed at once, each counting on the other to stay.
 	removing sync.Mutex
 
 	// askDown ends the run; downDone is closed when every process has exited.
@@ -139,7 +139,8 @@ func (s *supervisor) defaultGateways() []*child {
 	return slices.DeleteFunc(slices.Clone(s.all()), func(c *child) bool { return c.plan.service != serviceGateway || c.plan.pool != nodepool.Default })
 }
 
-// addresses returns one kind of address of each gateway of the default pool. Those lead a tenant to its own.
+// addresses returns one kind of address of each gateway of the default pool. They do for all clients, because those gateways direct a tenant
+// to the gateways of its own pool.
 func (s *supervisor) addresses(key string) (all []string) {
 	for _, c := range s.defaultGateways() {
 		all = append(all, c.plan.addresses[key])
@@ -318,6 +319,7 @@ func (s *supervisor) endAll() error {
 	s.mu.Unlock()
 	var errs []error
 	for len(children) > 0 {
+		// The children are grouped by service, so those from first on are all processes of the last service.
 		last := children[len(children)-1].plan.service
 		first := slices.IndexFunc(children, func(c *child) bool { return c.plan.service == last })
 		var g errgroup.Group

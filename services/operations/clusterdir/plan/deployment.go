@@ -82,13 +82,15 @@ func (p *planner) newRollout(site *Site, w Wishes) *rollout {
 
 func (r *rollout) answers(host string) bool { return r.site.Unreachable[host] == "" }
 
-// isGone needs the operator's word. A machine that is named and turns out to be ours is removed like any other.
+// isGone reports whether a machine is given up, so that no step runs on it. The operator must have named it with --gone, and it must be
+// unreachable or another cluster's. If a named machine answers and is ours, its processes are removed like any others.
 func (r *rollout) isGone(host string) bool {
 	return slices.Contains(r.Gone, host) && (!r.answers(host) || r.foreignness(host) != "")
 }
 
-// drainToPrecheck leaves out a pool while one of its nodes is still to come, which may take the replicas.
-// A dead node's drain must hold nothing up.
+// drainToPrecheck returns the leaving storage nodes for which the cluster can say, before the first step, whether their replicas have
+// somewhere to go. It leaves out the nodes of a pool that has a wanted node which is not live yet, since that node may take the replicas. It
+// also leaves out dead nodes, whose drain must hold nothing up.
 func (r *rollout) drainToPrecheck() []Process {
 	isLive := func(p Process) bool {
 		m, _ := r.member(p)
@@ -120,7 +122,8 @@ func (r *rollout) target() string {
 	return ""
 }
 
-// otherVersions are those beside the target that run now, or that would run after a crash.
+// otherVersions returns the versions other than the target that processes run, or that are installed where an enabled process would start
+// with them after a crash.
 func (r *rollout) otherVersions() []string {
 	var versions []string
 	for _, p := range slices.Concat(r.wanted, r.leaving) {
@@ -132,7 +135,8 @@ func (r *rollout) otherVersions() []string {
 	return without(lists.Distinct(versions), []string{"", r.target()})
 }
 
-// lingeringVersions may still run after the steps. Only the cluster knows those of machines that do not answer.
+// lingeringVersions returns the versions that may still run after the steps. That is only the target, unless a machine does not answer: its
+// processes are not upgraded, and only the cluster can tell their versions.
 func (r *rollout) lingeringVersions() []string {
 	versions := []string{r.target()}
 	if len(r.unanswered()) > 0 {
@@ -144,7 +148,7 @@ func (r *rollout) lingeringVersions() []string {
 	return versions
 }
 
-// filesFor leaves out the keys that one of some versions would refuse.
+// filesFor returns the generated files without the keys that any of the versions would refuse as unknown.
 func (r *rollout) filesFor(versions []string) fileSet {
 	set := fileSet{contents{Settings: maps.Clone(r.next.Settings), Sums: maps.Clone(r.next.Sums)}, maps.Clone(r.generated)}
 	for file, all := range r.next.Settings {
@@ -256,7 +260,11 @@ func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
 	changesGateways := slices.ContainsFunc(steps, func(s Step) bool {
 		return (s.Kind == Start || s.Kind == Remove) && slices.ContainsFunc(s.Processes, func(p Process) bool { return p.IsGateway() && p.Pool == e.pool })
 	})
-	if len(r.ownBalancers(e)) > 0 || e.Balancers != nil && !changesGateways && len(r.protocolChanges(e)) == 0 && !r.differs(e.file()) {
+	if len(r.ownBalancers(e)) > 0 { // The command manages the load balancer itself.
+		return nil
+	}
+	// An operator who has written down who manages it is told only when something changes for it.
+	if e.Balancers != nil && !changesGateways && len(r.protocolChanges(e)) == 0 && !r.differs(e.file()) {
 		return nil
 	}
 	ports := eachListener(func(l listener) string {
@@ -275,8 +283,8 @@ func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
 	}
 }
 
-// commits keep the state true whenever the run ends. Ids are stored before any machine gets one, and a removed process is forgotten
-// only after its last step.
+// commits returns the two writes of the folder's state, before the first step and after the last. They keep the state true wherever the run
+// is interrupted: ids are stored before any machine gets one, and a removed process is forgotten only after its last step.
 func (r *rollout) commits(isComplete bool) (begin, finish Write) {
 	during := *r.next
 	during.ChangingCA = r.last.ChangingCA || r.changesTrust()

@@ -68,6 +68,8 @@ type Step struct {
 
 func (s Step) String() string {
 	hosts := strings.Join(s.Hosts, ", ")
+	// In the formats, [1] is the processes and [2] the hosts. A text that needs neither has %.0[1]s, which prints nothing, and keeps Sprintf
+	// from complaining of unused arguments.
 	text := [...]string{
 		Check: "Check the files on %[2]s", Backup: "Back up the metadata%.0[1]s", Copy: "Copy the changed files to %[2]s",
 		Install: "Install the package on %[2]s", PreviewRestore: "Check the recovery point on %[2]s",
@@ -105,7 +107,8 @@ type rollout struct {
 	site *Site
 	// wanted are the processes of ClusterFile on machines that answer. leaving are the removed ones on machines that answer or are gone.
 	wanted, leaving []Process
-	// first and final are what the machines get before and after the restarts. They differ in the keys that a running release lacks.
+	// first and final are the files that the machines get before and after the restarts. During an upgrade, first lacks the keys that the old
+	// release would refuse, and final adds them once no process runs that release.
 	first, final fileSet
 }
 
@@ -160,7 +163,8 @@ func hostsOf(processes []Process) []string {
 
 func (r *rollout) unit(p Process) Unit { return r.site.Units[p.File()] }
 
-// preparations restart nothing. The files come before the package, so that a process that crashes meanwhile finds keys that it knows.
+// preparations are the steps that restart nothing: the check, the backup, the files and the package. The files are copied before the package
+// is installed, so that a process that crashes meanwhile finds keys that it knows.
 func (r *rollout) preparations() (steps []Step) {
 	installing := lists.Filter(hostsOf(r.wanted), r.needsPackage)
 	copying := r.copy(r.site.contents, r.first)
@@ -172,7 +176,8 @@ func (r *rollout) preparations() (steps []Step) {
 	if ready := r.readyControllers(); len(r.otherVersions()) > 0 && len(ready) > 0 {
 		steps = append(steps, Step{Kind: Backup, Processes: ready})
 	}
-	// Only the package creates the user who owns the files, and its own files would land beside ours.
+	// A machine without any package gets it before the files: the package creates the user who owns them, and if it came later, its own files
+	// would land beside ours.
 	bare := lists.Filter(installing, func(host string) bool { return r.site.Binaries[host].Version == "" })
 	for _, s := range []Step{{Kind: Install, Hosts: bare}, copying, {Kind: Install, Hosts: without(installing, bare)}} {
 		if len(s.Hosts) > 0 {
@@ -182,7 +187,7 @@ func (r *rollout) preparations() (steps []Step) {
 	return steps
 }
 
-// previewRestore is due until a controller has begun with the point.
+// previewRestore checks the recovery point of a cluster that is to be restored, as long as no controller runs or has data.
 func (r *rollout) previewRestore() []Step {
 	controllers := lists.Filter(r.wanted, Process.IsController)
 	hasBegun := func(p Process) bool { return r.hasData(p) || r.unit(p).State != Down }
@@ -222,7 +227,8 @@ func (r *rollout) copy(from contents, to fileSet) Step {
 	return s
 }
 
-// readAtStart leaves out key stores and recovery keys, which running processes reload.
+// readAtStart returns the files that a process reads only when it starts. Key stores and recovery keys are not among them, because running
+// processes reload those.
 func (r *rollout) readAtStart(p Process) []string {
 	settings := maps.Clone(r.next.Settings[p.File()])
 	delete(settings, listenerKeyStoreKey)
@@ -249,14 +255,15 @@ func (r *rollout) hasData(p Process) bool {
 	return len(r.site.Data[p.File()]) > 0 || r.temporaryData(p) != ""
 }
 
-// mustJoin reports whether a controller lacks its place in an existing quorum.
+// mustJoin reports whether a controller lacks its place in an existing quorum: it says so itself, it was removed, or it has no data. The
+// first voters of a new cluster have no data either, but found the quorum instead.
 func (r *rollout) mustJoin(p Process) bool {
 	if !p.IsController() {
 		return false
 	}
 	unit := r.unit(p)
 	isFounder := !r.hasRun() && slices.Contains(r.next.FirstVoters, r.next.voter(p))
-	return unit.Health == Candidate || unit.Health == FormerVoter || r.wasRemoved(p) || !r.hasData(p) && !isFounder
+	return unit.Health == Candidate || unit.Health == FormerVoter || r.wasRemoved(p) || (!r.hasData(p) && !isFounder)
 }
 
 // wasRemoved reports whether a controller has data from a quorum that has let it go. It would exit at once.
@@ -264,7 +271,8 @@ func (r *rollout) wasRemoved(p Process) bool {
 	return r.unit(p).State == Down && r.hasData(p) && !r.mayVote(p)
 }
 
-// startsLate is for a first tiering instance.
+// startsLate reports whether a process starts only after the restarts. A tiering instance does while any controller must restart, since that
+// controller may not know of the bucket yet.
 func (r *rollout) startsLate(p Process) bool {
 	isStaleController := func(c Process) bool { return c.IsController() && r.isStale(c) }
 	return p.Service == tiering && r.needsStart(p) && slices.ContainsFunc(r.wanted, isStaleController)
@@ -274,8 +282,8 @@ func (r *rollout) startsLate(p Process) bool {
 // because none of them can become ready alone.
 func (r *rollout) needsStart(p Process) bool {
 	unit := r.unit(p)
-	servesNobody := unit.State == Starting || p.IsController() && len(r.readyControllers()) == 0
-	return !r.mustJoin(p) && (unit.State == Down || r.isStale(p) && servesNobody)
+	servesNobody := unit.State == Starting || (p.IsController() && len(r.readyControllers()) == 0)
+	return !r.mustJoin(p) && (unit.State == Down || (r.isStale(p) && servesNobody))
 }
 
 func (r *rollout) starts() []Step {
@@ -283,14 +291,15 @@ func (r *rollout) starts() []Step {
 	running := lists.Filter(r.wanted, func(p Process) bool { return !r.needsStart(p) && !r.mustJoin(p) })
 	// Waiting comes before any restart, so a change that has kept one process from becoming ready reaches no second one.
 	unready := lists.Filter(running, func(p Process) bool { return r.unit(p).Health != Ready && !r.isStale(p) && !r.AcceptOutage })
-	var lines []Step
+	// If HAProxy and a starting gateway disagree on the PROXY protocol, HAProxy is reloaded before the gateway starts.
+	var reloads []Step
 	if slices.ContainsFunc(starting, r.hasWrongLine) {
-		lines = r.reloads()
+		reloads = r.reloads()
 	}
 	return slices.Concat(
 		together(Enable, lists.Filter(running, func(p Process) bool { return !r.unit(p).Enabled })),
 		together(Start, lists.Filter(starting, Process.IsController)),
-		lines,
+		reloads,
 		together(Start, slices.DeleteFunc(starting, Process.IsController)),
 		together(Await, unready),
 	)
@@ -302,7 +311,8 @@ func (r *rollout) joins() []Step {
 	})
 }
 
-// restarts keeps the order of services. The active controller comes last, so that it changes once.
+// restarts restarts processes one at a time, in the order of their services, which begins with the controllers. The active controller is the
+// last of those, so that leadership changes only once. A gateway whose line in HAProxy must change gets a Switch instead.
 func (r *rollout) restarts(mustRestart func(Process) bool) (steps []Step) {
 	processes := lists.Filter(r.wanted, func(p Process) bool { return mustRestart(p) && !r.needsStart(p) && !r.mustJoin(p) })
 	if i := slices.IndexFunc(processes, r.isActiveController); i >= 0 {
@@ -326,7 +336,7 @@ func (r *rollout) isActiveController(p Process) bool {
 	return p.IsController() && r.site.Cluster != nil && r.site.Cluster.Voters[p.ID].Leads
 }
 
-// newKeys follow once every process knows them.
+// newKeys copies the final files once every process runs a release that knows their keys, and restarts the processes whose files change.
 func (r *rollout) newKeys() []Step {
 	copying := r.copy(r.first.contents, r.final)
 	if len(copying.Hosts) == 0 {
@@ -335,11 +345,12 @@ func (r *rollout) newKeys() []Step {
 	return append([]Step{copying}, each(Restart, lists.Filter(r.wanted, func(p Process) bool { return copying.Files.has(p.File()) }))...)
 }
 
-// mayVote and the next are true unless the cluster says otherwise.
+// mayVote reports whether a process may be a voter. Any controller may, unless the cluster has answered and does not list it.
 func (r *rollout) mayVote(p Process) bool {
 	return p.IsController() && (r.site.Cluster == nil || r.isKnown(p))
 }
 
+// mayHaveReplicas is the same for a storage node and its registration.
 func (r *rollout) mayHaveReplicas(p Process) bool {
 	return p.IsNode() && (r.site.Cluster == nil || r.isKnown(p))
 }
@@ -367,11 +378,14 @@ func (r *rollout) isDrainedByMistake(p Process) bool {
 	return m.DrainedByDeploy
 }
 
+// hasRemains reports whether a leaving process has left anything to remove on its machine: a unit, data or a key store.
 func (r *rollout) hasRemains(p Process) bool {
 	unit := r.unit(p)
 	return !r.isGone(p.Host) && (unit.Enabled || unit.State != Down || r.hasData(p) || r.site.Sums[p.Host+"/"+keyStoreOf(p.Service)] != "")
 }
 
+// conclusions returns what must follow the given steps: spreading the clients, waiting until all is ready, and electing the preferred
+// leaders.
 func (r *rollout) conclusions(steps []Step) (more []Step) {
 	has := func(test func(Step) bool) bool { return slices.ContainsFunc(steps, test) }
 	for _, e := range r.next.Cluster.entrances() {
