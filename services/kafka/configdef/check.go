@@ -13,8 +13,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// CheckTopic validates the configs of a topic on this node. Existing are those that it had before, nil for
-// a new one. It lets no topic become both compacted and tiered, which takes CheckChosenTopic.
+// CheckTopic validates the configs of a topic on this node. Existing are the configs that it had before, or nil for a new topic. It refuses
+// to make a topic both compacted and tiered: only CheckChosenTopic allows that.
 func (n *Node) CheckTopic(configs, existing map[string]string) error {
 	if AsksForRemoteCompaction(configs) && !AsksForRemoteCompaction(existing) {
 		return errcode.InvalidConfig.Errorf("A mirror cannot be both compacted and tiered. Leave out compact or remote.storage.enable=true, " +
@@ -91,8 +91,8 @@ func (t *Topic) checkRemote() error {
 	return nil
 }
 
-// remoteLimits are the limits of a tiered log in one unit, bytes or ms: of all of it, of the local part, and of what may
-// wait to be copied.
+// remoteLimits are the limits of a tiered log in one unit, bytes or ms: whole is the retention of all of it, local that of the part on disk,
+// and copyWait how much may wait to be copied. As in Kafka, a retention of -1 is unlimited, and a local one of -2 is the same as whole.
 type remoteLimits struct {
 	wholeName, localName, copyWaitName string
 	whole, local, copyWait             int64
@@ -157,8 +157,8 @@ func (n *Node) CheckGroup(configs map[string]string) error {
 		_, setSession := configs[session]
 		_, setHeartbeat := configs[heartbeat]
 		l := n.Layers(configs)
-		shortest := l.effective(groupTable.get(heartbeat)).Int
-		if (setSession || setHeartbeat) && l.effective(groupTable.get(session)).Int <= shortest {
+		heartbeatMs := l.effective(groupTable.get(heartbeat)).Int
+		if (setSession || setHeartbeat) && l.effective(groupTable.get(session)).Int <= heartbeatMs {
 			return errcode.InvalidConfig.Errorf("%s must be greater than %s", session, heartbeat)
 		}
 	}
@@ -286,14 +286,18 @@ func (n *Node) CheckBroker(configs map[string]string, perBroker bool) error {
 		if d == nil {
 			continue
 		}
-		prefixed := d.Name != name
+		prefixed := d.Name != name // The name has a listener's prefix, as listener.name.external.max.connections does.
 		if d.Mode == ReadOnly && !prefixed {
 			fixed = append(fixed, name)
 		}
 		if slices.Contains(listenerOnly, name) {
 			unprefixed = append(unprefixed, name)
 		}
-		if d.Mode == PerBroker && !prefixed || prefixed && !slices.Contains(clusterLevelListener, d.Name) {
+		needsBrokerID := d.Mode == PerBroker
+		if prefixed {
+			needsBrokerID = !slices.Contains(clusterLevelListener, d.Name)
+		}
+		if needsBrokerID {
 			oneBroker = append(oneBroker, name)
 		}
 	}
@@ -375,7 +379,7 @@ func (n *Node) checkRemoteDefaults(before *Node) error {
 	return nil
 }
 
-// checkCleanerStep reports whether the cleaner may go on with another number of threads.
+// checkCleanerStep refuses to change the log cleaner's threads to none, to less than half, or to more than double.
 func checkCleanerStep(was, is int) error {
 	switch {
 	case is == was:

@@ -274,7 +274,7 @@ type Tagged struct {
 	Since   int16
 	Present bool
 	Walk    func(*Codec)
-	// declared stands in for Walk in a field that Struct has found.
+	// declared is used instead of Walk for a field that Struct has found by reflection.
 	declared reflect.Value
 	nullable bool
 }
@@ -310,7 +310,8 @@ func (c *Codec) Tags(fields ...Tagged) {
 	}
 }
 
-// writeSized writes a field with its size before it.
+// writeSized writes a field with its size before it. The size is a varint that is known only afterwards, so the field is written first, and
+// then shifted to make room.
 func (c *Codec) writeSized(field *Tagged) {
 	start := len(c.buf)
 	field.walk(c)

@@ -55,7 +55,7 @@ type Codecs struct {
 	buffers     sync.Pool // *[]byte, scratch
 	streams     sync.Pool // *stream
 	walks       sync.Pool // *walkState
-	// large has a token for each decoder with a large window.
+	// large is a semaphore: each zstd decoder with a window above maxPooledWindow holds one of its largeWindows slots.
 	large chan struct{}
 }
 
@@ -129,7 +129,7 @@ func broken(codec Compression, err error) error {
 	}
 }
 
-// stream is a decompressor as a source, with a bound on what it returns.
+// stream decompresses a batch's records piece by piece, and fails once it has returned more than limit bytes. given counts them.
 type stream struct {
 	codecs *Codecs
 	codec  Compression
@@ -141,7 +141,7 @@ type stream struct {
 
 	gzip *gzip.Reader
 	zstd *zstd.Decoder
-	// keep means that zstd may go back to the pool.
+	// keep means that the zstd decoder has a small window, and may go back to the pool. Otherwise it holds a slot of Codecs.large.
 	keep   bool
 	snappy snappyReader
 	lz4    lz4Reader
@@ -176,13 +176,15 @@ func (c *Codecs) open(codec Compression, src []byte, limit int64) (*stream, erro
 	return s, nil
 }
 
+// openZstd chooses a decoder by the window that the first frame asks for: a pooled one for a small window, and a new one for a large window,
+// after waiting for a slot.
 func (s *stream) openZstd(src []byte) error {
 	var head zstd.Header
 	window := uint64(0)
 	if err := head.Decode(src); err == nil && !head.Skippable {
 		window = head.WindowSize
 	}
-	// The first frame's window size also limits the frames after it.
+	// The decoder is limited to the same class of windows, so a later frame cannot get a large one without a slot.
 	most := uint64(maxPooledWindow)
 	s.keep = window <= most
 	if s.keep {
@@ -316,7 +318,7 @@ func take[T any](pool *sync.Pool) *T {
 	return new(T)
 }
 
-// lz4Block compresses one block: with the fast compressor at the default level, as Kafka does, else with the other.
+// lz4Block compresses one block. As in Kafka, the default level uses the fast compressor, and any other level the high-compression one.
 func (c *Codecs) lz4Block(level int, src, dst []byte) (int, error) {
 	if level == DefaultLZ4Level {
 		f := take[lz4.Compressor](&c.lz4Fast)

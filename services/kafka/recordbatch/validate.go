@@ -117,6 +117,7 @@ func (e *ValidationError) Error() string { return e.Err.Error() }
 // Unwrap returns the errcode.Error.
 func (e *ValidationError) Unwrap() error { return e.Err }
 
+// refuse returns a ValidationError. atLog becomes its AtLog.
 func refuse(atLog bool, code errcode.Code, format string, args ...any) error {
 	return &ValidationError{Err: &errcode.Error{Code: code, Text: fmt.Sprintf(format, args...)}, AtLog: atLog}
 }
@@ -140,6 +141,7 @@ func (c *Codecs) Validate(records mem.BufferSlice, r *Rules, b *Batch) error {
 	}
 	h := b.Header()
 	v := validation{codecs: c, rules: r, batch: b, source: h.Compression(), target: h.Compression(), maxTimestamp: NoTimestamp}
+	// An uncompressed control batch, such as a transaction's marker, stays uncompressed whatever the topic's codec is.
 	if r.Recompress && (v.source != None || !h.IsControl()) {
 		v.target = r.Codec
 	}
@@ -264,8 +266,9 @@ func (v *validation) run() error {
 	return nil
 }
 
-// headerSuffices reports whether the rules allow skipping the records. Timestamps are judged by the header's; when those are
-// out of bounds the records must be seen so that the bad ones can be named.
+// headerSuffices reports whether the batch can be accepted without reading its records, which needs record.validation=header. A compacted
+// topic must still see each key. The header's timestamps stand in for the records'. If they are out of bounds, or if the producer has set the
+// type LogAppendTime, the records are read, so that the error can name the bad ones.
 func (v *validation) headerSuffices() bool {
 	h := v.batch.Header()
 	r := v.rules
@@ -398,6 +401,8 @@ func (v *validation) checkRecord(index int32, w *walker) bool {
 	return true
 }
 
+// bad notes an invalid record, and with time that its timestamp is the reason. The message is built only for the records that the response
+// lists.
 func (v *validation) bad(index int32, time bool, message func() string) {
 	v.errorCount++
 	v.badTime = v.badTime || time
@@ -425,7 +430,8 @@ func (v *validation) recordErrors() error {
 	return e
 }
 
-// structureError is the error for records that cannot be read.
+// structureError returns the error for a batch whose records cannot be read, or have grown beyond max.message.bytes while being recompressed.
+// A failure that has no code yet becomes an invalid batch.
 func (v *validation) structureError(err error) error {
 	if errors.Is(err, errCompressed) {
 		return v.tooLarge(v.rules.MaxMessageBytes + 1)
