@@ -1,6 +1,7 @@
 package main
 
-// sections is the table. A critical alert must stay silent through a rolling restart, and every alert needs a case in rules_test.go.
+// sections is the table from which the dashboard's panels and the alerting rules are generated. A critical alert must stay silent through a
+// rolling restart, and every alert needs a case in rules_test.go.
 func sections() []section {
 	return []section{
 		{"Availability", availability()},
@@ -249,7 +250,8 @@ func replication() []signal {
 	}
 }
 
-// truncations also counts a series that is new and already above 0, because most truncations happen before the first scrape.
+// truncations returns the query for the truncations of the last 10 minutes. Most truncations happen when a node starts, before its first
+// scrape, and increase() misses a counter that is born above 0. So a series that did not exist 10 minutes ago counts with its whole value.
 func truncations(cause string) string {
 	counter := `chancery_storage_truncations_below_high_watermark_total{cause="` + cause + `"}`
 	return "sum by (CLUSTER, instance) ((" + counter + " unless " + counter + " offset 10m) or increase(" + counter + "[10m]))"

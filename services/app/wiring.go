@@ -154,7 +154,7 @@ func (p *parts) memberEpoch() int64 {
 	return p.storage.BrokerEpoch()
 }
 
-// buildClients creates the ways to storage nodes, coordinators and tiering instances.
+// buildClients creates the clients of storage nodes, coordinators and tiering instances, and keeps them up to date with the metadata.
 func buildClients(p *parts) (lifecycle.Service, error) {
 	self := metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}
 	zone := configdef.BrokerRack.Of(p.node)
@@ -220,8 +220,9 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	return server, nil
 }
 
-// storageSettings are the settings that a storage node shows as its own. Where the metadata log of a controller in the same process
-// is by default is not among them; what holds in such a process without being set is: where clients find it, and its one controller.
+// storageSettings returns the settings that a storage node shows as its own. It leaves out a metadata.log.dir that the user has not set,
+// which is only the default of a controller in the same process. If one process runs all services, it adds two settings that hold there
+// without being set: advertised.listeners, and the controller.quorum.voters of the only controller.
 func storageSettings(p *parts) map[string]string {
 	out := p.settings.Map()
 	if w := p.settings.Where("metadata.log.dir"); w == dataFlag || w == allDefault {
@@ -292,7 +293,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	return served, nil
 }
 
-// servedStorage is a storage node that others reach over streams, which end after it.
+// servedStorage is a storage node together with the gRPC streams over which other processes reach it.
 type servedStorage struct {
 	*storaged.Server
 	streams *storagerpc.Server
@@ -310,7 +311,7 @@ func (s servedStorage) Start(ctx context.Context) error {
 	return err
 }
 
-// Stop stops the node, which answers what it has taken, and then lets go of the streams.
+// Stop stops the node first and closes the streams afterwards, so that the requests which the node has accepted still get their answers.
 func (s servedStorage) Stop(ctx context.Context) error {
 	defer s.streams.Close()
 	return s.Server.Stop(ctx)
@@ -423,7 +424,8 @@ type lateGateway struct {
 	p *parts
 }
 
-// backendPatience ends that wait, so that clients and the console can say what is wrong with a process that is not ready.
+// backendPatience is the longest that a lateGateway waits. It then opens its ports anyway, so that clients and the console can say what is
+// wrong with a process that is not ready.
 const backendPatience = 15 * time.Second
 
 // Start waits, and starts the gateway.

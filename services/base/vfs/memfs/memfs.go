@@ -33,8 +33,8 @@ type Disk struct {
 	journal []change
 }
 
-// change is one change of names: a name that stands for another file, or for none any more. Changes of one call belong
-// together.
+// change is what one call does to the names: it gives each name its new inode, or nil if the name is removed. A power loss keeps or undoes a
+// change as a whole, so a rename is atomic.
 type change map[string]*inode
 
 var _ vfs.FS = (*Disk)(nil)
@@ -235,6 +235,7 @@ func (d *Disk) SyncDir(name string) error {
 	return nil
 }
 
+// commit makes the first changes of the journal durable.
 func (d *Disk) commit(changes int) {
 	for _, c := range d.journal[:changes] {
 		merge(d.durable, c)
@@ -242,8 +243,8 @@ func (d *Disk) commit(changes int) {
 	d.journal = d.journal[changes:]
 }
 
-// LosePower brings the disk to what a power loss leaves; draw gives a number from 0 to n-1, by which it is chosen. Files that
-// are open continue with their own bytes, which nobody else sees any more.
+// LosePower brings the disk to a state that a power loss could leave. It makes its random choices with draw, which returns a number from 0 to
+// n-1. Files that are open keep working on their old bytes, which nobody else sees any more.
 func (d *Disk) LosePower(draw func(n int) int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -257,7 +258,8 @@ func (d *Disk) LosePower(draw func(n int) int) {
 	d.durable = maps.Clone(left)
 }
 
-// afterPowerLoss is what is left of a file.
+// afterPowerLoss returns what is left of a file. The prefix that has not changed since the last sync always survives. The rest meets one of
+// five fates, of which the last three tear it at a random offset.
 func (n *inode) afterPowerLoss(draw func(n int) int) *inode {
 	same := 0
 	for same < len(n.data) && same < len(n.durable) && n.data[same] == n.durable[same] {
