@@ -20,6 +20,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file has the two ways back for a cluster whose controllers have lost their majority. Backup and Restore start a new quorum from a
+// copy of the metadata. ForceNewQuorum starts one from the log of a single surviving controller. Restore and ForceNewQuorum work on the
+// directory of a stopped controller.
+
 // backupFile in metadata.log.dir is the metadata that an empty log starts with. It is deleted when the restore is complete.
 const backupFile = "restore.backup"
 

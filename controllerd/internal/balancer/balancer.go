@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// The balancer works in rounds. Each round builds the planner's input (look.go), plans from the present state, and chooses the first few
+// moves to start. A move changes the replicas or the leader of one partition, or moves a replica to another directory of its node. Its goal
+// says why: for example, to rebuild a lost replica, to drain a node, or only to even out the load (balance.Even).
+
 const (
 	// maxStartsPerRound bounds the time that a round takes on the event loop, and the leaders that change at once.
 	maxStartsPerRound = 200
@@ -29,14 +33,17 @@ const (
 type Balancer struct {
 	static *configdef.Node
 
+	// nodes and topics have the load and the timers of each storage node and partition; running has the moves in progress.
 	nodes   map[int32]*node
 	topics  map[uuid.UUID][]partition
 	running map[kafka.TopicIDPartition]*running
 	pools   map[nodepool.Name]*pool
 	// freeing are the replicas that have moved away and may still take up space.
-	freeing   []amount
+	freeing []amount
+	// relieving are the full directories off which the last plan moved replicas.
 	relieving []uuid.UUID
-	asked     bool
+	// asked means that an operator has asked for a balance, which has not ended yet.
+	asked bool
 	// intended is where the last plan put the partitions whose moves had not all started.
 	intended  map[kafka.TopicIDPartition]intent
 	previewed previewed
@@ -54,6 +61,7 @@ type nodeState struct {
 	down, cordoned bool
 }
 
+// intent is where a plan has put a partition, and which measure of load that was to even out.
 type intent struct {
 	replicas []int32
 	measure  planner.Measure
@@ -98,7 +106,7 @@ func (b *Balancer) Round(now time.Time, image *metadata.Image) (*rules.Balancing
 	return out, r.status(&d)
 }
 
-// Applied notes what has become of a round.
+// Applied notes which moves of a round were really started or canceled.
 func (b *Balancer) Applied(now time.Time, image *metadata.Image, done *rules.Balanced) {
 	s := SettingsOf(b.static, image)
 	for _, step := range done.Started {
@@ -109,11 +117,14 @@ func (b *Balancer) Applied(now time.Time, image *metadata.Image, done *rules.Bal
 			b.running[step.Key] = newRunning(now, image, step.Key, step.Move, now.UnixMilli(), p.sizeBytes)
 		}
 		filling := metadata.BalancerOf(image).Has(metadata.Filling.Entry(target))
+		// The daily budget of bytes limits only the evening out that the balancer does by itself. Moves to a filling node, which has yet to
+		// get its share of the replicas, are free, and so are those that an operator has asked for.
 		if copies && step.Goal == balance.Even && !filling && !b.asked {
 			pool := b.pool(metadata.TopicPool(image, step.Topic))
 			pool.spent = append(pool.spent, amount{bytes: step.Bytes, until: now.Add(day)})
 		}
 	}
+	// After a cancellation the pool is planned anew, and the partition avoids the same target for a while.
 	for _, step := range done.Cancelled {
 		b.pool(metadata.TopicPool(image, step.Topic)).follow = false
 		delete(b.running, step.Key)
@@ -136,6 +147,7 @@ func IsDue(before, now *metadata.Image) bool {
 	for range metadata.BalancerMoves(now) {
 		applying++
 	}
+	// A stored move that no longer applies to its partition has ended, so its nodes have a slot for the next one.
 	return applying < stored || !metadata.SameDefaults(before, now) || assignsStorage(before, now)
 }
 
@@ -155,7 +167,8 @@ func intents(image *metadata.Image, moves []balance.Move) map[kafka.TopicIDParti
 	return all
 }
 
-// starts chooses the moves that are next for their partitions, and for which their nodes have a slot.
+// starts chooses the planned moves that begin in this round: at most one for each partition, and only while both nodes have a slot. A node
+// sends at most MaxMovesPerNode copies at a time, and receives as many. A move with Waits set is only advice.
 func (r *round) starts(moves []balance.Move) (steps []rules.Step) {
 	sending := map[int32]int{}
 	receiving := map[int32]int{}

@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// Each storage node regularly reports the sizes and rates of its replicas, and the space in its directories. This file keeps the reports
+// until the next round, which folds them into averages for each partition, so that a short burst moves nothing.
+
 // A node's figures are dropped when it has missed this many reports, and has been silent for at least minSilence.
 const (
 	missedReports = 6
@@ -20,7 +23,7 @@ const (
 
 // node is what is known of a storage node beyond the image.
 type node struct {
-	// since is when it was first seen down, or else up in this epoch.
+	// down and epoch are as the last round saw them. since is when the node was first seen down, or else up in this epoch.
 	down  bool
 	epoch int64
 	since time.Time
@@ -35,12 +38,18 @@ type node struct {
 // partition is what is known of a partition beyond the image.
 type partition struct {
 	sizeBytes, remoteBytes int64
-	// The rates are averages over the time since sampled was zero, in which older samples count less. weight is the sum of the samples' weights.
+	// in, out and growth are in bytes per second. They are moving averages, in which older samples count less. weight is the sum of the
+	// samples' weights, which grows from 0 toward 1.
 	in, out, growth, weight float64
-	sampled                 time.Time
-	sampledOn               int32
-	withoutHistory          []int32
+	// sampled is the time of the last sample, and sampledOn the leader that reported it.
+	sampled   time.Time
+	sampledOn int32
+	// withoutHistory are the replicas of a tiered partition that hold less than half as much as the leader, because they began after the
+	// part that is in the remote tier.
+	withoutHistory []int32
 
+	// lostSince is since when a replica's directory has been lost. restsUntil ends the cooldown after a move. Until avoidUntil, no move
+	// goes to the nodes in avoid, which were the targets of canceled moves.
 	lostSince, restsUntil, avoidUntil time.Time
 	avoid                             []int32
 }
@@ -116,6 +125,8 @@ func (b *Balancer) withoutHistory() map[kafka.TopicIDPartition][]int32 {
 	return all
 }
 
+// sample takes a partition's size from its leader's report, and adds the rates to exponential moving averages whose time constant is
+// ImbalanceDelay.
 func (p *partition) sample(at time.Time, leader int32, load *controllerv1.ReplicaLoad, s planner.Settings) {
 	elapsed := at.Sub(p.sampled)
 	size := max(load.GetLocalBytes(), 0)
@@ -124,6 +135,7 @@ func (p *partition) sample(at time.Time, leader int32, load *controllerv1.Replic
 	}
 	if elapsed > 0 {
 		part := 1 - math.Exp(-elapsed.Seconds()/max(s.ImbalanceDelay, time.Millisecond).Seconds())
+		// Dividing by the weight keeps a young average from being biased toward zero: the first sample counts in full.
 		p.weight += part * (1 - p.weight)
 		p.in += part / p.weight * (rate(load.GetInBytesPerSec()) - p.in)
 		p.out += part / p.weight * (rate(load.GetOutBytesPerSec()) - p.out)
@@ -138,7 +150,7 @@ func (p *partition) sample(at time.Time, leader int32, load *controllerv1.Replic
 	p.remoteBytes = min(max(load.GetRemoteBytes(), 0), size)
 }
 
-// rate keeps a figure that is not a rate out of the averages, where it would stay.
+// rate returns 0 for a figure that is negative, infinite or NaN. Such a figure would spoil an average for good.
 func rate(perSec float32) float64 {
 	if perSec > 0 && perSec <= math.MaxFloat32 {
 		return float64(perSec)

@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// The planner is a pure function that sees only a planner.Cluster. This file builds one for each round, from the image, the nodes' load
+// reports and the balancer's timers, such as how long a node has been down.
+
 // look brings what is remembered up to an image, and builds the planner's input.
 func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
 	r := &round{Balancer: b, now: now, image: image, settings: SettingsOf(b.static, image), activity: map[nodepool.Name]*activity{}}
@@ -32,8 +35,11 @@ func (b *Balancer) look(now time.Time, image *metadata.Image) *round {
 
 func (r *round) hasExpired(a amount) bool { return !a.until.After(r.now) }
 
+// lookAtTopics adds all topics to the planner's input, in the order of their names.
 func (r *round) lookAtTopics() {
 	stored := metadata.BalancerOf(r.image)
+	// An operator may ask for a balance, of all topics or of some. A new request ends the cooldown of the partitions that have lately
+	// moved.
 	asked := stored.Has(metadata.AskedEntry())
 	newlyAsked := asked && !r.asked
 	r.asked = asked
@@ -59,6 +65,7 @@ func (r *round) lookAtTopics() {
 			known = append(known, make([]partition, more)...)
 			r.topics[t.ID] = known
 		}
+		// A partition is pinned if somebody has chosen its replicas by hand, which the balancer must not undo.
 		manual := state.Pins.Flags(len(t.Partitions))
 		for i, in := range t.Partitions {
 			if newlyAsked {
@@ -71,6 +78,7 @@ func (r *round) lookAtTopics() {
 	}
 }
 
+// lookAtPartition returns the planner's view of a partition. in is the partition in the image, and p is what the balancer remembers of it.
 func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition, p *partition, inPool *activity) planner.Partition {
 	r.read(k, in, p)
 	if !r.now.Before(p.avoidUntil) {
@@ -88,6 +96,8 @@ func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition
 	if run := r.running[k]; run != nil {
 		out.Mark = &balance.Mark{To: run.move.To, Dir: run.move.Dir, Goal: run.move.Goal}
 	}
+	// A replica that is out of sync has either lost its directory, or will catch up if its node is running. A lost replica is reported to
+	// the planner only after LostDirDelay. One that catches up postpones the evening out of the partition.
 	var lost []int32
 	for _, id := range in.Replicas {
 		if slices.Contains(in.ISR, id) || slices.Contains(in.AddingReplicas, id) {
@@ -137,6 +147,7 @@ func (r *round) lookAtNodes() {
 	maps.DeleteFunc(r.nodes, func(id int32, _ *node) bool { return r.planned(id) == nil })
 }
 
+// lookAtNode returns the planner's view of a node: its state, how long that has lasted, and its directories as it last reported them.
 func (r *round) lookAtNode(id int32) planner.Node {
 	n := r.node(id)
 	b := r.image.Broker(id)
@@ -147,7 +158,7 @@ func (r *round) lookAtNode(id int32) planner.Node {
 	}
 	out.For = max(r.now.Sub(n.since), 0)
 	out.Filling = metadata.BalancerOf(r.image).Has(metadata.Filling.Entry(id))
-	n.unread = nil
+	n.unread = nil // lookAtTopics has taken the replicas' figures.
 	if b == nil {
 		return out
 	}
@@ -180,11 +191,13 @@ func (r *round) planned(id int32) *planner.Node {
 	return &r.cluster.Nodes[i]
 }
 
+// fill returns the used part of a directory, from 0 to 1.
 func fill(d planner.Dir) float64 {
 	return float64(d.TotalBytes-d.FreeBytes) / float64(max(d.TotalBytes, 1))
 }
 
-// room returns what decides whether a table can be mirrored.
+// room returns the free space of each node, and the bytes that mirrors of tables have copied so far. A table is a topic that is both
+// compacted and tiered. The controller decides by these figures whether the disks have room for the mirror of another table.
 func (r *round) room() mirrors.Room {
 	room := mirrors.Room{FreeBytes: map[int32]int64{}, CopiedBytes: map[uuid.UUID]int64{}}
 	for _, n := range r.cluster.Nodes {

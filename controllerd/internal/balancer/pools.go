@@ -11,23 +11,30 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// Each pool of storage nodes is balanced as a cluster of its own. A measure is a kind of load, such as replicas or bytes, and it is skewed
+// if the pool's nodes have very different amounts of it. A skew that lasts becomes due, and the planner then evens it out, within a daily
+// budget of copied bytes. This file keeps those timers and budgets.
+
 // pool is what is remembered of one pool, so that a restart, a skew or a spent budget in one does not affect another.
 type pool struct {
 	// spent are the moves that count towards the budget.
 	spent []amount
 	// skewedSince is zero for a measure that is not skewed.
 	skewedSince [planner.MeasureCount]time.Time
-	due         planner.Measures
-	// follow means that the last plan was complete. It is carried out as it is, while the nodes are in the states that it was made for.
+	// due has the measures that are being evened out.
+	due planner.Measures
+	// follow means that the last plan was complete, so later rounds carry it out as it is and do not search again. That ends when the nodes
+	// are no longer in the states of madeFor.
 	follow  bool
 	madeFor []nodeState
 }
 
 // activity is what a round finds going on in a pool.
 type activity struct {
-	// postponed means that some partition cannot be evened out now but soon may, so a fill that has no moves is not over yet.
+	// postponed means that some partition cannot be evened out yet but soon may, as when a replica is catching up. A new node may then
+	// still get replicas, although the plan has no moves to it.
 	postponed bool
-	// moving means that moves are running or about to, and evening that some of the latter even out.
+	// moving means that moves are running or planned to start. evening means that some of the planned ones even out a measure.
 	moving, evening bool
 }
 
@@ -87,6 +94,7 @@ func (r *round) notePlan(d *planner.Decision) {
 		if m := &d.Moves[i]; m.Waits == "" {
 			a := r.activityIn(metadata.TopicPool(r.image, m.Topic))
 			a.moving = true
+			// A move that evens out nothing, such as a repair, has MeasureCount as its measure.
 			a.evening = a.evening || m.Measure < int(planner.MeasureCount)
 		}
 	}

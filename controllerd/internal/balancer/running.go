@@ -16,6 +16,10 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// This file follows the moves that the balancer has started: it measures their progress from the load reports of their targets, and cancels
+// those that cannot finish or are no longer needed. Each running move has a mark in the metadata, which tells it from another tool's
+// reassignment, and from which a new controller learns of it.
+
 // overflowing is the fill of a target's directory at which its moves are cancelled, unless the high mark is above it.
 const overflowing = 0.95
 
@@ -30,6 +34,8 @@ type running struct {
 	source    uuid.UUID
 	sizeBytes int64
 
+	// copiedBytes and endOffset are those of the new replica. copiedBytes is -1 for a move that was found in the image, until its first
+	// report.
 	copiedBytes, endOffset int64
 	// bytesPerSec is an average over about measuredFor.
 	bytesPerSec float64
@@ -46,6 +52,7 @@ func newRunning(now time.Time, image *metadata.Image, k kafka.TopicIDPartition, 
 	}
 }
 
+// observe takes a node's report on its replica of the partition, and updates the progress if that node is the move's target.
 func (run *running) observe(at time.Time, node int32, load *controllerv1.ReplicaLoad) {
 	if target, _ := run.move.Target(); node != target || !at.After(run.observed) {
 		return
@@ -73,6 +80,7 @@ func (run *running) observe(at time.Time, node int32, load *controllerv1.Replica
 // stalledFor counts only time that reports cover, so that a move to a node that sends none is never taken for stalled.
 func (run *running) stalledFor() time.Duration { return run.observed.Sub(run.progressed) }
 
+// bytesLeft estimates what a move has yet to copy. A new replica usually skips the part that is in the remote tier.
 func (r *round) bytesLeft(k kafka.TopicIDPartition, run *running) int64 {
 	p := r.partition(k)
 	total := p.sizeBytes - p.remoteBytes
@@ -85,7 +93,8 @@ func (r *round) bytesLeft(k kafka.TopicIDPartition, run *running) int64 {
 	return max(total-max(run.copiedBytes, 0), 0)
 }
 
-// followMoves matches the running moves with the marks in the image.
+// followMoves forgets the moves whose marks are gone from the image, and adopts those that have a mark but are unknown, as after a
+// failover.
 func (r *round) followMoves() {
 	marks := maps.Collect(metadata.BalancerMoves(r.image))
 	for k, run := range r.running {
@@ -95,6 +104,7 @@ func (r *round) followMoves() {
 		}
 		delete(r.running, k)
 		if p := r.image.Partition(k.TopicID, k.Partition); p != nil && !slices.Contains(p.Directories, run.source) {
+			// The replica has left its directory. Its space shows as free only after its files are deleted and the node has reported again.
 			until := r.now.Add(r.settings.FileDeleteDelay).Add(2 * r.settings.Interval)
 			r.freeing = append(r.freeing, amount{run.source, run.sizeBytes, until})
 			r.partition(k).restsUntil = r.now.Add(r.settings.Cooldown)
@@ -170,11 +180,13 @@ func (r *round) isGone(n *planner.Node) bool {
 	return n != nil && n.Down && n.For >= min(r.settings.StallTimeout, r.settings.RebuildDelay)
 }
 
-// whyNeedless returns why the replica that a move replaces can stay after all, or "". A move that is past its half is finished.
+// whyNeedless returns why the replica that a move replaces can stay after all, or "". A move that has copied half of its bytes is left to
+// finish.
 func (r *round) whyNeedless(k kafka.TopicIDPartition, p *metadata.Partition, run *running) string {
 	id, _ := run.move.Source()
 	source := r.planned(id)
 	switch {
+	// In the three empty cases the move goes on: the source is still unusable, it is in the wrong pool, or the move may be past its half.
 	case source == nil || source.Down || source.Draining || hasLostDirectory(r.image, p, id):
 	case source.Pool != metadata.TopicPool(r.image, run.move.Topic):
 	case run.copiedBytes < 0 || run.copiedBytes >= r.bytesLeft(k, run):

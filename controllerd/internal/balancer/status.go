@@ -12,6 +12,10 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// This file answers operators. Status reports what the balancer does and plans, or previews a change such as the drain of a node. Admit
+// checks a change before it is stored. If the operator has just previewed that very change, the balancer carries out the plan that was
+// shown.
+
 // previewLife is how long after a preview the same change is carried out as it was shown.
 const previewLife = 10 * time.Minute
 
@@ -19,7 +23,7 @@ const previewLife = 10 * time.Minute
 type previewed struct {
 	change   balance.Change
 	intended map[kafka.TopicIDPartition]intent
-	// complete lacks the pools whose nodes have changed their states since.
+	// complete is true for the pools whose previewed plan was complete. It lacks those whose nodes have changed their states since.
 	complete map[nodepool.Name]bool
 	until    time.Time
 }
@@ -31,6 +35,7 @@ func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance
 		d := planner.Decide(&r.cluster, r.settings, r.options)
 		return r.status(&d), nil
 	}
+	// A preview with added nodes, or with another assignment to a pool, is not a change that Admit could get, so it is not remembered.
 	isImagined := len(preview.AddNodes) > 0 || preview.Assign != nil
 	if isImagined || !reflect.ValueOf(preview.Change).IsZero() {
 		r.searchAgain()

@@ -69,6 +69,8 @@ func checkFiles(dir, clusterID string) error {
 	return err
 }
 
+// note checks one key of etcd's database, and takes what checkFiles needs from it. The bucket "key" has the stored keys and values, by
+// revision.
 func (c *contents) note(bucket string, key, value []byte) error {
 	switch {
 	case bucket == "key":
@@ -87,6 +89,8 @@ func (c *contents) note(bucket string, key, value []byte) error {
 // revisionBytes is the length of a revision: two longs around an underscore. A deletion has one more byte.
 const revisionBytes = 17
 
+// noteRevision checks one version of a stored key. If that is a batch of the metadata log, it must decode, and be under the key of its
+// offset.
 func (c *contents) noteRevision(revision, value []byte) error {
 	var kv mvccpb.KeyValue
 	if n := len(revision); n != revisionBytes && n != revisionBytes+1 || revision[8] != '_' || revision[0]|revision[9] >= 0x80 ||

@@ -36,7 +36,8 @@ type pageWalk struct {
 
 // walkPages checks the structure of a database, and visits its keys.
 func walkPages(file io.ReaderAt, size int64, visit func(bucket string, key, value []byte) error) error {
-	// The newer of two meta pages counts, and a crash may have torn either.
+	// The newer of two meta pages counts, and a crash may have torn either. A meta page has the page size at byte 8, the root page at 16,
+	// the number of pages at 40, and the transaction's number at 48.
 	meta := readMeta(file, 0)
 	pageBytes := uint64(os.Getpagesize())
 	if meta != nil {

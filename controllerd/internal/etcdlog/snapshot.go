@@ -15,6 +15,12 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
+// A snapshot of the metadata is too large for one value of etcd. So it is stored in chunks, and a manifest that is written last makes it
+// the current one. The snapshot before it is kept too, with the log from there on, for readers that are still using it. Anything older is
+// deleted, and etcd's history is compacted.
+//
+// Writes are fenced: each is a transaction that succeeds only while this controller's claim to be the active one stands.
+
 const (
 	// chunkBytes is the snapshot chunk size, well below etcd's request limit.
 	chunkBytes = 512 << 10

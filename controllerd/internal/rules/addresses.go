@@ -12,6 +12,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
+// This file keeps two things about the gateways' addresses in the metadata, so that all gateways agree on them.
+//
+// With broker.ports, a gateway listens on a range of ports, and each port stands for one storage node. The controller gives each node its
+// index in that range. It also records which addresses clients are sent to, and for a while which of them have gone, since a client may
+// still know those.
+
 // goneAddressTime is how long an address stays on record after it has lost its last gateway. It covers a gateway's orderly stop, and
 // the timeouts after which clients give up on a host that has vanished.
 const goneAddressTime = 5 * time.Minute
@@ -96,8 +102,9 @@ func (m *Manager) portRanges() (shortest, longest int32) {
 	return shortest, longest
 }
 
-// noteAddresses brings metadata.ListenerAddresses up to date. It leaves out listeners that no gateway serves: nobody could tell their
-// clients, and a gateway that restarts alone has not gone.
+// noteAddresses brings metadata.ListenerAddresses up to date. An address has the value 0 while a gateway serves it, then the offset at
+// which it lost its last gateway, and is removed after goneAddressTime. Listeners that no gateway serves are left out: nobody could tell
+// their clients, and a gateway that restarts alone has not gone.
 func (m *Manager) noteAddresses() (records []metarecord.Record) {
 	forget := m.addressing.mayForget(m.now)
 	if forget {

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// This file turns a round of the balancer into records. A move is an ordinary reassignment together with a mark: an entry in the balancer's
+// stored state that says that the reassignment is the balancer's, and why. A move between two directories of one node has only the mark.
+
 // Balancing is what a round of the balancer wants done. It was planned off the event loop, on the image Seen, so each part is
 // checked against what has happened since. A partition appears in it once at most.
 type Balancing struct {
@@ -49,10 +52,12 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	m.balancing.withoutHistory = b.WithoutHistory
 	seen := metadata.BalancerOf(b.Seen)
 	stored := m.balancing.stored()
-	// An operator's change starts another round.
+	// If an operator has changed a request or a default since the round was planned, none of it is carried out. That change starts another
+	// round.
 	if !seen.SameRequests(stored) || !metadata.SameDefaults(b.Seen, m.image) {
 		return d
 	}
+	// current reports whether a partition, and what is stored for its topic, are still as the round saw them.
 	current := func(k kafka.TopicIDPartition) bool {
 		was := b.Seen.Partition(k.TopicID, k.Partition)
 		is := m.image.Partition(k.TopicID, k.Partition)
@@ -105,13 +110,16 @@ func (m *Manager) startMove(s Step) []metarecord.Record {
 		}
 		return []metarecord.Record{metadata.MoveRecord(s.Key, &mark)}
 	}
+	// The argument true lets the move change the number of replicas.
 	if c.beginReassignment(s.To, true, planner.ForMove()) != nil {
 		return nil
 	}
+	// A move that copies nothing has no replica to wait for, so it asks at once for the election of its preferred leader.
 	if !copies {
 		c.election = electPreferred
 	}
 	r := c.record()
+	// Only a reassignment that is still running after this record needs a mark. One that ends at once removes the mark of an earlier move.
 	switch marked := m.balancing.stored().Has(metadata.MoveEntry(s.Key)); {
 	case r == nil:
 		return nil
@@ -155,7 +163,8 @@ func (m *Manager) endMove(k kafka.TopicIDPartition) []metarecord.Record {
 	return appendRecord(records, r)
 }
 
-// refillAfterRebuild marks the nodes that are being rebuilt around, so that they get their share again when they return.
+// refillAfterRebuild marks a dead node as filling when its replicas are being rebuilt on other nodes. If it returns, the balancer then
+// gives it its share of the replicas again.
 func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Record) {
 	var marked []int32
 	for _, s := range started {
@@ -170,7 +179,8 @@ func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Rec
 	return records
 }
 
-// keepFactors sets the target of the topics that have had a lost replica removed, so that it is added again.
+// keepFactors stores the replication factor of each topic from which a rebuild has only removed a lost replica. A later move then adds a
+// replica to reach that factor again.
 func (b *balancing) keepFactors(started []Step) (records []metarecord.Record) {
 	for _, s := range started {
 		if topic := s.Key.TopicID; s.Goal == balance.Rebuild && len(s.To) < len(s.From) {

@@ -17,12 +17,15 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
-// This file stores what operators ask of the balancer, directly or by placing replicas themselves.
+// This file stores what operators ask of the balancer: to drain a node (it is then leaving), to take that back (it is then filling, until
+// it has its share of the replicas), to pause, to balance, or to change a topic's replication factor. An operator who places replicas by
+// hand also asks for something: such partitions are pinned, so that the balancer does not undo the placement, until they are released.
 
 // balancing is what placement and the balancer's rules know: the marks in the image, and what the nodes hold.
 type balancing struct {
 	image *metadata.Image
-	held  map[int32]planner.Holding
+	// held counts the replicas of each node, and the partitions whose preferred leader it is.
+	held map[int32]planner.Holding
 	// nearlyFull are the nodes that the balancer last found short of space.
 	nearlyFull []int32
 	// room and withoutHistory are those of the last round's Balancing.
@@ -65,6 +68,7 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	return Decision{Records: slices.DeleteFunc(records, m.balancing.stored().IsStored), Atomic: true}, nil
 }
 
+// topicRequests returns the records for a change's replication factors and released pins. A factor of 0 withdraws the request for one.
 func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record, _ error) {
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(c.Replicas)), c.Release) {
 		if m.image.TopicByName(name) == nil {

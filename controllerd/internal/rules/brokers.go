@@ -38,6 +38,9 @@ func (m *Manager) RegisterBroker(req *kmsg.BrokerRegistrationRequest) Decision {
 	return Decision{Records: records, Reply: &kmsg.BrokerRegistrationResponse{Version: req.Version, BrokerEpoch: epoch}}
 }
 
+// registerBroker returns the records of a registration, and the node's broker epoch. A process that registers again, with the same
+// incarnation id, keeps its epoch and its state. A new process gets a new epoch, and stays fenced until its heartbeats say that it is
+// ready.
 func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarecord.Record, int64, error) {
 	old := m.image.Broker(req.BrokerID)
 	if err := m.checkRegistration(req, old); err != nil {
@@ -79,7 +82,8 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 		return []metarecord.Record{record}, old.Epoch, nil
 	}
 	record.BrokerEpoch = m.next
-	// Remove the previous incarnation from its partitions first: the new one leads nothing, and may have lost records.
+	// Remove the previous incarnation from its partitions first: the new one leads nothing, and may have lost records. A node proves a
+	// clean shutdown by naming its previous epoch.
 	clean := old != nil && req.Version >= 3 && req.PreviousBrokerEpoch == old.Epoch
 	var records []metarecord.Record
 	if m.elrEnabled() && !clean {
@@ -90,6 +94,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 	m.logger.Info("registering a storage node", "node", req.BrokerID, "epoch", m.next, "incarnation", record.IncarnationID.String(),
 		"clean_shutdown", clean, "partitions_changed", len(records))
 	records = append(records, record)
+	// A new node in a cluster with topics is marked as filling, so that the balancer gives it its share of the replicas.
 	if old == nil && m.image.TopicCount() > 0 && !m.balancing.isDraining(req.BrokerID) {
 		records = append(records, metadata.Filling.Record(req.BrokerID))
 	}
@@ -100,6 +105,8 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 	if req.ClusterID != m.image.ClusterID() {
 		return errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s", m.image.ClusterID(), req.ClusterID)
 	}
+	// Another process may not take the id while the registered one still holds it. The exception is a process that has got the same lock on
+	// the log directories, which proves that the other one has ended.
 	if old != nil && old.IncarnationID != req.IncarnationID && !heartbeat.SameLock(old.IncarnationID, req.IncarnationID) &&
 		m.holdsID(metadata.StorageNode(req.BrokerID), old.Epoch) {
 		return errcode.DuplicateBrokerRegistration.Errorf("Another broker is registered with that broker id.")

@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// A storage node's heartbeat names its log directories that hang, those that have lately begun to answer again, and its damaged replicas.
+// The node itself is alive, so it is not fenced. This file remembers those reports, and moves leaderships and ISR memberships away from the
+// affected replicas.
+
 // diskSettleTime is how long a directory must have hung, or answered again, before the controller acts on it. Nodes whose disks hang
 // together notice that up to this far apart.
 const diskSettleTime = 3 * time.Second
@@ -94,6 +98,8 @@ func (m *Manager) leaveHungDirs(node int32) (records []metarecord.Record) {
 	return records
 }
 
+// leaveHungDir returns the record that takes a node out of one partition's ISR, with a new leader if it led. It returns nil if no other
+// in-sync replica's disk answers.
 func (c *change) leaveHungDir(node int32) metarecord.Record {
 	trouble, _ := c.m.dirTroubleOf(c.was, node)
 	working := slices.DeleteFunc(slices.Clone(c.replicas), func(id int32) bool {

@@ -15,9 +15,12 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
-// This file decides who may join a pool, and which topics may be given to one. planner.CheckEligible keeps their replicas there.
+// A pool is a set of storage nodes and gateways that serve only the tenants assigned to it. A process names its pool in node.pool, and a
+// topic belongs to its tenant's pool. This file decides who may join a pool, and which topics may be given to one. planner.CheckEligible
+// keeps their replicas there.
 
-// checkNodePool refuses a registration that would move data only because a line of the node's file is lost or misspelt.
+// checkNodePool refuses a storage node's registration in a pool if the balancer would then move data only because node.pool is lost or
+// misspelled in the node's file. old is the node's current registration, or nil.
 func (m *Manager) checkNodePool(id int32, endpoints []metadata.Endpoint, old *metadata.Broker) error {
 	pool, _ := metadata.AnnouncedPool(endpoints)
 	if old != nil && old.Pool == pool {
@@ -68,7 +71,8 @@ func (m *Manager) checkGatewayPool(id int32, endpoints []metadata.Endpoint) erro
 	return nil
 }
 
-// checkStoragePool refuses to give topics to a pool that cannot hold them. It must also hold partitions with least replicas.
+// checkStoragePool refuses to give topics to a pool that has fewer eligible nodes than the topics have replicas, or if nothing would move
+// them there. least is the replication factor of topics that are yet to be created, or 0.
 func (m *Manager) checkStoragePool(pool nodepool.Name, topics iter.Seq[*metadata.Topic], least int) error {
 	if pool != nodepool.Default && len(metadata.NodesIn(m.image, pool)) == 0 {
 		return tenants.ErrEmptyPool("storage node", pool)
@@ -96,7 +100,8 @@ func (m *Manager) checkStoragePool(pool nodepool.Name, topics iter.Seq[*metadata
 	return nil
 }
 
-// checkInternalPool judges a change of the brokers' dynamic configs like that of a tenant's storage.pool.
+// checkInternalPool checks a change of the config that names the pool of the internal topics, as a tenant's storage.pool is checked. broker
+// is the id of the node whose dynamic configs become after, and is empty for those of the whole cluster.
 func (m *Manager) checkInternalPool(broker string, after map[string]string) error {
 	key := string(configdef.InternalTopicsPool)
 	text, isSet := after[key]
@@ -122,7 +127,8 @@ func (m *Manager) checkInternalPool(broker string, after map[string]string) erro
 	return m.checkStoragePool(pool, slices.Values(topics), least)
 }
 
-// confine replaces a tenant's choices outside its topic's pool. Its tools choose among all nodes in Metadata, and know no pools.
+// confine returns the replicas that a request has chosen for a partition. If the request is a tenant's, nodes outside the topic's pool are
+// replaced, because a tenant's tools choose among all nodes in Metadata, and know no pools.
 func (m *Manager) confine(from request, topic string, chosen, existing []int32) []int32 {
 	if from.tenant == "" {
 		return chosen

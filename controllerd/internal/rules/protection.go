@@ -14,7 +14,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// This file keeps changes of configs from taking the records of a protected topic. Its ordinary retention and compaction go on.
+// A topic is protected if it has deletion protection turned on. That would be worth little if retention.ms=1 could still empty it, so this
+// file keeps changes of configs from taking its records. Its ordinary retention and compaction go on.
+//
+// Such a change can come in three ways. A request on the topic is refused (checkProtection, checkRequestKeepsRecords), and so is a request
+// on the defaults that it inherits (checkDefaultsKeepRecords). An edited config file cannot be refused, so the topic keeps its former
+// values (keepingProtected).
 
 // staysProtected reports whether a topic's protection applies to a change. Only the value false lifts it within the same change: a tool
 // that removes every config which its file omits has not asked for the loss that follows.
@@ -22,13 +27,15 @@ func staysProtected(before, after map[string]string) bool {
 	return configdef.DeletionProtectionEnable.In(before) && !configdef.IsUnprotected(after)
 }
 
-// checkProtection refuses those changes of a protected topic's configs that not even its link may make.
+// checkProtection refuses those changes of a protected topic's configs that nobody may make, not even a cluster link that mirrors the
+// topic.
 func (m *Manager) checkProtection(t *metadata.Topic, before, after map[string]string) error {
 	if !staysProtected(before, after) {
 		return nil
 	}
 	was, _ := m.node().Topic(before) // An invalid value counts as not set, as on the storage nodes.
 	is, _ := m.node().Topic(after)
+	// The schema registry reads only from the storage nodes, so it loses what retention deletes and what is only in the remote tier.
 	leaks := func(c configdef.Topic) bool { return c.RemoteStorageEnable || c.CleanupDelete }
 	switch {
 	case was.RemoteStorageEnable && !is.RemoteStorageEnable:
@@ -137,6 +144,7 @@ func (m *Manager) keepingProtected(topic string, before markedConfigs, is *confi
 
 // configChange is a change of a topic's stored configs, or of the defaults behind them.
 type configChange struct {
+	// was and is have the defaults before and after the change; before and after are the topic's stored configs.
 	was, is       *configdef.Node
 	before, after map[string]string
 }
@@ -160,7 +168,8 @@ func (c configChange) shortened() (keys []string) {
 	return keys
 }
 
-// losing returns those of the shortened configs that act on the topic. The registry needs only the last record of each key.
+// losing returns those of the shortened configs by which the topic would really lose records. Retention acts only with the cleanup policy
+// delete, and earlier compaction does the schema registry no harm, since it needs only the last record of each key.
 func (c configChange) losing(topic string) []string {
 	is, _ := c.is.Topic(c.after)
 	return slices.DeleteFunc(c.shortened(), func(key string) bool {

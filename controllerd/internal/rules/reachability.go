@@ -10,6 +10,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
+// A process can be alive and in touch with the controller while others cannot reach it. So the members of the cluster probe each other, and
+// report which paths are broken; a path leads from a caller to a callee. Package reachability rates the paths, and may choose one end of a
+// broken path to be avoided. A path that works again is on probation for a while.
+//
+// This file stores those ratings and acts on them: it fences avoided gateways, and gives each partition the leader with the best paths.
+
 // resetPaths takes over the paths that the last controller knew.
 func (m *Manager) resetPaths() {
 	m.paths = reachability.Resume(m.image, m.now)
@@ -73,8 +79,8 @@ func (m *Manager) CheckReachability() (d Decision, more bool) {
 	return d, true
 }
 
-// brokenPaths counts the paths to a replica that are down or on probation. To be avoided weighs more than to be out of the reach of
-// all followers.
+// brokenPaths counts the paths from a partition's replicas to one of them that are down or on probation. An avoided node gets the number of
+// replicas added, so that it rates worse than one that is only out of the reach of all followers.
 func (m *Manager) brokenPaths(p *metadata.Partition, node int32) int {
 	paths := m.image.Reachability()
 	trouble := len(p.Replicas) * btoi(paths.Avoided[metadata.StorageNode(node)])
@@ -89,6 +95,7 @@ func (m *Manager) brokenPaths(p *metadata.Partition, node int32) int {
 func (m *Manager) pathTrouble(k kafka.TopicIDPartition, p *metadata.Partition, node int32) int {
 	trouble := m.brokenPaths(p, node)
 	if trouble > 0 && (m.lacksFollowers(k, p, node) || m.lacksCallers(node)) {
+		// This is at least as much as brokenPaths can return for any other replica.
 		trouble += 2 * len(p.Replicas)
 	}
 	return trouble
@@ -159,6 +166,7 @@ func (m *Manager) leaveBrokenPaths() (d Decision, more bool) {
 	return d, len(m.badlyLed) > 0
 }
 
+// leaveBrokenPaths is Manager.leaveBrokenPaths for one partition.
 func (c *change) leaveBrokenPaths() metarecord.Record {
 	leader := c.was.Leader
 	if i := c.indexOfFittest(c.replicas); i >= 0 && c.m.isHardToReach(c.key(), c.was, leader) {

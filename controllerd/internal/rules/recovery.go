@@ -18,11 +18,17 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// This file has the rules for a cluster that begins from a recovery point, and for purges. Package mirrors fills the topics.
+// A recovery point is a backup of the cluster in the object store's bucket. This file has the rules for a new cluster that begins from one,
+// and for purges, which remove a deleted topic or tenant from the points.
+//
+// A restore has three stages. While it is Filling, package mirrors fills the topics, and no client is admitted. While it is Unconfirmed,
+// the cluster serves clients, but changes no object, expires nothing and runs no link, so a drill does no harm. The operator then makes it
+// Confirmed.
 
 // fromPoint returns the first records of a cluster that is restored from the bucket. It has new nodes, so it begins without topics,
 // and a tiering instance asks for each when the nodes are up.
 func (m *Manager) fromPoint(p *backup.Point) Decision {
+	// Epochs in the restored cluster begin at floor, so that they are above those that the lost cluster has used.
 	floor := m.epochFloor()
 	d := Decision{Atomic: true}
 	var purged []*tenant.Tenant
@@ -31,6 +37,7 @@ func (m *Manager) fromPoint(p *backup.Point) Decision {
 			purged = append(purged, t)
 		}
 	}
+	// The point's metadata is taken over, except for purged tenants, and for nodes, topics and producer ids, which begin anew.
 	for _, record := range restored(p.Image).Records {
 		keep := !slices.ContainsFunc(purged, func(t *tenant.Tenant) bool {
 			_, own := tenants.Removal(t, record)
@@ -79,7 +86,8 @@ func purgedMirrors(p *backup.Point) (records []metarecord.Record) {
 	return records
 }
 
-// changeRecovery decides on a recovery.Request.
+// changeRecovery decides on a recovery.Request, which travels as an IncrementalAlterConfigs: a purge, a marker of the store, or the next
+// stage of a restore.
 func (m *Manager) changeRecovery(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	var records []metarecord.Record
 	var err error
@@ -115,6 +123,7 @@ func (m *Manager) confirmRestore() (records []metarecord.Record, _ error) {
 	return records, nil
 }
 
+// purge stores the request to remove deleted topics from the recovery points. name is a topic's stored name, or a deleted tenant's prefix.
 func (m *Manager) purge(name string) ([]metarecord.Record, error) {
 	if t := m.image.Tenants().Get(tenant.Prefix(name)); t != nil {
 		return nil, errcode.PolicyViolation.Errorf("Tenant %s still exists. Delete it first.", t.Name)

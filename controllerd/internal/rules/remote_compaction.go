@@ -12,7 +12,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// This file decides which topics may be both compacted and tiered, and keeps the cluster's defaults from stopping their compaction.
+// This file decides which topics may be both compacted and tiered, which is called remote compaction. Such a topic needs a limit on its
+// local retention, or its records would stay on the disks uncompacted. So the file also keeps a change of the cluster's defaults from
+// taking that limit away.
 
 // checkChosenConfigs validates the configs that a user asks for. Before is nil for a new topic.
 func (m *Manager) checkChosenConfigs(topic string, after configdef.Layers, before map[string]string) error {
@@ -37,8 +39,10 @@ func (m *Manager) noteRemoteCompaction(stored map[string]string) []metarecord.Re
 	return []metarecord.Record{clustersettings.RemoteCompactionChosen()}
 }
 
-// dropUnchosenCompaction returns the records that take compact from the tiered topics of a cluster in which nobody has asked for both.
-// Release 1.0 ignores it there, and makes it a topic's own when a protection, a reversal or a restore keeps an inherited policy.
+// dropUnchosenCompaction returns the records that remove compact from the cleanup.policy of tiered topics, if no user of the cluster has
+// ever asked for both. Release 1.0 ignores compact on a tiered topic, and may have stored it there unasked: it copies an inherited policy
+// into the topic's own configs for deletion protection, for a mirror that changes direction, and in a restore. This release would compact
+// such a topic.
 func (m *Manager) dropUnchosenCompaction() (records []metarecord.Record) {
 	if clustersettings.HasChosenRemoteCompaction(m.image) {
 		return nil

@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// Each process has its own config file, but a cluster-wide setting, such as the default retention, must have one value. So each process
+// declares its file to the controller, and package clustersettings decides on the values from all files. This file stores the declarations,
+// and says when to decide.
+
 // steadyAfter is the number of session timeouts for which no process must have come or gone, before the registered ones count as
 // all. A gateway or coordinator has no registration while it restarts, and its file may be the one that differs.
 const steadyAfter = 10

@@ -16,11 +16,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// This file gives topics the operator's defaults for tiered storage, and their tenant's retention; see configdef.DefaultMarks. They are
-// stored with each topic, because a change of a default must never end its tiering or delete its records.
+// This file gives topics the operator's defaults for tiered storage, and their tenant's retention. Unlike Kafka's defaults, these are
+// copied into each topic's stored configs, because a later change of a default must never end a topic's tiering or delete its records.
 //
-// When a request or a file changes the cluster's limits, the same decision fits the topics' defaults to them, and gives a protected topic
-// the value without which it would lose records.
+// A mark (configdef.DefaultMarks) tells such a config from the topic's own, which a user has set. The mark has the value that the default
+// asks for. To fit the defaults is to store values that are valid together with the topic's own configs: a default local retention of a day
+// yields to an own retention.ms of an hour.
+//
+// When a request or a file changes the cluster's limits, the same decision fits the topics' defaults to them, and gives a topic with
+// deletion protection the value without which it would lose records.
 
 // markedConfigs are the configs of a resource, with its defaults apart from its own.
 type markedConfigs struct {
@@ -85,6 +89,8 @@ func (m *Manager) newTopicDefaults(from request, t *kmsg.CreateTopicsRequestTopi
 		asked[remoteStorageEnable] = "true"
 	}
 	c := fit()
+	// Topic policies judge the step from the topic without the tiering defaults to the topic with them. Its partitions and replicas do not
+	// change in that step, so 1 will do.
 	plain := m.policyTopic(t.Topic, 1, 1, own)
 	plain.Configs.TopicDefaults = withoutTiering.TopicDefaults
 	given := plain
@@ -110,6 +116,8 @@ func (m *Manager) withOwnConfigs(from request, r metadata.ConfigResource, before
 		return markedConfigs{Layers: m.node().Layers(own)}
 	}
 	asked := defaultsAfter(t.Name, before, own)
+	// A topic that had turned tiering off itself, and removes that config, falls back to its default, unless it would be refused as a
+	// tiered topic.
 	_, declinedTiering := before.Resource[remoteStorageEnable]
 	if declinedTiering && !before.tiered() && own[remoteStorageEnable] == "" && !m.admits(from, t, fit(asked)) {
 		delete(asked, remoteStorageEnable) // As for a new topic, the default is no reason to refuse a request.
@@ -186,7 +194,8 @@ func (m *Manager) followLimits(records []metarecord.Record) (following []metarec
 	return following
 }
 
-// nodeAfter is node once some records apply. It is nil if they change no limit of what topics keep.
+// nodeAfter returns the cluster's defaults as they are once some records apply. It returns nil if the records change no limit of what
+// topics keep.
 func (m *Manager) nodeAfter(records []metarecord.Record) *configdef.Node {
 	const limits = "log.retention.* log.local.retention.* log.remote.copy.lag.* log.cleanup.policy log.cleaner.min.compaction.lag.ms"
 	var changes []*metarecord.ConfigRecord

@@ -23,6 +23,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file changes the set of controllers that vote in the quorum. It answers Kafka's AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter,
+// although etcd runs the quorum. Adding a voter takes two requests: the new controller keeps asking to join (JoinQuorum), which tells its
+// address, and an operator admits it with AddRaftVoter.
+
 const (
 	// joinerAge is how long a request to join stays valid.
 	joinerAge = 10 * time.Second

@@ -93,6 +93,7 @@ func (r *Reporter) asStandby(ctx context.Context, holder metalog.Holder) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// The stream carries no metadata (AcksOnly). What arrives on it only shows that the active controller is alive.
 	silence := time.AfterFunc(callTimeout, cancel)
 	defer silence.Stop()
 	stream, err := client.FollowMetadata(ctx)

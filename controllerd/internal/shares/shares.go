@@ -19,7 +19,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// Change decides on tenant.Share and tenant.Unshare.
+// A share gives one tenant, the reader, read access to a topic of another. The reader sees the topic under a name of its own, called "as"
+// here: @acme/orders may appear to it as acme-orders. The metadata stores a share as the reader's prefix, that name and the topic's id.
+
+// Change returns the records of the action tenant.Share or tenant.Unshare. name is the reader, and asked has the topic and the reader's
+// name for it.
 func Change(image *metadata.Image, name string, action tenant.Action, asked map[string]string) ([]metarecord.Record, error) {
 	for _, key := range slices.Sorted(maps.Keys(asked)) {
 		if key != tenant.SharedTopicKey && key != tenant.SharedAsKey {
@@ -30,6 +34,8 @@ func Change(image *metadata.Image, name string, action tenant.Action, asked map[
 	if reader == nil {
 		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100s", name)
 	}
+	// A tenant that a link copies gets its shares from the link's source. One that another cluster has taken over may lose shares here, but
+	// gets no new ones.
 	if state := image.Mirrors().Tenant(reader.Prefix); state.IsCopied() || state.IsElsewhere() && action == tenant.Share {
 		return nil, errcode.PolicyViolation.Errorf("%v; change its shares there", metadata.CheckServedHere(image, reader.Prefix))
 	}
@@ -56,6 +62,7 @@ func Change(image *metadata.Image, name string, action tenant.Action, asked map[
 	return append(records, metadata.ShareRecord(reader.Prefix, as, topic.ID)), nil
 }
 
+// checkShare refuses a share whose name is invalid or taken at the reader, or whose topic is reserved or the reader's own.
 func checkShare(image *metadata.Image, topic *metadata.Topic, reader *tenant.Tenant, as string) error {
 	name := reader.Prefix.Add(as)
 	if kafka.CheckTopicName(name) != nil || tenant.PrefixOf(as) != "" {
@@ -78,7 +85,7 @@ func checkShare(image *metadata.Image, topic *metadata.Topic, reader *tenant.Ten
 	return nil
 }
 
-// unshare takes the topic's stored name at its owner or at the reader, or the reader's own name for it.
+// unshare ends one share. The request names it by stored, the topic's stored name at its owner or at the reader, or else by as.
 func unshare(image *metadata.Image, reader *tenant.Tenant, stored, as string) ([]metarecord.Record, error) {
 	readersName := reader.Prefix.Add(as)
 	if t := metadata.ReadableTopic(image, cmp.Or(stored, readersName)); t != nil {
@@ -89,6 +96,7 @@ func unshare(image *metadata.Image, reader *tenant.Tenant, stored, as string) ([
 	return nil, errcode.ResourceNotFound.Errorf("no such topic is shared with tenant %s; 'chancery tenants shares' lists those that are", reader.Name)
 }
 
+// endShares returns the records that remove a reader's shares of some topics, and that note each name as one of an ended share.
 func endShares(image *metadata.Image, reader tenant.Prefix, ids map[uuid.UUID]bool) (records []metarecord.Record) {
 	shared := metadata.StoredShares(image, reader)
 	for _, as := range slices.Sorted(maps.Keys(shared)) {

@@ -18,13 +18,17 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// This file makes a tenant equal to its copy from a link's source. All of it is one batch, so no grant is ever here without the
-// revocations that came before it. What cannot follow is left out and named, and never holds back the rest.
+// A cluster link can keep a standby copy of a tenant of another cluster, its source. The tenant here then follows the source: this file
+// compares its settings, users, ACLs and shared topics with the source's, and returns the records that make them equal.
+//
+// All those records are one batch, so no grant is ever here without the revocations that came before it. What cannot follow, such as a
+// setting that this release does not know, is left out and named in LeftOut, and never holds back the rest.
 
-// Following is the decision on one copy.
+// Following is the decision on one copy of a tenant from the source: the records to store, and what was left out.
 type Following struct {
 	Records []metarecord.Record
-	// Ledger replaces the tenant's.
+	// Ledger replaces the tenant's stored ledger, which is in old. A ledger says which values the link has copied, and which are overrides:
+	// values that the operator has set in this cluster, and that the link leaves alone.
 	Ledger tenantcopy.Ledger
 	mirror.TenantOutcome
 
@@ -32,12 +36,14 @@ type Following struct {
 	// local is empty for a new tenant.
 	local, source *mirror.TenantCopy
 	old           tenantcopy.Ledger
-	// configs are the changes to the tenant's own.
+	// configs are the changes to the tenant's own configs, which Follow passes to storeTenant at the end.
 	configs map[string]string
+	// members has the tenant's lists of principals, by config key, as they are after the changes so far.
 	members map[string][]string
 }
 
-// Follow decides on a copy. Local is this cluster's, or nil. IsReversed says that the source has the tenant from this cluster.
+// Follow decides how to make the tenant here equal to the source's. local is the tenant as this cluster has it, or nil if it has yet to be
+// created. isReversed means that the clusters have changed roles: the source has earlier copied the tenant from this cluster.
 func (at *Rules) Follow(local, source *mirror.TenantCopy, isReversed bool) (*Following, error) {
 	f := &Following{
 		Ledger: tenantcopy.Ledger{}, at: at, local: local, source: source, old: tenantcopy.LedgerOf(at.Image, source.Prefix),
@@ -66,7 +72,7 @@ func (at *Rules) Follow(local, source *mirror.TenantCopy, isReversed bool) (*Fol
 	return f, err
 }
 
-// nameWhatStays reports what cannot follow, unless the operator has given it to the tenant here.
+// nameWhatStays adds to LeftOut what the source has said cannot be copied, unless the operator has given it to the tenant here.
 func (f *Following) nameWhatStays() {
 	configs := metadata.TenantConfigs(f.at.Image, f.source.Name)
 	for name, why := range f.source.Stays {
@@ -79,6 +85,8 @@ func (f *Following) nameWhatStays() {
 	}
 }
 
+// checkNewCopy refuses to create a tenant whose name or prefix is in use in this cluster. A copy has the same name and prefix as at its
+// source.
 func (at *Rules) checkNewCopy(c *mirror.TenantCopy) error {
 	if err := tenant.CheckName(c.Name); err != nil {
 		return errcode.InvalidConfig.Errorf("%v", err)
@@ -96,7 +104,7 @@ func (at *Rules) checkNewCopy(c *mirror.TenantCopy) error {
 	return nil
 }
 
-// followUsers has no overrides: only one side may decide who logs in.
+// followUsers copies the tenant's SCRAM users. They have no overrides, because only one of the two clusters may decide who logs in.
 func (f *Following) followUsers() {
 	rules := users.Rules{Image: f.at.Image, Now: f.at.Now, Logger: f.at.Logger}
 	var wanted []mirror.User
@@ -112,6 +120,8 @@ func (f *Following) followUsers() {
 	f.Records = append(f.Records, rules.Follow(f.local.Users, wanted, isRevoked)...)
 }
 
+// followACLs gives the tenant exactly the source's ACLs. If a DENY is invalid here, all ALLOWs go too, since they would grant what it
+// forbids.
 func (f *Following) followACLs() {
 	wanted := map[acl.Binding]bool{}
 	var added []acl.Binding
@@ -136,6 +146,7 @@ func (f *Following) followACLs() {
 		added = slices.DeleteFunc(added, func(b acl.Binding) bool { return b.Permission == acl.Allow })
 		maps.DeleteFunc(wanted, func(b acl.Binding, _ bool) bool { return b.Permission == acl.Allow })
 	}
+	// The difference is the number of wanted ACLs that exist here. If the tenant has more, some must go, which takes a scan of all ACLs.
 	if len(wanted)-len(added) < len(f.local.ACLs) {
 		f.removeACLs(wanted)
 	}
@@ -157,6 +168,8 @@ func (f *Following) removeACLs(wanted map[acl.Binding]bool) {
 	}
 }
 
+// followShares lets the tenant read the same topics of others as at the source. A share whose topic is not here yet is left out for the
+// time being.
 func (f *Following) followShares() {
 	records, leftOut := shares.Follow(f.at.Image, f.source, f.local.Shares)
 	f.Records = append(f.Records, records...)
@@ -170,8 +183,9 @@ func (f *Following) followShares() {
 	}
 }
 
-// Adopt returns the ledger with which a tenant of this cluster begins to follow the one that has taken it over. That one has its
-// settings from here, so they are no overrides, unless they were when it last followed.
+// Adopt returns the first ledger of a tenant that another cluster has taken over, and that this cluster is about to copy back. The other
+// cluster got its settings from here, so they count as copied, and the link may change them. Only a setting that is marked as an override
+// stays one.
 func (at *Rules) Adopt(local *mirror.TenantCopy) tenantcopy.Ledger {
 	ledger := tenantcopy.Ledger{}
 	for _, s := range local.Settings {
@@ -195,7 +209,9 @@ func (at *Rules) SuspendDeleted(t *tenant.Tenant) ([]metarecord.Record, tenantco
 	return records, ledger, err
 }
 
-// checkEndable returns the records that keep a link from bringing a deleted tenant back, or why it would be back within seconds.
+// checkEndable is called before a tenant is deleted. It refuses while the tenant is being promoted, or if a link would copy it again within
+// seconds. If the copying has ended but the link still selects the tenant, it returns the record that keeps the link from bringing the
+// tenant back.
 func (at *Rules) checkEndable(t *tenant.Tenant) ([]metarecord.Record, error) {
 	state := at.Image.Mirrors().Tenant(t.Prefix)
 	if state == nil {
@@ -214,7 +230,8 @@ func (at *Rules) checkEndable(t *tenant.Tenant) ([]metarecord.Record, error) {
 	return nil, nil
 }
 
-// closeWithoutPrincipals keeps a tenant whose principals are all left out from admitting everybody on a listener of its own.
+// closeWithoutPrincipals closes a tenant whose principals were all left out, so that it admits only its own users. A tenant without
+// principals would otherwise admit everybody on a listener of its own. The closing is an override, so that the next copy does not undo it.
 func (f *Following) closeWithoutPrincipals() {
 	closed := metadata.HadPrincipals(f.at.Image, f.source.Prefix)
 	if len(f.members[tenantcopy.PrincipalsKey]) == 0 && !closed {

@@ -21,11 +21,15 @@ import (
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
-// This file has the part of a Following that the operator may override: a local value that did not come from the source stays.
+// This file copies the settings of a tenant from the source of a cluster link: its configs, principals, topic policies, quotas, and the
+// configs of its groups and client metrics. Following, in follow.go, collects the result.
+//
+// The operator may override a setting by giving it another value in this cluster, and that value stays. To tell an override from a value
+// that is merely out of date, the tenant's ledger records which values the link has copied.
 
 var errNotTenants = errors.New("it is not the tenant's")
 
-// reason is for the operator, who also gets the text of an error that has no code.
+// reason returns an error's text for the operator. Unlike a client, the operator also gets the text of an error that has no Kafka code.
 func reason(err error) string {
 	if errcode.Of(err) == errcode.UnknownServerError {
 		return err.Error()
@@ -41,6 +45,9 @@ func byName(settings []mirror.Setting) map[mirror.SettingName]mirror.Setting {
 	return all
 }
 
+// followSettings decides on each setting that either cluster has, and enters the outcome in the new ledger. isReversed means that the
+// source has earlier copied the tenant from this cluster. The overrides that it got then were meant for the source alone, and do not come
+// back.
 func (f *Following) followSettings(isReversed bool) {
 	here := byName(f.local.Settings)
 	there := byName(f.source.Settings)
@@ -59,11 +66,12 @@ func (f *Following) followSettings(isReversed bool) {
 			if isThere && wanted.Value != local.Value && name.Kind != mirror.Past {
 				f.LeftOut[f.describe(name)] = fmt.Sprintf("it is set to %.200s here, and to %.200s at the source", local.Value, wanted.Value)
 			}
+		// The value here stays, because it is equal, or because the source's value is an override that does not come back.
 		case isHere && isThere && (local.Value == wanted.Value || wanted.Override && isReversed):
 			f.Ledger.SetFollowed(name, local.Value)
 		case !isThere:
 			_ = f.set(name, nil) // What is here was accepted, and so can be removed.
-		case wanted.Override && isReversed:
+		case wanted.Override && isReversed: // Only the source has the setting, as an override.
 		default:
 			if err := f.set(name, &wanted.Value); err == nil {
 				f.Ledger.SetFollowed(name, wanted.Value)
@@ -82,7 +90,9 @@ func (f *Following) followSettings(isReversed bool) {
 	}
 }
 
-// overrides reports whether a local setting stays. A suspension at the source is a revocation, which a milder one here must not undo.
+// overrides reports whether a local setting stays: it is marked as an override, or it differs from both the source's value and the value
+// that the link last copied. The exception is a full suspension at the source. That revokes access, so a milder suspension here must not
+// undo it.
 func (f *Following) overrides(local, wanted mirror.Setting) bool {
 	if local.Kind == mirror.TenantConfig && local.Key == tenant.SuspendedKey && wanted.Value == string(tenant.Suspended) {
 		return local.Override && local.Value == wanted.Value
@@ -90,6 +100,7 @@ func (f *Following) overrides(local, wanted mirror.Setting) bool {
 	return local.Override || local.Value != wanted.Value && !f.old.HasFollowed(local.SettingName, local.Value)
 }
 
+// describe returns a setting's name as the operator reads it in LeftOut.
 func (f *Following) describe(name mirror.SettingName) string {
 	switch name.Kind {
 	case mirror.TenantConfig:
@@ -163,6 +174,8 @@ func (f *Following) setConfig(key string, value *string) error {
 	return nil
 }
 
+// setMember adds one principal to the list that key names, or removes it. Lists follow member by member, so that one override does not
+// freeze a list.
 func (f *Following) setMember(key, member string, isListed bool) error {
 	others := slices.DeleteFunc(slices.Clone(f.members[key]), func(m string) bool { return m == member })
 	if isListed {

@@ -28,6 +28,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// A tenant is a set of configs in the metadata. It has a random prefix, under which the cluster stores the names of its topics, groups and
+// users.
+//
+// A tenant's claims are the principals, listeners and server names by which a client is assigned to it. No two tenants have the same claim.
+// Taking a claim away must never give a client more access, so two things stay on record (claims.go). First, a principal or listener that a
+// tenant has lost is a former claim. User:alice, once removed from a tenant's principals, is refused instead of being let in outside all
+// tenants, until a tenant claims her or the action Release frees her. Second, a tenant that has lost its last principal is closed: it
+// admits only its own users, and not everybody who reaches its listener. The action Open ends that.
+
 // Logger receives events for operators; *slog.Logger implements it.
 type Logger interface {
 	Info(msg string, args ...any)
@@ -43,13 +52,14 @@ type Rules struct {
 	// IntN and NewID are the sources of a new tenant's prefix and cluster id.
 	IntN  func(n int) int
 	NewID func() uuid.UUID
-	// CheckDeletable refuses to delete a topic.
+	// CheckDeletable returns an error for a topic that must not be deleted, such as one with deletion protection.
 	CheckDeletable func(*metadata.Topic) error
-	// CheckStoragePool refuses a pool that cannot hold some topics.
+	// CheckStoragePool refuses a pool of storage nodes that cannot hold the topics, or has fewer than least nodes that take replicas.
 	CheckStoragePool func(pool nodepool.Name, topics iter.Seq[*metadata.Topic], least int) error
 }
 
-// Change creates, alters or deletes a tenant; see tenant.ActionKey.
+// Change answers a request to create, alter or delete a tenant, and returns the records to store; a dry run has none. The request is an
+// IncrementalAlterConfigs with one resource, which names the tenant and the action; see tenant.ActionKey.
 func (at *Rules) Change(req *kmsg.IncrementalAlterConfigsRequest) ([]metarecord.Record, kmsg.Response) {
 	r := req.Resources[0]
 	action, dryRun, changes := tenant.ParseRequest(r)
@@ -64,7 +74,7 @@ func (at *Rules) Change(req *kmsg.IncrementalAlterConfigsRequest) ([]metarecord.
 	return records, api.ErrorResponse(req, nil)
 }
 
-// Records returns the records of an action on a tenant.
+// Records checks an action on the named tenant, and returns the records that carry it out. changes has the configs that the request sets.
 func (at *Rules) Records(name string, action tenant.Action, changes map[string]string) ([]metarecord.Record, error) {
 	if action == tenant.Share || action == tenant.Unshare {
 		return shares.Change(at.Image, name, action, changes)
@@ -86,6 +96,7 @@ func (at *Rules) Records(name string, action tenant.Action, changes map[string]s
 			return nil, err
 		}
 		return append(records, policies.ForNewTenant(tenant.Prefix(changes[tenant.PrefixKey]))...), nil
+	// Release comes before the check that the tenant exists, because a deleted tenant leaves former claims too.
 	case action == tenant.Release:
 		return at.releaseClaims(name, changes)
 	case t == nil:
@@ -100,6 +111,8 @@ func (at *Rules) Records(name string, action tenant.Action, changes map[string]s
 	return nil, errcode.InvalidRequest.Errorf("unknown action %.100q on a tenant", action)
 }
 
+// newPrefix draws prefixes until it finds one that no tenant has, no deleted tenant had, and no topic begins with. The new tenant would
+// otherwise inherit what is stored under it.
 func (at *Rules) newPrefix() tenant.Prefix {
 	for {
 		p := tenant.NewPrefix(at.IntN)
@@ -109,7 +122,8 @@ func (at *Rules) newPrefix() tenant.Prefix {
 	}
 }
 
-// configureTenant takes changes as people write them.
+// configureTenant is storeTenant for changes as people write them. It first resolves the lists of principals and super users to the form
+// that is stored.
 func (at *Rules) configureTenant(name string, changes map[string]string) ([]metarecord.Record, error) {
 	if err := naming.ResolveTenant(at.Image, name, changes); err != nil {
 		return nil, err
@@ -117,13 +131,17 @@ func (at *Rules) configureTenant(name string, changes map[string]string) ([]meta
 	return at.storeTenant(name, changes)
 }
 
+// storeTenant checks a new or existing tenant as it would be after some changes of its configs. It returns the records of those configs,
+// and of what follows from them: a move to another pool of gateways, former claims, the tenant's closing, and the end of a suspension.
 func (at *Rules) storeTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
 	closed, isClosing := changes[tenant.ClosedKey]
 	configs := map[string]string{}
 	maps.Copy(configs, metadata.TenantConfigs(at.Image, name))
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		// The key "closed" asks to close the tenant, and is not stored as a config. It goes into configs only so that Parse checks its
+		// value. The record that closes the tenant is added at the end.
 		if key == tenant.ClosedKey {
-			configs[key] = closed // It is only checked.
+			configs[key] = closed
 			continue
 		}
 		if value := changes[key]; tenant.Removes(key, value) {
@@ -159,7 +177,8 @@ func (at *Rules) storeTenant(name string, changes map[string]string) (records []
 	return slices.Concat(records, claims, at.noteResumption(t)), nil
 }
 
-// checkServerNames refuses a new server name that a gateway could take for a broker's host name.
+// checkServerNames refuses a new server name, which is the host name that a tenant's clients send with TLS, if a gateway could take it for
+// a broker's host name. With broker.host.prefixes=SSL:b{id}-, for example, b1-kafka.example.com stands for broker 1.
 func (at *Rules) checkServerNames(t *tenant.Tenant) error {
 	old := at.Image.Tenants().Named(t.Name)
 	for _, name := range t.ServerNames {
@@ -173,7 +192,8 @@ func (at *Rules) checkServerNames(t *tenant.Tenant) error {
 	return nil
 }
 
-// CheckTieringDefault refuses to turn the default of a tenant or of the cluster on, if it could have no effect.
+// CheckTieringDefault refuses a change of a tenant's or the cluster's configs that makes new topics tiered by default while tiered storage
+// is off in the cluster, since the default could have no effect.
 func CheckTieringDefault(node *configdef.Node, before, after map[string]string) error {
 	isOn := func(configs map[string]string) bool {
 		return strings.EqualFold(strings.TrimSpace(configs[tenant.TieredKey]), "true")
@@ -185,7 +205,8 @@ func CheckTieringDefault(node *configdef.Node, before, after map[string]string) 
 	return nil
 }
 
-// noteResumption returns the record of the time at which a suspension ends, if a change of a tenant ends one.
+// noteResumption returns a record with the current time if the change ends the tenant's suspension, during which its clients were
+// restricted.
 func (at *Rules) noteResumption(changed *tenant.Tenant) []metarecord.Record {
 	old := at.Image.Tenants().Named(changed.Name)
 	wasSuspended := old != nil && old.Suspension != ""
@@ -195,7 +216,7 @@ func (at *Rules) noteResumption(changed *tenant.Tenant) []metarecord.Record {
 	return []metarecord.Record{metadata.ResumptionRecord(changed.Prefix, at.Now)}
 }
 
-// cutHostPrefix reads a name as a broker's host name, by the prefix of any gateway's listener.
+// cutHostPrefix splits a name into a broker's id and a host, if it matches the broker.host.prefixes of any gateway's listener.
 func cutHostPrefix(image metadata.Reader, name string) (node int32, host string, ok bool) {
 	for _, gateway := range image.Services(metadata.Gateway) {
 		for _, listener := range gateway.ListenerNames() {
@@ -222,6 +243,7 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) ([]metarecord.R
 			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
 		}
 	}
+	// A cluster link that copies the tenant from another cluster must not bring it back.
 	records, err := at.checkEndable(t)
 	if err != nil {
 		return nil, err
@@ -230,7 +252,8 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) ([]metarecord.R
 	var deleted []uuid.UUID
 	for r := range at.Image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {
-			// Nobody has asked for the protection of the tenant's registry, which is of no use without the tenant.
+			// A topic with deletion protection keeps the tenant from being deleted. The topic of the tenant's schema registry is exempt:
+			// the registry has turned that protection on by itself, and its schemas are of no use without the tenant.
 			if err := at.CheckDeletable(at.Image.Topic(topic.TopicID)); err != nil && topic.Name != t.Prefix.Add(configdef.SchemaTopic) {
 				return nil, err
 			}
@@ -240,6 +263,7 @@ func (at *Rules) deleteTenant(t *tenant.Tenant, withTopics bool) ([]metarecord.R
 			records = append(records, undo)
 		}
 	}
+	// The prefix goes on the list of deleted tenants, so that services know that they may delete what they still have under it.
 	listed := past.Add(at.Image, metadata.DeletedTenants, at.Now, string(t.Prefix))
 	return slices.Concat(records, topicids.Retire(at.Image, at.Now, deleted), listed, claims), nil
 }
@@ -250,7 +274,8 @@ func (at *Rules) logTenantDeletion(t *tenant.Tenant) {
 	}
 }
 
-// Removal returns the record that undoes a record of a snapshot, and whether that one is the tenant's.
+// Removal takes a record of a snapshot of the metadata. It reports whether the record belongs to the tenant, and returns the record that
+// deletes what it has created. undo must be used only if own is true.
 func Removal(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Record, own bool) {
 	switch r := r.(type) {
 	case *metarecord.TopicRecord:

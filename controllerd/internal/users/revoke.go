@@ -16,6 +16,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/scram"
 )
 
+// Kafka changes a user's credentials for SCRAM-SHA-256 and SCRAM-SHA-512 separately. Chancery can also set one password for both, for one
+// of two purposes. A hand-over gives the user a first password. When that is changed or deleted for one mechanism, it ends for the other
+// too, or whoever handed it over could still log in. A revocation replaces a password that may have leaked: the user's connections are
+// closed, and its delegation tokens end.
+
 // setPassword replaces both credentials of a user in one step, so that a connection that is to be closed cannot act in between.
 func (at *Rules) setPassword(req *kmsg.AlterUserSCRAMCredentialsRequest, purpose scram.Purpose) ([]metarecord.Record, kmsg.Response) {
 	both := req.Upsertions
@@ -55,7 +60,8 @@ func (at *Rules) passwordRecords(both []kmsg.AlterUserSCRAMCredentialsRequestUps
 	return nil, errcode.InvalidRequest.Errorf("Unknown purpose %.40q of a password", purpose)
 }
 
-// credentialEffects returns what follows from changes of single credentials, each of another user.
+// credentialEffects returns the further records that follow from ordinary changes of single credentials, each of another user. A change
+// ends a handed-over password, and a user who loses the last credential is revoked.
 func (at *Rules) credentialEffects(changes []metarecord.Record) (records []metarecord.Record) {
 	var deleted []string
 	for _, change := range changes {
