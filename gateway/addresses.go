@@ -19,6 +19,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
+// Clients see each storage node as a broker, but connect only to gateways. For a gateway to know which broker a connection is meant for,
+// the brokers need addresses that differ. There are three ways to get them: node.ports names a port for each node, broker.ports gives a
+// range in which the controller assigns each node an index, and broker.host.prefixes gives each node a host name, which clients send with
+// TLS.
+//
+// This file reads those settings, and turns them into the endpoints that the gateway opens and registers.
+
 // maxBrokerPorts bounds a range, each of whose ports is a socket.
 const maxBrokerPorts = 1000
 
@@ -42,6 +49,7 @@ func (s *settings) readEndpoints() (err error) {
 	return s.readHostPrefixes()
 }
 
+// addPort adds a copy of a listener's endpoint on another port. s.server.Ports has, at the same index, which node that port stands for.
 func (s *settings) addPort(of listener.Endpoint, bind, advertised int32, port server.Port) {
 	of.Bind.Port = uint16(bind)
 	of.Advertised.Port = uint16(advertised)
@@ -169,6 +177,7 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 		case meaning.Node != inbound.UnknownNode:
 			l.NodePorts[meaning.Node] = port
 		case meaning.Index != server.NoIndex:
+			// A range's ports come in order, so the last of them leaves the whole range here.
 			l.Ports = metadata.PortRange{First: port - meaning.Index, Length: meaning.Index + 1}
 		default: // A listener's own endpoint comes before its other ones.
 			l = metadata.Listener{Host: e.Advertised.Host, Port: port, NodePorts: map[int32]int32{}, HostPrefix: g.settings.hostPrefixes[e.Name]}
@@ -180,6 +189,7 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 			registered = append(registered, &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port), SecurityProtocol: l.Protocol.String()})
 		}
 	}
+	// A registration has no field for the pool, so the pool travels as the name of an endpoint without an address.
 	if pool := g.pool(); pool != nodepool.Default {
 		registered = append(registered, &controllerv1.Endpoint{Name: string(metadata.InPool(pool))})
 	}

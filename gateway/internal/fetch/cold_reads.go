@@ -16,6 +16,10 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
+// A cold read is a read from the remote tier. It may take longer than a fetch may wait, so it runs in the background. A fetch that ends
+// without the result leaves the read with its connection (keep), and the consumer's next fetch for the same position takes it over
+// (resume).
+
 // coldReadLifetime is how long a read is kept after the last fetch that asked for it.
 const coldReadLifetime = 30 * time.Second
 
@@ -94,6 +98,7 @@ func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Co
 		}
 		c.mu.Unlock()
 
+		// The goroutine stays to clean up after the read. Meanwhile it drops a large result whose memory another fetch waits for.
 		for r.room != nil && lifecycle.Sleep(ctx, largeReadPatience) == nil {
 			if r.room.Contended() {
 				r.drop()
@@ -111,6 +116,7 @@ func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Co
 	}()
 }
 
+// guard runs the read, and stores a panic in fault, because nothing would recover it on this goroutine.
 func (r *coldRead) guard(ctx context.Context, read func(context.Context) (*storagerpc.TierRead, error)) (*storagerpc.TierRead, error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -8,6 +8,10 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
+// A fetch may name more partitions in the remote tier, the cold ones, than its response has room for. This file chooses which of them to
+// read, and how much of each. They take turns from fetch to fetch, so that none starves. Reads start together in a wave. If all reads of a
+// wave reach the end of their remote records, the room that they have not used goes to another wave.
+
 const (
 	// maxColdReads bounds the reads that one fetch starts.
 	maxColdReads = 256
@@ -24,7 +28,7 @@ type coldPlan struct {
 	// wave are the reads that were started together last.
 	wave    []*coldPart
 	started int
-	// room and quota are what is left for new reads.
+	// room is the bytes that the response has left for new reads, and quota the bytes that the limits on reading still allow.
 	room  int
 	quota int32
 }
@@ -55,7 +59,7 @@ func (f *fetching) planCold(cold []int, room int, quota int32) *coldPlan {
 	return &coldPlan{parts: parts, waiting: waiting, room: min(room, keepable), quota: quota}
 }
 
-// next returns the partitions to read now. comesFirst says that no local records come before them.
+// next plans a wave, and returns its partitions. comesFirst says that no local records come before them in the response.
 func (c *coldPlan) next(comesFirst bool) []*coldPart {
 	c.wave = nil
 	for ; len(c.waiting) > 0 && c.quota > 0 && c.started < maxColdReads; c.waiting = c.waiting[1:] {

@@ -17,7 +17,7 @@ import (
 type progress struct {
 	// read means that the result is from a read of the node, and not from a tail.
 	read bool
-	// idle means that the partition is parked.
+	// idle means that the partition is parked: it has been read to its end, and later fetches of the session skip it (watch.go).
 	idle bool
 	// checked means that the node's result was too little. The fetch then waits at end, and only counts the skippedBytes before it.
 	checked      bool

@@ -31,6 +31,8 @@ func (f *fetching) readAll(ctx context.Context, wait time.Duration) bool {
 	}
 	began := f.h.Now()
 	f.collect(ctx, wait, minBytes, maxBytes)
+	// For a client that cannot go to a preferred read replica itself, the gateway reads there in its place, and names no such replica in
+	// the response.
 	if f.redirect() {
 		f.release()
 		f.collect(ctx, max(wait-f.h.Now().Sub(began), 0), minBytes, maxBytes)
@@ -106,6 +108,8 @@ func (f *fetching) fetchFrom(
 	if err != nil {
 		return nil, err
 	}
+	// A partition for whose records the fetch has reserved memory is asked for first, so that it gets that room. The results are swapped
+	// back below.
 	room, first := f.roomOf(from.Node, asked)
 	if first > 0 {
 		asked = slices.Clone(asked)

@@ -75,6 +75,7 @@ func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.Met
 	}
 	var names []string
 	for _, t := range resp.Topics {
+		// A consumer of a topic that is no longer shared with its tenant must not create an empty one under that name.
 		if t.ErrorCode == int16(errcode.UnknownTopicOrPartition) && !metadata.OfEndedShare(h.Image(), *t.Topic) {
 			names = append(names, *t.Topic)
 		}

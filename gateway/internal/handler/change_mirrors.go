@@ -12,10 +12,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// A change to a cluster link or a mirror, and the restore of a topic, travel as resources of an IncrementalAlterConfigs request.
+// Controllers accept them only from a service, so the gateway checks the client's rights for each change here, and forwards the permitted
+// ones in its own name.
+
 // changeMirrors forwards the mirror.Changes that the client may ask for. The response has the order of the request.
 func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	errs := make([]error, len(q.Resources))
 	allowed := mirror.Request(q.ValidateOnly)
+	// places has, for each resource in allowed, its index in the client's request.
 	var places []int
 	for i := range q.Resources {
 		var c mirror.Change
@@ -35,6 +40,7 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		}
 		resource := q.Resources[i]
 		if c.Action == mirror.RestoreTopic {
+			// authorizeMirrorChange has put the tenant's prefix on the topic's name in c, so the resource is encoded again.
 			resource = mirror.Request(false, c).Resources[0]
 		}
 		allowed.Resources = append(allowed.Resources, resource)
@@ -70,6 +76,8 @@ func (h *Handlers) forwardMirrorChanges(ctx context.Context, q *kmsg.Incremental
 	return refusals
 }
 
+// authorizeMirrorChange checks the client's right to one change, which depends on what the change is about: a restore, a tenant, a link or
+// a topic. For a restore, it also gives the new topic's name the tenant's prefix.
 func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 	if c.Action == mirror.RestoreTopic {
 		c.Restore.Topic = r.Conn.Tenant.Add(c.Restore.Topic)
@@ -124,7 +132,8 @@ func checkTenantsPromotion(image metadata.Reader, topic string) error {
 	return nil
 }
 
-// dropsRecords takes a topic that this gateway does not know yet for one whose start follows.
+// dropsRecords reports whether a resync would delete records of the mirror. That depends on whether the mirror follows the start of its
+// source's log. For a topic that this gateway does not know yet, it assumes so.
 func (h *Handlers) dropsRecords(c *mirror.Change) bool {
 	image := h.Image()
 	t := image.TopicByName(c.Topic)

@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 )
 
+// This file charges each request to its connection's quotas, partly on arrival and partly with the response, and writes the resulting
+// throttle time into the response. A connection that is over a quota is muted: the gateway reads no further request from it until that time
+// has passed.
+
 const (
 	// baseRequestTime stands for the work on a request that the gateway does not time: the network, and the services behind it.
 	baseRequestTime = 50 * time.Microsecond
@@ -36,6 +40,7 @@ func (a *API) MutedBy() throttle.Set {
 // ChargeArrival charges what is known before a request runs.
 func ChargeArrival(r *Request) {
 	r.Quota.Charge(r.Arrived, throttle.Requests, 1)
+	// Timed requests count toward request_percentage. WriteTxnMarkers does not, nor does Produce with acks=0.
 	r.Timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
 	if kmsg.Key(r.Key) == kmsg.Produce {
 		if !r.OverQuota {
@@ -67,6 +72,7 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 		return
 	}
 	body := m.B[r.ResponseBodyAt():]
+	// These responses come from the controller, and begin with the throttle time that it has set for controller_mutation_rate.
 	if (key == kmsg.CreateTopics || key == kmsg.DeleteTopics || key == kmsg.CreatePartitions) && len(body) >= 4 {
 		r.Quota.Impose(now, time.Duration(binary.BigEndian.Uint32(body))*time.Millisecond)
 	}
@@ -91,6 +97,7 @@ func raiseThrottleTime(spec *api.Spec, version int16, body []byte, wait time.Dur
 		return
 	}
 	resp.SetVersion(version)
+	// Encoding an empty response with the throttle time -1 shows whether this version has that field first.
 	resp.SetThrottle(-1)
 	if bytes.HasPrefix(resp.AppendTo(nil), []byte{0xff, 0xff, 0xff, 0xff}) {
 		// Most responses begin with it. Decoding a large one would take memory, and those of fetches lack their records.

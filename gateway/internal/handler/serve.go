@@ -59,7 +59,8 @@ func (h *Handlers) fetch(ctx context.Context, state *ConnState, rs []*Request, d
 	done(rs)
 }
 
-// screen prepares a request for its handler, or returns the response that refuses it. The order is Kafka's, on stored names.
+// screen prepares a request for its handler, or returns the response that refuses it. It turns the request's names into those that the
+// cluster stores, such as with a tenant's prefix, and then checks the tenant's state and the ACLs. The order of the checks is Kafka's.
 func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error) {
 	if err := upgrade(r); err != nil {
 		return nil, err

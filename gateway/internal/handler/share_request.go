@@ -17,6 +17,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/feature"
 )
 
+// The members of a share group (KIP-932) get records with ShareFetch, and acknowledge them with ShareFetch or ShareAcknowledge. The gateway
+// keeps a member's share session, while each partition's leader holds the locks on the records that the member has got. This file has what
+// the two handlers share.
+
 const maxShareMemberIDLength = 36
 
 // shareRequest is what ShareFetch and ShareAcknowledge have in common.
@@ -36,6 +40,7 @@ type shareRequest struct {
 	endpoints []routing.Node
 }
 
+// newShareRequest checks the group and the member that a request names, and describes the request for the cache of share sessions.
 func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int32, renewing bool) (*shareRequest, error) {
 	image := h.Image()
 	switch {

@@ -8,6 +8,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file times the gateway's calls to storage nodes and tiering instances, and sums them for each interval. A subject is what the calls
+// wait for: appends to one node, reads from one node, or reads from the remote tier. judgeInterval, in delays.go, reports a subject whose
+// calls were slow for most of an interval.
+
 const (
 	// BulkBytes is the size from which timing a call, or taking a turn for it, costs nothing beside its records.
 	BulkBytes = 16 << 10
@@ -52,7 +56,7 @@ type Stages struct {
 	Followers float64 `json:"followers"`
 }
 
-// link is the time on the way to the leader and back, with that in the lane.
+// link is the time on the way to the leader and back, including any wait to be sent on the stream to the node.
 func (s Stages) link() float64 { return max(0, s.Total-s.Turn-s.Leader-s.Followers) }
 
 // SampleAppend decides whether to time an append. It returns for how many appends this one then stands, and otherwise 0.

@@ -7,6 +7,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// At the end of each interval, a gateway notes what its clients have had to wait for: its CPU, its memory, a storage node or the remote
+// tier. Each such symptom is a Delay. Those that last for report.SaturatedAfter are reported, and Explain traces them to the resource that
+// is saturated.
+
 // Delays is what gateways ask each other for report.Saturations.
 const Delays report.Kind[report.Query, Delay] = "gateway-delays"
 
@@ -49,7 +53,8 @@ type Delay struct {
 func (d *Delay) lasted() time.Duration { return time.Duration(d.Intervals) * report.SampleInterval }
 
 const (
-	// A core can serve twenty times this traffic in a second, or more. It is counted, because a crowded host inflates handlers' times.
+	// A busy gateway is short of CPU only if it has at least one of these amounts of traffic each second. A core can serve twenty times as
+	// much, or more. Traffic is counted, and not timed, because a crowded host inflates handlers' times.
 	leastRequestsPerCore = 500
 	leastBytesPerCore    = 8 << 20
 	// assumedCores bounds what a gateway is expected to get. Without a limit, Go counts all of its host's.
@@ -58,8 +63,8 @@ const (
 	leastLoginRatio = 0.25
 )
 
-// cpuDelay ignores a process that is busy while it has hardly any traffic, such as one that runs all services and compacts a log.
-// More gateways would not relieve it.
+// cpuDelay reports whether clients keep the gateway's CPU saturated. It ignores a process that is busy while it has hardly any traffic,
+// such as one that runs all services and compacts a log. More gateways would not relieve it.
 func (m *Monitor) cpuDelay(l report.GatewayLoad) (d Delay, isShort bool) {
 	if l.BusyRatio < report.SaturatedRatio {
 		return d, false
@@ -106,6 +111,7 @@ func (m *Monitor) judgeInterval(began, ended reading) {
 	clear(m.calls)
 }
 
+// lastingDelays is this gateway's part of the report Delays.
 func (m *Monitor) lastingDelays(context.Context, report.Query) (out report.Result[Delay]) {
 	m.mu.Lock()
 	delays := m.delays // It is replaced, never changed.

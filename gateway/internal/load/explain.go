@@ -88,6 +88,9 @@ func (f *Facts) causeOf(d Delay) *report.Saturation {
 	return nil // A later release may know more kinds.
 }
 
+// causeAtNode names the resource behind slow appends to a storage node, or slow reads from it. The first case that applies wins: what the
+// nodes report of themselves comes first, then the stage in which the calls have spent their time. The link to the node is blamed only if
+// nothing else explains the delay.
 func (f *Facts) causeAtNode(d Delay) *report.Saturation {
 	name := nodeName(d.Node)
 	node, evidence := f.node(d.Node)
@@ -127,6 +130,8 @@ func (f *Facts) followerEvidence(leader report.InstanceLoad) []string {
 	return append([]string{fmt.Sprintf("%s has waited longest for %s", nodeName(leader.ID), nodeName(follower))}, evidence...)
 }
 
+// causeAtTier blames slow remote reads on a tiering instance's CPU if one is saturated, and otherwise on the reads from the store, unless
+// the gateway itself is short of CPU.
 func (f *Facts) causeAtTier(d Delay) *report.Saturation {
 	var evidence []string
 	if len(f.Tiers) > 0 {
@@ -179,6 +184,7 @@ func cpuText(name string, cpu report.CPU) string {
 	return text
 }
 
+// symptom describes a delay in a sentence for the operator.
 func (f *Facts) symptom(d Delay) string {
 	gateway := f.gatewayName(d)
 	bytes := humanize.IBytes(uint64(d.BytesPerSecond))

@@ -52,13 +52,15 @@ func (r *Records) Allow(bytes int32) { r.allowedBytes = int64(bytes) }
 // Forget says that the records have been released. Their memory stays charged, for the next read or the response.
 func (r *Records) Forget() { r.arrivedBytes = 0 }
 
-// Grow implements storage.Room.
+// Grow implements storage.Room. It charges more bytes that arrive from a node, which has delivered has bytes before. If there is no room,
+// it returns false and stops counting those earlier bytes too, since the caller drops all of that node's records.
 func (r *Records) Grow(has, more int) bool {
 	p := r.Account.budget
 	p.fetches.Lock()
 	defer p.fetches.Unlock()
 	bytes := r.arrivedBytes + int64(more)
 	if bytes > max(r.heldBytes, minResponseBytes) {
+		// A fetch must not take memory as excess while other fetches wait for it.
 		overtakes := bytes > r.ownersPart(bytes) && r.Contended()
 		// One node's records must get through whatever their size, but not those of several at once.
 		tooMany := bytes > p.mostRecordBytes() && r.arrivedBytes > int64(has)
@@ -76,6 +78,7 @@ func (r *Records) Grow(has, more int) bool {
 	return true
 }
 
+// ownersPart returns how many of a fetch's bytes count against its owner. The rest is excess; see oversizeDivisor.
 func (r *Records) ownersPart(bytes int64) int64 {
 	return min(bytes, max(r.allowedBytes, r.Account.owner.limitBytes/oversizeDivisor))
 }
@@ -102,6 +105,7 @@ func (r *Records) lackingLevel(bytes int64) *level {
 	return nil
 }
 
+// set changes the fetch's charge to bytes at all levels. The budget's mutex for fetches must be held.
 func (r *Records) set(bytes int64) {
 	a := r.Account
 	part := r.ownersPart(bytes)
@@ -172,6 +176,7 @@ func (r *Records) Detach(bytes int64, waited bool) *Records {
 	return detached
 }
 
+// await waits until the fetch is charged bytes, and reports false if that takes too long.
 func (r *Records) await(ctx context.Context, bytes int64) bool {
 	p := r.Account.budget
 	waiter := &recordsWaiter{records: r, bytes: bytes, granted: make(chan struct{})}
@@ -195,6 +200,7 @@ func (r *Records) await(ctx context.Context, bytes int64) bool {
 // ReservedBytes is the memory that the fetch holds. With any, it must not wait for records.
 func (r *Records) ReservedBytes() int32 { return int32(r.heldBytes) }
 
+// admitReaders charges and wakes each waiting fetch for which there is room. The budget's mutex for fetches must be held.
 func (p *Budget) admitReaders() {
 	p.readers = slices.DeleteFunc(p.readers, func(w *recordsWaiter) bool {
 		w.setLacks(w.records.lackingLevel(w.bytes))

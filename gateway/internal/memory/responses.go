@@ -1,5 +1,9 @@
 package memory
 
+// A response takes memory until its client has read it. This file counts those unsent bytes for the connection, for its owner and for the
+// gateway; the last two are levels. When memory gets short, fetches are given smaller limits, and a connection with too much unsent is
+// backlogged: it starts no request until its client reads.
+
 // minResponseBytes is what a connection may always have unsent, and a fetch may always return.
 const minResponseBytes = 64 << 10
 

@@ -13,7 +13,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// byType translates the fields that go together with others of their struct: config resources, quota entities and log directories.
+// The cluster stores a tenant's names with the tenant's prefix. The functions addTo... put the prefix on a name in a request, and
+// cutFrom... take it off a name in a response. For most fields, one rule in rules.go is enough. This file has the fields that fields.txt
+// marks byType, whose translation depends on another field of their struct. The name of a config resource, for example, gets the prefix if
+// its type is topic, but not if it is broker.
+
+// byType translates one config resource, quota entity or log directory in place. v is the whole struct. It returns false if the struct is
+// not the tenant's, which removes it from its list, or after x.refuse, which fails the whole request.
 func byType(x *Exchange, v reflect.Value) bool {
 	switch s := v.Addr().Interface().(type) {
 	case *kmsg.DescribeConfigsRequestResource:
@@ -22,6 +28,7 @@ func byType(x *Exchange, v reflect.Value) bool {
 		if !isNode(s.ResourceType) {
 			return x.cutFromName(&s.ResourceName)
 		}
+		// A tenant may describe a broker, but sees only the configs that concern its own resources.
 		s.Configs = slices.DeleteFunc(s.Configs, isPrivate)
 		return true
 	case *kmsg.ListConfigResourcesResponseConfigResource:
@@ -35,6 +42,7 @@ func byType(x *Exchange, v reflect.Value) bool {
 	case *kmsg.IncrementalAlterConfigsResponseResource:
 		return x.cutFromName(&s.ResourceName)
 	case *kmsg.DescribeClientQuotasRequestComponent:
+		// The tenant's default quota is stored under the bare prefix, so a search for the default becomes a search for that name.
 		if s.MatchType == kmsg.QuotasMatchTypeDefault && s.Match == nil {
 			s.MatchType = kmsg.QuotasMatchTypeExact
 			return x.addToEntity(&s.Match)
@@ -69,11 +77,13 @@ func (x *Exchange) hideLogDir(dir *kmsg.DescribeLogDirsResponseDir) {
 	dir.UsableBytes = -1
 }
 
+// isNode reports whether a config resource is a broker or its loggers. Its name is then a node's id, which has no prefix.
 func isNode[T ~int8](kind T) bool {
 	return metadata.ResourceType(kind) == metadata.ResourceBroker || metadata.ResourceType(kind) == metadata.ResourceBrokerLogger
 }
 
-// publicConfigs begin the broker configs that govern topics, groups and transactions. Others name listeners, users and paths.
+// publicConfigs are the beginnings of the names of the broker configs that tenants may see: those that govern topics, groups and
+// transactions. Other configs name listeners, users and paths.
 var publicConfigs = []string{
 	"auto.create.", "compression.", "default.replication.", "delete.topic.", "errors.", "group.", "log.cleaner.", "log.cleanup.",
 	"log.local.", "log.message.", "log.retention.", "log.roll.", "log.segment.", "message.max.", "min.insync.", "num.partitions",
@@ -84,6 +94,8 @@ func isPrivate(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 	return !slices.ContainsFunc(publicConfigs, func(start string) bool { return strings.HasPrefix(c.Name, start) })
 }
 
+// addToAltered adds the prefix to the name of a resource whose configs a request changes. It refuses the kinds that a tenant cannot own,
+// such as brokers. Own().Prefixed is true for those of Chancery's own resource types that tenants may ask to change.
 func (x *Exchange) addToAltered(kind kmsg.ConfigResourceType, name *string) bool {
 	k := metadata.ResourceType(kind)
 	if k != metadata.ResourceTopic && k != metadata.ResourceGroup && k != metadata.ResourceClientMetrics && !k.Own().Prefixed {
@@ -92,7 +104,8 @@ func (x *Exchange) addToAltered(kind kmsg.ConfigResourceType, name *string) bool
 	return x.addToName(name)
 }
 
-// addToEntity stores the tenant's default entity, whose name is null, under the bare prefix.
+// addToEntity adds the prefix to the user or client id of a quota. A null name is Kafka's default for all users or client ids. A tenant's
+// default must not apply to others, so it is stored under the bare prefix.
 func (x *Exchange) addToEntity(name **string) bool {
 	if *name == nil {
 		*name = new(string(x.tenant.Prefix))
@@ -101,6 +114,7 @@ func (x *Exchange) addToEntity(name **string) bool {
 	return x.addToName(*name)
 }
 
+// cutFromEntity reverses addToEntity. It returns false for the cluster's own default, and for another tenant's name.
 func (x *Exchange) cutFromEntity(name **string) bool {
 	if *name != nil && **name == string(x.tenant.Prefix) {
 		*name = nil

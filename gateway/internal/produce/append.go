@@ -15,6 +15,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file builds the appends for routed Produce requests, one for each leader, and distributes the results. A part is one partition's
+// batch in a request. An attempt sends all parts that have a leader. A part whose leader has changed is then pending, and order.go sends it
+// in a further attempt.
+
 // produces are consecutive requests of a connection that share one append. A request with several leaders is always alone.
 type produces []*produce
 

@@ -10,6 +10,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// A producer has several requests in flight on one connection. If the batch of request 1 fails and is sent again, the same partition's
+// batch in request 2 must not be written first, or the records would be out of order. Until the retry, the partition has a gap, and later
+// batches share the failed batch's way. If the gateway retries that batch itself, it is pending, and they become pending too. If it is
+// returned to the client with a retriable error, so are they.
+//
+// A part is one partition's batch in a Produce request.
+
 // gaps are the places in a connection's partitions where a batch is going to be sent again, by the gateway or by its client. A later batch
 // that was written meanwhile would overtake it. Requests are named by their inbound.Request.Number. The zero value is ready to use.
 type gaps struct {
@@ -20,7 +27,8 @@ type gaps struct {
 
 	mu sync.Mutex
 	// pending has the first request whose batch awaits the gateway's next round of retries.
-	pending    map[produceKey]uint64
+	pending map[produceKey]uint64
+	// returned and successors have the gaps whose batches the client will send again.
 	returned   map[produceKey]returned
 	successors map[produceKey]successor
 }
@@ -76,7 +84,9 @@ func refusalBehind(code errcode.Code) errcode.Code {
 	return errcode.None
 }
 
-// noteRead is called before requests are routed. last is the last of them, and answered their inbound.Request.Answered.
+// noteRead is called before requests are routed. last is the number of the last of them, and answered their inbound.Request.Answered. It
+// extends a gap to these requests if its failed batches were still unanswered when they were read, and forgets a gap whose requests have
+// all been answered.
 func (g *gaps) noteRead(last, answered uint64) {
 	// noteReturned takes these two steps in the opposite order. So a gap that opens just now covers the requests by one way or the other.
 	g.lastRead.Store(last)
@@ -100,7 +110,7 @@ func (g *gaps) noteRead(last, answered uint64) {
 // updateExist is called with the mutex held.
 func (g *gaps) updateExist() { g.exist.Store(len(g.pending)+len(g.returned)+len(g.successors) > 0) }
 
-// noteReturned is called for a part that has its final result.
+// noteReturned is called for a part that has its final result. It opens or extends a gap if the client will retry the part.
 func (g *gaps) noteReturned(p *produce, part *producePart) {
 	if part.result.Error == errcode.None || p.acks == storage.AcksNone {
 		return

@@ -19,8 +19,10 @@ import (
 	"chancery.example/chancery.git/services/rpc/storagerpc"
 )
 
-// The batches of a topic with relay.enable go to a tiering instance in the gateway's zone first, which stores them and has the
-// replicas' zones load them. Their requests then take the usual way, with references. After any failure they take it without.
+// Traffic between zones costs money, which the relay saves by sending records through the object store. The batches of a topic with
+// relay.enable first go to a tiering instance in the gateway's zone, which stores them in an object and has the replicas' zones load it.
+// Their requests then take the usual way, with a reference for each batch, which says where it is in the object. A node resolves a
+// reference by getting the bytes in its own zone. After any failure the requests take the usual way without references.
 
 // Relay is the way to the relay; *tieringclient.Relay is one.
 type Relay interface {
@@ -112,6 +114,7 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 	partition := r.part.knownPartition
 	own := h.zone
 	leader := img.Broker(partition.Leader)
+	// zones are the other zones in which an in-sync replica can use the relay. crosses means that any in-sync replica is in another zone.
 	var zones []string
 	crosses := false
 	for _, id := range partition.ISR {
@@ -126,6 +129,8 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 	switch {
 	case !crosses:
 		return uploads
+	// The batch is sent directly if a process on its way cannot relay, if it is too large or its timeout too short, or if it cannot wait in
+	// memory.
 	case len(zones) == 0 || !leader.Supports(metadata.Relays) || !h.relay.Serves(img, own) ||
 		h.relaying.unresolving.Paused(leader.ID, h.Now()):
 		h.relaying.bytes[relayUnavailable].Add(int64(r.part.size))
@@ -218,7 +223,8 @@ type relayWait struct {
 	uploads  int
 }
 
-// awaitRelay reports whether it has taken the requests, to dispatch them later.
+// awaitRelay starts the uploads of some requests, and queues the requests until those have ended. Requests without uploads are queued too
+// if earlier ones still wait. It reports whether it has taken the requests, to dispatch them later.
 func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
 	q := &ps[0].conn.relayed
 	r := ps[0].r
@@ -236,6 +242,7 @@ func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
 		p.sentAt = now
 		p.delayed = true
 	}
+	// The extra count is for the call of uploaded at the end, which also dispatches requests that have no upload of their own.
 	w := &relayWait{requests: ps, uploads: len(uploads) + 1}
 	q.length.Add(int32(len(ps)))
 	q.mu.Lock()

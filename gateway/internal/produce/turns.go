@@ -14,6 +14,11 @@ import (
 	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
+// When a storage node is saturated, tenants share it fairly: an append needs a turn from the node's fairqueue.Queue before it is sent, and
+// holds the turn until it is answered. Usually there is a turn at once. Otherwise the append waits in its connection's backlog for that
+// node, and the connection's later appends to the node wait behind it, which keeps their order. A part is one partition's batch in a
+// Produce request.
+
 // burstBytes is how much a connection may have unanswered before it counts as a burst. It is the largest request of Kafka's producers by
 // default, and a broker of Kafka takes one request of a connection at a time.
 const burstBytes = 1 << 20
@@ -31,6 +36,7 @@ type outgoing struct {
 	// gone reports whether the client has disconnected.
 	gone func() bool
 
+	// queue gives the turn. asked says whose append it is, its size, and which disks and followers it will use.
 	queue *fairqueue.Queue
 	asked fairqueue.Request
 	// waited is how long it was in a backlog.
@@ -74,8 +80,8 @@ func (o *outgoing) count(bytes int64) int64 {
 	return o.conn.unansweredBytes.Add(bytes)
 }
 
-// withhold takes out the batches that would overtake one which has failed since they were routed. If none is left, it answers the append
-// and reports true.
+// withhold takes out the batches that would overtake one which has failed since they were routed; see gap.go. If none is left, it answers
+// the append and reports true.
 func (o *outgoing) withhold() bool {
 	if !o.conn.gaps.exist.Load() {
 		return false
@@ -102,6 +108,7 @@ func (o *outgoing) withhold() bool {
 	return true
 }
 
+// send passes the append to its node, and ends the turn when the answer comes.
 func (o *outgoing) send(turn *fairqueue.Turn) {
 	if o.withhold() {
 		turn.End(0)
@@ -173,6 +180,8 @@ func (b *backlogs) send(node int32, o *outgoing) {
 	}
 }
 
+// turnOrEnqueue returns a turn if the node's backlog is empty and the queue has one at once. Otherwise it adds the append to the backlog,
+// and returns nil.
 func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *fairqueue.Turn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -189,7 +198,7 @@ func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *fairqueue.Turn {
 	return nil
 }
 
-// workOff runs while a node's backlog is not empty.
+// workOff sends the appends of a node's backlog in order, each in its turn. It runs on a goroutine of its own until the backlog is empty.
 func (b *backlogs) workOff(node int32) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -19,6 +19,10 @@ import (
 	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
+// This file answers one HTTP request from a tenant's log. Any gateway may write to the topic _schemas, and there is no elected writer. So a
+// request catches up with the topic, has the rules decide on that state, and appends the resulting records only if the topic still ends
+// where it was read. If another change has come first, it starts over.
+
 // staleAfter is how long a request waits for the topic before it makes do with what the gateway has found earlier.
 const staleAfter = time.Second
 
@@ -35,8 +39,10 @@ type exchange struct {
 	line string
 	// trying keeps a decision on stale state out of the audit log.
 	trying bool
-	// writing means that it holds the log's turn to write, and doubtful are its appends whose outcome is unknown.
-	writing  bool
+	// writing means that the request holds the log's turn to write.
+	writing bool
+	// doubtful has the appends whose outcome is unknown, by the offset at which they would be, with the response to give if they were
+	// stored.
 	doubtful map[int64]rules.Response
 }
 
@@ -132,15 +138,17 @@ func (x *exchange) answer(ctx context.Context) rules.Response {
 
 var errMoved = errors.New("other changes have come first")
 
+// attempt catches up, decides and writes once. After an error other than a refusal by the rules, answer tries again.
 func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 	if err := x.log.catchUp(ctx, staleAfter); err != nil {
+		// The topic cannot be read in time. A successful read that does not need the latest state is answered from what the gateway has.
 		resp := x.try()
 		if resp.Status == http.StatusOK && resp.Freshness != rules.Latest && resp.Records == nil {
 			return resp, nil
 		}
 		return resp, err
 	}
-	// Deciding again would answer a deletion that has worked with "not found".
+	// An earlier attempt may have been stored after all. Deciding again would then answer a deletion that has worked with "not found".
 	for offset, resp := range x.doubtful {
 		stored, err := x.log.holds(ctx, offset, resp.Records)
 		if stored || err != nil {

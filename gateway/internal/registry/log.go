@@ -20,10 +20,18 @@ import (
 	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
+// All state of a schema registry is in the topic _schemas, of which each tenant has its own. Any gateway may append to it, so each gateway
+// reads the topic, and keeps the resulting state in memory. A log is that copy of one topic, with the goroutine that keeps it up to date.
+//
+// The goroutine reads in rounds: it asks the leader for the topic's end, and reads up to there. A round runs every followInterval, and
+// whenever a request that needs the latest state calls catchUp. After a change of leader the topic may have been truncated, so it is read
+// again from its start.
+
 const (
-	// followInterval is how soon a deletion reaches what does not catch up first: validation, and reads by id.
+	// followInterval is the time between rounds that no request has asked for. It bounds how long a deleted schema is still seen by those
+	// who do not call catchUp first: the validation of records, and reads by id.
 	followInterval = time.Second
-	// dropAfter is far longer than any request, so none still uses a log that is dropped.
+	// dropAfter is how long an unused log stays in memory. It is far longer than any request, so none still uses a log that is dropped.
 	dropAfter = 15 * time.Minute
 )
 
@@ -34,11 +42,12 @@ type position struct {
 	next             int64
 }
 
+// continues reports whether p is in the same topic and leader epoch as start, so that reading can go on from p.
 func (p position) continues(start position) bool {
 	return p.topicID == start.topicID && p.epoch == start.epoch
 }
 
-// reading is the state that the topic gives up to a position.
+// reading is the registry's state that results from the topic's records up to a position.
 type reading struct {
 	*rules.State
 	position
@@ -46,35 +55,43 @@ type reading struct {
 	lostBelow int64
 }
 
-// log follows one tenant's topic. Its goroutine alone reads, in rounds that all who wait share.
+// log follows one tenant's topic. Only its goroutine, which runs follow, reads new records into the state.
 type log struct {
 	*Registry
 	prefix tenant.Prefix
 	topic  string
 	// usedAt is guarded by the Registry's mutex.
 	usedAt time.Time
-	// writer is held by the one request of this gateway that may append.
-	wake, writer    chan struct{}
+	// wake makes the goroutine begin a round. writer is a lock, held by the one request of this gateway that may append to the topic.
+	wake, writer chan struct{}
+	// versions and bytes are the size of current, for metrics and for the tenant's limits.
 	versions, bytes atomic.Int64
 
-	// waiting is the round that has not begun, if anybody waits for it.
-	rounds  sync.Mutex
+	// rounds guards waiting.
+	rounds sync.Mutex
+	// waiting is the next round, which has not begun; nil if no request waits for one. All requests that arrive meanwhile share it.
 	waiting *round
 
-	// Only the log's goroutine changes current, with state locked. So it alone may read current without the lock.
-	state   sync.RWMutex
+	// state guards current. Only the log's goroutine changes current, so it alone may read current without the lock.
+	state sync.RWMutex
+	// current is the reading from which requests are answered.
 	current *reading
-	// fresh replaces current once it has reached the end. Until then current answers for the ids that it knows.
-	fresh      *reading
+	// fresh is a new reading from the topic's start, or nil. It replaces current once it has reached the end. Until then current answers
+	// for the ids that it knows.
+	fresh *reading
+	// skippedLog limits the warnings about records that cannot be applied.
 	skippedLog ratelimit.Log
-	strays     strays
+	// strays tracks the warnings about records in other partitions than 0, which a registry ignores (strays.go).
+	strays strays
 }
 
+// round is the outcome of one read up to the topic's end. err is set before done is closed.
 type round struct {
 	done chan struct{}
 	err  error
 }
 
+// logOf returns a tenant's log, which it starts at the first use. The empty prefix stands for the registry outside all tenants.
 func (r *Registry) logOf(p tenant.Prefix) *log {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,7 +130,7 @@ func (l *log) position() (at position) {
 
 var errSlow = errors.New("it has not been read to its end yet")
 
-// catchUp returns nil once the state has all that was acknowledged before the call.
+// catchUp returns nil once the state has all records that were acknowledged before the call. It waits at most for patience.
 func (l *log) catchUp(ctx context.Context, patience time.Duration) error {
 	// A round that is under way does not do: it may have asked for the log's end just before the caller's record was acknowledged.
 	// follow takes waiting away before it asks, so whoever finds a round here has come before that question.
@@ -135,6 +152,7 @@ func (l *log) catchUp(ctx context.Context, patience time.Duration) error {
 	return errSlow
 }
 
+// follow is the log's goroutine. It runs rounds until the registry stops, or the log is dropped for lack of use.
 func (l *log) follow() {
 	for {
 		select {
@@ -159,7 +177,8 @@ func (l *log) follow() {
 	}
 }
 
-// dropIfIdle keeps a log whose topic has no leader, since it could not be loaded again.
+// dropIfIdle removes a log that nobody has used for dropAfter, and reports whether it has. It keeps a log whose topic has no leader, since
+// that could not be loaded again.
 func (l *log) dropIfIdle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -171,7 +190,8 @@ func (l *log) dropIfIdle() bool {
 	return idle
 }
 
-// read reads up to the leader's high watermark. Under a new leader epoch it starts over, because the log may have been cut.
+// read is one round: it reads up to the leader's high watermark. Under a new leader epoch it starts over in l.fresh, because the topic may
+// have been truncated. wanted means that a request waits for this round, so that "there is no topic" must be certain; see findTopic.
 func (l *log) read(ctx context.Context, wanted bool) error {
 	topic, err := l.findTopic(ctx, wanted)
 	if err != nil {
@@ -196,6 +216,7 @@ func (l *log) read(ctx context.Context, wanted bool) error {
 	if r != l.current {
 		l.state.Lock()
 		if r.topicID == l.current.topicID {
+			// If the topic has lost records, the ids in them must still not be issued again.
 			r.Succeed(l.current.State)
 		}
 		l.current = r
@@ -208,14 +229,14 @@ func (l *log) read(ctx context.Context, wanted bool) error {
 	return nil
 }
 
-// findTopic returns nil if there is no topic. To be sure of that it asks the controller: another gateway may just have created the
-// topic and issued an id, while this one's image is behind.
+// findTopic returns the log's topic, or nil if there is none. With sure, it does not take the image's word that there is none, and asks the
+// controller: another gateway may just have created the topic and issued an id, while this gateway's image is behind.
 func (l *log) findTopic(ctx context.Context, sure bool) (*metadata.Topic, error) {
 	topic := l.deps.Image().TopicByName(l.topic)
 	if topic != nil || !sure {
 		return topic, nil
 	}
-	exists, err := l.create(ctx, true)
+	exists, err := l.create(ctx, true) // With true, it only asks whether the topic exists.
 	if err != nil {
 		return nil, err
 	}
@@ -226,6 +247,7 @@ func (l *log) findTopic(ctx context.Context, sure bool) (*metadata.Topic, error)
 	return topic, nil
 }
 
+// readOn applies the records from a reading's position up to the topic's current end.
 func (l *log) readOn(ctx context.Context, r *reading) error {
 	end, err := l.listOffset(ctx, r.position, latest)
 	if err != nil {
@@ -237,6 +259,7 @@ func (l *log) readOn(ctx context.Context, r *reading) error {
 		}
 		var records []rules.Record
 		next, err := l.fetch(ctx, r.position, func(_ int64, record rules.Record) { records = append(records, record) })
+		// If the next records were deleted, reading goes on at the topic's start, and lostBelow notes the loss.
 		if errcode.Of(err) == errcode.OffsetOutOfRange {
 			start, _ := l.listOffset(ctx, r.position, earliest) // Without it, the fetch's error stands.
 			if start > r.next {
@@ -252,6 +275,8 @@ func (l *log) readOn(ctx context.Context, r *reading) error {
 	return nil
 }
 
+// apply adds records to a reading, and sets its next offset and its lostBelow. A record that the registry cannot use is skipped with a
+// warning.
 func (l *log) apply(r *reading, records []rules.Record, next, lostBelow int64) {
 	// No request sees a fresh reading before it replaces the current one, so a long replay blocks none.
 	if r == l.current {
@@ -270,7 +295,8 @@ func (l *log) apply(r *reading, records []rules.Record, next, lostBelow int64) {
 	r.lostBelow = lostBelow
 }
 
-// checkSize keeps a tenant who writes to the topic directly from filling the gateway's memory. One above a lowered limit is still served.
+// checkSize keeps a tenant who writes to the topic directly from filling the gateway's memory. It stops the reading only at twice the
+// tenant's limit, or twice the default limit if that is more, so a tenant whose limit was lowered below its size is still served.
 func (l *log) checkSize(r *reading) error {
 	t := l.deps.Image().Tenants().Get(l.prefix)
 	if t == nil || t.Limits[tenant.SchemaBytes] == 0 {

@@ -16,6 +16,9 @@ import (
 	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
+// A topic's configs can demand that the keys or values of its records name a schema that the registry has for it. The gateway checks each
+// produced batch against those demands, with its copy of the registry, before it sends the batch to the leader.
+
 const (
 	// validationWait is how long a batch waits for the topic. The connection's later requests wait with it.
 	validationWait = 2 * time.Second
@@ -65,6 +68,8 @@ func (r *Registry) Validate(ctx context.Context, image metadata.Reader, topic st
 	return nil, nil
 }
 
+// validate checks one batch, and returns the records that are refused. It catches up with the topic _schemas only if the first check finds
+// some.
 func (l *log) validate(ctx context.Context, demands []rules.Rule, batch []byte, account *memory.Account) (faults []storage.RecordError, err error) {
 	h := recordbatch.Header(batch)
 	records := recordbatch.RecordsIn(h, batch[recordbatch.HeaderSize:])
@@ -97,7 +102,8 @@ func (l *log) validate(ctx context.Context, demands []rules.Rule, batch []byte, 
 	return faults, errcode.InvalidRecord.Errorf("Record %d of the batch is refused. %s", faults[0].BatchIndex, faults[0].Message)
 }
 
-// decompress charges twice the room that it allows, because the buffer grows by copying.
+// decompress returns a batch's records. Their size is unknown, so it tries again with four times the room until they fit. It charges twice
+// the room that it allows, because the buffer grows by copying.
 func (l *log) decompress(ctx context.Context, buffer, batch []byte, work *memory.Work) (_ []byte, err error) {
 	for room := min(firstRatio*len(batch), maxDecompressedBytes); ; room = min(4*room, maxDecompressedBytes) {
 		if err := work.Reach(ctx, 2*int64(room)); err != nil {

@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on clients and on the cluster's services. Each function makes the report of its name, and is listed in table
+// (reports.go). Most gather a part from each gateway or storage node, merge the rows, and keep those that the client may see.
+
 func connections(ctx context.Context, r request, q report.ClientsQuery) (out report.Result[report.Connection], _ error) {
 	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Connections, q)
 	out.Rows = keep(out.Rows, func(c *report.Connection) bool { return r.revealClient(&c.Identity) })
@@ -69,7 +72,7 @@ func unsupportedClients(ctx context.Context, r request, q report.Query) (report.
 	return out, nil
 }
 
-// exposedProducers refuses nobody, so that an application's own user can learn what to set.
+// exposedProducers makes report.ExposedProducers. It refuses nobody, so that an application's own user can learn what to set.
 func exposedProducers(ctx context.Context, r request, q report.Query) (report.Result[report.Identity], error) {
 	type row = report.Identity
 	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, report.ExposedProducers, q)
@@ -85,6 +88,7 @@ func exposedProducers(ctx context.Context, r request, q report.Query) (report.Re
 	return out, nil
 }
 
+// revealClient reports whether the viewer may see a client, and takes the viewer's tenant prefix off the client's principal.
 func (v Viewer) revealClient(who *report.Identity) bool {
 	owner := tenant.PrefixOfPrincipal(who.Principal)
 	who.Principal = v.Tenant.CutFromPrincipal(who.Principal)

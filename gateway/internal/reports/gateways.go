@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on the gateways and their load, and on saturations: the resources, anywhere in the cluster, for which clients
+// are waiting.
+
 // explainTimeout is what the second step of saturations gets if a silent gateway has used up the first. Clients wait for five seconds.
 const explainTimeout = 500 * time.Millisecond
 
@@ -69,7 +72,9 @@ func stateOf(s report.Service, gaps *report.Gaps) string {
 	return report.GatewayRunning
 }
 
-// saturations refuses nobody, because pages and commands ask for it beside what their user has asked for.
+// saturations makes report.Saturations in two steps. It asks the gateways what has delayed their clients, and only if anything has, it asks
+// storage nodes and tiering instances for their load, by which load.Explain finds the causes. A client without the right gets no rows and
+// no error, because pages and commands ask for this report beside what their user has asked for.
 func saturations(ctx context.Context, r request, q report.Query) (report.Result[report.Saturation], error) {
 	out := report.Result[report.Saturation]{Rows: []report.Saturation{}}
 	if !r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName) {

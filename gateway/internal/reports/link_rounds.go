@@ -19,12 +19,17 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on what a cluster link finds at its source. In each round of a link, a mirroring instance reads the source, and
+// finds the topics, tenants and rights that the link selects. linkRounds reports the last round of existing links, and linkCheck a trial
+// round of a proposed one.
+
 // withoutLogin takes out the users who have a password. Instances get no credentials with the metadata, so they list every user.
 func withoutLogin(image metadata.Reader, link *mirror.Link, users []string) []string {
 	return slices.DeleteFunc(users, func(user string) bool { return image.HasScramUser(link.Prefix.Add(user)) })
 }
 
-// compareUsers names the users of a link that one side lacks.
+// compareUsers fills in a link's UsersOnlyHere, who have a password here but none at the source, and UsersWithoutLogin, who are known at
+// the source but have no password here. It consumes row.SourceUsers, which the instance has reported.
 func compareUsers(image metadata.Reader, row *report.MirrorLink) {
 	if row.SourceUsers != nil {
 		matcher, _ := row.ACLs.Compile() // The controller has checked it.
@@ -32,6 +37,7 @@ func compareUsers(image metadata.Reader, row *report.MirrorLink) {
 			selected, _ := matcher.Selects(context.Background(), principal.User(user))
 			return selected
 		}
+		// The link concerns the users whose ACLs it copies. If it leads into a tenant, it concerns all users of that tenant.
 		isOfLink := func(user string) bool { return isSelected(user) || row.Prefix != "" }
 		// A tenant needs a super user wherever it is. Unless its rights follow, that one is not meant to be at the source.
 		isOwnAdmin := func(user string) bool {
@@ -61,6 +67,7 @@ func tryLink[T any](
 	if link == nil {
 		return out, errcode.InvalidRequest.Errorf("This report needs a proposed link.")
 	}
+	// The cluster determines the next three fields, so the client's values are ignored.
 	link.Prefix = ""
 	link.SourceClusterID = ""
 	old := r.from.Image().Mirrors().Link(link.Name)
@@ -82,6 +89,7 @@ func tryLink[T any](
 	return out, nil
 }
 
+// linkCheck makes report.LinkCheck: one round of a proposed link that changes nothing.
 func linkCheck(ctx context.Context, r request, q report.ProposedLinkQuery) (report.Result[report.Round], error) {
 	out, err := tryLink(ctx, r, report.LinkCheck, q)
 	for i := range out.Rows {
@@ -96,6 +104,8 @@ func linkCheck(ctx context.Context, r request, q report.ProposedLinkQuery) (repo
 	return out, err
 }
 
+// linkRounds makes report.LinkRounds. A client other than the operator gets only the links of mirrors that it may see, and only the topics
+// that it may describe.
 func linkRounds(ctx context.Context, r request, q report.MirrorsQuery) (report.Result[report.Round], error) {
 	out := report.Result[report.Round]{Rows: []report.Round{}}
 	seen := map[string]bool{}
@@ -131,9 +141,12 @@ func linkRounds(ctx context.Context, r request, q report.MirrorsQuery) (report.R
 	return out, nil
 }
 
+// revocations makes report.Revocations. After this cluster has taken over from a link's source, the former source may become a mirror of
+// this one. It asks which of the ACLs that the link once copied have been deleted here since, so that it does not go on granting them.
 func revocations(_ context.Context, r request, _ report.Query) (report.Result[report.Revoked], error) {
 	out := report.Result[report.Revoked]{Rows: []report.Revoked{}}
 	image := r.from.Image()
+	// By link, tookOver is true if one of its mirrors has become writable, and oldest is its oldest mirror that has not.
 	tookOver := map[string]bool{}
 	oldest := map[string]*mirror.Topic{}
 	for id, state := range image.Mirrors().Topics() {
@@ -150,6 +163,8 @@ func revocations(_ context.Context, r request, _ report.Query) (report.Result[re
 			continue
 		}
 		row := report.Revoked{SourceClusterID: link.SourceClusterID, Taken: map[string]string{}, OldestMirror: oldest[link.Name]}
+		// The link's ledger lists what it has copied. An ALLOW in it that the image lacks has been revoked, unless it was still being
+		// created.
 		for key, value := range metadata.LedgerOf(image, link.Name).Entries() {
 			b, isACL := mirror.ParseACLKey(key)
 			key = link.Prefix.CutFromText(key)

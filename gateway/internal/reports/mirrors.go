@@ -18,6 +18,10 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on cluster links and mirrors. The image says which exist and in what state, so each has a row even if no
+// mirroring instance answers. The instances add what only they know, such as progress and errors. A figure that no instance has given stays
+// -1.
+
 // hiddenError replaces a mirroring instance's error, which may have the source's address, for a client that is not the operator.
 const hiddenError = "an error that only the operator of the cluster can see"
 
@@ -36,6 +40,8 @@ func fromInstances[Q report.Querier, T any](ctx context.Context, r request, kind
 	return reportrpc.Gather(ctx, r.from, mtls.Mirroring, kind, q)
 }
 
+// mirrorLinks makes report.Links: each link as the image has it, with the status from the instance that has last had contact with its
+// source.
 func mirrorLinks(ctx context.Context, r request, q report.LinkQuery) (report.Result[report.MirrorLink], error) {
 	out := report.Result[report.MirrorLink]{Rows: []report.MirrorLink{}}
 	image := r.from.Image()
@@ -59,6 +65,7 @@ func mirrorLinks(ctx context.Context, r request, q report.LinkQuery) (report.Res
 	return out, nil
 }
 
+// mirrors makes report.Mirrors: a row for each mirror that the client may see, with the progress of each partition.
 func mirrors(ctx context.Context, r request, q report.MirrorsQuery) (report.Result[report.Mirror], error) {
 	if t := r.from.Image().Tenants().Named(q.TenantName); t != nil && r.Tenant == "" {
 		q.Tenant = t.Prefix
@@ -97,6 +104,8 @@ func mirrorsInImage(r request, q report.MirrorsQuery) []report.Mirror {
 	rows := []report.Mirror{}
 	for id, state := range image.Mirrors().Topics() {
 		t := image.Topic(id)
+		// A topic that is or was restored from a recovery point has a mirror's state too. It is listed only if another cluster has fenced
+		// it.
 		if t == nil || state.Restore != nil && state.State != mirror.Fenced {
 			continue
 		}
@@ -159,6 +168,8 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 	}
 }
 
+// mirrorComparisons makes report.MirrorComparisons, with one row for each partition. Only a query that names a link and no positions may
+// have several topics.
 func mirrorComparisons(ctx context.Context, r request, q report.ComparisonQuery) (out report.Result[report.Comparison], err error) {
 	most := 1
 	if q.Link != "" && len(q.Positions) == 0 {
@@ -180,6 +191,7 @@ func mirrorComparisons(ctx context.Context, r request, q report.ComparisonQuery)
 	return out, err
 }
 
+// mirrorChecks makes report.MirrorChecks for one topic, with one row for each partition. Unlike a comparison, it needs Read permission.
 func mirrorChecks(ctx context.Context, r request, q report.ComparisonQuery) (out report.Result[report.Check], err error) {
 	if err := checkAllCompared(r, q, acl.Read, 1); err != nil {
 		return out, err
@@ -206,6 +218,8 @@ func checkAllCompared(r request, q report.ComparisonQuery, right acl.Operation, 
 	return nil
 }
 
+// checkCompared checks that the client has a right on a topic, and that a link leads to the topic: the query's link, or else the topic's
+// own.
 func checkCompared(r request, q report.ComparisonQuery, right acl.Operation, name string) error {
 	image := r.from.Image()
 	if r.Access.Denies(right, acl.Topic, name) {

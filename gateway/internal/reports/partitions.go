@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on partitions and their traffic. Their rows come from the storage nodes, and a client gets only those of topics
+// on which it has a right.
+
 type partitionRow[T any] interface {
 	*T
 	Subject() *report.TopicPartition
@@ -23,6 +26,8 @@ func gatherPartitions[Q report.Querier, T any, P partitionRow[T]](ctx context.Co
 	return revealPartitions[T, P](r, reportrpc.Gather(ctx, r.from, from, kind, q), op)
 }
 
+// revealPartitions keeps the rows about topics on which the client has the right op, gives them the client's names for the topics, and
+// sorts them by partition.
 func revealPartitions[T any, P partitionRow[T]](r request, out report.Result[T], op acl.Operation) report.Result[T] {
 	out.Rows = keep(out.Rows, func(row *T) bool { return r.reveal(op, acl.Topic, &P(row).Subject().Topic) })
 	var left, right T // Declared once, because they escape.
@@ -87,7 +92,8 @@ func throughput(ctx context.Context, r request, q report.ThroughputQuery) (out r
 	return out, nil
 }
 
-// laggingReplicas joins what leaders know of their followers with what those know themselves, in rows that name no leader.
+// laggingReplicas joins two rows on each follower: what its leader knows of it, and what it knows itself. The follower's own row names no
+// leader, and is dropped if there is no row of the leader to join.
 func laggingReplicas(ctx context.Context, r request, q report.TopicsQuery) (report.Result[report.ReplicaLag], error) {
 	type replica struct {
 		report.TopicPartition

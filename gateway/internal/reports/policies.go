@@ -14,13 +14,18 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A topic policy is a set of rules on topics, such as a least number of replicas. The cluster has one, and each tenant may have one. The
+// controller enforces them on changes. This file lists the rules, and the existing topics that break them, as those may that are older than
+// a rule.
+
 // policy is the rules of a tenant, or of the cluster if the name is empty.
 type policy struct {
 	tenant string
 	rules  []*topicpolicy.Compiled
 }
 
-// policies returns those that a query selects by their scope, and the prefix of the topics that it selects.
+// policies returns the policies that a query selects, by their tenant's prefix, which is empty for the cluster's. It also returns the
+// prefix of the selected topics. If the query proposes a rule, that rule is the only one.
 func policies(r request, q report.ViolationsQuery, image metadata.Reader) (map[tenant.Prefix]policy, tenant.Prefix, error) {
 	if err := r.needCluster(acl.DescribeConfigs); err != nil {
 		return nil, "", err
@@ -42,6 +47,7 @@ func policies(r request, q report.ViolationsQuery, image metadata.Reader) (map[t
 	}
 	all := map[tenant.Prefix]policy{}
 	cache := topicpolicy.Cache{}
+	// The zero tenant stands for the cluster, whose rules apply to all topics.
 	for _, t := range append([]*tenant.Tenant{{}}, image.Tenants().All()...) {
 		if t.Prefix == "" || selected.Owns(string(t.Prefix)) {
 			all[t.Prefix] = policy{t.Name, cache.Rules(metadata.Policy(image, t.Prefix))}
@@ -65,6 +71,7 @@ func topicRules(_ context.Context, r request, q report.TenantQuery) (out report.
 	return out, nil
 }
 
+// violations makes report.Violations: a row for each rule that a topic breaks, among the topics whose configs the client may describe.
 func violations(ctx context.Context, r request, q report.ViolationsQuery) (out report.Result[report.Violation], _ error) {
 	image := r.from.Image()
 	all, selected, err := policies(r, q, image)
@@ -117,6 +124,7 @@ func breaks(rule *topicpolicy.Compiled, topic topicpolicy.Topic, partitions []*m
 	return value, broken
 }
 
+// changeRule sets or removes one rule for a caller of the admin port, and returns the rules as they are afterwards.
 func (a Routes) changeRule(r *http.Request) ([]report.TopicRule, error) {
 	q := r.URL.Query()
 	if !q.Has("rule") { // A parameter that cannot be parsed must not pass for a removal.

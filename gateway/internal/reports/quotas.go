@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on quotas and tenants: who is throttled, what clients have used, and each tenant's usage and bill.
+
+// throttles makes report.Throttles from the parts of all gateways. A client without DescribeConfigs on the cluster may ask only about its
+// own user.
 func throttles(ctx context.Context, r request, q report.ThrottlesQuery) (out report.Result[report.Throttle], _ error) {
 	ownOnly := !r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
 	if ownOnly {
@@ -58,8 +62,11 @@ func tenants(_ context.Context, r request, q report.TenantQuery) (report.Result[
 	return ofTenants(r, q, tenantusage.Tenants)
 }
 
-// tenantUsage marks as unknown what the controller stops counting when the instance that has reported it is fenced.
+// tenantUsage makes the report on the tenants' usage. The controller stops counting what a process has reported once that process is
+// fenced, so a total may be too low. Remote bytes and groups are then shown as unknown (-1), and the figures of storage nodes as lower
+// bounds (AtLeast).
 func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Result[report.Usage], error) {
+	// lacking has, by the key of a limit, why its usage is unknown.
 	lacking := map[string]string{}
 	if outage := tieringOutage(r.from.Image()); outage != "" {
 		lacking[tenant.RemoteBytes.Key()] = outage
@@ -68,6 +75,7 @@ func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Resu
 		lacking[tenant.Groups.Key()] = orphanedGroups
 	}
 	isNodeDown := slices.ContainsFunc(r.from.Image().Brokers(), func(b *metadata.Broker) bool { return b.Fenced })
+	// A usage of 0 may really be unknown, so in that case the rows of unused limits are filtered out below, and not by the source.
 	onlyInUse := q.InUse
 	q.InUse = onlyInUse && len(lacking) == 0 && !isNodeDown
 	out, err := ofTenants(r, q, r.from.Usage.Usage)

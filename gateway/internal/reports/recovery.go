@@ -19,6 +19,12 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// This file has the reports on recovery points, which are the cluster's backups in the object store: which topics can be restored, and what
+// a restore would bring. Tiering instances read the points. The gateway adds the state of each topic from its image, and removes what the
+// client may not see.
+
+// restoredBackup makes report.RestoredBackup: one row if the metadata was restored from a backup, which says whether the operator has
+// confirmed that.
 func restoredBackup(_ context.Context, r request, _ report.Query) (out report.Result[report.BackupRestore], _ error) {
 	image := r.from.Image()
 	if stage := metadata.BackupStage(image); stage != "" && !metadata.RestoreStage(image).IsPending() {
@@ -114,6 +120,7 @@ func (v Viewer) restoreNote(note string) string {
 	return v.Tenant.CutFromText(note)
 }
 
+// restorePreview makes report.RestorePreview: what the restore of one topic would bring, or why it would fail.
 func restorePreview(ctx context.Context, r request, q report.RestoreQuery) (out report.Result[report.TopicPreview], _ error) {
 	if len(q.Topics) != 1 {
 		return out, errcode.InvalidRequest.Errorf("This report needs one topic.")

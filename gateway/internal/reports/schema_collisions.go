@@ -22,6 +22,14 @@ import (
 	"chancery.example/chancery.git/services/rpc/reportrpc"
 )
 
+// A serialized record names its schema only by an id, and each tenant and each cluster has a registry with ids of its own. So when records
+// reach the readers of another registry, id 7 may mean another schema there, and they would be decoded wrongly. That is a collision.
+// Records cross over in three ways: a topic is shared with another tenant, restored into another tenant, or mirrored by a link that does
+// not copy the source's registry.
+//
+// This file finds collisions, for what exists and for a proposed share, restore or link. The reader is the tenant whose registry decodes
+// the records.
+
 // collisions gathers the report. Its methods may run concurrently.
 type collisions struct {
 	from  *reportrpc.Gatherer
@@ -33,6 +41,7 @@ type collisions struct {
 	out report.Result[report.SchemaCollision]
 }
 
+// schemaCollisions makes report.SchemaCollisions. Comparisons that could not be made are named in Missing.
 func schemaCollisions(ctx context.Context, r request, q report.CollisionsQuery) (_ report.Result[report.SchemaCollision], err error) {
 	ctx, cancel := context.WithTimeout(ctx, reportrpc.Timeout)
 	defer cancel()
@@ -85,6 +94,7 @@ func CheckShare(ctx context.Context, from *reportrpc.Gatherer, change *kmsg.Incr
 	return nil
 }
 
+// ofAll compares all existing mirrors, shares and restored topics.
 func (c *collisions) ofAll(ctx context.Context, r request, q report.CollisionsQuery) error {
 	if err := r.needOperator(); err != nil {
 		return err
@@ -121,12 +131,15 @@ func (c *collisions) ofProposedRestore(ctx context.Context, r request, q report.
 	if owner == "" || c.image.Tenants().Get(owner) != nil || registry == nil {
 		return nil
 	}
+	// The topic's tenant has been deleted, so there is no registry to compare with. That is harmless only if the reader's registry was
+	// restored from that tenant's.
 	if state := c.image.Mirrors().Topic(registry.ID); state == nil || state.Restore == nil || !owner.Owns(state.Restore.Topic) {
 		c.note(row, reader, fmt.Errorf("the registry of topic %s was deleted with its tenant", row.RestoredFrom))
 	}
 	return nil
 }
 
+// ofProposedLink compares the topics that a proposed link selects, and that do not exist here yet.
 func (c *collisions) ofProposedLink(ctx context.Context, r request, q report.CollisionsQuery) error {
 	link := q.ProposedLink
 	if err := r.MayChangeLink(link); err != nil {
@@ -187,6 +200,7 @@ func (c *collisions) compare(ctx context.Context, row report.SchemaCollision, re
 	if owner == reader || !c.covers(row.Topic) || c.registryOf(owner) == nil || c.registryOf(reader) == nil {
 		return
 	}
+	// holder is the topic that has the records. Before a restore, that is still the original.
 	if c.image.TopicByName(holder) == nil {
 		holder = origin
 	}
@@ -195,7 +209,8 @@ func (c *collisions) compare(ctx context.Context, row report.SchemaCollision, re
 	c.note(row, reader, err)
 }
 
-// compareSource takes those of a source's topics whose local topic, which may be nil, passes a test.
+// compareSource compares the schemas of a link's source with the registry here. It skips a topic unless counts is true for its local topic,
+// which may be nil.
 func (c *collisions) compareSource(ctx context.Context, link *mirror.Link, source report.Result[report.TopicSchemas], counts func(*metadata.Topic) bool) {
 	for _, sentence := range source.Missing {
 		c.note(report.SchemaCollision{}, link.Prefix, fmt.Errorf("%s (link %s)", sentence, link.Name))
@@ -211,6 +226,7 @@ func (c *collisions) compareSource(ctx context.Context, link *mirror.Link, sourc
 	}
 }
 
+// note adds the outcome of one comparison to the report: the row if it has colliding ids, or the reason why the comparison failed.
 func (c *collisions) note(row report.SchemaCollision, reader tenant.Prefix, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -34,6 +34,8 @@ func tiering(ctx context.Context, r request, q report.TopicsQuery) (report.Resul
 			r.redact(text)
 		}
 	}
+	// The operator's report on all topics also lists the remote segments of deleted topics. Only tiering instances know those, so an outage
+	// may hide rows.
 	mayHaveDeleted := len(q.Topics) == 0 && r.Tenant == ""
 	hasUnknown := slices.ContainsFunc(out.Rows, func(s report.TierState) bool { return !s.Measured() })
 	switch outage := tieringOutage(image); {
@@ -66,7 +68,7 @@ func tieringOutage(image metadata.Reader) string {
 	return ""
 }
 
-// livingLast is a key for sorting: the tilde follows all characters of an id.
+// livingLast is a key that sorts the deleted topics of a name before the existing one: the tilde follows all characters of an id.
 func livingLast(s report.TierState) string {
 	if s.Deleted {
 		return s.TopicID

@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 )
 
+// A connection's requests may end in any order, but Kafka's protocol wants the responses in the order of the requests. So each request, an
+// exchange, keeps its place in the connection's queue. Whoever ends the one at the head becomes the writer, and sends all responses that
+// are ready behind it in one write.
+
 const (
 	// maxResponses limits the responses that are written together.
 	maxResponses = 128

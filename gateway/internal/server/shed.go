@@ -12,6 +12,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file moves clients off a gateway before it stops, and onto new gateways at an operator's request. Kafka's protocol has no way to
+// send a client elsewhere, except to close its connection. So the closes are spread over a period, while the gateway still serves. To
+// retire a connection is to close it at a moment that its application does not notice (retire.go). A connection is movable if another
+// gateway can serve its client.
+
 const (
 	// refreshLimit is a little more than the 5 s that franz-go leaves between metadata refreshes. That long after a gateway has
 	// unregistered, each client either knows it already or can ask at once. A load balancer needs about as long to notice.
@@ -24,7 +29,8 @@ const (
 	timePerClose = time.Second
 )
 
-// handOverTimes are the longest that the steps of HandOver take.
+// handOverTimes are the longest that the steps of HandOver take: clients learn of the stop (notice), their connections are closed (closes),
+// they come back for metadata (refresh), and the connections that they have opened meanwhile are closed (lastCloses).
 type handOverTimes struct{ notice, closes, refresh, lastCloses time.Duration }
 
 // planHandOver divides two thirds of a stop's time. The rest is for the requests in flight.

@@ -11,13 +11,22 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// Kafka's clients keep their connections for as long as they work, so a gateway that joins the cluster would get hardly any load. Spreading
+// corrects that: a gateway that has clearly more connections than the new one closes those that reach connection.max.age.ms. Their clients
+// reconnect, and some arrive at the new gateway. A close disturbs a client, so at all other times old connections stay open.
+//
+// Package spread decides when to spread. This file gives it the numbers of connections, and publishes its decision for retireForAge
+// (retire.go), which closes them. The decision is made for each kind of client, a metadata.Client: a listener and a pool of gateways. The
+// successors for a kind of client are the other gateways that can serve it.
+
 // countsPerAge is how often the other gateways are asked for their connections within connection.max.age.ms.
 const countsPerAge = 10
 
 // spreading is what the spread.Machines have last decided.
 type spreading struct {
+	// isOn means that some gateway still waits for its share of the connections. Only a metric reads it.
 	isOn atomic.Bool
-	// closing has the clients whose aged connections are closed. Each map is immutable.
+	// closing is true for the kinds of client whose connections are closed when they reach their age. Each map is immutable.
 	closing atomic.Pointer[map[metadata.Client]bool]
 }
 
@@ -26,14 +35,15 @@ func (s *spreading) closes(client metadata.Client) bool {
 	return closing != nil && (*closing)[client]
 }
 
-// successorsByClient has the result of Server.successors for each kind of client.
+// successorsByClient has the successors for each kind of client. The inner map has the epoch of each one's registration, by gateway id.
 type successorsByClient map[metadata.Client]map[int32]int64
 
-// watchSpread owns a spread.Machine for each kind of client, which knows only the gateways that can serve it. It counts the
-// connections when that is due, and when those gateways change.
+// watchSpread runs until the server stops. It owns a spread.Machine for each kind of client, and updates them countsPerAge times within
+// connection.max.age.ms, and whenever the successors change.
 //
-// So only the listeners that a new gateway has count, and a gateway for one tenant's listener disturbs no other client. A new gateway that
-// does not answer counts as empty, so connections also spread while no coordinator forwards reports.
+// Each Machine knows only its own successors. So a new gateway that has just one tenant's listener disturbs no client of other listeners. A
+// new gateway that does not answer counts as empty, so connections also spread while no coordinator forwards the gateways' reports to each
+// other.
 func (s *Server) watchSpread() {
 	machines := map[metadata.Client]*spread.Machine{}
 	for _, client := range s.clients() {
@@ -55,6 +65,8 @@ func (s *Server) watchSpread() {
 	}
 }
 
+// decideSpread asks the other gateways for their numbers of connections, passes those to the machines, and publishes what the machines
+// decide.
 func (s *Server) decideSpread(machines map[metadata.Client]*spread.Machine, successors successorsByClient) {
 	var answers map[int32]report.Gateway
 	if successors.exist() {
@@ -85,8 +97,8 @@ func (s successorsByClient) exist() bool {
 	return false
 }
 
-// count adds up the connections of all clients that have the same gateways as one. A load balancer evens out their sum, and not
-// those of each listener.
+// count adds up one gateway's connections on all listeners that have the same successors as client. If two listeners lead to the same
+// gateways, a load balancer evens out the sum of their connections, and not those of each listener.
 func (s successorsByClient) count(client metadata.Client, byListener map[string]int) (sum int) {
 	for other, epochs := range s {
 		if maps.Equal(epochs, s[client]) {
@@ -96,11 +108,13 @@ func (s successorsByClient) count(client metadata.Client, byListener map[string]
 	return sum
 }
 
+// peer turns a successor's answer, which is zero if it gave none, into the input of the client's Machine.
 func (s successorsByClient) peer(client metadata.Client, epoch int64, answer report.Gateway) spread.Peer {
 	switch {
 	case answer.GatewayLoad == nil:
 		return spread.Peer{Epoch: epoch, Silent: true}
-	case answer.ListenerConnections == nil: // The total may be too high, which only spares connections.
+	case answer.ListenerConnections == nil:
+		// The gateway has sent only its total, which may include other listeners. It then looks fuller, so fewer connections are closed.
 		return spread.Peer{Epoch: epoch, Connections: answer.Connections}
 	}
 	return spread.Peer{Epoch: epoch, Connections: s.count(client, answer.ListenerConnections)}

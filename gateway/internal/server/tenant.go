@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file limits a tenant's connections in two ways. Its max.connections applies over all gateways, and is counted in the tenant's Tally.
+// Its share of this gateway's capacity keeps it from taking the connections that other tenants need. Beyond both, a small reserve admits
+// the chancery commands of the tenant's super user, who must be able to find out what has used up the connections.
+
 const (
 	// tenantRefusalDelay slows down clients that reconnect at once.
 	tenantRefusalDelay = time.Second

@@ -11,11 +11,12 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 )
 
-// A fetch that gets no records needs a confirmation before it ends. To end a poll for that costs three messages for each tenant and
-// fetch. So while fetches wait, one message asks a node about all of their subscriptions. It carries no records, and no fetch waits for
-// its answer: one that it has not confirmed in time ends its own poll.
+// A tail may tell a fetch that there are no records only after a confirmation: the node has said, after the fetch arrived, that the tail is
+// complete. Ending the subscription's standing poll would confirm that, but costs three messages for each tenant and fetch.
 //
-// A fetch whose wait is below about 200 ms, or whose fetch.min.bytes is above 1, always ends its own poll.
+// So while fetches wait, one message, the check, asks a node which of their subscriptions are unchanged. It carries no records, and no
+// fetch waits for its answer: a fetch that has not been confirmed in time ends its subscription's poll. A fetch whose wait is below about
+// 200 ms, or whose fetch.min.bytes is above 1, always does.
 
 const (
 	// checkInterval is the time between two such messages, and the least that a fetch waits before it is in one.
@@ -73,6 +74,8 @@ func (c *checker) tick() {
 	c.scheduleTick()
 }
 
+// check asks the node in one message about the subscriptions that are due, and confirms those that are unchanged. After an error it
+// confirms none.
 func (c *checker) check(subscriptions []*subscription) {
 	bySession := map[uint64]*subscription{}
 	now := time.Now()
@@ -105,12 +108,14 @@ func (c *checker) check(subscriptions []*subscription) {
 	}
 }
 
-// wantCheck is called with the mutex held, for a reader that begins to wait in a fetch.
+// wantCheck schedules a check for a reader that begins to wait in a fetch, unless the subscription has been confirmed since the fetch
+// began. The mutex is held.
 func (s *subscription) wantCheck(began, deadline time.Time) {
 	if !began.After(s.confirmedAt) {
 		return
 	}
 	checkAt := began.Add(max(deadline.Sub(began)-checkLead, checkInterval))
+	// If another reader already waits for a confirmation, the check comes at the earlier of their times.
 	anotherIsFirst := s.waiting > 1 && s.unconfirmedSince.After(s.confirmedAt)
 	if !anotherIsFirst {
 		s.unconfirmedSince = began

@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
+// An Account has one flow for each limit that applies to its connection. A flow is the connection's part in a limiter, which all
+// connections under that limit share. Handlers charge the account for what a request has used. A flow that has used more than its share
+// owes: the connection must then wait, and its client is told a throttle time.
+
 const (
 	// fetchSeconds is how much of a connection's rate one fetch may take.
 	fetchSeconds = 0.5
@@ -20,13 +24,15 @@ const (
 
 // Account binds a connection to its limits. Its methods are safe for concurrent use, and those that handlers call accept nil.
 type Account struct {
-	m      *Manager
-	who    Identity
+	m   *Manager
+	who Identity
+	// offset is that of the image from which the limits were read.
 	offset int64
 	usage  *usage
 	flows  []*flow
 	tally  *tenantusage.Tally
-	// nearlyFullRate is the tally's at the time of binding.
+	// nearlyFullRate is the lower rate at which a tenant that has almost used up its storage may produce, as tally gave it at the time of
+	// binding.
 	nearlyFullRate int64
 }
 
@@ -130,7 +136,8 @@ func (a *Account) Owes(of Set) bool {
 	return slices.ContainsFunc(a.all(), func(f *flow) bool { return of&(1<<f.resource) != 0 && f.owes.Load() })
 }
 
-// longest returns the flow with the longest wait; nil if none has to wait.
+// longest returns the flow with the longest wait, or nil if none has to wait. tell is the longest throttle time to announce, which may be
+// shorter than wait.
 func (a *Account) longest(now time.Time, of Set) (worst *flow, wait, tell time.Duration) {
 	for _, f := range a.all() {
 		if of&(1<<f.resource) == 0 || !f.owes.Load() {
@@ -176,6 +183,7 @@ func (a *Account) sleep(ctx context.Context, f *flow, began time.Time, wait time
 // FetchBytes bounds the size of the next fetch. It is 0 while the connection must wait.
 func (a *Account) FetchBytes() int32 { return a.readBytes(Reads) }
 
+// readBytes returns how many bytes the next read may have under the limits in a set, or 0 while the connection must wait.
 func (a *Account) readBytes(of Set) int32 {
 	bound := float64(math.MaxInt32)
 	for _, f := range a.all() {
@@ -183,6 +191,8 @@ func (a *Account) readBytes(of Set) int32 {
 			continue
 		}
 		f.mu.Lock()
+		// A read gets the connection's share of what the limit allows in fetchSeconds. It gets at least leastFetchBytes, but never more
+		// than the whole.
 		whole := f.perSecond * fetchSeconds
 		bound = min(bound, whole, max(leastFetchBytes, whole*min(f.share, 1/float64(max(1, f.users)))))
 		f.mu.Unlock()

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
+// This file has a gateway's part of two reports. Throttles lists the limits in use, with their rates and when they last held a client back.
+// History serves the dry run of a quota: it returns what the clients that a proposed quota would cover have used lately.
+
 // Throttles is this gateway's part of report.Throttles. The query's User is a stored name; the rows have the tenant's names.
 func (m *Manager) Throttles(_ context.Context, q report.ThrottlesQuery) report.Result[report.Throttle] {
 	var user, clientID *string

@@ -26,16 +26,19 @@ type history struct {
 
 type usage struct {
 	connections atomic.Int64
-	unsampled   [resources]atomic.Int64
+	// unsampled is what the client has used since the last slot ended.
+	unsampled [resources]atomic.Int64
 	// slots are those with traffic, oldest first. The history's mutex guards them; an element never changes.
 	slots []slot
 }
 
+// slot is what a client has used in one clientquota.SlotLength. used is indexed by Resource, and has only the resources before Mutations.
 type slot struct {
 	startUnix int64
 	used      [Mutations]float32
 }
 
+// open returns a client's usage, and counts one more connection for it. If the history is full, the usage is not kept in it.
 func (h *history) open(now time.Time, who Identity) *usage {
 	who.User = clientquota.Shorten(who.User)
 	who.ClientID = clientquota.Shorten(who.ClientID)
@@ -57,6 +60,8 @@ func (h *history) open(now time.Time, who Identity) *usage {
 // slotStart aligns slots to the wall clock, so that those of several gateways add up.
 func slotStart(t time.Time) int64 { return t.Truncate(clientquota.SlotLength).Unix() }
 
+// sample ends the current slot once its time is over, drops slots that are older than historyLength, and forgets clients that have nothing
+// left.
 func (h *history) sample(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

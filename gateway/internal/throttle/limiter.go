@@ -15,6 +15,11 @@ import (
 	"chancery.example/chancery.git/services/quota/quotashare"
 )
 
+// A limiter enforces one limit for all connections that share it, and a flow is one connection's part in it. The arithmetic is in the
+// limiter's scheduler. For a quota of this gateway alone that is a Window, which works as in Kafka. For a limit over all gateways it is a
+// Pace, which holds each flow to the share that the allocator in the controller has granted. A large request waits for its turn before it
+// is read (turn.go).
+
 const (
 	// rateSmoothing is the time constant of displayed rates.
 	rateSmoothing = 5 * time.Second
@@ -41,8 +46,9 @@ type turnQueue interface {
 
 // limiter enforces one Limit.
 type limiter struct {
-	key         Key
-	resource    Resource
+	key      Key
+	resource Resource
+	// id names a cluster-wide limit to the allocator. It is a hash, so that all gateways arrive at the same one.
 	id          uint64
 	connections atomic.Int64
 	// large is the cost from which a request takes turns.
@@ -58,13 +64,15 @@ type limiter struct {
 	value, perSecond float64
 	entity           metadata.QuotaEntity
 	offset           int64
-	// share and clusterLoad are the allocator's.
+	// share is the part of the limit that each flow may use, and clusterLoad the usage of all gateways as a multiple of the limit. Both
+	// come from the allocator.
 	share, clusterLoad float64
 	// users counts the open connections that have been charged.
 	users int
 	// evadedUntil is the end of the longest wait that a connection has cut short by closing. Only a Window keeps it.
 	evadedUntil time.Time
 
+	// The fields below are for reports, logs and the expiry of the limiter. unsampled is the usage that rate does not include yet.
 	unsampled, rate              float64
 	createdAt, sampledAt, usedAt time.Time
 	throttledAt                  time.Time
@@ -148,6 +156,7 @@ func (l *limiter) status(gatewayID int32, viewer tenant.Prefix) report.Throttle 
 	return s
 }
 
+// charge adds a cost to the flow, and notes whether the flow must wait for it.
 func (f *flow) charge(now time.Time, cost float64, m *Manager) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -160,11 +169,13 @@ func (f *flow) charge(now time.Time, cost float64, m *Manager) {
 	f.usedAt = now
 	f.lastCost.Store(int64(cost))
 	f.unsampled += cost
+	// The controller enforces the quota on mutations; see Account.Impose.
 	if f.resource == Mutations {
 		return
 	}
 	if f.resource == RequestTime {
-		// Its waits are capped, so unbounded debt would never be paid off.
+		// As in Kafka, a wait for request time lasts one window at most. Unbounded debt would thus never be paid off, so the charge is
+		// capped too.
 		cost = min(cost, f.perSecond*(m.span+m.window).Seconds())
 		if f.scheduler.Delay(now, &f.place) > m.window {
 			f.owes.Store(true)

@@ -8,6 +8,11 @@ import (
 	"chancery.example/chancery.git/services/quota/quotashare"
 )
 
+// Throttling a connection after its request would leave each connection one request ahead of the quota: 20 producers under 1 MB/s could
+// store 20 MB at once. So a connection's first request, and each large one, waits in the limiter's queue before it is read. It has its turn
+// when the limit has paid for the requests before it. The client does not know of that wait, so the wait ends before the client would give
+// up.
+
 const (
 	usualMaxBatchBytes = 1 << 20
 	// defaultTurnWait is how long a request without a timeout of its own waits for its turn. The least patient client is kafka-go,
@@ -103,6 +108,7 @@ func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Outcome) 
 				break
 			}
 			result = AfterWait
+			// A request with acks=0 has no deadline, because its client waits for no answer.
 			if interrupted := ctx.Err() != nil; interrupted || !r.Unacknowledged && !now.Before(deadline) {
 				if f.giveUp(now, wait, r, interrupted) {
 					return a, Refused
