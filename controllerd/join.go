@@ -22,6 +22,10 @@ import (
 	"chancery.example/chancery.git/services/rpc/controllerclient"
 )
 
+// A controller without a metadata log must not found a quorum of its own if the cluster has one. It waits as a candidate instead, and keeps
+// asking the active controller whether it has been admitted (join). An operator admits it, with Kafka's tool or with 'chancery controllerd
+// join', which calls Join.
+
 // candidate is a controller without a log that waits to be admitted to an existing quorum.
 type candidate struct {
 	// targets are the gRPC addresses of the quorum's controllers.

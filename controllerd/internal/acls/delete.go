@@ -29,6 +29,7 @@ type deletable struct {
 
 // aclCandidates indexes the ACLs for one request, so that a filter is compared only with those that it may match.
 type aclCandidates struct {
+	// covering has the ACLs that can apply to a resource of another name than their own: prefixed ones, and the wildcard.
 	all, covering               []*deletable
 	byName, byPrincipal, byHost map[string][]*deletable
 }
@@ -47,7 +48,8 @@ func (c *aclCandidates) add(d *deletable) {
 	c.byName[d.Name] = append(c.byName[d.Name], d)
 }
 
-// reachable indexes the ACLs that a client's filters can reach.
+// reachable indexes the ACLs that a client's filters can reach: those of its own tenant. A client outside tenants also reaches a tenant's
+// ACLs by naming their principal.
 func reachable(image *metadata.Image, filters []kmsg.DeleteACLsRequestFilter, client tenant.Prefix) *aclCandidates {
 	named := map[string]bool{}
 	for _, f := range filters {

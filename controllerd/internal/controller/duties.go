@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
+// This file has what the active controller does besides deciding on requests: the timed work of its event loop, such as fencing silent
+// members and balancing leaders, the wait for the leaders of new partitions, and snapshots of the metadata. t.run(nil, ...) makes a
+// decision that no request waits for.
+
 const (
 	// leaderWait bounds how long an answer waits for the leaders of new partitions: longer than a live node needs, but short
 	// enough that a hung node does not stall everyone.

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
+// The controller whose embedded etcd leads the quorum should be the active one. etcd's own word on who leads can be stale, so a member also
+// needs a lease: it counts as in contact only for a while after a majority has last confirmed its view.
+
 const (
 	// leadershipPoll is how often a controller looks whether it has lost the lead, which no event of etcd reports.
 	leadershipPoll = 100 * time.Millisecond
@@ -54,7 +57,8 @@ func (m *Member) confirm(ctx context.Context) {
 	}
 }
 
-// watchLeader reports whether this member leads.
+// watchLeader sends on m.leadership whether this member leads, whenever that changes and after each election. It first takes out a value
+// that nobody has read, so the channel has only the latest.
 func (m *Member) watchLeader() {
 	server := m.etcd.Server
 	changed := server.LeaderChangedNotify()

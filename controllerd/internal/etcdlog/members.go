@@ -123,7 +123,8 @@ func (m *Member) Voters(ctx context.Context) ([]metalog.Voter, error) {
 	return voters, nil
 }
 
-// Members returns the member list that a joining member needs.
+// Members returns the member list that a joining controller needs to start its etcd. It returns nil while that controller has not been
+// admitted.
 func (m *Member) Members(ctx context.Context, id int32, directoryID uuid.UUID) ([]metalog.Member, error) {
 	all, err := m.members(ctx)
 	if err != nil {

@@ -21,6 +21,9 @@ import (
 	"chancery.example/chancery.git/services/access/mtls"
 )
 
+// This file has the connections between the controllers' etcd members: the addresses at which they dial each other, with or without TLS,
+// and the port that each serves.
+
 // peerReadTimeout is etcd's own limit for one request of a peer, which may carry a whole snapshot.
 const peerReadTimeout = 5 * time.Minute
 

@@ -12,6 +12,11 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
+// A path leads from one member of the cluster, the caller, to another, the callee. Callers report the paths that they find broken, and a
+// path goes through these states. It is up until a report has settled, which means that it has stood for pathSettleTime. It is then down
+// until the caller withdraws the report, and then on probation, until it has worked for long enough to be up again. A report during
+// probation is a relapse, and takes the path down at once.
+
 const (
 	// pathSettleTime lets all callers report a fault before anybody is blamed for it, and lets them withdraw their reports of a
 	// process that was only paused.
@@ -104,6 +109,7 @@ func (t *Tracker) Report(image metadata.Reader, now time.Time, req *controllerv1
 
 // Rate advances each path's state, and returns those that are not up, with the members to avoid.
 func (t *Tracker) Rate(m Members) metadata.Reachability {
+	// The first loop forgets the paths that no longer matter, and finds out whether the report on any path that is still up has settled.
 	settled := false
 	for path, h := range t.paths {
 		if m.Now.Sub(h.reported) > pathReportLife {

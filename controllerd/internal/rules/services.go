@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file has the membership of the services that keep no state on disk: gateways, coordinators, and tiering and mirroring instances. An
+// instance registers as fenced, and is unfenced once a heartbeat shows that it has caught up with the metadata. If its heartbeats stop, it
+// is fenced, and its shards, the partitions of internal topics that it owns, go to other instances.
+
 // forgottenAfter is the number of session timeouts after which a fenced service is unregistered: most never return under the same
 // id. Until then it is reported as missing, unless a new instance takes its place.
 const forgottenAfter = 100

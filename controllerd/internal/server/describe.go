@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
+// This file answers DescribeQuorum and DescribeCluster as a KRaft controller would, although etcd runs the quorum. The voters are the
+// controllers. The observers are the storage nodes that follow the metadata log, and the controllers that wait to join.
+
 const (
 	clusterMetadata = "__cluster_metadata"
 	// controllerListener is the name under which clients see the endpoints of controllers.
