@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// With KIP-714, clients push their own metrics to the broker. A subscription is a config resource that says which clients should push which
+// metrics, and how often. This file parses the subscriptions, and finds what those that match a client want of it.
+
 // longestIntervalMs is the default of interval.ms. As in Kafka, a subscription can only shorten it.
 const longestIntervalMs = 300_000
 
@@ -138,6 +141,7 @@ func (s *subscriptions) of(img metadata.Reader, c Client, instance uuid.UUID) wa
 	if seen["*"] {
 		w.metrics = []string{"*"}
 	}
+	// The id is derived from what is wanted, so it changes with that, and all gateways arrive at the same one.
 	w.id = int32(crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %d %q", instance, w.intervalMs, w.metrics)))
 	return w
 }

@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// This file encodes the Fetch response by hand, so that the records become part of the message without being copied. In a flexible version,
+// each struct ends with its number of tagged fields, which is the 0 that is appended in several places.
+
 // response builds the response, which takes the records over.
 func (f *fetching) response(answer fetchsession.Answer) *wire.Message {
 	v := f.r.Version
@@ -152,7 +155,7 @@ func (f *fetching) appendTags(m *wire.Message, i int) {
 	}
 	b := append(m.B, count)
 	if diverging {
-		b = append(b, 0, 13)
+		b = append(b, 0, 13) // Tag 0 is DivergingEpoch, and 13 is its size.
 		b = wire.AppendInt32(b, res.Diverging.Epoch)
 		b = wire.AppendInt64(b, res.Diverging.EndOffset)
 		b = append(b, 0)

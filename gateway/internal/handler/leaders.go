@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// Requests such as ListOffsets name partitions, and must be answered by their leaders. This file has what their handlers share: it groups
+// the partitions by leader, asks the leaders concurrently, and asks again for a while if a leader changes or does not answer.
+
 const (
 	// leaderWait bounds a lookup such as ListOffsets, including its retries while the leader does not answer.
 	leaderWait = 5 * time.Second
@@ -75,6 +78,9 @@ func callLeaders[Q any, R leaderResult](ctx context.Context, h *Handlers, r *Req
 		img := h.Image()
 		askLeaders(ctx, h, r, r.Topics(img), calls, ask)
 		settleCalls(calls, h.Now().Sub(began) >= inbound.UnknownTopicGrace)
+		// After the time of an orderly change of leader, the gateway stops retrying a call whose partition has no leader or is recovering.
+		// It stops all retries if the client's view is folded: the client reaches several nodes through this one connection, so the wait
+		// would hold up their partitions too.
 		if h.Now().Sub(began) >= inbound.HandoverWait {
 			folded := h.Folded(img, r)
 			for i := range calls {

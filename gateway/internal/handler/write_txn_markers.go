@@ -27,7 +27,7 @@ type markerTarget struct {
 	id    int32
 }
 
-// markerPart is what one of them writes, and where its responses belong.
+// markerPart is the markers that one target writes. places has, for each of them, the error code in the response that takes its outcome.
 type markerPart struct {
 	markers []kmsg.WriteTxnMarkersRequestMarker
 	places  []*int16

@@ -27,6 +27,9 @@ import (
 	rules "chancery.example/chancery.git/services/schema/registry"
 )
 
+// This file takes an HTTP request as far as the registry's rules: it authenticates the user by the rules of a Kafka listener, chooses the
+// tenant's log, applies the limits on requests, and sends the response. exchange.go decides on the request.
+
 const (
 	contentType = "application/vnd.schemaregistry.v1+json"
 	// clientID is what quotas and the audit log see.
@@ -165,6 +168,7 @@ func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
 		send(rules.Refusal(errBusy))
 		return
 	}
+	// A lasting answer is one that never changes, such as the schema of a known id. It needs no catching up with the topic, and no slot.
 	if x.MayBeLasting() {
 		resp := x.try()
 		if resp.Freshness == rules.Lasting {
@@ -192,6 +196,8 @@ func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
 	send(resp)
 }
 
+// newExchange finds the registry that a request is for, and prepares the checks of its ACLs. That is the user's own registry, unless the
+// path names a tenant, which only the operator's users may do, or a topic that is shared with the user's tenant.
 func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 	name, err := u.kafka.Tenant(u.origin, u.principal)
 	if errors.Is(err, tenant.ErrSuspended) {

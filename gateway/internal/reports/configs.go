@@ -15,6 +15,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file has the reports on the cluster's configuration: dynamic configs that have no effect, the cluster-wide settings, where the
+// processes' config files disagree with them, and the processes themselves. The gateway answers from its image, in which each process has
+// declared its file.
+
 func ignoredConfigs(_ context.Context, r request, _ report.Query) (out report.Result[report.IgnoredConfig], _ error) {
 	image := r.from.Image()
 	for _, node := range image.ConfigResources(metadata.ResourceBroker) {
@@ -57,6 +61,7 @@ func whyIgnored(image metadata.Reader, node, key string) string {
 
 func isConnectionLimit(key string) bool { return configdef.Matches(connectionLimits, key) }
 
+// firstWithConnectionLimits returns the id of the first storage node that has a dynamic connection limit, or "" if none has.
 func firstWithConnectionLimits(image metadata.Reader) string {
 	for _, b := range image.Brokers() {
 		node := strconv.Itoa(int(b.ID))
@@ -83,7 +88,8 @@ func settings(_ context.Context, r request, q report.SettingsQuery) (out report.
 	return out, nil
 }
 
-// aclDefault leaves out where the value comes from, because that names the operator's processes.
+// aclDefault returns only the setting that decides on resources without ACLs, which tenants may see too. It leaves out where the value
+// comes from, because that names the operator's processes.
 func aclDefault(r request) (out report.Result[report.Setting], _ error) {
 	if err := r.needCluster(acl.Describe); err != nil {
 		return out, err
@@ -138,7 +144,8 @@ func hiddenClients(_ context.Context, r request, _ report.Query) (out report.Res
 	return out, nil
 }
 
-// drainOf looks at all topics, of which the client may see only some.
+// drainOf says whether a storage node is being drained, or is drained already. It looks at all topics, of which the client may see only
+// some.
 func drainOf(image metadata.Reader, node int32) report.Drain {
 	if _, leaving := metadata.LeavingBy(image, node); !leaving {
 		return ""
