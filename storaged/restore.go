@@ -60,6 +60,8 @@ func CheckRestore(paths []string, nodeID int32, from *backup.Inventory) error {
 	return nil
 }
 
+// restoreLog creates one replica's log. A tiered partition, which has epochs, starts empty behind its last remote segment. A shard of
+// __remote_log_metadata gets the records in from.Values.
 func restoreLog(dirs *logdir.Set, from backup.Log, nowMs int64) (err error) {
 	if from.Topic != filepath.Base(from.Topic) {
 		return errors.New("invalid topic name")

@@ -13,6 +13,7 @@ import (
 // slowerBy is how many times longer than another follower a slow one takes. If all are late, the leader is slow or the cluster is full.
 const slowerBy = 4
 
+// waitTotals counts the appends for which one follower was the last to confirm, and the time that they have waited.
 type waitTotals struct {
 	appends, microseconds int64
 	// quickest is the shortest wait since the sample before, or 0.
@@ -57,7 +58,8 @@ func (m *Monitor) sampleWaits() {
 	m.slowFor = slowFor
 }
 
-// wasSlow judges a follower by the appends between two samples.
+// wasSlow judges a follower by the appends between two samples. It is slow if its distance does not explain their wait, and they have
+// waited slowerBy times as long as for the quickest other follower.
 func wasSlow(follower int32, before, after map[int32]waitTotals, roundTripMs float64) bool {
 	mean := after[follower].meanMsSince(before[follower])
 	return !report.IsDueToDistance(mean, roundTripMs) && mean >= slowerBy*quickestOtherMs(follower, before, after)
@@ -77,8 +79,9 @@ func quickestOtherMs(follower int32, before, after map[int32]waitTotals) float64
 	return lowest
 }
 
-// roundTripMs bounds the distance to a follower from above. Probes do not wait for its disk. But they come at round times, so all may
-// fall into the pauses of a process that stalls regularly, while some append does not. The mutex is held.
+// roundTripMs is an upper bound of the network's round trip to a follower: the quickest recent probe or append. Probes usually win,
+// because they do not wait for the follower's disk. But they come at regular times, so all of them may fall into the pauses of a process
+// that stalls regularly, while some append gets through. The mutex is held.
 func (m *Monitor) roundTripMs(follower int32, current map[int32]waitTotals) float64 {
 	shortest := m.roundTrip(follower)
 	for _, totals := range append(m.waits[:], current) {

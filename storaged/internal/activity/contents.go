@@ -17,6 +17,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// This file lets an operator check that the replicas of a partition have the same records. Each node reads its own log as a
+// read_committed consumer would, and answers with a digest of each record: its offset, and hashes of its key and value. The caller
+// compares the digests.
+
 // One answer covers at most contentsBytes of the log, and ends after maxDigests records or after maxHashedBytes of their contents.
 const contentsBytes, maxDigests, maxHashedBytes = 4 << 20, 32 << 10, 64 << 20
 
@@ -37,6 +41,8 @@ func (m *Monitor) contents(_ context.Context, q report.ContentsQuery) (out repor
 	return out
 }
 
+// describeContents fills in a replica's offsets, and the digests from the offset that read names for this node. If it names none, the row
+// has RetainedOffset instead.
 func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead, row *report.ReplicaContents) (err error) {
 	v := r.View()
 	l := r.Log()
@@ -70,7 +76,9 @@ func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead,
 	return cmp.Or(err, digestErr)
 }
 
-// retainedOffset leaves a minute for the clocks of the other replicas. What a size limit keeps depends on where they roll.
+// retainedOffset returns the first offset that retention cannot have deleted on any replica, or math.MaxInt64 if there is none. It leaves
+// a minute for the clocks of the other replicas. Under a size limit no offset is certain, because what stays depends on where each
+// replica rolls its segments.
 func retainedOffset(l *log.Log, v *replica.View, now time.Time) (int64, error) {
 	switch c := l.Config(); {
 	case !c.CleanupDelete || c.RetentionMs < 0 && c.RetentionBytes < 0:

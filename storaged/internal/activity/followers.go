@@ -14,6 +14,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// This file has two reports about followers: which ones lag behind their leaders, and which ones make acks=all wait.
+
 const (
 	// inspectTimeout bounds the wait for the replicas' loops.
 	inspectTimeout = time.Second
@@ -21,7 +23,9 @@ const (
 	normalLagSeconds = 1
 )
 
-// stragglers asks only the leaders whose view shows that they have any.
+// stragglers returns the followers that are behind or outside the ISR, in those of some replicas that lead. Only a replica's loop knows
+// them, so it asks just the leaders whose view shows uncommitted records or an incomplete ISR. gaps counts those that do not answer in
+// time.
 func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, gaps report.Gaps) {
 	of = slices.DeleteFunc(of, func(r *replica.Replica) bool {
 		v := r.View()

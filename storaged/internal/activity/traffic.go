@@ -30,6 +30,8 @@ func counters(r *replica.Replica) [len(counts{})]*atomic.Int64 {
 	return [...]*atomic.Int64{&a.BytesIn, &a.RecordsIn, &a.BytesOut, &a.RecordsCopied}
 }
 
+// sampleTraffic ends an interval. It moves each replica's counters into the current slot of two rings: recent, by replica, and history,
+// by topic. That slot is cleared first, and a ring with nothing left is dropped. The mutex is held.
 func (m *Monitor) sampleTraffic(all []*replica.Replica, elapsed time.Duration) {
 	maps.DeleteFunc(m.recent, func(_ *replica.Replica, ring *[windowSlots]counts) bool {
 		ring[m.samples%windowSlots] = counts{}
@@ -60,6 +62,7 @@ func (m *Monitor) sampleTraffic(all []*replica.Replica, elapsed time.Duration) {
 	}
 }
 
+// entry returns a map's value for a key, and creates it if there is none.
 func entry[K comparable, V any](m map[K]*V, key K) *V {
 	if m[key] == nil {
 		m[key] = new(V)

@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// A group's lag in offsets overstates what it has left to read if the log is compacted or has transactions. This file counts the records
+// themselves. It reads a small probe first. If that has neither gaps nor transactions, each further offset is taken for one record.
+// Otherwise the batches are read and counted.
+
 const (
 	// probeBytes is read to find the first record, and whether offsets and records correspond one to one.
 	probeBytes = 16 << 10
@@ -98,6 +102,8 @@ func (c *count) add(got chunk, codecs *recordbatch.Codecs) error {
 
 func hasGaps(h recordbatch.Header) bool { return h.Count() != h.LastOffsetDelta()+1 }
 
+// addBatch counts one batch. Only the first batch with records is special, since the count may begin inside it and needs the first
+// timestamp. It is decompressed unless its header tells both closely enough.
 func (c *count) addBatch(batch []byte, codecs *recordbatch.Codecs) error {
 	h := recordbatch.Header(batch)
 	_, hasHorizon := h.DeleteHorizon() // It takes the place of the base timestamp.

@@ -136,6 +136,7 @@ func (m measurement) end() int64 {
 	return m.view.LastStable
 }
 
+// from returns the backlog from one offset on. Offsets that could not be read in time count as one record each, and make it an estimate.
 func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
 	end := m.end()
 	out := &reportv1.Backlog{TimestampMs: recordbatch.NoTimestamp}
@@ -154,6 +155,7 @@ func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
 	return out
 }
 
+// count extends the cached count from an offset as far as the request's time allows.
 func (m measurement) count(ctx context.Context, offset int64) count {
 	k := key{TopicIDPartition: m.replica.Key(), leaderEpoch: m.view.LeaderEpoch, offset: offset, uncommitted: m.uncommitted}
 	log := m.replica.Log()

@@ -33,7 +33,8 @@ func floorOf(u balance.Urgency, lowest int64) float64 {
 	}
 }
 
-// budget is the rate at which a node sends, or receives, the backlog of new replicas.
+// budget is the rate at which a node sends, or receives, the backlog of new replicas. Two things limit it. The governor slows the copying
+// down while it delays producers, but not below a floor. The ceiling is the operator's.
 type budget struct {
 	mu       sync.Mutex
 	governor pacer.Governor
@@ -63,13 +64,13 @@ func (b *budget) appended(now time.Time, latency time.Duration, besideMoves bool
 	b.governor.Produced(now, latency)
 }
 
-// grant is a turn in the budget. Turns come in the order of asking, so that no move starves.
+// grant allows one fetch of about bytes, from the time at on. Grants come in the order of asking, so that no move starves.
 type grant struct {
 	bytes int
 	at    time.Time
 	// ceiling is the one under which it was given.
 	ceiling int64
-	// unpaced means that only the ceiling has counted it.
+	// unpaced means that the governor has not counted it, but only the ceiling. That is for a replica which makes up for a lost one.
 	unpaced bool
 }
 

@@ -47,6 +47,7 @@ func (c *Copy) Wait(now time.Time, offset, end int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.observe(offset, end)
+	// The next fetch is free if producers have earned as many offsets as the last fetch has copied.
 	if !c.free && c.grant.bytes == 0 && c.fetchOffsets > 0 && c.freeOffsets >= c.fetchOffsets {
 		c.free = true
 	}
@@ -57,6 +58,8 @@ func (c *Copy) Wait(now time.Time, offset, end int64) time.Duration {
 	return min(max(0, c.grant.at.Sub(now)), recheckTime)
 }
 
+// observe takes the replica's position and the partition's end. It credits the offsets that producers have added, notices when the
+// replica has caught up, and closes the account of the last fetch if the position has moved.
 func (c *Copy) observe(offset, end int64) {
 	if c.end != UnknownEnd && end > c.end {
 		c.freeOffsets += end - c.end

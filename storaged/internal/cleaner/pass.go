@@ -33,7 +33,11 @@ const spillFactor = 8
 // checkEvery is the number of bytes between cancellation checks.
 const checkEvery = 64 << 10
 
-// pass is one cleaning of one log.
+// pass is one cleaning of one log. It has two phases:
+//
+//   - The first (compaction.Pass.FindSuperseded) reads the dirty range, which no earlier pass has cleaned, and finds the records that a
+//     later record of the same key replaces. It keeps the keys in the offset map, and spills them to a scratch file if that is full.
+//   - The second (rewrite) copies the records that stay into new segments, and swaps those in for the old ones, the sources.
 type pass struct {
 	ctx      context.Context
 	cleaning *log.Cleaning
@@ -46,10 +50,13 @@ type pass struct {
 	replace func(func() error) error
 
 	compaction compaction.Pass
-	unchecked  int64
+	// unchecked counts the bytes since spent last checked for cancellation.
+	unchecked int64
 	// out is the output segment, created at the first retained batch.
-	out     *log.CleanedSegment
+	out *log.CleanedSegment
+	// outputs counts the segments that the current group has produced.
 	outputs int
+	// changed means that the current group's output differs from its sources: a batch has changed, or several sources are merged.
 	changed bool
 }
 
@@ -65,10 +72,12 @@ func (p *pass) run(b log.CleanBounds) (int64, error) {
 		p.compaction.Segments = append(p.compaction.Segments, compaction.Segment{Base: s.Base, End: s.End})
 	}
 	defer func() { p.stats.Stats = p.compaction.Stats }()
+	// The first phase. Its end is below the end of the bounds if there were too many keys.
 	end, err := p.compaction.FindSuperseded()
 	if err != nil {
 		return 0, err
 	}
+	// The second phase, for one group of neighboring segments at a time.
 	for first := 0; first < len(sources) && sources[first].Base < end; {
 		count := groupFrom(sources[first:], end, b.Config.SegmentBytes, b.Config.SegmentIndexBytes)
 		if err := p.rewrite(first, count); err != nil {
@@ -126,6 +135,8 @@ func (p *pass) rewrite(first, count int) error {
 	p.outputs = 1
 	p.changed = count > 1
 	last := p.cleaning.LastRecords()
+	// To purge is to drop a tombstone or a transaction marker. From PurgeLimit on they all stay, because a follower that is behind has
+	// not copied them yet. It would otherwise keep a deleted value, or an open transaction, for ever.
 	rules := compaction.Rules{
 		NowMs: p.nowMs, MarkersExpireMs: p.nowMs, DeleteRetentionMs: p.cleaning.Config().DeleteRetentionMs, PurgeLimit: p.cleaning.PurgeLimit(),
 		KeepsHeader: func(h recordbatch.Header) bool { return p.keepsHeader(h, last) },
@@ -135,6 +146,7 @@ func (p *pass) rewrite(first, count int) error {
 			return err
 		}
 	}
+	// The one new segment equals the one old segment, so there is nothing to swap.
 	if !p.changed && p.outputs == 1 {
 		p.cleaning.Discard()
 		return nil
@@ -150,6 +162,7 @@ func (p *pass) begin(base int64) (err error) {
 	return err
 }
 
+// rewriteSource filters the batches of one old segment into p.out, and begins another output segment whenever that is full.
 func (p *pass) rewriteSource(source int, rules *compaction.Rules) error {
 	p.compaction.Enter(source)
 	modified := p.cleaning.Sources()[source].Modified
@@ -162,6 +175,8 @@ func (p *pass) rewriteSource(source int, rules *compaction.Rules) error {
 			return err
 		}
 		if kept.PurgedBelow > 0 {
+			// The log remembers how far it has purged, to recognize a follower that has missed a tombstone or a marker. Purged takes the
+			// offset of the dropped record, and PurgedBelow is the offset after it.
 			p.cleaning.Purged(kept.PurgedBelow - 1)
 		}
 		p.changed = p.changed || kept.Changed
@@ -181,6 +196,7 @@ func (p *pass) rewriteSource(source int, rules *compaction.Rules) error {
 		if err := p.out.Append(kept.Batch); err != nil {
 			return err
 		}
+		// The batch is an abort marker, and the pass has seen records of its transaction. Readers need it in the transaction index.
 		if kept.HasRecords {
 			p.out.AppendAborted(*kept.Aborted)
 		}
@@ -196,6 +212,7 @@ func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]producerstate.La
 			if r.LastOffset >= 0 && h.LastOffset() == r.LastOffset {
 				return true
 			}
+			// The producer has written no data in its current epoch, so only a marker shows that epoch.
 			if r.LastOffset < 0 && h.IsControl() && h.ProducerEpoch() == r.Epoch {
 				return true
 			}

@@ -28,7 +28,7 @@ const (
 	// leastUnmeasuredBytes and an eighth of a directory may be written before it is measured again. Writes overstate the growth if
 	// they land in blocks that a file has already.
 	leastUnmeasuredBytes = 256 << 10
-	// restFactor is how many times as long as it took to measure a directory passes before it is measured again.
+	// A directory rests for restFactor times as long as its measurement took, up to maxRest, before it is measured again.
 	restFactor, maxRest = 20, 10 * time.Second
 )
 
@@ -64,7 +64,7 @@ func New(fsys vfs.FS, add func(p tenant.Prefix, bytes int64)) *Meter {
 	return &Meter{fs: fsys, add: add, dirs: map[string]*dir{}, stale: map[string]map[*dir]struct{}{}}
 }
 
-// replicaDirOf returns the directory of a tenant's replica that a name is, or is in; empty if there is none.
+// replicaDirOf returns the directory of a tenant's replica, given its own path or that of a file in it; empty for any other path.
 func replicaDirOf(name string) string {
 	for range 2 {
 		if tenant.PrefixOf(filepath.Base(name)) != "" {

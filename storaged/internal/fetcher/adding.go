@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/catchup"
 )
 
+// This file is about the replicas that the balancer adds. Their fetches are paced, so that they do not delay producers. In a tiered
+// partition, such a replica need not copy what the object store has. So it first has the leader roll its active segment, and waits for
+// the upload, after which hardly anything is left to copy.
+
 const (
 	// What is not remote yet is worth an upload if it is more than minUploadBytes, and more than 1/uploadParts of the leader's log.
 	minUploadBytes, uploadParts = 256 << 10, 32
@@ -48,6 +52,8 @@ func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescri
 	var last *storagev1.TierDescription
 	began := time.Now()
 	patience := uploadPatience
+	// roll asks the leader to close its active segment with the next description. target is then the start of the new active segment,
+	// which the uploads must reach; it is -1 before the roll.
 	roll := false
 	target := int64(-1)
 	for w.has(p) {
@@ -88,7 +94,8 @@ func (w *worker) has(p *part) bool {
 	return !p.removed
 }
 
-// describeBehindRemote returns nil after any failure. The usual one is a leader that has not learned of its epoch yet.
+// describeBehindRemote asks the leader where a replica could start if it left all remote segments to the store. It returns nil after any
+// failure. The usual one is a leader that has not learned of its epoch yet.
 func (w *worker) describeBehindRemote(ctx context.Context, p *part, roll bool) *storagev1.TierDescription {
 	ctx, cancel := context.WithTimeout(ctx, w.config.Timeout)
 	defer cancel()

@@ -15,9 +15,11 @@ import (
 type round struct {
 	worker *worker
 	writes *writes
-	// again are the partitions whose next position the leader waits for, except those that write first.
+	// again are the partitions whose next position the leader waits for, except those that write first. lost are those whose position is
+	// outside the leader's log, and tiered those whose next records the leader has only in the remote tier.
 	again, lost, tiered []*part
-	parked              []parked
+	// parked are the results with references to the relay, whose records must be fetched from there before they can be written.
+	parked []parked
 }
 
 // fetch sends a fetch to the leader and dispatches the response.

@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// A follower of a tiered partition need not copy the records that the object store has: it can skip them, and start its log behind them.
+// An empty replica does so to catch up sooner. One whose next records have left the leader's disk has no other choice. Either first has
+// the store confirm the skipped records, because a replica's copy may be the last one.
+
 const (
 	// repairPollInterval is how often a replica looks whether the remote tier has been repaired.
 	repairPollInterval = 10 * time.Second
@@ -27,8 +31,8 @@ const (
 // ErrNotInTier means that the remote tier has answered, and lacks records or cannot read them.
 var ErrNotInTier = errors.New("the remote tier lacks records that a replica has")
 
-// skipIfEmpty is the rule for every empty replica of a tiered partition, whatever has emptied it: it fetches only once it knows how
-// much it can leave to the store. One in the ISR has nothing to skip, and producers would wait for it. The caller holds mu.
+// skipIfEmpty holds back the first fetch of an empty replica of a tiered partition, whatever has emptied it, until it knows how much it
+// can skip. A replica in the ISR has nothing to skip, and producers would wait for it. The caller holds mu.
 func (w *worker) skipIfEmpty(p *part) {
 	r := p.replica
 	if !r.Tiered() || !r.Empty() || p.skipping.Load() || p.decidedAt == r.View().LogEnd || w.config.InSync(r.Key()) {
@@ -121,8 +125,8 @@ func (w *worker) skipRemote(p *part, d *storagev1.TierDescription) bool {
 	return p.skips(d) && w.tierHas(p, d) && p.replica.StartLocally(p.leaderEpoch, d) == errcode.None
 }
 
-// skipDeleted starts a replica after the records that the leader has deleted locally. Here the only alternative is to stay out of the
-// ISR, so it takes the word of the upload for them while the remote tier is away.
+// skipDeleted starts a replica after the records that the leader has deleted locally. The only alternative is to stay out of the ISR, so
+// it also skips while the remote tier does not answer. It waits only if the tier says that it lacks records.
 func (w *worker) skipDeleted(p *part, d *storagev1.TierDescription) {
 	if err := w.config.ConfirmSkip(w.set.ctx, p.replica.Key(), d); errors.Is(err, ErrNotInTier) {
 		w.config.Logger.Warn("catching up would delete the last copy of some records; run 'chancery tiering fsck --repair'",
@@ -141,8 +145,8 @@ func (p *part) skips(d *storagev1.TierDescription) bool {
 	return d.GetLocalLogStartOffset() > max(d.GetLogStartOffset(), p.replica.View().LogEnd)
 }
 
-// tierHas reports whether the store confirms what a replica would skip. All replicas of a new disk ask at once, so each looks for the
-// failure of another only when its turn has come.
+// tierHas reports whether the store confirms what a replica would skip. After one replica has waited in vain, the others do not ask for
+// tierAwayTime. All replicas of a new disk come at once, so each looks for such a failure only when it has got its slot.
 func (w *worker) tierHas(p *part, d *storagev1.TierDescription) bool {
 	if err := w.set.confirming.Acquire(w.set.ctx, 1); err != nil {
 		return false

@@ -17,8 +17,9 @@ const (
 	backlogBytes = 512 << 10
 	// backlogMemory is how long a tenant keeps its own workers after such a response.
 	backlogMemory = time.Minute
-	// A quicker round than slowRound separates nobody. Gateways divide acks=all more evenly than separate connections would, and their
-	// rounds are shorter. So is the default replica.fetch.wait.max.ms.
+	// slowRound is how long a round must take before its backlog gets a tenant its own workers. Rounds with acks=all are shorter, and
+	// gateways divide that traffic more evenly than separate connections would. The wait of an idle fetch, the default
+	// replica.fetch.wait.max.ms, is shorter too.
 	slowRound = 600 * time.Millisecond
 )
 
@@ -47,6 +48,7 @@ func (w *worker) backlogsIn(res *storage.FetchResult, parts []*part) (backlogged
 			bytes[tenant.PrefixOf(p.replica.Topic())] += res.Partitions[i].Records.Len()
 		}
 	}
+	// A reserved worker, which fetches for one tenant only, goes on reporting the backlog, so that the tenant keeps it.
 	if len(bytes) == 1 && !w.reserved {
 		return nil // It has delayed nobody.
 	}
@@ -58,7 +60,9 @@ func (w *worker) backlogsIn(res *storage.FetchResult, parts []*part) (backlogged
 	return backlogged
 }
 
-// regroupTenants follows each round of a worker. The round's records are written by then, so the next worker does not fetch them again.
+// regroupTenants moves the backlogged tenants to workers of their own, and moves back those whose last backlog is older than
+// backlogMemory. It follows each round, that is each fetch, of a worker. The round's records are written by then, so the next worker does
+// not fetch them again.
 func (s *Set) regroupTenants(id workerID, backlogged []tenant.Prefix, began time.Time) {
 	if len(backlogged) > 0 && time.Since(began) < slowRound {
 		backlogged = nil
@@ -80,7 +84,8 @@ func (s *Set) regroupTenants(id workerID, backlogged []tenant.Prefix, began time
 	s.expireBacklogsLocked(now)
 }
 
-// expireBacklogsLocked looks at all tenants, because one whose partitions have left a leader has no more rounds there.
+// expireBacklogsLocked returns tenants without a recent backlog to the shared workers. It looks at all tenants, because one whose
+// partitions have left a leader has no more rounds there.
 func (s *Set) expireBacklogsLocked(now time.Time) {
 	for key, last := range s.backlogAt {
 		if now.Sub(last) <= backlogMemory {

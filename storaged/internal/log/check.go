@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/segmentindex"
 )
 
+// This file verifies one segment, for the scrubber and before an upload. It reads each batch, and compares the three indexes with the
+// batches. It changes nothing.
+
 // Findings is what Check has found in a segment.
 type Findings struct {
 	BaseOffset, EndOffset int64
@@ -164,6 +167,8 @@ func (c *indexCheck) batch(batch header, position int64) {
 	c.checkTransactions(batch)
 }
 
+// checkOffsets matches the next offset entry with a batch. An entry must point at the start of a batch, and have the last offset of that
+// batch or of a later one.
 func (c *indexCheck) checkOffsets(h header, position int64) {
 	if len(c.offsets) == 0 {
 		if position-c.lastEntry > c.interval {
@@ -188,6 +193,7 @@ func (c *indexCheck) checkOffsets(h header, position int64) {
 	}
 }
 
+// checkTimes matches the time entries up to a batch. Each must have the largest timestamp so far, and a larger one than the entry before.
 func (c *indexCheck) checkTimes(h header) {
 	c.maxTime = max(c.maxTime, segmentindex.NewestIn(h))
 	for ; len(c.times) > 0 && c.segment.base+entryTimeOffset(c.times) <= h.LastOffset(); c.times = c.times[timeEntryBytes:] {

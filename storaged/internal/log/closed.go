@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
+// This file is the log's side of an upload to the remote tier: it lists the segments, and checks and reads closed ones, that is all but
+// the active one.
+
 // TierSegment is a segment as tiering sees it.
 type TierSegment struct {
 	BaseOffset int64
@@ -42,6 +45,7 @@ func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 		if err != nil {
 			return nil, err
 		}
+		// largestOf returns the largest int64 for a segment whose time index is damaged.
 		if t == 1<<63-1 {
 			t = -1 // its index needs rebuilding, which happens when the segment is described
 		}

@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// The cleaner purges, that is drops, old tombstones and transaction markers. A follower that has copied a value, but not yet its
+// tombstone, would then keep that value for ever. This file guards against that from both sides. The cleaner purges only what all known
+// copiers have passed (PurgeLimit). And a copier that may have missed a purge is refused, and must start its copy again (AdmitCopier).
+
 // copierPatience is how long purges wait for a copier that has stopped reading.
 const copierPatience = 5 * time.Minute
 
@@ -38,8 +42,8 @@ type progress struct {
 	began *Purge
 }
 
-// AdmitCopier reports whether a copy may go on reading in the given state, or may have records whose tombstones or markers are gone.
-// The cleaner then keeps what the copier needs. It is safe for concurrent use.
+// AdmitCopier reports whether a copy may go on reading, given the log's state of purges. If not, it may have records whose tombstones or
+// markers are gone. For a copier that is admitted, the cleaner keeps what it still needs. It is safe for concurrent use.
 func (l *Log) AdmitCopier(c Copier, state *Purge) bool {
 	return l.copiers.admit(c, state, l.LogEndOffset(), l.now())
 }
@@ -55,6 +59,7 @@ func (all *copiers) admit(c Copier, state *Purge, logEnd int64, now time.Time) b
 	case c.Term != p.Term && c.Term != p.Term+1:
 		p.began = nil
 	}
+	// A copy that ends below the purged range's end is safe only if it began empty after the last purge.
 	if c.End < safeFrom && p.began != state {
 		return false
 	}
@@ -92,6 +97,7 @@ func (c *Cleaning) PurgeLimit() int64 {
 	return l.copiers.purgeLimit(l.purges.Last(), l.now())
 }
 
+// purgeLimit returns the lowest end among the copiers that still read, or math.MaxInt64 if there is none.
 func (all *copiers) purgeLimit(state *Purge, now time.Time) int64 {
 	all.mu.Lock()
 	defer all.mu.Unlock()

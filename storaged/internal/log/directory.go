@@ -15,7 +15,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// directory is a partition's directory, and knows whether it may still be written to. It is safe for concurrent use.
+// directory is a partition's directory on disk, through which the parts of a Log read and write their small files. It also has the one
+// state that they all share: whether the log may still be written to. That ends with the first write error, or when the log is closed. It
+// is safe for concurrent use.
 type directory struct {
 	path   string
 	fs     vfs.FS
@@ -24,9 +26,9 @@ type directory struct {
 	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
 	failed atomic.Pointer[error]
 	closed atomic.Bool
-	// mu keeps Log.Delete from renaming the directory while the cleaner changes a file in it, or a snapshot is written. Delete sets
-	// closed before it takes mu, and those two look at closed after they have taken it. So they either finish before the renaming, or
-	// do not begin.
+	// mu keeps Log.Delete from renaming the directory while the cleaner changes a file in it, or a producer snapshot is written. Delete
+	// sets closed before it takes mu, and the cleaner and the snapshot's writer look at closed after they have taken mu. So each of them
+	// either finishes before the renaming, or does not begin.
 	mu sync.Mutex
 }
 
@@ -46,7 +48,8 @@ func (d *directory) remove(name string) error { return removeIfExists(d.fs, d.fi
 // sync makes the names of the files durable.
 func (d *directory) sync() error { return d.fs.SyncDir(d.path) }
 
-// fail records a write error, which all later writes return.
+// fail turns a write error into a KAFKA_STORAGE_ERROR and returns that. The first such error is recorded, and all later writes return it.
+// A nil err changes nothing and gives nil, so callers wrap a whole operation: return d.fail("write x", d.store(...)).
 func (d *directory) fail(doing string, err error) error {
 	if err == nil {
 		return nil
@@ -69,8 +72,8 @@ func (d *directory) writable() error {
 	return nil
 }
 
-// unlessClosed runs an operation of the cleaner on files, unless the log is closed. The cleaner is the only one besides the
-// writer that changes files, and once the log is deleted their names may belong to a recreated topic.
+// unlessClosed runs a file operation of the cleaner, unless the log is closed. The cleaner runs beside the log's writer, so it may still
+// be at work when the log is deleted. The same paths may then belong to a recreated topic of the same name.
 func (d *directory) unlessClosed(op func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,12 +83,17 @@ func (d *directory) unlessClosed(op func() error) error {
 	return op()
 }
 
+// holds reports whether a file can be read and has exactly these contents.
 func (d *directory) holds(name string, want []byte) bool {
 	data, err := d.read(name)
 	return err == nil && bytes.Equal(data, want)
 }
 
-// isFileFault reports whether a read failed because of one file, while the rest of the disk works.
+// isFileFault reports whether a read failed because of one file, while the rest of the disk works. Callers then treat that file as
+// damaged, and not the disk as failed.
+//
+// A file that ends too early is such a fault. A missing file, an I/O error or a file system's checksum error (EBADMSG) could also mean
+// that the whole disk is gone, so these count only if the directory can still be listed.
 func (d *directory) isFileFault(err error) bool {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
 		return true
@@ -99,7 +107,8 @@ func (d *directory) isFileFault(err error) bool {
 
 func (d *directory) syncPath(name string) error { return syncFile(d.fs, d.file(name)) }
 
-// syncNames syncs the small files that have changed, and the directories that lead to them and to the segments.
+// syncNames makes durable what a sync of the segments' contents does not cover. The arguments say what has changed since the last sync:
+// the leader epoch checkpoint, partition.metadata, and the names of the directory's files.
 func (d *directory) syncNames(epochs, metadata, dir bool) error {
 	if epochs {
 		if err := d.syncPath(epochCheckpointName); err != nil {
@@ -117,7 +126,8 @@ func (d *directory) syncNames(epochs, metadata, dir bool) error {
 	return nil
 }
 
-// renameForDeletion deletes a file or directory at once if there is no space for its new name.
+// renameForDeletion gives a file or directory the name under which it waits for its deletion. On a full disk even a rename can fail, and
+// it is then deleted at once.
 func (d *directory) renameForDeletion(from, to string) error {
 	err := d.fs.Rename(from, to)
 	if vfs.IsFull(err) {

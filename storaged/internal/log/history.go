@@ -16,8 +16,8 @@ const historyMarkerName = "history-wanted"
 // reachesBack reports whether the log may start before its first segment. Writer only.
 func (l *Log) reachesBack() bool { return l.tiered() || l.historyMarked }
 
-// tierUndecided reports whether the topic is not tiered, although nobody has asked to delete its remote part. For a log that has one,
-// that means that the metadata was restored from before the topic became tiered. Writer only.
+// tierUndecided reports whether the topic is not tiered, although nobody has asked to delete its remote part. If the log has a remote
+// part all the same, the metadata was restored from before the topic became tiered. Writer only.
 func (l *Log) tierUndecided() bool { return !l.tiered() && !l.config.RemoteLogDeleteOnDisable }
 
 // HistoryExpired reports whether the history is known to be past local retention. Writer only.
@@ -54,8 +54,9 @@ func (l *Log) unmarkHistory() error {
 	return l.dir.remove(historyMarkerName)
 }
 
-// Refill writes the history as segments, and puts them before the log in one step. It belongs to one goroutine, except that the
-// log's writer calls Commit while that goroutine waits.
+// Refill gives a log its skipped history back, from another replica or the remote tier, when the topic ceases to be tiered. It writes the
+// history as segments, and puts them before the log in one step. It belongs to one goroutine, except that the log's writer calls Commit
+// while that goroutine waits.
 type Refill struct {
 	cleaning     *Cleaning
 	current      *CleanedSegment
@@ -78,6 +79,7 @@ func (r *Refill) EndOffset() int64 { return r.cleaning.all[0].base }
 func (r *Refill) Append(records []byte) error {
 	for it := recordbatch.Iterate(records); it.Next(); {
 		batch := header(it.Bytes())
+		// A filler is an empty batch that stands for offsets without records.
 		if isFiller(batch) { // Another replica's may reach across the start of our first segment.
 			batch = filler(batch.BaseOffset(), min(batch.NextOffset(), r.EndOffset()), batch.LeaderEpoch())
 		}

@@ -16,12 +16,15 @@ const (
 	timeEntryBytes   = 12
 )
 
-// index is one index file of a segment. Both entry fields are increasing, so it can be searched by either.
+// index is one index file of a segment: offsets with their positions, or timestamps with their offsets. Both fields of the entries are
+// increasing, so it can be searched by either. It is divided into pages of pageEntries. Memory has only the first entry of each full page
+// and the last, partial page, so a search reads at most one page from the file.
 //
-// The writer changes it under the log's lock; readers copy it under the lock and search the copy. That is safe since the arrays
-// backing sample and tail are only ever appended to: truncation allocates new ones.
+// The writer changes it under the log's lock; readers copy it under the lock and search the copy. That is safe since the arrays backing
+// sample and tail are only ever appended to: truncation allocates new ones.
 type index struct {
-	path  string
+	path string
+	// entry is the size of one entry in bytes.
 	entry int
 	// file is opened on the first read or write.
 	file vfs.File

@@ -10,6 +10,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
+// A replica that has lost records with a disk looks like one that never had them, and must not be taken for complete in an election. So
+// the loss is recorded in marker files in the log's directory. A log is lost until it is complete again, and short if it also knows how
+// far it had been committed. It has lost all if it has gone on without records of which no copy was left.
+
 // lostMarkerName is a file in the directory of a log that has lost some or all of its records. It has Losses.CommittedEnd as a
 // decimal number, and is empty if that is not known. Kafka ignores it.
 const lostMarkerName = "replica-lost"
@@ -126,7 +130,7 @@ const lostAllMarkerName = "records-lost"
 // LostAll reports whether the log has gone on without records of which no copy was left, and nobody has accepted that yet.
 func (l *Losses) LostAll() bool { return l.lostAll.Load() }
 
-// MarkLostAll records that. It must precede ClearLost. Writer only.
+// MarkLostAll sets LostAll durably. It must precede ClearLost, so that no crash leaves the log without either marker. Writer only.
 func (l *Losses) MarkLostAll() error {
 	l.lostAll.Store(true)
 	return l.dir.fail("write "+lostAllMarkerName, l.dir.store(lostAllMarkerName, nil))

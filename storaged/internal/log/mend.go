@@ -8,7 +8,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
-// sideFile is a file that is neither a segment nor an index. While the log is open, its memory is the truth about these.
+// sideFile is a file of a log that is neither a segment nor an index, such as the leader epoch checkpoint. These files are read only when
+// the log is opened, so damage would show too late. While the log is open it knows their right contents, and Mend writes them again.
 type sideFile struct {
 	name string
 	// want is the right contents, unless the file is the producer snapshot at an offset, which has a checksum of its own.
@@ -57,6 +58,7 @@ func (l *Log) Mend(asWriter func(func() error) error) (mended []string, err erro
 	if err != nil {
 		return nil, err
 	}
+	// The files are read outside the writer. One that looks wrong may just have been changed, so the writer checks it again.
 	for _, suspect := range slices.DeleteFunc(files, l.dir.isIntact) {
 		err := asWriter(func() error {
 			now := l.sideFiles()

@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
+// A mirror's log has the batches of a source cluster, with the source's offsets and leader epochs. So unlike a producer's appends, these
+// may leave gaps in the offsets, where the source has compacted or deleted records. This file checks such batches and appends them.
+
 const (
 	// maxMirroredGap bounds the empty batches of one gap to about a thousand, each of which needs a segment.
 	maxMirroredGap = 1 << 41
@@ -54,6 +57,8 @@ func (l *Log) AppendMirrored(m *Mirrored) (records int64, err error) {
 	from := bufferRange{buffers: m.Records}
 	for it := recordbatch.IterateBuffers(m.Records); it.Next(); {
 		h := it.Header()
+		// A gap before this batch is filled if the batch begins an epoch, if records were lost there, or if the gap is wider than the
+		// 32-bit offsets of a segment's index. Any other gap stays, as in a compacted log.
 		if h.LeaderEpoch() != l.epochs.Latest() || a.end < m.LostBelow || h.LastOffset()-a.end > math.MaxInt32 {
 			if err := a.fillGap(h.BaseOffset(), h.LeaderEpoch(), m.LostBelow); err != nil {
 				return 0, err
@@ -85,6 +90,7 @@ func (l *Log) mirrorStart(m *Mirrored) int64 {
 	return max(l.logEnd, min(first, max(m.StartOffset, m.LostBelow)))
 }
 
+// checkMirrored validates all batches for a log that goes on at next, and counts their records.
 func (l *Log) checkMirrored(m *Mirrored, next int64) (records int64, err error) {
 	epoch := max(0, l.epochs.Latest())
 	it := recordbatch.IterateBuffers(m.Records)
@@ -133,8 +139,8 @@ func checkContents(h header, records mem.BufferSlice, position int) error {
 	return nil
 }
 
-// fillGap adds batches up to an offset. Where records were lost, the markers of the open transactions may be among them, so the
-// last offsets of the gap abort those transactions. They would hold the last stable offset for ever.
+// fillGap adds empty batches up to an offset. Where records were lost, the markers of the open transactions may be among them, so the
+// last offsets of the gap get abort markers. Those transactions would otherwise hold the last stable offset for ever.
 func (a *appender) fillGap(to int64, epoch int32, lostBelow int64) error {
 	var open []producerstate.Producer
 	if a.end < min(to, lostBelow) {

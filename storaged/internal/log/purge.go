@@ -93,7 +93,8 @@ func (p *Purges) Inherit(below int64) error {
 	return err
 }
 
-// CompactedEnd returns the offset below which batches that are about to be appended lack records, or 0 if they lack none. Writer only.
+// CompactedEnd looks for signs of compaction in batches that a follower is about to append: a batch with fewer records than offsets, or a
+// gap between two batches. It returns the offset after the last such place, or 0 if there is none. Writer only.
 func (l *Log) CompactedEnd(records mem.BufferSlice) (end int64) {
 	next := l.logEnd
 	for it := recordbatch.IterateBuffers(records); it.Next(); next = it.Header().NextOffset() {

@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// An ordinary read returns a region of a file without looking at it. Records that have been on the disk for a while may be damaged, so
+// reads of those walk through the batches and check them first. This file has that path. Damage makes the segment a suspect, which the
+// scrubber then checks and repairs.
+
 // Age must be called about once a second. Reads are checked from the second call after their records were written, which spares
 // followers and consumers that keep up. One goroutine at a time may call it.
 func (l *Log) Age() {
@@ -52,6 +56,8 @@ func (v *segmentView) checkedSpan(r readRequest, kept *keptBytes) (first recentB
 	return first, end, err
 }
 
+// walkSpan walks from a.from to the batch with r.offset, and on for as long as the read takes batches. It returns the first batch and the
+// position after the last. Damage behind the first batch only ends the read early, and damage before r.offset is passed over.
 func (v *segmentView) walkSpan(r readRequest, a approach, kept *keptBytes) (first recentBatch, end int64, err error) {
 	w := v.walk(v.file, a.from)
 	defer w.close()

@@ -11,8 +11,9 @@ import (
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
-// snapshotFiles stores the producer snapshots of a log. They are not synced: a crash costs only the time to rebuild the state.
-// Any goroutine may call path and finish. The rest belongs to the log's writer.
+// snapshotFiles stores the producer snapshots of a log: the producers' state at an offset, which saves replaying the records before it. A
+// snapshot is due from when it is begun in memory until finish has written its file. The files are not synced: a crash costs only the
+// time to rebuild the state. Any goroutine may call path and finish. The rest belongs to the log's writer.
 type snapshotFiles struct {
 	dir   *directory
 	state *producerstate.State

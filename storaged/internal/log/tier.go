@@ -117,7 +117,8 @@ func (l *Log) deletable(end int64) bool {
 	return !l.copied() || end <= l.remoteEnd || end <= l.logStart
 }
 
-// confirmation is what one check of retention knows of the store, and what it wants to know.
+// confirmation keeps local retention from deleting the last copy of a record. An object can vanish after its upload, so a segment that is
+// due stays until tiering has confirmed that the store still has its records. The fields belong to one check of retention.
 type confirmation struct {
 	// ask is Options.Unconfirmed.
 	ask func(end int64)
@@ -146,6 +147,7 @@ func (l *Log) keepUnconfirmed(n int) int {
 func (l *Log) rollExpired(now time.Time) error {
 	active := l.active()
 	maxMs, maxBytes := l.localRetention()
+	// No roll without uploads, of an empty segment, with uncommitted records, or while an earlier segment waits for its upload.
 	if !l.copied() || active.size == 0 || l.highWatermark < l.logEnd || len(l.segments) > 1 && active.base > l.remoteEnd {
 		return nil
 	}
@@ -231,6 +233,7 @@ func (l *Log) StartLocallyAt(at LocalStart) error {
 	return l.dir.fail("start behind the remote tier", l.startLocally(at, snapshot))
 }
 
+// startLocally does the work of StartLocallyAt, with the producers already parsed.
 func (l *Log) startLocally(at LocalStart, snapshot producerstate.Snapshot) error {
 	start := min(at.LogStart, at.LocalStart)
 	at.epochs.TruncateFromStart(start)

@@ -87,6 +87,7 @@ func (l *Log) searchSegment(s *segment, search func(*segmentView) (TimestampOffs
 	return t, found, nil
 }
 
+// retryTimes runs a search by timestamp, and repeats it if segments were replaced or truncated meanwhile.
 func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffset, bool, error) {
 	for range readRetries {
 		// A missing segment was either deleted or replaced. Only a replacement requires another search.

@@ -6,11 +6,13 @@ import (
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
-// transactions follows the transactions in stored batches, to check or rebuild a transaction index.
+// transactions follows the transactions in stored batches, to check or rebuild a transaction index, the list of a segment's aborted
+// transactions.
 //
-// A filler stands either for a gap in a mirror's source, which ends no transaction, or for offsets that were given up, which may have
-// held a commit marker. An existing entry is accepted if it is right in one of these cases. A new entry assumes the first, as recovery
-// and a new replica do. Otherwise it would show readers the aborted records before the filler.
+// A filler, an empty batch for offsets without records, makes that uncertain. It stands either for a gap in a mirror's source, which ends
+// no transaction, or for offsets that were given up, which may have held a commit marker. An existing entry is accepted if it is right in
+// one of these cases. A new entry assumes a gap, as recovery and a new replica do. Otherwise it would show readers the aborted records
+// before the filler.
 type transactions struct {
 	// open has the first offset of each transaction whose marker has not been seen.
 	open openTransactions
@@ -94,6 +96,8 @@ func (e *txnEnd) surelyNeedsEntry() bool { return !e.committed && e.sure.First >
 
 // fits reports whether an entry of the index makes readers skip just the right records.
 func (e *txnEnd) fits(entry segmentindex.AbortedTxn) bool {
+	// The entry must begin after the producer's previous marker. If records of the transaction were seen, it must begin with the first of
+	// them, or earlier if some may be missing.
 	first := entry.First > e.previous && entry.First <= e.Last
 	if e.sure.First >= 0 {
 		first = entry.First == e.sure.First || (first && !e.exact && entry.First < e.sure.First)

@@ -45,7 +45,8 @@ func earlierStray(d *Dir, path string) Stray {
 	return stray
 }
 
-// Unclaimed returns the paths of the replicas on disk that nobody has claimed yet, by their topics' ids.
+// Unclaimed returns the paths of the replicas that were found on disk, and that no assignment in the metadata has claimed yet, by their
+// topics' ids.
 func (s *Set) Unclaimed() map[uuid.UUID]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +57,8 @@ func (s *Set) Unclaimed() map[uuid.UUID]string {
 	return paths
 }
 
-// Strays sets aside the replicas that nobody has claimed, and returns all strays. It deletes only future replicas that are mere copies.
+// Strays sets aside the replicas that the metadata has not claimed, by renaming their directories, and returns all strays. The only thing
+// that it deletes is a future replica, the unfinished copy of a move between directories, whose original is on disk too.
 func (s *Set) Strays() []Stray {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -69,8 +69,9 @@ func (n *Node) redirectStuck() {
 	})
 }
 
-// place sends one partition of an append to its replica, refuses it, or holds it. The resolution is nil for an append that has come
-// with all its records.
+// place sends one partition of an append to its replica, refuses it, or holds it: keeps it waiting for newer metadata or for the relay.
+// An append may carry references instead of records, which the resolution is fetching from the relay. The resolution is nil for an append
+// that has come with all its records.
 func (n *Node) place(op *replica.AppendOp, i int, resolution *resolution) (held bool) {
 	k := appendKey(op, i)
 	// Nearly every append has nothing to wait for and nothing to overtake, and takes no lock here.

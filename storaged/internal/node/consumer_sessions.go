@@ -133,7 +133,8 @@ func (s *consumerSessions) noteWaiting(x *consumerSession) {
 	s.waiting[x.id] = x
 }
 
-// unchanged answers storage.FetchRequest.CheckedSessions.
+// unchanged answers storage.FetchRequest.CheckedSessions: it returns those of some sessions whose fetch is waiting, and has nothing new
+// to tell.
 func (s *consumerSessions) unchanged(ids []uint64) (found []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

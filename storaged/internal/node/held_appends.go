@@ -12,14 +12,17 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// heldAppends are the appends that wait for the image or for the relay, in call order per partition.
+// heldAppends are the appends that cannot go to their replica yet, in call order per partition. Each waits for metadata that its sender
+// already has, or for records that it has sent as a reference to the relay.
 //
 // An append must not overtake one that is held for its partition. So held appends go to their replica under the mutex, and count falls
 // only afterwards: whoever reads a count of zero finds all earlier appends in the mailboxes already.
 type heldAppends struct {
-	count  atomic.Int64
-	mu     sync.Mutex
-	byKey  map[kafka.TopicIDPartition][]heldAppend
+	count atomic.Int64
+	mu    sync.Mutex
+	byKey map[kafka.TopicIDPartition][]heldAppend
+	// broken has the chains in which an append has failed here. A chain is a series of appends from one sender that must stay in order,
+	// so its later appends are refused too, and are sent again.
 	broken brokenChains
 }
 

@@ -10,6 +10,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// This file has the calls that tiering makes to a storage node: to learn a log's segments, to read closed ones for their upload, and to
+// report what is remote. Each finds the replica and passes the request on. n.ask repeats a refused attempt once this node's metadata has
+// caught up with the sender's.
+
 const (
 	// maxSegmentRead bounds one ReadSegment.
 	maxSegmentRead = 4 << 20

@@ -8,14 +8,17 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// This file decides when a leader asks the controller to change the ISR. A change is a proposal (AlterPartition), of which one is pending
+// at a time. Until it is answered, the leader counts both the old and the proposed members: the maximal ISR.
+
 // inMaximalISR reports whether a replica is in the ISR or on its way into it.
 func (p *Partition) inMaximalISR(id int32) bool {
 	return slices.Contains(p.isr, id) || p.pending != nil && p.pending.Added == id
 }
 
 // mayJoin reports whether the controller would accept a follower into the ISR: its directory is online, and its node is registered,
-// unfenced, not shutting down, and the same incarnation as the one that fetched.
-// One whose path is on probation joins only if writes depend on it.
+// unfenced, not shutting down, and the same incarnation as the one that fetched. Its path, the network from it to this leader, must work
+// too. A follower whose path has only just recovered, and is on probation, joins only if writes depend on it.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
 	reachable := b.Path == metadata.PathUp || b.Path == metadata.PathOnProbation && p.lacksConnectedISR()
@@ -130,6 +133,7 @@ func (p *Partition) ReportRecovered() Effects {
 	return out
 }
 
+// propose makes an ISR the pending proposal. added is the follower that joins with it, or -1.
 func (p *Partition) propose(isr []int32, added int32, out *Effects) {
 	members := make([]Member, len(isr))
 	for i, id := range isr {

@@ -264,7 +264,8 @@ func (p *Partition) LowWatermark() int64 {
 	low := p.logStart
 	for i := range p.followers {
 		f := &p.followers[i]
-		// One that is being added may not fetch for minutes, and then begins at the leader's start.
+		// A replica that is being added and has not fetched yet does not count. It may not fetch for minutes, and then begins at the
+		// leader's start.
 		if f.logStart >= low || !f.known && slices.Contains(p.adding, f.id) && !slices.Contains(p.isr, f.id) {
 			continue
 		}

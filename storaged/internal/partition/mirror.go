@@ -10,6 +10,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// A mirror is a topic whose batches are copied from another cluster, with their offsets and leader epochs. A topic that is restored from
+// a recovery point is filled in the same way. Clients cannot write to a mirror. When it ends, as by a promotion, each partition is
+// sealed: the metadata records its SealEpoch, the first leader epoch of this cluster's own records. A fenced topic is the other side of
+// such a move: it takes no writes because another cluster takes it over.
+
 // These are also the messages that producers get.
 var (
 	ErrPromoting = errors.New("the topic is a mirror that is being promoted; writes are accepted as soon as that is done")
@@ -21,6 +26,7 @@ var (
 type Mirror struct {
 	// Topic is nil unless the topic is or was a mirror, or is fenced.
 	*mirror.Topic
+	// Own is this partition's part of Topic.
 	Own    mirror.Partition
 	number int32
 }
@@ -59,7 +65,8 @@ func (m *Mirror) End(p *Partition, endBefore func(epoch int32) int64) int64 {
 	return end
 }
 
-// Admit refuses a write that the topic's state does not allow: of mirrored batches, of a transaction's marker, or of a client.
+// Admit refuses a write that the topic's state does not allow. The write has mirrored batches, or a transaction's marker, or else a
+// client's records. A state that will pass answers NOT_ENOUGH_REPLICAS, because producers retry that.
 func (m *Mirror) Admit(name fmt.Stringer, mirrored, marker bool) error {
 	switch {
 	case mirrored && !m.Copies(m.number):
@@ -99,8 +106,9 @@ func (p *Partition) Settled() bool {
 	return true
 }
 
-// DistrustsTail reports whether a mirror's replica must drop its uncommitted records before it takes a registration. One that
-// cannot be elected may have missed leaders, which copied other batches with the same offsets and epochs.
+// DistrustsTail reports whether a mirror's replica must drop its uncommitted records before it takes a registration. That is so if there
+// is a new leader, and the replica is neither in sync nor an eligible leader. It may then have missed leaders that copied other batches
+// with the same offsets and epochs, so a comparison of epochs would not show that the logs differ.
 func (p *Partition) DistrustsTail(reg *metadata.Partition) bool {
 	return reg.Leader != metadata.NoLeader && reg.LeaderEpoch > p.leaderEpoch &&
 		!slices.Contains(reg.ISR, p.config.Self) && !slices.Contains(reg.ELR, p.config.Self)

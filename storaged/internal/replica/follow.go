@@ -11,6 +11,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// This file is the follower's side of replication. It applies the leader's responses, which package fetcher brings: it appends their
+// records, follows the leader's offsets, and truncates or empties the log where that differs from the leader's.
+
 // Copied is a follower's fetch response for one partition.
 type Copied struct {
 	// LeaderEpoch and FetchOffset come from the fetch request. A response for another epoch, or for an offset other than the
@@ -64,6 +67,8 @@ func (r *Replica) takeCopied(c *Copied) {
 	}
 }
 
+// copyIn applies one response. If the leader has found that the logs diverge, it only truncates or restarts the log. Otherwise it appends
+// the records, and takes the leader's high watermark, log start and remote end.
 func (r *Replica) copyIn(c *Copied) error {
 	res := c.Result
 	switch {

@@ -8,7 +8,9 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 )
 
-// handover keeps a planned change of leader from losing what was acknowledged with acks=1. The loop owns all of it but ready.
+// handover keeps a planned change of leader from losing what was acknowledged with acks=1, which the followers may not have yet. The
+// controller first gives the leader a notice. From then on, appends with acks=1 wait for the followers too. Once the followers have all
+// that was acknowledged before, the leader reports that it is ready to be replaced. The loop owns all of handover but readyNotice.
 type handover struct {
 	// notice is the controller's word that this leader is about to be replaced.
 	notice metadata.Stamp

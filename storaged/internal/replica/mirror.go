@@ -17,6 +17,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/space"
 )
 
+// A mirror is a topic whose batches are copied from another cluster, or from a recovery point, with their offsets and leader epochs.
+// partition.Mirror decides what follows from a mirror's state. This file carries that out: it appends mirrored batches, truncates the log
+// where that is needed, and aborts the transactions that are open when the mirror ends.
+
 // setMirror takes the topic's state before a registration is applied, and reports whether the log is still usable.
 func (r *Replica) setMirror(state *mirror.Topic, reg *metadata.Partition) bool {
 	begins := state.IsMirror() && !r.mirror.IsMirror() && r.machine.LeaderEpoch() >= 0
@@ -42,6 +46,7 @@ func (r *Replica) setMirror(state *mirror.Topic, reg *metadata.Partition) bool {
 	return !r.failed
 }
 
+// mirrorEnd returns the offset after the last mirrored record; 0 if the partition never was a mirror.
 func (r *Replica) mirrorEnd() int64 {
 	return r.mirror.End(r.machine, func(seal int32) int64 { return r.Log().EndOffsetAsLeader(seal-1, seal).EndOffset })
 }
@@ -94,6 +99,7 @@ func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
 	a.op.replicating(a.index)
 }
 
+// admitMirrored returns why a mirrored append must be refused, or nil. Its last check is the tenant's storage limit.
 func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) error {
 	if !op.req.CheckEndOffset || op.req.Acks != storage.AcksAll {
 		return errcode.InvalidRequest.Errorf("a mirrored append must check the end offset, and wait for all in-sync replicas")
@@ -130,6 +136,7 @@ func (r *Replica) abortMirrored(now time.Time) {
 	}
 }
 
+// mirroredTransactions returns the open transactions that began in the mirrored records, except those that continue in this cluster.
 func (r *Replica) mirroredTransactions() []producerstate.Producer {
 	end := r.mirrorEnd()
 	return slices.DeleteFunc(r.Log().Producers().OpenTransactions(), func(p producerstate.Producer) bool {
@@ -177,7 +184,8 @@ func (r *Replica) DescribeMirror(withEpochs bool) *storagev1.MirrorLog {
 	return out
 }
 
-// EndMirror answers one partition of EndMirror without waiting. It has RequestTimedOut while another leader might answer otherwise.
+// EndMirror says where a sealed partition's mirrored records end, and which transactions were aborted there. It does not wait: while the
+// answer could still change with an election, it is RequestTimedOut, and the caller asks again.
 func (r *Replica) EndMirror() *storagev1.MirrorEnd {
 	var out *storagev1.MirrorEnd
 	if !r.try(func() { out = r.endMirror() }) {

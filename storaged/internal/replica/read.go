@@ -73,6 +73,7 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 	switch {
 	case follower && v.Mirror.IsMirror():
 		code = r.compareWithMirror(req, p, v, &res)
+	// The consumer comes from the mirror's source, and is ahead of the copy. It gets an empty result, and waits.
 	case !follower && p.FetchOffset > v.LogEnd && v.takesSourcesReaders():
 		return res, v
 	default:

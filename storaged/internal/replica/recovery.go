@@ -25,11 +25,12 @@ type Recovery struct {
 // Recovery returns nil unless the replica waits to lead.
 func (r *Replica) Recovery() *Recovery { return r.recovery.Load() }
 
-// noteReassignment marks the log of a new leader as lost where a reassignment would hide that it may lack the history:
+// noteReassignment marks the log of a leader that was elected out of sync as lost, so that it waits for tiering's answer without a
+// timeout. It does so in two cases, in which a reassignment would hide that the log may lack the remote history:
 //
-//   - The replica was still being added, so it never had the history. The registration before counts too, because the election lets
-//     the move end. An earlier mark would make a loss of each empty partition's move.
-//   - The other replicas are removed while it waits. It would then pass for an only replica that has merely crashed.
+//   - The replica was still being added, so it never had the history. The previous registration counts too, because the election can end
+//     the move. The mark is not set when the move begins, because each move of an empty partition would then look like a loss.
+//   - The other replicas are removed while the leader waits. It would then pass for an only replica that has merely crashed.
 func (r *Replica) noteReassignment(self int32, reg *metadata.Partition) {
 	before := cmp.Or(r.registration, reg)
 	r.registration = reg
@@ -47,7 +48,8 @@ func (r *Replica) noteReassignment(self int32, reg *metadata.Partition) {
 	}
 }
 
-// mustRecover decides about a registration that names this replica the leader.
+// mustRecover reports whether this replica, which a registration names the leader, must first ask tiering where the remote segments end.
+// Only a tiered log after an unclean election must, and not if this replica has led without interruption.
 func (r *Replica) mustRecover(reg *metadata.Partition, state *mirror.Topic) bool {
 	stillLeads := r.machine.Role() == partition.Leading && reg.LeaderEpoch <= r.machine.LeaderEpoch()+1
 	if r.env.Recover == nil || !r.Tiered() || stillLeads || state.Restoring() != nil {
@@ -61,6 +63,8 @@ func (r *Replica) mustRecover(reg *metadata.Partition, state *mirror.Topic) bool
 	return reg.RecoveringUnclean
 }
 
+// beginRecovery applies the registration as if it named no leader, so that the replica serves nobody, and has the host ask tiering. The
+// host then calls EndRecovery.
 func (r *Replica) beginRecovery(reg *metadata.Partition, state *mirror.Topic) {
 	leaderless := *reg
 	leaderless.Leader = metadata.NoLeader

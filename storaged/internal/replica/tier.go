@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/storaged/internal/space"
 )
 
+// This file has a replica's part in tiered storage. It describes and reads segments for their upload, takes tiering's word of what is
+// remote, redirects fetches for records that are no longer local, and restarts a log behind the remote segments.
+
 // Tiered reports whether the topic has remote.storage.enable.
 func (r *Replica) Tiered() bool { return r.tiered.Load() }
 
@@ -19,7 +22,8 @@ func (r *Replica) Tiered() bool { return r.tiered.Load() }
 // restarts at the local log start.
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
 	if req.ReplicaID >= 0 {
-		// It drops its log, so it is blank.
+		// The follower will drop its log and copy anew. The log notes that, so that the cleaner keeps the tombstones that the follower
+		// needs.
 		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().Purges().Last())
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
 	}
@@ -27,6 +31,8 @@ func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartiti
 	res.TieredEpoch = r.Log().EpochForOffset(p.FetchOffset)
 	res.LocalLogStart = r.Log().LocalLogStartOffset()
 	res.TieredLeaderEpoch = v.LeaderEpoch
+	// A transaction may begin in the remote tier and be aborted in the local log, which only this replica knows. The loop repeats until
+	// the local start has stood still during the search.
 	for req.Isolation == storage.ReadCommitted {
 		list, err := r.Log().AbortedTransactions(res.LocalLogStart, res.LocalLogStart)
 		if start := r.Log().LocalLogStartOffset(); start != res.LocalLogStart {
@@ -164,8 +170,9 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition, metadataOffset in
 	return logStart, code
 }
 
-// DeleteConfirmed lets local retention delete the records below an offset, unless the log may have other records there than it had
-// in a view. The channel is closed when that is done.
+// DeleteConfirmed lets local retention delete the records below end, which tiering has found in the store. asked is the view at the time
+// of the question. After an election or a truncation since then, the log may have other records there, so nothing is deleted. The channel
+// is closed when that is done.
 func (r *Replica) DeleteConfirmed(asked *View, end int64) <-chan struct{} {
 	return r.begin(func() {
 		if r.usable() && r.View().LeaderEpoch == asked.LeaderEpoch && r.truncations == asked.Truncations {

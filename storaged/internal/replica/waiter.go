@@ -127,6 +127,7 @@ func (l *waitList) wake(old, v *View) {
 	if len(l.entries) == 0 {
 		return
 	}
+	// After a change of role or epoch, a failure or a truncation, every reader must look again.
 	turned := old == nil || old.Role != v.Role || old.LeaderEpoch != v.LeaderEpoch || old.Failed != v.Failed || v.LogEnd < old.LogEnd
 	for _, e := range l.entries {
 		if turned || v.End(e.bound) > e.at || e.bound == ToLogEnd && old.LogStart != v.LogStart {

@@ -15,13 +15,17 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// The controller's balancer moves replicas, and records each of its moves as a mark in the metadata. This file acts on the marks: it has
+// the copying of new replicas paced (package catchup), and starts and cancels the moves between this node's own directories.
+
 // dirMoveInterval is how often the moves between directories are compared with the balancer's marks.
 const dirMoveInterval = 500 * time.Millisecond
 
 // Copies returns the accounts of the balancer's moves.
 func (s *Set) Copies() *catchup.Set { return s.copies }
 
-// trackAdditions applies the balancer's marks. It precedes the roles, so that a new replica's first fetch is paced already.
+// trackAdditions tells package catchup which replicas the balancer is adding, and at what rates they may copy. It runs before the
+// replicas take their new roles, so that a new replica's first fetch is paced already.
 func (s *Set) trackAdditions() {
 	image := s.Newest()
 	config := s.Config()
@@ -32,7 +36,8 @@ func (s *Set) trackAdditions() {
 			continue
 		}
 		p := image.Partition(k.TopicID, k.Partition)
-		// A node that is down may also be drained.
+		// A move restores redundancy if it replaces a replica that is out of sync. The goal alone does not tell, because a node that is
+		// down may also be drained.
 		restores := mark.Goal == balance.Rebuild || slices.ContainsFunc(p.RemovingReplicas, func(id int32) bool { return !slices.Contains(p.ISR, id) })
 		for _, id := range p.AddingReplicas {
 			if !slices.Contains(p.ISR, id) {
@@ -64,6 +69,7 @@ type dirMoves struct {
 	asked map[kafka.TopicIDPartition]uuid.UUID
 }
 
+// follow starts the moves that are marked, and cancels those whose mark has gone. It does nothing while a disk hangs.
 func (m *dirMoves) follow() {
 	s := m.set
 	image := m.set.Applied()
@@ -88,6 +94,7 @@ func (m *dirMoves) follow() {
 	}
 }
 
+// begin starts a marked move, unless it is running or done. Each call of follow tries again, so a failure is logged only if first is set.
 func (m *dirMoves) begin(k kafka.TopicIDPartition, mark *balance.DirMove, first bool) {
 	s := m.set
 	dirs := m.set.Dirs()

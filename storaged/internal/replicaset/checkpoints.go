@@ -58,8 +58,8 @@ func (c *checkpoints) all() []*checkpoint {
 	return []*checkpoint{&c.logStarts, &c.recoveryPoints, &c.cleanerOffsets, &c.highWatermarks}
 }
 
-// forgetRemoved takes the replicas that have left a directory out of its checkpoints. Those go by names, so after a crash they would
-// describe the next replica of that name, and trim it to the old one's start.
+// forgetRemoved takes the replicas that have left a directory out of its checkpoints. Entries have a topic's name and not its id. So
+// after a crash, a stale one would describe the next replica of that name, and trim it to the old one's start.
 func (s *Set) forgetRemoved() {
 	for _, each := range s.checkpoints.all() {
 		s.write(each)

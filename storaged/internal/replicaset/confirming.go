@@ -67,6 +67,7 @@ func (s *Set) unconfirmedOf(k kafka.TopicIDPartition) func(int64) {
 	}
 }
 
+// noteDue takes the end of the segments that a replica's local retention wants to delete, and starts its goroutine if that is needed.
 func (s *Set) noteDue(r *replica.Replica, end int64) {
 	c := &s.confirmations
 	c.mu.Lock()
@@ -99,6 +100,7 @@ func (s *Set) askWhileDue(r *replica.Replica, u *unconfirmed) {
 	}
 }
 
+// deleteIfConfirmed asks the store for a replica's local records below end, and has those deleted that it confirms.
 func (s *Set) deleteIfConfirmed(r *replica.Replica, u *unconfirmed, end int64) {
 	v := r.View()
 	if end <= v.LocalStart || !s.hosts(r) {
@@ -129,7 +131,7 @@ func (s *Set) confirm(ctx context.Context, req *tieringv1.ConfirmRequest) tierin
 	}
 }
 
-// takeAnswer records the answer for the offsets up to end, and returns the offset below which segments may go.
+// takeAnswer records the store's answer for a replica, and returns the offset below which segments may go.
 func (s *Set) takeAnswer(r *replica.Replica, u *unconfirmed, answer tieringclient.Confirmation) int64 {
 	c := &s.confirmations
 	c.mu.Lock()
@@ -145,8 +147,8 @@ func (s *Set) takeAnswer(r *replica.Replica, u *unconfirmed, answer tieringclien
 	return u.take(answer, r.View().LocalStart, now)
 }
 
-// freeUnconfirmed takes the report of an upload for the store's answer where there is none, and waiting would soon stop producers. It
-// does not depend on the calls, which may all hang.
+// freeUnconfirmed deletes uploaded segments without the store's confirmation, if the store gives no answer and the disk or the tenant is
+// so short of room that waiting would soon stop producers. It runs as a task of its own, because the calls may all hang.
 func (s *Set) freeUnconfirmed() {
 	for r, u := range s.confirmations.unanswered(s.hosts) {
 		d := r.Dir()

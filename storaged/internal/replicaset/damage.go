@@ -101,7 +101,7 @@ func (s *Set) Damaged() error {
 	return errors.Join(errs...)
 }
 
-// copiesOf lists the other replicas, the leader first and then the ISR, and the remote tier.
+// copiesOf lists where a repair may find a replica's records, the best first: the leader, the ISR, the other replicas, the remote tier.
 func (s *Set) copiesOf(r *replica.Replica) (copies []scrub.Copy) {
 	if p := s.Newest().Partition(r.Key().TopicID, r.Key().Partition); p != nil {
 		listed := []int32{s.o.ID}

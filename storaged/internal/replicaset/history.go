@@ -24,7 +24,8 @@ const refillBackoff = 10 * time.Second
 
 var errNoTiering = errors.New("this node knows no tiering service")
 
-// refills completes one replica at a time. One task owns it.
+// refills gives replicas their history back: the records that they have skipped while their topic was tiered, and need once it no longer
+// is. It completes one replica at a time. One task owns it.
 type refills struct {
 	set      *Set
 	failedAt map[*replica.Replica]time.Time
@@ -51,7 +52,7 @@ func (f *refills) run() {
 	}
 }
 
-// refill returns nil also if it is too early.
+// refill fetches one replica's history. It returns nil also if it is too early for that.
 func (s *Set) refill(r *replica.Replica) error {
 	var err error
 	switch v := r.View(); {
@@ -72,6 +73,8 @@ func (s *Set) refill(r *replica.Replica) error {
 	return err
 }
 
+// refillLeader decides where the log is to start, gives up the history before that, and fetches the rest from the other replicas or the
+// remote tier.
 func (s *Set) refillLeader(ctx context.Context, r *replica.Replica, v *replica.View) error {
 	k := r.Key()
 	tier := scrub.Copy{Name: tierName, Read: func(ctx context.Context, start, end int64) (scrub.Chunk, error) {

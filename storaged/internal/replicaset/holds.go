@@ -12,7 +12,9 @@ import (
 // maxHoldTime ends the holds of a recovery point however often they are renewed.
 const maxHoldTime = 6 * time.Hour
 
-// holds are the logs that the recovery point in progress is copying.
+// holds are the logs that the recovery point in progress is copying. A hold (log.Hold) keeps a log readable as it was when the hold
+// began, whatever is deleted or compacted meanwhile. That costs disk space, so the point's writer must keep renewing its holds, and the
+// node ends them if it needs the space.
 type holds struct {
 	mu sync.Mutex
 	// id is the point's. It stays when the holds end, so that a late call cannot begin them again.
@@ -29,9 +31,9 @@ func (h *holds) releaseAll() {
 	h.ofReplica = nil
 }
 
-// HoldLogs begins the holds of a recovery point on some replicas, and lets all its holds last for a time from now on. A timeout of
-// zero releases them. Only one point has holds, so a later one replaces it. An earlier one does so only if it names replicas: it
-// is then no late renewal, but comes from a new writer whose clock is behind.
+// HoldLogs begins the holds of a recovery point on some replicas, and lets all its holds last for a time from now on. A timeout of zero
+// releases them. Only one point has holds at a time, so a point with a higher id replaces the current one. A call with a lower id does so
+// only if it names replicas: it is then no late renewal, but comes from a new writer whose clock is behind.
 func (s *Set) HoldLogs(id int64, timeout time.Duration, replicas []*replica.Replica) {
 	h := &s.holds
 	h.mu.Lock()

@@ -80,7 +80,8 @@ func (s *Set) leaveUnclosed(d *logdir.Dir) {
 	}
 }
 
-// checkDisks must never wait for a disk or a replica.
+// checkDisks lets a tick pass for each directory's watch. It tells the controller of a change at once, and suspends or resumes the
+// replicas of troubled directories: those that hang, or have hung lately. It must never wait for a disk or a replica.
 func (s *Set) checkDisks() {
 	troubled := false
 	for _, d := range s.dirs.All() {
@@ -192,6 +193,7 @@ func (s *Set) openUnlessHung(p placedReplica) (*replica.Replica, error) {
 	}
 	var opened *replica.Replica
 	var err error
+	// The opening and this caller race for decided. If the caller is first, it has given up, and the opening closes its own result.
 	var decided atomic.Bool
 	s.onFiles(p.Name, func() bool { return hangs(p.at.Dir) }, func() {
 		opened, err = s.openReplica(p)

@@ -55,7 +55,7 @@ func (c *recoveries) close() {
 	c.asking.Wait()
 }
 
-// startRecovery is replica.Env.Recover.
+// startRecovery is replica.Env.Recover. It starts the replica's goroutine, unless that is running.
 func (s *Set) startRecovery(r *replica.Replica) {
 	c := &s.recoveries
 	c.mu.Lock()
@@ -88,7 +88,9 @@ func (s *Set) nextRecovery(r *replica.Replica, w recoveryWait) *replica.Recovery
 	return recovery
 }
 
-// tryRecovery asks once, and then ends the recovery or pauses.
+// tryRecovery asks tiering once where the partition's remote segments end. It then lets the replica lead, or pauses before the next
+// question. The cases of the switch that do not return let it lead. listed means that tiering lists remote records which the log lacks,
+// and behind which it cannot go on yet, as when the store is down.
 func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *recoveryWait) {
 	before := w.awaited
 	timeout := tierProbeTimeout
@@ -108,9 +110,11 @@ func (s *Set) tryRecovery(r *replica.Replica, recovery *replica.Recovery, w *rec
 	switch listed := w.awaited.End > 0; {
 	case s.ctx.Err() != nil:
 		return
+	// Nothing stands in the way: the log is complete, or can restart at at, or the topic is no longer tiered.
 	case err == nil && !listed, !r.Tiered():
 	case listed && s.isGivenUp(r, at, req, w.awaited.End):
 		s.o.Logger.Warn("leaving remote records behind, as log.accepted.losses allows", "partition", r.String(), "offsets", w.awaited.String())
+	// Tiering has not answered, and only the operator may end this wait.
 	case !listed && needsAnswer(r, recovery):
 		if !s.givesUpUnknown(r, w) {
 			s.pauseRecovery()
@@ -152,7 +156,8 @@ func (s *Set) givesUpUnknown(r *replica.Replica, w *recoveryWait) bool {
 	return false
 }
 
-// take notes an answer for a log with an end, and returns the state in which that could go on; nil for the one that it has.
+// take notes tiering's answer for a log that ends at end. It returns the state in which the log must restart behind the remote segments,
+// or nil if the log is to stay as it is.
 func (w *recoveryWait) take(resp *tieringv1.FindEndResponse, end int64, leaderEpoch int32) (at *log.LocalStart) {
 	w.awaited = report.OffsetRange{}
 	w.reason = resp.GetReason()
@@ -171,6 +176,7 @@ func (w *recoveryWait) take(resp *tieringv1.FindEndResponse, end int64, leaderEp
 	return at
 }
 
+// endRequest describes a replica's log for tiering, which looks for remote segments that continue it.
 func endRequest(r *replica.Replica) *tieringv1.FindEndRequest {
 	k := r.Key()
 	v := r.View()
@@ -202,9 +208,11 @@ func (s *Set) isAccepted(loss configdef.Loss) bool {
 	return slices.ContainsFunc(s.Config().AcceptedLosses(), func(l configdef.Loss) bool { return l.Covers(loss) })
 }
 
-// needsAnswer reports whether no timeout ends a leader's wait, because its first record would make unreadable what it lacks of the
-// remote history. It has lost its log, or it may have missed records that only lost disks had, and its topic does not accept that.
-// A partition that was created while this node was dead looks like a lost one, and only tiering can tell the two apart.
+// needsAnswer reports whether a leader must wait for tiering without a timeout. Its first append would reuse the offsets of the remote
+// records that it lacks, and so make those unreadable. There are two cases:
+//
+//   - Its log is lost. A partition that was created while this node was dead looks the same, and only tiering can tell the two apart.
+//   - It may have missed records that only lost disks had, and the topic does not allow unclean elections.
 func needsAnswer(r *replica.Replica, recovery *replica.Recovery) bool {
 	return r.Log().Losses().Lost() || !hasOnlyCrashed(recovery) && !r.Log().Config().UncleanLeaderElectionEnable
 }
@@ -215,7 +223,7 @@ func hasOnlyCrashed(recovery *replica.Recovery) bool {
 	return len(recovery.Replicas) == 1 || recovery.HasVouchedLeader()
 }
 
-// recoveryTimeout is how long any other leader waits for tiering's first answer.
+// recoveryTimeout is how long a leader waits for tiering's first answer if needsAnswer is false.
 func (s *Set) recoveryTimeout(r *replica.Replica, recovery *replica.Recovery) time.Duration {
 	if hasOnlyCrashed(recovery) && r.View().LogEnd > 0 {
 		return 0

@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/storaged/internal/fetcher"
 )
 
+// A follower of a tiered partition may skip the records that the object store has, instead of copying them (package fetcher). The disks
+// that still have those records may lose them soon after. So this file first has the store confirm that it really has them.
+
 const (
 	tierProbeTimeout = 10 * time.Second
 	// tierProbes is how many probes of a node are in flight at most.
@@ -84,7 +87,8 @@ func (s *Set) segmentsBelow(ctx context.Context, k kafka.TopicIDPartition, d *st
 	return from, to
 }
 
-// segmentsOn returns nothing for a replica that does not answer. It may never return, and waiting would cost another copy.
+// segmentsOn returns the segments of one node's replica, or nothing if that does not answer. Such a node may never return, and waiting
+// for it would leave the partition a replica short.
 func (s *Set) segmentsOn(ctx context.Context, id int32, k kafka.TopicIDPartition, from int64) []*storagev1.LocalSegment {
 	if b := s.Newest().Broker(id); b == nil || b.Fenced && id != s.o.ID {
 		return nil

@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/storaged/internal/writeback"
 )
 
+// This file connects the replicas to package space, which keeps a full disk from becoming a failed one. It measures the directories,
+// frees space sooner in those that are short of it, and reports them.
+
 const (
 	// spaceInterval is how often free space is measured, besides the measurements that writes trigger.
 	spaceInterval = 500 * time.Millisecond
@@ -81,6 +84,7 @@ func (s *Set) checkSpace() {
 			}
 		})
 	}
+	// The followers that have stopped replicating for lack of space go on if there is room again.
 	s.stalled.Range(func(key, _ any) bool {
 		if r := key.(*replica.Replica); r.MayReplicate() {
 			s.stalled.Delete(r)

@@ -14,7 +14,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 )
 
-// strays are the replicas on disk that are not assigned to this node.
+// strays are the replicas on disk that are not assigned to this node. A stray may be the last copy of its records, as after a restore of
+// older metadata. So each is judged again by every image (reconcile.Stray), and is deleted only once that dooms it.
 type strays struct {
 	mu  sync.Mutex
 	all []stray

@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// This file helps tenants stay within their limits on local bytes and on producer ids. It keeps their segments small, frees their space
+// sooner when they are short of it, forgets their idle producers, and counts their producers. A tenant is known by the prefix of its
+// topics' names; the empty prefix means no tenant.
+
 const (
 	// tenantRetentionInterval replaces log.retention.check.interval.ms for a tenant that is nearly full.
 	tenantRetentionInterval = 5 * time.Second
@@ -19,7 +23,7 @@ const (
 	leastTenantSegmentBytes = 1 << 20
 )
 
-// segmentLimitOf returns log.Options.MaxSegmentBytes for a topic.
+// segmentLimitOf returns log.Options.MaxSegmentBytes for a topic: a function, because the tenant's limit can change. 0 means no limit.
 func (s *Set) segmentLimitOf(topic string) func() int64 {
 	tally := s.o.Usage.Of(tenant.PrefixOf(topic))
 	if tally == nil {
@@ -113,7 +117,8 @@ func (s *Set) CountProducers(add func(topic string, n int64)) {
 	}
 }
 
-// producerCounts has no entries that are 0.
+// producerCounts has the number of producers in each replica that this node leads, and their sum for each tenant. So a count need only
+// visit the replicas that have changed recently. The maps have no entries that are 0.
 type producerCounts struct {
 	mu        sync.Mutex
 	ofReplica map[*replica.Replica]int64

@@ -70,6 +70,7 @@ func (s *Set) openWaiting() {
 	var roles []reconcile.Role
 	stillFull := map[*logdir.Dir]bool{}
 	for p := range s.eachWaiting {
+		// After one new replica has failed to open in a directory, the other new ones there are not tried.
 		if stillFull[p.at.Dir] && p.at.New || p.at.Dir.Err() != nil || !s.Running() {
 			continue
 		}

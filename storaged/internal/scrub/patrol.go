@@ -17,6 +17,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// Damage in records that nobody reads would stay unnoticed until the other copies are gone too. So the scrubber patrols: it reads all
+// segments of its directory, again and again, at log.scrub.bytes.per.second. A damaged segment becomes a suspect, which is repaired. The
+// position is stored, so that a restart does not begin the pass again.
+
 // The scrubber's files at the root of a log directory have the format of Kafka's checkpoints. Kafka ignores them.
 const (
 	// cursorFile has the partition and offset at which a pass goes on, and no entry between passes.
@@ -57,6 +61,7 @@ type pass struct {
 // patrol checks all segments again and again.
 func (s *Scrubber) patrol(ctx context.Context) {
 	p := &pass{Scrubber: s, limiter: ratelimit.NewLimiter(ratelimit.Unlimited, time.Second/10)}
+	// The file has at most one entry, which the loop assigns to the pass.
 	for p.at, p.offset = range s.load(cursorFile) {
 		p.stored = true
 	}

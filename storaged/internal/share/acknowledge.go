@@ -39,6 +39,7 @@ func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowled
 		select {
 		case err = <-outcome:
 		case <-ctx.Done():
+			// select picks at random if both are ready, and a known outcome is better than a timeout.
 			if len(outcome) > 0 {
 				err = <-outcome
 			}
@@ -53,6 +54,8 @@ func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowled
 	return resp
 }
 
+// closeSession ends a session's locks on all partitions. If the consumer has closed it, they count as failed deliveries. If the gateway
+// has, the consumer is not at fault, and they are revoked.
 func (m *Manager) closeSession(session *storagev1.ShareSession, byGateway bool) {
 	for _, p := range m.partitionsOf(string(session.GetGroup())) {
 		if byGateway {
@@ -74,7 +77,8 @@ func isSession(session *storagev1.ShareSession) func(*sharewindow.Owner) bool {
 	}
 }
 
-// acknowledge either returns an error or sends the outcome, now or later.
+// acknowledge applies the acknowledgements for one partition. It either returns an error, or sees to it that outcome gets one value, now
+// or when the write has ended.
 func (m *Manager) acknowledge(writes *gathering, member string, q *storagev1.ShareAcknowledgePartition, renewing bool, outcome chan error) error {
 	acks := make([]sharewindow.Ack, len(q.GetBatches()))
 	for i, b := range q.GetBatches() {
@@ -94,6 +98,8 @@ func (m *Manager) acknowledge(writes *gathering, member string, q *storagev1.Sha
 	return p.acknowledge(writes, member, acks, outcome)
 }
 
+// acknowledge changes the window, and adds the partition's write to those that the request sends together. If a write is in flight
+// already, the change goes into the one after it.
 func (p *partition) acknowledge(writes *gathering, member string, acks []sharewindow.Ack, outcome chan error) error {
 	m := p.manager
 	writes.lock(p)

@@ -37,6 +37,8 @@ func (p *partition) acquire(demand sharewindow.Demand, allowed allowance, result
 	return records, err
 }
 
+// fill reads the log wherever the window has available records, until the fetch has enough or nothing is left. It may take several reads,
+// because those records can lie between others that are locked or finished.
 func (p *partition) fill(d *delivery) error {
 	for range maxReads {
 		d.Skip(p.replica.View().LogStart)
@@ -59,6 +61,7 @@ func (p *partition) fill(d *delivery) error {
 			p.logger.Error("cannot read batch headers for a share fetch", "offset", offset, "error", err)
 			return errcode.KafkaStorageError.Wrap(err)
 		}
+		// The read has brought no progress, or the next batch is too large for this fetch.
 		if d.Next() == offset || d.result.WithheldBytes > 0 {
 			return nil
 		}
@@ -97,6 +100,7 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 		if b.size > d.bytesLeft && !d.minOne {
 			break
 		}
+		// The batch is beyond maxFirstBytes. It stays unlocked, and the result names its size instead.
 		if d.maxFirstBytes > 0 && b.size > max(d.bytesLeft, d.maxFirstBytes) && !b.void {
 			d.result.WithheldBytes = int32(b.size)
 			break

@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// A share fetch locks records by batch, so it must know each batch's offsets, and whether it is aborted. This file finds that out from
+// the headers alone, so that the records themselves can stay in their file.
+
 const (
 	// After a batch below smallBatchBytes, one read of scanBytes is cheaper than a system call for each header.
 	smallBatchBytes = 2 << 10
@@ -34,7 +37,8 @@ type batchScanner struct {
 	// data holds the bytes from dataAt on; without a region, all of them.
 	data   []byte
 	dataAt int
-	// upcoming are the aborted transactions that have not begun, by first offset; aborting the producers of those that have.
+	// upcoming are the aborted transactions that the scan has not reached, by first offset. aborting has the producers whose aborted
+	// transaction it is inside: from the first offset until the marker.
 	upcoming []storage.AbortedTransaction
 	aborting map[int64]bool
 }
@@ -59,6 +63,7 @@ func newBatchScanner(records *storage.Records, aborted []storage.AbortedTransact
 	return s
 }
 
+// next moves s.batch to the next batch. It returns false at the end, or with s.err set.
 func (s *batchScanner) next() bool {
 	at := s.batch.position + s.batch.size
 	if at+recordbatch.HeaderSize > s.length {
@@ -87,6 +92,7 @@ func (s *batchScanner) next() bool {
 	return true
 }
 
+// fill reads the header at a position of the file region into s.data. After a small batch it reads ahead.
 func (s *batchScanner) fill(at int) error {
 	n := recordbatch.HeaderSize
 	if at > 0 && s.batch.size < smallBatchBytes {

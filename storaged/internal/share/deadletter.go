@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
+// A record that a consumer has rejected, or that has used up its deliveries, gets a dead letter: a record in the group's dead-letter
+// topic whose headers say where it came from, optionally with a copy of its key and value. Letters are written in the order of their
+// offsets. One that keeps failing would hold up the rest, so it is tried in smaller forms, and given up in the end.
+
 const (
 	// maxDeadLetters bounds the records of one append to a dead-letter topic.
 	maxDeadLetters = 1000
@@ -31,8 +35,11 @@ const (
 type letterForm int
 
 const (
+	// withCopy has the record's key and value, if the group asks for them.
 	withCopy letterForm = iota
+	// withCopyError has a header in their place that says why they are missing.
 	withCopyError
+	// bare lacks that header too.
 	bare
 )
 

@@ -75,12 +75,14 @@ func (b *letterBatch) headers(offset int64, l sharewindow.DeadLetter) []recordba
 	}
 }
 
-// add returns false if the letter has to wait for the next batch.
+// add appends the letter for the record at an offset, with a copy of the record if that is wanted and possible. It returns false if the
+// letter has to wait for the next batch.
 func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (bool, error) {
 	var key, value []byte
 	var copyError string
 	if b.copying {
 		switch found, err := b.seek(offset); {
+		// The letters so far are sent first. This one then leads the next batch, where its failures are timed.
 		case err != nil && b.builder.Count() > 0:
 			return false, nil
 		case err != nil && !b.try.givesUp():

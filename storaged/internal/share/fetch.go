@@ -47,6 +47,7 @@ func (m *Manager) Fetch(ctx context.Context, req *storage.FetchRequest) *storage
 	if ctx.Err() == nil && !m.attempt(f, f.failed || req.MaxWaitMs <= 0) {
 		m.wait(ctx, f)
 	}
+	// A fetch for no records only waits and measures. Its sender learns how much each partition could add to MinBytes.
 	if req.Share.GetMaxRecords() == 0 && req.MinBytes > 1 {
 		for i, p := range f.partitions {
 			f.results[i].AvailableBytes = f.availableBytes(p)
@@ -92,10 +93,13 @@ func (m *Manager) attempt(f *fetch, last bool) bool {
 	began := time.Now()
 	withheld := false
 	for i, p := range f.partitions {
+		// Once the fetch has all its records, it visits only the partitions that have an error to report.
 		if p == nil || !p.ready() || f.demand.MaxRecords <= 0 && p.next.Load() != failing {
 			continue
 		}
 		result := &f.results[i]
+		// The bytes that are left are divided evenly among the ready partitions that are left. Only the fetch's first batch may exceed
+		// its part.
 		allowed := allowance{(int(f.req.MaxBytes) - f.bytes) / max(ready, 1), f.bytes == 0, int(f.req.Share.GetMaxFirstBatchBytes())}
 		records, err := p.acquire(f.demand, allowed, result)
 		withheld = withheld || result.WithheldBytes > 0

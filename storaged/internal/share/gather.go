@@ -10,9 +10,12 @@ import (
 // gatherTimeout is how long a slow shard can hold up the partitions that were written together with its own.
 const gatherTimeout = 500 * time.Millisecond
 
-// gathering collects state writes of one group, so that each coordinator gets them in one call. That call is tried once: a partition
-// whose write did not succeed continues in writeState, which handles all failures. So a shard that is slow or moving delays the other
-// partitions only once. A coordinator of an older release refuses a call for several shards, and every partition then takes that path.
+// gathering collects state writes of one group. A consumer acknowledges records of many partitions in one request, and each partition
+// must then store its state. Gathered, those writes reach each coordinator in one call.
+//
+// That call is tried once: a partition whose write did not succeed continues alone in writeState, which handles all failures. So a
+// coordinator shard that is slow or moving delays the other partitions only once. A coordinator of an older release refuses a call for
+// several shards, and every partition then continues alone.
 type gathering struct {
 	manager *Manager
 	group   string
@@ -28,6 +31,7 @@ type gatheredWrite struct {
 
 // addLocked begins a partition's next write. The caller has set p.writing, and must call send.
 func (g *gathering) addLocked(p *partition) {
+	// Only writeState handles a closed partition, or tells the coordinator of a new leader epoch.
 	if p.closed != nil || p.leaderEpoch != p.seenEpoch.Load() {
 		g.manager.background.Go(p.writeState)
 		return
@@ -59,6 +63,7 @@ func (g *gathering) send() {
 	}
 }
 
+// write makes the call, and gathers the next writes of the partitions that have changed again meanwhile.
 func (g *gathering) write(writes []gatheredWrite, entries []sharestate.Entry) {
 	m := g.manager
 	defer m.background.Done()

@@ -79,7 +79,8 @@ type Config struct {
 	Clock *clustertime.Clock
 }
 
-// Manager holds the share-partitions of a node. It is safe for concurrent use.
+// Manager holds the share-partitions of a node. A share-partition is one group's state on one partition: which records are locked, by
+// whom, and how often each was delivered. Manager is safe for concurrent use.
 type Manager struct {
 	config Config
 	// origin is the zero of the windows' clock.
@@ -94,10 +95,11 @@ type Manager struct {
 	mu     sync.RWMutex
 	closed bool
 	groups map[string]*group
-	// gateways are those of the last image.
+	// gateways are the gateways' registrations as ImageApplied last saw them.
 	gateways []*metadata.Service
 }
 
+// group is a share group with at least one share-partition on this node.
 type group struct {
 	id          string
 	settings    atomic.Pointer[configdef.ShareGroup]
@@ -140,8 +142,8 @@ type settingsSource struct {
 	shareVersion int16
 }
 
-// updateSettings reports whether a group's settings have changed. Every change of the metadata leads here for every group, so it
-// parses nothing that is as it was. It needs m.mu.
+// updateSettings derives a group's settings from the current metadata, and reports whether they have changed. Every change of the
+// metadata leads here for every group, so the configs are parsed only if they differ from g.source. The caller holds m.mu.
 func (m *Manager) updateSettings(g *group) bool {
 	image := m.config.Image()
 	old := g.source
@@ -150,6 +152,7 @@ func (m *Manager) updateSettings(g *group) bool {
 		return false
 	}
 	s := g.source.node.ShareGroup(g.source.configs)
+	// Dead letters are off until the cluster's share.version has reached their level, whatever the group's config says.
 	if g.source.shareVersion < sharestate.DeadLetterLevel {
 		s.DeadLetterTopic = ""
 	}
@@ -157,7 +160,11 @@ func (m *Manager) updateSettings(g *group) bool {
 	return before == nil || *before != s
 }
 
-// ImageApplied follows changed group configs, and revokes the locks of sessions whose gateway has ended.
+// ImageApplied is called after the replicas have applied new metadata. It does two things:
+//
+//   - It gives each group its changed settings.
+//   - It frees the records that were locked through a gateway that has ended. A consumer's share session lives in its gateway, so nobody
+//     else would release them before their locks expire.
 func (m *Manager) ImageApplied() {
 	image := m.config.Image()
 	m.mu.Lock()
@@ -178,6 +185,7 @@ func (m *Manager) ImageApplied() {
 	if len(affected) == 0 || m.closed {
 		return
 	}
+	// Both calls also make the partition take its group's current settings. revoke frees nothing if no gateway has ended.
 	m.background.Go(func() { // a partition's mutex may be held across a disk read
 		for _, p := range affected {
 			p.revoke(func(o *sharewindow.Owner) bool { return gone[o.Gateway] })
@@ -186,9 +194,12 @@ func (m *Manager) ImageApplied() {
 	})
 }
 
-// hasEnded compares a gateway's registrations in two images; now is nil if it has none. The images need not be neighbours, so
-// the gateway may have been fenced and unregistered in between. One that was fenced has ended already, and what is locked under
-// its id since then may belong to its restart, which serves clients before it registers.
+// hasEnded reports whether a gateway's process has ended between two images. was and now are its registrations in them.
+//
+//   - now is nil: the gateway is unregistered. Images may be skipped, so it need not have been seen fenced before.
+//   - was is not fenced: the gateway has ended if it is fenced now, or has a new epoch, which means that it has registered again.
+//   - was is fenced: its end has been handled already. A new epoch must not count a second time, because a restarted gateway serves
+//     clients before it registers, so the locks under its id may be those of the new process.
 func hasEnded(was, now *metadata.Service) bool {
 	if now == nil {
 		return true
@@ -203,7 +214,7 @@ func (m *Manager) UnloadIdle() {
 	}
 }
 
-// Forget drops share-partitions without writing their state.
+// Forget drops share-partitions without writing their state, because their state at the share coordinator was reset or deleted.
 func (m *Manager) Forget(req *storagev1.ShareForgetRequest) {
 	for _, key := range req.GetPartitions() {
 		if p := m.lookup(string(req.GetGroup()), keyOf(key)); p != nil {
@@ -227,6 +238,7 @@ func (m *Manager) lookup(groupID string, key kafka.TopicIDPartition) *partition 
 	return nil
 }
 
+// leader returns a partition's replica, with an error unless this node leads the partition, in whichever leader epoch.
 func (m *Manager) leader(key kafka.TopicIDPartition) (*replica.Replica, error) {
 	r, code, _ := m.config.Find(key)
 	if r != nil {
@@ -235,8 +247,8 @@ func (m *Manager) leader(key kafka.TopicIDPartition) (*replica.Replica, error) {
 	return r, code.Err()
 }
 
-// open returns a share-partition, which may still be loading. None is loaded by an image older than the sender's, because the start
-// offset would be chosen by stale group configs.
+// open returns a share-partition, and begins to load it if this is its first use. It refuses to begin while this node's metadata is older
+// than the sender's metadataOffset: a new share-partition's start offset is chosen by the group's configs, which may be stale.
 func (m *Manager) open(groupID string, key kafka.TopicIDPartition, metadataOffset int64) (*partition, error) {
 	if p := m.lookup(groupID, key); p != nil {
 		return p, nil

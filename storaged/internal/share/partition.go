@@ -16,7 +16,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
-// partition is one share-partition during one term of leadership. It has goroutines only while it waits for I/O.
+// partition is a share-partition, one group's state on one partition, during one term of leadership. Its window has that state. The
+// partition does the I/O that the window asks for, and has goroutines only while it waits for that.
 type partition struct {
 	manager *Manager
 	group   *group
@@ -27,7 +28,9 @@ type partition struct {
 	ctx         context.Context
 	cancel      context.CancelFunc
 
-	// These let a fetch pass over a partition without taking its mutex. next is the window's next offset, or failing.
+	// These are used without the mutex. next is the window's next offset, or failing; it lets a fetch pass over a partition that has
+	// nothing for it. seenEpoch is the replica's newest leader epoch that Woken has accepted. fetched is set by each fetch, and cleared
+	// by unloadIfIdle.
 	next      atomic.Int64
 	seenEpoch atomic.Int32
 	fetched   atomic.Bool
@@ -42,7 +45,8 @@ type partition struct {
 	expiry       *time.Timer
 	expiryAt     time.Duration
 	// acknowledgers wait for the next write that succeeds.
-	acknowledgers       []chan error
+	acknowledgers []chan error
+	// writing is set while a goroutine stores the state, and forwarding while one writes dead letters. There is at most one of each.
 	writing, forwarding bool
 	remote              remoteReader
 
@@ -61,6 +65,7 @@ type waiter struct {
 	picky bool
 }
 
+// startPartition returns a partition whose state is being loaded in the background.
 func startPartition(m *Manager, g *group, r *replica.Replica) *partition {
 	p := &partition{
 		manager: m, group: g, replica: r, leaderEpoch: r.View().LeaderEpoch, expiryAt: sharewindow.Never,
@@ -72,6 +77,7 @@ func startPartition(m *Manager, g *group, r *replica.Replica) *partition {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.expiry = time.AfterFunc(sharewindow.Never, p.expire)
+	// The high watermark is always beyond offset -1, so Woken hears of every change of the replica's view.
 	p.registration = r.Listen(p, replica.ToHighWatermark, -1)
 	m.background.Go(p.load)
 	return p
@@ -110,6 +116,8 @@ func (p *partition) changeLocked(f func(w *sharewindow.Window) error) error {
 	return err
 }
 
+// reconcileLocked follows each change of the window. It starts a write of unsaved state and the forwarding of dead letters, sets the
+// timer for the next lock or backoff that ends, and wakes a fetch if the next offset has changed.
 func (p *partition) reconcileLocked() {
 	s := p.window.Summary()
 	if s.Unsaved && !p.writing {
@@ -128,6 +136,7 @@ func (p *partition) reconcileLocked() {
 		p.expiry.Reset(s.Deadline - p.manager.now())
 	}
 	next := p.window.Next()
+	// The next records are on their way from the remote tier. Fetches wait until loadChunk has them.
 	if p.remote.reading {
 		next = sharewindow.NoOffset
 	}
@@ -136,6 +145,7 @@ func (p *partition) reconcileLocked() {
 	}
 }
 
+// expire ends the locks and backoffs whose time is over.
 func (p *partition) expire() {
 	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
 		p.expiryAt = sharewindow.Never
@@ -144,6 +154,7 @@ func (p *partition) expire() {
 	})
 }
 
+// release ends the locks of consumers that have left. Each counts as a failed delivery.
 func (p *partition) release(match func(*sharewindow.Owner) bool) {
 	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
 		p.manager.metrics.abandoned.Add(w.ReleaseOwners(p.manager.now(), match))
@@ -151,6 +162,7 @@ func (p *partition) release(match func(*sharewindow.Owner) bool) {
 	})
 }
 
+// revoke ends locks for a reason that is not the consumers' fault, so that no record loses its last delivery by it.
 func (p *partition) revoke(match func(*sharewindow.Owner) bool) {
 	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
 		p.manager.metrics.abandoned.Add(w.Revoke(match))
@@ -175,7 +187,8 @@ func (p *partition) endOffset() int64 {
 // ready reports whether a fetch would get records or an error.
 func (p *partition) ready() bool { return p.next.Load() < p.endOffset() }
 
-// Woken implements replica.Listener. Locks survive a new leader epoch only if no other node can have led in between.
+// Woken implements replica.Listener. It closes the partition if this node no longer leads. Locks survive a new leader epoch only if it
+// directly follows the last one: after a larger step, another node may have led and delivered records in between.
 func (p *partition) Woken(bool) {
 	v := p.replica.View()
 	if v.Check(-1, true) != errcode.None || v.LeaderEpoch > p.seenEpoch.Load()+1 {

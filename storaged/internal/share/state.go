@@ -20,6 +20,9 @@ import (
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
+// This file loads and stores a share-partition's state, which the share coordinator keeps. Two epochs fence stale writers. The leader
+// epoch is stored when a leader reads the state, which shuts out earlier leaders. The state epoch rises when the state is reset.
+
 const (
 	// A lasting failure is logged at the attempt firstWarning, and then every warningPeriod attempts.
 	firstWarning  = 5
@@ -30,7 +33,8 @@ const (
 
 var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second}
 
-// errMirrorEnds keeps a queue from repeating what its workers have finished at the source. One that is being served here goes on.
+// errMirrorEnds delays the loading of a share-partition while its topic's mirror ends. The group's start offsets may still be on their
+// way from the source cluster, and consumers would repeat records that were finished there. A loaded share-partition goes on.
 var errMirrorEnds = errors.New("the topic is a mirror that is ending, and the group's start offsets may not be final")
 
 // backOff waits before another attempt, and returns false if the partition ends meanwhile.
@@ -87,6 +91,8 @@ func (p *partition) load() {
 	}
 }
 
+// readState returns the state to begin with. That is the stored one, with two exceptions: a group without a start offset gets one from
+// its configs, and a state that covers records which the log has lost is reset.
 func (p *partition) readState() (sharestate.State, error) {
 	if p.replica.View().Check(p.leaderEpoch, true) != errcode.None {
 		return sharestate.State{}, errNotLeader
@@ -116,6 +122,8 @@ func (p *partition) readState() (sharestate.State, error) {
 	if v.Check(p.leaderEpoch, true) != errcode.None {
 		return state, errNotLeader
 	}
+	// validEnd is how far the stored state can reach if the log has lost nothing. A state that an earlier leader wrote cannot cover
+	// records of this leader's epoch.
 	validEnd := v.LogEnd
 	if summary.LeaderEpoch < p.leaderEpoch && summary.StateEpoch == state.StateEpoch {
 		validEnd = v.EpochStart
@@ -202,7 +210,8 @@ func (p *partition) endWritingLocked() {
 	}
 }
 
-// write first has a new epoch of this same leader stored, so that the state never covers offsets beyond the end of its epoch.
+// write stores a change. If this node has got a new leader epoch meanwhile, it first reads the state, which is how the coordinator learns
+// of an epoch. Otherwise the state would cover records of the new epoch under the old one, which readState takes for a loss of records.
 func (p *partition) write(change sharestate.State) error {
 	if stored, current := p.leaderEpoch, p.seenEpoch.Load(); current != stored {
 		p.leaderEpoch = current
@@ -215,6 +224,7 @@ func (p *partition) write(change sharestate.State) error {
 	return err
 }
 
+// answerLocked gives the n oldest acknowledgers their outcome.
 func (p *partition) answerLocked(n int, err error) {
 	for _, done := range p.acknowledgers[:n] {
 		done <- err

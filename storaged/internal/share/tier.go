@@ -67,6 +67,8 @@ func (p *partition) readChunkLocked(offset int64, read *storage.FetchPartitionRe
 	return nil
 }
 
+// loadChunk reads the chunk at an offset in the background, and then lets fetches go on. After a failure it pauses first, so that they do
+// not retry at once.
 func (p *partition) loadChunk(offset int64, failures int) {
 	c, err := p.readChunk(offset)
 	if err != nil {

@@ -58,6 +58,8 @@ func (w *Window) Acknowledge(now time.Duration, member string, acks []Ack) (AckC
 		}
 	}
 	for _, a := range acks {
+		// Each stretch of equal types is one update. The last offset is counted from the range's end, so that a single type covers the
+		// whole range.
 		for from, to := 0, 0; from < len(a.Types); from = to {
 			t := a.Types[from]
 			for to < len(a.Types) && a.Types[to] == t {
@@ -73,6 +75,7 @@ func (w *Window) Acknowledge(now time.Duration, member string, acks []Ack) (AckC
 	return counts, nil
 }
 
+// checkHeld returns an error unless the member has the lock of each acknowledged offset that is in the window.
 func (w *Window) checkHeld(member string, a Ack) error {
 	switch {
 	case a.LastOffset < w.start:
@@ -97,6 +100,8 @@ func (w *Window) checkHeld(member string, a Ack) error {
 	return nil
 }
 
+// apply changes acquired records as an acknowledgement says. A release of a record that has used up its deliveries ends it like a
+// rejection.
 func (w *Window) apply(now time.Duration, r *run, t AckType) {
 	switch {
 	case t == Renew:

@@ -32,8 +32,8 @@ type Acquisition struct {
 	next int64
 	// locks counts all of the window's locked records, because its summary is out of date until Finish. acquired counts our own.
 	locks, acquired int64
-	// isolated bounds a delivery of records that have failed repeatedly; 0 for an ordinary delivery. It is the lowest bound
-	// of any such record that was offered, so once it is set it can only fall.
+	// isolated is the most records that this delivery may have, if it consists of suspect records: those that have failed repeatedly (see
+	// Limits.isolation). It is 0 for an ordinary delivery. Each suspect record that is offered can only lower it.
 	isolated int64
 	ranges   []Range
 }
@@ -140,6 +140,8 @@ func (l *Limits) isolation(s status) int64 {
 	return max(1, int64(s.cohort)>>(s.count-threshold+1))
 }
 
+// take locks n records from a.next on, whose status was from, and adds them to the result. They extend the last range if they follow it
+// with the same delivery count, unless that range has reached BatchSize at the end of a batch.
 func (a *Acquisition) take(n int64, from status, atBatchBoundary bool) {
 	w := a.window
 	first := a.next

@@ -48,6 +48,8 @@ type Owner struct {
 	Gateway int32
 }
 
+// durability says whether the share coordinator has a run's state: it has (durable), the state is in no write yet (dirty), or it is in a
+// write that has not succeeded yet (writing).
 type durability int8
 
 const (
@@ -66,8 +68,10 @@ type status struct {
 	owner *Owner
 	// deadline is when the lock of an acquired record expires, or when the backoff of an available one ends. It is 0 for all others.
 	deadline time.Duration
-	count    int16
-	// cohort is how many records were first delivered together with these: the range that isolation halves.
+	// count is how often the records have been delivered.
+	count int16
+	// cohort is how many records were first delivered together with these. If they keep failing, Limits.isolation delivers them in ever
+	// smaller parts of that number, to single out the record that is to blame.
 	cohort     uint16
 	state      sharestate.DeliveryState
 	durability durability
@@ -76,10 +80,12 @@ type status struct {
 
 func (r *run) size() int64 { return r.last - r.first + 1 }
 
+// is reports whether the run has a state, and that is stored.
 func (r *run) is(state sharestate.DeliveryState) bool {
 	return r.state == state && r.durability == durable
 }
 
+// settled reports whether the run's records are finished for good, so that the window's start may pass them.
 func (r *run) settled() bool { return r.state.Terminal() && r.durability == durable }
 
 // Summary describes a window after its last change.
@@ -96,7 +102,9 @@ type Summary struct {
 	Unsaved bool
 }
 
-// Window is not safe for concurrent use.
+// Window has the state of each offset from the oldest unfinished record up to the newest one that was delivered. A record is Available,
+// then Acquired (locked for a consumer), and then Available again or finished: Acknowledged, or Archived if it is given up. On its way to
+// the dead-letter topic it is Archiving. Window is not safe for concurrent use.
 type Window struct {
 	// Limits may be replaced between calls.
 	Limits Limits
@@ -241,7 +249,9 @@ func (w *Window) Written() {
 			r.durability = durable
 		}
 	}
-	// As in Kafka, the stored start trails by one write. That is misleading only after a jump over deleted records.
+	// A write has the start offset from before its own changes, so the stored start trails by one write, as in Kafka. That is misleading
+	// only after a jump over deleted records, which shows as a first run that is archived without ever having been delivered. One more
+	// write follows then.
 	w.saveStart = len(w.runs) > 0 && w.runs[0].is(sharestate.Archived) && w.runs[0].count == 0
 	w.normalize()
 }

@@ -31,7 +31,8 @@ type FS struct {
 	Doomed func(name string) bool
 }
 
-// retry runs an operation until it no longer fails for lack of space.
+// retry runs an operation until it no longer fails for lack of space. It first gives up the volume's reserve, part by part, and then
+// waits.
 func (s *FS) retry(op func() error) error {
 	v := s.Volume
 	err := op()

@@ -13,7 +13,8 @@ import (
 	"chancery.example/chancery.git/services/base/vfs"
 )
 
-// Level is how full a volume is. Each level includes the restrictions of those before it.
+// Level is how full a volume is, measured against its floor: the free space that log.dir.min.free.bytes asks for. Each level includes the
+// restrictions of those before it.
 type Level int32
 
 // The levels.
@@ -58,6 +59,7 @@ func (u Usage) margin() int64 { return u.reserveBytes() / 4 }
 
 // level returns the level that follows the current one, given the bytes still held in reserve.
 func (u Usage) level(current Level, reserved int64) Level {
+	// A level that has been reached is left only a margin above its threshold, so that it does not flap.
 	below := func(l Level, threshold int64) bool {
 		return u.Free < threshold || current >= l && u.Free-u.margin() < threshold
 	}

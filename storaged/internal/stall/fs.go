@@ -10,6 +10,8 @@ import (
 	"chancery.example/chancery.git/services/base/vfs"
 )
 
+// This file wraps a file system, so that a Watch knows of each operation while it is in progress.
+
 // A blocked system call holds a thread, and the runtime ends a process that has 10,000. Beyond freeThreads, changes to a directory
 // share extraThreads.
 const freeThreads, extraThreads = 256, 64
@@ -147,6 +149,7 @@ func (f *watchedFile) Truncate(size int64) error {
 	return f.watch.change(Write, func() error { return f.File.Truncate(size) })
 }
 
+// Sync also tells the watch how many bytes it has to write, for which it gets more time before it counts as hung.
 func (f *watchedFile) Sync() error {
 	return f.watch.change(Sync, func() error {
 		bytes := f.unsynced.Swap(0)

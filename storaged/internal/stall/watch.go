@@ -16,7 +16,7 @@ import (
 const (
 	// Tick is how often Advance must be called. Ages are counted in calls, so a process that is paused finds nothing overdue.
 	Tick = 500 * time.Millisecond
-	// busyWindow may have up to 64 ticks.
+	// busyWindow is the time that BusyRatio covers. It may have up to 64 ticks, one for each bit of Watch.busyTicks.
 	busyWindow = 20 * time.Second
 	// lagTime is how long an operation may take before others stop waiting for it.
 	lagTime = 2 * time.Second
@@ -172,6 +172,8 @@ func (w *Watch) oldest(timeout time.Duration) (s State) {
 	return s
 }
 
+// nextProbation returns how much probation is left after this tick. A hang sets it to its full length, a lag stops it, and any other tick
+// counts it down.
 func (w *Watch) nextProbation(now *State) time.Duration {
 	left := w.State().Probation
 	switch {
