@@ -81,7 +81,7 @@ type Preview struct {
 	point    backup.Point
 }
 
-// ShownTopic is that function for the tenants of the point.
+// ShownTopic returns a topic's name as people see it, given the tenants in the point's metadata.
 func (p *Preview) ShownTopic(topic string) string { return ShownTopic(p.point.Image, topic) }
 
 // Preview checks all objects of the point that a new cluster would take.
@@ -93,6 +93,8 @@ func (b Bucket) Preview(ctx context.Context) (*Preview, error) {
 	return b.read(ctx, clusterID, true)
 }
 
+// read chooses the point by recovery.restore.at, takes purged topics out of it, opens its metadata and checks it. A point that is damaged
+// or not atomic is an error, unless recovery.restore.partial accepts it. With thoroughly, the check includes the remote segments.
 func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*Preview, error) {
 	node := configdef.NewNode(b.Properties)
 	keys, err := backup.ReadKeys(configdef.RecoveryPointsKeyFile.Of(node))
@@ -177,7 +179,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	return out, nil
 }
 
-// revoked names the rights and passwords of an image that a later one has changed.
+// revoked returns a warning for each right, password or share that a restore of image would bring back, although the later image has
+// taken it away.
 func revoked(image, later *metadata.Image) (names []string) {
 	for a := range image.ACLs() {
 		if later.ACL(a.ID) == nil {

@@ -26,6 +26,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// An inventory is for a cluster that has lost its disks, but has a backup of its metadata and its remote segments. It describes, from the
+// objects alone, the logs that the storage nodes must begin with: each tiered partition, which goes on behind its last segment, and
+// __remote_log_metadata, which lists those segments.
+
 // inventoryReaders is how many objects are read at a time.
 const inventoryReaders = 16
 

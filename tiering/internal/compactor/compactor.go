@@ -56,7 +56,8 @@ type Deps struct {
 	Logger    *slog.Logger
 }
 
-// Service is safe for concurrent use.
+// Service schedules rounds. A round is one compaction of one partition's remote segments, and needs one of remote.log.compaction.threads
+// slots. The passes, tiering's periodic visits of each partition, say when a round is due (NotePass). Service is safe for concurrent use.
 type Service struct {
 	deps   Deps
 	rate   *ratelimit.Limiter

@@ -21,7 +21,8 @@ const (
 	mergesPerRetention = 8
 )
 
-// output is the segment that replaces some consecutive spans.
+// output is a new segment that a round of compaction writes into a scratch file, with its indexes and checksums. It replaces some
+// consecutive spans. A span is the part of an old remote segment that belongs to the log.
 type output struct {
 	keeper.Replacement
 	config  *configdef.Topic

@@ -16,10 +16,12 @@ import (
 // spendBytes is the number of bytes between two calls of round.spend.
 const spendBytes = 256 << 10
 
-// round is one compaction of one partition. It belongs to one goroutine.
+// round is one compaction of one partition's remote segments. It first maps the keys (mapKeys), and then replaces the segments by
+// filtered ones, the oldest first (replaceFrom). It works on spans: a span is the part of a segment that belongs to the log. A round
+// belongs to one goroutine.
 type round struct {
 	store objectstore.Manager
-	// betweenPasses runs a step while no pass does.
+	// betweenPasses runs a step that uses the partition's metadata, while no pass, which copies and expires its segments, is running.
 	betweenPasses func(ctx context.Context, step func(*keeper.Pass, *keeper.Lag) error) error
 	// spend waits until bytes may be read or written. Its error ends the round.
 	spend func(ctx context.Context, bytes int64) error

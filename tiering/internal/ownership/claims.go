@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
+// A cluster that is started from a snapshot of another's disks has the same ids, and would delete the original's objects. So each shard
+// of __remote_log_metadata keeps raising a claim, a number with a random token, in its log and in the store. A cluster that finds a claim
+// which its own log lacks does not own the store. Guard decides that, and this file reads and writes the claims' objects.
+
 // requestTimeout bounds the reading or the writing of a claim, with all its attempts. The next look at the claim tries again.
 const requestTimeout = 10 * time.Second
 

@@ -14,6 +14,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// The marker is an object whose name has an id that the cluster records in its metadata. An instance that finds it knows that its
+// settings lead to the cluster's store. If the marker is gone, the shards' claims (claims.go) can still show that.
+
 // MarkerKey is the key of the object by which instances recognize the cluster's store. It lies beside the claims, so that it needs no
 // other permissions. Its name says all, so that it is never overwritten.
 func (c Claims) MarkerKey(prefix, id string) string {

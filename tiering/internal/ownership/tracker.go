@@ -33,8 +33,11 @@ type TrackerDeps struct {
 	RecordMarker func(context.Context, clustersettings.StoreMarker) error
 }
 
-// Tracker knows whether an instance's store is the cluster's, and whether the cluster owns it. It has the state of the marker, and the
-// guard of each shard. It is safe for concurrent use.
+// Tracker answers two questions before an instance changes the store. It is safe for concurrent use.
+//
+//   - Is this the cluster's store, and not a wrong bucket or an empty mount? The marker shows that: an object whose id the metadata
+//     records.
+//   - Does the cluster own the store, or does another cluster with the same id use it? Each shard's Guard knows that from its claims.
 type Tracker struct {
 	deps TrackerDeps
 

@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// A pass is one visit of one partition, which copies its closed segments to the store and deletes the remote ones that have expired.
+// Package keeper does that work. This file sets a pass up, and chooses by the topic's state whether it runs as usual or removes the
+// partition's segments.
+
 // env returns what a pass or an upload works with.
 func (s *Scheduler) env() *keeper.Env {
 	return &keeper.Env{
@@ -120,8 +124,9 @@ func (s *Scheduler) indexSegments(image *metadata.Image) int {
 	return configdef.RemoteLogMetadataIndexSegments.Of(s.deps.Settings.Node)
 }
 
-// removeUntiered deletes the remote part of a partition that is no longer tiered, once no replica needs it. One that was moved has
-// skipped records within local retention, and fetches them first. One that is away may be such a replica.
+// removeUntiered deletes the remote part of a partition that is no longer tiered, once every replica has said that it has the whole log.
+// A replica that was moved has skipped records that are within local retention, and must fetch them first. A replica that does not answer
+// may be in that state too.
 func (s *Scheduler) removeUntiered(
 	ctx context.Context, p *keeper.Pass, image *metadata.Image, view *remotestate.View, lag *keeper.Lag,
 ) error {

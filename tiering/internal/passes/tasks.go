@@ -34,7 +34,8 @@ type task struct {
 	repairs int
 	// changed says that the topic, its configs or the leader have changed since the pass in progress began.
 	changed bool
-	// passGoesFirst is set from a step of a round until the next pass.
+	// passGoesFirst is set from a step of a round of compaction until the next pass, so that a round's steps cannot keep a due pass
+	// waiting.
 	passGoesFirst bool
 	measured      time.Time
 	// listed counts what the shard has of the partition, until that is measured. It is nil for nothing.

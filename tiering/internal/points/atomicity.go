@@ -8,6 +8,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A point is atomic if it has each transaction wholly or not at all, and no group's offset beyond the records. Trouble during the cut,
+// such as a partition without a leader, is a doubt. A point with doubts is still written, and names the newest earlier point that had
+// none. This file keeps that record for the cluster and for each tenant.
+
 // Atomicity says whether a point is atomic for some of its topics.
 type Atomicity struct {
 	// Doubt says why it is not. Atomic is the newest point that is, which may be this one.
@@ -29,7 +33,7 @@ func (t TenantAtomicity) of(prefix tenant.Prefix) Atomicity {
 	return t.Others
 }
 
-// atomicity returns that for the whole cluster.
+// atomicity returns the point's atomicity for the whole cluster.
 func (p *Point) atomicity() Atomicity { return Atomicity{Doubt: p.Doubt, Atomic: p.Atomic} }
 
 func (p *Point) tenantAtomicity() TenantAtomicity {
@@ -39,7 +43,7 @@ func (p *Point) tenantAtomicity() TenantAtomicity {
 	return *p.Tenants
 }
 
-// atomicityFor returns that for a topic's tenant.
+// atomicityFor returns the point's atomicity for a topic's tenant.
 func (p *Point) atomicityFor(topic string) Atomicity {
 	return p.tenantAtomicity().of(tenant.PrefixOf(topic))
 }
@@ -60,7 +64,8 @@ type doubt struct {
 	reason string
 }
 
-// judge sets the point's atomicity. Whom a doubt concerns keeps the atomic point that it had in the parent.
+// judge sets the point's atomicity from its doubts. A tenant that no doubt concerns gets this point as its newest atomic one. Any other
+// tenant keeps the one that it had in the parent.
 func (p *Point) judge(parent *Point, doubts []doubt) {
 	atomicityOf := func(reasons []string, before Atomicity) Atomicity {
 		switch len(reasons) {

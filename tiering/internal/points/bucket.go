@@ -19,6 +19,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
+// This file names, reads and writes the objects of recovery points. A point's manifest is in points/. All that it refers to is in packs:
+// objects with records, with the metadata, or with parts of its index. A piece is a range of a pack.
+
 // The folders below {prefix}/recovery/{cluster id}/. The name of a pack begins with the id of the point that has written it.
 const (
 	pointsFolder   = "points/" // {id}.{parent}
@@ -40,7 +43,8 @@ type Bucket struct {
 
 func (b Bucket) root() string { return path.Join(b.Prefix, "recovery", b.ClusterID) + "/" }
 
-// clusters is the folder with an object for each cluster, which tells a new cluster the id of the lost one.
+// clusters returns a bucket for the folder recovery/clusters/. That has an object for each cluster, from which a new cluster learns the
+// id of the lost one.
 func (b Bucket) clusters() Bucket {
 	b.ClusterID = "clusters"
 	return b
@@ -62,7 +66,8 @@ func (b Bucket) put(ctx context.Context, key string, data []byte) error {
 	return b.Store.Put(ctx, b.root()+key, data)
 }
 
-// putRecords is put for a new pack. Purges must go on in a store that gets no more records.
+// putRecords is put for a new pack. It is refused while the store may get no records, as when it ignores the encryption that is asked
+// for. put makes no such check, because purges must go on in such a store.
 func (b Bucket) putRecords(ctx context.Context, key string, data []byte) error {
 	if err := b.Store.MayPutRecords(ctx); err != nil {
 		return err

@@ -8,9 +8,11 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
-// chain is a writer's place in the succession of points. It is not safe for concurrent use.
+// chain is a writer's place in the succession of points, each of which goes on from its parent and copies only what is new. It is not
+// safe for concurrent use.
 //
-// Work that has no point yet is in copied, and goes into the next point or nowhere. That upholds the rule at Point.Parent.
+// A long copy stores checkpoints: manifests of the work so far, which cannot be restored. Such work is in copied, and goes into the next
+// point or nowhere. That upholds the rule at Point.Parent, by which a sweep knows which objects are needed.
 type chain struct {
 	bucket Bucket
 	// last is the parent of the next point. It is empty before the first one.
@@ -48,7 +50,8 @@ func openChain(ctx context.Context, b Bucket, newest *Point, restoreEpoch int32,
 	return c, nil
 }
 
-// restoredPoint returns the point that a cluster began with, or an empty one unless that still has just what the cluster got.
+// restoredPoint returns the point from which this cluster was restored, so that the next point can reuse its pieces. It returns an empty
+// point, which has everything copied anew, if the restore was partial or that point can no longer be read.
 func (b Bucket) restoredPoint(ctx context.Context, restore recovery.Cluster) (*Point, error) {
 	if restore.Point == 0 || restore.Partial {
 		return new(Point), nil
@@ -69,7 +72,8 @@ func (c *chain) moveTo(p *Point) {
 	c.indexed = p
 }
 
-// nextID returns the id for a cut. Ids grow even if the clock goes back.
+// nextID returns the id for a cut. Ids grow even if the clock goes back. If they get more than maxDrift ahead of the time, the chain's
+// shift records by how much, so that points still expire by their true age.
 func (c *chain) nextID(now ID) ID {
 	c.newestCut = max(now+ID(c.shift.Ms), c.newestCut+1)
 	if c.shift.cutOf(c.newestCut)-now > maxDrift {
@@ -78,7 +82,8 @@ func (c *chain) nextID(now ID) ID {
 	return c.newestCut
 }
 
-// putIndex stores the topics of a point or a checkpoint.
+// putIndex stores the topics of a point or a checkpoint: as changes to the last index, or, if a snapshot is due, as changes to an empty
+// point.
 func (c *chain) putIndex(ctx context.Context, p *Point, u upkeep) error {
 	if c.indexed.index.needsSnapshot(u.oldBefore, u.missing) {
 		return c.bucket.putIndex(ctx, new(Point), p)

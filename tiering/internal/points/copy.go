@@ -10,6 +10,10 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 )
 
+// After the cut has fixed where each log ends, the writer has the new records copied into the store. It divides that work into steps,
+// each from one storage node, and gives them to tiering instances in that node's zone, so that the records cross no zone. The draft,
+// which is the unfinished point, says what each step copies and takes its result.
+
 const (
 	// stepsAtOnce is how many steps one instance does at a time, which bounds its memory however many storage nodes there are.
 	stepsAtOnce = 2
@@ -60,6 +64,7 @@ func (w *Writer) copyAll(ctx context.Context, image *metadata.Image, d *draft, u
 		s := <-ended
 		running = slices.DeleteFunc(running, func(other *step) bool { return other == s })
 		next := s.instance
+		// If another instance has failed, the writer itself takes over that node's steps.
 		if s.err != nil && s.instance != w.ID && ctx.Err() == nil {
 			w.Logger.Info("copying for a recovery point in the place of another instance", "instance", s.instance, "error", s.err)
 			next = w.ID

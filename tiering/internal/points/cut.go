@@ -13,16 +13,26 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A cut finds the offset at which each log ends in a point. The high watermarks cannot all be read at one instant, so they are read in
+// stages, in an order that keeps the point consistent. For example, a group's offsets are read before the records, so no offset lies
+// beyond the records that the point has. Meanwhile the coordinators hold back commit markers (holds.go), so that no transaction is
+// committed in only some of its partitions.
+//
+// A partition that cannot be read does not fail the cut. It becomes a doubt: a reason why the point is not atomic.
+
 // stage is a topic's turn in a cut. What the logs of one stage refer to is read in a later one.
 type stage int
 
 const (
+	// notCopied is for __transaction_state. A restore aborts the transactions that are open.
 	notCopied stage = iota
+	// positionsStage has the internal topics with the positions of groups.
 	positionsStage
 	recordsStage
 	schemasStage
 	// excludedStage comes after the markers are released, so that a leader which does not answer cannot let their hold lapse.
 	excludedStage
+	// segmentsStage has __remote_log_metadata. It is last, so that it lists each remote segment that the other logs count on.
 	segmentsStage
 )
 
@@ -101,6 +111,7 @@ func (c *cutter) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// readInOrder reads some stages one after the other, each with the controller's newest metadata.
 func (c *cutter) readInOrder(ctx context.Context, stages ...stage) error {
 	for _, s := range stages {
 		// A partition that is newer than the image would be missing from the cut, though an earlier stage may refer to it. One
@@ -115,6 +126,7 @@ func (c *cutter) readInOrder(ctx context.Context, stages ...stage) error {
 	return nil
 }
 
+// read notes the end of each log of a stage, or the doubt about it.
 func (c *cutter) read(ctx context.Context, s stage, hold logHold) {
 	partitions := partitionsOf(c.image, s)
 	for i, d := range c.askLeaders(ctx, partitions, hold) {
@@ -182,7 +194,8 @@ func (c *cutter) followStarts(ctx context.Context) {
 		}
 		l := c.logs[p]
 		l.follow(now.TierDescription)
-		// A round stays below every disk, and the point's segments were read before this answer.
+		// Compaction in the store works only on records that no disk has any more. If the leader's disk still begins at or below the cut,
+		// no record from after the cut can have replaced one in the point's segments, which were read before this answer.
 		if now.GetLocalLogStartOffset() > max(l.GetLastStableOffset(), now.GetLogStartOffset()) && c.compactsRemotely(p.Topic) {
 			l.doubt = "compaction may have replaced remote records by ones that were written or committed after the cut"
 		}
@@ -248,6 +261,7 @@ func (c *cutter) result(sealed *metadata.Image) *cut {
 	return out
 }
 
+// topic returns a topic with the ends of its logs, and with the rules by which they are copied.
 func (c *cutter) topic(t *metadata.Topic) cutTopic {
 	own := c.image.Config(metadata.ResourceTopic, t.Name)
 	config := c.config(c.image, internaltopic.WithRequired(t.Name, own))

@@ -52,6 +52,7 @@ func newDraft(c *cut, parent, copied *Point, u upkeep) *draft {
 	for _, topic := range c.topics {
 		for number, at := range topic.logs {
 			stored := copied.log(topic.Name, topic.ID, number)
+			// The store has lost one of the log's packs, so the log is copied from its beginning.
 			if anyIn(stored.Pieces, u.missing) {
 				stored = Log{}
 			}
@@ -119,7 +120,8 @@ func (d *draft) apply(req *tieringv1.PackRequest, resp *tieringv1.PackResponse, 
 	return nil
 }
 
-// progress returns how much the store has of what the parent lacks.
+// progress reports how far the copying has come: the bytes stored since the parent point, and the share of the new offsets that they
+// cover.
 func (d *draft) progress() *report.PointProgress {
 	out := new(report.PointProgress)
 	var done, left float64
@@ -202,7 +204,8 @@ func (d *draft) finish(now time.Time, exists func(uuid.UUID) bool, oldest time.T
 	return p
 }
 
-// deletedTopics returns the topics that a point lacks, and that earlier ones from a time on have.
+// deletedTopics returns the topics that p lacks, but that can still be restored from an earlier point. oldest is the Time of the oldest
+// point in the store. A topic whose last point is older is forgotten.
 func deletedTopics(parent, p *Point, oldest time.Time) (deleted []Topic) {
 	add := func(t Topic) {
 		if t.To.After(p.Time) { // A wrong clock has dated its last point.

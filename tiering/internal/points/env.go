@@ -140,6 +140,7 @@ func (e *Env) leader(image *metadata.Image, p partition) (storage.Node, *metadat
 	return node, at, err
 }
 
+// refusal returns the error for a leader's error code, or nil.
 func refusal(code int32) error {
 	if errcode.Code(code) == errcode.None {
 		return nil
@@ -163,12 +164,12 @@ func leaderOf(image *metadata.Image, p partition) int32 {
 	return metadata.NoLeader
 }
 
-// describe asks all leaders at once.
+// describe asks the leaders of some partitions for their logs' offsets and epochs, all at once. The answers are in the partitions' order.
 func (e *Env) describe(ctx context.Context, image *metadata.Image, partitions []partition) []described {
 	return e.describeHeld(ctx, image, partitions, logHold{})
 }
 
-// describeHeld is describe for the logs as a point's hold has them.
+// describeHeld is describe for the logs as they were when a point's hold on them began (holds.go).
 func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partitions []partition, hold logHold) []described {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -182,6 +183,7 @@ func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partition
 	for leader, places := range byLeader {
 		calls.Go(func() {
 			req := &storagev1.DescribeTierRequest{MetadataOffset: image.Offset(), HoldId: int64(hold.on(leader))}
+			// The request accepts any leader epoch (-1), and leaves out the list of closed segments (math.MaxInt64).
 			for _, i := range places {
 				req.Partitions = append(req.Partitions, &storagev1.DescribeTierPartition{
 					TopicId: partitions[i].ID[:], Partition: partitions[i].Number, CurrentLeaderEpoch: -1, FromOffset: math.MaxInt64,
@@ -242,6 +244,7 @@ func (e *Env) change(ctx context.Context, req *kmsg.IncrementalAlterConfigsReque
 func (e *Env) CurrentImage(ctx context.Context) (*metadata.Image, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	// Only the offset in the controller's answer is wanted, and no backup.
 	resp, err := e.Controller.Backup(ctx, math.MaxInt64)
 	if err == nil {
 		err = e.Metadata.Await(ctx, resp.GetOffset())

@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// A restored topic has old records, which its retention may delete as soon as they are back. This file finds out beforehand whether that
+// would happen, so that the preview of a restore can warn of it. Retention deletes whole segments, the oldest first, so the question is
+// about the first segment of each log.
+
 // expiring returns the limits of a config that a restored topic is already beyond, with their values. It is never nil.
 func (r *reader) expiring(ctx context.Context, t *Topic, config *configdef.Topic, now time.Time) (map[string]string, error) {
 	limits := map[string]string{}
@@ -86,7 +90,8 @@ type firstSegment struct {
 	isExpired       func(timestampMs int64) bool
 }
 
-// expires looks for a batch that keeps the segment. It reads the headers of a few pieces, and one whole piece if they do not tell.
+// expires reports whether all batches of the segment are beyond the retention. It searches the pieces by their first headers for the last
+// one that begins with an expired batch, and reads only that one whole.
 func (s firstSegment) expires(ctx context.Context) (bool, error) {
 	var pieces []Piece
 	var size int64
@@ -103,6 +108,7 @@ func (s firstSegment) expires(ctx context.Context) (bool, error) {
 	if err != nil || oldest == nil || !s.isExpired(oldest.MaxTimestamp()) {
 		return false, err
 	}
+	// A batch keeps the segment alive if it has not expired, and is near enough in time and position to be in that segment.
 	keeps := func(h recordbatch.Header, position int64) bool {
 		return !s.isExpired(h.MaxTimestamp()) && h.MaxTimestamp()-oldest.MaxTimestamp() <= s.maxMs && position+int64(h.Size()) <= s.maxBytes
 	}

@@ -17,6 +17,14 @@ import (
 	"chancery.example/chancery.git/services/rpc/coordinatorclient"
 )
 
+// A point is consistent only if two things stand still for it, and this file asks other services for both:
+//
+//   - Leaders hold their logs: until the point is written, they keep the records readable that trims, retention or compaction remove.
+//   - Coordinators hold back the markers of new commits while the cut reads the logs' ends, so that the point has a commit in all its
+//     partitions or in none.
+//
+// Both holds lapse by themselves if the writer dies. A hold that fails makes a doubt, a reason why the point may not be atomic.
+
 // logLease is how long storage nodes hold logs for a writer that has died.
 const logLease = time.Minute
 
@@ -44,6 +52,7 @@ func (e *Env) holdLogs(ctx context.Context, image *metadata.Image, id ID) (_ log
 		leader := leaderOf(image, p)
 		byLeader[leader] = append(byLeader[leader], &storagev1.PartitionKey{TopicId: p.ID[:], Partition: p.Number})
 	}
+	// callAll begins the holds if it has partitions, renews them without, and ends them with a lease of 0.
 	callAll := func(ctx context.Context, lease time.Duration, partitions map[int32][]*storagev1.PartitionKey) (failed []int32) {
 		// A node that leads nothing yet is asked too, because the cut may find a new partition there.
 		nodes := e.Metadata.Image().Brokers()

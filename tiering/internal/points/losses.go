@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
+// This file finds the objects of recovery points that the store has lost or damaged, for fsck. The operator can give such objects up,
+// which accepts that the older points that need them are incomplete.
+
 // givenUpFolder has lists of lost objects that the operator does without. Each expires as a pack does, after the points that lack them.
 const givenUpFolder = "packs/given-up/" // {id}.{zero}.{random}
 
@@ -78,6 +81,8 @@ func (b Bucket) findLosses(ctx context.Context) ([]Loss, error) {
 	reads, readsCtx := errgroup.WithContext(ctx)
 	reads.SetLimit(partsAtOnce)
 	for i, o := range points {
+		// A point whose parent is kept inherits the parent's needs, so only its additions are read. The newest is read whole, for
+		// OfNewest.
 		whole := !isKept[o.parent] || i == len(points)-1
 		isKept[o.id] = true
 		reads.Go(func() (err error) {
@@ -104,6 +109,7 @@ type lossSearch struct {
 	stored map[string]bool
 }
 
+// lossesOf returns the objects that one point needs and the store lacks, and its manifest or index if that cannot be read.
 func (s lossSearch) lossesOf(ctx context.Context, o listedPoint, whole bool) (losses []Loss, _ error) {
 	needs, err := s.needsOf(ctx, o, whole)
 	for _, key := range needs {

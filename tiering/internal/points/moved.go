@@ -15,6 +15,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 )
 
+// An operator may copy a cluster's objects to another rsm.config.prefix, and restore from the copy. The point's segments still name the
+// original prefix, where the original cluster may be running. This file recognizes such a copy, and returns the moves, from each recorded
+// prefix to the copy's, by which the restored cluster finds its segments.
+
 // recordedPrefixes is what a point's __remote_log_metadata says about prefixes.
 type recordedPrefixes struct {
 	// home is the prefix under which the point was written; nil if the log does not tell.
@@ -67,6 +71,8 @@ func (b Bucket) FindMoves(ctx context.Context, p *Point, earlier recovery.Moves)
 			return earlier, "", nil
 		}
 	}
+	// The point does not say under which prefix it was written. It counts as a copy if a segment that it records under another prefix is
+	// found under this one.
 	if recorded.home == nil {
 		elsewhere := map[uuid.UUID]string{}
 		for id, prefix := range recorded.ofSegment {

@@ -22,10 +22,11 @@ const (
 	uploadPoll     = 50 * time.Millisecond
 )
 
-// pace keeps the restore of one tiered log from running ahead of the uploads.
+// pace keeps the restore of one tiered log from running ahead of the uploads. Such a log may be far larger than the disks, and a segment
+// can leave a disk only after tiering has uploaded it.
 //
-// An append waits while more than one segment's worth of closed segments is not remote, and adds at most half a segment. With the
-// active segment, and the one by which local retention may exceed its size, a replica has at most four more than that retention keeps.
+// An append waits while more than one segment's worth of closed segments is not remote, and adds at most half a segment. With the active
+// segment, and the one by which local retention may exceed its size, a replica has at most four segments more than local retention keeps.
 //
 // The log rolls at the size of the largest old segment, but not below minPacedBytes. segment.bytes would not do: for a topic that rolls
 // each hour, it may be many times the local retention.
@@ -34,7 +35,7 @@ type pace struct {
 	of partition
 	// segmentBytes is the size at which the active segment is closed. It is about that of the segments that the topic had.
 	segmentBytes int64
-	// remoteEnd is the highest that a leader has reported. A new one has yet to be told.
+	// remoteEnd is the highest end of the remote segments that any leader has reported. A new leader reports less until tiering tells it.
 	remoteEnd int64
 }
 
@@ -84,7 +85,7 @@ func splitRun(run []byte, maxBytes int64) (first, rest []byte) {
 	return run, nil
 }
 
-// feed passes a run on in parts, each when there is room for it.
+// feed passes a run of batches to add in parts of half a segment, each when the uploads have caught up.
 func (p *pace) feed(ctx context.Context, run []byte, add func([]byte) error) error {
 	for len(run) > 0 {
 		if err := p.await(ctx, p.segmentBytes); err != nil {
@@ -99,7 +100,8 @@ func (p *pace) feed(ctx context.Context, run []byte, add func([]byte) error) err
 	return nil
 }
 
-// await returns when no more than some bytes wait for their upload.
+// await returns when no more than maxDue bytes wait for their upload. It also has the leader roll an active segment that has reached
+// segmentBytes, since only closed segments are uploaded.
 func (p *pace) await(ctx context.Context, maxDue int64) error {
 	began := time.Now()
 	for roll, rolled := false, false; ; {

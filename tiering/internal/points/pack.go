@@ -16,6 +16,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
+// This file does one step of the copying for a point: it reads ranges of logs from one storage node, and stores them in objects called
+// packs. A large run of batches gets a pack of its own. Small ones share a pack, because a request for each partition and point would
+// cost too much. The part of a pack that has one run is a piece.
+
 const (
 	// A run of one log's batches gets objects of its own from ownBytes on. No object is much larger than maxPackBytes.
 	ownBytes     = 8 << 20
@@ -127,7 +131,8 @@ func (p *packer) copyRange(ctx context.Context, r *tieringv1.PackRange, result *
 			return
 		}
 		p.storeOwn(ctx, next)
-		// A range that has begun gets two packs, so that the end of a step does not cut a merge in two.
+		// The range ends here if the upload has failed, or the step has used up its bytes. But a range that has begun gets two packs, so
+		// that the end of a step does not cut a merge of old pieces (recopy.go) in two.
 		if result.GetNextOffset() != next.readTo || len(result.GetPieces()) > 1 && !p.mayReadMore() {
 			return
 		}
@@ -168,6 +173,7 @@ func readRun(ctx context.Context, source *logSource, r *tieringv1.PackRange, res
 	return out, nil
 }
 
+// storeOwn stores a run as a pack of its own.
 func (p *packer) storeOwn(ctx context.Context, r *run) {
 	p.mu.Lock()
 	p.readBytes += int64(len(r.data))
@@ -221,6 +227,7 @@ func (p *packer) storeShared(ctx context.Context, runs []*run) {
 	}
 }
 
+// putShared stores runs of one tenant as one pack, each behind a header that names its topic.
 func (p *packer) putShared(ctx context.Context, prefix tenant.Prefix, runs []*run) error {
 	size := 0
 	for _, r := range runs {

@@ -130,7 +130,8 @@ func (r *pieceReader) read(ctx context.Context, p Piece) ([]byte, error) {
 	return r.bucket.Read(ctx, p) // If the pack is damaged, this tells whether the piece is.
 }
 
-// join returns the request that includes a piece, or nil if the piece is in no shared pack. The caller must make a new request.
+// join returns the request that includes a piece, or nil if the piece is in no shared pack. If no request includes it yet, join plans one
+// for the piece and its neighbors and sets isNew. The caller must then make that request, and call deliver or abandon.
 func (r *pieceReader) join(p Piece) (_ *rangeRead, isNew bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

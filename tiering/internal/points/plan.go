@@ -10,6 +10,11 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
+// This file decides what a point copies of one log. The last point has the log's records as pieces, which are ranges of objects, from
+// Log.Base up to Log.End; those below Base are in remote segments. Usually the new point keeps those pieces and adds the records up to
+// the high watermark at the cut. It drops pieces that are no longer needed, and copies again where the old ones would be wrong: after an
+// unclean election, or if compaction has dropped a tombstone that they lack.
+
 // rules are what the plans for a topic's logs depend on beside the logs.
 type rules struct {
 	excluded, tiered, compacted, mirror bool
@@ -68,6 +73,7 @@ func plan(point ID, stored Log, at cutLog, r rules) *task {
 	l.LeaderEpoch = at.GetLeaderEpoch()
 	l.Epochs = storage.Epochs(at.GetEpochs())
 	l.CompactedMirror = r.mirror && r.compacted
+	// Below common, the stored log and the leader's have the same records.
 	common := min(commonEnd(stored, l.Epochs), end)
 
 	l.Start = min(at.GetLogStartOffset(), end)
@@ -99,6 +105,8 @@ func plan(point ID, stored Log, at cutLog, r rules) *task {
 	if newLeader {
 		l.Unfinished = Unfinished{} // Each replica compacts on its own.
 	}
+	// The whole log is copied if no piece is left, if the point needs offsets below the first piece, if a compacted mirror may have other
+	// records in the same epochs under its new leader, or if a tombstone may be missing.
 	lacksFront := l.Base < stored.Base
 	mayBeReplaced := stored.CompactedMirror && newLeader
 	if len(l.Pieces) == 0 || lacksFront || mayBeReplaced || t.lacksTombstones(at.GetCompaction(), point) {
@@ -216,6 +224,7 @@ func (t *task) apply(result *tieringv1.PackedRange, pieces []Piece, now ID) {
 	}
 }
 
+// extend adds newly copied records to the log. If a deletion or the cleaner has overtaken the copy, it notes a doubt or fails the task.
 func (t *task) extend(result *tieringv1.PackedRange, pieces []Piece, now ID) {
 	l := &t.log
 	if result.GetLogStartOffset() > 0 && t.rules.rewritten {
@@ -253,6 +262,7 @@ func (t *task) extend(result *tieringv1.PackedRange, pieces []Piece, now ID) {
 	}
 }
 
+// replace puts pieces that were copied again in the place of the stretch t.again. If the result does not fit, the old pieces stay.
 func (t *task) replace(result *tieringv1.PackedRange, pieces []Piece) {
 	l := &t.log
 	troubled := result.GetFailure() != "" || result.GetLogStartOffset() > 0
@@ -274,9 +284,11 @@ func (t *task) fail(reason string) {
 	t.doubt = reason
 }
 
-// outcome returns the log for the point, given that of its parent. One that has failed keeps what was copied, unless the parent has
-// more. A part of a compacted log's whole copy may have less however far it reaches, since later records have replaced some of it.
-// So may a part of a log that has been rewritten since.
+// outcome returns the log for the point, given that of its parent. A task that has failed keeps what it has copied, unless the parent's
+// log is better. That is so if the parent reaches as far, and in two cases in which an unfinished copy lacks data however far it reaches:
+//
+//   - lacksKeys: it is the beginning of a compacted log, from which the cleaner has removed values in favor of later ones.
+//   - lacksState: the log was trimmed after its state was written again, and the copy may have only a part of that state.
 func (t *task) outcome(parent Log) Log {
 	if !t.failed {
 		return t.log

@@ -28,14 +28,15 @@ func (id ID) Time() time.Time {
 	return time.UnixMilli(int64(id)).UTC()
 }
 
-// Point is a recovery point. Its manifest is written after all that it names, and never changes. Successive points share the slices
-// of logs that have not changed, so nobody may change those in place.
+// Point is a recovery point: the cluster's metadata, and each log up to the offset that one cut, a consistent reading of all logs' ends,
+// has found. Its manifest is written after all that it names, and never changes. Successive points share the slices of logs that have not
+// changed, so nobody may change those in place.
 //
 // The JSON of Point and of the types in it is a stored format, to which fields may only be added.
 type Point struct {
 	ID ID `json:"id"`
-	// Parent is the point that this one goes on from. Each object that this one needs is needed by that one, or is named after a
-	// later cut than that one's.
+	// Parent is the point that this one goes on from. Each object that this point needs is either needed by the parent too, or is named
+	// after a later cut than the parent's. So a sweep can tell which old objects are needed without reading most points.
 	Parent ID `json:"parent,omitempty"`
 	// Shift is set if the ids are ahead of the time.
 	Shift Shift `json:"shift,omitzero"`
@@ -44,7 +45,8 @@ type Point struct {
 	IntervalMs int64     `json:"interval_ms"`
 	// RestoreEpoch is that of the cluster which has written it. It tells the histories before and after a restore apart.
 	RestoreEpoch int32 `json:"restore_epoch,omitempty"`
-	// Doubt says why it is not atomic for the whole cluster. Atomic is the newest point that is, which may be this one.
+	// Doubt says why the point is not atomic for the whole cluster: it may have a transaction in part, or a group's offset beyond the
+	// records. Atomic is the newest point without a doubt, which may be this one.
 	Doubt  string `json:"doubt,omitempty"`
 	Atomic ID     `json:"atomic,omitempty"`
 	// Tenants says the same for each tenant. Without it, they all fare as the cluster does.
@@ -110,7 +112,7 @@ func (l *Log) offsetOf(piece int) int64 {
 	return l.Pieces[piece-1].Next
 }
 
-// Piece is a range of an object. That of a log has whole batches.
+// Piece is a range of an object, which is called a pack. A piece of a log has whole batches.
 type Piece struct {
 	Key      string `json:"key"`
 	Position int64  `json:"position,omitempty"`

@@ -24,7 +24,9 @@ const (
 	unclaimedFor = 2 * time.Second
 )
 
-// Previews answers report.RestorePreview. A preview may take longer than a report, so it goes on until the question is repeated.
+// Previews answers report.RestorePreview, which says what the restore of a topic would bring back, how much space it needs, and whether
+// its point is damaged. A preview may take longer than a report may. It therefore runs in the background, and the caller repeats its
+// question until the result is there.
 type Previews struct {
 	*Env
 	mu      sync.Mutex
@@ -127,6 +129,7 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 	return chosen, chosen.topic(name), nil
 }
 
+// preview finds a topic's point, estimates the restore's space and what retention would delete at once, and checks the point's objects.
 func (e *Env) preview(ctx context.Context, name string, at time.Time, overrides map[string]string) (report.TopicPreview, error) {
 	p, t, err := e.find(ctx, name, at)
 	if err != nil {
@@ -168,7 +171,8 @@ func (e *Env) preview(ctx context.Context, name string, at time.Time, overrides 
 	return out, err
 }
 
-// configsOf returns the configs of a restored topic. Where today's default would keep other records, it gets the point's as its own.
+// configsOf returns the configs of a restored topic. If a cluster default for retention or cleanup has changed since the point, the topic
+// gets the old value as its own config, so that it keeps the same records.
 func (e *Env) configsOf(p *Point, t *Topic) map[string]string {
 	configs := map[string]string{}
 	for key, value := range e.defaults(e.Metadata.Image()) {

@@ -20,6 +20,11 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
+// A deleted topic stays in the recovery points until they expire. A purge is the operator's request to erase it, or a whole tenant, at
+// once. The metadata records the request. The writer then stores a mark that hides the topics from restores, erases their records from
+// the packs (scrub.go), and stores the mark again as done. It does the same under each former prefix, an earlier value of
+// rsm.config.prefix.
+
 // mark is a purge's object. Restores obey it, because manifests never change.
 type mark struct {
 	Topics []uuid.UUID `json:"topics,omitempty"`
@@ -87,7 +92,8 @@ func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ 
 	return tenants, err
 }
 
-// outdated says what the bucket has lost, of what a cluster was restored with; empty for nothing.
+// outdated says why the bucket no longer has all that this cluster was restored with: a topic was purged since, or the point has expired.
+// It is empty if neither has happened.
 func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[string]mark) (string, error) {
 	restored := ID(metadata.ClusterRestore(image).Point)
 	for _, m := range marks {
@@ -127,11 +133,13 @@ func newPurges() purges {
 	return purges{unfinished: map[string]*purge{}, left: map[string]string{}, formerTopics: map[string][]Topic{}}
 }
 
-// restFactor is how many times as long as it took a refused purge rests. A lock may refuse it for weeks.
+// restFactor spaces the attempts at a purge that the store refuses: the pause is so many times as long as the attempt took. An object
+// lock may refuse it for weeks.
 const restFactor = 100
 
-// purge carries out the purges in an image from between a point and the next cut, which thus copies none of their topics. The passes
-// over those topics' partitions delete their remote segments. One that fails does not hold up the others.
+// purge carries out the unfinished purges that an image records. The image must be from between the point after and the next cut, so that
+// the next cut copies none of the purged topics. Their remote segments are left to the passes over their partitions. A purge that fails
+// does not hold up the others.
 func (w *Writer) purge(ctx context.Context, after *Point, image *metadata.Image) error {
 	formerErr := w.readFormerTopics(ctx)
 	w.mu.Lock()

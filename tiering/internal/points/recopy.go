@@ -22,9 +22,11 @@ const (
 	minRecopyBytes = 256 << 10
 )
 
-// upkeep is what decides about copying again.
+// upkeep has the inputs for choosing what is copied again. There are two kinds of that. A merge replaces many small pieces of a log by
+// one, since each point adds a piece to each growing log. A renewal replaces pieces whose objects also hold deleted records, so that
+// those objects can expire.
 type upkeep struct {
-	// oldBefore is the time of the cut less the retention, in which there are pointsKept points.
+	// oldBefore is the time of the cut less the retention. pointsKept is how many points are written within one retention.
 	oldBefore  ID
 	pointsKept int64
 	// maxPieces is the bound on the pieces in shared packs.
@@ -40,7 +42,7 @@ type recopy struct {
 	bytes int64
 }
 
-// schedule adds a share of the copying again to the tasks of a point.
+// schedule chooses the renewals and merges of one point, each kind within a budget of bytes, and adds them to the tasks.
 func (u upkeep) schedule(tasks []*task) {
 	var renewals, merges []recopy
 	var newBytes, renewableBytes int64

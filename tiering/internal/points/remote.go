@@ -15,7 +15,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// remotePart is the offsets of a point's log below its base. It has the summaries of index objects, and reads one when a walk gets there.
+// remotePart is the part of a point's log that is in remote segments: the offsets below Log.Base. A point does not list those segments.
+// They are found by replaying the point's copy of __remote_log_metadata. That only summarizes the index objects, which list older
+// segments, so a walk reads an index object when it gets there.
 type remotePart struct {
 	reader *reader
 	of     partition
@@ -55,7 +57,8 @@ func (r *reader) remotePart(ctx context.Context, of partition, l *Log) (*remoteP
 	for _, g := range p.line.Lacks(log) {
 		p.gaps = append(p.gaps, damageOf(why, of, g.Start, g.End, why.key, why.since))
 	}
-	// A log that could not be cut has kept the end that it had in the parent.
+	// A log that could not be cut has kept the end that it had in the parent, while its segments are those of this point. Compaction in
+	// the store may have passed that end.
 	if p.segments.Compaction().GoalOffset > l.End {
 		p.gaps = append(p.gaps, newDamage(errCompactedSince, of, l.Start, l.Base, "", 0))
 	}

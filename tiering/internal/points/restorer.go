@@ -144,7 +144,7 @@ func (r *Restorer) update(change func()) {
 	change()
 }
 
-// persist tries a restore until it succeeds.
+// persist tries a restore until it succeeds or the context ends. A failure is shown only if it is damage, or has lasted for patience.
 func (r *Restorer) persist(ctx context.Context, id uuid.UUID, from mirror.Restore, x *restore) {
 	for began := time.Now(); ; {
 		err := r.restoreTopic(ctx, id, from, x)
@@ -253,6 +253,8 @@ func (r *Restorer) progress(ctx context.Context, image *metadata.Image) string {
 	return fmt.Sprintf("%d %%, %d of %d MiB", 100*done/max(total, 1), done>>20, total>>20)
 }
 
+// advanceCluster takes the next step of a cluster's restore: it creates the point's topics that do not exist yet, and admits clients once
+// all are filled. Until then its error says what the restore waits for.
 func (r *Restorer) advanceCluster(ctx context.Context, image *metadata.Image) error {
 	from := metadata.ClusterRestore(image)
 	source, err := r.open(ctx, ID(from.Point))

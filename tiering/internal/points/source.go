@@ -25,7 +25,8 @@ type overtakenError struct{ start int64 }
 
 func (e *overtakenError) Error() string { return fmt.Sprintf("it starts at offset %d now", e.start) }
 
-// logSource reads one log for a point: from the hold while that lasts, and then as a consumer.
+// logSource reads one log for a point. While the leader's hold lasts, it reads the log as it was at the cut, whatever has been deleted or
+// compacted since. Once the hold is lost, it fetches as a consumer does.
 type logSource struct {
 	*Env
 	point       ID
@@ -133,7 +134,8 @@ func (s *logSource) compaction(ctx context.Context) (*storagev1.Compaction, erro
 	return now.GetCompaction(), nil
 }
 
-// wholeBatches returns the verified batches that have offsets from one up to another, and moves next behind the last of them.
+// wholeBatches returns the batches of data that have offsets in [from, end), after checking their CRCs. It sets *next to the offset after
+// the last of them.
 func wholeBatches(data []byte, from, end int64, next *int64) ([]byte, error) {
 	var begin, size int
 	for it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() < end; {

@@ -10,9 +10,11 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 )
 
-// sweep is one round of deleting what has expired. It runs beside the writer, and shares nothing with it.
+// sweep is one round of deleting the points that have expired, and the packs, the objects with their contents, that no kept point needs.
+// It runs beside the writer, and shares nothing with it.
 type sweep struct {
-	bucket   Bucket
+	bucket Bucket
+	// keepFrom is the lowest id within the retention.
 	keepFrom ID
 	// last is the writer's newest point, and used is what that needs.
 	last ID
@@ -110,7 +112,7 @@ func (w *Writer) runSweep(ctx context.Context, s *sweep) error {
 	return nil
 }
 
-// pinRestores keeps the points from which topics are being restored, and returns a topic whose point has expired.
+// pinRestores keeps the expired points from which topics are being restored. It returns the name of one such topic, or "".
 func (w *Writer) pinRestores(s *sweep) (keptFor string) {
 	image := w.Metadata.Image()
 	for id, state := range image.Mirrors().Topics() {

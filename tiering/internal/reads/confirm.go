@@ -16,11 +16,16 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// An object can vanish after its upload. So before local retention deletes a segment, the replica asks tiering to confirm that the store
+// still has those records. This file answers by reading the footer of each object that has them. A fault goes to the continuous check,
+// which repairs the object while the replica still has its copy.
+
 // footersAtOnce is how many objects one call asks for at a time.
 const footersAtOnce = 16
 
-// Confirm is part of the Tiering service. It remembers no answer: the replica that asks last has the last copy, and the object may
-// have gone since another has asked. A remembered answer would save only two GETs.
+// Confirm is part of the Tiering service. It returns the offset up to which the store has a replica's records, and the reason if that is
+// short of the requested end. It remembers no answer: the replica that asks last has the last copy, and the object may have gone since
+// another has asked. A remembered answer would save only two GETs.
 func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*tieringv1.ConfirmResponse, error) {
 	p, err := s.deps.Ownership.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
@@ -71,7 +76,7 @@ func (s *Service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*
 	return resp, nil
 }
 
-// beforeDeadline ends the work early enough for what it has found to reach the caller.
+// beforeDeadline gives the work four fifths of the caller's time, so that what it has found still reaches the caller.
 func beforeDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		return context.WithTimeout(ctx, time.Until(deadline)/5*4)

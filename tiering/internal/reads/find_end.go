@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// A leader that was elected out of sync, or has lost its disk, may end below the partition's remote segments. Its appends would reuse
+// their offsets, so it first asks where those segments end. The answer has the state in which its log can restart behind the newest one:
+// the offsets, the leader epochs and the producers.
+
 // FindEnd is part of the Tiering service. It needs the store only if the shard lists later segments. A failure of the store is then a
 // part of the answer, because the caller takes an error for tiering being down, and may stop waiting.
 func (s *Service) FindEnd(ctx context.Context, req *tieringv1.FindEndRequest) (*tieringv1.FindEndResponse, error) {
@@ -67,6 +71,7 @@ func (s *Service) findEnd(ctx context.Context, view *remotestate.View, req *tier
 	}
 	line := remotestate.LineageOf(view.Segments, log)
 	resp.StableOffset = line.RemoteEnd()
+	// The segments beyond the log come newest first. If the newest is lost, the log is offered the next intact one, and lost says why.
 	var lost error
 	for e, err := range view.Segments.Beyond(log.End, req.GetLastEpoch(), s.deps.Store.Indexes().Loader(ctx)) {
 		if s.wasCut(view.Partition, e.Segment) || lost != nil && e.EndOffset >= resp.GetEndOffset() {
@@ -131,7 +136,7 @@ func (s *Service) wasCut(p kafka.TopicIDPartition, segment *remotelog.Segment) b
 	return own.End != nil && epoch < own.SealEpoch && (epoch > own.End.Epoch || segment.EndOffset >= own.End.Offset)
 }
 
-// confirmLocal asks the store for the local records that a log drops when it becomes the next one.
+// confirmLocal checks that the store has the leader's local records. The leader drops them when it restarts its log as next.
 func (s *Service) confirmLocal(ctx context.Context, view *remotestate.View, log, next *remotestate.Log) error {
 	line := remotestate.LineageOf(view.Segments, next)
 	c := confirmation{server: s, partition: view.Partition, next: max(log.LocalStart, next.Start)}

@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// After an unclean election, the store may have two segments with different records at the same offsets. Which one a reader must get
+// depends on the leader's history: the leader epochs of its log. This file caches each leader's description of its log, together with the
+// lineage, the remote segments that belong to that history.
+
 // histories is safe for concurrent use.
 type histories struct {
 	mu sync.Mutex
@@ -70,7 +74,8 @@ func (r *histories) of(p kafka.TopicIDPartition, h *history, view *remotestate.V
 	return next
 }
 
-// usable returns what is known of a partition, if it is of a leader not before the one of an epoch and fits; otherwise nil.
+// usable returns a partition's cached history, if it is from the leader of leaderEpoch or a later one, and fits accepts it; otherwise
+// nil.
 func (r *histories) usable(p kafka.TopicIDPartition, view *remotestate.View, leaderEpoch int32, fits func(*history) bool) *history {
 	h := r.known(p)
 	if h == nil || h.epoch < leaderEpoch {
@@ -83,7 +88,8 @@ func (r *histories) usable(p kafka.TopicIDPartition, view *remotestate.View, lea
 	return h
 }
 
-// holds reports whether an offset is in the history's segments, in the epoch that the reader's leader has there.
+// holds reports whether an offset is in the history's segments, in the epoch that the reader's leader has there. An epoch of -1 matches
+// any.
 func (h *history) holds(offset int64, epoch int32) bool {
 	next, epochs, ok := h.line.Next(offset)
 	if !ok || next != offset {

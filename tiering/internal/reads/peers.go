@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 )
 
+// A read may come to an instance that does not own the partition's shard, so that the records stay in the reader's zone. That instance
+// asks the owner which segments to read (Locate), reads them from the store itself, and asks the owner for aborts in later segments
+// (FindAborted). This file has both sides.
+
 // Locate is part of the Peers service.
 func (s *Service) Locate(ctx context.Context, req *tieringv1.ReadRequest) (*tieringv1.LocateResponse, error) {
 	h, err := s.ownedHistory(ctx, req)

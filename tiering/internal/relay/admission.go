@@ -28,8 +28,9 @@ const (
 	broken
 )
 
-// admission decides when callers are made to wait for an object: not while the store fails, and not while there is too little
-// traffic to fill one. It has no clock and no lock.
+// admission decides whether callers are made to wait while the relay collects their bytes into an object. A caller that is turned away
+// sends its bytes across zones directly. That happens while there is too little traffic to fill an object (quiet), and while the store
+// fails (the breaker is open). It has no clock and no lock.
 type admission struct {
 	linger   time.Duration
 	minBytes int

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
+// The relay's objects are needed only briefly, and no metadata lists them. So each has its time in its key, and every instance lists the
+// folder now and then and deletes those that are older than relay.retention.ms.
+
 const (
 	// keyTime is the layout of the time in a key. Its slash gives each minute a folder.
 	keyTime = "20060102T1504/05"

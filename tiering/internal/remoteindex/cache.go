@@ -59,6 +59,7 @@ func (c *Cache) Cached(id uuid.UUID) (remotelog.Rows, bool) {
 	return c.objects.Get(id)
 }
 
+// load returns an object from the cache or the store. If another caller is fetching it, load waits for that request and takes its result.
 func (c *Cache) load(ctx context.Context, o *remotelog.IndexObject) (remotelog.Rows, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 )
 
+// This file decides when a partition's remote segments are due for a round of compaction, and tells the operator what a round waits for.
+// Segments below the clean offset have been compacted, and later ones are dirty. A round marks the objects that it replaces for deletion,
+// but recovery points may keep those for a day, so frequent rounds cost space.
+
 // maxDeletionWaitMs is how long a round that would gain little waits for the objects that the last one has replaced.
 const maxDeletionWaitMs = 24 * 60 * 60 * 1000
 
@@ -22,10 +26,11 @@ type Backlog struct {
 	// Boundary is the end of the last segment that a round may filter, and Obstacle what keeps it from the next one.
 	Boundary int64
 	Obstacle report.CompactionWait
-	// Limit is the purge limit.
+	// Limit is the purge limit: the offset below which tombstones may be dropped (see Segments.PurgeLimit).
 	Limit remotelog.CleanMark
 
-	// firstDirtyMs is when the first dirty segment was copied, and firstMarkMs when the first of the replaced objects was marked.
+	// firstDirtyMs is when the first dirty segment was copied. firstMarkMs is when the first of the replaced objects was marked for
+	// deletion, or math.MaxInt64 if none waits for that.
 	firstDirtyMs, firstMarkMs int64
 }
 
@@ -81,6 +86,8 @@ func (b *Backlog) exceedsRatio() bool {
 	return float64(b.CleanableBytes) > b.Config.MinCleanableDirtyRatio*float64(b.CleanBytes+b.CleanableBytes)
 }
 
+// isDirtyEnough reports whether the dirty segments call for a round: the last round has stopped short of its goal, max.compaction.lag.ms
+// has passed, or the dirty ratio is exceeded.
 func (b *Backlog) isDirtyEnough() bool {
 	sinceRoundMs := b.NowMs - b.State.RoundMs
 	switch {
@@ -89,7 +96,8 @@ func (b *Backlog) isDirtyEnough() bool {
 	case b.State.GoalOffset > b.State.CleanOffset, sinceRoundMs >= b.Config.MaxCompactionLagMs:
 		return true
 	}
-	// What a round replaces may stay for a day. That is at most twice what was produced, unless the round rewrites more than is new.
+	// The objects that a round replaces may stay for a day. If at least half of what it rewrites is new, they add up to at most twice
+	// what was produced. A costlier round waits until the last round's objects are deleted, for up to maxDeletionWaitMs.
 	isCheap := b.CleanableBytes >= b.CleanBytes || b.firstMarkMs == math.MaxInt64
 	return b.exceedsRatio() && (isCheap || sinceRoundMs >= maxDeletionWaitMs)
 }

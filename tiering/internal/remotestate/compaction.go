@@ -13,7 +13,8 @@ import (
 // Compaction returns what is on record about the partition's compaction.
 func (s Segments) Compaction() remotelog.CompactionState { return s.compaction }
 
-// dirtiedAt returns the state once a segment has come that no round has written. It may have values that rounds had removed.
+// dirtiedAt returns the state after a segment that no round has written was added at an offset, as by a repair. It may have values that
+// rounds had removed, so the partition counts as clean only below that offset.
 func dirtiedAt(c remotelog.CompactionState, offset int64) remotelog.CompactionState {
 	if offset >= c.CleanOffset {
 		return c
@@ -26,8 +27,9 @@ func dirtiedAt(c remotelog.CompactionState, offset int64) remotelog.CompactionSt
 	return c
 }
 
-// MayLeaveDisk reports whether a replica may delete the offsets from its local start up to an end. The rest of a log that it has
-// compacted itself must not follow the beginning of another replica's.
+// MayLeaveDisk reports whether a replica may delete the offsets from its local start up to an end. Below LocallyCleanedOffset each
+// replica has compacted its log in its own way, and the store has one replica's version. A reader that got the beginning of that version
+// and the rest of another could miss a tombstone. So those offsets leave a disk all at once.
 func MayLeaveDisk(c remotelog.CompactionState, from, end int64) bool {
 	return from >= c.LocallyCleanedOffset || end >= c.LocallyCleanedOffset
 }
@@ -81,8 +83,9 @@ func horizonsHold(c remotelog.CompactionState, nowMs, deleteRetentionMs int64) b
 
 // PurgeLimit returns below which offset tombstones may go, as far as the metadata tells. The store may also have orphans.
 //
-// A busy partition always has objects that wait for recovery points. The limit therefore follows the clean offset in steps, each of
-// which waits only for the objects that were marked before it.
+// A busy partition always has replaced objects that wait for recovery points. The limit therefore follows the clean offset in steps, each
+// of which waits only for the objects that were marked before it. Settled is the limit so far, and Settling the next step. If a round
+// reaches offset 1,000 at noon, Settling is (1,000, noon), and becomes the limit once all objects marked until noon are gone.
 func (s Segments) PurgeLimit(log *Log, nowMs, deleteRetentionMs int64) remotelog.CleanMark {
 	c := s.compaction
 	firstMarkMs, _ := s.marks(log, c.CleanOffset)

@@ -74,15 +74,19 @@ type expiry struct {
 	limits Limits
 	nowMs  int64
 	load   Loader
-	// excess is how many bytes the log has too many, and sizes are those of its runs. Without a limit they stay negative, and zero.
+	// excess is by how many bytes the log exceeds its size limit, and sizes has the bytes of each run of the lineage. Without a size
+	// limit, excess stays negative and the sizes are zero.
 	excess int64
 	sizes  []int64
-	// kept are the records for which the log start offset means nothing.
+	// kept are the records that an unclean election has left behind. Their offsets were reused, so they expire only by age, and not
+	// because the log start offset has passed them.
 	kept LeftBehind
 }
 
 func (x *expiry) tooOld(timeMs int64) bool { return x.limits.Ms >= 0 && x.nowMs-timeMs > x.limits.Ms }
 
+// strayGoes reports whether a stray expires. That is a segment which readers do not use, because it is a duplicate, lies below the log's
+// start, or belongs to another leader's history.
 func (x *expiry) strayGoes(s *remotelog.Segment) bool {
 	if x.kept.has(s) {
 		return x.tooOld(AgeTime(s))

@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// A year of segments would make a shard too slow to load and too large for memory. So the shard's log lists only a partition's newest
+// segments, and older ones move into index objects in the store. For those the log has an index: a range of an index object's segments,
+// with a summary of their offsets, epochs, times and sizes. This file reads indexes, and chooses the segments for new ones.
+
 // The segments of an index object form a chain: they are finished copies of one history, sorted by start offset, and each begins no
 // later than at the offset after the one before, and ends after it. An index can therefore stand in a lineage like one long segment.
 
@@ -196,6 +200,7 @@ func (l *Lineage) NextBatch(size int, prefixOf func(Entry) (string, bool)) (batc
 	full := min(2*size*size, MaxIndexSegments)
 	room := full
 	found := 0
+	// open means that the batch still takes segments. After it has closed, the loop only counts whether there are size candidates in all.
 	open := true
 	var prefix string
 	for before, e := range l.indexable() {

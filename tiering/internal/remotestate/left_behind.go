@@ -18,7 +18,7 @@ func (b LeftBehind) has(s *remotelog.Segment) bool {
 	return slices.ContainsFunc(b, func(e kafka.EpochStart) bool { return e.Epoch == LastEpoch(s) && e.StartOffset <= s.EndOffset })
 }
 
-// FirstIn returns the first such offset of a segment, or else the offset after it.
+// FirstIn returns the first offset of a segment that is left behind, or else the offset after the segment.
 func (b LeftBehind) FirstIn(s *remotelog.Segment) int64 {
 	for _, own := range s.LeaderEpochs {
 		for _, e := range b {
@@ -55,7 +55,9 @@ func (l *Lineage) outside() (all []*remotelog.Segment) {
 	return all
 }
 
-// FindLeftBehind returns what the record should say now, and whether that is news. It adds no epoch below minEpoch.
+// FindLeftBehind compares the segments outside the lineage with the leader's log, and returns where each of their epochs leaves the log's
+// history. It keeps the recorded entries that still have a segment, and adds no epoch below minEpoch. changed means that the result
+// differs from the record.
 func (l *Lineage) FindLeftBehind(segments Segments, log *Log, minEpoch int32) (found LeftBehind, changed bool) {
 	outside := l.outside()
 	if len(outside) == 0 {

@@ -11,6 +11,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// A shard's log grows with each copy and each deletion, and a new owner must replay all of it. This file keeps it short, by writing the
+// items that still exist again, such as segments and indexes, so that the older records can be trimmed.
+
 // A rewrite repeats all that the shard knew at one offset, after which the log can be trimmed to that offset or to any before it.
 //
 // That rests on one property of the records: each either sets or drops items whatever was there, or updates an item and is ignored
@@ -72,6 +75,8 @@ func (m *Machine) isRewriteDue() bool {
 	return m.logged > int64(2*items+rewriteSlack)
 }
 
+// stepRewrite begins a rewrite if one is due, and repeats up to stepItems items. After the last partition it writes the Past records. The
+// rewrite is complete when count sees the last of those durable.
 func (m *Machine) stepRewrite(nowMs int64, out *statemachine.Effects[remotelog.Record, Reply]) Progress {
 	if m.rewrite == nil && m.isRewriteDue() {
 		m.rewrite = &rewrite{offset: m.endOffset, obsolete: m.logged, views: m.Views()}

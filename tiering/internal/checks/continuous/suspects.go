@@ -18,8 +18,13 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// Suspect tells the continuous check of a fault that a read has met in an object, which ends with an offset. If the check knows of it,
-// it returns that, and keeps its pace. Otherwise the partition is checked at once.
+// A suspect is a segment in whose object a read has met a fault. The listing of the store may not show such a fault, so the next check
+// reads that part of the object again, and repairs the segment if the fault is real. Suspects are stored in the shard's log, so that the
+// shard's next owner knows them too.
+
+// Suspect tells the continuous check that a read has met a fault in a part of the object id, whose records end at lastOffset. If the
+// check already knows of a fault there, Suspect returns that one, and the schedule stays as it is. Otherwise the partition is checked at
+// once.
 func (s *Checker) Suspect(p kafka.TopicIDPartition, id uuid.UUID, lastOffset int64, part inspect.Part) (fault report.RemoteFault, known bool) {
 	s.WithObjects(p, func(objects *inspect.State) {
 		fault, known = objects.FaultAt(lastOffset)
@@ -112,7 +117,7 @@ func (s *Checker) failedSegment(p kafka.TopicIDPartition, offset int64, err erro
 	return atOffset
 }
 
-// CheckSoon is for somebody who waits for a repair, or for an object to be put back.
+// CheckSoon brings a partition's next check forward, for somebody who waits for a repair or for an object to be put back.
 func (s *Checker) CheckSoon(p kafka.TopicIDPartition) {
 	s.WithObjects(p, func(objects *inspect.State) { objects.CheckBy(time.Now().Add(max(s.deps.Settings.Interval, maxTick))) })
 }

@@ -166,7 +166,7 @@ func (c *check) visit(o objectstore.Object) {
 // headsAtOnce keeps the requests for oldest segments from slowing the check of many partitions down.
 const headsAtOnce = 16
 
-// screen counts the segments, and finds the partitions that need no closer look. It condemns nothing.
+// screen counts the segments, and sets listed.agrees for the partitions that need no closer look. It reports no fault itself.
 func (c *check) screen(ctx context.Context) error {
 	var heads errgroup.Group
 	heads.SetLimit(headsAtOnce)

@@ -17,7 +17,12 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// orphan handles an object that the metadata did not know. An upload may have started since that was read.
+// An orphan is an object in the store that the metadata does not know. It may be the rest of a failed upload, but also the only copy of
+// some records, as after a restore of the metadata. So each is judged by the leader's log: it is adopted into the metadata, deleted or
+// kept. Without the options Repair and ForgetOrphans, it is only reported.
+
+// orphan handles a listed object that the metadata did not know. It first looks at both again, because an upload may have begun since the
+// metadata was read, and a deletion may have ended since the listing.
 func (c *check) orphan(ctx context.Context, o objectstore.Object) {
 	p, _ := partitionOf(o)
 	shard, here := c.shardOf(p)
@@ -139,6 +144,7 @@ func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (
 	return decision, err
 }
 
+// deleteOrphan deletes an orphan, unless it is too young, a recovery point may need it, or this cluster does not own the store.
 func (c *check) deleteOrphan(ctx context.Context, shard metashards.Shard, o objectstore.Object, d *tieringclient.Difference) error {
 	if o.LastModified.After(c.oldBefore()) {
 		return nil

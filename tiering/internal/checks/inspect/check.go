@@ -35,6 +35,7 @@ type Check struct {
 	// OnRead, unless nil, is called from any goroutine for each segment that Plan.ReadsAll has read.
 	OnRead func(bytes int64)
 
+	// pending are the segments that have been collected, but not judged yet.
 	pending []remotestate.Entry
 	// previousMs is the largest timestamp of the segment before the current one.
 	previousMs int64
@@ -140,6 +141,8 @@ func (c *Check) readWhole(ctx context.Context, e *remotestate.Entry) *wholeRead 
 	return &wholeRead{part, err}
 }
 
+// isWanted reports whether an object must exist: it is a finished copy, or it was marked for deletion at sinceMs and a recovery point
+// still needs it.
 func (c *Check) isWanted(state remotelog.SegmentState, sinceMs int64) bool {
 	return state == remotelog.CopyFinished || state == remotelog.DeleteStarted && c.Needed(sinceMs)
 }

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// A listing alone condemns nothing, until so many reads have all agreed with it. An emptied bucket would otherwise cost a
-	// request for each segment.
+	// readsToTrust is how many faults of one kind a read must confirm before the listing alone is believed. Without that limit, an
+	// emptied bucket would cost a request for each segment.
 	readsToTrust = 8
 	// maxFollowed bounds the reads that find out how far a fault reaches which the listing does not show.
 	maxFollowed = 64
@@ -150,6 +150,8 @@ func (j *Judge) Segment(ctx context.Context, e *remotestate.Entry) Observation {
 	return v
 }
 
+// look returns what is wrong with a segment's object, and fills v in. It compares the object with the listing first. It then reads a part
+// of the object if that is in doubt, or has its turn in the sample.
 func (j *Judge) look(ctx context.Context, e *remotestate.Entry, v *Observation) error {
 	at, err := j.Locate(e)
 	if err != nil {
@@ -211,7 +213,7 @@ func (j *Judge) list(ctx context.Context, at Location) (map[string]listed, error
 	return f.objects, f.err
 }
 
-// corroborate asks the store about a fault that the listing shows.
+// corroborate checks a fault that the listing shows by reading the object's footer. It returns nil if that read works.
 func (j *Judge) corroborate(ctx context.Context, e *remotestate.Entry, shown error) error {
 	kind := KindOf(shown)
 	mustRead := j.Thorough && kind.IsLoss()

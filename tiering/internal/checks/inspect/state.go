@@ -49,7 +49,9 @@ type Plan struct {
 	ReadsAll bool
 }
 
-// State is what is known of one partition's objects. It is pure, and lives only in memory.
+// State is what the continuous check knows of one partition's objects: the faults, the suspects that reads have named, and when the next
+// check is due. Its owner calls Begin and End around each check, and Repaired after the repairs that End asks for. It is pure, and lives
+// only in memory.
 type State struct {
 	schedule Schedule
 	due      time.Time
@@ -61,7 +63,8 @@ type State struct {
 	known    report.RemoteCheck
 
 	suspects map[uuid.UUID]Part
-	trusted  map[uuid.UUID]time.Time
+	// trusted has the segments that a check has read whole, with the time until which they are not suspected again.
+	trusted map[uuid.UUID]time.Time
 
 	// repaired are the offsets that the last repair has uploaded, and relapses counts the repairs in a row of such offsets.
 	repaired   []report.RemoteFault

@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
+// This file searches a remote segment's indexes, and caches them at two levels: the whole indexes, which a reader needs once to find its
+// position, and the checks, the small part that each read needs (block checksums and aborted transactions).
+
 const (
 	offsetEntryBytes = 8
 	timeEntryBytes   = 12

@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
+// Each read of the remote tier is a request of its own, and does not say who is reading. A sequential reader, or stream, is recognized by
+// asking for the offset at which an earlier read has ended. This file remembers the streams, and reads ahead of each by a window that
+// grows while the reader keeps returning.
+
 const (
 	// maxStreams is how many readers are remembered between two reads, and maxPassedStreams how many of their earlier positions.
 	maxStreams       = 32768
@@ -164,6 +168,7 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 	}
 	count := requestBlocks(st.window)
 	at := int32(position / objectstore.BlockBytes)
+	// The next block to request is block number at of segments[ai]. ahead is how many bytes beyond the reader's position it begins.
 	ai := i
 	ahead := int64(at)*objectstore.BlockBytes - position
 	// Resume from the read-ahead position, unless the reader has passed it.

@@ -19,7 +19,8 @@ import (
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
-// failuresToReconnect in a row are more than a store's passing errors, and fewer than the attempts of one request.
+// failuresToReconnect is how many failures in a row replace the connections. It is more than a store's passing errors, and less than the
+// default attempts of one request, so that the last attempt can get a new connection.
 const failuresToReconnect = 3
 
 // reconnectBackoff keeps a store that throttles or is down from getting a storm of new connections.
@@ -61,7 +62,8 @@ func (p *pool) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// mayBeTheNodesFault includes denials, which a node gives if its clock is wrong or it cannot look the keys up.
+// mayBeTheNodesFault reports whether another node of the store might answer better. That includes denials, which a node gives if its
+// clock is wrong or it cannot look the keys up.
 func mayBeTheNodesFault(status int) bool {
 	return status >= http.StatusInternalServerError || status == http.StatusUnauthorized || status == http.StatusForbidden
 }

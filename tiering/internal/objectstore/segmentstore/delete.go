@@ -54,7 +54,8 @@ func (l *lane) deleteBatch(ctx context.Context, objects []blob.Version) []error 
 	if !deletesSingly || !l.mayBeAboutBatches(refusal) {
 		return errs
 	}
-	// The trial takes any of the objects, because a certain one may be locked.
+	// The whole batch was refused. One single deletion shows whether the store objects to batches or to deletions. It takes a random
+	// object, because a fixed choice might always hit one that is locked.
 	gone := []blob.Version{objects[rand.IntN(len(objects))]}
 	if err := l.deleteOne(ctx, store, gone[0]); err != nil {
 		if errors.Is(refusal, blob.ErrUnsupported) {
@@ -178,7 +179,7 @@ func (l *lane) isDeleted(ctx context.Context, o blob.Version) error {
 	return stillThere
 }
 
-// allOf returns the overall error of a multi-key request: the error shared by all keys, or nil if some were deleted.
+// allOf returns the overall error of a request for several keys: the first error if all have failed, and nil if any was deleted.
 func allOf(each []error) error {
 	if slices.Contains(each, nil) {
 		return nil

@@ -14,12 +14,15 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
-// lane makes the requests of one use. Every request to the store passes through a lane.
+// lane makes the requests of one use of the store, such as segments, recovery points or the relay, with their timeouts and retries. Every
+// request passes through a lane. Each lane has its own gate, which limits the requests in flight, so that a busy use cannot hold up the
+// others.
 type lane struct {
 	*shared
 	use  objectstore.Use
 	gate *gate
-	// breaker is nil except for segments and claims: the other uses have few callers, which pace themselves.
+	// breaker fails requests at once while the store is down. It is nil except for segments and claims: the other uses have few callers,
+	// which pace themselves.
 	breaker *breaker
 	// slowness lengthens the timeouts of uploads, and readSlowness the wait for the first byte of a segment.
 	slowness, readSlowness atomic.Int32
@@ -184,6 +187,7 @@ func (l *lane) leave(ctx context.Context, op, key string, err error) {
 	l.gate.leave(time.Now(), l.isThrottled(err), err == nil)
 }
 
+// once makes one attempt at a request, and counts it.
 func (l *lane) once(ctx context.Context, op, key string, request func(context.Context) error) error {
 	if err := l.enter(ctx, op, key); err != nil {
 		return err

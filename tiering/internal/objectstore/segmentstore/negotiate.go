@@ -15,6 +15,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
+// Stores that speak S3 differ in what an upload may use: parts, checksums, If-None-Match. Once a store has refused an upload, this file
+// finds out by trial what it takes, and remembers that for a while.
+
 // uploadMode is the set of optional store features that an upload uses.
 type uploadMode struct {
 	multipart, ifAbsent bool

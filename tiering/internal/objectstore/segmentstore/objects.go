@@ -16,6 +16,8 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
+// This file puts, gets and lists plain objects: those that are not segments, such as claims, recovery points and the relay's objects.
+
 // Put implements objectstore.Objects.
 func (l *lane) Put(ctx context.Context, key string, data []byte) error {
 	if l.use != objectstore.ForRelay {
@@ -27,6 +29,7 @@ func (l *lane) Put(ctx context.Context, key string, data []byte) error {
 	return l.putBytes(ctx, key, data)
 }
 
+// putOrFind stores an object. A refusal counts as success if the store already has exactly these bytes under the key.
 func (l *lane) putOrFind(ctx context.Context, key string, data []byte) error {
 	err := l.putBytes(ctx, key, data)
 	if !objectstore.IsRefusal(err) {
@@ -40,7 +43,8 @@ func (l *lane) putOrFind(ctx context.Context, key string, data []byte) error {
 	return err
 }
 
-// putBytes sends a checksum if it can: some stores refuse one, and a bucket with Object Lock demands one.
+// putBytes stores an object with a checksum or without one: some stores refuse it, and a bucket with Object Lock demands it. It begins
+// without one if the store has recently needed that, and tries the other way if the first is refused.
 func (l *lane) putBytes(ctx context.Context, key string, data []byte) error {
 	o := blob.PutObject{Key: key, Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: segmentobject.Checksum(data), DefaultClass: true}
 	first := l.config.Checksums

@@ -78,10 +78,12 @@ func (r *rangeReader) watch(ctx context.Context, cancel context.CancelCauseFunc,
 			return
 		}
 		start := p.at.Load()
+		// There is no race if the reader is the slow side, the request is fast enough or complete, or the budget is used up.
 		if !p.waiting.Load() || start-before >= trickleBytes*int64(pause/trickleInterval) || start == r.end || !r.m.races.take(time.Now()) {
 			continue
 		}
 		data := make([]byte, min(raceBytes, r.end-start))
+		// The second request wins if the first has brought less than half of the same bytes meanwhile.
 		if r.race(ctx, start, data) == nil && p.at.Load()-start < int64(len(data)+1)/2 {
 			r.m.races.earn(1)
 			r.m.metrics.racesWon.Add(1)

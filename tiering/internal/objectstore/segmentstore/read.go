@@ -125,6 +125,8 @@ func (r *rangeReader) awaitRetry(err error) bool {
 	return r.m.wait(r.ctx, r.failures, err) == nil
 }
 
+// openOnce makes one request for the rest of the range. Its wait for the answer is StallTimeout, doubled readSlowness times. That number
+// rises when an available store answers too late, and falls when it answers quickly.
 func (r *rangeReader) openOnce() error {
 	if err := r.m.enter(r.ctx, "get", r.key); err != nil {
 		return err

@@ -63,6 +63,7 @@ func (r *room) failed(now, listedAt time.Time, bytes int64, err error) error {
 	switch {
 	case errors.Is(err, objectstore.ErrFull):
 		r.full = err
+	// Uploads have failed for long enough, and a listing has worked well after the first failure, so this is no outage.
 	case isTheStores && r.failures >= failingUploads && now.Sub(r.first) >= patience && listedAt.Sub(r.first) >= patience/2:
 		r.full = &objectstore.Error{Kind: objectstore.ErrMayBeFull, Op: answer.Op, Key: answer.Key, Code: answer.Code, Err: answer.Err}
 	default:
@@ -71,6 +72,7 @@ func (r *room) failed(now, listedAt time.Time, bytes int64, err error) error {
 	return r.full
 }
 
+// refusal returns the error with which the store has recently refused an upload for lack of room, or nil.
 func (r *room) refusal(now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
+// In a versioned bucket, an ordinary deletion only hides an object behind a delete marker, and its records stay. To erase an object is to
+// delete all its versions and markers by their ids. This file does that with as few requests and permissions as the store allows.
+
 // DeletesVersions implements objectstore.Versions.
 func (l *lane) DeletesVersions() bool { return l.config.DeleteVersions }
 
@@ -71,10 +74,11 @@ func (l *lane) Erase(ctx context.Context, keys []string) []error {
 // erasure is an Erase in progress.
 type erasure struct {
 	*lane
-	// outcomes has the keys that a listing has shown, or for which it has failed. For unlisted it was refused.
+	// outcomes has the result so far for each key that a listing has shown, or for which a listing has failed. unlisted are the keys
+	// whose listing the store has refused.
 	outcomes map[string]error
 	unlisted []string
-	// deleted has the versions of which the store has said so.
+	// deleted has the versions whose deletion has been requested. If a later listing still shows one, the store has not deleted it.
 	deleted map[blob.Version]bool
 }
 

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
+// A bucket's own settings can destroy objects that the cluster needs, or keep records that it has deleted. This file reads and judges
+// them: the lifecycle rules, versioning and Object Lock.
+
 // read returns one of the bucket's settings. No cluster needs the permission, so a failure only leaves the setting unknown.
 func read[T any](ctx context.Context, c *checker, check, permission string, get func(blob.Ruled, context.Context) (T, error)) (value T, known bool) {
 	err := ask(ctx, c, "get", check, func(ctx context.Context, store blob.Ruled) (err error) {
@@ -79,6 +82,8 @@ func (c *checker) foldersOf(r blob.Rule) []folder {
 	})
 }
 
+// judgeRule adds the finding for one lifecycle rule. A rule that expires or archives objects is as bad as a failure in the folders that
+// it covers. A move to a storage class that is not known to be readable is a warning.
 func (c *checker) judgeRule(r blob.Rule) {
 	var actions []string
 	if r.Expires {

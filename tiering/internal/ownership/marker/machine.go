@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// An instance with a wrong bucket or a missing mount would upload segments that no other instance finds. So the cluster keeps a marker
+// object in its store, and records the marker's id in its metadata. Each instance searches for that marker before it writes.
+
 // Retry is how long a search without success counts.
 const Retry = 5 * time.Second
 

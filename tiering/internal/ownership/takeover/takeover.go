@@ -28,6 +28,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/status"
 )
 
+// Each shard keeps renewing a claim in the store, by which a cluster notices that another one with the same id, such as its original,
+// uses the same objects. A cluster that does not own the store neither copies nor deletes. A take-over makes it the owner, by writing
+// much higher claims.
+
 // Deps are what a Service uses.
 type Deps struct {
 	Settings  *settings.Settings
