@@ -278,6 +278,25 @@ func TestATailIsDiscarded(t *testing.T) {
 	}
 }
 
+func TestAPollOutlastsATailThatItsReaderHasLeft(t *testing.T) {
+	inWorldOf(t, []int32{1, 1}, func(t *testing.T, w *world) {
+		leaving := w.follower(uncommitted)
+		leaving.fetch(usualWait)
+		c := w.consumer(uncommitted, false)
+		c.at = c.at[:1]
+		// The idle reader expires while a poll with its partition is in flight.
+		for end := time.Now().Add(5*time.Second + usualWait); time.Now().Before(end); {
+			c.fetch(usualWait)
+		}
+		w.produce(1, 100)
+		time.Sleep(5 * hop)
+		w.produce(0, 100)
+		if got := c.fetch(usualWait); got.batches != 1 {
+			t.Errorf("got %d records, want the one of partition 0", got.batches)
+		}
+	})
+}
+
 func TestDeletedRecordsAreGoneAtOnce(t *testing.T) {
 	for _, release := range []string{"", "0.6", "0.1"} {
 		inWorld(t, 1, func(t *testing.T, w *world) {

@@ -247,9 +247,11 @@ func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now tim
 	} else if c != nil {
 		c.release()
 	}
+	if !polled {
+		return
+	}
 	next, ordinary := stateOf(p, s.source.Isolation)
-	isUnchanged := ordinary && next == t.state
-	if !polled || isUnchanged {
+	if ordinary && next == t.state {
 		return
 	}
 	if !ordinary || next.end < t.state.end {
