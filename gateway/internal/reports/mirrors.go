@@ -257,6 +257,9 @@ func fromCopiers[Q report.Querier, T any](ctx context.Context, r request, kind r
 	for i := range out.Missing {
 		r.hide(&out.Missing[i])
 	}
+	if !r.isOperator() {
+		out.Unanswered = nil
+	}
 	return out, nil
 }
 

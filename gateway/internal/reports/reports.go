@@ -123,6 +123,9 @@ func serve[Q report.Querier, T any](kind report.Kind[Q, T], build builder[Q, T],
 		for i, sentence := range result.Missing {
 			result.Missing[i] = r.names().Show(sentence)
 		}
+		for i, u := range result.Unanswered {
+			result.Unanswered[i].Who = r.names().Show(u.Who)
+		}
 		return result, err
 	}}
 }
