@@ -63,20 +63,25 @@ func (m *Rules) node() *configdef.Node { return metadata.Configs(m.Image, m.Node
 
 // Topics are the rules that mirrors share with all other topics. The topics of one request must not collide, so a value serves only one.
 type Topics interface {
+	TopicChecks
 	// Create returns the id and the records of a new topic. It calls newID once the topic has passed the checks.
 	Create(t NewTopic, newID func() uuid.UUID) (uuid.UUID, []metarecord.Record, error)
 	// Grow returns the records that raise the number of a topic's partitions.
 	Grow(name string, partitions int32) ([]metarecord.Record, error)
 	// Place chooses the nodes of new partitions, without regard to policies and limits.
 	Place(topic planner.Topic, partitions int32, replicas int16) ([]*metadata.Partition, error)
+	// ClearELR returns the records that must follow a change of min.insync.replicas, if some records have one.
+	ClearELR(records []metarecord.Record) []metarecord.Record
+}
+
+// TopicChecks are those of the shared rules that change nothing.
+type TopicChecks interface {
 	// HasNodesFor reports whether a new topic could have so many replicas.
 	HasNodesFor(name string, replicas int16) bool
 	// MeetsPolicies reports whether the policies would admit a new topic.
 	MeetsPolicies(t NewTopic) bool
 	// CheckConfigs applies the policies and the protection from deletion to new configs of a topic.
 	CheckConfigs(t *metadata.Topic, before, after map[string]string) error
-	// ClearELR returns the records that must follow a change of min.insync.replicas, if some records have one.
-	ClearELR(records []metarecord.Record) []metarecord.Record
 	// CheckDeletable refuses to delete a topic.
 	CheckDeletable(t *metadata.Topic) error
 }

@@ -132,7 +132,7 @@ func (m *Manager) keepingProtected(topic string, before markedConfigs, is *confi
 	own := maps.Clone(before.Resource)
 	stored := before.Stored()
 	for _, key := range (configChange{m.node(), is, stored, stored}).losing(topic) {
-		own[key] = before.Layers.TopicText(key)
+		own[key] = before.TopicText(key)
 		if key == string(configdef.CleanupPolicy) {
 			own[key] = configdef.PolicyToKeep(own[key], stored)
 		}
