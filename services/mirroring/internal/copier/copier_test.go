@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
@@ -373,6 +374,35 @@ func TestRetentionAtTheSource(t *testing.T) {
 				w.wantCopied(time.Second)
 				if w.logs[0].start != c.start {
 					t.Errorf("the log starts at %d, want %d", w.logs[0].start, c.start)
+				}
+			})
+		})
+	}
+}
+
+func TestTheStartStaysUntilARestoreIsConfirmed(t *testing.T) {
+	for name, sourceStart := range map[string]int64{"within the copy": 3, "beyond it": 6} {
+		t.Run(name, func(t *testing.T) {
+			inBothEras(t, 1, func(w *world) { twoBatches(w); w.backup = recovery.Unconfirmed }, func(w *world) {
+				wantStart := func(want int64) {
+					w.do(func() {
+						if w.logs[0].start != want {
+							w.t.Errorf("with the restore %s, the log starts at %d, want %d", w.backup, w.logs[0].start, want)
+						}
+					})
+				}
+				w.wantCopied(time.Second)
+				w.do(func() { twoBatches(w); w.source.logs[0].start = sourceStart })
+				time.Sleep(time.Minute)
+				wantStart(0)
+				if c := w.copies()[0]; c.Stop != nil || (c.EndOffset < 8) != strings.Contains(c.Error, "recovery confirm") {
+					w.t.Errorf("got %+v, want a copy that goes on, or says what it waits for", c)
+				}
+				w.edit(func() { w.backup = recovery.Confirmed })
+				time.Sleep(5 * time.Second)
+				wantStart(sourceStart)
+				if c := w.copies()[0]; c.EndOffset != 8 || c.Error != "" {
+					w.t.Errorf("after the confirmation: got %+v, want offset 8", c)
 				}
 			})
 		})

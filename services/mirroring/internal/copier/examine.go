@@ -2,6 +2,7 @@ package copier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -194,11 +195,18 @@ func (l *link) applyFinding(p *partition, f compare.Finding) {
 	}
 }
 
+// errRetentionWaits holds up a partition that could go on only by dropping records which its source no longer has.
+var errRetentionWaits = errors.New("going on would delete records that only this cluster has, and the restore of its metadata is not confirmed: " +
+	"check the topic's retention, and run 'chancery recovery confirm'")
+
 // skipToStart lets a partition follow a start that has passed its end. The log is emptied first, and examined again. An empty log
 // starts anew on all replicas, which ends the transactions whose markers were in the gap.
 func (l *link) skipToStart(p *partition, f compare.Finding) {
 	p.sourceStart = f.SourceStart
 	if !p.isEmpty() {
+		if p.topic.retentionWaits {
+			l.fail(p, errRetentionWaits)
+		}
 		return
 	}
 	l.logger.Warn("the source has deleted records before they were copied, and the mirror goes on after them",

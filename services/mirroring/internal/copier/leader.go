@@ -202,7 +202,7 @@ type unreadableError struct{ error }
 // because a request is answered only when all its partitions are replicated.
 func (l *link) append(p *partition) {
 	start := p.floor
-	if p.topic.followsStart {
+	if p.topic.trims() {
 		start = max(start, p.sourceStart)
 	}
 	start = min(start, p.end)

@@ -31,6 +31,8 @@ type topic struct {
 	sourceID   uuid.UUID
 	// followsStart says that the log's start moves with the source's.
 	followsStart bool
+	// retentionWaits is metadata.RetentionWaits. The mirror may have become an archive after the backup, so its start then stays.
+	retentionWaits bool
 	// tombstoneLife is the source's delete.retention.ms; forever unless it compacts.
 	tombstoneLife time.Duration
 	// cutsOnDivergence says that a divergence is cut off without an operator.
@@ -57,7 +59,7 @@ type partition struct {
 	state        mirror.Partition
 	registration *metadata.Partition
 	copies       bool
-	// followedStart is the topic's followsStart when the position was last asked for. A change resets the position, because local retention moves
+	// followedStart is what topic.trims returned when the position was last asked for. A change resets the position, because local retention moves
 	// the start of an archive without telling the copier.
 	followedStart bool
 
@@ -126,9 +128,15 @@ type position struct {
 
 func (p *position) isEmpty() bool { return p.start >= p.tail }
 
+// trims reports whether the log's start moves with the source's at present.
+func (t *topic) trims() bool { return t.followsStart && !t.retentionWaits }
+
 // isAsIn reports whether an image has nothing new about the topic. Images share what has not changed.
 func (t *topic) isAsIn(image *metadata.Image) bool {
 	id := t.here.ID
+	if t.retentionWaits != metadata.RetentionWaits(image) {
+		return false
+	}
 	return t.here == image.Topic(id) && t.state == image.Mirrors().Topic(id) && maps.Equal(t.configs, image.Config(metadata.ResourceTopic, t.here.Name))
 }
 
@@ -144,6 +152,7 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
 	t.followsStart = state.FollowsStart(configs.Resource)
+	t.retentionWaits = metadata.RetentionWaits(l.image)
 	t.cutsOnDivergence = configdef.TopicUncleanLeaderElectionEnable.Of(configs)
 	t.tiered = configdef.RemoteStorageEnable.Of(configs)
 	t.compacts = slices.Contains(configdef.CleanupPolicy.Of(configs), "compact")
@@ -204,8 +213,8 @@ func (l *link) followPartition(t *topic, number int32, mine bool) {
 	p.state = state
 	p.registration = registration
 	p.copies = copies
-	if moved || changed || p.followedStart != t.followsStart {
-		p.followedStart = t.followsStart
+	if moved || changed || p.followedStart != t.trims() {
+		p.followedStart = t.trims()
 		l.reset(p)
 		p.err = nil
 		p.failures = 0

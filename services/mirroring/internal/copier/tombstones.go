@@ -142,7 +142,9 @@ func (l *link) audited(p *partition, difference string, sourceStart int64, err e
 	stop := func(why string) {
 		p.halt(l.now, mirror.Compacted, "Compaction has left other keys here than at the source: %s. %s", difference, why)
 	}
-	switch t := p.topic; {
+	t := p.topic
+	hasOwnHistory := !t.compacts || p.start < sourceStart
+	switch {
 	case err != nil:
 		l.fail(p, fmt.Errorf("comparing the keys with the source's: %w", err))
 	case difference == "":
@@ -150,8 +152,10 @@ func (l *link) audited(p *partition, difference string, sourceStart int64, err e
 		p.recopyEnd = 0
 	case t.protected:
 		stop("The topic is protected from deletion.")
-	case !t.followsStart && (!t.compacts || p.start < sourceStart):
+	case !t.followsStart && hasOwnHistory:
 		stop("A new copy would lose the history that only this cluster has.")
+	case t.retentionWaits && hasOwnHistory:
+		l.fail(p, errRetentionWaits)
 	case t.tiered: // A new copy would reuse the leader epochs of its remote segments.
 		stop("The topic is tiered, and cannot be copied again in place. A resync replaces it with a mirror on the disks.")
 	case p.recopyEnd > 0:

@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/recovery"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -56,6 +57,7 @@ type world struct {
 	link       mirror.Link
 	state      mirror.Topic
 	configs    map[string]string
+	backup     recovery.Stage
 	epochs     []int32
 	image      *metadata.Image
 	publishers []metadata.Publisher
@@ -179,6 +181,9 @@ func (w *world) edit(f func()) {
 		}
 		for key, value := range w.configs {
 			records = append(records, config(metadata.ResourceTopic, topicName, key, value))
+		}
+		if w.backup != "" {
+			records = append(records, metadata.BackupStageRecord(w.backup))
 		}
 		for id := range w.copiers {
 			records = append(records, &metarecord.RegisterServiceRecord{Kind: int8(metadata.Mirroring), ID: id, Epoch: 1})
