@@ -61,6 +61,9 @@ func (a *Admin) Fencings(ctx context.Context, mirrors []Mirror) map[string]Fenci
 			default:
 				ofTopic := lacks[report.FencingOf(source)]
 				f.Obstacle = cmp.Or(lacks[report.Fencing], ofTopic, lacks[report.CheckingAPIs])
+				if f.Obstacle == "" && !round.ChecksAlter {
+					f.Obstacle = "a cluster of release 1.1 cannot tell whether the link has Alter on the cluster there; if it has, add --fence"
+				}
 				f.ByACL = f.Obstacle == ""
 			}
 			fencings[m.Name] = f

@@ -58,14 +58,15 @@ func (a *Admin) LinkRounds(ctx context.Context, link string) ([]report.Round, er
 // CheckNothingLeftBehind refuses to delete a link that knows of records which its source has taken after a promotion. Nothing else
 // would report them.
 func CheckNothingLeftBehind(link report.MirrorLink) error {
-	grown := lists.Filter(link.Endings, func(e report.Ending) bool { return e.SourceGrewBy > 0 })
+	leftBehind := func(e report.Ending) int64 { return max(e.LeftBehind, e.SourceGrewBy) }
+	grown := lists.Filter(link.Endings, func(e report.Ending) bool { return leftBehind(e) > 0 })
 	if len(grown) == 0 {
 		return nil
 	}
-	offsets := lists.Sum(grown, func(e report.Ending) int64 { return e.SourceGrewBy })
 	return fmt.Errorf("the source has taken %s since the promotion that this cluster lacks, in %s such as %q: stop its writers, "+
-		"bring the records here with 'chancery topics copy', and then use 'chancery links delete --force'",
-		phrase.Count(offsets, "offset"), phrase.Count(len(grown), "topic"), grown[0].Topic)
+		"bring the records here with 'chancery topics copy TOPIC:PARTITION --from OFFSET', where OFFSET is the mirror's end in "+
+		"'chancery mirrors describe', and then use 'chancery links delete --force'",
+		phrase.Count(lists.Sum(grown, leftBehind), "offset"), phrase.Count(len(grown), "topic"), grown[0].Topic)
 }
 
 // ChangeLink creates, alters or deletes a link.

@@ -323,6 +323,7 @@ func linksDelete(f *pflag.FlagSet) session.Command {
 			}
 			if err == nil && !*force {
 				err = kafkaadmin.CheckNothingLeftBehind(l)
+				warnOfUnwatchedSource(ctx, s, l)
 			}
 			if err == nil {
 				err = s.Admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, s.DryRun)
@@ -332,5 +333,17 @@ func linksDelete(f *pflag.FlagSet) session.Command {
 			}
 			return s.Done("LINK", "deleted", nil, l.Name)
 		},
+	}
+}
+
+// warnOfUnwatchedSource says so if a link with promoted topics cannot know of records that were left behind. That is no refusal,
+// because a link is usually deleted after its source has been shut down.
+func warnOfUnwatchedSource(ctx context.Context, s *session.Session, link report.MirrorLink) {
+	if link.IsConnected() {
+		return
+	}
+	mirrors, _, err := s.Admin.Mirrors(ctx, link.Name)
+	if err != nil || slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Promoted }) {
+		s.Say("warning: the link has no contact with its source, and cannot tell whether that has taken records since a promotion")
 	}
 }

@@ -308,3 +308,19 @@ func takeBackTheController(t *testing.T, released string) {
 	source.write("t", 0, "a")
 	c.awaitCopy(source, "t")
 }
+
+// The released check of a link does not say whether the link may add an ACL, and a promotion would wait for ever for one that is refused.
+func TestUpgradeOfTheCommandAloneFencesNothingUnasked(t *testing.T) {
+	testkit.FromEachRelease(t, func(t *testing.T, released string) {
+		source := startOtherSource(t)
+		c := startProcesses(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
+		c.Runf("playground roll mirroring-1 --data %s --binary %s", c.playground.Dir(), released)
+		source.CreateTopic("t", 1, -1)
+		source.Run("acls add --principal 'User:*' --topic t --operation all")
+		c.Runf("links create old --source %s --topics t", source.address)
+		c.awaitCopy(source, "t")
+		c.refuses("mirrors promote t --hold --execute", "add --fence")
+		c.Run("mirrors promote t --fence --execute")
+		source.refuses("produce t late", "AUTHORIZATION_FAILED")
+	})
+}

@@ -26,6 +26,8 @@ type Round struct {
 	// Skipped and UsersWithoutLogin are those of MirrorLink, and only in LinkCheck.
 	Skipped           []Skipped `json:"skipped,omitempty"`
 	UsersWithoutLogin []string  `json:"users_without_login,omitempty"`
+	// ChecksAlter says that Skipped would have Fencing if the link lacked the right to add ACLs. Release 1.1 does not check that.
+	ChecksAlter bool `json:"checks_alter,omitempty"`
 }
 
 // Revocations has a row for each link into the client's tenant, or into none, of which a mirror has ended. It needs Describe on the

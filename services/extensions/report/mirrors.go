@@ -41,6 +41,9 @@ type MirrorLink struct {
 	Endings []Ending `json:"endings,omitempty"`
 }
 
+// IsConnected reports whether an instance serves the link, and its source has answered the last request.
+func (l MirrorLink) IsConnected() bool { return l.Instance >= 0 && l.Error == "" && l.ContactMs > 0 }
+
 // Status is one word for the link's contact with its source.
 func (l MirrorLink) Status() string {
 	switch {
@@ -124,7 +127,9 @@ type Ending struct {
 	Topic string `json:"topic"`
 	// WaitsFor completes the sentence "It waits for ...". What follows a colon is shown only to the operator.
 	WaitsFor string `json:"waits_for,omitempty"`
-	// SourceGrewBy counts the offsets that the source has written after the promotion.
+	// LeftBehind counts the offsets that the source has written after the promotion. SourceGrewBy is the same during
+	// mirroring.promotion.watch.ms, and 0 later. Release 1.1 reports only SourceGrewBy.
+	LeftBehind   int64 `json:"left_behind,omitempty"`
 	SourceGrewBy int64 `json:"source_grew_by,omitempty"`
 }
 

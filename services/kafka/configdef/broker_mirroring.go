@@ -15,7 +15,7 @@ var mirroringConfigs = table{
 	{Name: "mirroring.promotion.quiet.ms", Type: Long, Default: "1000", Valid: between(1, 3600000), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long a source's end offsets and group offsets must stand still before a promotion ends. Without a fence, the end offsets must do so twice as long."},
 	{Name: "mirroring.promotion.watch.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "How long after a promotion the link checks whether the source's topic still grows."},
+		Doc: "How long after a promotion it is an alarm if the source's topic still grows."},
 	{Name: "mirroring.sync.interval.ms", Type: Long, Default: "5000", Valid: atLeast(10), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How often a link reads the topics, partitions and group offsets of its source."},
 }

@@ -51,6 +51,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 		lacks["checking ACLs, quotas and group configs"] = err.Error()
 	}
 	w.findLacks(ctx, topics, round.Topics, lacks)
+	round.ChecksAlter = true
 	w.findExcess(ctx, groups, round.Topics, lacks)
 	w.status.skip(report.SkippedFeature, lacks)
 	row := w.status.report(nil)

@@ -169,11 +169,12 @@ func (pr *promoter) abortTransactions(ctx context.Context, partitions []kafka.To
 	return cmp.Or(err, listErr)
 }
 
-// watchPromoted measures what the source has written to topics that were promoted lately.
+// watchPromoted measures what the source has written to the promoted topics. After mirroring.promotion.watch.ms that raises no alarm,
+// since the source's topic may have a new use, but it still keeps the link from being deleted unawares.
 func (pr *promoter) watchPromoted(ctx context.Context, topics sourceTopics) error {
 	watched := pr.mirrors.In(mirror.Promoted).Where(func(m plan.Mirror) bool {
 		t, listed := topics[pr.link.Prefix.Cut(m.Local.Name)]
-		return listed && t.Code == errcode.None && t.ID == cmp.Or(m.SourceID, t.ID) && pr.home.Clock.Now().Sub(time.UnixMilli(m.SinceMs)) < pr.watch
+		return listed && t.Code == errcode.None && t.ID == cmp.Or(m.SourceID, t.ID)
 	})
 	var partitions []kafka.TopicPartition
 	for name := range watched {
@@ -200,6 +201,10 @@ func (pr *promoter) watchPromoted(ctx context.Context, topics sourceTopics) erro
 			growth[name] = watched[name].Growth(name, ends, len(topics[name].Epochs), states[name])
 		}
 	}
-	pr.status.setGrowth(growth)
+	recent := maps.Clone(growth)
+	maps.DeleteFunc(recent, func(name string, _ int64) bool {
+		return pr.home.Clock.Now().Sub(time.UnixMilli(watched[name].SinceMs)) >= pr.watch
+	})
+	pr.status.setGrowth(recent, growth)
 	return nil
 }

@@ -55,6 +55,11 @@ func TestAPromotionEndsWithAllRecordsPartitionsAndOffsets(t *testing.T) {
 			w.source.topics["orders"].state = &report.Mirror{Topic: mirror.Topic{State: mirror.FailedOver}, Copies: []report.Copy{copied}}
 		})
 		w.want("the growth beyond what the source has copied", w.report().Endings[0].SourceGrewBy, 1)
+
+		w.stop()
+		w.nodeConfigs = map[string]string{"mirroring.promotion.watch.ms": "1000"}
+		w.start()
+		w.want("the endings after the watch", w.report().Endings, []report.Ending{{Topic: "orders", LeftBehind: 1}})
 	})
 }
 

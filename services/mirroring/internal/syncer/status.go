@@ -39,9 +39,10 @@ type status struct {
 	// selected has the topics that the link selected at the source at selectedAt. It is never changed in place.
 	selected   []report.SourceTopic
 	selectedAt time.Time
-	// waits has what the topics in each state wait for, and growth how far the source has grown since a promotion.
-	waits  map[mirror.State]reasons
-	growth map[string]int64
+	// waits has what the topics in each state wait for.
+	waits map[mirror.State]reasons
+	// leftBehind has how far the source has grown since each promotion, and growth the same for recent promotions.
+	growth, leftBehind map[string]int64
 	// tenants are those that the link selects or copies. It is never changed in place.
 	tenants []report.SelectedTenant
 	shared  []report.SharedTopic
@@ -99,8 +100,11 @@ func (s *status) setWaits(state mirror.State, waitsFor reasons) {
 	})
 }
 
-func (s *status) setGrowth(growth map[string]int64) {
-	s.update(func(*report.MirrorLink) { s.growth = growth })
+func (s *status) setGrowth(growth, leftBehind map[string]int64) {
+	s.update(func(*report.MirrorLink) {
+		s.growth = growth
+		s.leftBehind = leftBehind
+	})
 }
 
 func (s *status) setSelected(at time.Time, topics []report.SourceTopic) {
@@ -197,9 +201,10 @@ func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
 			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "its leaders to end the open transactions and replicate the log")
 		case mirror.Promoted:
 			ending.SourceGrewBy = s.growth[name]
+			ending.LeftBehind = s.leftBehind[name]
 		default:
 		}
-		if ending.WaitsFor != "" || ending.SourceGrewBy > 0 {
+		if ending.WaitsFor != "" || ending.LeftBehind > 0 {
 			row.Endings = append(row.Endings, ending)
 		}
 	}

@@ -58,8 +58,9 @@ type world struct {
 	// refused has the topics, principals and config keys that the controller refuses.
 	refused map[string]bool
 
-	syncer *Syncer
-	stop   func()
+	nodeConfigs map[string]string
+	syncer      *Syncer
+	stop        func()
 }
 
 func everyName() mirror.Selection { return mirror.Selection{Include: []string{".*"}} }
@@ -98,7 +99,7 @@ func inWorld(t *testing.T, setup, test func(w *world)) {
 
 func (w *world) start() {
 	w.syncer = New(&local.Cluster{
-		ID: 1, Node: configdef.NewNode(nil), Metadata: w, Controller: fakeController{w}, Coordinators: fakeCoordinator{w},
+		ID: 1, Node: configdef.NewNode(w.nodeConfigs), Metadata: w, Controller: fakeController{w}, Coordinators: fakeCoordinator{w},
 		Nodes: func(int32) (storage.Node, error) { return fakeNode{w: w}, nil }, Logger: slog.New(slog.DiscardHandler),
 	})
 	w.syncer.open = func(*mirror.Link) (connection, error) { return fakeClient{w: w}, nil }
