@@ -63,7 +63,7 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	c := m.begin(now, g)
 	defer c.discard()
 	c.write(replacement...)
-	mem, err := g.rejoin(c, before, classicMember(before, join, sub, protocols), m.reportedByName(sub.OwnedPartitions), downgrade, out)
+	mem, voted, err := g.rejoin(c, before, classicMember(before, join, sub, protocols), m.reportedByName(sub.OwnedPartitions), downgrade, out)
 	if err != nil {
 		return nil, err
 	}
@@ -72,16 +72,18 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	resp.MemberID = id
 	resp.Generation = mem.Epoch
 	resp.ProtocolType = &protocolType
-	resp.Protocol = &protocols[0].Name
+	resp.Protocol = new(cmp.Or(voted, protocols[0].Name))
 	return resp, nil
 }
 
 // rejoin runs the steps of a heartbeat for a JoinGroup and finishes the change. With downgrade, the member replaces the last
-// one that used the consumer protocol, and the group becomes a classic group.
-func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported consumer.Reported, downgrade bool, out *Effects) (*consumer.Member, error) {
+// one that used the consumer protocol, and the group becomes a classic group. voted is then the assignor that the member's SyncGroup must name.
+func (g *consumerGroup) rejoin(
+	c *change, before, mem *consumer.Member, reported consumer.Reported, downgrade bool, out *Effects,
+) (_ *consumer.Member, voted string, _ error) {
 	resubscribed, assignorName, err := g.subscribe(c, before, mem, nil)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if downgrade {
 		reason := "the consumer group's target assignment was outdated"
@@ -89,11 +91,10 @@ func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported
 			mem = g.reconcile(c, mem, resubscribed, reported)
 			reason = ""
 		}
-		g.downgrade(c, nil, mem.ID, reason, out)
-		return mem, nil
+		return mem, g.downgrade(c, nil, mem.ID, reason, out), nil
 	}
 	if err := g.assign(c, assignorName); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	mem = g.reconcile(c, mem, resubscribed, reported)
 	c.finish(out)
@@ -102,7 +103,7 @@ func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported
 	c.m.alarms.cancel(&a.revoke)
 	c.m.alarms.set(&a.session, c.now.Add(millis(mem.Classic.SessionTimeoutMs)))
 	c.m.alarms.set(&a.sync, c.now.Add(millis(mem.RebalanceTimeoutMs)))
-	return mem, nil
+	return mem, "", nil
 }
 
 // supportsProtocols reports whether a member with these assignors can take part together with the others of the classic protocol.

@@ -154,7 +154,8 @@ func (m *Machine) stayConsumerGroup(now time.Time, g *consumerGroup, leaving []s
 
 // downgrade finishes a change by turning the group into a classic group, without the leaving members. A joining member comes
 // last, so that it is not the leader. Members keep their target assignment, or rejoin if there is a reason to rebalance.
-func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason string, out *Effects) {
+// It returns the assignor for which the members have voted.
+func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason string, out *Effects) string {
 	m := c.m
 	classic := newGroup(g.ID, c.now.UnixMilli())
 	for _, mem := range g.SortedMembers() {
@@ -195,6 +196,7 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 	if reason != "" {
 		m.prepareRebalance(c.now, classic, reason, out)
 	}
+	return chosen
 }
 
 // downgradeMember is a member of a consumer group that uses the classic protocol as one of a classic group.

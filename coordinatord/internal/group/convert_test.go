@@ -86,6 +86,21 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	w.state("g", "Stable")
 }
 
+func TestAStaticMemberThatDowngradesTheGroupIsToldItsAssignor(t *testing.T) {
+	w := newWorld(t)
+	w.topics(map[string]int{"t": 2})
+	old := w.client("g").alone(w.assigned(0, 1))
+	a := w.modern("g", "a", "t")
+	a.instance = new("i")
+	a.beat()
+	back := w.client("g").static("i")
+	back.protocols = []string{"sticky", old.protocols[0]}
+	back.sendJoin()
+	if got := *back.joined().Protocol; got != old.protocols[0] {
+		t.Errorf("got the assignor %q, want the one that both members have", got)
+	}
+}
+
 func ownedSubscription(partitions ...int32) []byte {
 	sub := kmsg.NewConsumerMemberMetadata()
 	sub.Version = 1
