@@ -23,6 +23,13 @@ import (
 // default, and a broker of Kafka takes one request of a connection at a time.
 const burstBytes = 1 << 20
 
+// A client's timeout runs once its request has left it, so a connection is not read while its backlogs are long. They may have
+// leastBacklogBytes, and more while their appends wait for less than backlogTime: on a fast path, reading ahead does no harm.
+const (
+	leastBacklogBytes = 2 * burstBytes
+	backlogTime       = 2 * time.Second
+)
+
 // outgoing is an append, from its routing until its answer.
 type outgoing struct {
 	conn *Conn
@@ -141,11 +148,54 @@ func (o *outgoing) drop() {
 type backlogs struct {
 	mu     sync.Mutex
 	byNode map[int32][]waiting
+	// bytes is the size of all waiting appends, and extraBytes how far that may exceed leastBacklogBytes.
+	bytes, extraBytes int64
+	// hasRoom is nil unless bytes is beyond that limit, and is closed when it no longer is.
+	hasRoom chan struct{}
 }
 
 type waiting struct {
 	*outgoing
 	since time.Time
+}
+
+// AwaitBacklog returns when the connection's next Produce request may be read, or ctx has ended.
+func (c *Conn) AwaitBacklog(ctx context.Context) {
+	c.backlogs.mu.Lock()
+	hasRoom := c.backlogs.hasRoom
+	c.backlogs.mu.Unlock()
+	if hasRoom == nil {
+		return
+	}
+	select {
+	case <-hasRoom:
+	case <-ctx.Done():
+	}
+}
+
+// add counts an append that begins to wait. The mutex is held.
+func (b *backlogs) add(bytes int64) {
+	b.bytes += bytes
+	if b.hasRoom == nil && b.bytes > leastBacklogBytes+b.extraBytes {
+		b.hasRoom = make(chan struct{})
+	}
+}
+
+// remove counts an append whose wait is over, and adapts the limit to the length of that wait. The mutex is held.
+func (b *backlogs) remove(bytes int64, waited time.Duration) {
+	b.bytes -= bytes
+	switch {
+	case b.bytes == 0: // The path may be slower at the next burst.
+		b.extraBytes = 0
+	case waited >= backlogTime:
+		b.extraBytes = max(0, b.extraBytes-bytes)
+	case b.hasRoom != nil:
+		b.extraBytes += bytes
+	}
+	if b.hasRoom != nil && b.bytes <= leastBacklogBytes+b.extraBytes {
+		close(b.hasRoom)
+		b.hasRoom = nil
+	}
 }
 
 // isAbandoned reports whether the client has given up during a long wait. It or its successor may have written newer records on
@@ -195,6 +245,7 @@ func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *fairqueue.Turn {
 		b.byNode = map[int32][]waiting{}
 	}
 	b.byNode[node] = append(b.byNode[node], waiting{o, time.Now()})
+	b.add(o.asked.Bytes)
 	return nil
 }
 
@@ -205,6 +256,7 @@ func (b *backlogs) workOff(node int32) {
 	abandoned := false
 	for len(b.byNode[node]) > 0 {
 		first := b.byNode[node][0]
+		bytes := first.asked.Bytes // Sending may withhold some of them.
 		b.mu.Unlock()
 		sent := false
 		if !abandoned || first.req.Acks == storage.AcksNone { // What follows a dropped append would leave a gap.
@@ -217,6 +269,7 @@ func (b *backlogs) workOff(node int32) {
 		b.mu.Lock()
 		b.byNode[node][0] = waiting{}
 		b.byNode[node] = b.byNode[node][1:]
+		b.remove(bytes, time.Since(first.since))
 	}
 	delete(b.byNode, node)
 }

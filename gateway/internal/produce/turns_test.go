@@ -2,6 +2,7 @@ package produce
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -56,6 +57,40 @@ func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
 			t.Errorf("%d bytes still count as queued", left)
 		}
 	})
+}
+
+func TestAConnectionIsReadAheadOnlyAsFarAsItsPathIsFast(t *testing.T) {
+	const mib = 1 << 20
+	for answerTime, want := range map[time.Duration]struct{ least, most int64 }{3 * time.Second: {2, 6}, 10 * time.Millisecond: {20, 64}} {
+		synctest.Test(t, func(t *testing.T) {
+			queue := fairqueue.New(func() *tenant.Set { return new(tenant.Set) }).Burst(1)
+			node := patientNode{answers: make(chan func(*storage.AppendResult), 100)}
+			go func() {
+				for answer := range node.answers {
+					time.Sleep(answerTime)
+					answer(&storage.AppendResult{})
+				}
+			}()
+			var conn Conn
+			var unanswered atomic.Int64
+			var answered sync.WaitGroup
+			var most int64
+			for range 64 {
+				conn.AwaitBacklog(t.Context())
+				most = max(most, unanswered.Add(mib)/mib)
+				answered.Add(1)
+				conn.backlogs.send(1, &outgoing{
+					conn: &conn, to: node, queue: queue, asked: fairqueue.Request{Bytes: mib}, nodeBytes: &unanswered,
+					req: &storage.AppendRequest{}, gone: func() bool { return false }, done: func(*storage.AppendResult) { answered.Done() },
+				})
+			}
+			answered.Wait()
+			close(node.answers)
+			if most < want.least || most > want.most {
+				t.Errorf("with answers after %v, %d MiB were unanswered, want %+v", answerTime, most, want)
+			}
+		})
+	}
 }
 
 func TestTheBacklogOfAClientThatHasGivenUpIsDropped(t *testing.T) {

@@ -44,6 +44,7 @@ func (c *conn) readBatch(next head) (*batch, error) {
 	}
 	party := memory.Party{API: next.Key}
 	if next.Key == produceKey {
+		c.state.Produces.AwaitBacklog(c.ctx)
 		party.Node = c.s.deps.Handlers.Produce.Destination(&c.state.Produces, c.info.Tenant, next.Version, next.topics)
 	}
 	b := &batch{conn: c, work: memory.Work{Account: c.info.Memory}, records: memory.Records{Account: c.info.Memory}}
