@@ -327,6 +327,76 @@ func TestAShortLogReportsALossOnlyIfItLeadsWithoutItsRecords(t *testing.T) {
 	}
 }
 
+func TestAShortFollowerOfAStaleLeaderReportsTheLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRottingCluster(t, nil)
+		c.stop(1)
+		c.stop(2)
+		c.elect(c.id, metadata.NoLeader, 2)
+		c.removeSegment(1, 8)
+		c.removeSegment(2, 10)
+		// Without its checkpoint, node 2 looks as if it had stopped before the last records.
+		if err := os.Remove(filepath.Join(c.dirs[2], logdir.HighWatermarkFile)); err != nil {
+			t.Fatal(err)
+		}
+		c.start(1)
+		c.start(2)
+		c.elect(c.id, 2, 2)
+		pass(3 * time.Second)
+		c.elect(c.id, 2, 2, 1)
+		synctest.Wait()
+		if !c.replica(1).Log().Losses().LostAll() {
+			t.Error("the follower reports no loss")
+		}
+	})
+}
+
+func TestOldestSegmentsThatHaveDisappearedAreCopiedAgain(t *testing.T) {
+	for name, tt := range map[string]struct {
+		damaged []int32
+		leader  int32
+		start   int64
+	}{
+		"on the leader": {[]int32{1}, 1, 0}, "on a follower": {[]int32{1}, 2, 0}, "on all replicas": {[]int32{1, 2}, 1, 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newRottingCluster(t, nil)
+				c.elect(c.id, metadata.NoLeader, 1, 2)
+				for _, id := range tt.damaged {
+					c.stop(id)
+					if err := c.opened[id].MarkClean(c.epoch(id)); err != nil {
+						t.Fatal(err)
+					}
+					c.removeSegment(id, 0)
+					c.start(id)
+					synctest.Wait()
+					c.stop(id) // The next start goes by the marker.
+					c.start(id)
+				}
+				c.elect(c.id, tt.leader, 1, 2)
+				pass(time.Minute)
+				for _, id := range []int32{1, 2} {
+					l := c.replica(id).Log()
+					if l.LogStartOffset() != tt.start || l.LocalLogStartOffset() != tt.start || l.HistoryLost() {
+						t.Errorf("node %d starts at %d, and on its disk at %d; want %d", id, l.LogStartOffset(), l.LocalLogStartOffset(), tt.start)
+					}
+				}
+			})
+		})
+	}
+}
+
+// removeSegment deletes all files of one segment on a stopped node.
+func (c *rottingCluster) removeSegment(node int32, base int64) {
+	files, _ := filepath.Glob(filepath.Join(c.dirs[node], "a-0", fmt.Sprintf("%020d.*", base)))
+	for _, file := range files {
+		if err := os.Remove(file); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
 func TestAMissingReplicaIsNoLossIfItsNodeHasNeverHadIt(t *testing.T) {
 	for name, c := range map[string]struct{ onRecord, restored, newDisk, want bool }{
 		"it was created while the node was dead": {},

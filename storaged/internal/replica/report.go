@@ -34,14 +34,14 @@ func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
 }
 
 // noteInSync removes the mark of a lost log once the replica has everything that its leader has. If it is that leader itself, and
-// has not got its records back, the loss is the partition's.
+// has not got its records back, the loss is the partition's. So it is if a follower is in sync and still short: a stale replica leads.
 func (r *Replica) noteInSync(self int32, reg *metadata.Partition) {
 	if !r.usable() || reg.Leader == metadata.NoLeader || !slices.Contains(reg.ISR, self) {
 		return
 	}
 	var err error
 	losses := r.Log().Losses()
-	if len(reg.ISR) == 1 && r.lacksLostRecords() {
+	if (len(reg.ISR) == 1 || losses.Short()) && r.lacksLostRecords() {
 		const message = "the last copy of some records is lost, and new records get their offsets; see docs/runbooks/lost-records.md"
 		r.env.Logger.Error(message, "partition", r.String(), "end", r.Log().LogEndOffset(), "high_watermark", losses.CommittedEnd())
 		err = losses.MarkLostAll()
