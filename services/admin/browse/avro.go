@@ -28,7 +28,8 @@ func (c *avroCodec) branch(union *avro.SchemaNode, name string) *avro.SchemaNode
 	return nil
 }
 
-// avroClock is how a logical type counts from 1970 or from midnight, and how it is written.
+// avroClock converts between text and a logical type of time, which is a count of units since 1970 or since midnight. It is zero for
+// any other type.
 type avroClock struct {
 	unit   time.Duration
 	layout string
@@ -154,6 +155,8 @@ func (c *avroCodec) appendJSON(dst []byte, n *avro.SchemaNode, value any) (_ []b
 	return append(dst, text...), err
 }
 
+// appendObject writes a union, a map or a record, all of which the library decodes as a Go map. A union has a single key, the name of
+// its branch.
 func (c *avroCodec) appendObject(dst []byte, n *avro.SchemaNode, object map[string]any) (_ []byte, err error) {
 	var keys []string
 	if n.Type == "union" || n.Type == "map" {

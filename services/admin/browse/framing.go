@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/schema"
 )
 
+// Confluent's serializers frame a key or a value: they put the id of its schema before the encoded bytes, or into a header. This file
+// reads that id, fetches the schema from the registry, and decodes the rest as JSON. An Encoder does the reverse.
+
 // Part is the key or the value of a record.
 type Part string
 
@@ -67,6 +70,7 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	if err != nil {
 		return Decode(b)
 	}
+	// Each tenant has a registry of its own. A topic that another tenant shares is decoded with its owner's.
 	source := r.schemaTopic(record)
 	owner, topic := cmp.Or(r.shares[source], r).Of(source)
 	id := schemaID{ID: named}

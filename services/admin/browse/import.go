@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/services/schema"
 )
 
+// This file copies another schema registry into this one. Records name their schemas by id, so each schema must keep its id, which a
+// registry allows only in its IMPORT mode. An import is first planned as a list of steps, which can be shown, and is then taken.
+
 // ImportStep is one change of an import. Its JSON is a contract.
 type ImportStep struct {
 	// Action is mode, register, delete or configure.
@@ -100,6 +103,7 @@ func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []Im
 	if len(conflicts) > 0 {
 		return nil, errors.Join(append(conflicts[:min(len(conflicts), 20)], errors.New("nothing was changed; import into an empty registry"))...)
 	}
+	// A version can be deleted only after those that refer to it.
 	slices.Reverse(deletions)
 	steps, err = r.inImportMode(ctx, append(steps, deletions...))
 	if err != nil {
@@ -120,6 +124,7 @@ func (r *Registry) deleting(v Version) ImportStep {
 	}}
 }
 
+// isSame reports whether a version here and one in the source are the same schema, although their texts may differ.
 func (r *Registry) isSame(ctx context.Context, own Version, source *Registry, other Version) bool {
 	lacks := func(ref sr.SchemaReference) bool { return !slices.Contains(other.References, ref) }
 	if own.Format != other.Format || len(own.References) != len(other.References) || slices.ContainsFunc(own.References, lacks) {

@@ -17,8 +17,12 @@ import (
 	"chancery.example/chancery.git/services/schema"
 )
 
-// This file brings back the schemas that a reversal has dropped, so that the records which it has saved can be decoded. The registry
-// has gone on meanwhile, and may have given their version numbers to others. Their ids are free, because it skips after a failover.
+// After a failover, 'chancery mirrors reverse' turns the old primary into a mirror of the new one. It drops the records that the new
+// primary never got, and saves them in a file. Some may be records of a registry's topic: schemas that the new primary lacks. This file
+// registers those there, so that the other saved records can be decoded.
+//
+// The registry has gone on meanwhile, and may have given their version numbers to other schemas. Their ids are still free, because a
+// registry skips ahead in its ids after a failover.
 
 // DroppedVersion is a version as a record of a registry's topic has it.
 type DroppedVersion struct {
@@ -51,7 +55,8 @@ func ReadDropped(file io.Reader) (map[string][]DroppedVersion, error) {
 	}
 }
 
-// applyDropped takes one record. A deletion counts only for a version that the file has registered: the others are the registry's own.
+// applyDropped applies one record of a registry's topic to the versions that the file has registered so far. A tombstone, which has no
+// id, removes a version for good. A deletion of any other version is ignored, because that version is the registry's own.
 func applyDropped(versions []DroppedVersion, savedKey, savedValue json.RawMessage) ([]DroppedVersion, error) {
 	var key struct {
 		KeyType, Subject string

@@ -123,6 +123,7 @@ func ParseJSON(line []byte) (*kgo.Record, error) {
 		DecodedKey        json.RawMessage `json:"decoded_key"`
 		DecodedValue      json.RawMessage `json:"decoded_value"`
 	}
+	// This tells a line without a value from one whose value is null.
 	j.Value = missing{}
 	if !utf8.Valid(line) {
 		return nil, errors.New(`not UTF-8: write other bytes as {"base64": "..."}`)

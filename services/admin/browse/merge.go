@@ -10,6 +10,14 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 )
 
+// A search shows one page of matching records from all partitions of a topic, in the order of their times. This file is that k-way
+// merge, without the IO, which is in search.go. It works in rounds: wanted says what to fetch from each partition, take goes through
+// each answer, and finish returns the page.
+//
+// A full page has a bound, which is the rank of its last record. A partition whose next record ranks after the bound is not read any
+// further. A candidate that an earlier record pushes off the page is given back: its partition is rewound to it, so the next page finds
+// it again.
+
 // Order is the direction of a search.
 type Order int8
 
@@ -97,6 +105,7 @@ func newMerge(spans Cursor, order Order, limit int) *merge {
 	for _, span := range spans {
 		const recordAndMarker = 2
 		s := &source{Span: span, whole: span, rank: rank{noTime, span.Partition * int32(order)}}
+		// The first fetch covers twice the partition's even share of the page, or the whole page if it is the only partition.
 		s.width = int64(recordAndMarker + limit*min(2, len(spans))/len(spans))
 		m.sources = append(m.sources, s)
 	}
@@ -163,6 +172,7 @@ func (m *merge) take(s *source, a answer, match func(*kgo.Record) (*Record, erro
 	}
 	m.batchBytes = max(m.batchBytes, withMargin(min(a.batchBytes, partitionMaxBytes)))
 	s.bytesPerOffset = float64(max(1, a.bytes)) / float64(a.next-a.from)
+	// fitting is how many offsets one fetch can cover at this partition's size of records.
 	fitting := max(1, int64(min(partitionMaxBytes/s.bytesPerOffset, math.MaxInt64/(2*growth))))
 	// A log can only be read forward, so a backward merge cannot use an answer that stops short of where it stands.
 	if m.order == NewestFirst && a.next < s.End {
@@ -212,6 +222,7 @@ func (m *merge) standBefore(s *source, offset int64) {
 
 // keep adds a candidate behind those of the same rank, and reports whether the page had room for it.
 func (m *merge) keep(c candidate) bool {
+	// An equal rank compares as less, so that the search ends behind all of them.
 	i, _ := slices.BinarySearchFunc(m.best, c.rank, func(held candidate, r rank) int { return cmp.Or(held.rank.compare(r), -1) })
 	m.best = slices.Insert(m.best, i, c)
 	m.bytes += int(rowBytes(c.Record.Record))

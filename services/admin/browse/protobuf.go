@@ -46,6 +46,7 @@ func (c *protobufCodec) encoder(_ context.Context, name string) (encodeFunc, err
 	if err != nil {
 		return nil, err
 	}
+	// The encoded value begins with the indexes that lead to the message in its file, the outermost first.
 	var path []int
 	for m, ok := descriptor, true; ok; m, ok = m.Parent().(protoreflect.MessageDescriptor) {
 		path = slices.Insert(path, 0, m.Index())
@@ -155,7 +156,8 @@ func (p *Protos) toJSON(descriptor protoreflect.MessageDescriptor, payload []byt
 	return string(w.out), err
 }
 
-// anyResolver takes a type that the schema does not import for bytes, so that one Any does not hide the rest of its record.
+// anyResolver resolves the type of a google.protobuf.Any. It takes a type that the schema does not import for plain bytes, so that one
+// such Any does not keep the rest of its record from being shown.
 type anyResolver struct{ *dynamicpb.Types }
 
 func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, error) {
@@ -165,7 +167,8 @@ func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, err
 	return new(wrapperspb.BytesValue).ProtoReflect().Type(), nil
 }
 
-// wrapUnknownAny gives such an Any the value that anyResolver promises.
+// wrapUnknownAny goes through a message, and wraps the value of each Any of an unknown type in a BytesValue. That is the type which
+// anyResolver gives it.
 func (p *Protos) wrapUnknownAny(m protoreflect.Message, depth int) {
 	url := m.Descriptor().Fields().ByName("type_url")
 	value := m.Descriptor().Fields().ByName("value")

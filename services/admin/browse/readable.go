@@ -21,7 +21,7 @@ type TopicSchemas struct {
 	writers  map[schema.ID]*writer
 }
 
-// writer is the schema that a record names.
+// writer is the schema that a record names, and so was written with. judged means that Unreadable has seen a record with it.
 type writer struct {
 	Version
 	parsed *schema.Schema
@@ -38,7 +38,8 @@ func (r *Registry) SchemasOf(topic string, part Part) *TopicSchemas {
 	return &TopicSchemas{owner, part, part.subject(topic), map[schema.ID]*writer{}}
 }
 
-// writerOf returns nil for a record that names no schema, and for too many.
+// writerOf returns the schema that a record names, and the bytes after its id. It returns nil for a record that names none, and for any
+// new id once maxWriters were looked up.
 func (t *TopicSchemas) writerOf(ctx context.Context, r *kgo.Record) (_ *writer, payload []byte) {
 	data := *t.part.Of(r)
 	id, payload, err := schema.Unframe(data, t.part.idHeader(r))
@@ -94,6 +95,7 @@ func (t *TopicSchemas) Unreadable(ctx context.Context, r *kgo.Record) error {
 	}
 	draft := w.Version
 	draft.Subject = t.subject
+	// An earlier version of the topic's own subject passes, even if the latest cannot read it.
 	if own, err := t.registry.Lookup(ctx, draft); err == nil && own.Version > 0 { // The topic's consumers have to cope with its history.
 		return nil
 	}

@@ -58,6 +58,7 @@ type search struct {
 	codecs  *recordbatch.Codecs
 }
 
+// plan returns the offsets to search in each partition: those that the last page has left, or else the query's range.
 func (s *search) plan(ctx context.Context) (Cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
@@ -109,6 +110,7 @@ func (s *search) limit(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// round fetches the windows, and passes the answers to the merge. It pauses afterward if no partition has got anywhere.
 func (s *search) round(ctx context.Context, round []window) error {
 	if err := s.limit(ctx); err != nil {
 		return err
@@ -150,7 +152,8 @@ func (s *search) fetch(ctx context.Context, round []window) (map[int32]*kafkaadm
 	return lists.Index(s.admin.Fetch(ctx, ask, from, o), func(f kafkaadmin.Fetched) (int32, *kafkaadmin.Fetched) { return f.Partition, &f }), nil
 }
 
-// postpone spares the decoding of a partition that has nothing for a full page, as most of a wide topic's have.
+// postpone reports whether a partition's answer can be left to a later page without decoding it, because its first record is too late
+// for a page that is already full. In a topic with many partitions, that is so for most.
 func (s *search) postpone(f *kafkaadmin.Fetched, from *source) bool {
 	if s.merge.order == NewestFirst || !s.merge.isFull() {
 		return false
@@ -162,6 +165,8 @@ func (s *search) postpone(f *kafkaadmin.Fetched, from *source) bool {
 	return known && s.merge.postpone(from, timeMs)
 }
 
+// consume passes one partition's answer to the merge, with the query's filter. It skips a partition without a leader, and offsets that
+// retention has deleted. Damage in a log is an error only after the records before it were taken, and only if it lies within the range.
 func (s *search) consume(ctx context.Context, f *kafkaadmin.Fetched, w window) error {
 	switch {
 	case s.partitions[w.Partition].Leader < 0:

@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/services/schema"
 )
 
+// This file has the calls of a schema registry's REST API. A subject is a name under which the versions of a schema are registered,
+// such as orders-value. A draft is a Version that is not registered yet.
+
 // Latest stands for the newest version of a subject.
 const Latest = -1
 
@@ -92,7 +95,8 @@ func (r *Registry) call(ctx context.Context, method, path string, query url.Valu
 	return r.explain(err)
 }
 
-// below escapes dots too, because the client would take the subject ".." for a step up.
+// below returns the path of a subject within a folder of the API, or of the folder itself for no subject. It escapes a subject of only
+// dots, because the client would take ".." for a step up.
 func below(folder, subject string) string {
 	if strings.Trim(subject, ".") == "" {
 		return strings.TrimSuffix(folder+"/"+strings.ReplaceAll(subject, ".", "%2E"), "/")

@@ -15,6 +15,9 @@ import (
 	"chancery.example/chancery.git/services/base/phrase"
 )
 
+// A table is a topic read as the latest record of each key, which is what compaction would leave of it. This file builds one in memory
+// while a scan reads the whole range, and then emits its rows.
+
 // A table is whole or is not shown, because a part would pass old values off as the latest.
 var (
 	ErrTableTooLarge   = errors.New("the latest records take more memory than the limit")
@@ -78,7 +81,7 @@ func (t *keyTable) add(r *Record) error {
 }
 
 // readOnPastGap moves the end of a table's span after a fetch that lacked some offsets. Compaction may have removed those since the scan
-// began, in favour of records beyond its end, and their keys would be missing. Such records are below the fetch's last stable offset.
+// began, in favor of records beyond its end, and their keys would be missing. Such records are below the fetch's last stable offset.
 // Only a gap moves the end, so a reader that is slower than the producers finishes in the part that is not yet compacted. If the cleaner
 // keeps overtaking it, it would never get there, and fails. next is the offset after the fetch.
 func (s *scan) readOnPastGap(f *kafkaadmin.Fetched, span *Span, next int64) error {

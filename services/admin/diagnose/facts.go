@@ -14,11 +14,12 @@ import (
 
 type topicPartition = report.TopicPartition
 
-// facts is all that the rules know. What could not be gathered is empty, and a rule must not take that for a fault.
+// facts is all that the rules know. What could not be gathered is empty, and a rule must not take that for a fault. The embedded
+// Options have the Topics and Groups that the user has named; topics and groups are what the cluster says.
 type facts struct {
 	Options
 	now time.Time
-	// reports means that the broker provides them.
+	// reports means that the broker provides Chancery's reports, which Apache Kafka does not.
 	reports bool
 	// usesTiering means that some topic, named or not, is or was tiered.
 	usesTiering bool
@@ -80,23 +81,27 @@ type facts struct {
 	ownTenant []report.Tenant
 	// schemaCollisions are known only to the operator.
 	schemaCollisions []report.SchemaCollision
-	// groups have partitions only if they are suspect.
+	// groups have the lag of each partition only if they are named, or have members and are far behind. The others may have only
+	// totals.
 	groups []report.GroupLag
 }
 
-// transaction has been open for long. It is neither hanging nor owned if its coordinator did not answer, or hides it.
+// transaction has been open for long. hanging means that no coordinator will end it, and owner is the coordinator's view of it
+// otherwise. Neither is set if its coordinator did not answer, or hides it from this user.
 type transaction struct {
 	report.OpenTransaction
 	hanging bool
 	owner   *kafkaadmin.Transaction
 }
 
+// narrowed reports whether the user has asked about certain topics or groups, and not about the whole cluster.
 func (o Options) narrowed() bool { return len(o.Topics)+len(o.Groups) > 0 }
 
 // shown returns a stored name as the reader knows it.
 func (o Options) shown(name string) string { return tenantname.Name(name).Show(o.Tenants) }
 
-// said is plain for a sentence of the cluster's that may have names.
+// said prepares a sentence from the cluster for the reader: it shows tenants' names as the reader knows them, and makes the text safe
+// for a terminal.
 func (o Options) said(sentence string) string {
 	return plain(tenantname.Message(sentence).Show(o.Tenants))
 }

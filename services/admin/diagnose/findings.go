@@ -20,13 +20,15 @@ type findings struct {
 	byCause map[[2]string]*draft
 }
 
+// draft is a finding that still collects observations. count is their number, and noun is what they are about, such as "partition".
 type draft struct {
 	Finding
 	noun  string
 	count int
 }
 
-// judge applies the rules, causes before their consequences.
+// judge applies the rules, and returns their findings, the most severe first. Findings of one severity keep the order of the rules, so
+// the rules about causes are listed before those about consequences.
 func judge(f *facts) []Finding {
 	c := &findings{tenants: f.Tenants, byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
@@ -65,7 +67,8 @@ func judge(f *facts) []Finding {
 	return out
 }
 
-// add records an observation. Unless the noun is empty, the summary will be preceded by their number: "3 partitions".
+// add records an observation under the finding with the same Check and Cause, which it creates if needed. The format gives its line of
+// proof. Unless the noun is empty, the summary will be preceded by the number of observations: "3 partitions".
 func (c *findings) add(f Finding, noun, format string, args ...any) *draft {
 	key := [2]string{f.Check, f.Cause}
 	d := c.byCause[key]

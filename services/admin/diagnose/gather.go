@@ -17,16 +17,30 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
+// This file collects the facts that the rules judge. Some come from Kafka's own requests, and the rest from reports, which are
+// Chancery's addition to the protocol. A probe is one such question to the cluster, with a time limit of its own.
+//
+// A diagnosis is needed most when a part of the cluster is broken, so a probe that fails does not end it. The facts of that probe stay
+// empty or partial, and the failure is noted in up to three lists:
+//   - unchecked tells the reader what could not be examined, for whatever reason, such as a missing right.
+//   - unanswered has only the failures that are themselves a sign of trouble: timeouts, and processes that a gateway could not reach.
+//     checkUnanswered makes a finding of them.
+//   - incomplete names the reports that lack rows, so that the caller of Run does not take those rows for all.
+//
+// Two pairs of fields differ only in case. Topics and Groups are the names that the user has asked about, from Options. topics and
+// groups are what the cluster has answered.
+
 // probeTimeout is longer than a gateway waits for the parts of a report.
 const probeTimeout = 5 * time.Second
 
-// gatherer runs one probe at a time. A broker answers a connection's requests in order, so a probe that hangs would otherwise
-// make those behind it fail too.
+// gatherer fills in the facts. It runs one probe at a time: a broker answers a connection's requests in order, so a probe that hangs
+// would otherwise make those behind it fail too.
 type gatherer struct {
 	facts
 	admin *kafkaadmin.Admin
 	// scope is the topics to examine, sorted; empty means all.
-	scope     []string
+	scope []string
+	// unchecked has a sentence for each thing that could not be examined. It becomes Diagnosis.Unchecked.
 	unchecked []string
 	// incomplete has the names of the reports that lack rows.
 	incomplete []string
@@ -34,8 +48,11 @@ type gatherer struct {
 	brokerHangs bool
 }
 
+// gather runs all probes. It fails only if it is canceled, if the cluster returns no topics' metadata, or if a topic or a group that
+// the user has named does not exist.
 func (g *gatherer) gather(ctx context.Context) (err error) {
 	if len(g.Topics) > 0 {
+		// Only the error matters here: it says that a named topic does not exist, or may not be described.
 		if _, err := g.admin.Topics(ctx, g.Topics...); err != nil {
 			return err
 		}
@@ -50,6 +67,7 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	if err := g.gatherGroups(ctx); err != nil {
 		return err
 	}
+	// Tiering's internal topic is looked for before narrow drops the topics that were not asked about.
 	g.usesTiering = slices.ContainsFunc(g.topics, func(t kafkaadmin.Topic) bool { return t.Name == internaltopic.RemoteLogShard.Topic() })
 	g.narrow()
 	if g.reports {
@@ -68,7 +86,8 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	return nil
 }
 
-// refreshMetadata catches up after slow probes: the node that they waited for has often been fenced meanwhile.
+// refreshMetadata reads the topics and nodes again if the probes so far were slow. The node that they waited for has often been fenced
+// meanwhile, and the rules should see it as down.
 func (g *gatherer) refreshMetadata(ctx context.Context) {
 	if time.Since(g.now) < probeTimeout {
 		return
@@ -89,11 +108,13 @@ func (g *gatherer) skip(what string, err error) {
 	}
 }
 
-// probe returns whatever arrives in time, even along with an error.
+// probe asks one question within probeTimeout, and notes a failure under the heading what. It returns whatever has arrived, even if
+// that came with an error.
 func probe[T any](ctx context.Context, g *gatherer, what string, ask func(context.Context) (T, error)) T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	out, err := ask(limited)
+	// The probe's own time has run out, and not that of the whole diagnosis.
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		g.timedOut(what)
 	} else {
@@ -108,9 +129,11 @@ func (g *gatherer) timedOut(what string) {
 	g.unanswered = append(g.unanswered, text)
 }
 
-// newReports are those that the last release does not have.
+// newReports are the reports that the last release does not have. A broker that lacks one is merely not upgraded yet, so rows does not
+// list it as unchecked.
 var newReports = []string{string(report.RestoredBackup), string(report.ExposedProducers)}
 
+// rows is probe for a report: it returns the rows that have arrived, and notes what is missing.
 func rows[Q report.Querier, T any](ctx context.Context, g *gatherer, kind report.Kind[Q, T], q Q) []T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -118,6 +141,7 @@ func rows[Q report.Querier, T any](ctx context.Context, g *gatherer, kind report
 	switch {
 	case err == nil:
 	case errors.Is(err, report.ErrUnsupported) && string(kind) == string(report.Lag):
+		// Lag is the first report that is asked for. A broker without it, such as Apache Kafka, has no reports at all.
 		g.reports = false
 	case errors.Is(err, report.ErrUnsupported) && slices.Contains(newReports, string(kind)):
 	case limited.Err() != nil && ctx.Err() == nil:
@@ -133,6 +157,7 @@ func rows[Q report.Querier, T any](ctx context.Context, g *gatherer, kind report
 	return result.Rows
 }
 
+// addGaps notes the parts that a gateway could not collect for a report. A process that is only too old to answer is no fault.
 func (g *gatherer) addGaps(gaps report.Gaps) {
 	g.unchecked = append(g.unchecked, lists.Map(gaps.Missing, plain)...)
 	for _, u := range gaps.Unanswered {
@@ -142,7 +167,8 @@ func (g *gatherer) addGaps(gaps report.Gaps) {
 	}
 }
 
-// narrow keeps the named topics, and those on which the named groups depend.
+// narrow sets the scope if the user has named topics or groups, and drops all other topics. The scope has the named topics, and those
+// on which the named groups depend: the topics that they read, and __consumer_offsets.
 func (g *gatherer) narrow() {
 	if !g.narrowed() {
 		return
@@ -163,6 +189,9 @@ func (g *gatherer) narrow() {
 	})
 }
 
+// gatherConfigs reads only the topic configs that some rule needs, since a cluster may have very many topics. min.insync.replicas
+// matters for under-replicated topics, and in the checklist for production for all. The relay's key matters for topics with much
+// traffic between zones. The keys of tiering explain why a named topic is not tiered.
 func (g *gatherer) gatherConfigs(ctx context.Context) {
 	names := lists.Pick(g.topics, func(t kafkaadmin.Topic) (string, bool) {
 		return t.Name, g.Production || t.UnderReplicated > 0 || slices.Contains(g.Topics, t.Name)
@@ -180,6 +209,10 @@ func (g *gatherer) gatherConfigs(ctx context.Context) {
 	})
 }
 
+// gatherReports asks for each report that the user may see and that can matter. Most conditions are one of these:
+//   - len(g.services) > 0 means that the user is the operator, since nobody else is told the services.
+//   - len(g.tenantUsage) > 0 means that there are tenants, or that the user belongs to one.
+//   - !g.narrowed() guards reports about the whole cluster, which are left out if the user has named topics or groups.
 func (g *gatherer) gatherReports(ctx context.Context) {
 	q := report.TopicsQuery{Topics: g.scope}
 	g.services = rows(ctx, g, report.Services, report.Query{})
@@ -187,6 +220,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 		g.pools = rows(ctx, g, report.Pools, report.Query{})
 	}
 	if len(g.pools) > 1 {
+		// Connections can be on the gateways of a wrong pool only if there are several pools.
 		g.pinned = rows(ctx, g, report.PinnedConnections, report.Query{})
 	}
 	g.paths = rows(ctx, g, report.Reachability, report.Query{})
@@ -198,6 +232,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	}
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.UsageQuery{})
 	if len(g.tenantUsage) > 0 && g.narrowed() {
+		// The tenants' prefixes tell which tenants own the named topics and groups.
 		g.prefixes = probe(ctx, g, "tenants", func(ctx context.Context) (kafkaadmin.Directory, error) { return g.admin.Directory(ctx, "") }).Prefixes
 	}
 	if len(g.tenantUsage) > 0 && len(g.services) == 0 { // Only an operator sees the services.
@@ -216,6 +251,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 	g.gatherMirrors(ctx)
 	if len(g.services) > 0 && (!g.narrowed() || len(g.scope) > 0) { // Only an operator sees the services.
+		// An empty scope would ask about all topics, which a narrowed diagnosis must not.
 		g.schemaCollisions = rows(ctx, g, report.SchemaCollisions, report.CollisionsQuery{Topics: g.scope})
 	}
 	if len(g.services) > 0 && !g.narrowed() {
@@ -239,6 +275,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)
 	}
 	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.Rack != "" && !s.Fenced }) {
+		// The relay runs in tiering instances that have a zone.
 		g.relays = rows(ctx, g, report.Relays, report.Query{})
 	}
 	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.KeepsPoints }) {
@@ -246,6 +283,8 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	}
 }
 
+// gatherACLs reads the ACLs for hosts, but only if a gateway sees its load balancer's address in place of its clients'. Such ACLs then
+// do not work as meant.
 func (g *gatherer) gatherACLs(ctx context.Context) {
 	if !slices.ContainsFunc(g.running(gatewayKind), func(p report.Process) bool { return len(p.HidingListeners()) > 0 }) {
 		return
@@ -253,9 +292,12 @@ func (g *gatherer) gatherACLs(ctx context.Context) {
 	g.aclsBehindBalancer = probe(ctx, g, "ACLs", g.admin.HostACLs)
 }
 
+// gatherFromController asks for the controllers' quorum, and then for the balancer's status, which only an active controller has.
 func (g *gatherer) gatherFromController(ctx context.Context) {
 	g.quorum = probe(ctx, g, "controllers", func(limited context.Context) ([]kafkaadmin.QuorumMember, error) {
 		quorum, err := g.settledQuorum(limited)
+		// The controllers are to blame if the broker says so, or if the probe has timed out although the broker answers other requests.
+		// That becomes a finding, so the error is cleared and is not also listed as unchecked.
 		if err != nil && ctx.Err() == nil && (limited.Err() != nil && !g.brokerHangs || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kerr.NotController)) {
 			g.quorumFailure = fmt.Sprintf("DescribeQuorum failed within %s: %s", probeTimeout, plain(err.Error()))
 			err = nil

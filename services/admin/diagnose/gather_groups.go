@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file gathers the lag of groups. Chancery reports it for all groups at once, but has the lag of each partition fetched only for
+// named groups and for suspects: groups that have members, and yet are far behind. With Apache Kafka the same rows are built from
+// ordinary requests.
+
 const (
 	// maxDetailedGroups bounds the suspects whose partitions are fetched.
 	maxDetailedGroups = 50
@@ -20,7 +24,8 @@ const (
 	maxDatedGroups = 10
 )
 
-// gatherGroups also finds out whether the broker provides reports.
+// gatherGroups gathers the groups, and fails if a named one does not exist. It asks for the first report, and so also finds out whether
+// the broker provides any: rows clears g.reports if not.
 func (g *gatherer) gatherGroups(ctx context.Context) error {
 	before := len(g.unchecked)
 	q := report.LagQuery{Groups: g.Groups, Partitions: len(g.Groups) > 0}
@@ -35,6 +40,7 @@ func (g *gatherer) gatherGroups(ctx context.Context) error {
 		g.detailSuspects(ctx, q)
 	}
 	for _, name := range g.Groups {
+		// If a probe has failed meanwhile, a group that is missing may exist all the same.
 		if len(g.unchecked) == before && !slices.ContainsFunc(g.groups, func(l report.GroupLag) bool { return l.Group == name }) {
 			return fmt.Errorf("there is no group %q that you may describe", name)
 		}
@@ -42,6 +48,7 @@ func (g *gatherer) gatherGroups(ctx context.Context) error {
 	return nil
 }
 
+// detailSuspects replaces the rows of the first suspects by rows that have their partitions.
 func (g *gatherer) detailSuspects(ctx context.Context, q report.LagQuery) {
 	index := map[string]int{}
 	for i, l := range g.groups {
@@ -59,6 +66,8 @@ func (g *gatherer) detailSuspects(ctx context.Context, q report.LagQuery) {
 	}
 }
 
+// groupsFromKafka builds the lag report's rows from Kafka's requests. The lag in seconds costs a fetch for each partition, so it is
+// read only for the named groups, or else for the few with the most lag.
 func (g *gatherer) groupsFromKafka(ctx context.Context) (out []report.GroupLag, err error) {
 	names := g.Groups
 	if len(names) == 0 {
@@ -70,9 +79,11 @@ func (g *gatherer) groupsFromKafka(ctx context.Context) (out []report.GroupLag, 
 				out = append(out, l)
 			}
 		}
+		// Groups that have both members and lag come first, for which the min is 1. Within each half, more lag comes first.
 		slices.SortStableFunc(out, func(a, b report.GroupLag) int {
 			return cmp.Or(cmp.Compare(min(int64(b.Members), b.Records, 1), min(int64(a.Members), a.Records, 1)), cmp.Compare(b.Records, a.Records))
 		})
+		// The first groups move from out to names, and return to out below with their lag in seconds.
 		for ; len(out) > 0 && out[0].Records > 0; out = out[1:] {
 			if len(names) == maxDatedGroups {
 				g.skip("groups", fmt.Errorf("only the %d with the most lag were examined; name others with --group", maxDatedGroups))
@@ -91,6 +102,8 @@ func (g *gatherer) groupsFromKafka(ctx context.Context) (out []report.GroupLag, 
 	return out, err
 }
 
+// lagOf turns a group into a row of the lag report. A topic counts as unsubscribed if the group is stable and no member has any of its
+// partitions.
 func (g *gatherer) lagOf(group kafkaadmin.Group) report.GroupLag {
 	l := report.GroupLag{Group: group.Name, Type: group.Type, State: group.State, Members: len(group.Members)}
 	for _, o := range group.Offsets {

@@ -13,7 +13,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
-// checkRacks needs only metadata, so it works against any Kafka. A partition cannot use the racks of other pools.
+// checkRacks finds the partitions that have all their replicas in one rack, although their pool has nodes in other racks. A pool is a
+// set of nodes to which a topic is confined. The rule needs only metadata, so it works against any Kafka.
 func checkRacks(f *facts, c *findings) {
 	racks := map[int32]string{}
 	usable := map[nodepool.Name][]string{}
@@ -46,6 +47,8 @@ func (f *facts) examines(topic string) bool {
 	return !f.narrowed() || slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool { return t.Name == topic })
 }
 
+// checkBalancer passes on the balancer's obstacles, which are the reasons why it cannot reach a goal. An obstacle that only needs time
+// is left out.
 func checkBalancer(f *facts, c *findings) {
 	status := []string{"chancery balancer status"}
 	if f.narrowed() {
@@ -74,7 +77,8 @@ func (f *facts) examplesText(o balance.Obstacle) string {
 	return phrase.Count(o.Partitions, "partition") + ", such as " + plain(strings.Join(lists.Map(o.Examples, f.shown), ", "))
 }
 
-// checkAdvice reports the moves that only an operator can set going.
+// checkAdvice reports the planned moves that only an operator can set going, because the balancer is paused or its mode lets it only
+// advise them.
 func checkAdvice(f *facts, c *findings) {
 	b := &f.balancer
 	for _, t := range b.Planned {

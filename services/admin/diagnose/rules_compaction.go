@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// This file has the findings about topics that are both compacted and tiered. Tiering compacts the remote segments of such a partition
+// in rounds, each of which rewrites objects in the store. Bytes that no round has covered yet are dirty. Tiering reports what the next
+// round waits for, and these rules turn that into a next step.
+
 // compactionSteps has the next step for each wait of compaction in the object store.
 var compactionSteps = map[report.CompactionWait]string{
 	report.WaitsForRound: "Wait. If rounds take too long, raise remote.log.compaction.max.bytes.per.second, or " +
@@ -60,6 +64,7 @@ func checkCompaction(f *facts, c *findings) {
 	checkBucketSuitsCompaction(f, c, lists.Distinct(lists.Map(compacted, func(t report.TierState) string { return t.Topic })))
 }
 
+// whyNotCompacted returns the finding about a partition's wait, which has no Check if the wait is not worth reporting.
 func whyNotCompacted(f *facts, t report.TierState) (out Finding, proof string) {
 	state := t.Compaction
 	wait := cmp.Or(state.WaitsFor, report.WaitsForRound)

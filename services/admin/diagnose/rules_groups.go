@@ -9,7 +9,13 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file explains why a group does not keep up. A group is behind if its oldest unread record is older than Options.OlderThan, and
+// stalled if its committed offset has not moved for that long. A group that is not behind may still be starved: records exist that it
+// cannot get, for example behind an open transaction.
+
+// checkGroups makes the findings about each group.
 func checkGroups(f *facts, c *findings) {
+	// blocking has one long transaction for each topic, a hanging one if there is any.
 	blocking := map[string]*transaction{}
 	for i, t := range f.transactions {
 		if blocking[t.Topic] == nil || t.hanging {
@@ -79,13 +85,13 @@ func (s *groupSummary) String() string {
 	return text
 }
 
-// whyStuck returns a finding without a cause for a group that is fine.
+// whyStuck returns the likeliest reason why a group is stalled, behind or starved. The finding has no cause if the group is fine.
 func whyStuck(f *facts, s groupSummary, blocking map[string]*transaction) (out Finding, proof string) {
 	out = Finding{Severity: Warning, Check: "group-stuck", Summary: "standing still"}
 	if !f.tooLong(s.Seconds) {
 		return whyStarved(f, s, blocking, out)
 	}
-	// Kafka does not say when an offset last moved, and a share group has none to move.
+	// dated means that a stall would be known. Kafka does not say when an offset last moved, and a share group has none to move.
 	stalled := f.tooLong(s.StalledSeconds)
 	dated := f.reports && s.Type != "share"
 	if stalled {

@@ -15,13 +15,18 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// This file gathers and judges the state of mirroring. A link leads to another cluster, its source, and a mirror is a read-only copy
+// here of one of the source's topics. A mirror ends, and becomes writable, by a promotion, which first fences the source's topic
+// against writes and copies the rest, or by a failover, which does without the source. rules_standby.go has the same for whole tenants.
+
 const (
 	// slowEndingSeconds is far longer than a promotion takes, and shorter than producers wait by default.
 	slowEndingSeconds = 30
 	afterSlowEnding   = "Provide what it waits for. 'chancery mirrors resume' takes a promotion back, and 'chancery mirrors failover' forces it."
 )
 
-// gatherMirrors asks for the links only where the services are known, which needs the same rights.
+// gatherMirrors asks for the mirrors. It asks for the links and the copied tenants only if the user was told the services, because
+// those reports need the same rights.
 func (g *gatherer) gatherMirrors(ctx context.Context) {
 	supported := true
 	g.mirrors = probe(ctx, g, "mirrors", func(ctx context.Context) ([]kafkaadmin.Mirror, error) {
@@ -43,6 +48,7 @@ func (f *facts) secondsSince(ms int64) float64 {
 	return max(f.now.Sub(time.UnixMilli(ms)).Seconds(), 0)
 }
 
+// checkMirrorLinks finds the links that do not work. Of a link that does, it reports what the link fails to copy.
 func checkMirrorLinks(f *facts, c *findings) {
 	for _, l := range f.mirrorLinks {
 		mirrors := func(m kafkaadmin.Mirror) bool { return m.Link == l.Name && !m.Ended() && m.State != mirror.Fenced }
@@ -93,6 +99,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 	}
 }
 
+// checkStaleGroups finds the groups whose copied offsets have been behind the source's for too long.
 func checkStaleGroups(f *facts, c *findings, l report.MirrorLink) {
 	finding := Finding{
 		Severity: Warning, Check: "mirror-offsets-stale", Summary: "with older offsets than at the source",
@@ -107,6 +114,7 @@ func checkStaleGroups(f *facts, c *findings, l report.MirrorLink) {
 	}
 }
 
+// checkMirrors reports the most urgent trouble of each topic that is or was a mirror, or is fenced, and any gaps in its records.
 func checkMirrors(f *facts, c *findings) {
 	for _, m := range f.mirrors {
 		topic := func(finding Finding, format string, args ...any) {
@@ -148,7 +156,8 @@ func checkMirrors(f *facts, c *findings) {
 	}
 }
 
-// heldPromotion has another cause for each noun, so that topics and tenants are counted apart.
+// heldPromotion is the finding for a promotion that --hold keeps from ending. Its cause names the noun, because findings are merged by
+// their cause, and topics and tenants must be counted apart.
 func heldPromotion(noun string) Finding {
 	return Finding{
 		Severity: Warning, Check: "promotion-waits", Summary: "held in a promotion", Cause: "Producers and groups that have moved here wait for the " + noun + ".",
@@ -178,6 +187,7 @@ func checkGaps(f *facts, m *kafkaadmin.Mirror, c *findings) {
 	}
 }
 
+// checkStops reports the partitions whose copying has stopped until an operator acts, as when the two logs have diverged.
 func checkStops(m *kafkaadmin.Mirror, c *findings) {
 	for _, p := range m.Copies {
 		if p.Stop == nil {

@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 )
 
+// This file reports the users, ACLs, quotas and other rules with a name such as @acme/alice that was stored as it was written. Such a
+// literal name looks like that of alice in the tenant acme, but does not apply to that tenant. The finding has the commands that
+// replace the stored rule by the one that was meant.
+
 func checkLiteralNames(f *facts, c *findings) {
 	for _, l := range f.literalNames {
 		kind := plain(string(l.Kind))

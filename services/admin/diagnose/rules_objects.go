@@ -11,6 +11,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file explains the faults that tiering finds when it checks the object store: ranges of offsets whose objects are missing,
+// damaged or unreadable. What to do depends on the fault's flags. Local means that a replica still has the records, so tiering can
+// upload them again. Index means that the object is an index, which can be rebuilt. PointsOnly means that the records have left the
+// log, and only recovery points need them.
+
 // checkObjects passes on what tiering's continuous check of the object store has found, and where that check is overdue.
 func checkObjects(f *facts, c *findings) {
 	outlook := diskOutlook(f)
@@ -41,7 +46,8 @@ func checkObjects(f *facts, c *findings) {
 	}
 }
 
-// addFaults makes one observation of a partition's faults with the same cause. An empty finding leaves a fault out.
+// addFaults explains each fault of a partition, and adds one observation for all faults that get the same cause. A fault for which
+// explain returns an empty finding is left out.
 func addFaults(c *findings, t report.TierState, explain func(report.RemoteFault) Finding) {
 	seen := []string{""}
 	for i, fault := range t.Check.Faults {
@@ -74,6 +80,8 @@ func lastCheck(check report.RemoteCheck) string {
 	return "the last check ended at " + check.Ended.UTC().Format(time.RFC3339)
 }
 
+// explainFault returns what a fault means for the partition's consumers. outlook is a sentence on when a disk will be full, for the
+// cases in which replicas must keep their segments.
 func explainFault(t report.TierState, fault report.RemoteFault, outlook string) Finding {
 	out := Finding{Severity: Warning, Check: "remote-lost", Summary: "with records that the object store has lost", Runbook: "remote-lost"}
 	switch {
@@ -121,6 +129,7 @@ func forgetFlag(fault report.RemoteFault) report.FaultKind {
 	return fault.Kind
 }
 
+// likelyCause guesses from the pattern of a loss what has caused it. A lifecycle rule of the bucket takes the oldest objects first.
 func likelyCause(t report.TierState, fault report.RemoteFault) string {
 	missing := t.Check.Repaired
 	for _, f := range t.Check.Faults {

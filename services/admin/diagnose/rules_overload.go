@@ -14,7 +14,8 @@ const lastingOverload = time.Minute
 // remedy is what to say about a resource.
 type remedy struct {
 	summary string
-	// what names the resource. Its verb takes the instance, or some if the client may not know which.
+	// what names the resource, with a %s for the instance that has it. some stands in for an instance that the client is not told, as
+	// in "the CPU of a gateway".
 	what, some string
 	next       string
 	command    string
@@ -80,6 +81,7 @@ func DescribeSaturation(s report.Saturation) string {
 	}
 }
 
+// checkOverload reports each resource for which clients are waiting, and says what to scale.
 func checkOverload(f *facts, c *findings) {
 	for _, s := range f.saturations {
 		r := remedyFor(s.Resource)

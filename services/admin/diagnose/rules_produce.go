@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file explains why producers fail or are slow: too few replicas in sync, refused records, a partition with most of the traffic,
+// and quotas.
+
 const (
 	// A partition is hot with over half of its topic's bytes and over hotFactor times an even share.
 	hotFactor         = 2
@@ -75,6 +78,8 @@ func checkRefusals(f *facts, c *findings) {
 	}
 }
 
+// dominates reports whether one partition's share of a total is out of proportion. Of two partitions neither can be, since an even
+// share is half already.
 func dominates(share float64, partitions int) bool {
 	return share > 0.5 && share*float64(partitions) > hotFactor
 }
@@ -92,6 +97,8 @@ func checkHotPartitions(f *facts, c *findings) {
 	}
 }
 
+// checkThrottles reports the clients that a quota has delayed lately. Clients that are well below their limit again are left out if the
+// delay was short, and are only information once a longer delay has passed.
 func checkThrottles(f *facts, c *findings) {
 	names := report.NamesOf(f.services)
 	for _, t := range f.throttles {

@@ -21,7 +21,8 @@ const (
 	safeMinISR   = 2
 )
 
-// checkProduction goes through the checklist. It finds risks, and so only runs on request.
+// checkProduction goes through the checklist for production. Its rules find risks and not faults, so they run only with
+// Options.Production.
 func checkProduction(f *facts, c *findings) {
 	if !f.Production {
 		return

@@ -14,6 +14,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file has the findings about replicas: partitions without a leader, committed records that were lost, and followers that are out
+// of sync.
+
 const (
 	// silentSeconds without a fetch mean that a follower is not merely slow.
 	silentSeconds = 15
@@ -47,6 +50,8 @@ func checkOffline(f *facts, c *findings) {
 	}
 }
 
+// checkLostPartitions reports the partitions whose only copy is lost, which the report of truncations marks with All. The finding's
+// command accepts those losses.
 func checkLostPartitions(f *facts, c *findings) {
 	var entries []string
 	for _, t := range f.truncations {
@@ -87,11 +92,14 @@ func checkTruncations(f *facts, c *findings) {
 	}
 }
 
+// checkReplicas explains each replica that is not in its partition's ISR. A replica that a reassignment is still adding is expected to
+// be behind, so it is a fault only if something hinders it.
 func checkReplicas(f *facts, c *findings) {
 	stalled := checkStalls(f, c)
 	lags := lists.Index(f.replicas, func(l report.ReplicaLag) (replicaOn, *report.ReplicaLag) {
 		return replicaOn{l.TopicPartition, l.Follower}, &l
 	})
+	// reasons has the end of a line of proof for each partition that the balancer is moving.
 	reasons := map[topicPartition]string{}
 	for _, r := range f.balancer.Running {
 		reasons[topicPartition{Topic: r.Topic, Partition: r.Partition}] = fmt.Sprintf("; %s left; %s", phrase.Size(r.BytesLeft), plain(r.Reason))
@@ -116,8 +124,9 @@ func checkReplicas(f *facts, c *findings) {
 	}
 }
 
-// asMove restates a finding for a replica that a reassignment is adding, whose partition lacks nothing. checkStalls judges the
-// balancer's moves, which may wait for an upload or their turn.
+// asMove restates a finding for a replica that a reassignment is adding: its partition is not under-replicated, so the move is either
+// fine or stuck. The caller passes the balancer's moves as fine, because they may wait for an upload or their turn, and checkStalls
+// judges them.
 func asMove(out Finding, id int32, fine bool) Finding {
 	out.Check = "reassignment-stuck"
 	out.Summary = "not getting to new nodes"
@@ -131,11 +140,13 @@ func asMove(out Finding, id int32, fine bool) Finding {
 	}
 }
 
+// isLosing reports whether a follower falls further behind.
 func isLosing(lag *report.ReplicaLag) bool {
 	return lag.Records > 0 && lag.CopiedPerSecond < lag.ProducedPerSecond
 }
 
-// whyOutOfSync explains one replica; lag is nil if its leader has not reported it.
+// whyOutOfSync explains one replica by the first cause that applies, the most basic first. lag is nil if its leader has not reported
+// it.
 func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.ReplicaLag) (out Finding, detail string) {
 	out = Finding{Severity: Warning, Check: "under-replicated", Summary: "under-replicated"}
 	because := func(cause, next string) {

@@ -8,6 +8,7 @@ import (
 
 // checkStores finds an object store that will fail its first topic, or is not the one that its settings name.
 func checkStores(f *facts, c *findings) {
+	// If the report of tiering or that of reachability shows the store as down, other rules say so already.
 	reported := slices.ContainsFunc(f.tiers, func(t report.TierState) bool { return t.StoreUnavailable }) ||
 		slices.ContainsFunc(f.paths, func(p report.Path) bool { return p.To == report.ObjectStore && p.State == report.PathDown })
 	for _, s := range f.stores {
@@ -49,6 +50,9 @@ func checkIgnoredConfigs(f *facts, c *findings) {
 	}
 }
 
+// disagreementFindings has the finding for each kind of disagreement that the controller reports. Each process has a settings file of
+// its own, but a cluster-wide setting, such as the retention, must have one value. So the controller compares the files, stores one
+// value, and reports where a file or a clock differs from what is in force.
 var disagreementFindings = map[report.DisagreementKind]Finding{
 	report.Disputed: {
 		Severity: Critical, Check: "setting-disputed", Summary: "The processes apply different values of a cluster-wide setting",

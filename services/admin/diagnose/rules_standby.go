@@ -11,7 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// This file has the findings about whole tenants that links copy, and about the users that a link of topics cannot copy.
+// This file has the findings about whole tenants that links copy, and about the users that a link of topics cannot copy. A link copies
+// from another cluster, its source: either single topics, or tenants with their topics, users and settings. This cluster is then the
+// tenant's standby, and takes it over by a promotion or a failover. The cluster that a tenant has left keeps it fenced, which means
+// that it takes no writes.
 
 // wholeTenant returns the state of a stored name's tenant, or nil. Only the operator is told.
 func (f *facts) wholeTenant(name string) *mirror.Tenant {

@@ -11,7 +11,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-// checkTierWaits finds the new leaders and the local deletions that wait for the remote tier.
+// This file has the findings about replicas that wait for the remote tier. A new leader that may lack records waits to learn where the
+// remote segments end, because it would otherwise give their offsets to new records. If the answer cannot come, the operator ends the
+// wait by accepting the loss, with an entry in the cluster's config log.accepted.losses. The findings have the command for that.
+
+// checkTierWaits finds the new leaders and the local deletions that wait for the remote tier. A wait is Recovering if it is a new
+// leader's. Its Offsets are then those that the leader lacks, and are empty while tiering has not said which.
 func checkTierWaits(f *facts, c *findings) {
 	var entries []string
 	var lost []report.TierWait
@@ -69,7 +74,9 @@ func checkTierWaits(f *facts, c *findings) {
 // maxTopicEntries is how many entries for single topics a command has, before it names whole nodes.
 const maxTopicEntries = 10
 
-// lostLogEntries returns one entry for the waits of each node and topic.
+// lostLogEntries returns one entry of log.accepted.losses for the waits of each node and topic. If topicOf returns "", the entry is for
+// all topics of the node. The lost offsets are unknown, so FirstOffset and LastOffset hold the times at which the first and the last
+// wait began.
 func lostLogEntries(waits []report.TierWait, topicOf func(report.TierWait) string) (entries []string) {
 	spans := map[kafka.TopicPartition]configdef.Loss{}
 	for _, w := range waits {
@@ -96,7 +103,8 @@ func (c *findings) offerToAccept(check string, entries []string) {
 	}
 }
 
-// checkLeftBehind reports what no operator can change, and what lasts for as long as the retention. The election has its own findings.
+// checkLeftBehind reports the remote records that a leader has gone on without. The finding lasts for the topic's retention and can
+// rarely be cleared, so it is a warning only for whoever asks about the topic. The election has its own findings.
 func checkLeftBehind(f *facts, c *findings) {
 	for _, t := range f.tiers {
 		if t.LeftBehind.End > 0 {

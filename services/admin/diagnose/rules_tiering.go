@@ -15,9 +15,14 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// This file explains why segments are not copied to the object store, or are not deleted from it. It also judges the recovery points,
+// which tiering writes into the store so that a lost cluster can be restored.
+
 // persistentFailures tell a failing copy from one that met a change of leader.
 const persistentFailures = 3
 
+// checkTiering finds a cluster without a tiering instance, named topics that are not tiered, and partitions whose tiering is in
+// trouble.
 func checkTiering(f *facts, c *findings) {
 	inUse := f.usesTiering && !f.narrowed() || slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool {
 		return f.config(t.Name, "remote.storage.enable") == "true"
@@ -98,6 +103,8 @@ func checkRecovery(f *facts, c *findings) {
 	}
 }
 
+// whyNotTiered returns the first reason that applies to a partition, or a finding without a cause. held is a long transaction in the
+// partition, or nil. outlook is the sentence of diskOutlook.
 func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook string) (out Finding, proof string) {
 	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered"}
 	proof = fmt.Sprintf("%s (%s) waiting", phrase.Count(t.CopyLagSegments, "segment"), phrase.Size(t.CopyLagBytes))
@@ -149,6 +156,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		out.Next = "End the transaction; its own finding says how."
 		out.Runbook = "hanging-transaction"
 		proof += "; " + held.Show(f.Tenants)
+	// The remaining states are harmless, and are explained only for a topic that the user has named.
 	case !slices.Contains(f.Topics, t.Topic):
 	case t.CopyLagSegments > 0:
 		out.Severity = Info

@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
+// This file looks for records that cross between availability zones, which clouds bill, although they need not. A flow is one topic's
+// traffic between two zones for one purpose, such as consuming. The relay is an option that sends produced and replicated records
+// through the object store instead.
+
 const (
 	// notableZoneRate, in bytes per second, is about 250 GiB a month. Less is reported only for a topic that was named.
 	notableZoneRate = 100 << 10
@@ -48,6 +52,7 @@ func checkZones(f *facts, c *findings) {
 	checkRelayHealth(f, c)
 }
 
+// checkZoneLayout finds gateways and tiering instances that do not know their zone, and zones that have storage nodes but no gateway.
 func checkZoneLayout(f *facts, c *findings, zones []string) {
 	for _, s := range f.services {
 		if s.Rack == "" && !s.Fenced && (s.Kind == gatewayKind || s.Kind == tieringKind && f.usesTiering) {
@@ -71,6 +76,7 @@ func checkZoneLayout(f *facts, c *findings, zones []string) {
 	}
 }
 
+// whyItCrosses explains a flow. The finding has no cause for produced and replicated records, which checkRelay judges.
 func whyItCrosses(f *facts, flow report.ZoneFlow, topic *kafkaadmin.Topic, zones []string) (out Finding) {
 	switch flow.Purpose {
 	case report.ZoneConsume:
@@ -129,6 +135,8 @@ func whyConsumersCross(f *facts, zone string, topic *kafkaadmin.Topic, zones []s
 		"Check that fetch.in.zone.enable is true on them, and `chancery nodes reachability`."
 }
 
+// checkRelay finds the topics with much produced and replicated traffic between zones. Either their relay is off, or it is on and is
+// bypassed.
 func checkRelay(f *facts, c *findings) {
 	for _, busy := range f.busyWriters() {
 		finding := Finding{Severity: Info, Check: "cross-zone", Runbook: "docs/production/relay.md"}

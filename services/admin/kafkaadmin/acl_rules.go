@@ -59,7 +59,8 @@ func (r ACL) Resolved(resolve tenantname.Func) (ACL, error) {
 	return aclOf(b), err
 }
 
-// WithinTenant is tenantname.WithinTenant.
+// WithinTenant drops the tenant's prefix from the resource of a rule whose principal belongs to the same tenant. Such a rule must name
+// its resource as the tenant does, or it would never apply.
 func (r ACL) WithinTenant() ACL { return aclOf(tenantname.WithinTenant(r.Binding())) }
 
 // checkMatchable finds the rules that brokers accept, but that are unlikely ever to apply.

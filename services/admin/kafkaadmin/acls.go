@@ -91,6 +91,8 @@ func (a *Admin) ACLs(ctx context.Context, filters ...ACL) ([]ACL, error) {
 	return sortACLs(acls), nil
 }
 
+// escapeACLs returns the rules as they must be sent. The cluster takes a name such as @acme/alice for a tenant's, so a name that is
+// resolved already is escaped against being resolved again.
 func (a *Admin) escapeACLs(ctx context.Context, acls []ACL) ([]ACL, error) {
 	escape := a.escape(ctx)
 	return lists.Try(acls, func(r ACL) (_ ACL, err error) {

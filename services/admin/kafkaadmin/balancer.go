@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file talks to Chancery's balancer, which runs in the controller and moves replicas by itself. A balance.Change asks it to drain
+// nodes, to change replication factors, or to balance once. Its status lists the moves that it runs and plans. With a preview, the
+// status shows what it would do after a change that is not made.
+
 // Balancer returns the balancer's report with at most limit planned moves, or report.MaxMoves for 0. The preview may be nil. The
 // error is report.ErrUnsupported if the cluster has no balancer.
 func (a *Admin) Balancer(ctx context.Context, preview *balance.Preview, limit int) (balance.Status, error) {
@@ -97,7 +101,9 @@ func (a *Admin) CheckReplicas(ctx context.Context, change balance.Change) error 
 	}
 }
 
-// MovesFor returns the running and planned moves of a preview that its change asks for, one for each partition.
+// MovesFor returns the running and planned moves of a preview that its change asks for. The balancer may move a partition in several
+// steps, which are merged into one move. The steps of such a partition that serve other goals count too, unless they wait for something
+// other than the end of a pause.
 func MovesFor(change balance.Change, status *balance.Status) []Move {
 	steps := lists.Map(status.Running, func(r balance.Running) balance.Move {
 		r.Bytes = r.BytesLeft
@@ -113,6 +119,8 @@ func MovesFor(change balance.Change, status *balance.Status) []Move {
 
 func partitionOf(m *balance.Move) TopicPartition { return TopicPartition{m.Topic, m.Partition} }
 
+// asksFor reports whether a step serves a change: it takes a replica off a node to be drained, brings a topic to its new replication
+// factor, or belongs to the balance that was asked for.
 func asksFor(change balance.Change, m *balance.Move) bool {
 	source, removes := m.Source()
 	return removes && m.Dir == nil && slices.Contains(change.Drain, source) || change.Replicas[m.Topic] > 0 && m.Goal == balance.Replicas ||

@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// A cluster accepts and stores some configs that have no effect, such as one that depends on another config that is not set. The
+// protocol has no way to warn of that, so this file works it out in the client.
+
 // IgnoredConfig is a config that a cluster does not act on.
 type IgnoredConfig struct {
 	Resource    Resource

@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// This file puts a Cost into words. A Cost is what a destructive change would lose: the records of topics, and the offsets of groups.
+// It is shown to the user before the change is made.
+
 // maxListed bounds the groups or topics that one line names.
 const maxListed = 10
 

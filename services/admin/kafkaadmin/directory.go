@@ -13,6 +13,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A tenant's topics, groups and users are stored under names that begin with the tenant's prefix. People write such a name with the
+// tenant's name instead, as in @acme/alice. To resolve a name is to turn the written form into the stored one, for which this file
+// fetches and caches the tenants' prefixes.
+//
+// The cluster resolves names too, for the sake of Kafka's own tools. So a resolved name that still looks like a written one is escaped
+// before it is sent.
+
 // Directory is what a cluster says about the names of its tenants. That of Apache Kafka is empty.
 type Directory struct {
 	report.Directory

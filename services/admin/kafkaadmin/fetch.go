@@ -216,8 +216,9 @@ func (f *Fetched) HasGaps() bool {
 // MaxTimestampMs is the last timestamp, in the year 2262, that the client can hold in its 64 bits of nanoseconds.
 const MaxTimestampMs = math.MaxInt64 / int64(time.Millisecond)
 
-// repairTimestamps undoes the client's overflow, which would hide that a producer writes microseconds or nanoseconds. The
-// distance to a nearby timestamp in the batch's header survives it.
+// repairTimestamps undoes the client's overflow for timestamps after MaxTimestampMs, which would hide that a producer writes
+// microseconds or nanoseconds. A record's nanoseconds and those computed from its batch's MaxTimestamp wrap around alike, so their
+// difference is still right, and is added to MaxTimestamp.
 func repairTimestamps(records []*kgo.Record, batches []byte) {
 	const ms = int64(time.Millisecond)
 	for it := recordbatch.Iterate(batches); it.Next() && it.Header().Magic() == recordbatch.Magic; {
@@ -230,6 +231,8 @@ func repairTimestamps(records []*kgo.Record, batches []byte) {
 	}
 }
 
+// budgetedDecompressor refuses further batches once it has produced maxExpandedBytes, since a small response can expand enormously.
+// Records takes that refusal for the end of the response.
 type budgetedDecompressor struct {
 	inner kgo.Decompressor
 	bytes int

@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/sharestate"
 )
 
+// This file finds the offsets of groups, and how far they are behind. Chancery reports the lag itself. For Apache Kafka, and for
+// partitions that the report lacks, it is computed from the log's bounds and a few small fetches.
+
 // GroupOffset is a group's progress in a partition that it has an offset for or is assigned.
 type GroupOffset struct {
 	TopicPartition
@@ -40,6 +43,7 @@ type GroupOffset struct {
 // position returns the offset that the group reads next.
 func (o *GroupOffset) position() int64 { return max(deref(o.Committed), deref(o.StartOffset)) }
 
+// addOffsets reads the committed offsets of the groups. Share groups have start offsets instead, and a request of their own.
 func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
 	committing := lists.Pick(groups, func(g Group) (string, bool) { return g.Name, g.Type != ShareGroup })
 	sharing := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
@@ -80,6 +84,7 @@ func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
 	return errors.Join(errs...)
 }
 
+// setOffsets gives the group a row for each partition that it has an offset for, or that a member is assigned.
 func (g *Group) setOffsets(committed []GroupOffset) {
 	index := indexOf(committed)
 	for _, m := range g.Members {
@@ -94,7 +99,8 @@ func (g *Group) setOffsets(committed []GroupOffset) {
 	g.Topics = sortedKeys(setOf(g.Offsets))
 }
 
-// addLag leaves the lag unknown where a partition's leader does not answer.
+// addLag fills in the lag of the groups' offsets, and their totals. It leaves the lag unknown where a partition's leader does not
+// answer. withAge also asks for LagSeconds where that costs fetches.
 func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error {
 	reported := a.reportedLag(ctx, groups)
 	var rest []*GroupOffset
@@ -137,6 +143,7 @@ func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartit
 		return nil
 	}
 	if bytes > report.MaxRequestBytes/2 {
+		// The names would not fit into the request, so it asks for all groups.
 		q.Groups = nil
 	}
 	result, _ := report.Lag.Get(ctx, a.client, q)
@@ -186,8 +193,9 @@ func (a *Admin) computeLag(ctx context.Context, all []*GroupOffset, withAge bool
 	return nil
 }
 
-// skipMarkers moves each end back over the transaction markers before it, but not below its floor. Without the right to read
-// a topic its ends stay.
+// skipMarkers moves each end back over the transaction markers before it, but not below its floor, the position of the slowest group. A
+// marker takes an offset, so a group that has read every record would otherwise seem to lag. Each round fetches the last offset of the
+// partitions that may still end with a marker. Without the right to read a topic its ends stay.
 func (a *Admin) skipMarkers(ctx context.Context, partitions []Partition, ends, floors Offsets) {
 	const maxMarkers, markerBytes = 64, 128
 	index := indexOf(partitions)
@@ -210,7 +218,8 @@ func (a *Admin) skipMarkers(ctx context.Context, partitions []Partition, ends, f
 	}
 }
 
-// addAges reads the first unread record of each partition that lags.
+// addAges reads the first unread record of each partition that lags. The first fetch is small, which is usually enough. Larger ones
+// follow for the partitions in which it has found only markers or aborted records.
 func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []*GroupOffset) {
 	from := Offsets{}
 	waiting := map[TopicPartition]*GroupOffset{}
@@ -238,6 +247,8 @@ func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []*
 	}
 }
 
+// sumLag sets the group's Lag to the sum over its partitions with an offset, and LagSeconds to their maximum. One unknown value makes
+// the total unknown.
 func (g *Group) sumLag() {
 	lag := new(int64)
 	seconds := new(int64)

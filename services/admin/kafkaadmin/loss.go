@@ -6,6 +6,9 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 )
 
+// This file describes the records that a change would destroy, so that a preview can show the cost. A Loss is only a description, such
+// as "all records before this time". spanIn turns it into offsets once the partition has been measured.
+
 // Loss says which records of a topic a change destroys. Admin.Cost measures it.
 type Loss struct {
 	Selection

@@ -15,6 +15,19 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// A mirror is a copy of a topic of another cluster, its source, with the same offsets. This file plans the two operations that make a
+// local log fit a source's log, so that copying can go on from there:
+//   - A resync repairs a mirror whose partitions have stopped, for example because the source has lost records that were already
+//     copied.
+//   - A reversal swaps the roles after a promotion or a failover. It runs on the old primary, and turns the ordinary topic there into a
+//     mirror of the cluster that has taken over, the new primary. The topic is fenced first, which means that it takes no more writes.
+//
+// Both begin with a report.Comparison for each partition. It has the bounds of the two logs, and CommonOffset: the logs are equal below
+// that offset, and part there. A plan has the change to send to the controller, and a Repair for each partition, which tells the user
+// what will be dropped. Planning changes nothing.
+//
+// The file ends with VerifyMirror, which compares the batches of a mirror with its source's.
+
 // Remedy is what brings a partition back in line with its source.
 type Remedy string
 
@@ -150,6 +163,8 @@ func (a *Admin) PlanResync(ctx context.Context, m *Mirror, recreate bool) (Repai
 	return plan, about("topic", m.Name, err)
 }
 
+// planResync aligns each stopped partition. If one of them is beyond repair, or with recreate, the plan deletes the whole topic
+// instead.
 func planResync(m *Mirror, comparisons []report.Comparison, recreate bool) (RepairPlan, error) {
 	halted := lists.Filter(m.Copies, func(c report.Copy) bool { return c.Stop != nil })
 	stops := lists.Index(halted, func(c report.Copy) (int32, mirror.Reason) { return c.Number, c.Stop.Reason })
@@ -184,7 +199,9 @@ func planResync(m *Mirror, comparisons []report.Comparison, recreate bool) (Repa
 //   - If the logs part at 90, the offsets from 90 on are truncated.
 //   - If the source's retention has moved its start to 120, the 20 offsets in between are skipped.
 func (p *RepairPlan) align(c report.Comparison) {
-	// The local log is kept up to cut, and copying goes on at next.
+	// The local log is kept up to cut, and copying goes on at next. The cut is where the logs part, unless the comparison has set
+	// CopyFrom to a lower offset. It does so, for example, if the source has older records than this log, which cannot grow at its
+	// start.
 	cut := *cmp.Or(c.CopyFrom, &c.CommonOffset)
 	next := max(cut, c.SourceStart)
 	repair := Repair{
@@ -198,11 +215,15 @@ func (p *RepairPlan) align(c report.Comparison) {
 	change := mirror.PartitionChange{Number: c.Partition}
 	if p.Change.Action == mirror.Reverse {
 		repair.fork = c.CommonOffset
+		// If this link has mirrored the topic before, it may have skipped the records below SkippedBelow on purpose. The new mirror may
+		// lack them too.
 		change.StartOffset = min(c.SkippedBelow, cut)
 	}
 	if repair.Skipped > 0 {
 		repair.Remedy = Skip
 		change.StartOffset = next
+		// The log's start follows the source's across the gap, which drops all records before it. With KeepsOlder the topic has a
+		// retention of its own, and they stay.
 		if !c.KeepsOlder {
 			repair.DropFrom = min(c.StartOffset, c.CommonOffset)
 		}
@@ -213,6 +234,7 @@ func (p *RepairPlan) align(c report.Comparison) {
 	// Transaction markers can still extend the log of a fenced topic, so a reversal always cuts.
 	if repair.Remedy == Truncate || p.Change.Action == mirror.Reverse {
 		change.CutOffset = &cut
+		// Recopy tells the cluster that the cut drops records which will be copied again, so that no replica may miss the cut.
 		change.Recopy = cut < c.CommonOffset
 	}
 	p.Repairs = append(p.Repairs, repair)
@@ -271,12 +293,16 @@ func (a *Admin) compareTogether(ctx context.Context, names []string, link string
 // ErrNotAtSource is in the error for a topic that the new primary lacks.
 var ErrNotAtSource = errors.New("the source has no such topic, so this may be the last copy")
 
+// planReverse aligns every partition of a topic with the new primary's. It fails if one cannot be compared, or is not a continuation of
+// the local one.
 func planReverse(topic, link string, comparisons []report.Comparison) (RepairPlan, error) {
 	if comparisons[0].Absent {
 		return RepairPlan{}, fmt.Errorf("topic %q cannot be replicated from the source of link %q: %w; name the others", topic, link, ErrNotAtSource)
 	}
 	plan := RepairPlan{Change: mirror.Change{Action: mirror.Reverse, Topic: topic, LinkName: link, SourceID: comparisons[0].SourceID}}
 	plan.SourceRetention = comparisons[0].SourceRetention
+	// A mirror normally takes over its source's retention and log start. The topic keeps its own if that would delete records that only
+	// this cluster has, or if the new primary's retention was set only for its time as a mirror.
 	onlyHere := slices.ContainsFunc(comparisons, func(c report.Comparison) bool { return c.OnlyHere })
 	plan.Change.KeepHistory = onlyHere || len(plan.SourceRetention) > 0
 	plan.Change.KeepPolicy = slices.Contains(plan.SourceRetention, mirror.CleanupPolicy)
@@ -335,12 +361,15 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 	totals := make([]report.Check, len(m.Copies))
 	v := verification{totals: totals}
 	for i, c := range m.Copies {
+		// An EndOffset of -1 asks the first report to say where the comparison ends.
 		totals[i].Position = report.Position{Partition: c.Number, EndOffset: -1}
 	}
 	for {
 		var open []report.Position
 		var left int64
 		for _, t := range totals {
+			// Compaction may leave different records in the two logs. The cluster then compares their keys in the background, and
+			// KeysRunning is set until a report has the result.
 			hasWorkLeft := t.Offset != t.EndOffset || t.KeysRunning
 			if hasWorkLeft && t.Difference == "" && t.Error == "" {
 				open = append(open, t.Position)

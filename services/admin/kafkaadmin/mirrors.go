@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file reads and changes the state of mirrors. A mirror is a read-only copy of a topic of another cluster, its source, which a
+// link leads to. The report has one Copy for each of its partitions. A mirror becomes an ordinary topic by a promotion, which first
+// fences the source's topic against writes and copies the rest, or by a failover, which gives up what was not copied.
+
 // Mirror is a topic that is or was a mirror, or is fenced, with the totals of its partitions. The figures of lag are nil unless
 // they are known for every partition of a topic that is still a mirror.
 type Mirror struct {
@@ -64,6 +68,8 @@ func SummarizeMirror(row report.Mirror) Mirror {
 
 // CaughtUp reports whether the mirror is at most CaughtUpLag behind its source.
 func (m *Mirror) CaughtUp() bool {
+	// A partition that is Unproven has yet to have its keys compared after compaction, and one with a CutOffset has yet to be
+	// truncated.
 	incomplete := slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven || c.CutOffset != nil })
 	return m.Stopped == 0 && !incomplete && m.LagSeconds != nil && *m.LagSeconds <= CaughtUpLag.Seconds()
 }
@@ -77,7 +83,8 @@ func (m *Mirror) CheckComplete() error {
 	return nil
 }
 
-// Expired counts, for each archive, the source's offsets that it has deleted by its own retention, as far as that is known.
+// Expired counts, for each archive, the source's offsets that it has deleted by its own retention, as far as that is known. An archive
+// is a mirror with a retention of its own, whose start does not follow the source's.
 func (a *Admin) Expired(ctx context.Context, mirrors []Mirror) (map[string]int64, error) {
 	configs := a.describeLayers(ctx, lists.Map(mirrors, func(m Mirror) string { return m.Name }))
 	archives := lists.Pick(mirrors, func(m Mirror) (Selection, bool) {

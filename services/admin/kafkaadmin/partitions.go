@@ -135,6 +135,8 @@ func ParseSelection(text string) (Selection, error) {
 
 // ParseSelections reads a list such as "orders, payments:0,1". A number after a partition and a comma is another partition.
 func ParseSelections(text string) ([]Selection, error) {
+	// The commas between partitions become colons for a moment, so that the list can be split at the others: "a:0,1,b" becomes "a:0:1
+	// b".
 	joined := partitionList.ReplaceAllStringFunc(text, func(list string) string { return ":" + strings.Join(lists.Split(list[1:]), ":") + " " })
 	return lists.Try(lists.Split(joined), func(item string) (Selection, error) {
 		if topic, partitions, listed := strings.Cut(item, ":"); listed {

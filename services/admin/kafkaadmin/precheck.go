@@ -18,6 +18,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// Kafka's protocol can validate some changes without making them, but not writes, deletions of topics and records, or commits. For the
+// previews of those, this file predicts the cluster's refusals from what the user can read: the user's rights, the topics' configs,
+// mirrors, and the state of the tenant. What cannot be found out is not held against a change.
+
 // TopicChange is a change to a topic that Kafka's protocol cannot try without making it.
 type TopicChange int8
 
@@ -87,7 +91,7 @@ func (a *Admin) TopicsWithout(ctx context.Context, op kmsg.ACLOperation, topics 
 	})
 }
 
-// PrecheckDeletion is Admitted with what it leaves open.
+// PrecheckDeletion is Admitted for a deletion. Its Precheck also says what could not be checked.
 func (a *Admin) PrecheckDeletion(ctx context.Context, topics ...string) (admitted []string, f Precheck) {
 	admitted, f.Refusal = a.Admitted(ctx, Deleting, topics...)
 	if lacking := a.TopicsWithout(ctx, kmsg.ACLOperationDelete, admitted...); len(lacking) > 0 {
@@ -164,6 +168,8 @@ func (a *Admin) findObstacles(ctx context.Context, change TopicChange, topics []
 	return o
 }
 
+// refusingMirrors returns, by name, those of the topics that refuse a change because they are mirrors of another cluster. A mirror may
+// be deleted unless its link would bring it back.
 func (a *Admin) refusingMirrors(ctx context.Context, change TopicChange, topics []string) map[string]Mirror {
 	mirrors, _, _ := a.Mirrors(ctx, "", topics...)
 	var links []report.MirrorLink

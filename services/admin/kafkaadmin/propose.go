@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/planner"
 )
 
+// Chancery's controller has a balancer that plans where replicas belong. This file runs the same planner in the client, for Apache
+// Kafka and for a cluster whose balancer is off. It builds the planner's input from ordinary requests, and turns the plan into
+// reassignments.
+
 // Propose runs the balancer's planner in the client, on what any Kafka tells. It changes nothing. Selections confine a balance.
 func (a *Admin) Propose(ctx context.Context, preview balance.Preview, selections ...Selection) (balance.Plan, error) {
 	cluster, err := a.plannerInput(ctx, preview.Replicas, selections)
@@ -42,6 +46,8 @@ func (a *Admin) PlanChange(ctx context.Context, change balance.Change, selection
 	return moves, plan.Obstacles, err
 }
 
+// plannerInput describes the cluster for the planner. resized has the topics that are to get another replication factor, which are the
+// only ones whose min.insync.replicas is read.
 func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, selections []Selection) (*planner.Cluster, error) {
 	c, err := a.Cluster(ctx)
 	if err != nil {

@@ -38,6 +38,8 @@ func (a *Admin) PlanRecopy(ctx context.Context, node int32, selections ...Select
 	})
 }
 
+// checkRecopy says why a node's replica must not be dropped, if there is a reason. rows has the offsets of each replica by its node,
+// and damages lists the damaged segments of the cluster.
 func checkRecopy(p Partition, node int32, rows map[int32]report.ReplicaContents, damages []report.Damage) error {
 	own := rows[node]
 	leader := rows[p.Leader]
@@ -89,7 +91,8 @@ func (a *Admin) Recopy(ctx context.Context, away Move) (Move, error) {
 	return back, err
 }
 
-// awaitDrop waits for the node itself. One that saw both moves at once would keep its log.
+// awaitDrop waits until the node itself no longer reports the replica. The metadata is no proof: a node that learned of both moves at
+// once would keep its log.
 func (a *Admin) awaitDrop(ctx context.Context, away Move) error {
 	node := without(away.From, away.To)[0]
 	q := report.ContentsQuery{Topics: []string{away.Topic}, Read: &report.ReplicaRead{Partition: away.Partition}}

@@ -14,7 +14,12 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
-// UserToRevoke returns the credentials of an existing user, who may be written as a principal. There is at least one.
+// Deleting or replacing a user's SCRAM password does not always lock the user out. This file finds the other ways in, so that the
+// commands and the console can name them: a password for the other mechanism, delegation tokens, and a PLAIN password in a gateway's
+// file.
+
+// UserToRevoke returns the credentials of an existing user, of which there is at least one. The name may be written as a principal, so
+// "User:alice" means alice, or a user who really has that whole name. If both exist, it fails.
 func (a *Admin) UserToRevoke(ctx context.Context, written string) ([]Credential, error) {
 	literal, err := a.Credentials(ctx, written)
 	if err != nil && !errors.Is(err, kerr.ResourceNotFound) {

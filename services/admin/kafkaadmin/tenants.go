@@ -74,6 +74,8 @@ func PlainRule(rule topicpolicy.Rule) (_ topicpolicy.Rule, err error) {
 	return rule, err
 }
 
+// changeAndReport sends one of Chancery's own changes, which travel as an IncrementalAlterConfigs request with a resource type that
+// Kafka does not have. It then asks the same gateway for a report, and returns the rows, which show the change.
 func changeAndReport[Q report.Querier, T any](ctx context.Context, a *Admin, change *kmsg.IncrementalAlterConfigsRequest, kind report.Kind[Q, T], q Q) ([]T, error) {
 	// A cluster that has no such report would only complain of a resource type.
 	if _, err := kind.Get(ctx, a.client, report.WithLimit(*new(Q), 1)); err != nil {
@@ -91,6 +93,7 @@ func changeAndReport[Q report.Querier, T any](ctx context.Context, a *Admin, cha
 		if code := errcode.Code(r.ErrorCode); code != errcode.None {
 			refusal := errors.New(*cmp.Or(r.ErrorMessage, new(code.Message())))
 			if cause := kerr.ErrorForCode(r.ErrorCode); Unanswered(cause) {
+				// %.0w wraps the cause without printing it, so that callers can tell that the outcome is unknown.
 				return nil, fmt.Errorf("%w%.0w", refusal, cause)
 			}
 			return nil, refusal

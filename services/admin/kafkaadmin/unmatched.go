@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A cluster accepts ACLs and quotas for any name, also for one that no client will ever have, such as "app-*" or "alice,bob". Such a
+// denial or limit silently does nothing. This file finds those mistakes before the rule is stored.
+
 // userType begins the principal of a user.
 const userType = "User:"
 
@@ -139,10 +142,13 @@ func withoutTenant(name string) string {
 	return tenant.PrefixOf(name).Cut(name)
 }
 
+// isTenantsDefault reports whether a name is a tenant's followed by *, which in a quota stands for the default within that tenant.
 func isTenantsDefault(name string) bool {
 	return name != acl.Wildcard && withoutTenant(name) == acl.Wildcard
 }
 
+// user refuses a name that no user is likely to have, and warns of one that resembles an existing user's. It accepts any user that
+// exists.
 func (c NameCheck) user(name string) Objection {
 	alike := c.users[skeleton(name)]
 	own := withoutTenant(name)
@@ -159,6 +165,8 @@ func (c NameCheck) user(name string) Objection {
 	return o
 }
 
+// checkLiteral refuses a name that was probably meant as a pattern or a list, or that has stray spaces. The cluster would take it
+// literally.
 func checkLiteral(kind, name string) error {
 	isCertificate := strings.Contains(name, "=") // Such as CN=*.example.com,O=Shop.
 	switch {

@@ -15,6 +15,12 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file checks that the replicas of a partition would give consumers the same records. Each replica sends a digest of each record:
+// its offset, and hashes of its key and value. The digests are added up to one fingerprint for each replica.
+//
+// The replicas of a compacted topic are cleaned at different times, so they may rightly differ in their older records. Such a topic is
+// compared by key: only the last value of each key counts.
+
 // Replicas get settleTries times settlePause to reach the same offsets.
 const settleTries, settlePause = 50, 100 * time.Millisecond
 
@@ -50,6 +56,8 @@ func (a *Admin) VerifyReplicas(ctx context.Context, p Partition, progress func(o
 	return verifyReplicas(ctx, p, a.replicasOf(ctx, p.key()), progress)
 }
 
+// verifyReplicas first waits for the replicas to reach the offsets that the most advanced one had at the beginning. It then reads their
+// digests in portions, and compares the results.
 func verifyReplicas(ctx context.Context, p Partition, read readReplicas, progress func(int64)) (checks []ReplicaCheck, err error) {
 	c := comparison{changed: map[[16]byte]bool{}}
 	for _, node := range p.Replicas {
@@ -110,7 +118,8 @@ func failureOf(rows map[int32]report.ReplicaContents, node int32) string {
 	return "its node is down, does not have it yet, or is not upgraded"
 }
 
-// begin judges the replicas' offsets, and reports whether waiting would change nothing.
+// begin decides from the replicas' offsets which of them can be compared, and reports whether waiting would change nothing. The first
+// call fixes the end of the comparison, so that replicas can reach it while producers go on writing.
 func (c *comparison) begin(rows map[int32]report.ReplicaContents, first bool) (settled bool) {
 	retained := int64(math.MaxInt64)
 	for _, r := range c.all {
@@ -186,6 +195,8 @@ func (c *comparison) take(rows map[int32]report.ReplicaContents) (left int64) {
 	return left
 }
 
+// add takes in one record of a replica. In a compacted topic the record replaces the earlier value of its key, or deletes it if it is a
+// tombstone, and conclude counts what is left.
 func (c *comparison) add(r *replicaState, d report.Digest) {
 	switch {
 	case !c.byKey:

@@ -12,10 +12,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// A tenant that a link copies belongs to that link. What files say about its limits, policies, quotas and configs is an override. What
-// they leave out is the source's, and would be back within seconds if it were pruned.
+// A link can copy whole tenants from another cluster, its source. Such a tenant belongs to the link, and this file keeps plans and
+// exports from treating it as the files' own. What files say about its limits, policies, quotas and configs overrides the source's
+// values. What they leave out is the source's, and would be back within seconds if it were pruned.
 
-// linked knows the tenants that have to do with links.
+// linked has the tenants that have a state of mirroring, by their prefix. prefixes finds that prefix by a tenant's name.
 type linked struct {
 	kafkaadmin.LinkedTenants
 	prefixes map[string]tenant.Prefix
@@ -57,7 +58,8 @@ func (l linked) ownerOf(r *resource) (report.Tenant, tenant.Prefix) {
 	return l.LinkedTenants[prefix], prefix
 }
 
-// leaveCopiedTenants keeps a plan from removing anything of a tenant that is copied, or that a declared link has brought. It says why.
+// leaveCopiedTenants takes out of live, the cluster's resources, what a plan must not remove: all that the files do not declare of a
+// tenant that a link copies or has brought. It returns a reason for each link.
 func (t Target) leaveCopiedTenants(ctx context.Context, m *Manifest, live resources) (left []string, _ error) {
 	l, err := t.linked(ctx)
 	if err != nil {
@@ -67,6 +69,7 @@ func (t Target) leaveCopiedTenants(ctx context.Context, m *Manifest, live resour
 	for key, have := range live {
 		owner, _ := l.ownerOf(have)
 		want := m.declared[key]
+		// A link has brought a tenant if its copying has ended here, and the files declare the link but not the tenant.
 		wasBrought := owner.Mirror.HasEnded() && m.declared[id{Link, owner.Mirror.Link}] != nil && m.declared[id{Tenant, owner.Name}] == nil
 		switch {
 		case want != nil && owner.Mirror.IsCopied():
@@ -96,8 +99,8 @@ func (r *resource) implyAllBut(declared *resource) {
 	}
 }
 
-// dropCopiedTenants takes them out of an operator's export, and says so at their links. A file that had them would create other
-// tenants of the same names, which the link could not replace.
+// dropCopiedTenants takes the copied tenants out of an operator's export, and says so in a comment at their links. A file that had them
+// would create other tenants of the same names, which the link could not replace.
 func (t Target) dropCopiedTenants(ctx context.Context, live resources) error {
 	l, err := t.linked(ctx)
 	for key, r := range live {
@@ -111,7 +114,8 @@ func (t Target) dropCopiedTenants(ctx context.Context, live resources) error {
 	return err
 }
 
-// precheckServed finds the changes that must be made in the cluster which serves their tenant. The cluster validates those of topics.
+// precheckServed finds the changes of users, ACLs and schemas that must be made in another cluster, because that one serves their
+// tenant. A fenced tenant still accepts a change that only takes access away. The cluster validates the changes of topics itself.
 func (t Target) precheckServed(ctx context.Context, planned []Change) (f kafkaadmin.Precheck) {
 	isAccess := func(c Change) bool { return c.Kind == User || c.Kind == ACL || c.Kind == Schema }
 	if !slices.ContainsFunc(planned, isAccess) {

@@ -48,7 +48,8 @@ func (k Kind) onlyOperators() bool {
 	return slices.Contains([]Kind{Tenant, Cluster, Node, Share, Link, Policy}, k)
 }
 
-// isTenant goes by the prefix, which only the operator is told. An error comes up again when the tenants are read.
+// isTenant reports whether the client belongs to a tenant. It goes by the tenant's prefix, which only the operator is told. It ignores
+// an error, which comes up again when the tenants are read.
 func (t Target) isTenant(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
@@ -56,6 +57,7 @@ func (t Target) isTenant(ctx context.Context) bool {
 	return len(tenants.Rows) > 0 && tenants.Rows[0].Configs[tenant.PrefixKey] == ""
 }
 
+// format writes resources as YAML. It does so by hand, and adds comments where a file cannot declare something.
 func format(all resources) []byte {
 	var out bytes.Buffer
 	for _, kind := range Kinds() {
@@ -95,6 +97,7 @@ func list(items []string) string {
 	return "[" + strings.Join(lists.Map(items, scalar), ", ") + "]"
 }
 
+// format writes one resource. It leaves out the implied settings, and the replication throttles, which belong to a running move.
 func (r *resource) format(w *bytes.Buffer) {
 	var own, keys []string // Topics and links have settings of their own beside their configs.
 	for _, key := range sortedKeys(r.settings) {

@@ -16,12 +16,20 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A plan removes what the files manage and do not declare. So a file that is cut short, or a line that is lost, can delete records or
+// lift a protection. This file looks at a finished plan for such accidents, and for settings that would not do what their author
+// expects. It also measures what a plan destroys.
+//
+// The changes of a plan are Planned if they are to be made. The action Unset returns settings that the files leave out to their
+// defaults.
+
 // doubt is a sign that a part of the files is missing by accident. People also write such files on purpose, so a doubt stops only
 // a plan that destroys something which the missing part may have kept.
 type doubt struct {
 	at   Place
 	text string
-	// about, if set, is a resource without settings. That is usual, unless the cluster has settings for it.
+	// about, if set, is a resource that the files declare without any settings. That is usual, so the doubt counts only if the plan
+	// unsets settings of that resource.
 	about id
 }
 
@@ -34,7 +42,8 @@ type Objections struct {
 	Readings []string
 }
 
-// Guard keeps what the files do not say from destroying records, or from lifting a protection.
+// Guard returns what stands against a plan. Above all, it keeps what the files do not say from destroying records, or from lifting a
+// protection.
 func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Objections) {
 	var refusals []error
 	removes := slices.ContainsFunc(changes, func(c Change) bool { return c.Status == Planned && c.Action.Removes() })
@@ -86,7 +95,7 @@ func (c Change) readings() []string {
 	})
 }
 
-// unmatched returns what stands against the quotas and ACLs that are set, each objection once.
+// unmatched returns the objections to planned quotas and ACLs that would match no client, each objection once.
 func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (all []kafkaadmin.Objection) {
 	set := lists.Filter(changes, func(c Change) bool { return (c.Kind == ACL || c.Kind == Quota) && !c.Action.Removes() })
 	if len(set) == 0 {
@@ -115,7 +124,8 @@ func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (a
 	return append(all, t.Admin.CheckHosts(ctx, added...))
 }
 
-// checkOpening passes over the rules that go together with their topic.
+// checkOpening refuses to delete the last permission on a resource if allow.everyone.if.no.acl.found would then open it to everybody.
+// It passes over the ACLs of topics that the plan deletes too.
 func (t Target) checkOpening(ctx context.Context, changes []Change) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
@@ -163,6 +173,7 @@ func (t Target) withoutEffect(ctx context.Context, m *Manifest, changes []Change
 	})
 }
 
+// lastingTierings warns of each topic for which the plan turns tiering on in a way that cannot be undone.
 func (t Target) lastingTierings(ctx context.Context, m *Manifest, changes []Change) []error {
 	return lists.Map(t.Admin.LastingTierings(ctx, alterations(changes, everySetting)), func(topic kafkaadmin.LastingTiering) error {
 		var at Place

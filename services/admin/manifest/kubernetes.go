@@ -15,6 +15,10 @@ import (
 	"chancery.example/chancery.git/services/base/spelling"
 )
 
+// Files may also hold objects in the form of Kubernetes: Strimzi's KafkaTopic and KafkaUser, and the Secrets with the users' passwords.
+// This file reads what such objects have in common, and gives each user its password once all files are read. strimzi.go reads the two
+// kinds.
+
 // kubernetesObject is a document, or an item of a List, in the form of Kubernetes.
 type kubernetesObject struct {
 	object

@@ -16,9 +16,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A link leads to another cluster, its source, and copies topics or whole tenants from there. This file reads a link from a file and
+// from the cluster, and carries out the changes of a link. A link has settings of its own, such as source and topics, and configs for
+// the topics that it creates. A resource keeps both in its settings.
+
 // linkDefaults has the settings of a link beside its configs. In a plan and an export, their values are written as files have them.
 var linkDefaults = kafkaadmin.LinkSettings(kafkaadmin.NewLink(""))
 
+// link reads a link from a file.
 func (p *parser) link(r *resource, e entry) {
 	mistakes := len(p.errs)
 	o := p.object(e.value, r.String(), append(sortedKeys(linkDefaults), configsKey, tenant.AcceptCollisionsKey)...)
@@ -51,6 +56,7 @@ func (p *parser) link(r *resource, e entry) {
 	}
 }
 
+// addLink adds a link that the cluster has. Its settings that have their defaults are implied, so that files need not repeat them.
 func (all resources) addLink(l mirror.Link) {
 	r := all.add(Link, l.Name)
 	r.link = &l
@@ -64,7 +70,7 @@ func (all resources) addLink(l mirror.Link) {
 	}
 }
 
-// newLinks returns the links that a plan creates. It deletes others only afterwards.
+// newLinks returns the links that a plan creates. Those that it deletes make no room for them, because deletions come last.
 func newLinks(planned []Change) (links []mirror.Link) {
 	for _, c := range planned {
 		if c.Kind == Link && c.Action == Create {
@@ -74,7 +80,8 @@ func newLinks(planned []Change) (links []mirror.Link) {
 	return links
 }
 
-// leaveMirrors takes the topics that declared links have made out of live, also once they are promoted, and says why for each.
+// leaveMirrors keeps a plan from pruning the topics that declared links have created, also once those are promoted. It takes them out
+// of live, the cluster's resources, and says why for each.
 func (t Target) leaveMirrors(ctx context.Context, m *Manifest, live resources) (left []string, err error) {
 	if len(m.manages[Topic]) == 0 || len(m.declared.of(Link)) == 0 {
 		return nil, nil
@@ -91,7 +98,8 @@ func (t Target) leaveMirrors(ctx context.Context, m *Manifest, live resources) (
 	return left, err
 }
 
-// link changes only the planned settings, so that the others stay as the cluster has them.
+// link makes one change of a link, or only checks it. It changes only the planned settings, so that the others stay as the cluster has
+// them. A check also asks the source if the change is about how to reach it, or about what to copy.
 func (r run) link(ctx context.Context, c *Change) error {
 	link := kafkaadmin.NewLink(c.Name)
 	if c.Action != Create {
@@ -146,7 +154,8 @@ func (r run) link(ctx context.Context, c *Change) error {
 	return r.checkLink(ctx, link)
 }
 
-// checkLink asks the source. What the files create comes before the link, and would take the place of what it copies.
+// checkLink asks the source what a link would copy. It fails if the files create a tenant or a topic of the same name: those are
+// created before the link, which then could not copy them.
 func (r run) checkLink(ctx context.Context, link mirror.Link) error {
 	round, err := r.Admin.CheckLink(ctx, link)
 	for _, t := range round.Tenants {

@@ -106,7 +106,7 @@ type value struct {
 	at     Place
 	// reading says how the text in the file was read, if that may be a surprise.
 	reading string
-	// implied marks a default that the cluster tells like any other value.
+	// implied marks a default that the cluster reports like any other value. A plan does not unset it, and an export leaves it out.
 	implied bool
 }
 
@@ -116,6 +116,8 @@ type id struct {
 	name string
 }
 
+// resource is one thing that files declare or a cluster has, such as a topic, a user or an ACL. Most fields after settings are for only
+// one kind.
 type resource struct {
 	id
 	at Place
@@ -177,12 +179,14 @@ func (all resources) of(kind Kind) []*resource {
 type Manifest struct {
 	// LeftOut has a sentence for each part of the files that is not for a cluster to carry out.
 	LeftOut []string
-	// written has the names of the files. From the first plan on, declared has those of the cluster.
+	// written has the resources under the names in the files, such as @acme/orders. From the first plan on, declared has them under the
+	// names that the cluster stores.
 	written, declared resources
 	nameWarnings      []error
 	// manages has the patterns of names that belong to the files. What matches and is not declared can be pruned.
 	manages map[Kind][]string
-	// claims has the owners whose resources all belong to the files, or with false never do, whatever manages says.
+	// claims overrides manages for single owners, which Strimzi's objects do. With true all resources of the owner belong to the files,
+	// and with false none does.
 	claims map[id]bool
 	doubts []doubt
 }

@@ -11,6 +11,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A plan should fail before its first change, and not halfway. Check has the cluster validate the changes that it can. This file
+// predicts the remaining refusals in the client, and lists what nobody can know beforehand, so that a dry run can say so.
+
 // UncheckedInRegistry is what a schema registry tells only when it is asked to make a change.
 const UncheckedInRegistry = "the permission to change subjects, the registry's mode, and a tenant's limits on schemas"
 
@@ -39,6 +42,7 @@ func (c Change) movesReplicas() bool {
 	return c.Kind == Topic && c.Action == Update && slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == replicasKey })
 }
 
+// roleFor returns what the user must be allowed to do in the cluster as a whole to begin the plan.
 func roleFor(planned []Change) (needed kafkaadmin.RequiredRole) {
 	newACLs := false
 	for _, c := range planned {
@@ -56,8 +60,9 @@ func roleFor(planned []Change) (needed kafkaadmin.RequiredRole) {
 	return needed
 }
 
-// precheckTenants has the cluster validate the settings of tenants, up to a change that may free something for the later ones,
-// such as a listener.
+// precheckTenants has the cluster validate the changes of tenants. It stops at a change that replaces a setting other than a limit.
+// That may free something, such as a listener, which a later change takes, and the cluster would wrongly refuse the later one by
+// itself.
 func (t Target) precheckTenants(ctx context.Context, planned []Change) (f kafkaadmin.Precheck) {
 	mayHaveFreed := false
 	for _, c := range planned {
@@ -79,7 +84,8 @@ func (t Target) precheckTenants(ctx context.Context, planned []Change) (f kafkaa
 	return f
 }
 
-// precheckGrowth subtracts nothing, because a plan makes all its additions before its removals.
+// precheckGrowth compares all that the plan adds to each tenant with the tenant's limits. It subtracts nothing, because a plan makes
+// all its additions before its removals.
 func (t Target) precheckGrowth(ctx context.Context, planned []Change) kafkaadmin.Precheck {
 	growth := kafkaadmin.Growth{}
 	tenants := map[string]kafkaadmin.PlannedTenant{}

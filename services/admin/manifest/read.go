@@ -19,7 +19,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Target is a cluster.
+// Target is the cluster that is to match the files. This file reads its resources, in the same form as those of files, so that the two
+// can be compared.
 type Target struct {
 	Admin *kafkaadmin.Admin
 	// Registry is nil without one. ReadFile reads the file of a schema.
@@ -170,7 +171,8 @@ func (t Target) listNodes(ctx context.Context, found resources) error {
 	return err
 }
 
-// listConfigOwners is for the kinds of which any name may have configs. So the cluster is asked only for what patterns may match.
+// listConfigOwners is for groups and client metrics, of which any name can have configs without being created. So the declared names
+// count as found, and the cluster is asked for its list only if there are patterns to match.
 func (t Target) listConfigOwners(ctx context.Context, found resources, kind Kind, s selection) error {
 	for name := range s.names {
 		found.add(kind, name)

@@ -17,6 +17,10 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 )
 
+// This file handles the section "schemas": the subjects of a schema registry, each with its latest schema and its level of
+// compatibility. Unlike other resources, a schema cannot be compared by its text, because the registry takes different texts for the
+// same schema.
+
 // The settings of a subject. The value of schemaKey only says where the text is.
 const (
 	schemaKey = "schema"
@@ -26,6 +30,7 @@ const (
 var errNoRegistry = errors.New("the cluster serves no schema registry: set schema.registry.listeners on its gateways, " +
 	"or the property schema.registry.url")
 
+// schema reads a subject from a file.
 func (p *parser) schema(r *resource, n *yaml.Node) {
 	o := p.object(n, r.String(), "file", schemaKey, "format", levelKey, "references")
 	r.schema = browse.Version{Subject: r.name, Text: o.text(schemaKey)}
@@ -80,7 +85,8 @@ func (t Target) listSchemas(ctx context.Context, found resources, s selection) e
 	return err
 }
 
-// rank orders subjects by their references: with 1 those that are referred to come first, and with -1 last.
+// rank orders subjects by their references. A subject's rank is the length of its longest chain of references, counting itself, times
+// direction. With 1 the subjects that others refer to come first, as registering needs. With -1 they come last, as deleting needs.
 func (all resources) rank(direction int) {
 	var visit func(r *resource) int
 	visit = func(r *resource) int {
@@ -99,12 +105,14 @@ func (all resources) rank(direction int) {
 	}
 }
 
-// matchSchemas has the registry say which of the declared schemas it has, since their texts need not be equal. It returns why the
-// others would be refused. That is judged here, because the registry knows neither the plan's levels nor its new references.
+// matchSchemas asks the registry which of the declared schemas it has, and marks those as equal in live. It returns why the registry
+// would refuse the others. That is judged here, because the registry knows neither the levels that the plan sets nor the schemas that
+// it adds.
 func (t Target) matchSchemas(ctx context.Context, declared, live resources) error {
 	declared.rank(1)
 	live.rank(-1)
 	var errs []error
+	// drafts has the schemas that the plan will register, by subject. A schema that refers to one of them is new too.
 	drafts := map[string]browse.Version{}
 	for _, r := range declared.of(Schema) {
 		err := t.step(ctx, func(ctx context.Context) (err error) {
@@ -137,6 +145,8 @@ func (t Target) matchSchemas(ctx context.Context, declared, live resources) erro
 	return errors.Join(errs...)
 }
 
+// judge does what the registry will do with a new schema. It parses the schema, and checks its compatibility with the subject's latest
+// version, or under a transitive level with all. have is nil for a new subject.
 func (t Target) judge(ctx context.Context, want, have *resource, drafts map[string]browse.Version) error {
 	if _, err := t.Registry.Parse(ctx, want.schema, drafts); err != nil || have == nil {
 		return err
@@ -177,7 +187,7 @@ func (t Target) judge(ctx context.Context, want, have *resource, drafts map[stri
 	return nil
 }
 
-// schema relies on the order of the settings: the level is set before the schema that may need it.
+// schema makes one change of a subject. It relies on the order of the settings: the level is set before the schema that may need it.
 func (r run) schema(ctx context.Context, c *Change) (err error) {
 	for _, s := range c.Settings {
 		switch {

@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
+// Strimzi is an operator for Kafka on Kubernetes. This file reads its KafkaTopic and KafkaUser objects as topics, users, ACLs and
+// quotas, so that existing files can be applied as they are. What only Strimzi could do, such as issuing a certificate, is left out
+// with a warning.
+
 // Strimzi's kinds that stand for something in a cluster.
 const (
 	kafkaTopic = "KafkaTopic"
@@ -50,7 +54,8 @@ func (p *parser) strimzi(k kubernetesObject) {
 
 const pausedText = "%s is left as it is, because an annotation tells Strimzi to leave it"
 
-// spec doubts keys without a value, which Kubernetes takes for absent.
+// spec returns an object's spec without the keys that have no value, which Kubernetes takes for absent. checkValue notes a doubt for
+// each, since the value may have been lost by accident.
 func (p *parser) spec(k kubernetesObject, known ...string) object {
 	spec := k.child("spec", known...)
 	p.checkValue("spec", spec.node, spec.node)
@@ -82,7 +87,8 @@ func (p *parser) strimziTopic(k kubernetesObject, paused bool) {
 
 func (p *parser) strimziUser(k kubernetesObject, paused bool) {
 	spec := p.spec(k, "authentication", "authorization", "quotas", "template")
-	// Strimzi answers for all that the user has under either of the names that it may log in with.
+	// Strimzi manages the password, the quotas and the ACLs under both names that the user may log in with. So the files claim them
+	// all, which lets a plan prune what the object does not declare. Those of a paused user are never pruned.
 	for _, name := range []string{k.name, "CN=" + k.name} {
 		for _, owned := range []id{{User, name}, {Quota, kafkaadmin.QuotaEntity{"user": &name}.String()}, {ACL, "User:" + name}} {
 			p.claims[owned] = !paused

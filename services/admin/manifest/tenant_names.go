@@ -17,6 +17,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// Files name a tenant's resources as people do, such as @acme/orders. The cluster stores them under the tenant's prefix, which is
+// another one in each cluster. This file resolves the written names into the stored ones before a plan is made. Two cases make that
+// harder:
+//   - The files may create the tenant, which then has no prefix yet. Its resources await it: they keep their written names in the plan,
+//     and resolveAwaited resolves them once the tenant exists.
+//   - The cluster may already have a resource that is literally called @acme/orders. The name then keeps meaning that resource, with a
+//     warning.
+
 // resolution turns the names in files into those of one cluster.
 type resolution struct {
 	Target
@@ -27,7 +35,7 @@ type resolution struct {
 	warnings []error
 }
 
-// resolveNames sets what a manifest declares in this cluster.
+// resolveNames fills m.declared with the resources of m.written under their stored names.
 func (t Target) resolveNames(ctx context.Context, m *Manifest) error {
 	x := &resolution{Target: t, upcoming: map[string]tenant.Prefix{}, listed: map[Kind]resources{}}
 	for i, r := range m.written.of(Tenant) {
@@ -95,7 +103,8 @@ func (x *resolution) isStored(ctx context.Context, written *resource) (bool, err
 	return found != nil, err
 }
 
-// resource resolves one resource. What the cluster has under the written names keeps its meaning.
+// resource resolves the names of one resource. If the cluster has a resource under the written names themselves, it returns the
+// resource as it is written.
 func (x *resolution) resource(ctx context.Context, written *resource) (*resource, error) {
 	ctx, cancel := context.WithTimeout(ctx, x.Timeout)
 	defer cancel()
@@ -133,6 +142,7 @@ func (x *resolution) resource(ctx context.Context, written *resource) (*resource
 	return r, refusal
 }
 
+// name resolves one name, also that of a tenant which the files have yet to create. A user who really has the written name keeps it.
 func (x *resolution) name(ctx context.Context, at Place, kind tenantname.Kind, written string) (string, error) {
 	owner := tenantname.TenantIn(written)
 	d, err := x.Admin.DirectoryFor(ctx, written)
@@ -160,7 +170,8 @@ func (x *resolution) name(ctx context.Context, at Place, kind tenantname.Kind, w
 	return meant, refusal
 }
 
-// tenant leaves the lists of principals to the controller, and only finds out whether they mean what the tenant has already.
+// tenant handles a tenant's lists of principals, which the controller resolves itself when they are set. If a written list means the
+// same as the stored one, it is replaced by that, so that the plan shows no change.
 func (x *resolution) tenant(ctx context.Context, written *resource) (*resource, error) {
 	r := written.clone()
 	for key, resolver := range map[string]tenantname.Resolver{

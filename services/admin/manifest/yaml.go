@@ -185,6 +185,8 @@ func (r *reader) entries(n *yaml.Node, what string) iter.Seq[entry] {
 	return func(yield func(entry) bool) { r.merge(n, what, 0, map[string]bool{}, yield) }
 }
 
+// merge yields the entries of a mapping whose names are not in seen, and then those of the mappings that it merges. It returns false to
+// end the whole walk.
 func (r *reader) merge(n *yaml.Node, what string, depth int, seen map[string]bool, yield func(entry) bool) bool {
 	mapping := resolve(n)
 	switch {

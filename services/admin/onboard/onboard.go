@@ -100,6 +100,8 @@ func Prepare(ctx context.Context, admin *kafkaadmin.Admin, r Request) (*Plan, er
 	return cluster{tenants.Rows, credentials, listeners}.plan(r)
 }
 
+// plan decides whether the request creates the tenant or completes an existing one. It adds the user to the tenant's super users, and
+// chooses the listener for the user's clients.
 func (c cluster) plan(r Request) (*Plan, error) {
 	p := &Plan{request: r, action: tenant.Create}
 	login := tenant.LoginName(r.Tenant, r.User)

@@ -17,8 +17,12 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 )
 
-// bookmark is how far a copy has come. It is committed in the transactions that write the records, as the metadata of a group's
-// offset. The offset itself is -1, and belongs to a topic of the target cluster, where the source may not exist.
+// A copy of records must be able to go on after an interruption, without duplicates. So it stores its progress, the bookmark, in the
+// same transaction as the records. The only state that a transaction can carry beside records is a group's offset, so the bookmark is
+// JSON in the metadata of such an offset. That metadata is small, so a source with many partitions takes several groups.
+
+// bookmark is how far a copy has come. The offset that carries it is -1, and belongs to partition 0 of a topic in the target cluster,
+// where the source topic may not exist.
 type bookmark struct {
 	Placement Placement `json:"placement"`
 	// Next has the next offset of each of the source's partitions.
@@ -40,7 +44,7 @@ type choice struct {
 // These keep the metadata within the default of offset.metadata.max.bytes.
 const offsetsPerGroup, maxChoiceBytes = 70, 1000
 
-// shelf is where a copy keeps its bookmark.
+// shelf is where a copy keeps its bookmark: the groups, and the topic whose offset they commit.
 type shelf struct {
 	client *kgo.Client
 	// id is the transactional id, and the name of the first group.

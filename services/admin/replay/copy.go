@@ -16,6 +16,10 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
+// This file carries out a Plan to copy records. It writes them in short transactions, each of which also stores the bookmark: the next
+// offset to read in each partition of the source. So a copy that is killed and run again sends each record exactly once. All runs of
+// one copy share a transactional id, by which a new run fences the earlier ones.
+
 const (
 	// A transaction ends after this time or size. That bounds what a crash leaves to be aborted, and how long readers wait.
 	transactionTime  = time.Second
@@ -141,7 +145,7 @@ func (p *Plan) newCopier(ctx context.Context) (*copier, error) {
 	return c, nil
 }
 
-// advance notes that of the offsets before, only those in left remain.
+// advance updates c.next after a scan. before has the offsets that the scan was to read, and left those that it has not reached.
 func (c *copier) advance(before, left browse.Cursor) {
 	for _, span := range before {
 		c.next[span.Partition] = span.End
@@ -159,6 +163,8 @@ func (c *copier) room() error {
 	return nil
 }
 
+// send adds a record to the open transaction, and begins one if needed. It flushes first if the record would make its partition's batch
+// too large for the topic.
 func (c *copier) send(ctx context.Context, r *kgo.Record) error {
 	if err := c.room(); err != nil {
 		return err

@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A cluster usually accepts any bytes, but a topic's consumers expect one encoding. This file finds the keys and values that would
+// break them, each of which is a Misfit. It judges by the topic's subject in the schema registry, and where that does not decide, by
+// the topic's newest records.
+
 // newestRecords is how many records show what a topic's consumers are used to.
 const newestRecords = 20
 
@@ -41,7 +45,9 @@ func (f *Fit) CheckSchemas(ctx context.Context, r *kgo.Record) (misfits []Misfit
 	return misfits
 }
 
-// unreadable compares an encoded part with the topic's subject, and with its newest records where that does not decide.
+// unreadable says why the consumers may fail on a key or value that names a schema, or returns "". Without a subject, that is so if
+// none of the newest records names one. With a subject, the part must fit it, and be a Protobuf message that the newest records have
+// too.
 func (f *Fit) unreadable(ctx context.Context, r *kgo.Record, part browse.Part, subject string) string {
 	schemas := f.schemasOf(part)
 	if subject == "" {
