@@ -79,11 +79,13 @@ func usersSet(f *pflag.FlagSet) session.Command {
 const ownPassword = "this command logs in as that user, so its settings will need the new password too; " +
 	"for a folder of 'chancery init', see 'chancery runbook lost-password'"
 
-// errOwnUser covers every way to lock the last administrator out, since any other user that may delete one may create it again.
+// errOwnUser asks before a command deletes the user that it logs in as. That is the only way to lock out the last administrator:
+// whoever may delete another user may also create that user again.
 var errOwnUser = errors.New("this command logs in as a user that it deletes; unless another user may set passwords, " +
 	"only the operator can let anybody back in: see 'chancery runbook lost-password'")
 
-// isOwnUser takes a name as it was written. A tenant's users log in with their tenant, but name each other without it.
+// isOwnUser reports whether a name, as it was written, is that of the user whom the command logs in as. A tenant's users log in with
+// their tenant, but name each other without it.
 func isOwnUser(s *session.Session, written string) bool {
 	own := s.Target.User()
 	user := strings.TrimPrefix(written, "User:")
@@ -120,7 +122,8 @@ func revokePassword(ctx context.Context, s *session.Session, written, password s
 	return s.Done("USER", "set", nil, user)
 }
 
-// precheckServed fails in a dry run if another cluster serves a user's tenant.
+// precheckServed fails in a dry run if another cluster serves a user's tenant, so that the change must be made there. revokes says that
+// the change only takes access away, which a fenced tenant still accepts.
 func precheckServed(ctx context.Context, s *session.Session, user string, revokes bool) error {
 	if !s.DryRun {
 		return nil
@@ -141,7 +144,8 @@ func precheckUser(ctx context.Context, s *session.Session, user string) error {
 	return s.HandlePrecheck(s.Admin.PrecheckGrowth(ctx, growth, nil))
 }
 
-// warnOfNamesakes finds those who are really called @acme/alice. A command means the tenant's user by that name, but a login means them.
+// warnOfNamesakes warns if a tenant's user, such as @acme/alice, has a namesake: a user who literally has that whole name. A command
+// means the tenant's user by the name, but a login means the namesake.
 func warnOfNamesakes(ctx context.Context, s *session.Session, users []string) {
 	for _, user := range users {
 		login := tenantname.Name(user).Show(s.ShownTenants)

@@ -20,6 +20,8 @@ import (
 // maxReportRows keeps the worst rows of each report.
 const maxReportRows = 1000
 
+// part runs one request in the background, and stores its answer as cluster/NAME.json. A report that the cluster does not have is left
+// out without an error.
 func part[T any](ctx context.Context, c *collector, name string, get func(context.Context) (T, error)) {
 	c.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
@@ -30,7 +32,8 @@ func part[T any](ctx context.Context, c *collector, name string, get func(contex
 	})
 }
 
-// controllerPart has connections of its own. Without a quorum its request hangs, and would hold up those behind it.
+// controllerPart is part for a request that the controller answers. It has connections of its own, because without a quorum the request
+// hangs, and would hold up those behind it.
 func controllerPart[T any](ctx context.Context, c *collector, shared *kafkaadmin.Admin, name string, get func(*kafkaadmin.Admin, context.Context) (T, error)) {
 	part(ctx, c, name, func(ctx context.Context) (any, error) {
 		client, err := kgo.NewClient(shared.Client().Opts()...)

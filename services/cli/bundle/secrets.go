@@ -12,6 +12,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/jaas"
 )
 
+// A bundle is sent to other people, so it must have no secrets. The first line of defense is disclose, which shows a setting's value
+// only if its key is known to be harmless. The second is the scrubber, which searches logs and error messages for known secrets, and
+// for text that looks like one.
+
 const hidden = "[hidden]"
 
 // harmlessKeys are the settings of type text whose values a bundle shows. A key that is added later is hidden until it is listed.

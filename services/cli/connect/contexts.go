@@ -95,6 +95,8 @@ func (c *Contexts) Save() error {
 // Load returns the context's properties.
 func (c Context) Load() (Properties, error) { return c.load(true) }
 
+// load reads the properties file, and lays the context's own settings over it. If the file is a .env file, variablesNameServer lets its
+// variables name the bootstrap servers too.
 func (c Context) load(variablesNameServer bool) (Properties, error) {
 	var sets []string
 	for key, value := range c.Properties {
@@ -139,6 +141,7 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 		return Target{}, err
 	}
 	t.Given = given
+	// checkServerKey looks among the suspects for a key that was meant to name the server, and would be ignored.
 	suspects := given
 	if name != "" && bootstrap(given) == "" && bootstrap(t.Properties) != "" {
 		suspects = flags.Properties // An application's file may have any address, but -X is typed to override the context.
@@ -149,6 +152,8 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 	return t, nil
 }
 
+// overlay chooses the cluster, and lays the given properties over its context, if one applies. The first of these wins: the named
+// context, a server among the given properties, CHANCERY_BOOTSTRAP_SERVER, the current context.
 func overlay(given Properties, name string, getenv func(string) string) (Target, error) {
 	if server := getenv("CHANCERY_BOOTSTRAP_SERVER"); name == "" && bootstrap(given) == "" && server != "" {
 		given[bootstrapKey] = server

@@ -69,6 +69,8 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	return conn, nil
 }
 
+// watch runs until the server has sent something on a new connection. Each time its patience runs out, it tries other connections, and
+// gives this one up if they show that waiting is in vain.
 func (d *dialer) watch(c *watchedConn, address string) {
 	d.mu.Lock()
 	patience := firstPatience << min(d.givenUp[address], 10)
@@ -83,8 +85,9 @@ func (d *dialer) watch(c *watchedConn, address string) {
 	}
 }
 
-// askAround returns a reason to give up a connection to address, if there is one. It asks the same address too, because a load
-// balancer may choose another server.
+// askAround greets all seeds on new connections, and returns a reason to give up the silent connection to address: ErrSilent if a Kafka
+// server answers, and ErrHTTP if the address is an HTTP port. It greets that address too, because a load balancer may choose another
+// server.
 func (d *dialer) askAround(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, firstPatience)
 	defer cancel()
@@ -158,7 +161,8 @@ func (d *dialer) greet(ctx context.Context, address string) (string, error) {
 	return string(start[:]), err
 }
 
-// watchedConn is a connection whose silence ends with the server's first bytes, or when the dialer gives it up.
+// watchedConn is a connection that the dialer may give up. The context silence lasts until the first read returns or the connection is
+// closed, or else until the dialer gives it up. Only in that last case does it have a cause of its own.
 type watchedConn struct {
 	net.Conn
 	silence context.Context

@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/services/cluster/config"
 )
 
+// People often have a cluster's address and credentials in an application's .env file, with variables such as KAFKA_BOOTSTRAP_SERVERS.
+// This file lets --command-config take such a file, by translating its variables into Kafka's properties.
+
 var (
 	// assignment matches a variable of a .env file with its value: in double quotes, in single quotes, or up to the end of the line.
 	assignment = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([A-Z][A-Z0-9_]*)[ \t]*=[ \t]*` +
@@ -43,9 +46,11 @@ func propertyOf(variable string) string {
 	return ""
 }
 
-// translateVariables replaces the variables among a file's properties by the properties that they stand for. A file that also has the
-// properties of a connection is no .env file, and stays as it is. One that is set under its own name wins.
-// It parses the file again, because a backslash and a quote mean other things there than in properties.
+// translateVariables replaces the variables in p, which was read from file, by the properties that they stand for. A file that also has
+// the properties of a connection is no .env file, and stays as it is. A property that is set under its own name wins over a variable.
+// Without withServer, the variables that name servers are passed over.
+//
+// It parses the file again, because a backslash and a quote mean other things in a .env file than in properties.
 func translateVariables(p Properties, path string, file []byte, withServer bool) error {
 	variables := map[string]string{}
 	for key := range p {

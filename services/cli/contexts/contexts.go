@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/operations/adminclient"
 )
 
+// A context is a saved way to reach a cluster, under a name: its address, its login, and perhaps the certificate for its admin ports.
+// The commands in this file list and edit the contexts in the user's config file. They talk to no cluster.
+
 func contextsUse(*pflag.FlagSet) session.Command {
 	return editContexts(session.Command{Use: "use NAME", Short: "Make a context the current one", Examples: []string{"contexts use prod"}},
 		"current", func(_ *session.Session, all *connect.Contexts, name string) error {
@@ -143,7 +146,8 @@ func contextsSet(f *pflag.FlagSet) session.Command {
 	})
 }
 
-// setAdminAccess comes before the other flags, which override what a folder has.
+// setAdminAccess applies the flags about admin ports to a context. It runs before the other flags are applied, so that those override
+// what the folder of --dir has.
 func setAdminAccess(c *connect.Context, given connect.AdminAccess, changed func(flag string) bool) error {
 	switch {
 	case given.Dir != "":
@@ -187,6 +191,8 @@ func absolute(path string) string {
 	return cmp.Or(abs, path)
 }
 
+// editContexts completes a command that loads the contexts, edits the one that its argument names, and saves them. status is the word
+// that it then prints.
 func editContexts(spec session.Command, status string, edit func(s *session.Session, all *connect.Contexts, name string) error) session.Command {
 	spec.Local = true
 	spec.Complete = session.ContextNames

@@ -131,6 +131,8 @@ func sharedFlags(root *cobra.Command) *pflag.FlagSet {
 	return shared
 }
 
+// reference returns the Markdown page of all commands. Each flag is described once: at the top if many commands share it, and otherwise
+// at the first command that has it, to which the later ones refer.
 func reference(root *cobra.Command) string {
 	escape := strings.NewReplacer("*", `\*`, "<", `\<`, "|", `\|`, "__", `\_\_`).Replace
 	var b strings.Builder

@@ -16,6 +16,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A command that judges mirrors, as before a promotion, sees only those that exist here. The source may have a topic or a partition
+// that the link has not found yet, or that it cannot mirror, and that would silently stay behind. This file checks that the mirrors
+// cover all that their links select.
+//
+// A link reads its source's list of topics again and again, and each such reading is a round. Only a fresh round counts, which is one
+// that began after the command's first check. What the mirrors lack is pending if waiting will bring it, and otherwise a gap.
+
 // settleTime is how long an obstacle must last to count. A topic that was just created has no leaders or configs at first.
 const settleTime = 2 * time.Second
 
@@ -45,12 +52,13 @@ func leftOutSentence(link string, tenants []report.SelectedTenant, topics []repo
 	return ""
 }
 
-// await returns the mirrors once nothing more is to come.
+// await returns the mirrors once nothing is pending. The caller must then look at c.gap.
 func (c *coverage) await(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
 	return c.scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) { return c.check(ctx, s, mirrors), nil })
 }
 
-// check says what is still to come.
+// check compares the mirrors with the last round of each link. It returns a sentence about something that is still to come, or "", and
+// sets c.gap.
 func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) (pending string) {
 	c.since = cmp.Or(c.since, time.Now())
 	c.gap = nil
@@ -68,6 +76,7 @@ func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafk
 		lack, lasting := c.lack(r, mirrors, fresh)
 		switch {
 		case lack == "":
+		// It is a gap if it needs the operator and has outlasted settleTime, or if no fresh round has come in time.
 		case lasting && waited >= settleTime, !fresh && waited >= s.Timeout:
 			c.gap = errors.Join(c.gap, errors.New(lack))
 			c.unread = c.unread || !fresh
@@ -81,6 +90,7 @@ func (c *coverage) check(ctx context.Context, s *session.Session, mirrors []kafk
 // lack says what the mirrors lack of a round's topics, and whether that needs the operator. A fresh round began after c.since.
 func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool) (lack string, lasting bool) {
 	own := map[string]kafkaadmin.Mirror{}
+	// runs means that the link still copies at least one of its topics, own.
 	runs := false
 	for _, m := range mirrors {
 		if m.Link == r.Link {
@@ -103,7 +113,8 @@ func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool)
 			return fmt.Sprintf("topic %q has partitions that are not here yet", t.Topic), false
 		}
 	}
-	// A pattern stands for mirrors, and so is the way to do without the topics that cannot become one. A whole tenant needs all of its own.
+	// A pattern such as 'orders*' matches only mirrors, so a user can name the topics that way to do without those that cannot become
+	// one. That does not hold for a tenant that is copied as a whole, which needs all its topics.
 	isCopied := lists.Index(r.Tenants, func(t report.SelectedTenant) (tenant.Prefix, bool) { return t.Prefix, t.Skipped == "" })
 	leftOut := slices.DeleteFunc(leftOutOf(selected), func(t report.SourceTopic) bool {
 		isOfWhole := c.scope.isWhole() && isCopied[tenant.PrefixOf(t.Topic)]

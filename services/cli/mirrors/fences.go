@@ -19,10 +19,17 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A promotion makes a mirror writable. Before that, the source's topic must be fenced, which means that it takes no more writes: a
+// record that is written there later would stay behind. A Chancery fences its own topics when the link asks it to. Any other Kafka can
+// be fenced only by an ACL that denies all writes, which the link may be unable to add. This file decides which topics get such an ACL,
+// and refuses a promotion that cannot stop the writers.
+
 // fencing decides how a promotion stops the writers of a source that is no Chancery.
 type fencing struct {
+	// fence and unfenced are the flags of those names.
 	fence, unfenced bool
-	// byACL has the topics whose promotion asks for an ACL. One that is held adds it only when it is released.
+	// byACL has the topics whose promotion asks for an ACL. A promotion that --hold keeps from ending adds the ACL only when it is
+	// released.
 	byACL map[string]bool
 	// fenced are the topics that get an ACL by this command.
 	fenced []string
@@ -33,13 +40,16 @@ func (n *fencing) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.unfenced, "unfenced", false, "also promote topics whose source cannot be fenced; you see to it that their writers stop")
 }
 
-// plan finds the topics that get an ACL. A promotion that cannot stop its writers does not begin without the operator's word. One
-// that has begun goes on, because its clients wait.
+// plan finds the topics that get an ACL; hold is the flag --hold. If a source cannot be fenced, a new promotion begins only with
+// --unfenced or --fence=false, or with --fence, which waits for the ACL. A promotion that has already begun goes on with a warning,
+// because its clients are waiting.
 func (n *fencing) plan(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, hold bool) error {
 	if n.fence && n.unfenced {
 		return session.Usagef("--fence and --unfenced exclude each other")
 	}
 	open := lists.Filter(mirrors, func(m kafkaadmin.Mirror) bool { return m.IsMirror() })
+	// The source is asked about the mirrors whose promotion has not begun, and about the held ones without a fence that this command
+	// releases.
 	due := lists.Filter(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() || m.Hold && !hold && !m.Fence })
 	step, cancel := s.Step(ctx)
 	defer cancel()
@@ -50,6 +60,7 @@ func (n *fencing) plan(ctx context.Context, s *session.Session, mirrors []kafkaa
 	var unfenced []kafkaadmin.Mirror
 	for _, m := range open {
 		f := fencings[m.Name]
+		// A topic gets an ACL if its promotion has begun with one, if --fence demands it, or by default if the source allows it.
 		n.byACL[m.Name] = m.Fence || n.fence || !isChosen && f.ByACL
 		refusals = append(refusals, f.Refusal)
 		switch {
@@ -86,8 +97,8 @@ func (n *fencing) note(s *session.Session) {
 		"chancery acls delete --deny --principal 'User:*' --operation write --topic %s --execute", phrase.Count(len(n.fenced), "topic"), shell.Word(topic))
 }
 
-// checkNoChain refuses to begin the promotion of a tenant whose source is a standby. It would wait until that is promoted, and then
-// fence it at once.
+// checkNoChain refuses to begin the promotion of a tenant whose source is itself only a standby of a third cluster. The promotion would
+// wait until the source's copy is promoted, and then fence it at once.
 func (n *ending) checkNoChain(ctx context.Context, s *session.Session) error {
 	tenants := lists.Filter(n.copied(), func(t report.MirroredTenant) bool { return t.Is(mirror.Mirroring) })
 	if len(tenants) == 0 {

@@ -17,6 +17,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// This file has 'mirrors resync', and what it shares with 'mirrors reverse'. Both make local logs fit those of a link's source, and may
+// drop records to do so. A resync repairs mirrors that have stopped. A reversal turns the topics of an old primary into mirrors of the
+// cluster that has taken over.
+
 const repairColumns = "DROPPED counts the offsets that are removed here, beginning at FROM-OFFSET. SKIPPED counts those that neither side has,\n" +
 	"and TO-COPY those that the source has beyond them. "
 
@@ -31,7 +35,9 @@ func (r *repairing) flags(f *pflag.FlagSet) {
 	f.BoolVar(&r.discard, "discard", false, "do not save the dropped records")
 }
 
-// run carries plans out. Those of a tenant that has one of the changes become parts of that.
+// run shows the plans, and with --execute carries them out: it has the cluster validate them, saves the records that will be dropped,
+// and only then sends the changes. tenants has the changes of whole tenants. The plan for a topic of such a tenant is sent as a part of
+// the tenant's change.
 func (r *repairing) run(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan, tenants []mirror.Change) error {
 	repairs := lists.Flat(plans, func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs })
 	change := func(validateOnly bool) error {

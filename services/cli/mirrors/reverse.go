@@ -23,7 +23,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// reversal turns topics and whole tenants into mirrors. A tenant that cannot be reversed holds back no other.
+// reversal is the command 'mirrors reverse'. After a promotion or a failover, another cluster is the primary of some topics or whole
+// tenants. The command runs on the old primary, and turns them into mirrors of the new one, which is the link's source. For that it
+// fences them, so that they take no more writes, and drops the records that the new primary never got. A tenant that cannot be reversed
+// holds back no other.
 type reversal struct {
 	repairing
 	scope mirrorScope
@@ -59,11 +62,14 @@ func mirrorsReverse(f *pflag.FlagSet) session.Command {
 	}
 }
 
+// run plans twice. The first plan is made while producers can still write, so it only shows that the topics can be reversed, before
+// anybody is disturbed. Then the topics are fenced, and the second plan is the one that is carried out. A preview ends after the first
+// plan. If all is fenced already, the first plan is final.
 func (r *reversal) run(ctx context.Context, s *session.Session) error {
 	if err := r.choose(ctx, s); err != nil {
 		return err
 	}
-	// What is planned while producers can still write only shows that the topics can be reversed.
+	// If all is fenced already, fencing it again disturbs nobody, and waits for the open transactions.
 	isFenced := s.Execute && r.isFenced(ctx, s)
 	if isFenced {
 		if err := r.fence(ctx, s); err != nil {
@@ -120,6 +126,7 @@ func (r *reversal) choose(ctx context.Context, s *session.Session) error {
 		names, err = s.OrdinaryTopics(step)()
 	} else {
 		var found session.Found
+		// The patterns are the named topics, or "*" if none is named.
 		found, err = s.FindTopics(step, append(slices.Clone(r.scope.topics), "*")[:max(len(r.scope.topics), 1)]...)
 		names = found.Names
 	}
@@ -159,7 +166,8 @@ func (r *reversal) chooseTakenOver(ctx context.Context, s *session.Session) erro
 	return err
 }
 
-// freshRound returns a round of a link that has begun after the call.
+// freshRound waits until a link has read its source's topics and tenants anew, and returns that reading, which is called a round. A
+// round that began before the call might not show a promotion that has just ended.
 func freshRound(ctx context.Context, s *session.Session, link string) (report.Round, error) {
 	began := time.Now()
 	for {
@@ -181,7 +189,8 @@ func freshRound(ctx context.Context, s *session.Session, link string) (report.Ro
 	}
 }
 
-// isFenced reports whether all of it is about tenants that are fenced already, as the new primary's link leaves them.
+// isFenced reports whether everything to be reversed belongs to tenants that are fenced already. The new primary's link leaves a tenant
+// so after its promotion.
 func (r *reversal) isFenced(ctx context.Context, s *session.Session) bool {
 	all := mirrorScope{tenant: r.scope.tenant}
 	states, _ := all.readTenants(ctx, s) // Without them it only takes longer.
@@ -205,7 +214,9 @@ func (r *reversal) compare(ctx context.Context, s *session.Session) (map[string]
 	return plans, errs
 }
 
-// plan compares the topics with the source's. It takes out the tenants for which that fails, and their topics that the source lacks.
+// plan compares the topics with the source's. If that fails for a tenant's topic, the whole tenant is taken out of the reversal and
+// noted in r.failures. A tenant's topic that the source merely lacks is left out with a warning. A failure of any other topic is the
+// error.
 func (r *reversal) plan(ctx context.Context, s *session.Session) ([]kafkaadmin.RepairPlan, error) {
 	plans, errs := r.compare(ctx, s)
 	if ctx.Err() != nil {

@@ -19,20 +19,23 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// mirrorScope is the topics and the whole tenants that a command is about: those named, of one tenant, of one link or of all.
+// mirrorScope is what a mirrors command is about: the named topics, those of one tenant or one link, or all. A link can copy a tenant
+// as a whole, with its users and settings, and such a tenant has a state of its own. Unless single topics are named, the scope includes
+// these whole tenants.
 type mirrorScope struct {
 	link, tenant string
 	topics       []string
-	// shown is for the patterns among the topics. prefix is the tenant's.
+	// shown lets the patterns among the topics match names as people read them. prefix is that of the tenant in --tenant.
 	shown  *tenantname.Tenants
 	prefix tenant.Prefix
-	// only, if set, has the topics with which the command has begun.
+	// only, if set, confines the scope to the topics with which the command has begun.
 	only map[string]bool
 	// whole has the tenants with a state, as find has seen them.
 	whole []report.MirroredTenant
 }
 
-// command adds --link and --tenant to a command. One that changes topics wants them named, or one of those.
+// command adds --link and --tenant to a command, and fills in the scope before it runs. With changes, the command refuses to run
+// without topics or one of those flags, so that it never changes everything by default.
 func (m *mirrorScope) command(f *pflag.FlagSet, changes bool, spec session.Command) session.Command {
 	f.StringVar(&m.link, "link", "", "the topics and tenants of the link `NAME`")
 	f.StringVar(&m.tenant, "tenant", "", "only the tenant `NAME`")
@@ -77,7 +80,7 @@ func (m *mirrorScope) read(ctx context.Context, s *session.Session) (mirrors []k
 	return session.Matching(s.ShownTenants, mirrors, m.topics, mirrorName), gaps, err
 }
 
-// readTenants is read for the whole tenants.
+// readTenants returns the whole tenants of the scope as they are now.
 func (m *mirrorScope) readTenants(ctx context.Context, s *session.Session) ([]report.MirroredTenant, error) {
 	if !m.isWhole() {
 		return nil, nil
@@ -87,7 +90,7 @@ func (m *mirrorScope) readTenants(ctx context.Context, s *session.Session) ([]re
 	return s.Admin.MirroredTenants(ctx, m.link, m.tenant)
 }
 
-// find is read for the start of a command: a name that stands for nothing is an error. It also sets the whole tenants.
+// find reads the topics at the start of a command. Unlike read, it fails for a name that stands for nothing. It also sets m.whole.
 func (m *mirrorScope) find(ctx context.Context, s *session.Session) ([]kafkaadmin.Mirror, error) {
 	mirrors, gaps, err := m.read(ctx, s)
 	if err != nil {
@@ -152,7 +155,8 @@ func (m *mirrorScope) warnLeftOut(ctx context.Context, s *session.Session, mirro
 // mirrorPoll is short, because clients wait while a mirror ends.
 const mirrorPoll = 200 * time.Millisecond
 
-// await reads the topics until pending has nothing more to say of them. It outlasts a gateway's or a controller's restart.
+// await reads the topics again and again until pending returns "". Any other text says what the command waits for, and is shown as
+// progress. Reads may fail for up to s.Timeout, so the wait outlasts the restart of a gateway or a controller.
 func (m *mirrorScope) await(ctx context.Context, s *session.Session, pending func([]kafkaadmin.Mirror) (string, error)) ([]kafkaadmin.Mirror, error) {
 	bar := s.Progress()
 	answered := time.Now()

@@ -19,9 +19,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-// This file saves the records that a resync or a reversal takes from readers.
+// A resync or a reversal cuts a local log back to where it agrees with the source's. The committed records that readers lose by that
+// may exist nowhere else, so this file first saves them to a file that 'chancery produce' can read.
 
-// lostSpans are the offsets among which those records are.
+// lostSpans returns, for each partition that loses records, the range of offsets in which they lie.
 func lostSpans(p *kafkaadmin.RepairPlan) browse.Cursor {
 	return lists.Pick(p.Repairs, func(r kafkaadmin.Repair) (browse.Span, bool) {
 		return browse.Span{Partition: r.Partition, Next: r.LostFrom(), End: r.DropTo}, r.LosesAny()
@@ -76,6 +77,8 @@ func createNew(path string) (*os.File, error) {
 	return f, err
 }
 
+// saveDropped writes the records that the plans will drop to a new file, and syncs it. After a failure it removes the file, so that
+// nobody takes it for complete.
 func (r *repairing) saveDropped(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) (err error) {
 	plans = withLosses(plans)
 	if r.discard || len(plans) == 0 {

@@ -18,7 +18,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// This file has what the commands do and say about whole tenants.
+// This file has what the commands do and say about whole tenants, which a link copies with their topics, users and settings. An ending
+// is a promotion or a failover, after which this cluster serves the tenant.
 
 func tenantTable(tenants []report.MirroredTenant) output.Table {
 	return output.TableOf(tenants, "TENANT LINK STATUS | SINCE", func(t report.MirroredTenant) output.Row {
@@ -39,7 +40,8 @@ func changesOf(tenants []report.MirroredTenant, like mirror.Change) []mirror.Cha
 	})
 }
 
-// awaitTenants waits until the tenants whose end was asked for have ended, or only until that has begun.
+// awaitTenants waits until this cluster has taken over the tenants in asked. With --no-wait or --hold, it waits only until their
+// promotion has begun.
 func (n *ending) awaitTenants(ctx context.Context, s *session.Session, asked []report.MirroredTenant) error {
 	isAsked := lists.Index(asked, func(t report.MirroredTenant) (tenant.Prefix, bool) { return t.Prefix, true })
 	bar := s.Progress()
@@ -86,7 +88,8 @@ func waitOf(t report.MirroredTenant) tenantname.Message {
 	return tenantname.Message("tenant " + t.Name + " waits for " + t.WaitsFor)
 }
 
-// warnOfLeftBehind names the users and the parts of tenants that would not be here after an ending.
+// warnOfLeftBehind names the users and the parts of tenants that would not be here after an ending. running has the links that still
+// mirror single topics. Those copy no passwords, so the users of the two clusters may differ.
 func (n *ending) warnOfLeftBehind(s *session.Session, links []report.MirrorLink, running map[string]bool) {
 	inScope := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return "@" + t.Name, true })
 	isLive := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return t.Name, !t.SourceDeleted })

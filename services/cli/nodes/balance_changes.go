@@ -21,6 +21,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file has the commands that move replicas toward a goal: an empty node, an even load, or another replication factor. Each states
+// its goal as a balance.Change. If the cluster has Chancery's balancer, that gets the change and makes the moves. Otherwise the same
+// planner runs here, and the command starts ordinary reassignments. A movePlan has its change set only in the first case.
+
 func nodesDrain(f *pflag.FlagSet) session.Command {
 	var change balance.Change
 	f.BoolVar(&change.AllowFewerRacks, "allow-fewer-racks", false, "even if partitions are then on fewer racks")
@@ -111,7 +115,7 @@ func SetReplicasOfTopics(f *pflag.FlagSet) session.Command {
 	})
 }
 
-// changeBalancer only lets the balancer imagine the change in a dry run.
+// changeBalancer sends a change to the balancer. In a dry run it only asks for a preview, and returns its refusal.
 func changeBalancer(ctx context.Context, s *session.Session, change balance.Change) (balance.Status, error) {
 	if !s.DryRun {
 		return s.Admin.ChangeBalancer(ctx, change)
@@ -127,7 +131,8 @@ func replicasChange(topics []string, n int) balance.Change {
 	return balance.Change{Replicas: lists.Index(topics, func(topic string) (string, int) { return topic, n })}
 }
 
-// planChange leaves a change to the balancer if there is one. That knows only whole topics.
+// planChange returns the moves that a change needs. It asks the balancer for them, unless there is none, or single partitions are
+// selected: the balancer takes only whole topics.
 func planChange(ctx context.Context, s *session.Session, change balance.Change, selections ...kafkaadmin.Selection) (plan movePlan, err error) {
 	status, err := s.Admin.Balancer(ctx, &balance.Preview{Change: change}, 0)
 	switch {

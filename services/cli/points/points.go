@@ -25,6 +25,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file has the commands of 'chancery recovery'. A recovery point is a state of the whole cluster that tiering writes into the
+// bucket at intervals, and from which a topic or the cluster can be restored. A point is atomic if it tears no transaction.
+//
+// A cluster that was restored from a point does not yet own the bucket, and deletes nothing, because it may be only a drill beside the
+// original. 'recovery confirm' makes it the original's successor.
+
 // pointTime shows a recovery point's time with its milliseconds, so that it selects that one when it is pasted.
 func pointTime(t time.Time) string {
 	if t.IsZero() {
@@ -33,7 +39,7 @@ func pointTime(t time.Time) string {
 	return t.Local().Format("2006-01-02T15:04:05.000Z07:00")
 }
 
-// recoveryState waits for a tiering instance that is starting.
+// recoveryState returns the state of the recovery points. It waits for a tiering instance that is starting.
 func recoveryState(ctx context.Context, s *session.Session) (report.RecoveryState, error) {
 	for {
 		result, err := report.Recovery.Get(ctx, s.Client, report.Query{})
@@ -52,7 +58,7 @@ func recoveryState(ctx context.Context, s *session.Session) (report.RecoveryStat
 	}
 }
 
-// checkedRecovery adds the check of the remote segments, to which recovery points refer, to the state of those.
+// checkedRecovery is the state of the recovery points, together with tiering's check of the remote segments that they refer to.
 type checkedRecovery struct {
 	report.RecoveryState
 	RemoteCheck report.CheckSummary `json:"remote_check,omitzero"`
@@ -156,7 +162,7 @@ func recoveryPurge(*pflag.FlagSet) session.Command {
 	}
 }
 
-// purgeable returns the deleted topics that a purge of a name covers.
+// purgeable returns the deleted topics that a purge of a name covers: the topic of that name, or all topics with that tenant's prefix.
 func purgeable(ctx context.Context, s *session.Session, name string) ([]report.RestorableTopic, error) {
 	topics, err := s.Admin.Restorable(ctx)
 	return lists.Filter(topics, func(t report.RestorableTopic) bool {
@@ -165,7 +171,8 @@ func purgeable(ctx context.Context, s *session.Session, name string) ([]report.R
 	}), err
 }
 
-// Purge returns when no recovery point has the records any more, or when the store refuses to remove some.
+// Purge has the records of deleted topics or tenants removed from all recovery points. It returns when no point has them any more, or
+// when the store refuses to remove some.
 func Purge(ctx context.Context, s *session.Session, names ...string) error {
 	for _, name := range names {
 		step, cancel := s.Step(ctx)

@@ -27,6 +27,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// 'chancery topics restore' brings a topic back from a recovery point, which is an earlier state of the cluster in the bucket. The
+// command previews and checks the restore, and creates the new topic. The cluster then fills that by itself, so the command only
+// follows the progress, and can be repeated to go on following.
+
 // restoredTopic is the output of topics restore.
 type restoredTopic struct {
 	Executed bool   `json:"executed"`
@@ -39,7 +43,7 @@ type restoredTopic struct {
 // localBytes returns what all replicas will keep on their disks.
 func (t *restoredTopic) localBytes() int64 { return t.Space.LocalBytes * int64(t.Replicas) }
 
-// restoreRisks are those that the user has accepted.
+// restoreRisks has the risks that the user has accepted with --force and --accept-schema-collisions.
 type restoreRisks struct{ noRoom, schemaCollisions bool }
 
 // RestoreTopic defines 'chancery topics restore'.
@@ -123,6 +127,7 @@ func beginRestore(
 	if err != nil {
 		return err
 	}
+	// The command is a repetition if the target exists, and a restore of the same topic has created it.
 	repeated = repeated && earlier.Restore.Topic == from.Topic
 	if !repeated || !at.IsZero() {
 		as := report.ProposedRestore{Topic: out.Topic, Configs: plain}

@@ -20,6 +20,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 )
 
+// A topic policy is a rule that topics must obey when they are created or changed. Its subject is what it limits: the name, the
+// partitions, the replicas or one config. A rule is for the whole cluster, or for one tenant. The commands use Kafka's protocol, or
+// with --admin a gateway's admin port.
+
 // changeRule sets a rule in its stored form, or removes it, and returns the rules afterwards.
 func changeRule(ctx context.Context, s *session.Session, tenant, subject, rule string) (rules []report.TopicRule, err error) {
 	if !s.Port.Used() {

@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// entityFlags declares the flags that say whom a quota is for, and returns the entity that they fill in when they are parsed.
 func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
 	entity := kafkaadmin.QuotaEntity{}
 	for _, flag := range [][2]string{{"user", "a user's `NAME`"}, {"client-id", "a client `ID`"}, {"ip", "an IP `ADDRESS`"}} {
@@ -127,7 +128,7 @@ func quotasSet(f *pflag.FlagSet) session.Command {
 	}
 }
 
-// quotaTotals has a sentence for each quota of which clients can use more than its value.
+// quotaTotals has a sentence for each quota that applies at each gateway by itself, so that clients can use a multiple of its value.
 func quotaTotals(scope report.Scope, values map[string]*float64) (lines []string) {
 	if scope.Gateways < 2 {
 		return nil

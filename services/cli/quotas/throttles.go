@@ -22,6 +22,10 @@ import (
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
+// This file has 'quotas status', which shows whom quotas throttle now, and 'quotas dry-run', which shows whom a proposed quota would
+// have throttled. For that, each gateway keeps a history of its clients' rates in the last hour. Both commands ask through Kafka's
+// protocol, or with --admin the gateways' admin ports.
+
 func clientFlags(f *pflag.FlagSet, user, clientID **string) {
 	f.Func("user", "a user's `NAME`", func(s string) error { *user = &s; return nil })
 	f.Func("client-id", "a client `ID`", func(s string) error { *clientID = &s; return nil })
@@ -98,7 +102,8 @@ func throttleCells(t report.Throttle, names report.Names) output.Row {
 	}
 }
 
-// histories fails unless every gateway answers: a result without some would look harmless.
+// histories returns each gateway's history of the clients that a proposed quota would cover. It fails unless every gateway answers,
+// because the quota would otherwise look more harmless than it is.
 func histories(ctx context.Context, s *session.Session, proposal *report.Proposal) ([]report.History, error) {
 	stored, err := clientquota.Propose(proposal, "")
 	if err != nil {
@@ -161,6 +166,7 @@ func quotasDryRun(f *pflag.FlagSet) session.Command {
 
 func printTrial(s *session.Session, quota string, v clientquota.DryRunResult, names report.Names) error {
 	if s.Port.JSON {
+		// --json prints the fields under their Go names, as the admin port does.
 		type untagged struct {
 			Clients, Gateway                  string
 			PeakRate, OverSeconds, LagSeconds float64

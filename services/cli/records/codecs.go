@@ -145,8 +145,9 @@ func (e *schemaFlags) encode(r *kgo.Record) error {
 	return nil
 }
 
-// quoteDecoded rewrites a line of --input json so that each part with a schema is its JSON as a string. That JSON is the line's
-// decoded_key or decoded_value, or else the part itself. Mistakes are left for ParseJSON to report.
+// quoteDecoded prepares a line of --input json for encoding with a schema. The encoder wants the JSON text of a key or value, so this
+// turns each such part into a string that holds that text: {"value":{"a":1}} becomes {"value":"{\"a\":1}"}. If the line has decoded_key
+// or decoded_value, that is taken instead. Mistakes are left for ParseJSON to report.
 func (e *schemaFlags) quoteDecoded(line []byte) []byte {
 	var object map[string]json.RawMessage
 	if len(e.encoders) == 0 || browse.Decode(line).Format != browse.JSON || json.Unmarshal(line, &object) != nil {

@@ -22,7 +22,10 @@ const (
 	lookaheadRecordBytes = 256
 )
 
-// lookahead checks records against their topic, and the first ones all together before any is sent.
+// lookahead stands between the input of 'chancery produce' and the producer. Records that were saved from another topic may not fit
+// this one: their partitions may not exist, or their timestamps may be past its retention. A failure halfway would leave a part of them
+// sent. So lookahead holds such records back, checks them all together, and then sends all or none. Beyond its bounds, and for plain
+// input, it checks and sends each record by itself.
 type lookahead struct {
 	replayFlags
 	// partition is that of a record whose input names none.
@@ -48,6 +51,8 @@ type numberedRecord struct {
 	*kgo.Record
 }
 
+// add takes the next record. The first record decides whether any are held back: that is so if it has a timestamp or a partition of its
+// own, or with holdsAll. The timer is set from then on.
 func (l *lookahead) add(line int64, r *kgo.Record) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,7 +82,8 @@ func (l *lookahead) add(line int64, r *kgo.Record) error {
 	return l.err
 }
 
-// check leaves a missing key to the cluster, whose refusal has its own advice.
+// check returns why a record should not be sent. An expired one passes if the user has asked to keep the timestamps. Unless records are
+// held back, a missing key is left to the cluster, whose refusal has its own advice.
 func (l *lookahead) check(r *kgo.Record) replay.Trouble {
 	trouble := l.destination.Check(r, time.Now())
 	if trouble == replay.Expired && l.timestamps == timestampsKeep || trouble == replay.NoKey && l.timer == nil {
@@ -126,6 +132,8 @@ func produceRemedy(t replay.Trouble) string {
 	return remedy(t)
 }
 
+// checkHeld checks all held records, and returns one error for each kind of trouble. It also refuses records from a topic with fewer
+// partitions, if this topic's producers would put the same keys into other partitions.
 func (l *lookahead) checkHeld() error {
 	var troubles []replay.Trouble
 	records := map[replay.Trouble]int{}

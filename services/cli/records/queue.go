@@ -15,6 +15,9 @@ import (
 	"chancery.example/chancery.git/services/cli/session"
 )
 
+// This file has 'chancery consume --queue', which reads as a member of a share group. Unlike other reads, that changes something: each
+// record that is fetched is locked for this member, and uses up one of its delivery attempts.
+
 // The values of --ack.
 const (
 	ackAccept  = "accept"
@@ -52,6 +55,8 @@ func consumeQueue(ctx context.Context, s *session.Session, group, ack string, to
 	status := map[string]kgo.AckStatus{ackAccept: kgo.AckAccept, ackRelease: kgo.AckRelease, ackReject: kgo.AckReject}[ack]
 	// A record that is taken and not printed loses one of its delivery attempts, so a fetch must not go beyond the limit.
 	perFetch := cmp.Or(min(q.MaxRecords, queueFetchRecords), queueFetchRecords)
+	// With release there is only one fetch, which takes the whole limit, or one record. With any other limit, records are taken one by
+	// one.
 	if ack == ackRelease {
 		perFetch = min(cmp.Or(q.MaxRecords, 1), queueFetchRecords)
 	} else if q.MaxRecords > 0 {

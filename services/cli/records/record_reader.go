@@ -28,7 +28,8 @@ const (
 // maxInputBytes bounds one line, or all input of --input raw.
 const maxInputBytes = 128 << 20
 
-// recordReader turns input into records.
+// recordReader turns the input of 'chancery produce' into records. With --input lines each line is a value, with json each line is a
+// record as 'consume -o json' prints it, and with raw all input is one value. With auto, the first line decides between lines and json.
 type recordReader struct {
 	replayFlags
 	schemas             schemaFlags
@@ -112,7 +113,8 @@ func (c crReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// record takes ownership of a piece. It returns nil for an empty line, which editors and Enter add by accident.
+// record turns a piece of input into a record, applies the flags to it, and takes ownership of the piece. It returns nil for an empty
+// line of automatic or JSON input, which editors and Enter add by accident.
 func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 	if len(piece) == 0 && p.input == inputAuto {
 		return nil, nil

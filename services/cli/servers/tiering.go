@@ -21,13 +21,18 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 )
 
+// This file declares the subcommands of 'chancery tiering', whose work is in package tieringadmin. Most of them ask the admin ports of
+// the tiering instances. Only one cluster may write to and delete from an object store, and it proves that with a claim in the store.
+// take-over gives a restored cluster that ownership, and unblock lets a cluster delete when the store is too full to take its claim.
+
 const (
 	instancesUsage   = "admin `HOST:PORT` of each tiering instance (admin.listeners)"
 	findingInstances = "A context with the admin certificate finds the instances. Otherwise name them with --admin, and make a change\n" +
 		"on their own machines, or with --keystore."
 )
 
-// askingInstances makes a command ask the admin ports of tiering instances. In a protected context, it confirms what changes reports.
+// askingInstances makes a command ask the admin ports of tiering instances. changes says whether this run will change something, which
+// must be confirmed in a protected context.
 func askingInstances(env session.Env, c *cobra.Command, changes func() bool, run func(context.Context, io.Writer, tieringadmin.Instances) error) *cobra.Command {
 	ports := env.PortCommand(c, session.Tiering, instancesUsage, nil)
 	ports.MayAsk()
@@ -70,6 +75,11 @@ func tieringStatusCommand(env session.Env) *cobra.Command {
 	return c
 }
 
+// tieringStatus chooses whom to ask. The admin ports tell more than the cluster does through Kafka's protocol, but may be out of reach:
+//   - Ports that the user has typed are asked.
+//   - Ports that a context has found are asked if they all answer, and otherwise the cluster is.
+//   - A cluster that the user has named is asked.
+//   - Otherwise this machine's port is asked if it answers, and the default cluster if not.
 func tieringStatus(c *cobra.Command, cluster session.Cluster, ports *session.PortCommand, asJSON bool) error {
 	ctx := c.Context()
 	askCluster := func() error {

@@ -17,7 +17,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-// adminPort is what --admin selects for the commands on tenants and throttling. It needs no Kafka login.
+// adminPort is what --admin selects for the commands on tenants, policies and throttling. Each gateway has an admin port, which speaks
+// HTTP and needs no Kafka login. Those commands can use it in place of Kafka's protocol.
 type adminPort struct {
 	// Ports has no addresses if the command uses Kafka's protocol.
 	Ports
@@ -42,7 +43,8 @@ func (p *adminPort) find(ctx context.Context, s *Session) error {
 	return nil
 }
 
-// choosingPort settles whether a run uses the admin port.
+// choosingPort wraps a command's Run, and first settles whether it uses an admin port. It does so with --admin or --keystore. It also
+// falls back to this machine's port if no cluster is named, and only that port answers.
 func choosingPort(run Runner) Runner {
 	return func(ctx context.Context, s *Session, args []string) error {
 		p := &s.Port
@@ -74,8 +76,8 @@ func choosingPort(run Runner) Runner {
 	}
 }
 
-// onlyAdminPortAnswers keeps command lines working that rely on the local admin port, on a host whose Kafka listener has another
-// port or wants a login.
+// onlyAdminPortAnswers reports whether this machine's admin port is open while the default Kafka address is of no use, because the
+// listener has another port or wants a login.
 func onlyAdminPortAnswers(ctx context.Context, s *Session) bool {
 	port, err := (&net.Dialer{Timeout: connect.DialTimeout}).DialContext(ctx, "tcp", defaultAdminPort)
 	if err != nil {

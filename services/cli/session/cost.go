@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/cli/output"
 )
 
+// The cost of a command is the data that it would destroy: records and committed offsets. This file shows it before the command runs,
+// and asks a person at a terminal for consent where a change cannot be undone.
+
 // CostTimeout bounds the search for a cost, which comes on top of --timeout.
 const CostTimeout = 10 * time.Second
 
@@ -68,7 +71,8 @@ func (s *Session) ConfirmLasting(ctx context.Context, word string) error {
 	return nil
 }
 
-// NoteReadings says how values were read. Empty readings are left out.
+// NoteReadings tells the user how values were understood where that may be a surprise, such as the zone of a date. Empty readings are
+// left out.
 func (s *Session) NoteReadings(readings ...string) {
 	for _, reading := range readings {
 		if reading != "" {

@@ -13,6 +13,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
+// This file has what commands need to fail before they change anything. A dry run is asked for with --dry-run, and fails if the change
+// is known to be refused. A preview is what some commands show without --execute, and only warns of that. A precheck is what the client
+// can predict of the cluster's answer. An objection is the client's own refusal or warning about something that the cluster would
+// accept.
+
 // DryRunNote ends the output of a dry run that has found nothing wrong.
 const DryRunNote = "This is a dry run: nothing was changed."
 

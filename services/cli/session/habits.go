@@ -23,6 +23,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file catches the mistakes that people make on a command line: commands and flags that they know from other Kafka tools, flags
+// that were pasted with typographic dashes, unset shell variables, and misspelled topics. Most only get a better message. Those that
+// would turn a dry run into a real one are refused.
+
 // habitualCommands has our commands for those of Kafka's scripts, rpk and kafkactl.
 var habitualCommands = map[string]string{
 	"topics consume":           "'chancery consume TOPIC'",

@@ -24,8 +24,14 @@ const PatternHelp = "In a name, * and ? are wildcards."
 // IsPattern reports whether a name has a wildcard.
 func IsPattern(name string) bool { return strings.ContainsAny(name, "*?") }
 
-// Wildcards returns a test of whether a stored name matches a pattern. The pattern's beginning says which spelling of a tenant's
-// names it is for, so the tenant's name and the random letters of its prefix count only where they are asked for.
+// Wildcards returns a test of whether a stored name matches a pattern. A tenant's name has three spellings, and the pattern's beginning
+// says which it is for:
+//   - "@acme/*" matches names as people write them.
+//   - "_t4k3x9q-*" matches names as they are stored, with the tenant's prefix.
+//   - "*orders" matches names without their prefix, in any tenant and outside.
+//
+// Any other pattern matches only names outside all tenants. So the tenant's name and the random letters of its prefix never match by
+// accident.
 func Wildcards(tenants *tenantname.Tenants, pattern string) func(stored string) bool {
 	if strings.HasPrefix(pattern, "@") { // The second @ of @@acme/* was dropped when the argument was resolved.
 		pattern = tenantname.Name(pattern).Show(tenants)

@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/services/operations/adminclient"
 )
 
+// Each process has an admin port, which speaks HTTP. This file finds the addresses of those ports and the certificate for them, so that
+// a user with a saved context need not type them. The context may have the addresses. Otherwise the cluster reports them.
+
 const (
 	defaultAdminPort = "127.0.0.1:9644"
 	// autoPorts is the value of --admin that leaves the addresses to the context.
@@ -74,6 +77,7 @@ func (s *Session) FindPorts(ctx context.Context, p *Ports, of ...Service) (fromC
 		return false, err
 	case c.Admin.Keystore == "" && auto:
 		return false, noCertificate(name)
+	// The context has no certificate, or the user has given another one and has not asked for the context.
 	case c.Admin.Keystore == "", p.Keystore != "" && !auto && s.contextName == "":
 		return false, nil
 	}
@@ -126,7 +130,8 @@ func (s *Session) accept(ctx context.Context, certified adminclient.Client, addr
 	return false
 }
 
-// portsOf asks the cluster, which knows who runs now. Controllers are needed when it is down, or before they have joined it.
+// portsOf returns the admin ports of some services. It asks the cluster, which knows who runs now. For controllers it prefers the
+// context's addresses, because they are needed when the cluster is down, or before they have joined it.
 func (s *Session) portsOf(ctx context.Context, name string, access connect.AdminAccess, services []Service) (ports []string, _ error) {
 	processes := sync.OnceValues(func() ([]report.Process, error) { return s.processesOf(ctx, name) })
 	for _, service := range services {
@@ -151,7 +156,8 @@ func (s *Session) portsOf(ctx context.Context, name string, access connect.Admin
 	return nil, WithAdvice(fmt.Errorf("in the cluster of context %q, no running %s has reported an admin port", name, services[0].kind), advice)
 }
 
-// reportedOr prefers the reported ports, unless a process has not told its own yet.
+// reportedOr returns the ports that the cluster reports for a service. It returns the context's known ones instead, if there are any,
+// when no process is reported or one has not told its port yet.
 func reportedOr(known []string, all []report.Process, service Service, withFenced bool) []string {
 	reported := lists.Pick(all, func(p report.Process) (string, bool) {
 		return p.AdminAddress, p.Kind == service.kind && (withFenced || !p.Fenced)

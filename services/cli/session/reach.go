@@ -24,6 +24,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// A Kafka client retries until its timeout, and then says only that the time has run out. This file watches the client's connections,
+// so that a command fails at once if the cluster cannot be reached, and can say why and what to do.
+
 // reach watches a client's connections, to stop its retries once every bootstrap server has failed and none has ever answered.
 type reach struct {
 	servers int
@@ -58,6 +61,8 @@ func (r *reach) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.BrokerE2
 	}
 }
 
+// record notes the outcome of a connection. The client gives bootstrap servers negative node ids. A bootstrap server that was given up
+// as silent has not failed, since another connection was answered, and the client tries again.
 func (r *reach) record(broker kgo.BrokerMetadata, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

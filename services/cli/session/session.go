@@ -52,6 +52,8 @@ type Session struct {
 	reach    *reach
 }
 
+// run is the life of every command. It checks the command line, connects, resolves tenants' names, shows what would be destroyed, asks
+// for confirmation, and calls the command's Run.
 func (s *Session) run(ctx context.Context, spec Command, args []string) error {
 	if s.Timeout <= 0 {
 		return Usagef("--timeout %v: expected a positive duration, such as 30s", s.Timeout)
@@ -196,7 +198,8 @@ func (s *Session) Explain(err error) error {
 	return explained{reworded, s.nextStep(err)}
 }
 
-// executes reports whether the command is going to change something, and not only show a preview.
+// executes reports whether a run needs confirmation. A command with one of the flags --execute, --unclean and --cancel needs it only if
+// that flag is set. One that takes patterns always does, because it changes plain names without --execute.
 func (s *Session) executes(spec Command) bool {
 	for _, name := range []string{"execute", "unclean", "cancel"} {
 		if on, err := s.Cmd.Flags().GetBool(name); err == nil && !spec.Patterns {

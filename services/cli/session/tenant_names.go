@@ -14,6 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// The operator writes a tenant's names as @acme/orders, and the cluster stores them with the tenant's prefix, as in _t4k3x9q-orders.
+// This file resolves the written names in arguments and flags before a command runs, so that commands see only stored names. For the
+// output, Session.ShownTenants turns them back.
+
 // nameFlags are the flags whose values can be a tenant's names.
 var nameFlags = map[string]tenantname.Kind{
 	"topic": tenantname.Topic, "as": tenantname.Topic, "group": tenantname.Other, "queue": tenantname.Other, "transactional-id": tenantname.Other,
@@ -28,6 +32,7 @@ type nameFlag struct {
 }
 
 func (f *nameFlag) Set(text string) error {
+	// Once one value is put off, the later ones are too, so that they keep their order.
 	if !strings.Contains(text, "@") && f.later == nil {
 		return f.Value.Set(text)
 	}
@@ -44,7 +49,8 @@ func acceptTenantNames(f *pflag.Flag) {
 	}
 }
 
-// Stored resolves the names in an argument. They follow the separators in a,b or User:alice or key=value.
+// Stored returns an argument with stored names in place of written ones. It may have several, after separators as in a,b or User:alice
+// or key=value.
 func (s *Session) Stored(ctx context.Context, kind tenantname.Kind, text string) (string, error) {
 	ctx, cancel := s.Step(ctx)
 	defer cancel()

@@ -67,6 +67,8 @@ func tenantsCreate(f *pflag.FlagSet) session.Command {
 	return spec
 }
 
+// create is 'tenants create --user'. It creates the tenant and its first super user, and prints the settings file for that user's
+// clients, which has the only copy of a generated password.
 func (u *firstUser) create(ctx context.Context, s *session.Session, args []string) error {
 	if s.Port.Used() {
 		return session.Usagef("the admin port cannot create users: for --user, name the cluster with -b or a context")
@@ -92,7 +94,7 @@ func (u *firstUser) create(ctx context.Context, s *session.Session, args []strin
 		s.WarnMissing(plan.Warnings)
 		return s.DoneUnless(plan.Check(ctx, s.Admin), "TENANT", session.StatusValid, request.Tenant)
 	}
-	// This comes first, because a failure after the last step would lose the password.
+	// The CA is written before the cluster is changed. If it failed afterward, the password would be set and never printed.
 	caFile, err := u.writeCA(s, plan.Client)
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w; choose another --ca-file", err)

@@ -130,6 +130,7 @@ func changeTenant(ctx context.Context, s *session.Session, name string, action t
 	return s.Admin.ChangeTenant(ctx, q)
 }
 
+// configureTenant completes 'tenants create' and 'tenants alter', which both take a tenant's name and settings as KEY=VALUE.
 func configureTenant(action tenant.Action, spec session.Command) session.Command {
 	spec.Risky = true
 	spec.AdminPort = true
@@ -193,6 +194,7 @@ func tenantConfigs(s *session.Session, args []string) (url.Values, error) {
 	return configs, nil
 }
 
+// showTenantCost says which records and offsets the deletion of a tenant destroys.
 func showTenantCost(ctx context.Context, s *session.Session, t report.Tenant) {
 	if s.Port.Used() { // The session's Kafka client may lead to another cluster.
 		s.Say("Data loss at %s: %s, with records and groups that are unknown to the admin port.", s.Port.Addresses[0], phrase.Count(t.Topics, "topic"))

@@ -96,6 +96,8 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 		rows = append(rows, statusRow(p))
 	}
 	_ = output.WriteColumns(out, rows)
+	// Many partitions have the same failure of the store, or the same reason for not owning it. Each is printed once, and an empty one
+	// never.
 	printed := map[string]bool{"": true}
 	for _, p := range all {
 		if !printed[p.StoreFailure] {
@@ -211,7 +213,9 @@ func unknownTopics(topics []string, reports []tieringclient.CheckReport) error {
 	return nil
 }
 
-// summary counts the differences that are left, and says what was not compared.
+// summary counts the differences that are left, and says what was not compared. The metadata is divided into shards, each of which one
+// instance owns, so a check is complete only if the reports cover all shards. A foreign object is not tiering's, and does not count. A
+// store that the cluster does not own counts as one difference.
 func summary(reports []tieringclient.CheckReport) (left int, err error) {
 	failures := 0
 	shards := 0

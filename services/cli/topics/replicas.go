@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/services/cli/session"
 )
 
+// This file has 'topics verify', which finds replicas that differ from their leader, and 'topics recopy', which replaces such a replica
+// by a new copy.
+
 func topicsVerify(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "verify [TOPIC[:PARTITIONS]...]", Short: "Compare the replicas of topics; the exit code is 3 if they differ",
@@ -117,7 +120,8 @@ func planRecopy(ctx context.Context, s *session.Session, node int32, args ...str
 	return s.Admin.PlanRecopy(ctx, node, selections...)
 }
 
-// recopy checks a partition once more, since those before it may have taken hours.
+// recopy copies one partition's replica again, and waits for that. It checks the partition once more first, since those before it may
+// have taken hours.
 func recopy(ctx context.Context, s *session.Session, node int32, partition string) error {
 	plan, err := planRecopy(ctx, s, node, partition)
 	if err != nil {

@@ -64,7 +64,8 @@ func Runbook(*pflag.FlagSet) session.Command {
 	}
 }
 
-// errorAliases are the names that clients have for errors, where foldError does not make them the protocol's.
+// errorAliases are the names that clients have for Kafka's errors, in the form of errorWords or foldError. They are needed where
+// folding alone does not lead to the protocol's name.
 var errorAliases = map[string]errcode.Code{
 	"recordtoolarge": errcode.MessageTooLarge, "msgsizetoolarge": errcode.MessageTooLarge, "recordbatchtoolarge": errcode.RecordListTooLarge,
 	"unknowntopicorpart": errcode.UnknownTopicOrPartition, "notleaderforpartition": errcode.NotLeaderOrFollower,
@@ -84,6 +85,8 @@ var (
 	errorEnding     = regexp.MustCompile(`(failed)?(exception|error)?$`)
 )
 
+// errorWords returns the words of an error's name in lower case, without separators and without a client's prefix: "Broker: Not enough
+// in-sync replicas" becomes "notenoughinsyncreplicas".
 func errorWords(name string) string {
 	return errorDecoration.ReplaceAllString(strings.ToLower(strings.TrimSuffix(name, ".")), "")
 }
