@@ -11,6 +11,9 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file has the page of the balancer, which moves replicas between nodes. It computes the geometry of an SVG picture: a bar for
+// each node's load, now and after the planned moves, and an arc for the running moves between two nodes.
+
 // shownMoves bounds the list of planned moves.
 const shownMoves = 50
 
@@ -106,6 +109,7 @@ func resumeBalancer(r *request) (*page, error) {
 	return r.done(err, "/balance", "The balancer has resumed.")
 }
 
+// draw lays out the nodes from left to right, grouped by rack. In SVG, y grows downward, so a larger load has a smaller y.
 func draw(status *balance.Status, m measure) picture {
 	nodes := slices.Clone(status.Nodes)
 	slices.SortStableFunc(nodes, func(a, b balance.NodeBalance) int { return cmp.Compare(a.Rack, b.Rack) })

@@ -125,7 +125,7 @@ func (s *settings) check(at *site) error {
 	return nil
 }
 
-// warning says what a site risks that check admits only in a container; it is empty for other sites.
+// warning says what is at risk with a site that check admits only because it is in a container. It is empty for other sites.
 func (s *settings) warning(at *site) string {
 	switch {
 	case listener.IsLoopback(at.address):

@@ -14,6 +14,10 @@ import (
 	"time"
 )
 
+// Any gateway may get a browser's next request, so the console keeps its state in cookies: the session, a sign-in in progress, the
+// notice for the next page. Each value is sealed, which means encrypted and authenticated, with a key from console.session.secret, and
+// has its expiry inside.
+
 // The kinds of cookies.
 const (
 	sessionCookie = "session"
@@ -71,7 +75,8 @@ func (r *request) cookie(kind string) (*http.Cookie, sealer) {
 	scope := r.console.deps.ClusterID() + "/" + r.site.kafka.Name() + "/" + kind
 	// Browsers share cookies among the ports of a host, so the name has to tell clusters apart.
 	c := &http.Cookie{Name: fmt.Sprintf("chancery-%s-%08x", kind, crc32.ChecksumIEEE([]byte(scope))), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode}
-	// What remains is plain HTTP on loopback or on a container's port that is published there, where Safari drops secure cookies.
+	// The cookie is secure unless the console speaks plain HTTP, on loopback or on a container's port that is published there. Safari
+	// would drop a secure cookie there.
 	if r.TLS != nil || r.console.publicURL != "" {
 		c.Name = "__Host-" + c.Name
 		c.Secure = true

@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/services/base/units"
 )
 
+// This file has what the handlers of forms share. One handler serves both the GET that shows a form and the POST that sends it, and
+// passes the change to submit, edit or confirm as a function.
+
 // submit shows a form, and runs change once it is posted. After a failure the form returns with what the user entered.
 func (r *request) submit(form *page, change func() (*page, error)) (*page, error) {
 	if !r.posted() {
@@ -37,8 +40,8 @@ const (
 	subjectField = "subject-id"
 )
 
-// edit is submit for a form that opens with current values. If it comes back as it was opened, nothing changes: the values may
-// be inherited, or somebody else may have changed them meanwhile.
+// edit is submit for a form that opens with current values. If the form comes back unedited, nothing is written. Writing its values
+// would fix inherited ones in place, or undo what somebody else has changed meanwhile.
 func (r *request) edit(form *page, current url.Values, back string, change func() (*page, error)) (*page, error) {
 	was := cmp.Or(r.PostFormValue(wasField), current.Encode())
 	r.hidden.Set(wasField, was)
@@ -62,7 +65,8 @@ func (r *request) unchanged(next string) (*page, error) {
 	return &page{redirect: next, Warning: "Nothing was changed, because the form asked for nothing new."}, nil
 }
 
-// pin refuses a form whose subject has been replaced by another of the same name since the form was shown.
+// pin ties a form to the id of the topic or tenant that it is about. It refuses the form if that was replaced by another of the same
+// name since the form was shown.
 func (r *request) pin(subject, id string) error {
 	r.hidden.Set(subjectField, id)
 	if shown := r.PostFormValue(subjectField); shown != "" && shown != id {
@@ -115,6 +119,7 @@ func (r *request) confirmCost(c confirmation, cost func() kafkaadmin.Cost, chang
 	return p, err
 }
 
+// confirm shows a form that has the user type a word, and runs change once it is posted with that word.
 func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, error) {
 	return r.submit(c.form(r), func() (*page, error) {
 		if err := r.checkTyped(c.word); err != nil {

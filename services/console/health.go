@@ -74,6 +74,8 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 	return services, nil
 }
 
+// health is the console's home page: the findings of a diagnosis, the running services, traffic, and the groups and partitions that
+// stand out. Each panel loads by itself, so the page opens even if parts of the cluster are down.
 func health(r *request) (*page, error) {
 	diagnosis := r.loadDiagnosis(requestTimeout, diagnose.Options{})
 	throughput := loadReport(r, report.Throughput, report.ThroughputQuery{})

@@ -34,11 +34,13 @@ func (r *request) identify(rt route) (loginURL string, err error) {
 	var s session
 	loginURL = "/login"
 	switch {
+	// There is no session, or its credentials are no longer current, or the user has signed out.
 	case !r.readCookie(sessionCookie, &s) || !r.site.kafka.Current(s.Login) || r.console.signOuts.revoked(s.Principal, s.Began):
 	case s.Expires.IsZero() || r.now.Before(s.Expires):
 		r.principal = s.Principal
 		r.groups = s.Groups
 		return "", nil
+	// The token has expired, and the provider may renew it without asking the user.
 	case s.SingleSignOn && r.Method == http.MethodGet:
 		loginURL = signOnPath
 	}

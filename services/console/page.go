@@ -135,6 +135,7 @@ func (r *request) query(pairs ...any) string {
 	return strings.TrimSuffix("?"+query.Encode(), "?")
 }
 
+// respond writes a handler's result. A redirect carries its notice and its warning in cookies, and the page after it shows them.
 func (r *request) respond(section string, p *page) {
 	header := r.w.Header()
 	switch {
@@ -173,6 +174,8 @@ func (r *request) respond(section string, p *page) {
 	}
 }
 
+// render executes a page's template, and puts the result into a frame: the shell with the navigation, or the door for somebody who is
+// not signed in.
 func (r *request) render(section string, p *page) (string, error) {
 	c := r.console
 	templates, err := c.templates.take(r.tenants)

@@ -16,6 +16,10 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// A queue is a share group: its members take single records, which stay locked until they are acknowledged. A record that is rejected,
+// or has used up its deliveries, can be noted in a dead-letter topic, with headers that say where it came from. This file adds both to
+// the group's page.
+
 const (
 	letterPrefix = "__dlq.errors."
 	// lettersSearched is how far back each partition of a dead-letter topic is read, which other groups may share.

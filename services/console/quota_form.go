@@ -125,6 +125,7 @@ func (r *request) saveQuota(opened *kafkaadmin.Quota) (*page, error) {
 	if objection.Refusal != nil {
 		return nil, badInput("%v.", objection.Refusal)
 	}
+	// stays means that only the value was edited. Otherwise the form names another quota, which it must not overwrite.
 	stays := opened != nil && opened.Key == key && opened.Entity.String() == entity.String()
 	if !stays {
 		// A failure to look must not stop a user who may set quotas but not list them.

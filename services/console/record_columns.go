@@ -91,7 +91,8 @@ type recordFields struct {
 	partial bool
 }
 
-// read returns a record's cells, and adds the columns in which it has the text to find.
+// read returns a record's cells. It also offers the record's fields as choices, and adds the columns in which the record has the text
+// to find.
 func (c *columns) read(ctx context.Context, r *browse.Record) recordFields {
 	row := recordFields{byPath: map[string]field{}}
 	complete := eachField(ctx, r, func(f field) {
@@ -105,6 +106,8 @@ func (c *columns) read(ctx context.Context, r *browse.Record) recordFields {
 		}
 		named := c.find != "" && strings.Contains(strings.ToLower(f.name), c.find)
 		shown := slices.Contains(c.Paths, f.path)
+		// A field becomes a column if its name or its text has the match. A whole key or value has a column already, and gets another
+		// only if the match lies beyond what that one shows.
 		if !shown && c.found < maxSearchedColumns && (named || at >= 0 && !whole || at >= visibleCharacters) {
 			c.Paths = slices.Insert(c.Paths, c.found, f.path)
 			c.found++
@@ -114,6 +117,7 @@ func (c *columns) read(ctx context.Context, r *browse.Record) recordFields {
 			row.partial = true
 			return
 		}
+		// The cell would end before the match does, so its text begins shortly before the match.
 		if at > leadCharacters && at+len(c.find) > visibleCharacters {
 			f.text = "…" + skipCharacters(f.text, at-leadCharacters)
 			f.plain = true

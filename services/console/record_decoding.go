@@ -22,7 +22,8 @@ import (
 // go to another gateway.
 const maxPackedProtoBytes = 16 << 10
 
-// decoding is the user's choice of decoders.
+// decoding is the user's choice of decoders for keys and values. It may include messages of .proto files that the user has uploaded.
+// Those are packed into the page's address: stripped of comments, compressed, and in base64.
 type decoding struct {
 	browse.Decoders
 	// Names are the decoders on offer.

@@ -73,7 +73,8 @@ func exportRecords(r *request) (*page, error) {
 		}
 	}
 	const advice = "Narrow the range or the filter, or use chancery consume -o json, which has no limit."
-	// The oldest record is first whatever the page shows, so that an import keeps each partition's order.
+	// Records are written in the order in which they are read. Each line notes where it is in the file, and ScanMerged returns the
+	// lines in their final order.
 	type line struct{ from, to int }
 	titleBytes := file.Len()
 	lines, progress, err := browse.ScanMerged(r.Context(), r.kafka, r.limited(q), func(found *browse.Record) (line, error) {

@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/services/admin/browse"
 )
 
+// This file takes a record apart into fields: its headers, and the members of a key or value that is JSON. Lists of records show fields
+// as columns, and the export as CSV writes them.
+
 // These bound the work for one record. What is deeper, or has a longer path, counts as one field.
 const (
 	maxFieldsVisited = 20_000
@@ -96,6 +99,7 @@ func plainText(d browse.Decoded) string {
 	return d.Text
 }
 
+// fieldWalk visits the values of a JSON text, each after its members. left is how many more it may visit.
 type fieldWalk struct {
 	text   string
 	tokens *json.Decoder

@@ -16,7 +16,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// restorable fails with PolicyViolation if recovery points are off. Without a tiering instance, the page is shown with what it lacks.
+// This file has the pages of recovery points, which are earlier states of the cluster in the bucket. They list the topics that can be
+// restored from those. The console restores nothing itself, and shows the command for that.
+
+// restorable returns the topics in the recovery points. It fails with PolicyViolation if those are off. Without a tiering instance it
+// returns an empty result that says so, and the page is still shown.
 func (r *request) restorable(ctx context.Context, q report.TopicsQuery) (report.Result[report.RestorableTopic], error) {
 	result, err := report.Restorable.Get(ctx, r.kafka, q)
 	if errcode.Of(err) == errcode.BrokerNotAvailable {
@@ -94,7 +98,8 @@ func (r *request) restoredName(old string) string {
 	return name
 }
 
-// restorableTopic selects by id too, because several deleted topics may have had one name.
+// restorableTopic is the page of one topic, with the commands that restore it. It selects the topic by its id too, because several
+// deleted topics may have had one name.
 func restorableTopic(r *request) (*page, error) {
 	name := r.FormValue("name")
 	result, err := r.restorable(r.Context(), report.TopicsQuery{Topics: []string{name}})

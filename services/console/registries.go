@@ -41,8 +41,8 @@ func newRegistries(node *configdef.Node, roots *x509.CertPool, logger *slog.Logg
 	return r, err
 }
 
-// of returns nil for a tenant without a registry. With the shared one, a tenant could read the schemas of others by producing
-// records with their ids.
+// of returns a tenant's configured registry, or nil. It never falls back to that of the other users, in which a tenant could read
+// others' schemas by producing records with their ids. It reads the file again once registriesMaxAge has passed.
 func (r *registries) of(tenant string, now time.Time) *browse.Registry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,6 +63,7 @@ func (r *registries) read() (map[string]*browse.Registry, error) {
 		return nil, fmt.Errorf("console.schema.registries.file: %w", err)
 	}
 	known := []string{"url", "basic.auth.user.info", "bearer.auth.token"}
+	// This only collects the keys that SettingsOf asks for.
 	tlsconfig.SettingsOf(func(key string) string { known = append(known, key); return "" })
 	settings := map[string]map[string]string{}
 	where := map[string]string{}

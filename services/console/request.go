@@ -77,6 +77,8 @@ func (c *Console) serve(at *site, rt route) http.HandlerFunc {
 	}
 }
 
+// run identifies the user, checks that the route is allowed, and calls its handler. Slots bound how many requests run at once, in all
+// and for each owner, which is a tenant, a user outside tenants, or for a login an address.
 func (r *request) run(rt route) (p *page, err error) {
 	c := r.console
 	defer func() {

@@ -12,7 +12,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
-// resendRecord reads the record again for the write, so its bytes never pass through the browser.
+// resendRecord is the form that writes a copy of a record, to its own topic or to another. It reads the record again for the write, so
+// the bytes never pass through the browser.
 func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	// Otherwise the copy would lack value and headers.
 	if r.console.records != recordsAll {
@@ -85,6 +86,7 @@ func (r *request) place(found *kgo.Record, sourcePartitions int, target *replay.
 		return found.Partition % int32(target.Partitions), nil
 	}
 	census, err := r.census(target.Topic, target.Partitions)
+	// The target's keys cannot be read, or do not show how they are placed.
 	if _, known := census.Placement(); deniedOn(err) != "" || err == nil && (!known || census.Keys == 0) {
 		if target.Partitions == sourcePartitions {
 			return found.Partition, nil

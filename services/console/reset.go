@@ -12,8 +12,11 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
-// The forms of a reset carry the offsets to write and those that they replace. So the undo depends on no gateway, and no repetition
-// can replace it.
+// This file has the page that resets a group's offsets: a preview, the change, and its undo. The forms carry the offsets to write and
+// those that they replace. So the undo works on any gateway, and sending a form twice cannot overwrite the offsets that the undo
+// restores.
+
+// resetRoute is the address of all those forms.
 const resetRoute = "/groups/{group}/reset"
 
 func (r *request) resetPage() (name string, p *page) {
@@ -105,7 +108,7 @@ func (r *request) showApplied(p *page, shown kafkaadmin.ResetPlan) (*page, error
 	return p, r.showPlan(p, shown)
 }
 
-// repeatedReset still offers the offsets that the first submission has replaced.
+// repeatedReset answers a reset that was sent before. The page still offers to go back to the offsets that the first one has replaced.
 func (r *request) repeatedReset(warning string) (*page, error) {
 	name, p := r.resetPage()
 	shown, err := r.postedPlan(name)
@@ -117,6 +120,8 @@ func (r *request) repeatedReset(warning string) (*page, error) {
 	return r.showApplied(p, shown)
 }
 
+// applyReset handles the page's buttons: preview again, download the previous offsets, undo, or apply. It applies only what the preview
+// has shown. If the fields or the group have changed since, it shows a new preview instead.
 func applyReset(r *request) (*page, error) {
 	name, p := r.resetPage()
 	edited := func(field string) bool {
@@ -185,8 +190,9 @@ func (r *request) undoReset(p *page, shown kafkaadmin.ResetPlan) (*page, error) 
 	return r.done(nil, groupPath(shown.Group), "Restored the previous offsets of %s.", r.shown(shown.Group))
 }
 
-// undo is the way back from the browser's last reset, for a user who has left its page. Reset offsets offers it for a day. A reset that is
-// too large for it can be taken back only with the file from Save previous offsets.
+// undo is the way back from the browser's last reset, for a user who has left its page. It is kept in a cookie for a day, and the page
+// "Reset offsets" offers it. A reset that is too large for the cookie can be taken back only with the file from the button "Save
+// previous offsets".
 type undo struct {
 	Principal string
 	Offsets   kafkaadmin.SavedOffsets

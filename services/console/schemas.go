@@ -15,7 +15,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// builtInRegistry acts as the user, and so shares no cache with others. It returns nil if the registry is off.
+// builtInRegistry returns a client of the cluster's own schema registry, or nil if that is off. The client acts as the user, and so
+// shares no cache with others.
 func (r *request) builtInRegistry() *browse.Registry {
 	if r.console.deps.Registry == nil {
 		return nil
@@ -29,7 +30,8 @@ func (r *request) builtInRegistry() *browse.Registry {
 	return registry
 }
 
-// registry returns the one that has a topic's schemas. For the operator, that is the one of the topic's tenant.
+// registry returns the registry that has a topic's schemas, or nil. That is the external one which the gateway's settings name for the
+// topic's tenant, or else the built-in one. A topic that another tenant shares with the user's always takes the built-in one.
 func (r *request) registry(topic string) *browse.Registry {
 	var shared report.Result[string]
 	if r.tenant != "" {

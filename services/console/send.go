@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/admin/replay"
 )
 
+// sendRecord is the form that writes one record to a topic.
 func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	may, _ := form.Data["May"].(rights)
 	if may.Write { // The answers describe the schemas.
@@ -90,7 +91,11 @@ func (r *request) newFit(topic *replay.Destination) *replay.Fit {
 	return fit
 }
 
-// checkFit refuses a record that does not fit its topic. If it may still do what was meant, the form offers to send it anyway.
+// checkFit refuses a record that its topic would refuse or lose. It also looks for misfits, with which the record is accepted but
+// probably does not do what was meant, such as a value without the topic's schema. known has those that the caller has found.
+//
+// After a misfit the form offers to send the record anyway. The exception is a tombstone that would miss the partitions which have its
+// key.
 func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Record, known ...replay.Misfit) error {
 	// Without the right, the record goes on to the gateway, whose refusal is in the audit log.
 	mayWrite := r.topicRights(topic.Topic).Write

@@ -140,6 +140,7 @@ func mergeSettings(ids []string, configs map[string][]kafkaadmin.Config) (rows [
 	return rows
 }
 
+// editSetting is the form that sets or unsets one config of a topic, a node or the cluster.
 func editSetting(r *request) (*page, error) {
 	owner := kafkaadmin.Resource{Kind: r.FormValue("kind"), Name: r.FormValue("name")}
 	key := r.FormValue("key")
@@ -210,8 +211,8 @@ func (r *request) remarks(alterations ...kafkaadmin.Alteration) string {
 	return text.String()
 }
 
-// askToConfirm returns the form that confirms a setting which destroys records or cannot be undone. It is nil for any other, and once
-// it is confirmed.
+// askToConfirm returns the form that confirms a setting which destroys records, or which tiers a topic for good. The user has to type
+// "delete" or "tier". It returns nil for any other setting, and once the word is typed.
 func (r *request) askToConfirm(change kafkaadmin.Alteration, verb, back string) *page {
 	const consequence = "With this change the cluster permanently deletes records that it has kept so far."
 	c := confirmation{verb, change.Name, consequence, "delete", back}

@@ -16,7 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// mayChangeTenants decides whether a page offers it.
+// mayChangeTenants reports whether the user is an operator with the rights to change tenants.
 func (r *request) mayChangeTenants() bool {
 	if r.tenant != "" {
 		return false
@@ -59,7 +59,8 @@ type limitField struct {
 	Value, Was, Placeholder string
 }
 
-// editLimits sends only the fields that the user has edited, and so keeps what somebody else has changed meanwhile.
+// editLimits is the form for a tenant's limits. It sends only the fields that the user has edited, and so keeps what somebody else has
+// changed meanwhile.
 func editLimits(r *request, t report.Tenant) (*page, error) {
 	usage, err := report.TenantUsage.Get(r.Context(), r.kafka, report.UsageQuery{TenantName: t.Name})
 	if err != nil {
@@ -129,6 +130,8 @@ func resumeTenant(r *request, t report.Tenant) (*page, error) {
 	return r.done(err, tenantPath(t.Name), "Resumed tenant %s.", t.Name)
 }
 
+// shareTopic is the form that lets another tenant, the reader, read a topic of the owner. The share is stored with the reader, so that
+// is the tenant which is changed.
 func shareTopic(r *request, owner report.Tenant) (*page, error) {
 	all, err := report.Tenants.Get(r.Context(), r.kafka, report.TenantQuery{})
 	if err != nil {

@@ -38,7 +38,7 @@ func (t tenantRow) State() string {
 	}
 }
 
-// States adds that of a tenant which has to do with a link, for filters and orders.
+// States is State, followed by the state of mirroring if the tenant has one, as when a link copies it. It is for filters and orders.
 func (t tenantRow) States() string {
 	if t.Mirror == nil {
 		return t.State()
@@ -146,7 +146,8 @@ func tenantOverview(r *request, name string) (*page, error) {
 	return &page{Template: "tenant", Title: "Tenant " + name, Data: data}, nil
 }
 
-// splitLimits sets apart the limits that only protect shared processes, while they have their defaults and are far away.
+// splitLimits chooses the limits that a page shows first: those that are set or nearly reached, and those on topics and partitions. The
+// others only protect shared processes, and matter little while they have their defaults.
 func splitLimits(all []report.Usage) (main, other []report.Usage) {
 	for _, u := range all {
 		if !u.Default || u.IsNearLimit() || u.Key == tenant.Topics.Key() || u.Key == tenant.Partitions.Key() {

@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/services/admin/browse"
 )
 
+// Records and names come from users, and may have characters that hide or reorder text, so that one name looks like another. This file
+// makes such characters visible as escapes. It also shortens long texts, and colors JSON.
+
 // invisible reports whether a character could hide or reorder text.
 func invisible(c rune) bool {
 	return (c < ' ' || c > '~') && c != '\n' && c != '\t' && escapeOf(c) != string(c)

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// This file has the pages of tiered storage: one with a row for each topic that has segments in the object store, and one with the
+// partitions of a topic. A deleted topic keeps its row for as long as the store has its objects.
+
 // tierStatus is the badge of a partition, or of a topic's worst partition.
 type tierStatus struct{ Tone, Text, Detail string }
 

@@ -67,7 +67,8 @@ func (r *request) loadShared() *panel[map[string]bool] {
 	})
 }
 
-// weigh returns the sizes or record counts of all topics, if the order depends on them. Measuring both takes too long for that.
+// weigh returns the sizes or the record counts of all topics, if the list is sorted by one of those. Otherwise only the topics of one
+// page are measured, because measuring all takes too long.
 func (r *request) weigh(topics []kafkaadmin.Topic) (weights map[string]int64, err error) {
 	weights = map[string]int64{}
 	switch strings.TrimPrefix(r.FormValue("sort"), "-") {

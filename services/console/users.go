@@ -118,7 +118,8 @@ func (r *request) setPassword(credentials []kafkaadmin.Credential) error {
 	return eachCredential(credentials, func(c kafkaadmin.Credential) error { return r.admin.SetCredential(r.Context(), c, password) })
 }
 
-// eachCredential says how far it got, because Kafka changes only one credential of a user in a request.
+// eachCredential changes a user's credentials one by one, because Kafka takes only one of a user in a request. Its error says how far
+// it got.
 func eachCredential(credentials []kafkaadmin.Credential, change func(kafkaadmin.Credential) error) error {
 	for i, c := range credentials {
 		if err := change(c); err != nil && i > 0 {
@@ -130,7 +131,8 @@ func eachCredential(credentials []kafkaadmin.Credential, change func(kafkaadmin.
 	return nil
 }
 
-// isOnlySuperUser is false for the operator, who can name another.
+// isOnlySuperUser reports whether a user is the only super user of the signed-in user's tenant. It is false for the operator, who can
+// name another.
 func (r *request) isOnlySuperUser(name string) bool {
 	if r.tenant == "" {
 		return false
