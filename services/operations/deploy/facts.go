@@ -14,10 +14,14 @@ import (
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
+// This file asks the running cluster for what the plan must know of it: its members, where the replicas are, and which features a
+// rollback would break.
+
 // drainMark tells the drains of this command from those that an operator has begun, which it never ends.
 const drainMark = "deploy"
 
-// facts returns all or nothing, because a part would pass for a cluster that lacks the rest. target is the version that is to run.
+// facts returns all or nothing, because a partial answer would look like a cluster that lacks the rest. target is the version that is
+// to run.
 func (c *cluster) facts(ctx context.Context, target string) (*plan.Facts, error) {
 	f := &plan.Facts{Nodes: map[int]plan.Member{}, Voters: map[int]plan.Member{}}
 	err := c.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {

@@ -14,10 +14,17 @@ import (
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
+// This file has the steps that ask the cluster about its storage nodes. To remove a node, a run drains it, which moves its replicas to
+// other nodes, and unregisters it once it has stopped.
+//
+// A step waits by looking at the cluster again and again. Each look returns what is remaining, as an amount and a text. The step ends
+// when the amount is 0, and fails if the amount does not shrink for too long.
+
 // refusal is the cluster's answer to a change that no waiting would allow.
 type refusal struct{ error }
 
-// drain asks for the moves at each look at which they are not under way, so it does not matter which run has begun them.
+// drain waits until the nodes of a step have no replicas. Whenever it finds that the moves are not under way, it asks for them, so it
+// does not matter which run has begun the drain.
 func (r *run) drain(ctx context.Context, s plan.Step) error {
 	return r.await(ctx, func(ctx context.Context) (left remaining, _ error) {
 		err := r.cluster.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) (err error) {
@@ -31,9 +38,12 @@ func (r *run) drain(ctx context.Context, s plan.Step) error {
 	})
 }
 
-// replicaWeight makes each moved replica progress, also while the others grow.
+// replicaWeight is what a replica counts in the remaining amount, beside the bytes to copy. It is so large that each moved replica is
+// progress, even while the others grow.
 const replicaWeight = 1 << 40
 
+// advanceDrain is one look at a drain. It has the balancer mark the nodes as leaving if they lack that mark, or starts the moves itself
+// if the balancer is off.
 func advanceDrain(ctx context.Context, admin *kafkaadmin.Admin, ids []int32) (remaining, error) {
 	all, err := admin.Nodes(ctx)
 	if err != nil {
@@ -178,7 +188,7 @@ func (r *run) offlineDirs(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// request insists on requests to the cluster.
+// request sends requests to the cluster, and repeats them after a failure.
 func (r *run) request(ctx context.Context, requests func(context.Context, *kafkaadmin.Admin) error) error {
 	return r.insist(ctx, func(ctx context.Context) error { return r.cluster.do(ctx, requests) })
 }

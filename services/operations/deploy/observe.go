@@ -22,6 +22,10 @@ import (
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
+// This file fills in the plan.Site, which is what the machines have. Each machine gets a list of questions in one ssh call: about its
+// binary, its systemd units and its files. scripts/observe.sh answers with lines that each begin with the position of their question,
+// and leaves out a file that does not exist.
+
 // observe locks the machines unless the run is a preview, and only then looks at them.
 func (r *run) observe(ctx context.Context) (*plan.Site, error) {
 	survey := r.plan.Survey()
@@ -66,6 +70,8 @@ func (r *run) targetOf(site *plan.Site) string {
 	return slices.MinFunc(append([]string{r.Version}, installed...), clustersettings.CompareReleases)
 }
 
+// lock takes the lock of each host, so that no other run changes it. A machine that does not answer is noted in the site, and any other
+// failure on a machine ends the run.
 func (r *run) lock(ctx context.Context, machines, balancers []string, site *plan.Site) error {
 	var mu sync.Mutex
 	lock := func(host string) error {
@@ -144,6 +150,7 @@ type remoteFile struct {
 	isPrivate bool
 }
 
+// aboutFile asks for a file, and calls use if it exists. The answer's fields are its time, mode, owner and contents.
 func aboutFile(name string, use func(remoteFile) error) question {
 	return question{"file:" + name, func(fields []string) error {
 		if len(fields) != 4 {

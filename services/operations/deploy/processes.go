@@ -15,6 +15,12 @@ import (
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
+// This file has the steps that start, restart and remove processes. A process is stopped only when clients can do without it, and the
+// next step begins only when it serves again.
+//
+// A wait looks at the processes again and again. Each look returns what is remaining, as an amount and a text. The wait ends when the
+// amount is 0, and has stalled if the amount does not shrink for Options.Patience.
+
 func (r *run) start(ctx context.Context, s plan.Step) error {
 	if err := r.onEachMachine(ctx, s.Processes, "start"); err != nil {
 		return err
@@ -48,6 +54,7 @@ func (r *run) restart(ctx context.Context, s plan.Step) error {
 // balancerCheckTime is how long a load balancer takes to notice that a gateway is ready.
 const balancerCheckTime = 3 * time.Second
 
+// startAndSync starts or restarts a process, and waits until it is ready and its replicas are in sync.
 func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
 	r.cluster.disconnect() // A gateway would wait for this connection too.
 	if err := r.change(ctx, p.Host, "start", nil, p.Unit()); err != nil {
@@ -76,6 +83,7 @@ func (r *run) remove(ctx context.Context, s plan.Step) error {
 	return r.setAside(ctx, p, p.OwnFiles())
 }
 
+// setAside stops a process, and moves its data and the given files out of the way. It deletes no data.
 func (r *run) setAside(ctx context.Context, p plan.Process, files []string) error {
 	args := append([]string{p.Unit()}, lists.Map(p.Dirs, func(dir string) string { return "dir:" + dir })...)
 	args = append(args, lists.Map(files, func(name string) string { return "file:" + name })...)
@@ -133,7 +141,7 @@ func (r *run) present(ctx context.Context, p plan.Process) plan.Present {
 	return now
 }
 
-// condition says what a process has before it.
+// condition returns what remains until a process is in some state. The amount is 0 once it is.
 type condition func(context.Context, plan.Process) remaining
 
 // notReady outweighs any number of bytes to copy, so that becoming ready is progress. The sum for a thousand processes still fits.
@@ -146,6 +154,8 @@ func (r *run) isReady(ctx context.Context, p plan.Process) remaining {
 	return remaining{}
 }
 
+// isInSync is the condition that a process is ready, and a storage node also in sync. For a node that is catching up, the amount is the
+// bytes that it lacks, so that a long copy counts as progress. It is at least 1 until the node itself says that it is in sync.
 func (r *run) isInSync(ctx context.Context, p plan.Process) remaining {
 	health, text := r.cluster.probe(ctx, p, inSyncPage)
 	if health == plan.Ready {
@@ -184,7 +194,8 @@ func (r *run) bytesBehind(ctx context.Context, node plan.Process) (behind int64,
 	return behind, err
 }
 
-// awaitProcesses fails with the log of a process that stalls, or that exits after this run has started it.
+// awaitProcesses waits until a condition holds for all processes. It fails with the log of a process that stalls, or with justStarted,
+// of one that has exited.
 func (r *run) awaitProcesses(ctx context.Context, pending []plan.Process, justStarted bool, done condition) error {
 	err := r.await(ctx, func(ctx context.Context) (all remaining, _ error) {
 		var still []plan.Process

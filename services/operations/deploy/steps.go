@@ -34,7 +34,8 @@ func (r *run) change(ctx context.Context, host, script string, input io.Reader, 
 	return err
 }
 
-// check also uploads the package, whose binary is the judge.
+// check has each machine try its new files in a scratch directory, before any is installed. The judge is the binary that will run with
+// them, so with a package this step also uploads that.
 func (r *run) check(ctx context.Context, s plan.Step) error {
 	return forEach(s.Hosts, func(host string) error {
 		judge := "chancery"
@@ -98,7 +99,8 @@ func filesOf(host string, all plan.Files) plan.Files {
 	return files
 }
 
-// compress is for the end mark, by which a script tells its whole input from that of a run that was killed.
+// compress is used for gzip's end mark, and not to save bytes. By that mark a script tells its whole input from a part that a killed
+// run has left.
 func compress(data []byte) (io.Reader, error) {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)

@@ -15,6 +15,10 @@ import (
 	"syscall"
 )
 
+// A playground is a cluster of local processes, which one supervisor process runs. Commands such as 'chancery playground kill' run in
+// other processes, and reach the supervisor over HTTP, with the address and the secret from a file in the playground's directory. This
+// file has both sides.
+
 // The commands that name a process.
 const (
 	Kill   = "kill"

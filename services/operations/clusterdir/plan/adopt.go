@@ -14,6 +14,9 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 )
 
+// The folder of 'chancery init' has a cluster's keys, node ids and certificates. If it is lost, 'chancery deploy --adopt' rebuilds it
+// from the files on the machines, which the Site describes, and from a ClusterFile that the operator has written again.
+
 var bootstrapPassword = regexp.MustCompile(`password=([^\]]+)\]`)
 
 // Adopt returns the files that a lost folder had, as far as its machines have them. The draft is the plan of a folder with only
@@ -99,6 +102,8 @@ func (s *state) adoptStore(key string) error {
 	return nil
 }
 
+// secretsOf recovers the folder's secrets from a process's files: the super user's password and the recovery key from a controller, and
+// the console's key from a gateway.
 func secretsOf(p Process, site *Site) Files {
 	files := Files{}
 	switch p.Service {

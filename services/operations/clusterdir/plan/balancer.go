@@ -10,6 +10,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
+// This file plans the changes of the load balancers in front of the gateways. Each pool of gateways has an address of its own, and
+// HAProxy on one or more hosts. A deployment replaces HAProxy's file only on the hosts that are its own to manage, since the address
+// may also be that of a cloud's load balancer.
+
 // entrance is how clients reach the gateways of one pool.
 type entrance struct {
 	pool nodepool.Name
@@ -70,7 +74,8 @@ func (e entrance) validate() error {
 // servingSection begins a part of HAProxy's file that somebody relies on.
 var servingSection = regexp.MustCompile(`(?m)^\s*(listen|frontend)\s`)
 
-// isOwn reports whether a load balancer's file is ours, or serves nobody yet. The operator may also have named its host.
+// isOwn reports whether the deployment may replace HAProxy's file on a host. That is so if HAProxy is installed, and its file is a
+// generated one or serves nobody yet, or the operator has listed the host under balancers.
 func (r *rollout) isOwn(e entrance, host string) bool {
 	config := r.site.Balancers[host].Config
 	isFree := IsGenerated([]byte(config)) || !servingSection.MatchString(config)
@@ -81,7 +86,8 @@ func (r *rollout) ownBalancers(e entrance) []string {
 	return lists.Filter(e.balancers(), func(host string) bool { return r.isOwn(e, host) })
 }
 
-// missedBalancers are ours to change, and cannot be changed. One that has never answered may be a cloud's, which has no ssh.
+// missedBalancers are the hosts that the deployment should manage but cannot: those that the operator has listed, and those that an
+// earlier run has managed and that do not answer. A host that has never answered may be a cloud's load balancer, which has no ssh.
 func (r *rollout) missedBalancers(e entrance) []string {
 	return lists.Filter(without(e.balancers(), r.ownBalancers(e)), func(host string) bool {
 		return e.Balancers != nil || !r.answers(host) && slices.Contains(r.last.Managed, host)
@@ -98,13 +104,16 @@ func (r *rollout) hasWrongLine(p Process) bool {
 	return p.IsGateway() && slices.ContainsFunc(r.ownBalancers(r.next.Cluster.entranceOf(p.Pool)), hasIt)
 }
 
-// pendingSwitches are the hosts of gateways that keep their former line until they restart.
+// pendingSwitches are the hosts of gateways that are about to turn the PROXY protocol on or off, but still run with their former file.
+// HAProxy keeps its former line for each until that gateway restarts.
 func (r *rollout) pendingSwitches() []string {
 	return hostsOf(lists.Filter(r.wanted, func(p Process) bool { return r.hasWrongLine(p) && r.isStale(p) && !r.needsStart(p) }))
 }
 
 func (r *rollout) reloads() []Step { return lists.Flat(r.next.Cluster.entrances(), r.reload) }
 
+// reload returns the step for a pool's load balancers that lack the wanted file, do not run, or were left in the middle of a change. If
+// one has clients, their connections must be spread afterward, because HAProxy no longer checks the gateways of older connections.
 func (r *rollout) reload(e entrance) []Step {
 	config := string(r.next.haproxy(e, r.pendingSwitches()))
 	hosts := lists.Filter(r.ownBalancers(e), func(host string) bool {

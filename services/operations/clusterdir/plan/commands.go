@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
+// 'chancery init' changes no machine. It prints the steps that 'chancery deploy' would take as shell commands, which this file writes.
+// It assumes that the steps of the last run were all taken.
+
 // instruction is a step as the operator takes it by hand.
 type instruction struct {
 	what     string

@@ -41,6 +41,8 @@ func (s Settings) ownFiles() (paths []string) {
 	return paths
 }
 
+// generate fills p.generated with every file that follows from ClusterFile and the keys: a subfolder for each machine, with the
+// settings and certificates of its processes, and HAProxy's files and the operator's. It notes their checksums in the next state.
 func (p *planner) generate() error {
 	p.expiry = p.now.Add(certs.DefaultValidity)
 	c := p.next.Cluster
@@ -65,6 +67,7 @@ func (p *planner) generate() error {
 	return nil
 }
 
+// addProcess generates the files that one process needs on its machine.
 func (p *planner) addProcess(process process, settings Settings) error {
 	dir := process.Host + "/"
 	p.next.Settings[process.file()] = settings

@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/access/mtls/certs"
 )
 
+// This file loads the folder's secrets: the certificate authority (CA), the super user's password, and the keys of the console and of
+// recovery points. The first run creates them. A later run refuses to replace a missing one, because the running cluster depends on it.
+// The machines' certificates, in contrast, are issued again whenever they no longer fit.
+
 const (
 	// CAFile has the CAs that the machines trust.
 	CAFile = secretsDir + "/ca.pem"
@@ -50,7 +54,8 @@ type keys struct {
 	password, console, recovery string
 }
 
-// key returns a file's text. It creates one only if no earlier run has handed it out.
+// key returns the text of a secret's file. If the file is missing, it creates the secret, unless inUse says that an earlier run has
+// handed the secret out.
 func (p *planner) key(path string, inUse bool, create func() ([]byte, error)) (string, error) {
 	if text := strings.TrimSpace(string(p.folder[path])); text != "" {
 		return strings.ReplaceAll(text, "\r\n", "\n"), nil
@@ -81,6 +86,8 @@ func (p *planner) loadKeys() (err error) {
 	return p.loadRecoveryKeys()
 }
 
+// loadRecoveryKeys reads the file of the keys that encrypt recovery points. Its first line is the key for new points. The key of the
+// last run must still be on some line, or the existing points could not be restored.
 func (p *planner) loadRecoveryKeys() (err error) {
 	inUse := p.last.RecoveryKeySum != ""
 	p.keys.recovery, err = p.key(recoveryKeyFile, inUse || p.next.Cluster.isRestored(), p.source.Secret)
@@ -100,6 +107,8 @@ func (p *planner) loadRecoveryKeys() (err error) {
 	return nil
 }
 
+// loadAuthority reads the CA that signs, and the CAs that the machines are to trust. A new CA may sign only after an earlier run has
+// made the machines trust it, since they would otherwise refuse each other during the restarts.
 func (p *planner) loadAuthority() error {
 	keystore, err := p.key(caKeyFile, !p.last.isNew(), p.source.Authority)
 	if err != nil {
@@ -147,7 +156,8 @@ func (p *planner) addKeyStore(path string, template *x509.Certificate) error {
 	return err
 }
 
-// leaveCA takes a key store of the former CA. The machines that still have one must stay trusted until the last folder is copied.
+// leaveCA notes that a key store of the former CA is being replaced. It fails if the same run ends the trust in that CA: the machines
+// that still have such a certificate must stay trusted until the last folder is copied.
 func (p *planner) leaveCA(store tls.Certificate) error {
 	former := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: store.Certificate[len(store.Certificate)-1]}))
 	if strings.Contains(p.last.TrustStore, former) && !strings.Contains(p.next.TrustStore, former) {

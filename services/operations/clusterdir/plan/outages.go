@@ -10,9 +10,14 @@ import (
 	"chancery.example/chancery.git/services/base/phrase"
 )
 
+// This file judges whether clients can do without a process for the time of its restart or removal. It is asked at two times. Before
+// the first step, confirmOutages refuses a run that would interrupt clients however long it waited. Before each stop, Outages tells the
+// deployment whether waiting would make the outage smaller, as when a replica is still catching up.
+
 // Outage is what clients lose while a process is stopped.
 type Outage struct {
-	// Size is 0 for nothing. Sizes of one process's outages can be compared.
+	// Size is 0 if clients lose nothing. For a storage node it counts partitions, and otherwise it is 1, so only the sizes for one
+	// process can be compared.
 	Size int
 	Text string
 }
@@ -50,7 +55,8 @@ func (r *rollout) isWanted(p Process) bool {
 	return slices.ContainsFunc(r.wanted, func(other Process) bool { return other.File() == p.File() })
 }
 
-// outage assumes that the processes serve for which a test holds. With catchUp, the replicas of such nodes count as in sync.
+// outage returns what it costs to stop p if, of its peers, exactly those serve for which serves is true. With catchUp, all replicas of
+// the storage nodes that serve count as in sync.
 func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, catchUp bool) Outage {
 	all := slices.Concat(r.next.members(), r.next.Leaving)
 	peers := lists.Filter(all, func(other Process) bool {
@@ -82,7 +88,8 @@ func (r *rollout) outage(p Process, facts *Facts, serves func(Process) bool, cat
 	return Outage{}
 }
 
-// partitionOutage counts the partitions that could not commit without a node.
+// partitionOutage counts the partitions that could not commit without a node. The replicas on the nodes in recovering count as in sync
+// although they may not be yet, and those on the nodes in failed do not, although the ISR has them.
 func partitionOutage(node Process, partitions []Partition, recovering, failed []int) Outage {
 	var names []string
 	for _, partition := range partitions {
@@ -110,8 +117,9 @@ func (r *rollout) protocolChanges(e entrance) []string {
 	}))
 }
 
-// confirmOutages asks before the first step for what no waiting would avoid, even if all machines answered. The rest is judged at each
-// step, so that a machine that is down does not keep new certificates from the others.
+// confirmOutages fails before the first step, unless --accept-outage is given, if the run has an outage that no waiting would avoid,
+// even if all machines answered. Other outages are judged at each step, so that one machine that is down does not keep new certificates
+// from the others.
 func (r *rollout) confirmOutages(steps []Step) error {
 	if r.AcceptOutage {
 		return nil

@@ -47,7 +47,9 @@ type Request struct {
 	Renew   bool
 	// Deploys means that the command drains nodes and changes voters itself.
 	Deploys bool
-	// With these the operator vouches for what files cannot show.
+	// With these flags the operator vouches for what files cannot show. Drained and Moved are hosts whose storage node has no replicas
+	// left, or whose data was moved to its new directories. The others allow a change of one controller, of the bucket's endpoint, and
+	// of a bucket that was never used.
 	Drained, Moved                              []string
 	ChangeControllers, SameBucket, UnusedBucket bool
 }
@@ -81,9 +83,10 @@ type Plan struct {
 // planner is one run.
 type planner struct {
 	Request
-	folder     Files
-	now        time.Time
-	source     KeySource
+	folder Files
+	now    time.Time
+	source KeySource
+	// last is what the last complete run has decided, and next what this one decides.
 	last, next *state
 	keys       keys
 	// created are written once, and are the operator's from then on.

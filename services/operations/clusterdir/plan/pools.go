@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
+// A pool is a set of storage nodes and gateways that serve only the tenants assigned to it. Machines that name no pool are in the
+// default one. This file checks the pools in ClusterFile, and refuses the changes that would take a pool's machines from its tenants.
+
 const poolKey = "node.pool"
 
 // Pool is a further pool. Its fields mean what the cluster's do for the default one, and are only for a pool with gateways.
@@ -129,6 +132,8 @@ func refuseAbandoned(pool report.Pool, service, key string, tenants []string) er
 		pool.Name, service, strings.Join(tenants, ", "), ClusterFile, tenants[0], key)
 }
 
+// losesAll reports whether the run removes the last processes of a service from a pool. A removal that the operator has vouched for
+// does not count.
 func (p *planner) losesAll(pool nodepool.Name, service string) bool {
 	leaves := func(process Process) bool {
 		return process.Service == service && process.Pool == pool && !process.Emptied

@@ -13,6 +13,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
+// This file writes the properties file of each process. It has four layers, of which a later one replaces an earlier one: the wiring
+// (the process's id, ports and peers), the defaults for production, the cluster's settings in ClusterFile, and those of the process's
+// machine.
+
 const (
 	controllerd  = "controllerd"
 	storaged     = "storaged"

@@ -8,6 +8,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file refuses a run that would destroy something, judged by the folder alone: by comparing ClusterFile with the state of the last
+// run. Most errors name a flag with which the operator can vouch that the change is safe. site_refusals.go has the refusals that need a
+// look at the machines.
+
 const initPage = "docs/production/init.md"
 
 var dataDirKeys = []string{"log.dirs", "metadata.log.dir"}
@@ -35,6 +39,8 @@ func (p *planner) refuseEndlessRestore() error {
 	return nil
 }
 
+// refuseEdits keeps a run from overwriting a generated file that no run has written in this form. Either somebody has edited it, or the
+// state is older than the folder and lacks a node's id.
 func (p *planner) refuseEdits() error {
 	var errs []error
 	earlier := p.last.generatedPaths()
@@ -76,6 +82,8 @@ func (p *planner) refuseOtherControllers() error {
 	return fmt.Errorf("files alone cannot change the controllers %v: use 'chancery deploy', or add or remove one at a time, by the steps in %s#replace-a-controller", changed, initPage)
 }
 
+// refuseLostData refuses to remove a storage node that may have replicas, to drop a data directory, or to move a process to another
+// pool.
 func (p *planner) refuseLostData() error {
 	var errs []error
 	for _, process := range p.last.members() {
@@ -90,6 +98,7 @@ func (p *planner) refuseLostData() error {
 	return errors.Join(errs...)
 }
 
+// refuseDroppedDirs refuses settings that lack a data directory which a process had before, unless --moved names its host.
 func (p *planner) refuseDroppedDirs(process Process, before Settings) error {
 	if !p.next.runs(process) || slices.Contains(p.Moved, process.Host) {
 		return nil

@@ -14,6 +14,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file writes what 'chancery init' prints: the changes since the last run, the steps that bring them to the machines, and notes on
+// what the operator must know or do besides. A note only warns, and never stops a run.
+
 func (p *planner) report() string {
 	changes := summarize(sortedKeys(p.last.Sums, p.next.Sums), p.changesOf)
 	deploy := fmt.Sprintf("'chancery deploy --dir %s'", p.shown(""))

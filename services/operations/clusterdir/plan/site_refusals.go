@@ -14,6 +14,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file stops a deployment before its first step if the machines are not what the folder expects, as with a mistyped host, an old
+// copy of the folder, or a disk that is not mounted. The functions named refuse... find such mistakes. Those named confirm... find
+// steps that do harm, and that the operator must allow with a flag or prepare for. A preview shows their errors as warnings.
+//
+// A rollout compares the folder with the site, which is what the machines have. Its wanted processes are those of ClusterFile on
+// machines that answer, and its leaving ones are being removed. A host is gone if the operator has given it up with --gone, and it is
+// indeed unreachable or another cluster's.
+
 // refuseMachines keeps the steps from a machine or from data that are not what the folder takes them for.
 func (r *rollout) refuseMachines() error {
 	var errs []error
@@ -99,6 +107,8 @@ func (r *rollout) clusterID() (id string) {
 	return id
 }
 
+// refuseData checks that a process's directories have its own data. It refuses the data of another node id, an id that a running
+// process has elsewhere, and a known member whose data is missing, unless --gone says that its machine or disk is new.
 func (r *rollout) refuseData(p Process) error {
 	for _, dir := range r.site.Data[p.File()] {
 		if dir.NodeID != "" && dir.NodeID != strconv.Itoa(p.ID) {
@@ -138,6 +148,8 @@ func (r *rollout) refuseNewQuorum() error {
 		"(docs/runbooks/metadata-backup.md#restore)")
 }
 
+// refuseVersions checks the version that is to run. All machines must end with the same one, it must be compatible with those that run
+// now, and it must have every feature and setting that is in use.
 func (r *rollout) refuseVersions() error {
 	target := r.target()
 	for _, host := range hostsOf(r.wanted) {
@@ -176,7 +188,8 @@ func (r *rollout) rollsBack() bool {
 	return slices.ContainsFunc(r.otherVersions(), func(version string) bool { return clustersettings.CompareReleases(version, r.target()) > 0 })
 }
 
-// confirmRetention compares with the machines' files, so no run of init, and no refused run, stands in for the confirmation.
+// confirmRetention demands --shorten-retention for a setting that deletes data which is kept now. It compares with the machines' files
+// and not with the folder's state, so that a run of init or a refused run does not count as the confirmation.
 func (r *rollout) confirmRetention() error {
 	if r.ShortenRetention || !r.hasRun() {
 		return nil
@@ -197,7 +210,8 @@ func (r *rollout) confirmRetention() error {
 	return fmt.Errorf("%s deletes data that is kept now: if you want that, add --shorten-retention", strings.Join(lists.Distinct(lines), " and "))
 }
 
-// confirmHiddenClients keeps a lost line from ending the ACLs for hosts: a gateway without it takes every client for the load balancer.
+// confirmHiddenClients demands --hide-clients if gateways lose the setting for the PROXY protocol while there may be ACLs for hosts.
+// Without that setting a gateway takes every client for the load balancer, so those ACLs would no longer hold.
 func (r *rollout) confirmHiddenClients() error {
 	seesClients := func(p Process) bool { return p.IsGateway() && r.site.Settings[p.File()][proxySourcesKey] != "" }
 	if r.HideClients || !r.hasRun() || !slices.ContainsFunc(slices.Concat(r.wanted, r.leaving), seesClients) {
@@ -237,6 +251,7 @@ func (p *planner) changesTrust() bool {
 	return p.changesCA || !p.last.isNew() && p.last.TrustStore != p.next.TrustStore
 }
 
+// confirmKeyChange refuses the next step of a change of the CA while the previous one has not reached every process.
 func (r *rollout) confirmKeyChange() error {
 	dropsCA := len(without(certificatesIn(r.last.TrustStore), certificatesIn(r.next.TrustStore))) > 0
 	if !r.last.ChangingCA || r.AcceptOutage || !r.changesCA && !dropsCA {

@@ -64,7 +64,9 @@ func readState(folder Files) (*state, error) {
 
 func (s *state) isNew() bool { return len(s.Cluster.Machines) == 0 }
 
-// successor gives a cluster's processes their ids, and remembers those that it lacks. With emptied, the operator removes those.
+// successor returns the next state for a cluster. It keeps the ids of the known processes, gives ids to the new ones, and lists those
+// that the cluster no longer has as Leaving. emptied means that the operator removes those by hand, and has vouched that their data is
+// not needed.
 func (s *state) successor(c Cluster, emptied bool) *state {
 	next := &state{
 		Format: stateFormat, Cluster: c, FirstVoters: s.FirstVoters, Addresses: slices.Clone(s.Addresses), ChangingCA: s.ChangingCA, Managed: s.Managed,
@@ -136,7 +138,8 @@ func (s *state) wrote(path string, data []byte) bool {
 	return s.Sums[path] == sum(data) || slices.Contains(s.Unfinished[path], sum(data))
 }
 
-// during returns the state for the time in which files are being replaced.
+// during returns the state that is stored while files are being replaced. It is the last state with the checksums of the next files
+// added, so that a run after an interruption takes neither version for an edit by hand.
 func (s *state) during(next *state) *state {
 	interim := *s
 	interim.Unfinished = map[string][]string{}
