@@ -13,6 +13,20 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
+// This file fetches records from the source. A link has one fetch in flight at each of the source's brokers, for all partitions that the
+// broker leads. fetch sends it, and fetched hands the answer to the partitions, which queue the records for their local leaders. The
+// fetches form a session (KIP-227): a request lists only the partitions whose position has changed, and an answer only those with news. A
+// partition leaves the session while it must not be fetched, for example because its appends lag.
+//
+// The file uses these terms of other files:
+//   - A claim (partition.go) is a partition as it was when some work began. It is current unless the partition has been reset since, and
+//     the result of the work is dropped otherwise. A read (session.go) is a claim with the offset that the broker was asked for.
+//   - Partitions with a backlog take turns in the fetches, so that one tenant cannot fill every answer (turns.go). A lane is one tenant's
+//     partitions at a broker, and to deal is to choose the partitions that get a turn in the next fetch.
+//   - An examination (examine.go) looks at one partition outside the session, when its position is in doubt.
+//   - confirmSourceEnd (progress.go) takes a partition's absence from the broker's last answer as proof that its end was unchanged then.
+//     That holds only within the session, so it is called before a partition leaves the session or learns a new end.
+
 const (
 	// A fetch normally waits up to idleWait for records. A partition whose appends lag leaves the session for a moment, and can return only with
 	// the next fetch. So the wait is then only as long as the partition has been out, and at least shortestWait.
@@ -30,7 +44,7 @@ type broker struct {
 	address string
 	// fetches is for the session, and questions for everything that must not wait behind its poll.
 	fetches, questions connection
-	// examinations limits those that run at once.
+	// examinations counts the examinations that are running, and unexamined has the partitions that wait for theirs.
 	examinations int
 	unexamined   []claim
 	partitions   map[*partition]struct{}
@@ -47,13 +61,16 @@ type broker struct {
 	answeredAt time.Time
 	// heldAt is when a partition last left the session for a short time.
 	heldAt time.Time
-	// starvedAt is when a partition in the session was last seen to be behind and to get nothing. A remote tier needs the whole wait.
+	// starvedAt is when a partition in the session was last seen to be behind and to get nothing. The source may be reading that
+	// partition from its remote tier, which a short wait would interrupt.
 	starvedAt time.Time
 
+	// askingEnds is set while a request of watchEnds is in flight, and endsAt is when watchEnds last looked at the partitions.
 	askingEnds bool
 	endsAt     time.Time
 }
 
+// broker returns the source's broker with an id, and opens its two connections if it is new.
 func (l *link) broker(id int32, address string) (*broker, error) {
 	if b := l.brokers[id]; b != nil {
 		return b, nil
@@ -73,6 +90,7 @@ func (l *link) broker(id int32, address string) (*broker, error) {
 	return l.brokers[id], nil
 }
 
+// closeBroker forgets a broker and closes its connections. Its partitions have no broker until routing finds them one again.
 func (l *link) closeBroker(b *broker) {
 	for p := range b.partitions {
 		l.setBroker(p, nil)
@@ -92,6 +110,7 @@ func (l *link) closeBroker(b *broker) {
 	l.jobs.Go(b.questions.Close)
 }
 
+// setBroker moves a partition to another broker, or with nil to none. Each broker's session notices the change at its next fetch.
 func (l *link) setBroker(p *partition, b *broker) {
 	if old := p.broker; old != nil && old != b {
 		p.confirmSourceEnd()
@@ -150,6 +169,7 @@ func (l *link) fetch(b *broker) {
 	if b.fetchingBytes > 0 || len(b.session.touched)+len(b.session.reads) == 0 || !l.mayFetch() {
 		return
 	}
+	// wanted tells the session whether a partition belongs in it, and notes when one has to leave.
 	wanted := func(p *partition) bool {
 		if p.broker != b {
 			return false
@@ -165,6 +185,7 @@ func (l *link) fetch(b *broker) {
 	maxBytes := l.fetchBytes(b)
 	l.deal(b, maxBytes)
 	partitionBytes := func(p *partition) int32 { return b.turns.partitionBytes(p, maxBytes) }
+	// The last argument is called for each partition that enters the session. isStalled counts from that moment.
 	req := b.session.request(l.routing.byName, partitionBytes, wanted, func(p *partition) {
 		p.movedAt = l.now
 		p.movedAfter = b.count
@@ -181,7 +202,7 @@ func (l *link) fetch(b *broker) {
 	req.MinBytes = 1
 	req.MaxBytes = maxBytes
 	if req.SessionEpoch == 0 && b.count == 0 {
-		req.MaxWaitMillis = 0 // The ends are wanted at once.
+		req.MaxWaitMillis = 0 // The first answer tells the partitions' ends, and so the lag. It must not wait for records.
 	}
 	b.fetchingBytes = int64(maxBytes)
 	b.sentAt = l.now
@@ -198,6 +219,8 @@ func (l *link) fetch(b *broker) {
 	})
 }
 
+// fetched handles the answer to a fetch. A session that the broker has lost is begun again, and any other error of the whole fetch pauses
+// all of the broker's partitions and closes its connections.
 func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchResponse, err error) {
 	if err == nil {
 		err = source.Refusal(resp.ErrorCode)
@@ -223,6 +246,7 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 	b.count++
 	bytes := l.takeAnswers(b, resp)
 	l.rate.Take(l.now, bytes)
+	// A throttled fetch is answered without partitions, even if they have changed. So it confirms nothing about their ends.
 	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 {
 		return
 	}
@@ -237,6 +261,8 @@ func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchRespon
 			if l.routing.byName {
 				key = sourceKey{name: t.Topic, number: entry.Partition}
 			}
+			// The partition has received nothing for the offset that was asked, and may still be fetched. It is given an empty chunk with
+			// the start and the end that are already known.
 			if r := b.session.reads[key]; r.broker == b && r.isCurrent() && r.isFetched() && r.sourceEnd >= 0 && r.offset == r.next {
 				r.inSession = true
 				l.take(r.partition, source.Chunk{Start: r.sourceStart, End: r.sourceEnd}, &response{})
@@ -286,7 +312,8 @@ func (l *link) takeAnswers(b *broker, resp *kmsg.FetchResponse) int64 {
 	return whole.bytes
 }
 
-// takeAnswer applies what a fetch says about one partition.
+// takeAnswer applies what a fetch says about one partition. The source's end always counts. The records and errors count only if the
+// partition still wants the offset that was asked for. from is the memory that the records are part of.
 func (l *link) takeAnswer(r read, answer *kmsg.FetchResponseTopicPartition, from *response) {
 	p := r.partition
 	code := errcode.Code(answer.ErrorCode)
@@ -325,14 +352,15 @@ func (l *link) isStalled(p *partition) bool {
 		(b.lastNotFull > p.movedAfter+1 || b.count-p.movedAfter > 4*int64(len(b.partitions)))
 }
 
-// watchEnds keeps the lag known of the partitions that are paused, stopped or held back. A failover reports it as the loss.
+// watchEnds asks a broker with ListOffsets for the ends of the partitions that no fetch has confirmed lately, such as paused or stopped
+// ones. That keeps their lag known, which a failover reports as the records that were lost.
 func (l *link) watchEnds(b *broker) {
 	if l.now.Sub(b.endsAt) < endsInterval {
 		return
 	}
 	b.endsAt = l.now
 	if b.fetchingBytes > 0 && l.now.Sub(b.sentAt) >= endsInterval {
-		l.reroute(b) // A broker that hangs tells nobody of its successors.
+		l.reroute(b) // The fetch is overdue. A broker that hangs cannot answer that its partitions have new leaders.
 	}
 	if b.askingEnds {
 		return
@@ -349,6 +377,7 @@ func (l *link) watchEnds(b *broker) {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic.sourceName})
 		}
 		t := &req.Topics[index[p.topic]]
+		// The timestamp -1 asks for the end of the log.
 		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.number, CurrentLeaderEpoch: p.fenceEpoch, Timestamp: -1, MaxNumOffsets: 1})
 		asked[sourceKey{name: t.Topic, number: p.number}] = p
 	}
@@ -381,6 +410,7 @@ func (l *link) watchEnds(b *broker) {
 	})
 }
 
+// reroute has the source asked again who leads the partitions of a broker.
 func (l *link) reroute(b *broker) {
 	for p := range b.partitions {
 		l.routing.want(p.topic)

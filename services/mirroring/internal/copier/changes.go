@@ -9,18 +9,22 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 )
 
-// changes are what the link's partitions ask of the controller. One request is under way at a time.
+// changes are what the link's partitions ask the controller to store in the metadata: that a partition stops, that it may have missed
+// tombstones (mirror.Review), or that its leader epoch must rise above the source's. They are collected, and one request is under way at
+// a time. A partition is not fetched while its change is under way.
 type changes struct {
 	waiting []partitionChange
 	busy    bool
 }
 
+// partitionChange is one waiting change. It is dropped if its claim is no longer current, which means that the partition has been reset.
 type partitionChange struct {
 	claim
 	action mirror.Action
 	change mirror.PartitionChange
 }
 
+// change queues a change of a partition for sendChanges.
 func (l *link) change(p *partition, action mirror.Action) {
 	p.busy = true
 	c := mirror.PartitionChange{Number: p.number}
@@ -29,7 +33,7 @@ func (l *link) change(p *partition, action mirror.Action) {
 		c.Stop = p.stop
 	case mirror.Review:
 		if p.keysDiffer {
-			c.CutOffset = new(int64)
+			c.CutOffset = new(int64) // A cut at offset 0 drops the whole log, which is then copied again.
 		} else {
 			c.Unproven = !p.suspectAt.IsZero()
 		}
@@ -111,6 +115,7 @@ func (l *link) cut(ctx context.Context, cuts []mirror.Change) {
 	}
 }
 
+// addToRequest adds a partition to its topic's entry of a request. index has the position of each topic's entry.
 func addToRequest(request []mirror.Change, index map[*topic]int, t *topic, action mirror.Action, p mirror.PartitionChange) []mirror.Change {
 	if _, ok := index[t]; !ok {
 		index[t] = len(request)

@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
+// This file decides whether a partition may go on when its position is in doubt, for example after a new leader at the source has
+// truncated its log. An examination compares the local log with the source's, and applyFinding then lets the partition go on or stops it.
+// A partition that only gets no records is fetched alone instead.
+
 // doubt is the reason why a partition leaves the fetch session and is examined by itself before it goes on.
 type doubt int8
 
@@ -56,6 +60,7 @@ func (l *link) suspectRecreation(p *partition) {
 	}
 }
 
+// examine queues a partition for an examination. It is not fetched meanwhile.
 func (l *link) examine(p *partition) {
 	p.busy = true
 	p.broker.unexamined = append(p.broker.unexamined, claim{p, p.generation})
@@ -74,6 +79,8 @@ func (l *link) pair(p *partition) (*compare.Pair, *source.Partition) {
 	return compare.NewPair(l.cluster, l.codecs, l.image, t.here, at), at
 }
 
+// startExaminations starts as many of a broker's queued examinations as maxExaminations allows. Each runs in another goroutine. Its
+// result is dropped if the partition has been reset meanwhile, or has another broker, leader epoch or doubt.
 func (l *link) startExaminations(b *broker) {
 	for ; len(b.unexamined) > 0 && b.examinations < maxExaminations; b.unexamined = b.unexamined[1:] {
 		c := b.unexamined[0]
@@ -128,6 +135,7 @@ func (l *link) startExaminations(b *broker) {
 func (l *link) readAlone(p *partition, chunk source.Chunk) {
 	p.doubt = noDoubt
 	p.observe(l.now, chunk.End)
+	// The source has no record between the position and its end, as after compaction. The position moves over that hole.
 	if len(chunk.Batches) == 0 && chunk.End > p.next {
 		if !l.mayPassHole(p, p.next) {
 			return

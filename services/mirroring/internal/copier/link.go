@@ -26,7 +26,8 @@ const (
 
 var retryBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: 5 * time.Second}
 
-// link is the state of one link's copying. Apart from the first fields, only its goroutine uses it.
+// link copies this instance's partitions from one source cluster. Its goroutine repeats step whenever there is a new image, a result of
+// work in another goroutine, or a tick. Only that goroutine uses the fields from logger on.
 type link struct {
 	*Copier
 	ctx    context.Context
@@ -110,6 +111,8 @@ func (l *link) run() {
 	}
 }
 
+// step is one pass of the link's loop. It first takes in what has happened: the newest image, the posted results and the tick. Then it
+// sends the requests that have become necessary, to the source, the local leaders and the controller. It never waits for an answer.
 func (l *link) step(ticked bool) {
 	l.now = time.Now()
 	if image := l.newest.Load(); image != l.image {
@@ -159,6 +162,8 @@ func (l *link) pauseUntil(p *partition, at time.Time) {
 	l.watch(p)
 }
 
+// tick does what depends on time: it ends the pauses that are over, finds the partitions that get nothing although they are behind, and
+// starts the comparisons of keys that are due (audits; see tombstones.go).
 func (l *link) tick() {
 	l.checkStorageLimit()
 	for p := range l.watched {

@@ -20,13 +20,16 @@ const routingInterval = 30 * time.Second
 // firstMetadataWithFetchIDs is the version of Metadata that came with Fetch by topic id.
 const firstMetadataWithFetchIDs = 12
 
-// routing finds the source's leaders.
+// routing finds out, with Metadata requests, which of the source's brokers leads each partition. One request is in flight at a time. It
+// names the wanted topics: those with a partition that has lost its broker or doubts it, and all of them once in each routingInterval.
 type routing struct {
 	client connection
 	wanted map[*topic]bool
 	busy   bool
 	// generation grows when the client is closed.
-	generation     int
+	generation int
+	// failures counts the requests that have failed in a row, and err is the last error. No request is sent before retryAt. allAt is when
+	// all topics were last wanted.
 	failures       int
 	retryAt, allAt time.Time
 	err            error
@@ -110,6 +113,7 @@ func (l *link) routingFailed(err error) {
 	l.routing.err = fmt.Errorf("the source does not name its leaders: %w", err)
 }
 
+// routed applies a Metadata response: it closes the brokers whose address has changed, and routes the topics that are still mirrored.
 func (l *link) routed(resp *kmsg.MetadataResponse, asked map[string]*topic) {
 	addresses := map[int32]string{}
 	for _, b := range resp.Brokers {
@@ -146,6 +150,9 @@ func (l *link) fetchByName() {
 	}
 }
 
+// routeTopic gives each partition of a topic the broker that the source names as its leader, and pauses those for which there is none.
+// there is the source's entry for the topic, or nil. A new leader or leader epoch counts as an interruption, because the source's log may
+// have been truncated.
 func (l *link) routeTopic(t *topic, resp *kmsg.MetadataResponse, there *kmsg.MetadataResponseTopic, addresses map[int32]string) {
 	if there == nil {
 		there = &kmsg.MetadataResponseTopic{}

@@ -80,6 +80,7 @@ func (l *link) mayPassHole(p *partition, offset int64) bool {
 	return p.state.Unproven
 }
 
+// suspect notes that tombstones may have been missed just now. A running audit is canceled, because it has begun too early to see that.
 func (a *audit) suspect(now time.Time) {
 	a.suspectAt = now
 	a.trustedLife = 0
@@ -138,6 +139,8 @@ func (l *link) pace(ctx context.Context, bytes int) {
 	}
 }
 
+// audited acts on the result of an audit. If the keys differ, the local log is dropped and copied again, unless that would lose records
+// or cannot help. The partition then stops, for an operator to decide.
 func (l *link) audited(p *partition, difference string, sourceStart int64, err error) {
 	stop := func(why string) {
 		p.halt(l.now, mirror.Compacted, "Compaction has left other keys here than at the source: %s. %s", difference, why)
