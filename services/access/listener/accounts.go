@@ -34,6 +34,8 @@ type tokenKey struct {
 
 type derivation func() (*scram.Credential, error)
 
+// finder returns the function by which a SCRAM login looks up a user or a token. With a decoy secret, an unknown user gets a made-up
+// credential beside the error, so that the server's challenge does not show which users exist.
 func (a *accounts) finder(m scram.Mechanism, decoySecret string) sasl.Accounts {
 	return func(name string, token bool) (c *scram.Credential, id sasl.Identity, err error) {
 		image := a.image()
@@ -54,6 +56,7 @@ func (a *accounts) finder(m scram.Mechanism, decoySecret string) sasl.Accounts {
 	}
 }
 
+// token returns the SCRAM credential of a delegation token, whose password is the HMAC of its id. The client becomes the token's owner.
 func (a *accounts) token(m scram.Mechanism, id string) (*scram.Credential, sasl.Identity, error) {
 	if a.secret == "" {
 		return nil, sasl.Identity{}, errors.New("authentication with a delegation token, but delegation.token.secret.key is not set")

@@ -20,7 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// What the HTTP front ends of a gateway share: the console and the schema registry.
+// This file has what a gateway's HTTP front ends, the console and the schema registry, have in common. They have no security settings of
+// their own: each of their addresses takes the TLS and the logins of one Kafka listener, which it sees as a Local.
 
 // HasLogin reports whether the listener has SASL.
 func (l *Local) HasLogin() bool { return len(l.listener.mechanisms) > 0 }

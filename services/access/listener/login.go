@@ -19,6 +19,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/sasl"
 )
 
+// This file takes a new connection through the PROXY header, the TLS handshake and SASL, and runs later re-authentications. The client is
+// unknown until that has ended, so its time, memory and CPU are limited.
+//
+// A step is the server's computing between two reads of a TLS handshake. Steps are costly, so each must first get one of a few slots
+// (login_queue.go), and gives it back before the login waits for the client again.
+
 const (
 	// smallLoginBytes is more than an ordinary client sends for TLS and SASL together. Only maxLargeLogins connections at a
 	// time may exceed it, which bounds the memory that unknown clients can occupy.
@@ -173,6 +179,8 @@ func (l *login) exchange(frames io.Reader) error {
 	}
 }
 
+// receive passes one frame to the SASL session, charges the time that this takes to the logins' CPU, and sends the reply. The reply to a
+// failure is only kept: runLogin sends it after the listener's delay.
 func (l *login) receive(frame []byte) error {
 	release, err := l.arrive()
 	if err != nil {

@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/scram"
 )
 
+// This file builds a listener's SASL mechanisms from Kafka's settings. SCRAM finds its users in the metadata. PLAIN has its passwords,
+// and OAUTHBEARER some of its options, in Java's JAAS syntax, either in a setting or in a file.
+
 // supportedMechanisms is in the order in which handshake responses list them.
 var supportedMechanisms = []string{"PLAIN", "SCRAM-SHA-512", "SCRAM-SHA-256", "OAUTHBEARER"}
 
@@ -38,6 +41,7 @@ func (l *listener) enableMechanisms(node *configdef.Node, accounts *accounts) er
 	return nil
 }
 
+// newMechanism checks a mechanism's settings, and returns the function that begins the exchange of one login.
 func (l *listener) newMechanism(node *configdef.Node, name string, accounts *accounts) (func() sasl.Exchange, error) {
 	handler := configdef.ListenerKey(l.name, name, configdef.SASLServerCallbackHandlerClass)
 	if err := refusePlugins(node, handler, configdef.SASLOAuthBearerJWTValidatorClass); err != nil {

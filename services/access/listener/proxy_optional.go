@@ -82,6 +82,7 @@ func (c *optionalProxyConn) readHeader() {
 	}
 	var client netip.Addr
 	client, c.err = readProxyHeader(c.in)
+	// A header without a client, or with a loopback address that must be hidden, gets an address that has no special rights.
 	if !client.IsValid() || (c.hidesLoopback && client.IsLoopback()) {
 		client = netip.IPv4Unspecified()
 	}

@@ -14,6 +14,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file lets a listener's certificates change without a restart: when their files change, and when dynamic broker configs name other
+// stores. Stores that cannot be loaded are reported, and the previous ones stay in use.
+
 // Reload applies changed certificate files and dynamic store settings. The server also calls it periodically.
 func (s *Server) Reload() {
 	s.reloading.Lock()

@@ -218,7 +218,8 @@ func (s *Server) accept(endpoint int, newHandler func(*Conn) Handler) {
 	}
 }
 
-// start runs on the accept loop. It blocks only for the connection limits; it never waits for the client.
+// start checks a new connection against the limits, and starts the goroutine that authenticates and serves it. It runs on the accept
+// loop. It blocks only for the connection limits; it never waits for the client.
 func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 	l := c.listener
 	l.stats.Accepted.Add(1)
@@ -227,6 +228,7 @@ func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 		c.Close()
 		return
 	}
+	// Behind a proxy, the limits of the client's address are checked later, once the PROXY header has told that address.
 	if !proxied {
 		if delay, ok := s.admit(c); !ok {
 			s.running.Go(func() { s.closeAfter(c, delay) })

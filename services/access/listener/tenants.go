@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file decides which tenant a client belongs to. A client can address a tenant by the listener or by the TLS server name, and its
+// principal can be one of a tenant's. A tenant's SCRAM users are stored with the tenant's prefix, which the client does not send.
+
 // reserveForTenants marks the listeners on which every client must belong to a tenant. It is a static setting, so that a listener
 // does not open up to the whole cluster when its tenant is deleted.
 func (s *Server) reserveForTenants(names []string) error {
@@ -65,8 +68,9 @@ func (c *Conn) tenantAccounts(m scram.Mechanism, find sasl.Accounts, addressed *
 		if t != nil && image.ScramCredential(t.Prefix.Add(user), int8(m)) != nil {
 			return find(t.Prefix.Add(user), false)
 		}
-		// Without a decoy, the challenge for @acme/admin would show that acme exists. If sasl.scram.decoy.secret is not set, the
-		// cluster's id stands in for it: all gateways have the same, and a listener for tenants never tells it.
+		// A decoy is a made-up credential, with which a login fails only at its end. Without one, the challenge for @acme/admin would
+		// show that acme exists. If sasl.scram.decoy.secret is not set, the cluster's id stands in for it: all gateways have the same,
+		// and a listener for tenants never tells it.
 		if credential == nil {
 			credential = m.Decoy(image.ClusterID(), stored)
 		}
@@ -74,7 +78,8 @@ func (c *Conn) tenantAccounts(m scram.Mechanism, find sasl.Accounts, addressed *
 	}
 }
 
-// chooseTenant puts an authenticated client into its tenant, if it has one. After an error the connection must be closed.
+// chooseTenant puts an authenticated client into its tenant, if it has one, and gives its principal the tenant's prefix. After an error
+// the connection must be closed.
 func (c *Conn) chooseTenant() error {
 	if err := c.checkServerName(); err != nil {
 		return err

@@ -13,6 +13,12 @@ import (
 	"chancery.example/chancery.git/services/quota/clientquota"
 )
 
+// This file resolves tenants' names in the requests that create, describe and delete ACLs. For the operator, the principal
+// User:@acme/alice becomes User:_t4k3x9q-alice, and the request goes on with that name.
+//
+// The difficulty is that a stored ACL may have such a name literally, for example for a group that is really called @acme/app. That name
+// must stay as it is written, or the ACL could never be found or deleted again.
+
 // storedACL returns a client's rule as the image has it.
 func (s *Scope) storedACL(b acl.Binding) acl.Binding {
 	b.Principal = s.prefix.AddToPrincipal(b.Principal)
@@ -69,6 +75,7 @@ func mayBeLiteral(b acl.Binding) bool {
 	return b.Type != acl.Topic && tenantname.TenantIn(b.Name) != ""
 }
 
+// createACLs resolves the principal and the resource of each new ACL, in place. A name that cannot be resolved refuses the whole request.
 func (x *Exchange) createACLs(q *kmsg.CreateACLsRequest) {
 	for i := range q.Creations {
 		c := &q.Creations[i]
@@ -124,6 +131,8 @@ func (x *Exchange) deleteACLs(q *kmsg.DeleteACLsRequest) {
 	}
 }
 
+// describeACLs resolves the request's filter. If that names a principal, all ACLs of the response have it, and get it back as the client
+// has written it.
 func (x *Exchange) describeACLs(q *kmsg.DescribeACLsRequest) {
 	written := q.Principal
 	f := acl.Filter{

@@ -60,6 +60,8 @@ func (s *survey) meant(kind tenantname.Kind, stored string) (string, error) {
 	return t.Prefix.Add(name), nil
 }
 
+// escaped returns what the operator must write to address a stored name literally, such as @@acme/alice. It has the signature of a
+// tenantname.Func, and never fails.
 func (s *survey) escaped(kind tenantname.Kind, stored string) (string, error) {
 	return s.operator.Escape(kind, stored), nil
 }
@@ -73,6 +75,8 @@ func (s *survey) add(row report.LiteralName, meant report.NamedRule, refusal err
 	s.rows = append(s.rows, row)
 }
 
+// users reports the SCRAM users whose names would be resolved or refused today. If the meant user exists too, the row proposes no new
+// name.
 func (s *survey) users() {
 	seen := map[string]bool{}
 	for _, c := range s.image.ScramCredentials() {
@@ -98,6 +102,8 @@ func ReportedACL(b acl.Binding) report.ACL {
 	}
 }
 
+// acls reports the ACLs that would be stored differently or refused today. In a tenant's own ACLs, a group or a transactional id such as
+// @acme/app is an ordinary name.
 func (s *survey) acls() {
 	written := func(b acl.Binding) report.NamedRule {
 		b.Principal, _ = tenantname.Func(s.escaped).Principal(b.Principal)
@@ -120,6 +126,7 @@ func (s *survey) acls() {
 	}
 }
 
+// quotas reports the quotas whose entities would be stored differently or refused today. That includes incomplete ones; see quotas.go.
 func (s *survey) quotas() {
 	var operator Scope
 	for entity, limits := range s.image.ClientQuotas() {
@@ -163,6 +170,7 @@ func (s *survey) superUsers() {
 	}
 }
 
+// groups reports the group configs that are stored under a literal group name, and those that name their dead-letter topic literally.
 func (s *survey) groups() {
 	const key = configdef.DeadLetterTopicConfig
 	for _, group := range s.image.ConfigResources(metadata.ResourceGroup) {
@@ -186,6 +194,7 @@ func (s *survey) tokens() {
 	}
 }
 
+// expressions reports the regular expressions of topic policies and of links that name a tenant in a way that can never match.
 func (s *survey) expressions() {
 	cache := topicpolicy.Cache{}
 	for _, t := range append([]*tenant.Tenant{{}}, s.image.Tenants().All()...) {
