@@ -12,8 +12,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Go's scheduler divides the CPU among connections, and has no queue that could be ordered otherwise. So while the CPU is saturated,
-// all tenants have the same ceiling, which is moved until a little CPU stays idle. Whoever is below it is then served at once.
+// This file keeps a tenant with many busy connections from taking a gateway's whole CPU. Go's scheduler divides the CPU among connections,
+// and has no queue that could be ordered by tenant. So while the CPU is saturated, all tenants get the same ceiling: the cores that each
+// may use. The ceiling is moved until a little CPU stays idle. A tenant that is below it is then served at once.
+//
+// A ceiling is enforced by a gap between a tenant's batches of requests. If a batch costs 1 ms on average and the ceiling is half a core,
+// the tenant's connections together may begin one batch every 2 ms.
 
 const (
 	// A ceiling is set once saturatedRatio of the CPU is in use, and aims for targetRatio.
@@ -67,7 +71,8 @@ type CPUShare struct {
 	batches, costNanos atomic.Int64
 	// gapNanos is the time between two batches of requests at the ceiling; 0 for no wait.
 	gapNanos atomic.Int64
-	// Waiting connections pass the gate one at a time. The one that has filled it owns due, and yieldedAt, its value at the last yield.
+	// Waiting connections pass the gate one at a time, and the one that has filled the channel owns the two times. due is when the next
+	// batch may begin, and yieldedAt is the value that due had when a connection last yielded the processor.
 	gate           chan struct{}
 	due, yieldedAt time.Time
 
@@ -167,7 +172,8 @@ func (c *CPU) Run(ctx context.Context, measure func() Use) {
 	}
 }
 
-// step reports whether there is a ceiling.
+// step measures each share's use since the last step, moves the ceiling, and sets the shares' gaps. It reports whether there is a
+// ceiling. There is none unless at least two tenants are active.
 func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,7 +214,7 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 	return true
 }
 
-// limit takes 0 for no limit.
+// limit sets the gap at which the share uses so many cores. It takes 0 for no limit.
 func (s *CPUShare) limit(cores float64) {
 	var gap time.Duration
 	if cores > 0 {
@@ -235,7 +241,9 @@ func (s *CPUShare) irreducibleCores() float64 {
 	return min(s.recentCores, s.meanCost.Seconds()/s.maxGap.Seconds())
 }
 
-// nextCeiling returns 0 if none is needed. Costs are only estimates, so it goes by what the process has really used.
+// nextCeiling returns the next ceiling in cores, or 0 if none is needed. heaviest and total are the estimated cores of the busiest share
+// and of all shares. Estimates may be off, so the process's measured use decides: while requests saturate the CPU, the ceiling falls
+// below the busiest share. Otherwise it moves towards targetRatio, and ends once no share comes near it.
 func nextCeiling(ceiling, heaviest, total float64, use Use) float64 {
 	ratio := use.UsedCores / use.LimitCores
 	byRequests := total >= leastRatio*use.LimitCores

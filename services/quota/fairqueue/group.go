@@ -6,9 +6,13 @@ import (
 	"time"
 )
 
-// Paths have parts in common, such as the link to their node. With a window for each, a tenant would gain by using many, and each
-// window would take the others' queue for distance. So the paths that answer about equally fast form a group, in which a tenant has one
-// window. A path that is much slower or quicker than its group waits in another queue, and leaves.
+// This file decides which requests of a tenant share a window, which is the bytes that the tenant may have in flight (window.go).
+//
+// A Path is the disks and the followers that a request waits for, such as one log directory and two nodes. Paths have parts in common, such as
+// the link to their node. With a window for each path, a tenant would gain by using many, and each window would mistake the delay that
+// the others cause for the latency of an empty path. So the paths that answer about equally fast form a group. A tenant's requests in
+// one group are a flow, and have one window. A path that is much slower or quicker than its group evidently has another bottleneck, and
+// leaves the group.
 
 const (
 	// A path joins a group whose latency is within the first factor of its own, and leaves beyond the second.
@@ -65,7 +69,7 @@ type group struct {
 	bulkBytes int64
 	// alone is the turn in flight that has had the group to itself so far, if any. During a probe, it can only be the prober's.
 	alone *Turn
-	// prober is nil between probes.
+	// prober is the flow that is measuring the latency of the empty paths (probe.go); nil between probes.
 	prober      *flow
 	nextProbeAt time.Time
 }
@@ -98,6 +102,7 @@ func (q *Queue) groupFor(p *pathUse) *group {
 	return new(group)
 }
 
+// usePath returns the state of a path for a new request. A new path joins a group.
 func (q *Queue) usePath(now time.Time, path Path) *pathUse {
 	p := q.paths[path]
 	if p == nil {
@@ -109,7 +114,7 @@ func (q *Queue) usePath(now time.Time, path Path) *pathUse {
 	return p
 }
 
-// regroup follows each answer.
+// regroup is called after each answer. It moves the path to another group once that has suited it better for regroupTrips round trips.
 func (q *Queue) regroup(now time.Time, p *pathUse) {
 	g := q.groupFor(p)
 	switch {

@@ -37,6 +37,8 @@ type Set struct {
 	queues map[queueKey]*Queue
 }
 
+// queueKey identifies a queue. node is -1 for a resource that is not one node's, and ofCommands marks the queue of a coordinator's
+// writes.
 type queueKey struct {
 	resource   Resource
 	node       int32

@@ -22,9 +22,11 @@ const (
 	trustedDistance = 125 * time.Millisecond
 )
 
-// window measures one tenant's requests on one group of paths, and says how many bytes may be in flight there: the rate, times the sum of the
-// distance and of the queue that is allowed. While nothing queues, that is more than the tenant has in flight, so the window grows.
-// It needs no knowledge of what the bottleneck is.
+// window measures one tenant's requests on one group of paths, and says how many bytes may be in flight there: the measured rate, times
+// the sum of the distance and of the time for which requests may queue. The distance is the latency of an empty path. At 100 MB/s and a
+// distance of 5 ms, a queue of 25 ms allows about 3 MB.
+//
+// While nothing queues, that is more than the tenant has in flight, so the window grows. It needs no knowledge of what the bottleneck is.
 type window struct {
 	inFlightBytes int64
 	// deliveredBytes were answered in busySeconds with something in flight, up to progressAt. Both sums decay.
@@ -83,7 +85,8 @@ func (w *window) measureRate(now time.Time, bytes int64) {
 	w.busySeconds = w.busySeconds*kept + busy
 }
 
-// answer notes the end of a request that has moved some bytes, and still counts as in flight.
+// answer notes the end of a request that has moved some bytes, and still counts as in flight. alone means that no other request was on
+// its paths meanwhile, so that its time is a sample of the distance.
 func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bool) {
 	w.progressAt = now
 	w.latency = towards(w.latency, took, bytes, w.inFlightBytes)

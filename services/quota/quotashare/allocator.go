@@ -38,13 +38,15 @@ type Usage struct {
 	Uptime time.Duration
 	// Total is cumulative, so a lost report loses nothing. Recent is its growth since the last report.
 	Total, Recent float64
-	// Unpaid is the part of Total for which flows are still waiting.
+	// Unpaid is the part of Total that flows have already used, and are still being delayed for. A flow pays for a request by waiting
+	// after it.
 	Unpaid float64
 	// Active counts the flows with traffic, Saturated those among them that would use a larger share.
 	Active, Saturated uint32
 	// Rate is that of all flows.
 	Rate, UnsaturatedRate float64
-	// TurnRate is the part of Rate that comes from requests that take turns, Owed what the limit has not yet paid off of those.
+	// TurnRate is the part of Rate that comes from requests that wait for their turn before they run; see turns.go. Owed is the part of
+	// those requests that the time since has not yet made up for.
 	TurnRate, Owed float64
 	// Next is the size of the first request that waits for its turn, or 0. It is due in NextDue seconds.
 	Next, NextDue float64
@@ -63,13 +65,20 @@ type Grant struct {
 	Backlog float64
 }
 
-// Allocator computes max-min fair shares from the reports of all Paces. All its state is rebuilt from reports. The zero value is
-// ready to use; it is not safe for concurrent use.
+// Allocator divides limits among the flows (connections) of all gateways, by max-min fairness: a flow that wants little gets all it
+// wants, and the saturated flows, which want more, divide the rest evenly. If the modest flows use 0.4 of a limit and three are
+// saturated, the share is 0.2.
+//
+// Reports are late and rates are estimates, so the Allocator also keeps a balance for each limit: what the limit has allowed, less what
+// was used. It aims above the limit while that is a credit, and below while it is a debt.
+//
+// All its state is rebuilt from the reports of the Paces. The zero value is ready to use; it is not safe for concurrent use.
 type Allocator struct {
 	limits            map[uint64]*allocation
 	began, lastReport time.Time
 }
 
+// allocation is the state of one limit. Its Grant is the current decision.
 type allocation struct {
 	Grant
 	// reports are sorted by process. waiting means that one of them has a Next.
@@ -85,6 +94,7 @@ type allocation struct {
 	asOf     time.Time
 }
 
+// report is the latest Usage of one process.
 type report struct {
 	Usage
 	process int32
@@ -172,6 +182,8 @@ func (l *allocation) backlog(now time.Time, process int32) float64 {
 	return backlog
 }
 
+// record replaces a process's report, and takes its usage since the previous one from the balance. If more time has passed here between
+// the two reports than by the sender's Uptime, the difference is added to the lag.
 func (l *allocation) record(r report) {
 	used := r.Recent
 	i, found := l.find(r.process)
@@ -187,8 +199,11 @@ func (l *allocation) record(r report) {
 	l.balance -= used
 }
 
-// allocate sets the share. Incomplete means that reports may still be missing, or be retries from before a failover.
+// allocate brings the balance up to date, and sets the share. Incomplete means that reports may still be missing, or be retries from
+// before a failover. The balance then only has what is owed for turns.
 func (l *allocation) allocate(now time.Time, incomplete bool) {
+	// Most of these sum the fields of the recent reports. unreported estimates what their processes have used since, and unknown what
+	// silent processes may have used. allowance is a debt that does not lower the share.
 	var active, saturated, rate, unsaturatedRate, unpaid, unreported, owed, unknown, allowance float64
 	l.waiting = false
 	for i := 0; i < len(l.reports); i++ {
@@ -233,6 +248,7 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 	if balance < 0 {
 		balance = min(0, balance+max(unpaid-1, owed, allowance)) // Flows already wait for their large requests; do not make them pay twice.
 	}
+	// target is the total rate to aim for, as a multiple of the limit.
 	target := 1 + min(max(balance/(repaySeconds+2*unpaid), -maxCorrection), maxCorrection)
 	switch even := target / max(1, active); {
 	case saturated > 0:

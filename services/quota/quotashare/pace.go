@@ -27,32 +27,43 @@ type Flow struct {
 	// due is the virtual time at which its queued request may run, prepaid what was counted for it ahead of Charge.
 	due, prepaid float64
 
-	// The rest is for Pace. stagger is a further wait in virtual time, slot the flow's place under the process ceiling.
+	// The rest is for Pace. stagger is a further wait in virtual time, which spreads out flows that would go on together. slot is the
+	// value of Pace.served that the flow waits for.
 	stagger, slot float64
 	// unstaggered is the size of a delayed request until its stagger is set.
 	unstaggered float64
 	// catchUp widens the slack after a large request, since the next one takes a while to arrive.
-	catchUp    float64
+	catchUp float64
+	// unreported is the usage that no report has counted in its rates yet.
 	unreported float64
 	// wanted is the size of its queued request, large that of its last one if that was large and took a turn.
 	wanted, large   float64
 	active, waiting bool
 }
 
-// Pace is one process's part of a limit over many. It is not safe for concurrent use.
+// Pace is one gateway's part of a limit that holds for all gateways together. It is not safe for concurrent use.
 //
-// Every flow, in any process, may use the same share of the limit. An Allocator adjusts the share until the total is right, and it
-// stays right when flows move between processes. Amounts are kept in seconds' worth of the limit.
+// Every flow (a connection), in any process, may use the same fraction of the limit: the share. Each Pace reports its usage to an
+// Allocator, which adjusts the share until the total is right. It stays right when flows move between processes.
+//
+// Amounts are kept in seconds' worth of the limit: at 10 MB/s, a request of 1 MB has the size 0.1. Virtual time is a clock that advances
+// by the share in each second, so it shows how much one flow was allowed to use. A request moves its flow's finish ahead by its size, and
+// the flow waits until virtual time has reached that. With a share of 0.25, the request above is paid for after 0.4 seconds.
+//
+// A second clock, served, advances at the ceiling, which is the fraction of the limit that all flows of this process may use together. It
+// holds them back while the share is too large, as when many flows start at once. Large requests and a flow's first one also wait before
+// they run, which is called taking a turn; see turns.go.
 type Pace struct {
 	perSecond, share, steadyShare, ceiling float64
 
 	asOf time.Time
-	// virtual advances at the share, served at the ceiling.
+	// virtual and served are the two clocks, as of asOf. queued is the value of served at which the usage of all flows is paid for.
 	virtual, served, queued float64
 	// nextRelease is the virtual time from which another delayed flow may go on.
 	nextRelease float64
-	total       float64
-	flows       []*Flow
+	// total is all usage so far, and flows are those that are active: they have usage to report, or wait.
+	total float64
+	flows []*Flow
 	turns
 	grantedAt, scheduledAt time.Time
 
@@ -68,6 +79,8 @@ func NewPace(now time.Time, perSecond float64) *Pace {
 	}
 }
 
+// advance moves the clocks to now, and pays off the debt of turns. If grants have stopped coming, the share falls back to its recent
+// mean.
 func (p *Pace) advance(now time.Time) {
 	if elapsed := now.Sub(p.asOf).Seconds(); elapsed > 0 {
 		p.asOf = now
@@ -119,7 +132,7 @@ func (p *Pace) SplitEvenly(now time.Time, processes int) {
 	p.ceiling = 1 / float64(max(1, processes))
 }
 
-// Charge records that a flow has used n.
+// Charge records that a flow has used n, in the limit's own unit. Delay then says how long the flow must wait for that.
 func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 	p.advance(now)
 	size := n / p.perSecond
@@ -128,6 +141,7 @@ func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 	}
 	p.activate(f)
 	f.large = 0
+	// A request that has taken a turn was counted then by its estimate, so only the difference is added.
 	if f.prepaid > 0 {
 		p.takeTurn(size - f.prepaid/p.perSecond)
 		f.prepaid = 0
@@ -144,6 +158,7 @@ func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 		p.queued = max(p.queued, p.served-max(slackSeconds*p.ceiling, f.catchUp)) + size
 		f.slot = p.queued
 	}
+	// A flow that was idle gets credit for that time, but only up to the slack.
 	f.finish = max(f.finish, p.virtual-max(slackSeconds*p.share, f.catchUp)-f.stagger) + size
 	f.unreported += size
 	f.catchUp = min(size, p.share)
@@ -187,6 +202,7 @@ func (p *Pace) Delay(now time.Time, f *Flow) time.Duration {
 		f.stagger = max(0, release-f.finish)
 		f.unstaggered = 0
 	}
+	// A flow with large requests is let go early, since its next request waits for a turn anyway; see maxLeadSeconds.
 	lead := min(f.large/p.share/4, maxLeadSeconds)
 	return ratelimit.DelayOf(max((f.finish+f.stagger-p.virtual)/p.share-lead, (f.slot-p.served)/p.ceiling))
 }

@@ -8,8 +8,10 @@ import (
 	"chancery.example/chancery.git/services/base/ratelimit"
 )
 
-// Delaying a flow after its request leaves every flow one request ahead of the limit. That is too much if the requests are large,
-// and without bound if each comes on a new flow. So these two kinds wait for their turn before they run.
+// A flow is normally delayed after its request, until the limit has caught up with what it has used. That leaves every flow one request
+// ahead of the limit, which is too much if the requests are large, and without bound if each comes on a new flow. For example, 20 producers
+// that connect and send 1 MB each would store 20 MB at once under a limit of 1 MB/s. So these two kinds of requests wait for their turn
+// before they run. Sizes and debts are in seconds' worth of the limit; Pace explains that, the share and virtual time.
 const (
 	// LargeSeconds is the size from which a request takes turns, in seconds' worth of the limit.
 	LargeSeconds = 0.1
@@ -51,7 +53,8 @@ func (p *Pace) Enqueue(now time.Time, f *Flow, n float64) {
 	p.activate(f)
 }
 
-// Turn estimates how long a queued request must still wait.
+// Turn estimates how long a queued request must still wait. On the way it admits every request at the head of the queue whose turn has
+// come, also those of other flows.
 func (p *Pace) Turn(now time.Time, f *Flow) time.Duration {
 	p.advance(now)
 	for f.waiting {
@@ -116,6 +119,8 @@ func (p *Pace) Schedule(now time.Time, backlog float64) {
 	p.scheduledAt = now
 }
 
+// scheduled reports whether backlog is based on a recent Grant, and so includes the debt of the other processes.
 func (p *Pace) scheduled() bool { return p.asOf.Sub(p.scheduledAt) < grantLifetime }
 
+// turnRate returns how much of the backlog is paid off in a second.
 func (p *Pace) turnRate() float64 { return min(1, p.ceiling) }

@@ -15,6 +15,8 @@ type Window struct {
 	// Span is how much of the rate may be used in advance after a pause.
 	Span time.Duration
 
+	// charged is all usage so far, and paid is what the rate has allowed up to asOf. A flow waits until paid has reached its finish.
+	// busySince is the end of the last pause, and delayed says that a flow has had to wait since then.
 	perSecond     float64
 	charged, paid float64
 	asOf          time.Time
@@ -26,6 +28,7 @@ type Window struct {
 	waiting []*Flow
 }
 
+// advance adds to paid what the rate has allowed since the last call. After a pause it drops the unused credit, and Span begins again.
 func (w *Window) advance(now time.Time) {
 	if !now.After(w.asOf) {
 		return

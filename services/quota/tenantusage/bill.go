@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file keeps the bill: each tenant's traffic and peak of stored bytes for each day. Processes send their traffic in numbered
+// batches, and send a batch again if they get no answer. The bill remembers each process's last number, so that no batch counts twice.
+
 // A day of the bill is a metadata.ResourceBill. It maps each tenant's prefix to a report.BillLine in JSON, and cursorKey plus a process's
 // incarnation to the sequence of its last batch.
 const cursorKey = "batch."

@@ -12,7 +12,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Census sums the levels that processes report. The zero value is ready to use; it is safe for concurrent use.
+// Census runs in the active controller, and sums the levels that processes report. A level is how much a tenant holds at present of
+// something that has a limit, such as connections or stored bytes.
+//
+// Both directions carry only changes. A report names the one before it by the id that the Census gave that, and a process names the
+// version of the totals that it knows. If the Census does not have that report, it answers without an id, and the process sends all its
+// levels again. A process that falls silent is dropped from the totals.
+//
+// The zero value is ready to use; it is safe for concurrent use.
 type Census struct {
 	mu                sync.Mutex
 	reports           map[member]holding
@@ -41,6 +48,7 @@ type member struct {
 	incarnation string
 }
 
+// holding is all that a member has reported, by tenant's prefix. id and at are those of its latest report.
 type holding struct {
 	id           int64
 	levels       map[string]*controllerv1.TenantLevels
@@ -54,6 +62,7 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 ) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// This controller has just become active, or has heard nobody for a while. What it knew is outdated, so it starts again.
 	if now.Sub(c.lastReport) > silenceTime {
 		c.reports = map[member]holding{}
 		c.totals = map[string]tenant.Amounts{}
@@ -74,6 +83,7 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	}
 	for m, r := range c.reports {
 		isGone := now.Sub(r.at) > silenceTime || m.lostShards(image)
+		// A complete report replaces all that its sender held.
 		if m == from && previous == 0 || m != from && isGone {
 			c.drop(m)
 		}
@@ -181,6 +191,7 @@ func (m member) lostShards(image metadata.Reader) bool {
 	return s == nil || s.Fenced
 }
 
+// add adds a member's levels to a tenant's total, or with a sign of -1 takes them away.
 func (c *Census) add(prefix string, levels *controllerv1.TenantLevels, sign int64) {
 	c.touched = append(c.touched, prefix)
 	total := c.totals[prefix]

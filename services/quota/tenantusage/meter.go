@@ -44,7 +44,11 @@ type Config struct {
 // Sizes lists what a service holds of a limit. A topic may occur many times.
 type Sizes func(add func(topic string, n int64))
 
-// Meter holds the tallies of a process and reports them. It is a lifecycle.Service, and sends nothing without tenants.
+// Meter holds the tallies of a process, one for each tenant, and reports them to the controller at each reportInterval. Now and then it
+// also cuts a batch: it takes the traffic that the tallies have counted, and sends that for the bill until the controller acknowledges
+// it.
+//
+// It is a lifecycle.Service, and sends nothing without tenants.
 type Meter struct {
 	config      Config
 	incarnation string

@@ -9,13 +9,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// Most tenants of a platform are idle, so reports and their responses name only those that have changed.
+// This file is a Meter's exchange with the controller: it sends what each tenant holds in this process, and gets the cluster's totals back.
+// Most tenants of a platform are idle, so reports and their responses name only those that have changed. Such a partial report names the
+// previous one by its id. If the controller does not have that one, it returns no new id, and the Meter sends a complete report.
 
 // account is a tenant as the reporting goroutine sees it.
 type account struct {
 	tenant *tenant.Tenant
 	tally  *Tally
-	// claimed is what the last report stood for.
+	// claimed is what the controller was last told: what the tenant holds here, plus the additions that wait for the controller's totals.
 	claimed tenant.Amounts
 }
 
@@ -32,6 +34,7 @@ func (m *Meter) list(tenants *tenant.Set) {
 	}
 }
 
+// report sends one report. Whether or not that succeeds, the additions that have waited for it are then admitted or refused.
 func (m *Meter) report(ctx context.Context) error {
 	m.list(m.config.Image().Tenants())
 	if len(m.accounts) == 0 && len(m.batches) == 0 {
@@ -76,6 +79,8 @@ func (m *Meter) exchange(ctx context.Context) error {
 	return nil
 }
 
+// request builds a report with the levels that the controller does not have yet, and the oldest batch of traffic that it has not
+// acknowledged.
 func (m *Meter) request(now time.Time) *controllerv1.ReportTenantsRequest {
 	req := &controllerv1.ReportTenantsRequest{
 		Kind: m.config.Kind, Id: m.config.ID, Incarnation: m.incarnation, Levels: map[string]*controllerv1.TenantLevels{},

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file makes the rows of the reports about tenants. In a query, Tenant is the prefix of the client that asks, and is empty for the
+// operator. A tenant's client sees only its own tenant, and less of it.
+
 // selected returns the tenants of a query. To a tenant's client, the others do not exist.
 func selected(image metadata.Reader, name string, q report.Query) (all []*tenant.Tenant, err error) {
 	for _, t := range image.Tenants().All() {
@@ -26,6 +29,7 @@ func selected(image metadata.Reader, name string, q report.Query) (all []*tenant
 	return all, nil
 }
 
+// mirrorState returns how a tenant is copied between clusters, or nil if it never was. A tenant's client gets only a part of that.
 func mirrorState(image metadata.Reader, p tenant.Prefix, q report.Query) *mirror.Tenant {
 	switch state := image.Mirrors().Tenant(p); {
 	case state == nil || state.State == "":
@@ -41,6 +45,7 @@ func mirrorState(image metadata.Reader, p tenant.Prefix, q report.Query) *mirror
 func Tenants(image metadata.Reader, q report.TenantQuery) ([]report.Tenant, error) {
 	tenants, err := selected(image, q.TenantName, q.Query)
 	rows := make([]report.Tenant, len(tenants))
+	// lost has, by tenant's name, the principals and listeners that it once had.
 	lost := map[string][]string{}
 	for claim, name := range metadata.FormerClaims(image) {
 		lost[name] = append(lost[name], claim)
@@ -55,13 +60,14 @@ func Tenants(image metadata.Reader, q report.TenantQuery) ([]report.Tenant, erro
 			rows[i].Configs = t.PublicConfigs()
 			continue
 		}
+		// A tenant that has lost its last principal is closed: it still admits only its own users. That is not stored among its configs.
 		if len(t.Principals) == 0 && metadata.HadPrincipals(image, t.Prefix) {
 			rows[i].Configs = maps.Clone(rows[i].Configs)
 			rows[i].Configs[tenant.ClosedKey] = "true"
 		}
 		slices.Sort(lost[t.Name])
 		for _, claim := range lost[t.Name] {
-			if strings.Contains(claim, ":") {
+			if strings.Contains(claim, ":") { // A principal is like User:alice, and a listener's name has no colon.
 				rows[i].FormerPrincipals = append(rows[i].FormerPrincipals, claim)
 			} else {
 				rows[i].FormerListeners = append(rows[i].FormerListeners, claim)

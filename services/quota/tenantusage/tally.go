@@ -24,8 +24,11 @@ const (
 	leastFillRate = 256 << 10
 )
 
-// Tally is one tenant's usage in one process. It is safe for concurrent use. Nil stands for no tenant: it counts nothing and has
-// no limits.
+// Tally is one tenant's usage in one process. It checks the tenant's limits, which hold for the whole cluster, against its own part plus
+// what the controller has last said of the other processes. Where that is too inexact, as for a connection near the limit, the caller
+// makes a claim: the addition goes into the next report, and is decided by the totals that come back.
+//
+// It is safe for concurrent use. Nil stands for no tenant: it counts nothing and has no limits.
 type Tally struct {
 	// The traffic that is in no batch yet.
 	BytesIn, BytesOut, ColdReadBytes, Requests atomic.Int64
@@ -77,7 +80,7 @@ func (t *Tally) Used(l tenant.Limit) int64 {
 	return t.used(l)
 }
 
-// knownUse is Used for people, who must not take a part for the whole.
+// knownUse is Used for reports to people. The remote bytes are unknown while the total leaves out a shard of tiering.
 func (t *Tally) knownUse(l tenant.Limit) (n int64, isKnown bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -167,7 +170,8 @@ func (t *Tally) NearlyFullRate() int64 {
 	return t.nearlyFullRate.Load()
 }
 
-// fillRate needs t.mu. At the limit it is 0, so that refusals come at once.
+// fillRate returns the bytes per second to which producers are slowed near a limit, or 0 if they are not. At the limit it is 0 too, so
+// that refusals come at once. It needs t.mu.
 func (t *Tally) fillRate(l tenant.Limit, limit int64) int64 {
 	used := t.used(l)
 	if used >= limit || float64(used) < nearlyFull*float64(limit) {
@@ -205,7 +209,7 @@ func (t *Tally) observe(current *tenant.Tenant, now time.Time) {
 	}
 }
 
-// claim returns what goes into a report.
+// claim returns what goes into a report: what this process holds, plus one for each undecided claim.
 func (t *Tally) claim(current *tenant.Tenant, now time.Time) tenant.Amounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -222,7 +226,8 @@ func (t *Tally) claim(current *tenant.Tenant, now time.Time) tenant.Amounts {
 	return claimed
 }
 
-// learn takes the totals that answered a report. Incomplete totals may only raise what is known.
+// learn takes the totals that answered a report. What the other processes hold is the totals less what this one has claimed. While the
+// controller is still learning, its totals are incomplete, and may only raise what is known.
 func (t *Tally) learn(current *tenant.Tenant, totals, claimed *tenant.Amounts, resp *controllerv1.ReportTenantsResponse, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
