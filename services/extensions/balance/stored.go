@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file defines how the balancer's state is stored in the metadata log: as configs, so that it needs no record type of its own.
+// metadata.BalancerState reads and writes them.
+
 // ResourceType is the type of the config resources that hold the balancer's state. Every release replays them and keeps them in its
 // snapshots. There are two fixed resources, and one for each topic that needs it, named by the topic's id.
 const ResourceType = 124

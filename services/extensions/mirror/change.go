@@ -12,6 +12,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file defines the changes to links and mirrors that operators and mirroring instances ask of the active controller. A link is the
+// connection to a source cluster, and State in topic.go describes a mirror's life. Kafka's protocol has no request for this, so a Change
+// travels as JSON in an IncrementalAlterConfigs request. One struct serves all actions, and each action says which fields it takes.
+
 // Action is what a Change asks for. Repeating one that has taken effect succeeds and changes nothing.
 type Action string
 

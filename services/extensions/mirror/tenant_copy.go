@@ -12,8 +12,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// TenantCopy is all that follows of a tenant, apart from its topics and offsets. It has stored names, which are the same in both
-// clusters. Its lists are sorted, so that equal tenants have equal digests.
+// TenantCopy is what a link copies of a tenant, apart from its topics and offsets, so that a second cluster (the standby) can take the
+// tenant over. What is copied is said to follow.
+//
+// It has stored names, which are the same in both clusters. Its lists are sorted, so that equal tenants have equal digests.
 type TenantCopy struct {
 	Name      string        `json:"name"`
 	Prefix    tenant.Prefix `json:"prefix"`

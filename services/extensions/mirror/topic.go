@@ -6,7 +6,10 @@ import (
 	"time"
 )
 
-// State is how far a topic is on its way from a mirror to an ordinary topic.
+// State is how far a topic is on its way from a mirror, which is a read-only copy of another cluster's topic, to an ordinary topic.
+//
+// A mirror ends in one of two ways. A promotion is planned, and first copies the rest of the source's records. A failover is for a source
+// that is lost, and gives up what was not copied. Afterwards, a reversal can make the former source a mirror of the new topic.
 type State string
 
 // The states. A promotion passes Promoting, Sealed and Promoted; a failover Sealed and FailedOver.

@@ -69,8 +69,10 @@ func (r Resolver) Resolve(kind Kind, written string) (string, error) {
 	refused := owner != "" && !exists && kind != Other && (r.Strict || r.Inside != nil)
 	switch {
 	case !exists && !refused && !hasOwnPrefix, r.IsLiteral != nil && r.IsLiteral(written):
+		// The name is an ordinary one, or something is stored under exactly this text.
 		return written, nil
 	case hasOwnPrefix:
+		// A tenant's client has written the stored form of one of its own names.
 		return r.Inside.Prefix.Cut(written), nil
 	case strings.HasPrefix(written, "@@"):
 		return written[1:], nil

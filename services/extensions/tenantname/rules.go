@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file applies a Func, which resolves one name, to the things that contain names: principals, ACLs, the entities of quotas, and
+// dead-letter topics. Written is a name as the client has sent it, such as @acme/alice, and meant is the resolved one, such as
+// _t4k3x9q-alice.
+
 // Principal resolves the name in a principal such as User:@acme/alice.
 func (resolve Func) Principal(written string) (string, error) {
 	kind, name, isPrincipal := strings.Cut(written, ":")

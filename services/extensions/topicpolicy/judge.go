@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// This file checks a topic against one rule, such as "retention.ms is at most 7 days". A rule's subject is what it limits: the name, the
+// number of partitions or replicas, or a config. A topic may be older than the rule that it breaks, so a change is refused only if it
+// makes matters worse.
+
 // Topic is what rules see of a topic.
 type Topic struct {
 	// Name lacks the tenant's prefix.
@@ -90,6 +94,7 @@ func (c *Compiled) Broken(t Topic) (text string, broken bool) {
 		return text, false
 	}
 	t.Configs.Resource = nil
+	// The value is out of bounds, but OrDefault admits it if the topic would have the same without its own configs.
 	return text, !c.OrDefault || !v.equals(c.valueOf(t))
 }
 
@@ -114,6 +119,8 @@ func (c *Compiled) Check(before *Topic, after Topic) error {
 	return errcode.PolicyViolation.Errorf("Topic '%s' would have %s; %s.", after.Name, fmt.Sprintf("%s=%.100s", c.Subject, text), want)
 }
 
+// noWorse reports whether a change leaves a topic no further from the rule than it was. With a maximum of 7 days, a retention may go from
+// 30 days to 14, but not to 60. text is the subject's new value.
 func (c *Compiled) noWorse(before, after Topic, text string) bool {
 	if c.Forbidden {
 		old, wasSet := before.Configs.Resource[c.Subject]
