@@ -38,13 +38,14 @@ type declaration struct {
 	File
 }
 
-// Cluster is the settings of an image.
+// Cluster is the settings of an image: each registered process with the file that it has declared, and each cluster-wide setting with its
+// stored line. A line is the key=value from a file that gives the setting its value, and is empty for the default.
 type Cluster struct {
 	image     metadata.Reader
 	processes processes
 }
 
-// Read parses the declarations of an image.
+// Read parses the declarations of an image. If one process runs all services, its file stands for all members.
 func Read(image metadata.Reader) *Cluster {
 	c := &Cluster{image: image, processes: declared(image)}
 	var d declaration

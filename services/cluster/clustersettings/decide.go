@@ -15,6 +15,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file is the active controller's pass over all cluster-wide settings, which turns the declared files into stored values. A
+// setting's owners are the processes of the service whose files give its value. There are three cases:
+//   - A setting that has a stored value follows the files, by the rules in follow.go.
+//   - A founded cluster, which has stored its settings from its first start, takes a first value as soon as the owners' files are known.
+//   - An upgraded cluster, whose processes have each followed their own file, adopts a value only if that surprises none of them.
+
 // Declare returns the record that stores a member's file, which counts from now on.
 func (c *Cluster) Declare(m metadata.Member, incarnation uuid.UUID, f File) (metarecord.Record, error) {
 	for i, p := range c.processes {
@@ -52,6 +58,7 @@ func (c *Cluster) Decide(at Moment) ([]metarecord.Record, []Change) {
 	return append(records, c.decidePointKey(at)...), changes
 }
 
+// decide returns the records for all settings but the key of recovery points, and the values that change by them.
 func (c *Cluster) decide(at Moment) (records []metarecord.Record, changes []Change) {
 	epoch := strconv.Itoa(int(at.Epoch))
 	if c.stored(stateResource)[epochKey] != epoch {

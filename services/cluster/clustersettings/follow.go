@@ -2,7 +2,13 @@ package clustersettings
 
 import "chancery.example/chancery.git/services/kafka/configdef"
 
-// This file decides one setting's value. The processes of the service whose files give that value are the setting's owners.
+// This file decides what becomes of one setting's stored value when files change. The processes of the service whose files give that value
+// are the setting's owners. A line is the key=value that a file has for the setting, and is empty if the file has none.
+//
+// The difficulty is to tell an operator's edit from a process that has joined with a wrong file. Say three storage nodes keep records for
+// 30 days. If they restart one by one with 7 days, the cluster must take that value. If a fourth node joins with 7 days, it must not.
+// So a value stays while any owner still has its line, and it remembers the process that it came from, its source. A change that
+// weakens a setting, by deleting records sooner or ending the authorizer, cannot be undone, and needs more evidence than others.
 
 // origin is stored beside a setting's line. Fields may only be added.
 type origin struct {
@@ -42,7 +48,7 @@ func first(s configdef.ClusterSetting, owners processes) value {
 	return v
 }
 
-// follow returns what becomes of a stored value.
+// follow returns what becomes of a stored value. steady means that no process has come or gone for a while.
 func (c *Cluster) follow(s configdef.ClusterSetting, v value, steady bool) value {
 	v = c.afterReturn(s, v)
 	next := c.requested(s, v, c.processes.running())

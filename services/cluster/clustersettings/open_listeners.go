@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/principal"
 )
 
+// This file keeps a gateway with an outdated file from opening a secured cluster. A listener is open if it admits the operator's clients
+// without a login, as User:ANONYMOUS. It is closed if the gateway denies that user everything there.
+
 // Whatever User:ANONYMOUS may do, it may do because of who can reach the listeners without a login. So a file that lacks the authorizer
 // serves that user only at addresses where a file with the authorizer does, or last did. A listener's name says nothing about its reach.
 
@@ -89,6 +92,8 @@ func (c *Cluster) EndsLogins(own *configdef.Node) bool {
 	return configdef.AuthorizerClassName.Of(own) == "" && !slices.ContainsFunc(gateways, mayBeOpen)
 }
 
+// decideOpenListeners returns the record that updates openListenersKey, if it has to change: to the open addresses of the gateways whose
+// files have the authorizer. steady means that no process has come or gone for a while.
 func (c *Cluster) decideOpenListeners(steady bool) []metarecord.Record {
 	gateways := c.processes.of(configdef.Gateway).declared()
 	secured := gateways.where(process.hasAuthorizer)

@@ -54,7 +54,8 @@ func (p process) name() string {
 	return p.Member.String()
 }
 
-// identity is what a restart does not change.
+// identity returns a name for the process that a restart does not change: its place if it may get another id, and otherwise its kind and
+// id.
 func (p process) identity() string {
 	if p.Place == "" {
 		return p.name()
@@ -71,6 +72,8 @@ func (p process) key() string {
 	return fmt.Sprintf("%d/%d", p.Kind, p.ID)
 }
 
+// processes is a list with filters, from which the rules of this package are put together. For example, ps.of(s.Files).naming(s) has the
+// processes of the service whose files give the setting s its value, as far as they have a line for it.
 type processes []process
 
 // where may return the same slice.
@@ -90,6 +93,7 @@ func (ps processes) of(s configdef.Services) processes {
 	return ps.where(func(p process) bool { return p.runs(s) })
 }
 
+// declared returns the processes whose files are known.
 func (ps processes) declared() processes {
 	return ps.where(func(p process) bool { return p.File != nil })
 }
@@ -110,6 +114,7 @@ func (ps processes) has(identity string) bool { return ps.index(identity) >= 0 }
 
 func (ps processes) allDeclared() bool { return len(ps.declared()) == len(ps) }
 
+// naming returns the processes whose files have a line for a setting.
 func (ps processes) naming(s configdef.ClusterSetting) processes {
 	return ps.where(func(p process) bool { return p.File != nil && p.Lines[s.Name] != "" })
 }
@@ -119,6 +124,7 @@ func (ps processes) giving(s configdef.ClusterSetting, line configdef.Line) proc
 	return ps.where(func(p process) bool { return p.File != nil && s.Same(p.Lines[s.Name], line) })
 }
 
+// agreeOn reports whether there are processes, and all their files give a setting the same value. All files must be known.
 func (ps processes) agreeOn(s configdef.ClusterSetting) bool {
 	return len(ps) > 0 && len(ps.giving(s, ps[0].Lines[s.Name])) == len(ps)
 }

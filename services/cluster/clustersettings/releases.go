@@ -15,6 +15,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// During a rolling upgrade, processes of two releases run side by side. This file knows which release has brought each feature, and finds
+// the processes that are too old for it, so that nothing is used before all who need it have it.
+
 // Feature is something that processes can do from some release on.
 type Feature int
 

@@ -10,6 +10,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file explains the settings to operators: which value is in force and where it comes from, and which files disagree with it. It
+// decides nothing.
+//
+// A line is the key=value that a file, or the cluster, has for a setting. It is empty for the default. A setting's owners are the
+// processes of the service whose files give its value, s.Files. One line weakens another if it deletes records sooner or ends the
+// authorizer. A founded cluster has stored its settings from its first start, while an upgraded one may have no line for a setting yet.
+
 const theCluster = "the cluster"
 
 // Values returns the values in force. Own is the file of the process that asks.
@@ -45,6 +52,7 @@ func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
 	return rows
 }
 
+// dynamic returns the dynamic config for all brokers that overrides a setting, if there is one.
 func (c *Cluster) dynamic(s configdef.ClusterSetting) (string, bool) {
 	value, ok := c.image.Config(metadata.ResourceBroker, "")[s.Name]
 	return value, ok
@@ -101,7 +109,8 @@ func show(s configdef.ClusterSetting, line configdef.Line) string {
 	return value + " (" + string(line) + ")"
 }
 
-// deviations compares the files with a stored line.
+// deviations reports what differs from a stored line: a line that all owners have removed, processes that are too old to apply it, and
+// files that name another value.
 func (c *Cluster) deviations(s configdef.ClusterSetting, line configdef.Line) (all []report.Disagreement) {
 	d := report.Disagreement{Key: s.Name, Service: s.Files.String(), Other: theCluster, OtherValue: show(s, line)}
 	if c.isKept(s, line) {

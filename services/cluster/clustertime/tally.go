@@ -30,7 +30,9 @@ type heardClock struct {
 	host string
 }
 
-// Tally is the active controller's view of all clocks. It is safe for concurrent use.
+// Tally is the active controller's view of all clocks. Each process reports its system's clock at every Interval. The Tally finds the
+// median of those, judges how many clocks support it, and lets Clock.Weigh decide whether the cluster's time follows it. It is safe for
+// concurrent use.
 type Tally struct {
 	// Clock is the controller's.
 	Clock *Clock
@@ -75,13 +77,15 @@ func (t *Tally) Compare(voters []metadata.Member, reports ...Report) Answer {
 	return a
 }
 
-// medianOf takes the earlier of two, by which less expires. It is decided if it does not rest on one clock alone.
+// medianOf returns the median of some dates. Of two in the middle it takes the earlier, by which less expires. The median is decided if
+// it does not rest on one clock alone: there are three or more, or two that agree.
 func medianOf(shown []time.Time) (median time.Time, decided bool) {
 	slices.SortFunc(shown, time.Time.Compare)
 	return shown[(len(shown)-1)/2], len(shown) > 2 || len(shown) == 2 && within(Tolerance, shown[0], shown[1])
 }
 
-// median gives each host one vote, because its processes share a clock.
+// median returns the median of the clocks, and how well it is supported. Each host has one vote, because its processes share a clock. If
+// there is only one host, its processes vote.
 func (t *Tally) median(now time.Time, voters []metadata.Member) (median time.Time, support Support) {
 	byHost := map[string][]time.Time{}
 	for _, h := range t.heard {
@@ -110,6 +114,7 @@ func (t *Tally) median(now time.Time, voters []metadata.Member) (median time.Tim
 	return median, TooFewClocks
 }
 
+// mostShow reports whether a majority of the voters has been heard, and agrees with the median.
 func (t *Tally) mostShow(voters []metadata.Member, median reading) bool {
 	agreeing := 0
 	for _, voter := range voters {

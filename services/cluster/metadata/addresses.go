@@ -10,6 +10,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file stores what all gateways must agree on when they tell clients where the brokers are:
+//   - Each storage node's port index. A listener with a range of ports offers the node at that place in the range.
+//   - The addresses of each listener that clients may know, including those whose last gateway has gone.
+//   - The tenants that have lately moved to another pool of gateways.
+//
+// An offset here is one of the metadata log.
+
 // The resources of the type ResourceAddresses.
 const (
 	// portIndexes has the port index of each node id.

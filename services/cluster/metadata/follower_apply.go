@@ -9,6 +9,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
+// A Follower keeps a process's image up with the controller's metadata log, in two goroutines. The pulling goroutine reads a stream from
+// the controller, called a session, and decodes its messages into events. This file is mostly the applying goroutine: it turns the events
+// into images, passes each image to the publishers (the parts of the process that have subscribed), and acknowledges its offset to the
+// controller.
+
 // position is where a stream resumes.
 type position struct {
 	offset      int64
@@ -98,6 +103,7 @@ func (f *Follower) apply(ctx context.Context) {
 	}
 }
 
+// handle applies one event. If that fails, it ends the event's session, and the session's remaining events are ignored.
 func (a *applier) handle(ctx context.Context, e event) {
 	if e.position != nil {
 		p := position{a.loader.NextOffset(), a.loader.Epoch(), a.timestampMs}
@@ -162,6 +168,7 @@ func (b *snapshotBuilder) add(records []metarecord.Record) error {
 	return b.delta.Apply(b.offset, b.epoch, records...)
 }
 
+// beginSnapshot starts to build an image from a snapshot. It refuses one of another cluster, and one that would take the image back.
 func (a *applier) beginSnapshot(m *controllerv1.SnapshotBegin) error {
 	if want := a.loader.Image().ClusterID(); want != "" && want != m.GetClusterId() {
 		err := fmt.Errorf("the controllers belong to cluster %s, this member belongs to cluster %s", m.GetClusterId(), want)
@@ -232,6 +239,7 @@ func (a *applier) addSubscribers(ctx context.Context) {
 	}
 }
 
+// heartbeat notes who the active controller is, and whether a follower that is not ready yet has reached the end of the log.
 func (a *applier) heartbeat(ctx context.Context, h *controllerv1.Heartbeat) {
 	active := ActiveController{ID: h.GetActiveControllerId(), Address: h.GetActiveControllerAddress(), Epoch: h.GetEpoch()}
 	if active != a.ActiveController() {

@@ -9,6 +9,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file keeps, in each image, a running count of what every tenant has in the metadata: its topics, partitions, ACLs, users and so
+// on, and their bytes. The controller checks the tenant's limits against it. For each entry that a delta touches, the old version's
+// Charge is subtracted and the new one's is added.
+
 // holding is what the metadata has under one tenant's prefix; immutable. With it, neither a limit nor a tenant's listing has to look
 // at the entries of others.
 type holding struct {
@@ -169,7 +173,7 @@ func (r *recount) topic(c TopicChange) {
 		r.relisted[p] = append(r.relisted[p], c.New.Name)
 	case c.New == nil:
 		r.add(TopicCharge(c.Old.Name, len(c.Old.Partitions)), -1)
-		r.relisted[p] = slices.Clip(r.relisted[p])
+		r.relisted[p] = slices.Clip(r.relisted[p]) // This only makes sure that the key exists.
 	case len(c.Old.Partitions) != len(c.New.Partitions):
 		r.add(TopicCharge(c.Old.Name, len(c.Old.Partitions)), -1)
 		r.add(TopicCharge(c.New.Name, len(c.New.Partitions)), 1)

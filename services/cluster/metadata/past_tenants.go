@@ -55,7 +55,9 @@ func ResumptionRecord(p tenant.Prefix, now time.Time) metarecord.Record {
 	return pastRecord(p, resumedKey, new(strconv.FormatInt(now.UnixMilli(), 10)))
 }
 
-// HadPrincipals reports whether a tenant admits only its own users and its principals, even if it has none.
+// HadPrincipals reports whether a tenant is closed: it admits only its own users and its principals, even if it has no principals. A
+// tenant that never had any also admits other clients that address it, such as anonymous ones, and removing the last principal must not
+// let those in.
 func HadPrincipals(image Reader, p tenant.Prefix) bool {
 	return tenantsPast(image, p)[hadPrincipalsKey] != ""
 }

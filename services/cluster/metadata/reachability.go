@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file stores which processes cannot reach each other although both run, as after a network failure. The controller learns that from
+// the processes' probes, and avoids one end of each broken path: it gives that member no work. All others read the result from their
+// images.
+
 // The kinds of members that do not register as services.
 const (
 	// Storage is the kind of storage nodes.

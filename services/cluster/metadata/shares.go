@@ -12,6 +12,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// A share lets one tenant, the reader, consume a topic that is not its own.
+//
 // A tenant that reads a shared topic knows it by its real id, and by a name with the tenant's own prefix. So its ACLs, subscriptions and
 // offsets work as for its own topics. Only ReadBy and ReadableTopic know those names: whatever writes finds no such topic.
 //
@@ -140,6 +142,7 @@ type shares struct {
 	names map[string]bool
 }
 
+// touchesShares reports whether the delta changes a share, or a topic whose id or name a share mentions.
 func (d *Delta) touchesShares() bool {
 	for r := range d.configs.touched {
 		if r.Type == ResourceShares {
@@ -157,6 +160,7 @@ func (d *Delta) touchesShares() bool {
 	return false
 }
 
+// parseShares builds each reader's SharedTopics. Each is a copy of the owner's Topic under the reader's name, with the same partitions.
 func parseShares(image *Image) shares {
 	readers := image.ConfigResources(ResourceShares)
 	if len(readers) == 0 {

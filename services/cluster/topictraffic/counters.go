@@ -18,6 +18,8 @@ const (
 // Traffic is what clients have written and read.
 type Traffic struct{ BytesIn, RecordsIn, BytesOut int64 }
 
+// series is a topic's totals. weight is its recent bytes, which decay with each interval. The topic with the least weight is the first to
+// lose its series.
 type series struct {
 	Traffic
 	weight float64
